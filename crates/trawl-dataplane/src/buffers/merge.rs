@@ -91,7 +91,7 @@ impl<R: Run> Merge<R> {
 
     /// The clock was set back: later stamps cannot be compared with those that are known.
     fn restart(&mut self) {
-        self.stop_waiting();
+        self.complete_all(self.newest_ns);
         while let Some(slice) = self.next_in_order() {
             self.before_step.push_back(slice);
         }
@@ -154,10 +154,15 @@ impl<R: Run> Merge<R> {
             .map(|(i, _)| i)
     }
 
-    /// Stops waiting for earlier packets than those that are here. Such packets are returned as soon as they come.
-    pub fn stop_waiting(&mut self) {
+    /// Stops waiting for earlier packets than those of this queue that are here. Such packets are returned as soon as they
+    /// come. Later packets of other queues still wait.
+    pub fn stop_waiting(&mut self, queue: usize) {
+        self.complete_all(self.queues[queue].complete_until_ns.min(self.newest_ns));
+    }
+
+    fn complete_all(&mut self, until_ns: u64) {
         for queue in &mut self.queues {
-            queue.complete_until_ns = queue.complete_until_ns.max(self.newest_ns);
+            queue.complete_until_ns = queue.complete_until_ns.max(until_ns);
         }
         self.update_complete();
     }
@@ -265,11 +270,23 @@ mod tests {
         merge.push(0, vec![(0, 0, 10), (0, 1, 20)]);
         drain(&mut merge, &mut out);
         assert_eq!((out.len(), merge.lagging().collect()), (0, vec![1]));
-        merge.stop_waiting();
+        merge.stop_waiting(0);
         drain(&mut merge, &mut out);
         merge.push(1, vec![(1, 0, 15)]);
         drain(&mut merge, &mut out);
         assert_eq!(stamps(&out), [10, 20, 15]);
+    }
+
+    #[test]
+    fn a_queue_that_cannot_wait_is_not_overtaken_by_others() {
+        let (mut merge, mut out) = (Merge::new(2), Packets::new());
+        merge.push(0, vec![(0, 0, 10), (0, 1, 20)]);
+        merge.push(1, vec![(1, 0, 15), (1, 1, 90)]);
+        merge.stop_waiting(0);
+        drain(&mut merge, &mut out);
+        merge.push(0, vec![(0, 2, 30), (0, 3, 95)]);
+        drain(&mut merge, &mut out);
+        assert_eq!(stamps(&out), [10, 15, 20, 30, 90]);
     }
 
     #[test]

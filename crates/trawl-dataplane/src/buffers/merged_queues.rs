@@ -57,7 +57,7 @@ impl<B: Run> MergedQueues<B> {
                 self.asked[queue] = false;
                 self.merge.complete(queue, ns);
             }
-            QueueMessage::Hurry => self.merge.stop_waiting(),
+            QueueMessage::Hurry => self.merge.stop_waiting(queue),
         }
     }
 
