@@ -8,6 +8,7 @@ use trawl_control::{CaptureMode, Counters, FeedStatus, HistoryStatus, QueueStatu
 
 use super::Engine;
 use super::totals::{self, QueueTotals};
+use super::traffic_sample;
 
 impl Engine {
     /// The capture mode.
@@ -58,7 +59,7 @@ impl Engine {
     /// What was found in samples of the traffic. `None` before the first one.
     #[must_use]
     pub fn traffic(&self) -> Option<TrafficSample> {
-        totals::traffic(&self.totals())
+        traffic_sample::combine(self.totals().iter().map(|t| t.report().traffic))
     }
 
     /// Status of the running feeds.

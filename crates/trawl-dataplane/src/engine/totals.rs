@@ -3,8 +3,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
-use trawl_control::{CaptureMode, Counters, HistoryStatus, QueueStatus, TrafficSample};
+use trawl_control::{CaptureMode, Counters, HistoryStatus, QueueStatus};
 
+use super::traffic_sample::QueueSample;
 use crate::clock;
 use crate::ring::queue::{HistoryState, Losses};
 
@@ -26,7 +27,7 @@ pub(crate) struct Report {
     pub at_ns: u64,
     pub losses: Losses,
     pub history: HistoryState,
-    pub traffic: TrafficSample,
+    pub traffic: QueueSample,
     pub problem: Option<String>,
 }
 
@@ -85,18 +86,6 @@ pub(crate) fn history(all: &[impl AsRef<QueueTotals>]) -> Option<HistoryStatus> 
         sum.complete_from_ns = sum.complete_from_ns.max(report.history.complete_from_ns);
     }
     Some(sum)
-}
-
-/// The samples of all queues together. `None` before the first one.
-pub(crate) fn traffic(all: &[impl AsRef<QueueTotals>]) -> Option<TrafficSample> {
-    let mut sum = TrafficSample::default();
-    for totals in all {
-        let traffic = totals.as_ref().report().traffic;
-        sum.frames += traffic.frames;
-        sum.duplicates += traffic.duplicates;
-        sum.erspan += traffic.erspan;
-    }
-    (sum.frames > 0).then_some(sum)
 }
 
 #[cfg(test)]
