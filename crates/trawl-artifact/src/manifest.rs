@@ -86,9 +86,6 @@ pub struct FilterExpansion {
     pub later_fragments: bool,
     /// Whether IPv6 extension headers were skipped.
     pub ip6_extension_headers: bool,
-    /// Whether the frames inside ERSPAN were judged. Absent when not, as in the signed manifests of older versions.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub erspan: bool,
     /// Whether packets inside tunnels were matched.
     pub tunnels: bool,
     /// Expansions that were left out.

@@ -66,9 +66,9 @@ pub enum Analyzer {
 }
 
 /// State of a sensor for which the tap's status has no field: one JSON text per node in the ConfigMap
-/// [`tap_objects_name`]. The operator derives conditions from it.
+/// [`tap_objects_name`]. The operator derives conditions from it, and ignores fields of later versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct SensorNote {
     /// The pod that wrote it. The note of a deleted pod is ignored.
     pub pod: String,

@@ -182,7 +182,6 @@ fn filter(manifest: &Manifest) -> String {
     for (holds, words) in [
         (expansion.later_fragments, "later fragments"),
         (expansion.ip6_extension_headers, "IPv6 extension headers"),
-        (expansion.erspan, "ERSPAN"),
         (expansion.tunnels, "tunnels"),
     ] {
         if holds {

@@ -125,7 +125,7 @@ async fn play(
             vlan_tags: 2,
             later_fragments: true,
             ip6_extension_headers: false,
-            erspan: true,
+            erspan: false,
             tunnels: request.filter_tunnels,
             left_out: vec![LeftOut {
                 layer: "ip6ExtensionHeaders".into(),

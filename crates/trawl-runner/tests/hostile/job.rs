@@ -165,9 +165,9 @@ async fn stores_capture_and_manifest_and_writes_four_records() {
         (expansion.normalized.as_str(), expansion.vlan_tags),
         ("tcp port 443", 2)
     );
-    assert!(expansion.erspan, "as captured says");
     assert!(expansion.tunnels, "as the operator's instruction says");
     assert_eq!(expansion.left_out[0].layer, "ip6ExtensionHeaders");
+    assert_eq!(expansion.left_out[1].layer, "erspan", "as with captured 0.1.0");
     assert_eq!(manifest.versions.captured, "fake-1");
     let balance = manifest.loss_balance.unwrap();
     assert_eq!((balance.seen, balance.duplicates), (1_002, Some(1)));
