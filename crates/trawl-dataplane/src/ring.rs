@@ -12,6 +12,9 @@ use std::os::fd::OwnedFd;
 
 use trawl_control::CaptureMode;
 
+use crate::interface::{InterfaceName, MirrorInterface};
+use crate::sys::device::{self, Link};
+
 /// Settings of a ring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RingOptions {
@@ -52,6 +55,26 @@ impl Guard {
     }
 }
 
+/// Finds an interface that carries Ethernet frames.
+fn find_link(interface: &InterfaceName) -> Result<Link, OpenError> {
+    let name = interface.as_str();
+    let found = device::link(interface).map_err(|e| OpenError::at(name, "read the link state", e))?;
+    let link = found.ok_or_else(|| OpenError::NoSuchInterface(name.into()))?;
+    if !link.ethernet {
+        return Err(OpenError::NotEthernet(name.into()));
+    }
+    Ok(link)
+}
+
+/// Like [`find_link`], and refuses the loopback.
+fn find_mirror_link(interface: &MirrorInterface) -> Result<Link, OpenError> {
+    let link = find_link(&interface.0)?;
+    if link.loopback {
+        return Err(OpenError::NotEthernet(interface.0.to_string()));
+    }
+    Ok(link)
+}
+
 /// Opening a ring failed. Messages say what to do.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
@@ -70,7 +93,7 @@ pub enum OpenError {
         /// The step that failed.
         step: &'static str,
     },
-    /// The interface does not carry Ethernet frames, or is the loopback (AF_XDP).
+    /// The interface does not carry Ethernet frames, or is the loopback and was named as a mirror interface.
     #[error("interface {0} does not carry Ethernet frames; name an Ethernet interface")]
     NotEthernet(String),
     /// The receive buffers do not fit into the memory of the process or the machine.

@@ -15,9 +15,9 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
 use trawl_control::CaptureMode;
 
 use super::memory_budget::{self, ChargedTo};
-use super::{Guard, OpenError, OpenRings, RingOptions};
+use super::{Guard, OpenError, OpenRings, RingOptions, find_link, find_mirror_link};
 use crate::interface::{InterfaceName, MirrorInterface, NodeInterface};
-use crate::sys::device::{self, Link};
+use crate::sys::device::Link;
 use crate::sys::nic_losses::NicLosses;
 use crate::sys::packet_socket::{bind, enter_promiscuous_mode};
 use crate::sys::socket_option::{get_option, set_option};
@@ -80,7 +80,7 @@ pub(super) fn open_mirror(
     options: &RingOptions,
 ) -> Result<OpenRings<PacketQueue>, OpenError> {
     let name = &interface.0;
-    let link = find_link(name)?;
+    let link = find_mirror_link(interface)?;
     let drop = drop_received(interface)?;
     let options = RingOptions {
         node_threads: threads,
@@ -100,16 +100,6 @@ pub(super) fn drop_received(interface: &MirrorInterface) -> Result<OwnedFd, Open
     let name = &interface.0;
     let dropped = frame_drop::drop_received(find_link(name)?.index);
     dropped.map_err(|e| OpenError::at(name.as_str(), "keep its frames from the network stack", e))
-}
-
-fn find_link(interface: &InterfaceName) -> Result<Link, OpenError> {
-    let name = interface.as_str();
-    let found = device::link(interface).map_err(|e| OpenError::at(name, "read the link state", e))?;
-    let link = found.ok_or_else(|| OpenError::NoSuchInterface(name.into()))?;
-    if !link.ethernet {
-        return Err(OpenError::NotEthernet(name.into()));
-    }
-    Ok(link)
 }
 
 /// Which frames a ring receives, beside those for this machine.

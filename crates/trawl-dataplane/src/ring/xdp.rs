@@ -22,8 +22,8 @@ use trawl_control::CaptureMode;
 use xsk_rs::config::BindFlags;
 
 use super::memory_budget::{self, ChargedTo};
-use super::{Guard, OpenError, OpenRings, RingOptions};
-use crate::interface::{InterfaceName, MirrorInterface};
+use super::{Guard, OpenError, OpenRings, RingOptions, find_mirror_link};
+use crate::interface::MirrorInterface;
 use crate::sys::device::{self, Link};
 use crate::sys::ethtool::Ethtool;
 use crate::sys::interface_state;
@@ -51,7 +51,7 @@ struct Plan {
 /// Plans the rings, and refuses what shows without changing the interface.
 fn plan(interface: &MirrorInterface, options: &RingOptions) -> Result<Plan, OpenError> {
     let name = interface.0.as_str();
-    let link = find_link(&interface.0)?;
+    let link = find_mirror_link(interface)?;
     let tool = Ethtool::open().map_err(|e| OpenError::at(name, "open an ethtool socket", e))?;
     let queues = tool.receive_queues(&interface.0).unwrap_or(1).max(1);
     let mtu = device::mtu(&interface.0).map_err(|e| OpenError::at(name, "read the MTU", e))?;
@@ -100,29 +100,19 @@ pub fn open(interface: &MirrorInterface, options: &RingOptions) -> Result<OpenRi
             Err((step, e)) if e.raw_os_error() == Some(libc::EPERM) => {
                 return Err(OpenError::at(name, step, e));
             }
-            Err((step, e)) => {
-                refusals.push(format!(
-                    "{}: {}",
-                    bind_mode.mode.as_str(),
-                    explain(step, &e, name, attempt.layout.multi_buffer)
-                ));
-            }
+            Err((step, e)) => match e.downcast::<OpenError>() {
+                Ok(refusal) => return Err(refusal),
+                Err(e) => {
+                    let reason = explain(step, &e, name, attempt.layout.multi_buffer);
+                    refusals.push(format!("{}: {reason}", bind_mode.mode.as_str()));
+                }
+            },
         }
     }
     Err(OpenError::NoMode {
         interface: name.into(),
         refusals,
     })
-}
-
-fn find_link(interface: &InterfaceName) -> Result<Link, OpenError> {
-    let name = interface.as_str();
-    let found = device::link(interface).map_err(|e| OpenError::at(name, "read the link state", e))?;
-    let link = found.ok_or_else(|| OpenError::NoSuchInterface(name.into()))?;
-    if !link.ethernet || link.loopback {
-        return Err(OpenError::NotEthernet(name.into()));
-    }
-    Ok(link)
 }
 
 struct BindMode {
@@ -207,7 +197,9 @@ impl Opener<'_> {
         let place = &mut self.memories[queue as usize];
         let memory = match place.take() {
             Some(memory) => memory,
-            None => RegisteredUmem::register(&self.layout).map_err(|e| ("register frame memory", e))?,
+            None => {
+                RegisteredUmem::register(self.name, &self.layout).map_err(|e| ("register frame memory", e))?
+            }
         };
         let socket = retry_while_busy(self.deadline, || {
             memory.bind(self.name, queue, bind_mode.bind, &self.layout)

@@ -18,6 +18,7 @@ use super::umem_layout::{HEADROOM, KERNEL_HEADROOM, UmemLayout};
 use super::umem_region::UmemRegion;
 use crate::ring::RingOptions;
 use crate::ring::memory::{FrameMemory, MappingOwner};
+use crate::ring::memory_budget::{self, ChargedTo};
 use crate::sys::socket_option::{get_option, set_option};
 
 const OPTION_ZERO_COPY: u32 = 1;
@@ -80,11 +81,17 @@ impl MappingOwner for UmemOwner {}
 
 impl RegisteredUmem {
     /// Maps and registers memory, on huge pages when enough of them are free.
-    pub fn register(layout: &UmemLayout) -> io::Result<Self> {
-        if fits_huge_pages(layout, 1)
-            && let Ok(memory) = Self::map(layout, true)
-        {
-            return Ok(memory);
+    ///
+    /// # Errors
+    /// That of the system, or one that wraps [`crate::OpenError::NoMemory`].
+    pub fn register(interface: &str, layout: &UmemLayout) -> io::Result<Self> {
+        if fits_huge_pages(layout, 1) {
+            if let Ok(memory) = Self::map(layout, true) {
+                return Ok(memory);
+            }
+            // A pod may use only the huge pages that it has requested, however many are free.
+            memory_budget::check(interface, layout.byte_length(), ChargedTo::Cgroup)
+                .map_err(io::Error::other)?;
         }
         Self::map(layout, false)
     }
