@@ -177,3 +177,15 @@ async fn busy_polling_reports_interrupts_that_it_cannot_defer() {
         "busy-poll: interrupts of near0 cannot be deferred"
     ));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn busy_polling_accepts_interrupts_that_are_deferred_already() {
+    let host = TestHost::new();
+    host.shell("cd /sys/class/net/near0; echo 2 > napi_defer_hard_irqs; echo 200000 > gro_flush_timeout");
+    let serve = "mount -o remount,bind,ro /sys && exec $0 serve --busy-poll=50 --socket-group=0 --socket $1";
+    let mut command = host.command("sh");
+    command.args(["-c", serve, PROGRAM]).arg(host.socket());
+    let _daemon = host.start_daemon(command);
+    let attachment = attach(&host.client(), mirror(NEAR)).await;
+    assert!(!explains(attachment.status(), "busy-poll: "));
+}

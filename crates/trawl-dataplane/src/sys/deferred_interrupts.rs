@@ -28,9 +28,11 @@ pub(crate) fn read(interface: &InterfaceName, index: u32) -> io::Result<Interrup
     Ok([number(NAMES[0])?, number(NAMES[1])?])
 }
 
-/// Changes the settings. `/sys` must be writable.
+/// Changes the settings. `/sys` must be writable, unless they have these values already.
 pub(crate) fn write(interface: &InterfaceName, index: u32, settings: InterruptSettings) -> io::Result<()> {
-    read(interface, index)?;
+    if read(interface, index)? == settings {
+        return Ok(());
+    }
     let directory = Path::new("/sys/class/net").join(interface.as_str());
     let mut values = NAMES.iter().zip(settings);
     values.try_for_each(|(name, value)| std::fs::write(directory.join(name), value.to_string()))
