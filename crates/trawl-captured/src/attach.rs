@@ -85,12 +85,12 @@ async fn report_changes(client: &Client, mut last: AttachmentStatus) {
         let Some(now) = daemon.attachments.into_iter().find(|a| a.tap == last.tap) else {
             continue;
         };
-        if now.attached_at_ns != last.attached_at_ns {
+        if now.rebinds() != last.rebinds() {
             print_attached(&now);
         } else if now.problem != last.problem {
             match &now.problem {
                 Some(problem) => message!("{problem}"),
-                None => message!("{}: the problem is over", now.tap.name),
+                None => message!("{} has recovered", now.tap.name),
             }
         }
         last = now;

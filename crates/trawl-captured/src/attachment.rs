@@ -5,6 +5,7 @@ mod changes;
 mod mode_review;
 mod stall;
 mod supervision;
+mod totals;
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,18 +13,20 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock, watch};
 use trawl_control::{
-    AttachmentStatus, CaptureMode, ErrorCode, ErrorReply, NicVerdict, QueueStatus, Source, TapIdentity,
+    AttachmentStatus, CaptureMode, Counters, ErrorCode, ErrorReply, NicVerdict, QueueStatus, Source,
+    TapIdentity,
 };
 use trawl_dataplane::nic::{self, Purpose, Repairs};
 use trawl_dataplane::ring::RingOptions;
 use trawl_dataplane::{Engine, InterfaceName, clock};
 
-use crate::open;
+use crate::open::{self, LosingMode};
 use backoff::Backoff;
 pub(crate) use changes::Action;
 use changes::OpenedInterface;
 use mode_review::ModeReview;
-use stall::StallDetector;
+use stall::{StallDetector, interface_packets};
+use totals::Totals;
 
 /// One interface of one tap.
 pub(crate) struct Attachment {
@@ -39,10 +42,13 @@ pub(crate) struct Attachment {
     pub opened_at_ns: u64,
     /// How often the interface was reopened before this opening.
     rebinds: u32,
+    totals: Totals,
     state: Mutex<State>,
     /// Read while a capture or feed is started, written while the rings are closed and opened again.
     rings: Arc<RwLock<()>>,
     stalls: Mutex<Vec<StallDetector>>,
+    /// Whether the other backend could read the interface too.
+    has_alternative: bool,
     mode_review: Mutex<ModeReview>,
     nic: Mutex<Vec<NicVerdict>>,
     repairs: Mutex<Option<Repairs>>,
@@ -58,15 +64,25 @@ struct State {
     backoff: Backoff,
 }
 
+impl State {
+    fn close(&mut self, reason: String) {
+        self.problem = Some(reason.clone());
+        self.closed = Some(reason);
+    }
+}
+
 /// Keeps the rings of an attachment open.
-pub(crate) type KeptOpen = OwnedRwLockReadGuard<()>;
+pub(crate) type RingsGuard = OwnedRwLockReadGuard<()>;
 
 /// What a reopened attachment takes over from the one that it replaces.
 #[derive(Default)]
 pub(crate) struct Predecessor {
     pub lease: Arc<watch::Sender<bool>>,
     rebinds: u32,
-    mode_review: Option<ModeReview>,
+    /// With the last counters of its rings.
+    totals: Option<(Totals, Counters)>,
+    mode_review: ModeReview,
+    losing: Option<LosingMode>,
 }
 
 impl Attachment {
@@ -96,14 +112,19 @@ impl Attachment {
         let name = open::interface_name(&source)?;
         // Read before the rings are opened: what changes meanwhile is noticed by the first check.
         let mut state = open::interface_state(&name)?;
-        let review = predecessor
-            .mode_review
-            .unwrap_or_else(|| ModeReview::new(Instant::now()));
-        let opened = open::interface(&source, &name, &ring, review.lost)?;
+        let opened = open::interface(&source, &name, &ring, predecessor.losing)?;
+        let (opened_at_ns, is_mirror) = (clock::realtime_ns(), matches!(source, Source::MirrorInterface(_)));
+        // The rings of a node interface also get sent frames, and none that an XDP program takes.
+        let arrived = interface_packets(&name).filter(|_| is_mirror);
+        let before_rings = arrived.map(|all| all.saturating_sub(opened.engine.counters().packets));
+        let mut totals = Totals::new(opened_at_ns, state.index, before_rings);
+        if let Some((former, counters)) = predecessor.totals {
+            totals = totals.after(former, counters);
+        }
         state.xdp_program = open::interface_state(&name)?.xdp_program;
         let interface = OpenedInterface {
             state,
-            is_mirror: matches!(source, Source::MirrorInterface(_)),
+            is_mirror,
             uses_af_xdp: opened.engine.mode() != CaptureMode::AfPacket,
         };
         let attachment = Self {
@@ -115,12 +136,14 @@ impl Attachment {
             opened: interface,
             name,
             opened_at: Instant::now(),
-            opened_at_ns: clock::realtime_ns(),
+            opened_at_ns,
             rebinds: predecessor.rebinds,
+            totals,
             state: Mutex::default(),
             rings: Arc::default(),
             stalls: Mutex::default(),
-            mode_review: Mutex::new(review.reopened(opened.comparison, Instant::now())),
+            has_alternative: opened.has_alternative,
+            mode_review: Mutex::new(predecessor.mode_review),
             nic: Mutex::new(opened.nic),
             repairs: Mutex::new(opened.repairs),
         };
@@ -161,9 +184,9 @@ impl Attachment {
             mode_proved: counters.packets > 0,
             mode_refusals: self.engine.mode_refusals().to_vec(),
             link_up,
-            attached_at_ns: self.opened_at_ns,
+            attached_at_ns: self.totals.since_ns,
             last_packet_ns: self.engine.last_packet_ns(),
-            counters,
+            counters: self.totals.with(counters),
             active_captures: self.engine.active_captures(),
             problem: problem.or_else(|| self.engine.problem()),
             closed,
@@ -176,7 +199,7 @@ impl Attachment {
     }
 
     /// Keeps the rings from being reopened until the result is dropped. `None` when they are closed.
-    pub fn keep_open(&self) -> Option<KeptOpen> {
+    pub fn keep_open(&self) -> Option<RingsGuard> {
         let kept = Arc::clone(&self.rings).try_read_owned().ok();
         kept.filter(|_| self.unavailable_reason().is_none())
     }
@@ -190,7 +213,9 @@ impl Attachment {
     pub fn check_nic(&self) {
         let repairs = self.repairs.lock();
         let verdicts = match (&self.source, repairs.as_ref()) {
-            (Source::MirrorInterface(_), Some(repairs)) => repairs.check(self.engine.tagged_frames()),
+            (Source::MirrorInterface(_), Some(repairs)) => {
+                repairs.check(self.engine.mode(), self.engine.tagged_frames())
+            }
             (Source::MirrorInterface(_), None) => nic::check(&self.name, Purpose::Mirror),
             (Source::NodeInterface(_), _) => nic::check(&self.name, Purpose::Node),
         };

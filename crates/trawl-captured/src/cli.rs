@@ -3,10 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand};
 use trawl_control::DEFAULT_SOCKET;
 use trawl_dataplane::InterfaceName;
 use trawl_dataplane::cpu::CpuList;
+use trawl_dataplane::ring::Backend;
 use trawl_serve::logs::LogArgs;
 
 use crate::quantity;
@@ -165,6 +167,10 @@ pub(crate) struct RingArgs {
     /// Receive threads for a node's own interface, 1 to 64; a mirror interface has one for each of its queues.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub node_threads: u32,
+    /// Read mirror interfaces this way. Without this option it is af-xdp where the NIC has zero-copy, and elsewhere the one
+    /// that receives more of the traffic.
+    #[arg(long, value_parser = backend_parser(), conflicts_with = "busy_poll")]
+    pub backend: Option<Backend>,
     /// Poll a mirror interface, this many microseconds at a time, instead of waiting for interrupts: less delay, and each
     /// receive thread takes a whole CPU. Defers the interrupts of the NIC where /sys is writable.
     #[arg(long, value_name = "MICROSECONDS", value_parser = clap::value_parser!(u32).range(1..=1000))]
@@ -173,6 +179,13 @@ pub(crate) struct RingArgs {
     /// the threads, which is better unless nothing else runs on these CPUs.
     #[arg(long, value_name = "LIST")]
     pub cpus: Option<CpuList>,
+}
+
+fn backend_parser() -> impl TypedValueParser<Value = Backend> {
+    PossibleValuesParser::new(["af-xdp", "af-packet"]).map(|name| match name.as_str() {
+        "af-xdp" => Backend::AfXdp,
+        _ => Backend::AfPacket,
+    })
 }
 
 #[derive(Debug, Args)]

@@ -49,12 +49,13 @@ pub(crate) async fn serve(
     };
     let _permit = acquire_permit()?;
     let (attachment, kept_open) = registry.available(&request.tap).await?;
-    let (feed, host_end) = start(&attachment, name.clone(), namespace).await?;
+    let mtu = device::mtu(&attachment.name).map_err(|e| unreadable_mtu(&attachment.name, &e))?;
+    let (feed, host_end) = start(&attachment, name.clone(), namespace, mtu).await?;
     drop(kept_open);
     tracing::info!(tap = %request.tap.name, feed = %name, "feed started");
     let mut result = Ok(());
     if send_reply(connection, &Reply::Fed(feed.status())).await {
-        result = watch(connection, registry, &attachment, (&feed, &host_end)).await;
+        result = watch(connection, &attachment, (&feed, &host_end), mtu).await;
     }
     // Dropping waits for the sending thread and removes the interface.
     let _ = tokio::task::spawn_blocking(move || drop(feed)).await;
@@ -66,11 +67,12 @@ async fn start(
     attachment: &Arc<Attachment>,
     name: InterfaceName,
     namespace: PeerFd,
+    mtu: u32,
 ) -> Result<(FeedHandle, InterfaceName), ErrorReply> {
     let attachment = Arc::clone(attachment);
     let started = tokio::task::spawn_blocking(move || {
         let tap = TapLink {
-            mtu: device::mtu(&attachment.name).map_err(|e| unreadable_mtu(&attachment.name, &e))?,
+            mtu,
             queues: attachment.engine.queues().len() as u32,
         };
         let veth = Veth::create(&name, namespace.take(), tap).map_err(|e| veth_error(&e))?;
@@ -119,9 +121,9 @@ fn engine_error(error: &EngineError) -> ErrorReply {
 /// Returns when the client disconnects, or with the reason why no more frames can be sent.
 async fn watch(
     connection: &mut Connection,
-    registry: &Registry,
     attachment: &Arc<Attachment>,
     (feed, host_end): (&FeedHandle, &InterfaceName),
+    mtu: u32,
 ) -> Result<(), ErrorReply> {
     let mut closed = attachment.lease.subscribe();
     let mut checks = interval(CHECK_INTERVAL);
@@ -134,9 +136,8 @@ async fn watch(
                 return fail("the interface of the tap was detached; attach it and request the feed again");
             }
             _ = checks.tick() => {
-                let current = registry.find(&attachment.tap).is_some_and(|now| Arc::ptr_eq(&now, attachment));
-                if !current || feed.has_ended() {
-                    return fail("the interface of the tap was reopened; request the feed again");
+                if let Some(reason) = obstacle(attachment, feed, mtu) {
+                    return fail(&format!("{reason}; request the feed again"));
                 }
                 if device::link(host_end).is_ok_and(|link| link.is_none()) {
                     return fail("the analyzer's interface was deleted, or its network namespace ended; request the feed again");
@@ -144,6 +145,16 @@ async fn watch(
             }
         }
     }
+}
+
+/// Why a feed that began with this MTU no longer gets all frames of its tap.
+fn obstacle(attachment: &Attachment, feed: &FeedHandle, mtu: u32) -> Option<String> {
+    let name = &attachment.name;
+    let raised = device::mtu(name).ok().filter(|now| *now > mtu);
+    attachment
+        .unavailable_reason()
+        .or_else(|| raised.map(|now| format!("the MTU of {name} was raised from {mtu} to {now}")))
+        .or_else(|| feed.has_ended().then(|| format!("{name} was closed")))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use trawl_control::{CaptureMode, ErrorCode, ErrorReply, InterfaceSpec, NicVerdict, Source};
 use trawl_dataplane::nic::{self, Purpose, Repairs};
-use trawl_dataplane::ring::mirror::{self, Comparison, MirrorRings};
+use trawl_dataplane::ring::mirror::{self, MirrorRings};
 use trawl_dataplane::ring::{RingOptions, tpacket};
 use trawl_dataplane::sys::interface_state::{self, InterfaceState};
 use trawl_dataplane::{Engine, EngineError, InterfaceName, MirrorInterface, NodeInterface, OpenError, cpu};
@@ -21,6 +21,7 @@ pub(crate) fn ring_options(args: &RingArgs) -> RingOptions {
         history_bytes: args.history,
         node_threads: args.node_threads,
         busy_poll_us: args.busy_poll,
+        backend: args.backend,
     }
 }
 
@@ -47,10 +48,17 @@ pub(crate) fn interface_name(source: &Source) -> Result<InterfaceName, ErrorRepl
 /// An open interface.
 pub(crate) struct OpenInterface {
     pub engine: Engine,
-    /// Whether the receive mode was chosen.
-    pub comparison: Comparison,
+    /// Whether the other backend could read it too.
+    pub has_alternative: bool,
     pub nic: Vec<NicVerdict>,
     /// Changed NIC settings, to be reverted when the interface is closed.
+    pub repairs: Option<Repairs>,
+}
+
+/// The former opening of a mirror interface whose receive modes are compared because it lost packets.
+pub(crate) struct LosingMode {
+    pub mode: CaptureMode,
+    /// Stay in place: to revert and repeat them takes the link of some NICs down, so that there is no traffic to compare.
     pub repairs: Option<Repairs>,
 }
 
@@ -78,18 +86,18 @@ pub(crate) fn check(
     Ok(state)
 }
 
-/// Opens the rings that belong to the kind of source, with memory and threads on the NUMA node of the NIC. `lost` is the
-/// mode in which packets were lost before. Blocks, for seconds when a queue is busy.
+/// Opens the rings that belong to the kind of source, with memory and threads on the NUMA node of the NIC. Blocks, for
+/// seconds when a queue is busy.
 pub(crate) fn interface(
     source: &Source,
     name: &InterfaceName,
     ring: &RingOptions,
-    lost: Option<CaptureMode>,
+    losing: Option<LosingMode>,
 ) -> Result<OpenInterface, ErrorReply> {
     check(source, name, ring)?;
     let _near = cpu::move_near(name);
     match source {
-        Source::MirrorInterface(_) => mirror(name, ring, lost),
+        Source::MirrorInterface(_) => mirror(name, ring, losing),
         Source::NodeInterface(spec) => {
             let node = NodeInterface {
                 name: name.clone(),
@@ -98,7 +106,7 @@ pub(crate) fn interface(
             let opened = tpacket::open(&node, ring).map_err(|e| open_error(&e))?;
             Ok(OpenInterface {
                 engine: Engine::start(opened).map_err(|e| engine_error(&e))?,
-                comparison: Comparison::Impossible,
+                has_alternative: false,
                 nic: nic::check(name, Purpose::Node),
                 repairs: None,
             })
@@ -116,28 +124,30 @@ pub(crate) fn interface_state(name: &InterfaceName) -> Result<InterfaceState, Er
 fn mirror(
     name: &InterfaceName,
     ring: &RingOptions,
-    lost: Option<CaptureMode>,
+    losing: Option<LosingMode>,
 ) -> Result<OpenInterface, ErrorReply> {
     wait_for_foreign_program(name)?;
     let interface = MirrorInterface(name.clone());
+    let (lost, repairs) = losing.map_or((None, None), |losing| (Some(losing.mode), losing.repairs));
     // Before the rings are opened, because some drivers reset their queues when settings change. After `check`, because
     // such a change takes the link of some NICs down for a moment.
-    let mut repairs = nic::prepare(&interface, ring.busy_poll_us.is_some(), settings_directory::get());
+    let prepare = || nic::prepare(&interface, ring.busy_poll_us.is_some(), settings_directory::get());
+    let repairs = repairs.unwrap_or_else(prepare);
     let opened = mirror::open(&interface, ring, lost).map_err(|e| open_error(&e))?;
     let engine = match opened.rings {
         MirrorRings::Xdp(mut rings) => {
-            rings.refusals.append(&mut repairs.notes);
+            rings.refusals.extend_from_slice(&repairs.notes);
             Engine::start(rings)
         }
         MirrorRings::Packet(mut rings) => {
-            rings.refusals.append(&mut repairs.notes);
+            rings.refusals.extend_from_slice(&repairs.notes);
             Engine::start(rings)
         }
     };
     let engine = engine.map_err(|e| engine_error(&e))?;
     Ok(OpenInterface {
-        comparison: opened.comparison,
-        nic: repairs.check(engine.tagged_frames()),
+        has_alternative: opened.has_alternative,
+        nic: repairs.check(engine.mode(), engine.tagged_frames()),
         engine,
         repairs: Some(repairs),
     })

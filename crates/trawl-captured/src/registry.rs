@@ -14,7 +14,7 @@ use trawl_control::{
 use trawl_dataplane::clock;
 use trawl_dataplane::ring::RingOptions;
 
-use crate::attachment::{Attachment, KeptOpen, Predecessor};
+use crate::attachment::{Attachment, Predecessor, RingsGuard};
 use crate::open;
 use refusals::Refusals;
 
@@ -98,7 +98,7 @@ impl Registry {
     ///
     /// # Errors
     /// The refusal to send when there is none, or when its interface is unavailable.
-    pub async fn available(&self, tap: &TapIdentity) -> Result<(Arc<Attachment>, KeptOpen), ErrorReply> {
+    pub async fn available(&self, tap: &TapIdentity) -> Result<(Arc<Attachment>, RingsGuard), ErrorReply> {
         if let Ok(available) = self.available_now(tap) {
             return Ok(available);
         }
@@ -106,7 +106,7 @@ impl Registry {
         self.available_now(tap)
     }
 
-    fn available_now(&self, tap: &TapIdentity) -> Result<(Arc<Attachment>, KeptOpen), ErrorReply> {
+    fn available_now(&self, tap: &TapIdentity) -> Result<(Arc<Attachment>, RingsGuard), ErrorReply> {
         let unavailable =
             |message: &str| ErrorReply::for_field(ErrorCode::InterfaceUnavailable, "tap", message);
         let missing = "no interface is attached for this tap; attach it first";

@@ -31,7 +31,7 @@ pub(crate) async fn supervise(attachment: &mut Arc<Attachment>) {
     let before = problem(attachment);
     if let Some(reopened) = attachment.supervise().await {
         *attachment = Arc::new(reopened);
-        message!("{} was reopened after a change", attachment.name);
+        message!("{} was reopened; its history begins now", attachment.name);
     }
     if let Some(problem) = problem(attachment).filter(|now| before.as_ref() != Some(now)) {
         message!("{problem}");

@@ -26,6 +26,17 @@ pub struct RingOptions {
     pub node_threads: u32,
     /// AF_XDP: the receive threads poll the driver, this many microseconds at a time, and never sleep.
     pub busy_poll_us: Option<u32>,
+    /// How a mirror interface is read. `None`: by the one that receives more.
+    pub backend: Option<Backend>,
+}
+
+/// The kind of socket that reads an interface.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Backend {
+    /// AF_XDP, in the best mode of the driver.
+    AfXdp,
+    /// AF_PACKET.
+    AfPacket,
 }
 
 /// The open receive queues of an interface.

@@ -180,7 +180,7 @@ impl Exporter<'_, '_> {
             }),
             (
                 "queue_rebinds",
-                "Times that a queue was attached again after a change or a stall",
+                "Times that a queue was reopened after a change, a stall or lasting loss",
                 |q| Some(u64::from(q.rebinds)),
             ),
         ];

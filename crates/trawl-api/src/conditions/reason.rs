@@ -56,7 +56,7 @@ words! {
     /// No packet has arrived. Look: `trawl-captured watch` on the node; the mirror session of the switch.
     /// Do: check the cable, the SPAN session and its VLANs.
     NoPacketsObserved
-    /// The node has no interface of this name. Look: `ip link` on the node.
+    /// The node has no interface of this name, or captured cannot open it. Look: the message; `ip link` on the node.
     /// Do: restore the NIC, which captured then attaches again, or create a tap with the right `interface`.
     InterfaceMissing
     /// The rules or scripts of an analyzer are outdated. Look: `status.targets[].analyzers[].upstreamFetchedAt`.

@@ -143,8 +143,8 @@ fn watch(network: &BenchNetwork, captured: &Path, case: &Case) -> Outcome<Run> {
     let before = status()?;
     let run = send_and_measure(network, case, &[daemon.child.id()])?;
     let after = status()?;
-    if after.attached_at_ns != before.attached_at_ns {
-        return Err(Disturbed("captured attached the interface anew").into());
+    if after.rebinds() != before.rebinds() {
+        return Err(Disturbed("captured reopened the interface").into());
     }
     let received = after.counters.packets - before.counters.packets;
     let lost = after.counters.dropped_ring.unwrap_or(0) - before.counters.dropped_ring.unwrap_or(0);

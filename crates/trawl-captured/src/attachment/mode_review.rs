@@ -1,121 +1,86 @@
 //! Decides when the receive modes of a mirror interface are compared again.
+//!
+//! A comparison costs the history and half a second of packets, and a sudden rise of traffic is when they are needed most.
+//! So only lasting loss causes one.
 
 use std::time::{Duration, Instant};
 
-use trawl_control::{CaptureMode, Counters};
-use trawl_dataplane::ring::mirror::{Comparison, MIN_RATE};
+use trawl_control::Counters;
+use trawl_dataplane::ring::mirror::MIN_RATE;
 
-/// A comparison opens the interface anew, which costs its history, so the pauses grow.
-const FIRST_PAUSE: Duration = Duration::from_secs(5);
+/// Checks in a row, a second apart, that must find new losses.
+const LOSING_CHECKS: u32 = 5;
+/// The pause after a comparison doubles, because both modes may lose.
+const FIRST_PAUSE: Duration = Duration::from_secs(60);
 const MAX_PAUSE: Duration = Duration::from_secs(3600);
 
-/// Watches one opening of an interface.
-#[derive(Clone, Copy, Debug)]
+/// Watches the losses of an interface.
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ModeReview {
-    /// The mode that has lost packets, when the last comparison was made because of that.
-    pub lost: Option<CaptureMode>,
-    comparison: Comparison,
-    pause: Duration,
-    not_before: Instant,
-    /// Packets received until the last check.
-    packets: u64,
+    /// When the last comparison began, and the pause after it.
+    compared: Option<(Instant, Duration)>,
+    /// The counters at the last check.
+    counters: Counters,
+    losing_checks: u32,
 }
 
 impl ModeReview {
-    pub fn new(now: Instant) -> Self {
-        Self {
-            lost: None,
-            comparison: Comparison::Pending,
-            pause: FIRST_PAUSE,
-            not_before: now,
-            packets: 0,
-        }
-    }
-
-    /// For an opening that follows this one.
-    pub fn reopened(self, comparison: Comparison, now: Instant) -> Self {
-        Self {
-            comparison,
-            not_before: now + self.pause,
-            packets: 0,
-            ..self
-        }
-    }
-
-    /// Whether to compare the modes now: there is enough traffic for it, and it was never done or packets are lost. Call
-    /// it once a second.
-    pub fn is_due(&mut self, counters: &Counters, now: Instant) -> bool {
-        let arrived = counters.packets.saturating_sub(self.packets);
-        self.packets = counters.packets;
-        let is_useful = match self.comparison {
-            Comparison::Impossible => false,
-            Comparison::Pending => true,
-            Comparison::Done => is_losing(counters),
-        };
-        is_useful && arrived >= MIN_RATE && now >= self.not_before
+    /// Whether to compare the modes now. Call it once a second.
+    pub fn is_due(&mut self, counters: Counters, now: Instant) -> bool {
+        let before = std::mem::replace(&mut self.counters, counters);
+        let arrived = counters.packets.saturating_sub(before.packets);
+        let lost = lost(&counters).saturating_sub(lost(&before));
+        let is_losing = arrived >= MIN_RATE && lost * 1000 > arrived;
+        self.losing_checks = if is_losing { self.losing_checks + 1 } else { 0 };
+        self.losing_checks >= LOSING_CHECKS && self.compared.is_none_or(|(at, pause)| now >= at + pause)
     }
 
     /// Notes that the modes are compared now.
-    pub fn begin(&mut self, mode: CaptureMode, counters: &Counters) {
-        self.lost = is_losing(counters).then_some(mode);
-        self.pause = (self.pause * 2).min(MAX_PAUSE);
+    pub fn begin(&mut self, now: Instant) {
+        let pause = self
+            .compared
+            .map_or(FIRST_PAUSE, |(_, last)| (last * 2).min(MAX_PAUSE));
+        self.compared = Some((now, pause));
     }
 }
 
-/// Whether more than one packet in a thousand is lost.
-fn is_losing(counters: &Counters) -> bool {
-    let lost = counters.dropped_ring.unwrap_or(0) + counters.dropped_nic.unwrap_or(0);
-    lost * 1000 > counters.packets
+fn lost(counters: &Counters) -> u64 {
+    counters.dropped_ring.unwrap_or(0) + counters.dropped_nic.unwrap_or(0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const MODE: CaptureMode = CaptureMode::Copy;
-
-    fn counters(packets: u64, lost: u64) -> Counters {
-        Counters {
-            packets,
-            dropped_ring: Some(lost),
-            ..Counters::default()
+    /// The seconds in which the modes are compared, when 100,000 packets arrive in each and so many are lost.
+    fn comparisons(lost_in: impl Fn(u64) -> u64) -> Vec<u64> {
+        let (began, mut review, mut lost) = (Instant::now(), ModeReview::default(), 0);
+        let mut seconds = vec![];
+        for second in 1..400 {
+            lost += lost_in(second);
+            let counters = Counters {
+                packets: second * 100_000,
+                dropped_ring: Some(lost),
+                ..Counters::default()
+            };
+            let now = began + Duration::from_secs(second);
+            if review.is_due(counters, now) {
+                review.begin(now);
+                seconds.push(second);
+            }
         }
+        seconds
     }
 
     #[test]
-    fn compares_modes_with_the_first_traffic() {
-        let now = Instant::now();
-        let mut review = ModeReview::new(now).reopened(Comparison::Pending, now);
-        let later = now + FIRST_PAUSE;
-        assert!(!review.is_due(&counters(5000, 0), later));
-        assert!(review.is_due(&counters(50_000, 0), later));
-        review.begin(MODE, &counters(50_000, 0));
-        assert_eq!(review.lost, None);
+    fn traffic_and_short_or_small_losses_cause_no_comparison() {
+        assert!(comparisons(|_| 0).is_empty());
+        assert!(comparisons(|_| 100).is_empty());
+        assert!(comparisons(|second| if second % 10 < 4 { 50_000 } else { 0 }).is_empty());
     }
 
     #[test]
-    fn never_compares_a_mode_without_alternative() {
-        let now = Instant::now();
-        let mut review = ModeReview::new(now).reopened(Comparison::Impossible, now);
-        assert!(!review.is_due(&counters(300_000, 5000), now + MAX_PAUSE));
-    }
-
-    #[test]
-    fn compares_again_when_packets_are_lost_with_growing_pauses() {
-        let now = Instant::now();
-        let mut review = ModeReview::new(now).reopened(Comparison::Done, now);
-        let later = now + FIRST_PAUSE;
-        assert!(!review.is_due(&counters(100_000, 5000), now), "too early");
-        assert!(!review.is_due(&counters(200_000, 10), later), "hardly any loss");
-        assert!(!review.is_due(&counters(200_100, 5000), later), "no traffic now");
-        // Nothing is compared while a capture runs, and that costs no pause.
-        for packets in [300_000, 400_000, 500_000] {
-            assert!(review.is_due(&counters(packets, 5000), later));
-        }
-        review.begin(MODE, &counters(500_000, 5000));
-        assert_eq!(review.lost, Some(MODE));
-        let mut next = review.reopened(Comparison::Done, later);
-        assert!(!next.is_due(&counters(100_000, 5000), later + FIRST_PAUSE));
-        assert!(next.is_due(&counters(200_000, 5000), later + FIRST_PAUSE * 2));
+    fn lasting_loss_causes_comparisons_with_growing_pauses() {
+        assert_eq!(comparisons(|_| 101), [5, 65, 185]);
     }
 }

@@ -10,6 +10,7 @@ use trawl_dataplane::sys::interface_state;
 use super::backoff::MAX_DELAY;
 use super::stall::{Finding, FrameCounts, StallDetector, interface_packets};
 use super::{Action, Attachment, Predecessor};
+use crate::open::LosingMode;
 
 /// Whether the link is up, what to do, and the problem to report.
 type Checked = (bool, Action, Option<String>);
@@ -30,13 +31,13 @@ impl Attachment {
             action = self.check();
         }
         match action {
-            Action::Reopen(reason) => self.reopen(reopening(&reason)).await,
+            Action::Reopen(reason) => self.reopen(reopening(&reason), None).await,
             Action::CompareModes if !self.is_used() => self.compare_modes().await,
             _ => None,
         }
     }
 
-    /// Compares only.
+    /// Compares the interface with what was opened and updates the status. Leaves the rings as they are.
     pub fn check(&self) -> Action {
         let may_reopen = self.state.lock().backoff.is_due(Instant::now());
         let closed = self.unavailable_reason().is_some();
@@ -153,8 +154,8 @@ impl Attachment {
         let is_due = self
             .mode_review
             .lock()
-            .is_due(&self.engine.counters(), Instant::now());
-        if is_due && !self.is_used() {
+            .is_due(self.engine.counters(), Instant::now());
+        if is_due && self.has_alternative && !self.is_used() {
             Action::CompareModes
         } else {
             Action::Keep
@@ -164,21 +165,25 @@ impl Attachment {
     /// Opens the interface anew, which compares the receive modes.
     async fn compare_modes(self: &Arc<Self>) -> Option<Self> {
         let mode = self.engine.mode();
-        self.mode_review.lock().begin(mode, &self.engine.counters());
-        let (name, mode) = (&self.name, mode.as_str());
-        self.reopen(format!("reopening {name} to compare {mode} mode with others"))
-            .await
+        self.mode_review.lock().begin(Instant::now());
+        let reason = format!(
+            "{} keeps losing packets in {} mode; reopening it to compare the modes",
+            self.name,
+            mode.as_str()
+        );
+        let repairs = self.repairs.lock().take();
+        self.reopen(reason, Some(LosingMode { mode, repairs })).await
     }
 
     /// Closes the rings until the interface is available again.
     async fn release(self: &Arc<Self>, reason: String) {
-        self.state.lock().closed = Some(reason.clone());
+        self.state.lock().close(reason.clone());
         let this = Arc::clone(self);
         let _ = tokio::task::spawn_blocking(move || this.close(&reason)).await;
     }
 
-    /// Opens the interface that has the name now. Holders keep their hold; counters restart.
-    async fn reopen(self: &Arc<Self>, reason: String) -> Option<Self> {
+    /// Opens the interface that has the name now. Holders keep their hold.
+    async fn reopen(self: &Arc<Self>, reason: String, losing: Option<LosingMode>) -> Option<Self> {
         let mut worked = Duration::ZERO;
         if self.unavailable_reason().is_none() {
             worked = self.opened_at.elapsed();
@@ -187,7 +192,9 @@ impl Attachment {
         let predecessor = Predecessor {
             lease: Arc::clone(&self.lease),
             rebinds: self.rebinds + 1,
-            mode_review: Some(*self.mode_review.lock()),
+            totals: Some((self.totals, self.engine.counters())),
+            mode_review: *self.mode_review.lock(),
+            losing,
         };
         let opened = Self::open(self.tap.clone(), self.source.clone(), self.ring, predecessor).await;
         let mut state = self.state.lock();
@@ -199,9 +206,7 @@ impl Attachment {
             }
             Err(refused) => {
                 tracing::warn!(interface = %self.name, error = %refused.message, "cannot reopen the interface; retrying");
-                let reason = retrying(&refused.message);
-                state.problem = Some(reason.clone());
-                state.closed = Some(reason);
+                state.close(retrying(&refused.message));
                 None
             }
         }

@@ -29,7 +29,7 @@ async fn attach_reports_problems_and_survives_a_restart_of_the_daemon() {
     host.ip(&["link", "set", NEAR, "down"]);
     attach.wait_for("link of near0 is down");
     host.ip(&["link", "set", NEAR, "up"]);
-    attach.wait_for("near0: the problem is over");
+    attach.wait_for("near0 has recovered");
 
     drop(daemon);
     attach.wait_for("attaching near0 again");

@@ -21,9 +21,8 @@ pub async fn foreign_program(host: &TestHost, client: &Client) -> u32 {
 }
 
 async fn reopened(client: &Client, before: &AttachmentStatus) -> AttachmentStatus {
-    let at = before.attached_at_ns;
     wait_for(client, "it is open again", |s| {
-        s.attached_at_ns != at && s.problem.is_none()
+        s.rebinds() > before.rebinds() && s.problem.is_none()
     })
     .await
 }
@@ -49,6 +48,8 @@ async fn added_queues_are_captured_and_their_frames_counted_before() {
     assert_eq!(packets_of(&running.path).len() as u64 + lost, 400);
     let again = reopened(&client, before).await;
     assert_eq!((again.queues.len(), again.queues[0].rebinds), (4, 1));
+    let total = again.counters;
+    assert_eq!((total.packets, total.dropped_ring), (400 - lost, Some(lost)));
     let sockets = verdict(&again, "sockets");
     assert_eq!(sockets.found.as_deref(), Some("4 of 4 queues"), "{sockets:?}");
     let mut running = start(&client, capture("t", "", 2_000), host.path("g"))
@@ -140,8 +141,10 @@ async fn another_xdp_program_gets_the_interface_until_it_is_gone() {
     assert_eq!(program_of(&host, NEAR), other, "it stays");
     let problem = status_of(&client, "t").await.problem.unwrap();
     assert!(problem.contains(&format!("XDP program {other}")), "{problem}");
+    host.send_flows(30);
     host.shell(&format!("ip link set {NEAR} xdp off"));
-    reopened(&client, attachment.status()).await;
+    let again = reopened(&client, attachment.status()).await;
+    assert_eq!(again.counters.dropped_ring, Some(30), "what arrived meanwhile");
     host.sender(FAR).send(&frame(1, 53, 100)).unwrap();
     wait_for(&client, "frames arrive again", |s| s.counters.packets == 1).await;
 }
@@ -167,10 +170,7 @@ async fn node_capture_goes_on_beside_an_xdp_program_that_takes_packets() {
     let (ended, _) = running.ended().await;
     assert_eq!(ended.stop_reason, StopReason::Duration, "{:?}", ended.message);
     let before = status_of(&client, "t").await;
-    assert_eq!(
-        (before.problem, before.attached_at_ns),
-        (None, status.attached_at_ns)
-    );
+    assert_eq!((before.rebinds(), before.problem), (0, None));
     host.shell(&format!("ip link set {NEAR} xdp off"));
     wait_for(&client, "frames arrive again", |s| {
         s.counters.packets > before.counters.packets + 100 && xdp(s).state == NicState::Good
@@ -178,7 +178,7 @@ async fn node_capture_goes_on_beside_an_xdp_program_that_takes_packets() {
     .await;
 }
 
-fn verdict(status: &AttachmentStatus, item: &str) -> NicVerdict {
+pub fn verdict(status: &AttachmentStatus, item: &str) -> NicVerdict {
     status.nic.iter().find(|v| v.item == item).unwrap().clone()
 }
 

@@ -47,3 +47,21 @@ async fn analyzer_gets_the_frames_of_all_queues_in_order() {
     let seen = tcpdump.finish(FRAMES as usize);
     assert!(seen.into_iter().eq((0..FRAMES).map(frame_of_flow)));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn feed_ends_when_the_mtu_of_its_tap_is_raised() {
+    for source in both_sources() {
+        let (host, analyzer) = (TestHost::new(), TestHost::new());
+        let _daemon = host.daemon();
+        let client = host.client();
+        let _attachment = attach(&client, source).await;
+        let mut fed = client
+            .feed(feed("mon0"), analyzer.namespace.open())
+            .await
+            .unwrap();
+        host.ip(&["link", "set", NEAR, "mtu", "9000"]);
+        let closed = tokio::time::timeout(std::time::Duration::from_secs(20), fed.closed());
+        let reason = closed.await.unwrap().to_string();
+        assert!(reason.contains("raised from 1500 to 9000"), "{reason}");
+    }
+}

@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
-use trawl_control::{AttachmentStatus, CaptureMode};
+use trawl_control::{AttachmentStatus, CaptureMode, NicState};
 
-use crate::changes::foreign_program;
+use crate::changes::{foreign_program, verdict};
 use crate::support::*;
 
-/// The modes are compared 5 s after an interface was attached at the earliest.
-const LONGER_THAN_FIRST_PAUSE: Duration = Duration::from_secs(8);
+/// Longer than losses must last before the modes are compared.
+const LASTING: Duration = Duration::from_secs(8);
 
 /// Sends frames of 1500 bytes as fast as possible until it is dropped. On a veth they cost AF_XDP's copy mode several
 /// times as much as AF_PACKET.
@@ -63,23 +63,34 @@ async fn traffic_decides_between_copy_mode_and_af_packet() {
 
     let flood = Flood::start(&host);
     let began = Instant::now();
-    let mut status = status_of(&client, "t").await;
-    while status.mode != CaptureMode::AfPacket {
-        assert!(began.elapsed() < Duration::from_secs(90), "{status:?}");
-        if explains(&status, "af-packet: received ") {
-            // Something else had the CPU while AF_PACKET received: once more.
-            client.detach(tap("t")).await.unwrap();
-            attachment = attach(&client, mirror(NEAR)).await;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-        status = status_of(&client, "t").await;
+    // More than once when something else had the CPU while AF_PACKET received.
+    while attachment.status().mode != CaptureMode::AfPacket {
+        assert!(
+            began.elapsed() < Duration::from_secs(90),
+            "{:?}",
+            attachment.status()
+        );
+        client.detach(tap("t")).await.unwrap();
+        attachment = attach(&client, mirror(NEAR)).await;
     }
-    println!("{:?}", status.mode_refusals);
-    assert!(explains(&status, " packets/s, af-packet "));
     drop(flood);
+    println!("{:?}", attachment.status().mode_refusals);
+    assert!(explains(attachment.status(), " packets/s, af-packet "));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mirror_interface_belongs_to_captured_with_af_packet_too() {
+    let host = TestHost::new();
+    host.shell(&format!("ethtool -K {FAR} txvlan on"));
+    let _daemon = host.daemon_with(&["--backend=af-packet"]);
+    let client = host.client();
+    let attachment = attach(&client, mirror(NEAR)).await;
+    assert_eq!(attachment.status().mode, CaptureMode::AfPacket);
+    assert!(explains(attachment.status(), "turned off by --backend"));
+    assert_eq!(verdict(attachment.status(), "rxVlan").state, NicState::Good);
 
     // The network stack gets none of the frames, as with AF_XDP.
-    let received_by_ip = || host.shell("awk '/^Ip:/ {n = $3} END {print n}' /proc/net/snmp");
+    let received_by_ip = || host.shell("awk '/^Ip:/ {n = $4} END {print n}' /proc/net/snmp");
     let before = received_by_ip();
     let packets = status_of(&client, "t").await.counters.packets;
     let mut broadcast = frame(1, 53, 100);
@@ -92,7 +103,9 @@ async fn traffic_decides_between_copy_mode_and_af_packet() {
     assert_eq!(received_by_ip(), before);
 
     // Another XDP program would take them before AF_PACKET.
-    let other = foreign_program(&host, &client).await;
+    let lender = TestHost::new();
+    let _lending = lender.daemon();
+    let other = foreign_program(&lender, &lender.client()).await;
     host.shell(&format!("bpftool net attach xdpdrv id {other} dev {NEAR}"));
     let released = wait_for(&client, "it is reported", |s| s.problem.is_some()).await;
     let problem = released.problem.unwrap();
@@ -100,41 +113,64 @@ async fn traffic_decides_between_copy_mode_and_af_packet() {
     drop(attachment);
 }
 
+/// Makes the ring of a daemon without history overflow several times a second.
+fn overflow_ring(host: &TestHost, daemon: &Daemon, time: Duration) {
+    let (far, small, began) = (host.sender(FAR), frame(1, 53, 60), Instant::now());
+    // So that other programs do not prolong the pauses.
+    rustix::process::setpriority_process(None, -15).unwrap();
+    while began.elapsed() < time {
+        daemon.signal(Signal::STOP);
+        for _ in 0..200 {
+            far.send_batch(&[&small[..]; 64]).unwrap();
+        }
+        daemon.signal(Signal::CONT);
+        std::thread::sleep(Duration::from_millis(200));
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn comparing_modes_waits_until_no_feed_runs() {
-    let (host, analyzer) = (TestHost::new(), TestHost::new());
+async fn rising_traffic_does_not_cost_the_history() {
+    let host = TestHost::new();
     let (_node, _daemon) = prioritized_daemon(&host, &[]);
     let client = host.client();
-    let attachment = attach(&client, mirror(NEAR)).await;
+    let _attachment = attach(&client, mirror(NEAR)).await;
+    let _load = Load::start(&host, 20_000);
+    tokio::time::sleep(LASTING).await;
+    assert_eq!(status_of(&client, "t").await.rebinds(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lasting_loss_compares_the_modes_once_no_feed_runs() {
+    let (host, analyzer) = (TestHost::new(), TestHost::new());
+    let (_node, daemon) = prioritized_daemon(&host, &["--history=0"]);
+    let client = host.client();
+    let _attachment = attach(&client, mirror(NEAR)).await;
     let fed = client
         .feed(feed("mon0"), analyzer.namespace.open())
         .await
         .unwrap();
-    let _load = Load::start(&host, 30_000);
-    tokio::time::sleep(LONGER_THAN_FIRST_PAUSE).await;
+    overflow_ring(&host, &daemon, LASTING);
     let status = status_of(&client, "t").await;
-    assert_eq!(status.attached_at_ns, attachment.status().attached_at_ns);
-    assert_eq!(status.feeds.len(), 1);
+    assert_eq!((status.rebinds(), status.feeds.len()), (0, 1));
     drop(fed);
-    wait_for(&client, "the modes are compared", |s| {
-        s.attached_at_ns != status.attached_at_ns
-    })
-    .await;
+    let began = Instant::now();
+    while status_of(&client, "t").await.rebinds() == 0 {
+        assert!(began.elapsed() < 4 * LASTING, "the modes are not compared");
+        overflow_ring(&host, &daemon, Duration::from_secs(1));
+    }
+    let after = status_of(&client, "t").await;
+    assert!(after.counters.dropped_ring > status.counters.dropped_ring);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn busy_polled_interface_is_not_reopened_when_it_loses_packets() {
     let host = TestHost::new();
-    let (_node, daemon) = prioritized_daemon(&host, &["--busy-poll=50"]);
+    let (_node, daemon) = prioritized_daemon(&host, &["--busy-poll=50", "--history=0"]);
     let client = host.client();
-    let attachment = attach(&client, mirror(NEAR)).await;
-    let _load = Load::start(&host, 30_000);
-    daemon.signal(Signal::STOP);
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    daemon.signal(Signal::CONT);
-    tokio::time::sleep(LONGER_THAN_FIRST_PAUSE).await;
+    let _attachment = attach(&client, mirror(NEAR)).await;
+    overflow_ring(&host, &daemon, LASTING);
     let status = status_of(&client, "t").await;
-    assert_eq!(status.attached_at_ns, attachment.status().attached_at_ns);
+    assert_eq!(status.rebinds(), 0);
     let lost = status.counters.dropped_ring.unwrap();
     assert!(lost > status.counters.packets / 100, "{lost}");
 }

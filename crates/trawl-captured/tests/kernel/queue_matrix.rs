@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use trawl_control::{Attach, Source};
+use trawl_control::{Attach, CaptureMode};
 
 use crate::support::*;
 
@@ -20,14 +20,14 @@ fn frame_up_to(number: u32, mtu: usize) -> Vec<u8> {
     frame
 }
 
-async fn captures_every_frame(queues: u32, mtu: usize, source: &Source) {
-    let case = format!("{queues} queues, MTU {mtu}, {source:?}");
+async fn captures_every_frame(queues: u32, mtu: usize, backend: &str) {
+    let case = format!("{queues} queues, MTU {mtu}, {backend}");
     let host = TestHost::with_queues(queues, mtu);
-    let daemon = host.daemon_with(&["--history", "64Mi", "--node-threads", &queues.min(8).to_string()]);
+    let daemon = host.daemon_with(&["--history", "64Mi", "--backend", backend]);
     let client = host.client();
     let attach = Attach {
         tap: tap("t"),
-        source: source.clone(),
+        source: mirror(NEAR),
         history_bytes: None,
     };
     let _attachment = client
@@ -51,6 +51,14 @@ async fn captures_every_frame(queues: u32, mtu: usize, source: &Source) {
     .await;
     running.cancel.cancel().unwrap();
     let (ended, packets) = running.ended().await;
+    assert_eq!(status.mode == CaptureMode::AfPacket, backend == "af-packet");
+    let balance = ended.balance;
+    let counts = (balance.seen, balance.written, balance.lost_ring);
+    assert_eq!(
+        counts,
+        (FRAMES.into(), FRAMES.into(), Some(0)),
+        "{case}: {balance:?}"
+    );
     let mut numbers: Vec<_> = packets.iter().map(number_of).collect();
     // Queues are filled at the same time: the order of the stamps need not be that of sending.
     numbers.sort_unstable();
@@ -72,24 +80,30 @@ async fn captures_every_frame(queues: u32, mtu: usize, source: &Source) {
     assert!(used < HISTORY + REST, "{case}: {} MiB", used >> 20);
 }
 
-async fn both_sources_capture_every_frame(queues: u32, mtu: usize) {
-    for source in both_sources() {
-        captures_every_frame(queues, mtu, &source).await;
+async fn captures_with_each_mtu_and_backend(queues: u32) {
+    for mtu in [1500, 9000] {
+        for backend in ["af-xdp", "af-packet"] {
+            captures_every_frame(queues, mtu, backend).await;
+        }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_queue_captures_every_jumbo_frame_in_order() {
-    both_sources_capture_every_frame(1, 9000).await;
+async fn one_queue_captures_every_frame_in_order() {
+    captures_with_each_mtu_and_backend(1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_queues_capture_every_frame_in_order() {
+    captures_with_each_mtu_and_backend(2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn eight_queues_capture_every_frame_in_order() {
-    both_sources_capture_every_frame(8, 1500).await;
+    captures_with_each_mtu_and_backend(8).await;
 }
 
-/// The fewest buffers for each queue, and several for each frame.
 #[tokio::test(flavor = "multi_thread")]
-async fn sixty_four_queues_capture_every_jumbo_frame_in_order() {
-    both_sources_capture_every_frame(64, 9000).await;
+async fn sixty_four_queues_capture_every_frame_in_order() {
+    captures_with_each_mtu_and_backend(64).await;
 }

@@ -107,11 +107,12 @@ async fn stalled_ring_is_reported_and_reopened() {
     assert!(ended.message.unwrap().contains("reopening it"));
     assert!(is_increasing(&packets));
     let again = wait_for(&client, "frames arrive again", |s| {
-        s.attached_at_ns != before.attached_at_ns && s.counters.packets > 50 && s.problem.is_none()
+        s.rebinds() > before.rebinds() && s.queues[0].counters.packets > 50 && s.problem.is_none()
     })
     .await;
     assert!(cut.elapsed() < Duration::from_secs(8), "{:?}", cut.elapsed());
-    assert_eq!(again.queues[0].rebinds, 1);
+    assert_eq!(again.rebinds(), 1);
+    assert!(again.counters.dropped_ring > Some(500), "{:?}", again.counters);
     let running = start(&client, capture("t", "", 500), host.path("g"))
         .await
         .unwrap();
@@ -258,7 +259,7 @@ async fn feed_that_fails_reports_why_and_removes_its_interfaces() {
     })
     .await;
     let why = reason(fed.closed().await);
-    assert!(why.contains("was reopened"), "{why}");
+    assert!(why.contains("near0 is gone"), "{why}");
     let mut fed = client
         .feed(feed("mon1"), analyzer.namespace.open())
         .await

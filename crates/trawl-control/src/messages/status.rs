@@ -60,7 +60,7 @@ pub struct AttachmentStatus {
     /// Why each better mode was refused.
     pub mode_refusals: Vec<String>,
     pub link_up: bool,
-    /// When this attachment was opened; its counters start then.
+    /// When the interface was attached; `counters` start then, and go on when it is reopened.
     pub attached_at_ns: u64,
     pub last_packet_ns: Option<u64>,
     pub counters: Counters,
@@ -87,7 +87,15 @@ pub struct AttachmentStatus {
     pub feeds: Vec<FeedStatus>,
 }
 
-/// One receive queue of an attachment.
+impl AttachmentStatus {
+    /// How often the interface was reopened.
+    #[must_use]
+    pub fn rebinds(&self) -> u32 {
+        self.queues.first().map_or(0, |queue| queue.rebinds)
+    }
+}
+
+/// One receive queue of an attachment. Its counters restart when the interface is reopened.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct QueueStatus {
@@ -100,7 +108,7 @@ pub struct QueueStatus {
     /// Frames offered to the ring, counted by the XDP program of this queue, or by the kernel for AF_PACKET. Absent when
     /// the count cannot be read.
     pub offered: Option<u64>,
-    /// How often the interface was reopened because it had changed or a ring was stalled.
+    /// How often the interface was reopened because it had changed, was stalled or kept losing packets.
     pub rebinds: u32,
 }
 
@@ -178,7 +186,7 @@ pub struct Counters {
     /// Frames that reached captured.
     pub packets: u64,
     pub bytes: u64,
-    /// Lost before user space because the ring was full or the fill ring was empty.
+    /// Lost before user space because the ring was full, had no free buffer, or was not open.
     pub dropped_ring: Option<u64>,
     /// Lost in the NIC or driver.
     pub dropped_nic: Option<u64>,

@@ -28,6 +28,8 @@ pub(super) struct NicFacts {
     pub peer: Option<Peer>,
     /// Frames that the XDP program found with a VLAN tag. `None` while the interface is not captured.
     pub tagged_frames: Option<u64>,
+    /// Whether it is a mirror interface that is captured by AF_PACKET now.
+    pub uses_af_packet: bool,
     /// Link speed in bits per second. `None` when the driver does not report it.
     pub speed: Option<u64>,
     /// CPUs that this process may use.

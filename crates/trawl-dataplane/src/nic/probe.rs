@@ -36,6 +36,7 @@ pub(super) fn read(name: &InterfaceName) -> NicFacts {
         xdp: generic(netdev::xdp).map_err(|e| describe_netdev(&e)),
         peer: link.as_ref().ok().and_then(peer),
         tagged_frames: None,
+        uses_af_packet: false,
         speed: device::speed(name),
         cpus: std::thread::available_parallelism().ok().map(|n| n.get() as u32),
         link: link.map_err(|e| describe(&e)),

@@ -7,7 +7,7 @@ mod restore;
 use std::io;
 use std::path::Path;
 
-use trawl_control::NicVerdict;
+use trawl_control::{CaptureMode, NicVerdict};
 
 use self::former_settings::{FormerSettings, SettingsFile};
 use self::hash_key::HashKey;
@@ -133,9 +133,10 @@ impl Repairs {
     /// Checks the interface again. A repair that was reverted by another program is then wrong, not repaired.
     /// `tagged_frames` is how many have arrived with a VLAN tag ([`crate::Engine::tagged_frames`]).
     #[must_use]
-    pub fn check(&self, tagged_frames: Option<u64>) -> Vec<NicVerdict> {
+    pub fn check(&self, mode: CaptureMode, tagged_frames: Option<u64>) -> Vec<NicVerdict> {
         let facts = NicFacts {
             tagged_frames,
+            uses_af_packet: mode == CaptureMode::AfPacket,
             ..probe::read(&self.name)
         };
         verdicts::all(&facts, Purpose::Mirror, &self.attempts)

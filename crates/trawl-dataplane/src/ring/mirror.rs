@@ -12,7 +12,7 @@ use trawl_control::CaptureMode;
 use super::queue::Queue;
 use super::tpacket::{self, PacketQueue};
 use super::xdp::{self, XdpQueue};
-use super::{OpenError, OpenRings, RingOptions};
+use super::{Backend, OpenError, OpenRings, RingOptions};
 use crate::interface::MirrorInterface;
 
 /// Packets per second below which either receives everything, so that a comparison says nothing.
@@ -28,19 +28,8 @@ const TRIAL: Duration = Duration::from_millis(200);
 pub struct OpenMirror {
     /// Its rings.
     pub rings: MirrorRings,
-    /// Whether their mode was chosen.
-    pub comparison: Comparison,
-}
-
-/// Whether AF_XDP was compared with AF_PACKET when an interface was opened.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Comparison {
-    /// Only one of them can be used: to open the interface again changes nothing.
-    Impossible,
-    /// Too little traffic arrived to decide.
-    Pending,
-    /// Both received the traffic, and the better one stays.
-    Done,
+    /// Whether the other backend could read it too.
+    pub has_alternative: bool,
 }
 
 /// The rings of a mirror interface.
@@ -50,12 +39,6 @@ pub enum MirrorRings {
     Xdp(OpenRings<XdpQueue>),
     /// By AF_PACKET.
     Packet(OpenRings<PacketQueue>),
-}
-
-impl OpenMirror {
-    fn new(rings: MirrorRings, comparison: Comparison) -> Self {
-        Self { rings, comparison }
-    }
 }
 
 /// Packets per second that AF_XDP and AF_PACKET received of the live traffic.
@@ -85,7 +68,10 @@ impl Trial {
 /// # Errors
 /// See [`OpenError`].
 pub fn check(interface: &MirrorInterface, options: &RingOptions) -> Result<(), OpenError> {
-    xdp::check(interface, options)
+    match options.backend {
+        Some(Backend::AfPacket) => tpacket::check_mirror(interface, options),
+        Some(Backend::AfXdp) | None => xdp::check(interface, options),
+    }
 }
 
 /// Opens every receive queue of a mirror interface in the mode that receives most of its traffic. `lost` is the mode in
@@ -98,26 +84,52 @@ pub fn open(
     options: &RingOptions,
     lost: Option<CaptureMode>,
 ) -> Result<OpenMirror, OpenError> {
-    let at = |e| OpenError::at(interface.0.as_str(), "compare AF_XDP with AF_PACKET", e);
-    let mut first = xdp::open(interface, options)?;
-    // AF_PACKET cannot be busy-polled.
-    if first.mode == CaptureMode::ZeroCopy || options.busy_poll_us.is_some() {
-        return Ok(OpenMirror::new(MirrorRings::Xdp(first), Comparison::Impossible));
+    let only = |rings| {
+        Ok(OpenMirror {
+            rings,
+            has_alternative: false,
+        })
+    };
+    if options.backend == Some(Backend::AfPacket) {
+        let mut rings = tpacket::open_mirror(interface, options)?;
+        rings.refusals.push("af-xdp: turned off by --backend".into());
+        return only(MirrorRings::Packet(rings));
     }
-    // Held to the end, because the network stack would get the frames that arrive between two openings.
-    let _dropped = match tpacket::drop_received(interface) {
-        Ok(dropped) => dropped,
+    let mut rings = xdp::open(interface, options)?;
+    // AF_PACKET cannot be busy-polled.
+    if rings.mode == CaptureMode::ZeroCopy || options.backend.is_some() || options.busy_poll_us.is_some() {
+        return only(MirrorRings::Xdp(rings));
+    }
+    match tpacket::drop_received(interface) {
+        // Held to the end, because the network stack would get the frames that arrive between two openings.
+        Ok(_dropped) => compare(interface, options, rings, lost),
         Err(e) => {
-            first.refusals.push(format!("af-packet: {e}; it needs Linux 6.6"));
-            return Ok(OpenMirror::new(MirrorRings::Xdp(first), Comparison::Impossible));
+            rings.refusals.push(format!("af-packet: {e}"));
+            only(MirrorRings::Xdp(rings))
         }
+    }
+}
+
+/// Lets the open AF_XDP rings and then AF_PACKET receive, and opens the better one.
+fn compare(
+    interface: &MirrorInterface,
+    options: &RingOptions,
+    mut first: OpenRings<XdpQueue>,
+    lost: Option<CaptureMode>,
+) -> Result<OpenMirror, OpenError> {
+    let at = |e| OpenError::at(interface.0.as_str(), "compare AF_XDP with AF_PACKET", e);
+    let chosen = |rings, has_alternative| {
+        Ok(OpenMirror {
+            rings,
+            has_alternative,
+        })
     };
     let mode = first.mode.as_str();
     if offered_per_second(&mut first.queues).map_err(at)? < MIN_RATE {
         let refusal =
             format!("af-packet: not compared with {mode}, because less than {MIN_RATE} packets/s arrived");
         first.refusals.push(refusal);
-        return Ok(OpenMirror::new(MirrorRings::Xdp(first), Comparison::Pending));
+        return chosen(MirrorRings::Xdp(first), true);
     }
     let xdp = received_per_second(&mut first.queues).map_err(at)?;
     let before = if lost == Some(first.mode) {
@@ -125,13 +137,12 @@ pub fn open(
     } else {
         ""
     };
-    let threads = first.queues.len() as u32;
     let mut refusals = std::mem::take(&mut first.refusals);
     drop(first);
-    let open_packet = || tpacket::open_mirror(interface, threads, options);
+    let open_packet = || tpacket::open_mirror(interface, options);
     let tried = open_packet().and_then(|mut second| received_per_second(&mut second.queues).map_err(at));
     // Opened anew, so that counters and history begin together.
-    let (comparison, reason) = match tried {
+    let reason = match tried {
         Ok(af_packet) if (Trial { xdp, af_packet }).prefers_af_packet(lost) => {
             refusals.push(format!(
                 "{mode}: {before}received {xdp} packets/s, af-packet {af_packet}"
@@ -140,17 +151,14 @@ pub fn open(
                 refusals,
                 ..open_packet()?
             };
-            return Ok(OpenMirror::new(MirrorRings::Packet(rings), Comparison::Done));
+            return chosen(MirrorRings::Packet(rings), true);
         }
-        Ok(af_packet) => (
-            Comparison::Done,
-            format!("received {af_packet} packets/s, {mode} {xdp}"),
-        ),
-        Err(e) => (Comparison::Impossible, e.to_string()),
+        Ok(af_packet) => format!("received {af_packet} packets/s, {mode} {xdp}"),
+        Err(ref e) => e.to_string(),
     };
     let mut opened = xdp::open(interface, options)?;
     opened.refusals.push(format!("af-packet: {reason}"));
-    Ok(OpenMirror::new(MirrorRings::Xdp(opened), comparison))
+    chosen(MirrorRings::Xdp(opened), tried.is_ok())
 }
 
 /// Counts arriving frames without taking them out of the rings.

@@ -18,6 +18,7 @@ use super::memory_budget::{self, ChargedTo};
 use super::{Guard, OpenError, OpenRings, RingOptions, find_link, find_mirror_link};
 use crate::interface::{InterfaceName, MirrorInterface, NodeInterface};
 use crate::sys::device::Link;
+use crate::sys::interface_state;
 use crate::sys::nic_losses::NicLosses;
 use crate::sys::packet_socket::{bind, enter_promiscuous_mode};
 use crate::sys::socket_option::{get_option, set_option};
@@ -34,6 +35,8 @@ const RESERVE: usize = (16 << 20) / BLOCK_BYTES;
 const WANTED_RESERVE: usize = (4 << 20) / BLOCK_BYTES;
 /// Blocks below which a queue loses frames at any rate.
 const MIN_BLOCKS: usize = 8;
+/// Each thread uses up a block in 20 to 40 ms however little arrives: with 64 of them the history would last 0.1 s.
+const MAX_MIRROR_THREADS: u32 = 8;
 
 /// Blocks of the history and of the kernel's reserve, for one of `queues` queues that share the memory.
 fn blocks_per_queue(history_bytes: u64, queues: usize) -> (usize, usize) {
@@ -73,19 +76,33 @@ pub fn open(interface: &NodeInterface, options: &RingOptions) -> Result<OpenRing
     open_queues(&interface.name, link, selection, options)
 }
 
+/// Like [`check`], for [`open_mirror`].
+pub(super) fn check_mirror(interface: &MirrorInterface, options: &RingOptions) -> Result<(), OpenError> {
+    check_memory(
+        &interface.0,
+        &mirror_options(find_mirror_link(interface)?, options),
+    )
+}
+
+/// The options with a thread for each receive queue of a mirror interface.
+fn mirror_options(link: Link, options: &RingOptions) -> RingOptions {
+    let state = interface_state::by_index(link.index).ok().flatten();
+    let queues = state.and_then(|state| state.queues).unwrap_or(1);
+    RingOptions {
+        node_threads: queues.min(MAX_MIRROR_THREADS),
+        ..*options
+    }
+}
+
 /// Opens the ring on a mirror interface: receives no sent frames, and keeps the received ones from the network stack.
 pub(super) fn open_mirror(
     interface: &MirrorInterface,
-    threads: u32,
     options: &RingOptions,
 ) -> Result<OpenRings<PacketQueue>, OpenError> {
     let name = &interface.0;
     let link = find_mirror_link(interface)?;
     let drop = drop_received(interface)?;
-    let options = RingOptions {
-        node_threads: threads,
-        ..*options
-    };
+    let options = mirror_options(link, options);
     let selection = FrameSelection {
         promiscuous: true,
         received_only: true,
@@ -99,7 +116,13 @@ pub(super) fn open_mirror(
 pub(super) fn drop_received(interface: &MirrorInterface) -> Result<OwnedFd, OpenError> {
     let name = &interface.0;
     let dropped = frame_drop::drop_received(find_link(name)?.index);
-    dropped.map_err(|e| OpenError::at(name.as_str(), "keep its frames from the network stack", e))
+    dropped.map_err(|e| {
+        OpenError::at(
+            name.as_str(),
+            "keep frames from the network stack (needs Linux 6.6)",
+            e,
+        )
+    })
 }
 
 /// Which frames a ring receives, beside those for this machine.

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities};
-use trawl_control::{NicState, NicVerdict};
+use trawl_control::{CaptureMode, NicState, NicVerdict};
 use trawl_dataplane::nic::{self, Purpose, Repairs};
 use trawl_dataplane::{InterfaceName, MirrorInterface};
 
@@ -20,7 +20,7 @@ fn near() -> MirrorInterface {
 fn prepare() -> (Vec<NicVerdict>, Repairs) {
     let directory = tempfile::tempdir().unwrap();
     let repairs = nic::prepare(&near(), false, directory.path());
-    (repairs.check(None), repairs)
+    (repairs.check(CaptureMode::Copy, None), repairs)
 }
 
 fn of<'a>(verdicts: &'a [NicVerdict], item: &str) -> &'a NicVerdict {
@@ -155,9 +155,15 @@ fn disables_offloads_and_restores_them_on_undo() {
         assert!(!is_on(&network, NEAR, feature));
     }
     // A later check still reports what was repaired, and what another program has reverted since.
-    assert_eq!(of(&repairs.check(None), "gro").state, NicState::Repaired);
+    assert_eq!(
+        of(&repairs.check(CaptureMode::Copy, None), "gro").state,
+        NicState::Repaired
+    );
     network.shell("ethtool -K near0 gro on");
-    assert_eq!(of(&repairs.check(None), "gro").state, NicState::Wrong);
+    assert_eq!(
+        of(&repairs.check(CaptureMode::Copy, None), "gro").state,
+        NicState::Wrong
+    );
     assert_eq!(repairs.undo(), Vec::<String>::new());
     assert_eq!(ethtool(&network, NEAR), before);
 }
@@ -235,7 +241,7 @@ fn does_not_touch_a_new_interface_of_the_same_name() {
     network.ip(&["link", "del", NEAR]);
     assert!(
         repairs
-            .check(None)
+            .check(CaptureMode::Copy, None)
             .iter()
             .all(|v| v.state == NicState::Unknown || v.item == "segmentation")
     );

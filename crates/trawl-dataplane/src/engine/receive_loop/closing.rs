@@ -106,7 +106,9 @@ impl<Q: Queue> ReceiveLoop<Q> {
     }
 
     pub(super) fn stop(mut self, message: &str) {
-        self.end_captures(message, clock::realtime_ns());
+        let now = clock::realtime_ns();
+        self.end_captures(message, now);
+        self.sample(now);
         self.feeds.iter_mut().for_each(|f| f.flush(&mut self.pool));
     }
 

@@ -118,7 +118,7 @@ pub(super) fn lro(facts: &NicFacts, purpose: Purpose, attempts: &[RepairAttempt]
 
 pub(super) fn rx_vlan(facts: &NicFacts, purpose: Purpose, attempts: &[RepairAttempt]) -> NicVerdict {
     let features = &["rx-vlan-hw-parse", "rx-vlan-stag-hw-parse"];
-    if purpose == Purpose::Node {
+    if purpose == Purpose::Node || facts.uses_af_packet {
         let on = |f: &&str| facts.feature(f).map(|f| f.is_some_and(|f| f.on));
         let found: Result<Vec<bool>, _> = features.iter().map(on).collect();
         return match found {

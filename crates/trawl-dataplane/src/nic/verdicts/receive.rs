@@ -61,7 +61,7 @@ pub(super) fn queues(facts: &NicFacts) -> NicVerdict {
 
 pub(super) fn sockets(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
     let wanted = "one per receive queue, or none while it is not captured";
-    if purpose == Purpose::Node {
+    if purpose == Purpose::Node || facts.uses_af_packet {
         return verdict(
             "sockets",
             "not by AF_XDP".into(),

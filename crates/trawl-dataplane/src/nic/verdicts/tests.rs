@@ -58,6 +58,7 @@ fn correct_nic() -> NicFacts {
         stamping: Ok(Stamping::default()),
         peer: None,
         tagged_frames: None,
+        uses_af_packet: false,
         xdp: Ok(XdpFacts {
             features: 0b1011,
             ..XdpFacts::default()
@@ -83,6 +84,7 @@ fn unreadable_nic() -> NicFacts {
         stamping: Err(why()),
         peer: None,
         tagged_frames: None,
+        uses_af_packet: false,
         xdp: Err(why()),
         speed: None,
         cpus: None,
