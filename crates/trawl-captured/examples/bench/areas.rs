@@ -53,7 +53,7 @@ pub struct Comparison {
 
 /// Measures the receivers of a comparison in interleaved rounds.
 pub fn run(comparison: &Comparison, arguments: &Arguments) -> Outcome<Vec<Row>> {
-    let mut network = BenchNetwork::new(comparison.queues)?;
+    let mut network = BenchNetwork::new(comparison.queues, &arguments.directory)?;
     network.from_socket = comparison.from_socket;
     let receivers = PEERS.map(Receiver::Peer).into_iter();
     let receivers: Vec<_> = receivers

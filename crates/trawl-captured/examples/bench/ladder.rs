@@ -44,7 +44,7 @@ struct Candidate {
 const CAPTURED: Receiver = Receiver::Captured(Listen::Mirror);
 
 pub fn run(arguments: &Arguments) -> Outcome<Vec<Rung>> {
-    let network = BenchNetwork::new(1)?;
+    let network = BenchNetwork::new(1, &arguments.directory)?;
     let mut rungs = vec![];
     for size in arguments.sizes.as_deref().unwrap_or(&[60, 512, 1500]) {
         let mut candidates: Vec<Candidate> = PEERS

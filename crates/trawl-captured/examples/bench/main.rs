@@ -35,6 +35,9 @@ struct Arguments {
     /// JSON file to write.
     #[arg(long)]
     output: PathBuf,
+    /// Where the receivers write their files.
+    #[arg(long, default_value = "/dev/shm")]
+    directory: PathBuf,
     /// Interleaved rounds; the result is their median.
     #[arg(long, default_value_t = 5)]
     rounds: usize,

@@ -16,9 +16,6 @@ use crate::network::BenchNetwork;
 use crate::peers::{FileWriter, Peer};
 use crate::results::Run;
 
-/// Most processes of a peer: each takes a buffer of its own. Where there are more filters, captured has more to do.
-pub const MAX_PROCESSES: usize = 16;
-
 /// What is sent, and which packets the receiver captures.
 #[derive(Clone, Debug)]
 pub struct Case {
@@ -89,10 +86,19 @@ fn measure_once(network: &BenchNetwork, captured: &Path, receiver: Receiver, cas
 }
 
 fn processes(network: &BenchNetwork, peer: Peer, case: &Case) -> Outcome<Run> {
-    let filters = case.filters.iter().take(MAX_PROCESSES).enumerate();
+    let filters = case.filters.iter().enumerate();
     let mut writers = filters
-        .map(|(i, filter)| peer.start(network, &network.path(&format!("packets-{i}")), filter))
+        .map(|(i, filter)| {
+            peer.start(
+                network,
+                &network.path(&format!("packets-{i}")),
+                filter,
+                case.filters.len(),
+            )
+        })
         .collect::<Outcome<Vec<FileWriter>>>()?;
+    // A peer creates its file a moment before it receives.
+    std::thread::sleep(Duration::from_millis(300));
     let processes: Vec<u32> = writers.iter().map(|w| w.child.id()).collect();
     let run = send_and_measure(network, case, &processes)?;
     writers.iter_mut().try_for_each(FileWriter::finish)?;
@@ -181,9 +187,8 @@ fn send_and_measure(network: &BenchNetwork, case: &Case, processes: &[u32]) -> O
     };
     let idle = load(&work, Duration::from_millis(200))?;
     let (process_before, kernel_before, reached_before) = (work()?, kernel()?, network.reached()?);
-    let began = Instant::now();
     let sent = network.send(case.shape(), case.size, case.rate, case.time)?;
-    let end = wait_until_idle(&work, idle)?;
+    let backlog_seconds = finish_backlog(&work, idle)?;
     let sending_seconds = sent.took.as_secs_f64();
     check_napi_threads(network, &threads)?;
     Ok(Run {
@@ -191,7 +196,7 @@ fn send_and_measure(network: &BenchNetwork, case: &Case, processes: &[u32]) -> O
         reached: network.reached()? - reached_before,
         received: 0,
         sending_seconds,
-        seconds: (end - began).as_secs_f64().max(sending_seconds),
+        seconds: sending_seconds + backlog_seconds,
         process_ns: work()? - process_before,
         kernel_ns: kernel()? - kernel_before,
         mode: None,
@@ -218,19 +223,20 @@ fn load(work: &impl Fn() -> Outcome<u64>, time: Duration) -> Outcome<f64> {
     Ok((work()? - before) as f64 / began.elapsed().as_nanos() as f64)
 }
 
-/// Waits until the receivers use little more of a core than before the first frame; returns when they last used more.
-fn wait_until_idle(work: &impl Fn() -> Outcome<u64>, idle: f64) -> Outcome<Instant> {
-    let began = Instant::now();
+/// Waits until the receivers use little more of a core than before the first frame; returns the seconds of CPU that they took
+/// until then. The time on the clock would include the timers after which they write their last packets.
+fn finish_backlog(work: &impl Fn() -> Outcome<u64>, idle: f64) -> Outcome<f64> {
+    let (before, began) = (work()?, Instant::now());
     let mut busy = began;
     while busy.elapsed() < Duration::from_millis(300) {
-        if load(work, Duration::from_millis(20))? > 2.0 * idle + 0.02 {
+        if load(work, Duration::from_millis(20))? > 2.0 * idle + 0.1 {
             busy = Instant::now();
         }
         if began.elapsed() > Duration::from_secs(20) {
             return Err("the receiver is still busy 20 s after the last frame".into());
         }
     }
-    Ok(busy)
+    Ok((work()? - before) as f64 / 1e9)
 }
 
 /// CPU time of all threads of a process.

@@ -42,7 +42,7 @@ pub struct BenchNetwork {
 }
 
 impl BenchNetwork {
-    pub fn new(queues: usize) -> Outcome<Self> {
+    pub fn new(queues: usize, directory: &Path) -> Outcome<Self> {
         if std::thread::available_parallelism()?.get() < 2 {
             return Err("this needs two cores: one to receive on and one to send from".into());
         }
@@ -51,10 +51,9 @@ impl BenchNetwork {
         // With autogroup scheduling the nice value counts only within a session.
         let _ = std::fs::write("/proc/self/autogroup", PRIORITY.to_string());
         let number = std::process::id() % 100_000;
-        let memory = Path::new("/dev/shm");
         let network = Self {
-            directory: tempfile::tempdir_in(memory)
-                .map_err(|e| format!("cannot write to {}, which must be a tmpfs: {e}", memory.display()))?,
+            directory: tempfile::tempdir_in(directory)
+                .map_err(|e| format!("cannot write to {}: {e}", directory.display()))?,
             namespace: NetworkNamespace::new(),
             near: format!("bn{number}"),
             far: format!("bf{number}"),

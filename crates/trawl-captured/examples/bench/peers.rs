@@ -11,6 +11,8 @@ use crate::network::BenchNetwork;
 
 /// MiB of receive buffer: what captured takes for an interface, history and reserve, unless it is told otherwise.
 const BUFFER_MIB: usize = 96;
+/// Least share of one of many processes. It holds all that a filter lets through in a run.
+const MIN_BUFFER_MIB: usize = 12;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Peer {
@@ -30,10 +32,17 @@ impl Peer {
         }
     }
 
-    /// Starts the program and waits until it captures. An empty filter is none.
-    pub fn start(self, network: &BenchNetwork, file: &Path, filter: &str) -> Outcome<FileWriter> {
+    /// Starts one of so many `processes` and waits for its file. An empty filter is none.
+    pub fn start(
+        self,
+        network: &BenchNetwork,
+        file: &Path,
+        filter: &str,
+        processes: usize,
+    ) -> Outcome<FileWriter> {
         let mut command = network.command();
-        self.arguments(&mut command, &network.near, file, filter);
+        let mib = (BUFFER_MIB / processes).max(MIN_BUFFER_MIB);
+        self.arguments(&mut command, &network.near, file, filter, mib);
         let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         let mut writing = FileWriter {
             child,
@@ -53,27 +62,26 @@ impl Peer {
             }
             std::thread::sleep(Duration::from_millis(10));
         }
-        std::thread::sleep(Duration::from_millis(300));
         Ok(writing)
     }
 
-    fn arguments(self, command: &mut Command, near: &str, file: &Path, filter: &str) {
+    fn arguments(self, command: &mut Command, near: &str, file: &Path, filter: &str, mib: usize) {
         let filter = Some(filter).filter(|filter| !filter.is_empty());
         match self {
             Self::Tcpdump => {
-                let kib = (BUFFER_MIB * 1024).to_string();
+                let kib = (mib * 1024).to_string();
                 command.args(["tcpdump", "-Z", "root", "-n", "-i", near, "-B", &kib, "-w"]);
                 command.arg(file).args(filter);
             }
             Self::Dumpcap => {
-                let mib = BUFFER_MIB.to_string();
+                let mib = mib.to_string();
                 command.args(["dumpcap", "-q", "-i", near, "-B", &mib, "-w"]);
                 command
                     .arg(file)
                     .args(filter.iter().flat_map(|filter| ["-f", filter]));
             }
             Self::Netsniff => {
-                let size = format!("{BUFFER_MIB}MiB");
+                let size = format!("{mib}MiB");
                 command.args(["netsniff-ng", "--in", near, "--ring-size", &size, "-s", "--out"]);
                 command.arg(file).args(filter);
             }

@@ -55,13 +55,14 @@ impl Conditions {
     /// The sentence above the table.
     fn text(&self, arguments: &Arguments) -> String {
         format!(
-            "Linux {}, {} cores, load {} before it began; {}. Medians of {} interleaved rounds of {} s.",
+            "Linux {}, {} cores, load {} before it began; {}. Medians of {} interleaved rounds of {} s, files in {}.",
             self.kernel,
             self.cores,
             self.load,
             self.tools.join("; "),
             arguments.rounds,
-            arguments.seconds
+            arguments.seconds,
+            arguments.directory.display()
         )
     }
 

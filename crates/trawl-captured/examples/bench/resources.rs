@@ -26,7 +26,7 @@ pub struct Demand {
 }
 
 pub fn run(arguments: &Arguments) -> Outcome<Vec<Demand>> {
-    let network = BenchNetwork::new(1)?;
+    let network = BenchNetwork::new(1, &arguments.directory)?;
     let mut demands = vec![];
     let rates = arguments.rate.map_or_else(|| RATES.to_vec(), |rate| vec![rate]);
     for bytes in arguments.sizes.clone().unwrap_or_else(|| vec![512, 1500]) {

@@ -18,7 +18,7 @@ pub struct Run {
     /// Frames in the file, or the mean over all files, or the count of the daemon. A needle counts for all frames up to the next.
     pub received: u64,
     pub sending_seconds: f64,
-    /// From the first frame until the receiver was idle.
+    /// Those, and the CPU time that the receiver needed afterwards.
     pub seconds: f64,
     /// CPU time of all processes of the receiver.
     pub process_ns: u64,
