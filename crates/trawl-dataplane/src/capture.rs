@@ -3,6 +3,7 @@
 
 pub(crate) mod loss_samples;
 pub(crate) mod output_file;
+mod preallocation;
 pub(crate) mod recent_frames;
 pub(crate) mod sink;
 pub(crate) mod statistics;

@@ -226,7 +226,7 @@ impl Engine {
         captures.lock().insert(id, Arc::clone(window));
         let running = Arc::clone(&captures);
         let started = writer::start(WriterConfig {
-            output: OutputFile::new(file, spec.checksum),
+            output: OutputFile::new(file, spec.checksum, spec.max_size),
             header: spec.file_header(),
             measured: self.measured,
             window: Arc::clone(window),

@@ -17,6 +17,7 @@ mod leftover_settings;
 mod memory;
 mod modes;
 mod packets;
+mod preallocation;
 mod privileges;
 mod queue_matrix;
 mod queues;

@@ -6,8 +6,11 @@ use std::io::{self, ErrorKind, IoSlice, Write};
 use trawl_control::checksum::Hasher;
 use trawl_control::{Checksum, ChecksumAlgorithm};
 
+use super::preallocation::Preallocation;
+
 pub(crate) struct OutputFile {
     file: File,
+    space: Preallocation,
     checksum: Hasher,
     /// Bytes that were written successfully.
     written: u64,
@@ -15,10 +18,11 @@ pub(crate) struct OutputFile {
 }
 
 impl OutputFile {
-    /// Wraps an empty file.
-    pub fn new(file: File, checksum: ChecksumAlgorithm) -> Self {
+    /// Wraps an empty file that will get at most `max_size` bytes.
+    pub fn new(file: File, checksum: ChecksumAlgorithm, max_size: u64) -> Self {
         Self {
             file,
+            space: Preallocation::new(max_size),
             checksum: Hasher::new(checksum),
             written: 0,
             failure: None,
@@ -57,6 +61,7 @@ impl OutputFile {
             checksum.update(slice);
         }
         let length: usize = slices.iter().map(|s| s.len()).sum();
+        self.space.extend(&self.file, self.written + length as u64);
         if let Err(e) = write_all(&mut self.file, &mut slices) {
             self.fail(format!(
                 "writing the output failed after {} bytes: {e}",
@@ -70,8 +75,9 @@ impl OutputFile {
         true
     }
 
-    /// The checksum of the file.
+    /// Frees unused space. Returns the checksum of the file.
     pub fn finish(self) -> Checksum {
+        self.space.release(&self.file, self.written);
         self.checksum.finish()
     }
 }
@@ -129,7 +135,7 @@ mod tests {
     #[test]
     fn checksum_is_that_of_the_file_however_its_blocks_were_split() {
         let file = tempfile::tempfile().unwrap();
-        let mut output = OutputFile::new(file.try_clone().unwrap(), ChecksumAlgorithm::Crc32);
+        let mut output = OutputFile::new(file.try_clone().unwrap(), ChecksumAlgorithm::Crc32, u64::MAX);
         assert!(output.append(&[1; 5000]));
         let many: Vec<_> = (0..3000u32)
             .map(|n| n.to_le_bytes().repeat(n as usize % 7))
@@ -145,7 +151,7 @@ mod tests {
     #[test]
     fn failed_writes_are_not_in_the_checksum() {
         let full = File::options().write(true).open("/dev/full").unwrap();
-        let mut output = OutputFile::new(full, ChecksumAlgorithm::Crc32);
+        let mut output = OutputFile::new(full, ChecksumAlgorithm::Crc32, u64::MAX);
         assert!(!output.append(b"no room for this"));
         assert!(output.failure().unwrap().contains("after 0 bytes"));
         assert!(!output.append(b"nor for more"));

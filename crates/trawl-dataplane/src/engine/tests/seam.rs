@@ -101,7 +101,7 @@ impl Harness {
             nic: false,
         };
         let out = writer::start(WriterConfig {
-            output: OutputFile::new(file.try_clone().unwrap(), ChecksumAlgorithm::Crc32),
+            output: OutputFile::new(file.try_clone().unwrap(), ChecksumAlgorithm::Crc32, u64::MAX),
             header: spec("").file_header(),
             measured,
             window: Arc::clone(&window),
