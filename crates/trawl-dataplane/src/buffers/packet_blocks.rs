@@ -6,13 +6,17 @@ use std::ops::Range;
 use trawl_pcapng::write;
 
 use super::merge::Run;
-use crate::ring::memory::{FrameMemory, HeldBuffer};
+use crate::ring::memory::{FrameMemory, HeldBuffer, prefetch};
 use crate::ring::queue::Frame;
 
 /// Number of bytes after which blocks are passed to the writer.
 pub(crate) const FULL_BYTES: usize = 256 << 10;
 /// Number of held buffers after which they are too.
 const FULL_HELD: usize = 1024;
+/// Held buffers that are prefetched ahead of the one that is copied. The CPU does not foresee them, as they have gaps between
+/// them.
+const PREFETCH_DISTANCE: usize = 2;
+const CACHE_LINE: usize = 64;
 
 /// Totals of the packets in a file or in a part of it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -160,27 +164,31 @@ impl PacketBlocks {
         }
     }
 
-    /// Number of slices that [`PacketBlocks::parts`] returns for these packets.
-    pub fn part_count(&self, packets: &Range<usize>) -> usize {
-        1 + 2 * (self.end_of(packets.end).held - self.end_of(packets.start).held) as usize
+    /// The blocks of these packets, when none of them is held.
+    pub fn contiguous(&self, packets: &Range<usize>) -> Option<&[u8]> {
+        let (start, end) = (self.end_of(packets.start), self.end_of(packets.end));
+        (start.held == end.held).then(|| &self.bytes[start.bytes as usize..end.bytes as usize])
     }
 
-    /// All parts of these packets in the order of the file.
-    pub fn parts(&self, packets: &Range<usize>) -> impl Iterator<Item = &[u8]> {
+    /// Appends the blocks of these packets to `out`.
+    pub fn gather(&self, packets: &Range<usize>, out: &mut Vec<u8>) {
         let (start, end) = (self.end_of(packets.start), self.end_of(packets.end));
-        let held = start.held as usize..end.held as usize;
-        let offsets = &self.held_offsets[held.clone()];
-        let rest = offsets.last().copied().unwrap_or(start.bytes);
-        let mut from = start.bytes;
-        let held = self.held[held]
-            .iter()
-            .zip(offsets)
-            .flat_map(move |(held, offset)| {
-                let block = &self.bytes[from as usize..*offset as usize];
-                from = *offset;
-                [block, self.memory.as_ref().map_or(&[][..], |m| m.bytes(held))]
-            });
-        held.chain(std::iter::once(&self.bytes[rest as usize..end.bytes as usize]))
+        let mut from = start.bytes as usize;
+        for index in start.held as usize..end.held as usize {
+            let ahead = self.held_bytes(index + PREFETCH_DISTANCE);
+            ahead.chunks(CACHE_LINE).for_each(|line| prefetch(line.as_ptr()));
+            let offset = self.held_offsets[index] as usize;
+            out.extend_from_slice(&self.bytes[from..offset]);
+            out.extend_from_slice(self.held_bytes(index));
+            from = offset;
+        }
+        out.extend_from_slice(&self.bytes[from..end.bytes as usize]);
+    }
+
+    /// The bytes of a held buffer. Empty behind the last one.
+    fn held_bytes(&self, index: usize) -> &[u8] {
+        let held = self.memory.as_ref().zip(self.held.get(index));
+        held.map_or(&[], |(memory, held)| memory.bytes(held))
     }
 }
 

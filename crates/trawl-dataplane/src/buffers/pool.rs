@@ -5,11 +5,12 @@ use std::sync::mpsc::Sender;
 
 use super::batch::Batch;
 use super::lent::Lent;
-use super::packet_blocks::PacketBlocks;
+use super::packet_blocks::{FULL_BYTES, PacketBlocks};
 use crate::ring::memory::{FrameMemory, HeldBuffer};
 
-/// Empty buffers that a receive thread keeps for reuse. More than a fast writer has in use.
-const MAX_SPARE: usize = 12;
+/// Empty buffers that a receive thread keeps for reuse. As many as a writer that is behind has in use: new ones cost
+/// page faults when there is least time for them.
+const MAX_SPARE: usize = MAX_PENDING_BYTES / FULL_BYTES;
 /// The same for all receive threads of an interface together.
 const MAX_SPARE_OF_ALL: usize = 64;
 

@@ -1,7 +1,7 @@
 //! Writes a capture file and computes its checksum in one pass.
 
 use std::fs::File;
-use std::io::{self, ErrorKind, IoSlice, Write};
+use std::io::Write;
 
 use trawl_control::checksum::Hasher;
 use trawl_control::{Checksum, ChecksumAlgorithm};
@@ -46,23 +46,15 @@ impl OutputFile {
 
     /// Appends whole blocks. Writes nothing after a failure: the file never ends inside a block.
     pub fn append(&mut self, bytes: &[u8]) -> bool {
-        self.append_parts(std::iter::once(bytes))
-    }
-
-    /// Like [`OutputFile::append`], for blocks in several parts.
-    pub fn append_parts<'a>(&mut self, parts: impl Iterator<Item = &'a [u8]>) -> bool {
         if self.failure.is_some() {
             return false;
         }
-        let mut slices: Vec<_> = parts.map(IoSlice::new).collect();
-        // Bytes that cannot be written must not be in the checksum.
+        let length = self.written + bytes.len() as u64;
+        self.space.extend(&self.file, length);
+        // Before the write, which pushes the bytes out of the CPU's cache. They count only when it succeeds.
         let mut checksum = self.checksum.clone();
-        for slice in &slices {
-            checksum.update(slice);
-        }
-        let length: usize = slices.iter().map(|s| s.len()).sum();
-        self.space.extend(&self.file, self.written + length as u64);
-        if let Err(e) = write_all(&mut self.file, &mut slices) {
+        checksum.update(bytes);
+        if let Err(e) = self.file.write_all(bytes) {
             self.fail(format!(
                 "writing the output failed after {} bytes: {e}",
                 self.written
@@ -71,7 +63,7 @@ impl OutputFile {
             return false;
         }
         self.checksum = checksum;
-        self.written += length as u64;
+        self.written = length;
         true
     }
 
@@ -82,55 +74,10 @@ impl OutputFile {
     }
 }
 
-fn write_all(file: &mut impl Write, mut slices: &mut [IoSlice<'_>]) -> io::Result<()> {
-    // With empty slices at the front, a write of 0 bytes would look like an error.
-    IoSlice::advance_slices(&mut slices, 0);
-    while !slices.is_empty() {
-        match file.write_vectored(slices) {
-            Ok(0) => return Err(ErrorKind::WriteZero.into()),
-            Ok(written) => IoSlice::advance_slices(&mut slices, written),
-            Err(e) if e.kind() == ErrorKind::Interrupted => {}
-            Err(e) => return Err(e),
-        }
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::os::unix::fs::FileExt;
-
-    /// Accepts 3 bytes per write, and interrupts every other call.
-    #[derive(Default)]
-    struct SlowWriter {
-        taken: Vec<u8>,
-        ready: bool,
-    }
-
-    impl Write for SlowWriter {
-        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            self.ready = !self.ready;
-            if self.ready {
-                return Err(ErrorKind::Interrupted.into());
-            }
-            let some = &bytes[..bytes.len().min(3)];
-            self.taken.extend_from_slice(some);
-            Ok(some.len())
-        }
-
-        fn flush(&mut self) -> io::Result<()> {
-            Ok(())
-        }
-    }
-
-    #[test]
-    fn short_and_interrupted_writes_lose_nothing() {
-        let parts: [&[u8]; 5] = [b"", b"one", b"", b"twenty-two", b""];
-        let mut file = SlowWriter::default();
-        write_all(&mut file, &mut parts.map(IoSlice::new)).unwrap();
-        assert_eq!(file.taken, parts.concat());
-    }
 
     #[test]
     fn checksum_is_that_of_the_file_however_its_blocks_were_split() {
@@ -140,7 +87,7 @@ mod tests {
         let many: Vec<_> = (0..3000u32)
             .map(|n| n.to_le_bytes().repeat(n as usize % 7))
             .collect();
-        assert!(output.append_parts(many.iter().map(Vec::as_slice)));
+        assert!(many.iter().all(|blocks| output.append(blocks)));
         let mut bytes = vec![0; file.metadata().unwrap().len() as usize];
         file.read_exact_at(&mut bytes, 0).unwrap();
         assert_eq!(bytes, [vec![1; 5000], many.concat()].concat());

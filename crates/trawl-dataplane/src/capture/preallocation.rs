@@ -1,4 +1,4 @@
-//! Allocates the disk space of a capture file ahead of its writes, which then cost a quarter less on ext4.
+//! Allocates the disk space of a capture file ahead of its writes, which then cost up to a quarter less on ext4.
 //!
 //! The writer does it itself: the kernel locks the file for it as for a write, so that another thread would not work in
 //! parallel.

@@ -88,11 +88,6 @@ fn give_up_capabilities() {
     let _ = rustix::thread::set_capabilities(None, sets);
 }
 
-/// Average length from which on parts are written from where they are, which is from 1 KiB of each held packet on.
-/// Shorter ones are gathered first: a copy costs less than an `iovec` in the kernel, and releases the buffers before
-/// the write.
-const WORTH_A_PART: usize = 512;
-
 type PacketSlice = Slice<Lent<PacketBlocks>>;
 
 struct Writer {
@@ -163,12 +158,12 @@ impl Writer {
             length += slice.run.length(&slice.packets);
             slices.push(slice);
             if length >= FULL_BYTES {
-                self.write(std::mem::take(&mut slices), length);
+                self.write(std::mem::take(&mut slices));
                 length = 0;
             }
         }
         if length > 0 {
-            self.write(slices, length);
+            self.write(slices);
         }
     }
 
@@ -188,18 +183,21 @@ impl Writer {
         self.beyond_limit += (end - packets.end) as u64;
     }
 
-    fn write(&mut self, slices: Vec<PacketSlice>, length: usize) {
+    fn write(&mut self, slices: Vec<PacketSlice>) {
         let mut summary = PacketSummary::default();
         for slice in &slices {
             summary.add(slice.run.summary(&slice.packets));
         }
-        let part_counts = slices.iter().map(|s| s.run.part_count(&s.packets));
-        let parts = slices.iter().flat_map(|s| s.run.parts(&s.packets));
-        let good = if length >= WORTH_A_PART * part_counts.sum::<usize>() {
-            self.output.append_parts(parts)
+        let good = if let [only] = &slices[..]
+            && let Some(blocks) = only.run.contiguous(&only.packets)
+        {
+            self.output.append(blocks)
         } else {
+            // Checksum and kernel are so much faster with one piece in the CPU's cache that the copy pays.
             self.gathered.clear();
-            parts.for_each(|part| self.gathered.extend_from_slice(part));
+            for slice in &slices {
+                slice.run.gather(&slice.packets, &mut self.gathered);
+            }
             // Returns the buffers before the write, which takes longer than the copy.
             drop(slices);
             self.output.append(&self.gathered)

@@ -3,6 +3,7 @@
 use std::ptr::NonNull;
 
 use super::program::{self, STAMP_BYTES};
+use crate::ring::memory::prefetch;
 
 /// The mapping. Addresses are offsets, as in descriptors.
 #[derive(Debug)]
@@ -49,14 +50,7 @@ impl UmemRegion {
 
     /// Prefetches the stamp and the beginning of a frame, which share a cache line.
     pub fn prefetch(&self, address: usize) {
-        #[cfg(target_arch = "x86_64")]
-        // SAFETY: a prefetch is a hint without effect on the program, whatever the address.
-        unsafe {
-            use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-            _mm_prefetch::<_MM_HINT_T0>(self.base.as_ptr().wrapping_add(address).cast());
-        }
-        #[cfg(not(target_arch = "x86_64"))]
-        let _ = address;
+        prefetch(self.base.as_ptr().wrapping_add(address));
     }
 
     /// Reads the stamp before a frame. `None` when the XDP program wrote none.
