@@ -28,10 +28,16 @@ start_store() {
   export TRAWL_STORE TRAWL_STORE_ROOT
 }
 
-# load_images DIR [BINARIES]: the programs of a directory, or of a release build.
+# build_programs: all of them, without the many minutes that the optimizations of a release take; prints their directory.
+build_programs() {
+  (cd "$DEV_DIR/.." && cargo build --profile demo --workspace --bins --locked) || return
+  echo "$(target_directory)/demo"
+}
+
+# load_images DIR BINARIES: packs the programs of a directory.
 load_images() {
   IMAGES_DIR=$1
-  "$DEV_DIR/images" --out "$IMAGES_DIR" ${2:+--binaries "$2"} --load "$CONTAINERD_SOCKET" >/dev/null
+  "$DEV_DIR/images" --out "$IMAGES_DIR" --binaries "$2" --load "$CONTAINERD_SOCKET" >/dev/null
 }
 
 # install_trawl [OPTION...]: options of dev/manifests.
