@@ -6,7 +6,7 @@ use std::ops::Range;
 use trawl_pcapng::write;
 
 use super::merge::Run;
-use crate::ring::memory::{FrameMemory, HeldBuffer, prefetch};
+use crate::ring::memory::{CACHE_LINE, FrameMemory, HeldBuffer, prefetch};
 use crate::ring::queue::Frame;
 
 /// Number of bytes after which blocks are passed to the writer.
@@ -16,7 +16,6 @@ const FULL_HELD: usize = 1024;
 /// Held buffers that are prefetched ahead of the one that is copied. The CPU does not foresee them, as they have gaps between
 /// them.
 const PREFETCH_DISTANCE: usize = 2;
-const CACHE_LINE: usize = 64;
 
 /// Totals of the packets in a file or in a part of it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -82,6 +82,9 @@ impl FrameMemory {
     }
 }
 
+/// Bytes that one [`prefetch`] loads.
+pub(crate) const CACHE_LINE: usize = 64;
+
 /// Starts loading the cache line at an address, which need not be valid.
 #[inline]
 pub(crate) fn prefetch(address: *const u8) {

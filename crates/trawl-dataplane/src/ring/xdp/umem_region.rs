@@ -3,7 +3,7 @@
 use std::ptr::NonNull;
 
 use super::program::{self, STAMP_BYTES};
-use crate::ring::memory::prefetch;
+use crate::ring::memory::{CACHE_LINE, prefetch};
 
 /// The mapping. Addresses are offsets, as in descriptors.
 #[derive(Debug)]
@@ -48,9 +48,10 @@ impl UmemRegion {
         unsafe { std::slice::from_raw_parts(self.base.as_ptr().add(address), length) }
     }
 
-    /// Prefetches the stamp and the beginning of a frame, which share a cache line.
+    /// Prefetches the stamp and the headers of a frame. The first cache line ends before the ports.
     pub fn prefetch(&self, address: usize) {
         prefetch(self.base.as_ptr().wrapping_add(address));
+        prefetch(self.base.as_ptr().wrapping_add(address + CACHE_LINE));
     }
 
     /// Reads the stamp before a frame. `None` when the XDP program wrote none.
