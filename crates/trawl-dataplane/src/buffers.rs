@@ -7,3 +7,4 @@ pub(crate) mod merge;
 pub(crate) mod merged_queues;
 pub(crate) mod packet_blocks;
 pub(crate) mod pool;
+pub(crate) mod returns;

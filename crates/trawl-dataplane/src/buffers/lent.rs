@@ -2,10 +2,11 @@
 
 use std::mem::take;
 use std::ops::Deref;
-use std::sync::mpsc::Sender;
+use std::sync::Arc;
 
 use super::merge::Run;
 use super::pool::{Buffers, ReturnedBuffers};
+use super::returns::Returns;
 
 /// Buffers on loan from a receive thread. They return to it when this is dropped: after use, or because the writer or
 /// sender has ended.
@@ -13,12 +14,12 @@ use super::pool::{Buffers, ReturnedBuffers};
 pub(crate) struct Lent<B: Default + Into<Buffers>> {
     buffers: B,
     reader: u64,
-    returns: Sender<ReturnedBuffers>,
+    returns: Arc<Returns>,
 }
 
 impl<B: Default + Into<Buffers>> Lent<B> {
     /// Lends buffers to the capture or feed with this id.
-    pub fn new(buffers: B, reader: u64, returns: Sender<ReturnedBuffers>) -> Self {
+    pub fn new(buffers: B, reader: u64, returns: Arc<Returns>) -> Self {
         Self {
             buffers,
             reader,
@@ -47,8 +48,7 @@ impl<B: Run + Default + Into<Buffers>> Run for Lent<B> {
 
 impl<B: Default + Into<Buffers>> Drop for Lent<B> {
     fn drop(&mut self) {
-        // Fails when the receive thread has ended, and its ring with it.
-        let _ = self.returns.send(ReturnedBuffers {
+        self.returns.send(ReturnedBuffers {
             reader: self.reader,
             buffers: take(&mut self.buffers).into(),
         });

@@ -1,11 +1,12 @@
 //! The buffer pool of a receive thread: empty buffers for captures and feeds to fill, and limits for what they may
 //! hold.
 
-use std::sync::mpsc::Sender;
+use std::sync::Arc;
 
 use super::batch::Batch;
 use super::lent::Lent;
 use super::packet_blocks::{FULL_BYTES, PacketBlocks};
+use super::returns::Returns;
 use crate::ring::memory::{FrameMemory, HeldBuffer};
 
 /// Empty buffers that a receive thread keeps for reuse. As many as a writer that is behind has in use: new ones cost
@@ -62,7 +63,7 @@ pub(crate) struct BufferPool {
     max_spare: usize,
     blocks: Vec<PacketBlocks>,
     batches: Vec<Batch>,
-    returns: Sender<ReturnedBuffers>,
+    pub returns: Arc<Returns>,
 }
 
 impl BufferPool {
@@ -71,7 +72,7 @@ impl BufferPool {
         (number, count): (usize, usize),
         memory: FrameMemory,
         max_held: usize,
-        returns: Sender<ReturnedBuffers>,
+        returns: Arc<Returns>,
     ) -> Self {
         Self {
             queue: number,
@@ -111,7 +112,7 @@ impl BufferPool {
 
     /// Lends filled buffers to the writer or sender of the capture or feed with this id.
     pub fn lend<B: Default + Into<Buffers>>(&self, reader: u64, buffers: B) -> Lent<B> {
-        Lent::new(buffers, reader, self.returns.clone())
+        Lent::new(buffers, reader, Arc::clone(&self.returns))
     }
 
     /// Returns empty blocks for a capture.

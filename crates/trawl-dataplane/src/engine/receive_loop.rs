@@ -18,6 +18,7 @@ use super::history_cursor::HistoryCursor;
 use super::totals::QueueTotals;
 use super::traffic_sample::TrafficSampler;
 use crate::buffers::pool::{BufferPool, Buffers, ReturnedBuffers};
+use crate::buffers::returns::Returns;
 use crate::capture::loss_samples::LossSamples;
 use crate::capture::sink::CaptureSink;
 use crate::capture::window::Window;
@@ -78,11 +79,11 @@ impl<Q: Queue> ReceiveLoop<Q> {
     pub fn new(
         queue: Q,
         commands: Receiver<Command>,
-        (returns, returned): (Sender<ReturnedBuffers>, Receiver<ReturnedBuffers>),
         wake: Arc<OwnedFd>,
         totals: Arc<QueueTotals>,
         position: (usize, usize),
     ) -> Self {
+        let (returns, returned) = Returns::channel(Arc::clone(&wake));
         let losses = totals.report().losses;
         Self {
             pool: BufferPool::new(position, queue.memory(), queue.max_held(), returns),
@@ -160,10 +161,10 @@ impl<Q: Queue> ReceiveLoop<Q> {
 
     /// Receives once, and serves captures and feeds. Returns true when nothing is left to do now.
     pub fn poll_once(&mut self, now: u64) -> bool {
+        self.recycle_returned();
         let arrived = self.receive();
         self.deliver_arrived();
         self.advance_cursors((2 * arrived.frames).max(MIN_CATCH_UP));
-        self.recycle_returned();
         let drained = arrived.frames == 0;
         self.close_due(now, drained);
         self.report_progress(now, drained);
@@ -239,8 +240,9 @@ impl<Q: Queue> ReceiveLoop<Q> {
         }
     }
 
-    /// Recycles buffers that writers and senders returned.
-    fn recycle_returned(&mut self) {
+    /// Recycles buffers that writers and senders returned. Returns whether there were any.
+    fn recycle_returned(&mut self) -> bool {
+        let mut any = false;
         while let Ok(ReturnedBuffers { reader, buffers }) = self.returned.try_recv() {
             match &buffers {
                 Buffers::Blocks(blocks) => {
@@ -256,7 +258,9 @@ impl<Q: Queue> ReceiveLoop<Q> {
             }
             let queue = &mut self.queue;
             self.pool.recycle(buffers, |held| queue.release_held(held));
+            any = true;
         }
+        any
     }
 
     fn sinks(&mut self) -> impl Iterator<Item = &mut CaptureSink> {

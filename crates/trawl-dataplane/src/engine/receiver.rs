@@ -43,7 +43,6 @@ impl ReceiverHandle {
         let receive_loop = ReceiveLoop::new(
             queue,
             inbox,
-            channel(),
             Arc::clone(&wake),
             Arc::clone(&totals),
             (number, count),

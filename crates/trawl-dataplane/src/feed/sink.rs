@@ -122,14 +122,17 @@ impl FeedSink {
 mod tests {
     use std::sync::mpsc::channel;
 
+    use rustix::event::{EventfdFlags, eventfd};
+
     use super::*;
+    use crate::buffers::returns::Returns;
     use crate::ring::memory::FrameMemory;
 
     /// Offers 4 MiB to each queue of a feed whose sender is stuck. Returns the bytes that are kept for it.
     fn backlog(queues: usize) -> usize {
         let feed = Feed::new("stuck".into(), 1);
         let (out, unread) = channel();
-        let (returns, _returned) = channel();
+        let (returns, _returned) = Returns::channel(Arc::new(eventfd(0, EventfdFlags::CLOEXEC).unwrap()));
         let bytes = [0; 1500];
         let frame = Frame {
             bytes: &bytes,
@@ -140,7 +143,7 @@ mod tests {
             hold_state: None,
         };
         for queue in 0..queues {
-            let mut pool = BufferPool::new((queue, queues), FrameMemory::default(), 0, returns.clone());
+            let mut pool = BufferPool::new((queue, queues), FrameMemory::default(), 0, Arc::clone(&returns));
             let mut sink = FeedSink::new(1, Arc::clone(&feed), (queue, out.clone()), &mut pool);
             (0..MAX_PENDING_BYTES / bytes.len()).for_each(|_| sink.offer(&frame, bytes.len(), &mut pool));
             sink.flush(&mut pool);

@@ -184,7 +184,7 @@ impl Opener<'_> {
             .zip(bound)
             .map(|(queue, socket)| {
                 let (counts, clock_offsets) = (Arc::clone(&counts), clock_offsets.clone());
-                XdpQueue::new(queue, socket, &self.layout, counts, clock_offsets)
+                XdpQueue::new(queue, socket, &self.layout, mode, counts, clock_offsets)
             })
             .collect();
         if let Some(first) = queues.first_mut() {

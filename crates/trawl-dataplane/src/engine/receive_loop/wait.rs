@@ -9,23 +9,26 @@ use super::closing::TICK_NS;
 use crate::engine::history_cursor::HistoryCursor;
 use crate::ring::queue::Queue;
 
-/// Poll interval while a writer is behind. The writer has work for longer than that.
-const WRITER_TIMEOUT: Duration = Duration::from_micros(500);
-
 impl<Q: Queue> ReceiveLoop<Q> {
     /// Nanoseconds until a capture must be closed, or until the next tick.
     fn until_due(&self, now: u64) -> u64 {
-        let behind = self.cursors.iter().map(|c| c.captures.next_end_ns());
+        // Those that wait for their writers cannot be closed before they have read their windows.
+        let reading = self.cursors.iter().filter(|c| !c.waits_for_writer());
+        let behind = reading.map(|c| c.captures.next_end_ns());
         let next_end_ns = behind.fold(self.captures.next_end_ns(), u64::min);
         let close_at_ns = next_end_ns.saturating_add(self.queue.visibility_delay_ns());
         close_at_ns.saturating_sub(now).min(TICK_NS)
     }
 
     pub(super) fn wait_for_events(&mut self, now: u64) {
+        if self.cursors.iter().any(HistoryCursor::waits_for_writer) {
+            self.pool.returns.wake_on_next();
+            if self.recycle_returned() {
+                return;
+            }
+        }
         let timeout = if self.queue.polls_driver() {
             Duration::ZERO
-        } else if self.cursors.iter().any(HistoryCursor::waits_for_writer) {
-            WRITER_TIMEOUT
         } else {
             Duration::from_nanos(self.until_due(now))
         };

@@ -73,7 +73,7 @@ impl Harness {
         let queue = WireQueue::new(&wire, FRAMES, budget, max_held);
         let (commands, inbox) = channel();
         let wake = Arc::new(eventfd(0, EventfdFlags::NONBLOCK).unwrap());
-        let mut receive_loop = ReceiveLoop::new(queue, inbox, channel(), wake, Arc::default(), (0, 1));
+        let mut receive_loop = ReceiveLoop::new(queue, inbox, wake, Arc::default(), (0, 1));
         receive_loop.set_max_pending_bytes(max_pending_bytes);
         Self {
             receive_loop,

@@ -8,6 +8,7 @@ use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
+use trawl_control::CaptureMode;
 use xsk_rs::FrameDesc;
 
 use super::clock_offsets::ClockOffsets;
@@ -24,8 +25,6 @@ use crate::ring::queue::{
 };
 use crate::sys::nic_losses::NicLosses;
 
-/// Time per buffer of the reserve at 30 million frames per second: sleeping that long cannot exhaust it.
-const BATCH_DELAY_PER_BUFFER: Duration = Duration::from_nanos(30);
 /// Frames that are prefetched ahead of the visited one: those of a history have left the cache long ago. Behind the
 /// end this reads a stale descriptor, which is harmless.
 const PREFETCH_DISTANCE: u64 = 8;
@@ -68,6 +67,7 @@ pub struct XdpQueue {
     /// Frames without a socket before all queues were open.
     missed_before: u64,
     busy_poll: bool,
+    batch_delay: Duration,
 }
 
 /// Where the monotonic stamps of frames are.
@@ -95,6 +95,7 @@ impl XdpQueue {
         queue: u32,
         bound: BoundSocket,
         layout: &UmemLayout,
+        mode: CaptureMode,
         frame_counters: Arc<FrameCounters>,
         clock_offsets: ClockOffsets,
     ) -> Self {
@@ -130,6 +131,7 @@ impl XdpQueue {
             unserved_queues: 0..0,
             missed_before,
             busy_poll,
+            batch_delay: layout.batch_delay(mode),
         }
     }
 
@@ -421,7 +423,7 @@ impl Queue for XdpQueue {
     }
 
     fn batch_delay(&self) -> Option<Duration> {
-        (!self.busy_poll).then(|| BATCH_DELAY_PER_BUFFER * self.reserve as u32)
+        (!self.busy_poll).then_some(self.batch_delay)
     }
 
     fn polls_driver(&self) -> bool {

@@ -1,5 +1,9 @@
 //! Size and layout of the frame memory (UMEM) of a queue.
 
+use std::time::Duration;
+
+use trawl_control::CaptureMode;
+
 use super::program::STAMP_BYTES;
 
 /// Headroom that the kernel reserves in each buffer (`XDP_PACKET_HEADROOM`).
@@ -28,6 +32,8 @@ const WANTED_RESERVE: usize = 1024;
 const MIN_BUFFERS: usize = 384;
 /// Maximum number of buffers received per call.
 const MAX_BATCH: usize = 2048;
+/// A longer sleep saves little more, and delays feeds.
+const MAX_BATCH_DELAY: Duration = Duration::from_millis(1);
 
 /// The layout of one queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,6 +78,13 @@ impl UmemLayout {
     /// entries that it used for them, so there must be more entries than buffers.
     pub fn fill_entries(&self) -> usize {
         2 * self.reserve
+    }
+
+    /// How long the receive thread can sleep without the reserve running out: a NIC fills up to 30 million buffers a second,
+    /// and a CPU that copies frames up to 4 million.
+    pub fn batch_delay(&self, mode: CaptureMode) -> Duration {
+        let ns_per_buffer = if mode == CaptureMode::ZeroCopy { 30 } else { 250 };
+        Duration::from_nanos(ns_per_buffer * self.reserve as u64).min(MAX_BATCH_DELAY)
     }
 
     /// Total number of buffers.
