@@ -3,12 +3,14 @@
 use std::io;
 use std::mem::{size_of, zeroed};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
 
 /// Frames sent by one system call.
 pub const BATCH: usize = 64;
+/// A veth also says "no room" to frames that are too long for its other end, however often they are sent.
+const MAX_WAIT: Duration = Duration::from_secs(5);
 const PACKET_QDISC_BYPASS: i32 = 20;
 
 /// Kernel index of an interface in the network namespace of the calling thread.
@@ -55,11 +57,13 @@ impl PacketSender {
     /// As [`PacketSender::send`].
     pub fn send_batch(&self, frames: &[&[u8]]) -> io::Result<()> {
         for frames in frames.chunks(BATCH) {
-            let mut rest = frames;
+            let (mut rest, began) = (frames, Instant::now());
             while !rest.is_empty() {
                 match self.send_some(rest) {
                     Ok(sent) => rest = &rest[sent..],
-                    Err(error) if error.raw_os_error() == Some(libc::ENOBUFS) => {
+                    Err(error)
+                        if error.raw_os_error() == Some(libc::ENOBUFS) && began.elapsed() < MAX_WAIT =>
+                    {
                         std::thread::sleep(Duration::from_micros(50));
                     }
                     Err(error) => return Err(error),
