@@ -1,5 +1,6 @@
 //! Outputs on full and on frozen file systems.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -176,4 +177,70 @@ async fn blocked_output_affects_only_its_capture_and_counts_losses() {
         assert!(b.adds_up() && b.lost_writer + b.lost_history > 0, "{b:?}");
         assert!(packets.is_sorted_by(|a, b| number_of(a) < number_of(b)));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_blocked_captures_share_one_memory_limit() {
+    let host = TestHost::new();
+    let disk = Mount::ext4(host.path("disk"));
+    let daemon = host.daemon();
+    let client = host.client();
+    let _attachment = attach(&client, node(NEAR)).await;
+    let mut captures = vec![];
+    for number in 0..32 {
+        let path = disk.0.join(number.to_string());
+        captures.push(start(&client, capture("t", "", 120_000), path).await.unwrap());
+    }
+    let before = status_bytes(daemon.0.id(), "RssAnon");
+    let _frozen = disk.freeze();
+    let large = frame(1, 53, 1400);
+    host.sender(FAR).send_batch(&vec![&large[..]; 7000]).unwrap();
+    wait_for(&client, "all are there", |s| s.counters.packets == 7000).await;
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    let mib = (status_bytes(daemon.0.id(), "RssAnon") - before) >> 20;
+    assert!(mib < 40, "{mib} MiB");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn frames_after_its_window_are_no_loss_of_a_blocked_capture() {
+    for source in both_sources() {
+        let host = TestHost::new();
+        let disk = Mount::ext4(host.path("disk"));
+        let _daemon = host.daemon_with(&["--history", "4Mi"]);
+        let client = host.client();
+        let _attachment = attach(&client, source).await;
+        let stuck = start(&client, capture("t", "", 120_000), disk.0.join("f"))
+            .await
+            .unwrap();
+        let frozen = disk.freeze();
+        let (far, large) = (host.sender(FAR), frame(1, 53, 1400));
+        for batch in 1..=6 {
+            far.send_batch(&vec![&large[..]; 5000]).unwrap();
+            wait_for(&client, "all are there", |s| s.counters.packets == batch * 5000).await;
+            if batch == 3 {
+                stuck.cancel.cancel().unwrap();
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+        }
+        drop(frozen);
+        let balance = stuck.ended().await.0.balance;
+        assert!(balance.seen == 15_000 && balance.lost_history > 0, "{balance:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn small_disk_is_not_allocated_ahead() {
+    let host = TestHost::new();
+    let disk = Mount::ext4(host.path("disk"));
+    let _daemon = host.daemon();
+    let client = host.client();
+    let _attachment = attach(&client, mirror(NEAR)).await;
+    let running = start(&client, capture("t", "", 120_000), disk.0.join("f"))
+        .await
+        .unwrap();
+    let large = frame(1, 53, 1500);
+    host.sender(FAR).send_batch(&vec![&large[..]; 3600]).unwrap();
+    let file = || running.path.metadata().unwrap();
+    wait_until("the packets are written", || file().len() > 5 << 20);
+    assert!(file().blocks() * 512 < 6 << 20);
 }

@@ -17,6 +17,8 @@ const MAX_SPARE_OF_ALL: usize = 64;
 
 /// Limit for copied bytes on their way to the writer of one capture, for all receive threads together.
 const MAX_PENDING_BYTES: usize = 8 << 20;
+/// Readers that get all of it. More share what these would have, so that a stalled disk cannot exhaust the memory.
+const FULL_SHARES: usize = 2;
 /// A quota from this size on keeps a writer busy while it waits for more buffers.
 const LARGE_QUOTA: usize = 2048;
 
@@ -55,6 +57,8 @@ pub(crate) struct BufferPool {
     pub memory: FrameMemory,
     /// Limit for copied bytes on their way from this thread to the writer of one capture.
     pub max_pending_bytes: usize,
+    /// That limit while there are few readers.
+    pub full_share: usize,
     /// Receive buffers that are held now.
     pub held: usize,
     max_held: usize,
@@ -79,6 +83,7 @@ impl BufferPool {
             queue_option: (count > 1).then_some(number as u32),
             memory,
             max_pending_bytes: MAX_PENDING_BYTES / count,
+            full_share: MAX_PENDING_BYTES / count,
             held: 0,
             max_held,
             quota: max_held,
@@ -92,6 +97,7 @@ impl BufferPool {
     /// Gives each reader an equal quota, so that a slow one cannot exhaust the pool.
     pub fn divide_among(&mut self, readers: usize) {
         self.quota = self.max_held / readers.max(1);
+        self.max_pending_bytes = self.full_share * FULL_SHARES / readers.max(FULL_SHARES);
     }
 
     /// Whether a reader that holds `own` buffers can hold `more`.

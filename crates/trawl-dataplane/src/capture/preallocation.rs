@@ -7,8 +7,10 @@ use std::fs::File;
 
 use rustix::fs::{FallocateFlags, fallocate, fstatfs};
 
-/// Bytes that are allocated at a time. Few, because other captures cannot use them on a nearly full disk.
+/// Bytes that are allocated at a time.
 const STEP: u64 = 4 << 20;
+/// With less free space nothing is allocated ahead, because other captures may need it.
+const MIN_FREE: u64 = 1 << 30;
 
 /// The space of a file beyond its end. It does not count for the size, so the file is valid whenever the process is killed.
 pub(super) struct Preallocation {
@@ -33,8 +35,9 @@ impl Preallocation {
         }
         let start = self.end;
         self.end = length.next_multiple_of(STEP).min(self.limit);
-        // An error is left to the writes: the file system may not support this, or have room for less than a step.
-        if is_in_memory(file) || fallocate(file, FallocateFlags::KEEP_SIZE, start, self.end - start).is_err()
+        // An error is left to the writes: the file system may not support this.
+        if !is_worthwhile(file)
+            || fallocate(file, FallocateFlags::KEEP_SIZE, start, self.end - start).is_err()
         {
             self.limit = 0;
         }
@@ -48,7 +51,10 @@ impl Preallocation {
     }
 }
 
-/// Whether a file is on a tmpfs, where allocating ahead costs more than it saves.
-fn is_in_memory(file: &File) -> bool {
-    fstatfs(file).is_ok_and(|system| system.f_type == libc::TMPFS_MAGIC)
+/// Whether the file system has room, and is no tmpfs, where allocating ahead costs more than it saves.
+fn is_worthwhile(file: &File) -> bool {
+    fstatfs(file).is_ok_and(|system| {
+        system.f_type != libc::TMPFS_MAGIC
+            && system.f_bavail.saturating_mul(system.f_bsize as u64) >= MIN_FREE
+    })
 }

@@ -158,7 +158,8 @@ impl CaptureSink {
             return self.close(before);
         }
         let kept = self.window.kept(length);
-        if self.blocks.is_full() {
+        // With a small limit, one half is filled while the other is written.
+        if self.blocks.is_full() || self.blocks.bytes.len() >= pool.max_pending_bytes / 2 {
             self.flush(pool);
         }
         let parts = 1 + frame.more.len();

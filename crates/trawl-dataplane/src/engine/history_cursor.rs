@@ -18,6 +18,8 @@ pub(crate) struct HistoryCursor {
     waits_for_writer: bool,
     /// While it is paused: the writer must go on once the history begins with this frame.
     hurry_at: Option<u64>,
+    /// Number of the first frame behind its window, once that has arrived.
+    window_end: Option<u64>,
     /// Stamp of the last frame that it has read.
     pub reached_ns: u64,
 }
@@ -32,6 +34,7 @@ impl HistoryCursor {
             entered_window: false,
             waits_for_writer: false,
             hurry_at: None,
+            window_end: None,
             reached_ns: 0,
         }
     }
@@ -53,6 +56,10 @@ impl HistoryCursor {
         let Some(start_ns) = sink.window.start_ns() else {
             return;
         };
+        let end_ns = sink.window.end_ns();
+        if self.window_end.is_none() && queue.newest_ns() >= Some(end_ns) {
+            self.window_end = Some(queue.seek(end_ns).number);
+        }
         self.waits_for_writer &= !sink.has_room(pool);
         self.captures.close_until(start_ns);
         if self.waits_for_writer || self.captures.sinks().all(|sink| sink.is_closed()) {
@@ -68,7 +75,7 @@ impl HistoryCursor {
             }
             index += 1;
         });
-        self.captures.overrun(visited.overrun);
+        self.count_lost(from, from + visited.overrun);
         if let Some((filter, sink, index)) = self.captures.take_blocked() {
             self.captures.add(filter, sink);
             (self.waits_for_writer, self.hurry_at) = (true, None);
@@ -84,8 +91,14 @@ impl HistoryCursor {
     /// Skips all frames up to the end and counts them as lost.
     pub fn skip_to(&mut self, end: Position) {
         if self.entered_window {
-            self.captures.overrun(end.number.saturating_sub(self.at.number));
+            self.count_lost(self.at.number, end.number);
         }
+    }
+
+    /// Counts the frames between two numbers as lost, as far as they belong to the window.
+    fn count_lost(&mut self, from: u64, until: u64) {
+        let until = until.min(self.window_end.unwrap_or(u64::MAX));
+        self.captures.overrun(until.saturating_sub(from));
     }
 
     /// Whether it has reached this position.

@@ -107,7 +107,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
 
     #[cfg(test)]
     pub fn set_max_pending_bytes(&mut self, bytes: usize) {
-        self.pool.max_pending_bytes = bytes;
+        self.pool.full_share = bytes;
     }
 
     #[cfg(test)]
