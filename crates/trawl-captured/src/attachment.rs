@@ -42,7 +42,7 @@ pub(crate) struct Attachment {
     pub opened_at_ns: u64,
     /// How often the interface was reopened before this opening.
     rebinds: u32,
-    totals: Totals,
+    totals: Mutex<Totals>,
     state: Mutex<State>,
     /// Read while a capture or feed is started, written while the rings are closed and opened again.
     rings: Arc<RwLock<()>>,
@@ -113,18 +113,16 @@ impl Attachment {
         // Read before the rings are opened: what changes meanwhile is noticed by the first check.
         let mut state = open::interface_state(&name)?;
         let opened = open::interface(&source, &name, &ring, predecessor.losing)?;
-        let (opened_at_ns, is_mirror) = (clock::realtime_ns(), matches!(source, Source::MirrorInterface(_)));
-        // The rings of a node interface also get sent frames, and none that an XDP program takes.
-        let arrived = interface_packets(&name).filter(|_| is_mirror);
-        let before_rings = arrived.map(|all| all.saturating_sub(opened.engine.counters().packets));
-        let mut totals = Totals::new(opened_at_ns, state.index, before_rings);
+        let opened_at_ns = clock::realtime_ns();
+        let mut totals = Totals::new(opened_at_ns, state.index);
+        totals.align(interface_packets(&name), opened.engine.counters());
         if let Some((former, counters)) = predecessor.totals {
             totals = totals.after(former, counters);
         }
         state.xdp_program = open::interface_state(&name)?.xdp_program;
         let interface = OpenedInterface {
             state,
-            is_mirror,
+            is_mirror: matches!(source, Source::MirrorInterface(_)),
             uses_af_xdp: opened.engine.mode() != CaptureMode::AfPacket,
         };
         let attachment = Self {
@@ -138,7 +136,7 @@ impl Attachment {
             opened_at: Instant::now(),
             opened_at_ns,
             rebinds: predecessor.rebinds,
-            totals,
+            totals: Mutex::new(totals),
             state: Mutex::default(),
             rings: Arc::default(),
             stalls: Mutex::default(),
@@ -171,7 +169,7 @@ impl Attachment {
         let state = self.state.lock();
         let (link_up, problem, closed) = (state.link_up, state.problem.clone(), state.closed.is_some());
         drop(state);
-        let counters = self.engine.counters();
+        let (counters, totals) = (self.engine.counters(), *self.totals.lock());
         let with_rebinds = |queue: QueueStatus| QueueStatus {
             rebinds: queue.rebinds + self.rebinds,
             ..queue
@@ -184,9 +182,9 @@ impl Attachment {
             mode_proved: counters.packets > 0,
             mode_refusals: self.engine.mode_refusals().to_vec(),
             link_up,
-            attached_at_ns: self.totals.since_ns,
+            attached_at_ns: totals.since_ns,
             last_packet_ns: self.engine.last_packet_ns(),
-            counters: self.totals.with(counters),
+            counters: totals.with(counters),
             active_captures: self.engine.active_captures(),
             problem: problem.or_else(|| self.engine.problem()),
             closed,

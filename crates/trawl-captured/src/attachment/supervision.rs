@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use trawl_dataplane::clock;
 use trawl_dataplane::sys::interface_state;
 
 use super::backoff::MAX_DELAY;
@@ -71,6 +72,7 @@ impl Attachment {
             (action, suspicion) = self.check_rings(foreign.is_some());
         }
         if action == Action::Keep && suspicion.is_none() {
+            self.align_node_totals();
             action = self.check_mode();
         }
         let name = &self.name;
@@ -144,6 +146,16 @@ impl Attachment {
         }
     }
 
+    /// The rings of a node interface also count sent and merged frames, so its counts drift apart while they receive.
+    fn align_node_totals(&self) {
+        let second_ago = clock::realtime_ns().saturating_sub(1_000_000_000);
+        if !self.opened.is_mirror && self.engine.last_packet_ns() > Some(second_ago) {
+            self.totals
+                .lock()
+                .align(interface_packets(&self.name), self.engine.counters());
+        }
+    }
+
     /// Whether a capture or feed runs, which closing the rings would end.
     fn is_used(&self) -> bool {
         self.engine.active_captures() > 0 || !self.engine.feeds().is_empty()
@@ -192,7 +204,7 @@ impl Attachment {
         let predecessor = Predecessor {
             lease: Arc::clone(&self.lease),
             rebinds: self.rebinds + 1,
-            totals: Some((self.totals, self.engine.counters())),
+            totals: Some((*self.totals.lock(), self.engine.counters())),
             mode_review: *self.mode_review.lock(),
             losing,
         };

@@ -11,12 +11,12 @@ pub(super) struct Totals {
     index: u32,
     /// Counted by former rings, or missed by all.
     before: Counters,
-    /// The interface's own count of frames when the present rings were opened, if they should receive all of them.
-    interface_packets: Option<u64>,
+    /// The interface's own count of frames, less those that the present rings had counted at that time.
+    offset: Option<i64>,
 }
 
 impl Totals {
-    pub fn new(since_ns: u64, index: u32, interface_packets: Option<u64>) -> Self {
+    pub fn new(since_ns: u64, index: u32) -> Self {
         let before = Counters {
             dropped_ring: Some(0),
             dropped_nic: Some(0),
@@ -26,8 +26,14 @@ impl Totals {
             since_ns,
             index,
             before,
-            interface_packets,
+            offset: None,
         }
+    }
+
+    /// Notes what the interface and its rings have counted at one time. Missed frames are counted from then on.
+    pub fn align(&mut self, interface_packets: Option<u64>, rings: Counters) {
+        let counted = rings.packets + rings.dropped_ring.unwrap_or(0);
+        self.offset = interface_packets.map(|all| all.wrapping_sub(counted).cast_signed());
     }
 
     /// Continues the totals of closed rings with these last counters, if they were of the same interface. Frames that the
@@ -36,8 +42,10 @@ impl Totals {
         if former.index != self.index {
             return self;
         }
-        if let (Some(then), Some(now)) = (former.interface_packets, self.interface_packets) {
-            let missed = now.saturating_sub(then + rings.packets);
+        if let (Some(then), Some(now)) = (former.offset, self.offset) {
+            let missed = u64::try_from(now - then)
+                .unwrap_or(0)
+                .saturating_sub(rings.packets);
             rings.dropped_ring = rings.dropped_ring.map(|counted| counted.max(missed));
         }
         // An interface that is away has no counters to read, which must not leave all later ones unknown.
@@ -74,12 +82,18 @@ mod tests {
         }
     }
 
+    fn opened(since_ns: u64, index: u32, interface_packets: Option<u64>) -> Totals {
+        let mut totals = Totals::new(since_ns, index);
+        totals.align(interface_packets, Counters::default());
+        totals
+    }
+
     #[test]
     fn frames_that_no_ring_counted_are_lost() {
-        let first = Totals::new(1, 7, Some(1000));
+        let first = opened(1, 7, Some(1000));
         // The last two: the interface's counter was reset, or cannot be read.
         for (interface_packets, lost) in [(Some(1100), 10), (Some(1150), 60), (Some(3), 10), (None, 10)] {
-            let second = Totals::new(2, 7, interface_packets).after(first, counters(90, 10));
+            let second = opened(2, 7, interface_packets).after(first, counters(90, 10));
             assert_eq!(
                 (second.since_ns, second.with(counters(5, 0))),
                 (1, counters(95, lost))
@@ -89,7 +103,7 @@ mod tests {
 
     #[test]
     fn another_interface_of_the_name_counts_from_zero() {
-        let second = Totals::new(2, 8, Some(5000)).after(Totals::new(1, 7, Some(0)), counters(90, 10));
+        let second = opened(2, 8, Some(5000)).after(opened(1, 7, Some(0)), counters(90, 10));
         assert_eq!(
             (second.since_ns, second.with(counters(5, 0))),
             (2, counters(5, 0))

@@ -13,6 +13,7 @@ mod descriptors;
 mod duplicates;
 mod feeds;
 mod hardening;
+mod hidden_losses;
 mod leftover_settings;
 mod memory;
 mod modes;

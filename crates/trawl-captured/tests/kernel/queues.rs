@@ -146,6 +146,8 @@ async fn the_whole_history_of_uneven_queues_is_captured_in_order() {
         host.namespace.spawn(|| send_unevenly(FRAMES)).join().unwrap();
         let arrived = |s: &AttachmentStatus| s.counters.packets == u64::from(FRAMES);
         wait_for(&client, "all packets have arrived", arrived).await;
+        // Beside traffic the oldest packets are left out.
+        tokio::time::sleep(Duration::from_millis(100)).await;
         // Each may hold half of what one alone may hold.
         let mut captures = Vec::new();
         for number in 0..2 {

@@ -7,6 +7,9 @@ use crate::buffers::pool::BufferPool;
 use crate::capture::sink::CaptureSink;
 use crate::ring::queue::{Position, Queue};
 
+/// Time that a capture may need until it reads the history of all queues.
+const START_NS: u64 = 50_000_000;
+
 /// A capture that reads the history: it started in the past, or its writer was slow.
 pub(crate) struct HistoryCursor {
     /// The capture alone.
@@ -56,6 +59,10 @@ impl HistoryCursor {
         let Some(start_ns) = sink.window.start_ns() else {
             return;
         };
+        // Another queue may have moved the start. Frames before it are no loss when they are recycled.
+        if !self.entered_window && queue.history().complete_from_ns <= start_ns {
+            self.at = queue.seek(start_ns);
+        }
         let end_ns = sink.window.end_ns();
         if self.window_end.is_none() && queue.newest_ns() >= Some(end_ns) {
             self.window_end = Some(queue.seek(end_ns).number);
@@ -134,6 +141,23 @@ impl HistoryCursor {
     pub fn has_entered_window(&self) -> bool {
         self.entered_window
     }
+}
+
+/// The earliest time at which a capture that starts `now` can begin without gaps. Leaves out the oldest frames, up to a
+/// quarter of the history, when the present traffic would recycle them before they are read.
+pub(super) fn readable_from_ns(queue: &mut impl Queue, now: u64) -> u64 {
+    let (history, end) = (queue.history(), queue.end().number);
+    let oldest = end - history.packets;
+    let recent = end - queue.seek(now.saturating_sub(START_NS)).number;
+    let margin = recent.min(history.packets / 4);
+    let mut from_ns = history.complete_from_ns;
+    if oldest > 0 && margin > 0 {
+        let number = oldest + margin;
+        queue.visit(&mut Position { number, hint: 0 }, 1, &mut |frame| {
+            from_ns = from_ns.max(frame.stamp_ns);
+        });
+    }
+    from_ns
 }
 
 /// Number of the first frame in the history at which the writer of a cursor that is paused at frame `next` must go on.

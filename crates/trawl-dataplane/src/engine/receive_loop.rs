@@ -14,7 +14,7 @@ use std::time::Duration;
 use trawl_filter::Filter;
 
 use super::capture_set::CaptureSet;
-use super::history_cursor::HistoryCursor;
+use super::history_cursor::{HistoryCursor, readable_from_ns};
 use super::totals::QueueTotals;
 use super::traffic_sample::TrafficSampler;
 use crate::buffers::pool::{BufferPool, Buffers, ReturnedBuffers};
@@ -33,7 +33,7 @@ use crate::{clock, cpu};
 const MIN_CATCH_UP: u64 = 512;
 
 pub(crate) enum Command {
-    /// Starts a capture. The reply is the time since when the history is complete.
+    /// Starts a capture. The reply is the time from which on it gets every frame of this queue.
     Capture(Box<CaptureStart>, SyncSender<u64>),
     /// Starts a feed with this id, whose sender knows this queue by the number.
     Feed(u64, Arc<Feed>, (usize, BatchSender)),
@@ -280,10 +280,13 @@ impl<Q: Queue> ReceiveLoop<Q> {
                 if start.drop_duplicates {
                     sink.drop_duplicates(&self.pool);
                 }
-                let at = self.queue.seek(start.from_ns);
+                let from_ns = start
+                    .from_ns
+                    .max(readable_from_ns(&mut self.queue, self.latest_clock_ns));
+                let at = self.queue.seek(from_ns);
                 self.cursors.push(HistoryCursor::new(start.filter, sink, at));
                 self.divide_pool();
-                let _ = reply.send(self.queue.history().complete_from_ns);
+                let _ = reply.send(from_ns);
             }
             Command::Feed(id, feed, out) => {
                 self.feeds.push(FeedSink::new(id, feed, out, &mut self.pool));

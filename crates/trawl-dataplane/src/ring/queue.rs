@@ -183,6 +183,12 @@ pub trait Queue: Send + 'static {
     /// The error of the system.
     fn losses(&mut self) -> io::Result<Losses>;
 
+    /// False once the interface has left the network namespace. The ring then receives and counts nothing, even after the
+    /// interface has returned.
+    fn is_bound(&self) -> bool {
+        true
+    }
+
     /// A descriptor that becomes readable when frames arrive.
     fn poll_fd(&self) -> BorrowedFd<'_>;
 

@@ -71,7 +71,7 @@ pub fn open(interface: &NodeInterface, options: &RingOptions) -> Result<OpenRing
     let link = find_link(&interface.name)?;
     let selection = FrameSelection {
         promiscuous: interface.promiscuous,
-        received_only: link.loopback,
+        is_mirror: false,
     };
     open_queues(&interface.name, link, selection, options)
 }
@@ -105,7 +105,7 @@ pub(super) fn open_mirror(
     let options = mirror_options(link, options);
     let selection = FrameSelection {
         promiscuous: true,
-        received_only: true,
+        is_mirror: true,
     };
     let mut opened = open_queues(name, link, selection, &options)?;
     opened.guard.add(drop);
@@ -129,7 +129,7 @@ pub(super) fn drop_received(interface: &MirrorInterface) -> Result<OwnedFd, Open
 #[derive(Clone, Copy, Debug)]
 struct FrameSelection {
     promiscuous: bool,
-    received_only: bool,
+    is_mirror: bool,
 }
 
 fn open_queues(
@@ -143,10 +143,10 @@ fn open_queues(
     let threads = options.node_threads.max(1) as usize;
     let (history, reserve) = blocks_per_queue(options.history_bytes, threads);
     let mut queues = Vec::with_capacity(threads);
+    let received_only = selection.is_mirror || link.loopback;
     let mut group = None;
     for _ in 0..threads {
-        let fd =
-            open_blocked_socket(selection.received_only).map_err(|(step, e)| OpenError::at(name, step, e))?;
+        let fd = open_blocked_socket(received_only).map_err(|(step, e)| OpenError::at(name, step, e))?;
         let queue = PacketQueue::new(fd, history, reserve)
             .map_err(|e| OpenError::at(name, "set up the TPACKET_V3 ring", e))?;
         bind(queue.socket(), link.index, libc::ETH_P_ALL as u16)
@@ -165,7 +165,10 @@ fn open_queues(
             .map_err(|e| OpenError::at(name, "enter promiscuous mode", e))?;
         promiscuity = Some(socket);
     }
-    if let (Some(first), Ok(losses)) = (queues.first_mut(), NicLosses::open(link.index)) {
+    if let (Some(first), Ok(losses)) = (
+        queues.first_mut(),
+        NicLosses::open(link.index, selection.is_mirror),
+    ) {
         first.set_nic_losses(losses);
     }
     for queue in &mut queues {

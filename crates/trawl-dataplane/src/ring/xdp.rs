@@ -170,7 +170,7 @@ impl Opener<'_> {
         }
         let promiscuous =
             enter_promiscuous_mode(self.link.index).map_err(|e| ("enter promiscuous mode", e))?;
-        let losses = NicLosses::open(self.link.index).ok();
+        let losses = NicLosses::open(self.link.index, true).ok();
         for (queue, socket) in (0..).zip(&bound) {
             redirect
                 .add_socket(queue, socket.fd())

@@ -7,15 +7,17 @@ use super::netlink::{Netlink, NetlinkError, rtnetlink};
 pub(crate) struct NicLosses {
     netlink: Netlink,
     index: u32,
+    is_mirror: bool,
     before: u64,
 }
 
 impl NicLosses {
     /// Starts counting.
-    pub fn open(index: u32) -> Result<Self, NetlinkError> {
+    pub fn open(index: u32, is_mirror: bool) -> Result<Self, NetlinkError> {
         let mut losses = Self {
             netlink: Netlink::route()?,
             index,
+            is_mirror,
             before: 0,
         };
         losses.before = losses.total().ok_or(rustix::io::Errno::NODATA)?;
@@ -28,6 +30,12 @@ impl NicLosses {
     }
 
     fn total(&mut self) -> Option<u64> {
-        rtnetlink::by_index(&mut self.netlink, self.index).ok()?.lost
+        let link = rtnetlink::by_index(&mut self.netlink, self.index).ok()?;
+        // A veth has no other counter. On a node interface it includes captured frames that no protocol wanted.
+        if self.is_mirror && link.kind.as_deref() == Some("veth") {
+            link.dropped
+        } else {
+            link.lost
+        }
     }
 }

@@ -40,6 +40,16 @@ pub(crate) fn bind(fd: BorrowedFd<'_>, index: u32, protocol: u16) -> io::Result<
     }
 }
 
+/// Whether a socket still has its interface. Also true when the kernel cannot be asked.
+pub(crate) fn is_bound(fd: BorrowedFd<'_>) -> bool {
+    // SAFETY: a sockaddr_ll is plain data, for which zero bytes are valid.
+    let mut address: libc::sockaddr_ll = unsafe { std::mem::zeroed() };
+    let mut length = size_of::<libc::sockaddr_ll>() as libc::socklen_t;
+    // SAFETY: pointer and length describe `address`, which lives through the call.
+    unsafe { libc::getsockname(fd.as_raw_fd(), (&raw mut address).cast(), &raw mut length) };
+    address.sll_ifindex != -1
+}
+
 /// Sets an interface to promiscuous mode until the returned socket is closed. The socket receives nothing.
 pub(crate) fn enter_promiscuous_mode(index: u32) -> io::Result<OwnedFd> {
     let socket = open()?;

@@ -10,18 +10,16 @@ use crate::ring::queue::Queue;
 
 /// Interval at which partly filled buffers are written and loss counters are read.
 pub(super) const TICK_NS: u64 = 200_000_000;
-/// While frames keep arriving, a window is closed this long after its end even if no later frame was seen.
-const OVERDUE_NS: u64 = 2_000_000_000;
 
 impl<Q: Queue> ReceiveLoop<Q> {
     /// Closes captures whose windows have ended, and flushes buffers that waited long enough.
     pub(super) fn close_due(&mut self, now: u64, drained: bool) {
-        let delay_ns = if drained {
-            self.queue.visibility_delay_ns()
+        // While the ring has frames, the clock says nothing about them: the first one behind a window closes it.
+        let complete_until = if drained {
+            now.saturating_sub(self.queue.visibility_delay_ns())
         } else {
-            OVERDUE_NS
+            0
         };
-        let complete_until = now.saturating_sub(delay_ns);
         self.captures.close_until(complete_until);
         for cursor in &mut self.cursors {
             // A cursor in the history has not seen all frames of its window, however late it is.
@@ -93,12 +91,19 @@ impl<Q: Queue> ReceiveLoop<Q> {
             return;
         }
         self.sample(now);
-        let clock_source = self.queue.clock_source();
+        let (clock_source, is_bound) = (self.queue.clock_source(), self.queue.is_bound());
         let (samples, pool) = (&self.samples, &mut self.pool);
         let behind = self.cursors.iter_mut().flat_map(|c| c.captures.take_closed());
         for sink in self.captures.take_closed().into_iter().chain(behind) {
             let start_ns = sink.window.start_ns().unwrap_or(u64::MAX);
-            let losses = samples.between(start_ns, sink.window.ending().at_ns);
+            let end_ns = sink.window.ending().at_ns;
+            let mut losses = samples.between(start_ns, end_ns);
+            if !is_bound {
+                losses.ring = None;
+                let message = "the interface is gone, or was in another network namespace for a while; start a new capture";
+                sink.window
+                    .end_now(StopReason::Error, end_ns, Some(message.into()));
+            }
             sink.finish(losses, clock_source, pool);
         }
         self.cursors.retain(|cursor| !cursor.captures.is_empty());

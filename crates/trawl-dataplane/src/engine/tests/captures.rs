@@ -171,6 +171,9 @@ fn reports_the_covered_start_when_the_history_is_shorter() {
     let (engine, wires) = engine(1, 1000, 0);
     wires[0].send(3000);
     wait_until("all has arrived", || engine.counters().packets == 3000);
+    // Beside traffic the oldest frames are left out.
+    let quiet_ns = wires[0].stamp(3000) + 100_000_000;
+    wait_until("the link is quiet", || clock::realtime_ns() > quiet_ns);
     let capture = begin(
         &engine,
         CaptureSpec {

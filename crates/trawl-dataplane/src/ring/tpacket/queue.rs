@@ -18,6 +18,7 @@ use crate::clock;
 use crate::ring::memory::{FrameMemory, HeldBuffer};
 use crate::ring::queue::{Frame, HistoryState, Losses, Position, Queue, ReceivedTotals, VisitTotals};
 use crate::sys::nic_losses::NicLosses;
+use crate::sys::packet_socket;
 use crate::sys::socket_option::{get_option, set_option};
 
 /// The kernel retires a block with frames one to two such timeouts after its first frame.
@@ -414,6 +415,10 @@ impl Queue for PacketQueue {
             offered: Some(self.received),
             tagged: None,
         })
+    }
+
+    fn is_bound(&self) -> bool {
+        packet_socket::is_bound(self.fd.as_fd())
     }
 
     fn poll_fd(&self) -> BorrowedFd<'_> {

@@ -15,7 +15,7 @@ use super::clock_offsets::ClockOffsets;
 use super::history::{Descriptor, FrameHistory};
 use super::hold_counts::HoldCounts;
 use super::program::{FrameCounters, FrameCounts, STAMP_BYTES};
-use super::socket::{BoundSocket, Rings, SocketCloser, socket_fd, wake_kernel};
+use super::socket::{BoundSocket, Rings, SocketCloser, is_bound, socket_fd, wake_kernel};
 use super::umem_layout::UmemLayout;
 use super::umem_region::UmemRegion;
 use crate::clock;
@@ -409,6 +409,10 @@ impl Queue for XdpQueue {
             offered: Some(counts.frames),
             tagged: Some(counts.tagged),
         })
+    }
+
+    fn is_bound(&self) -> bool {
+        is_bound(socket_fd(&self.rings.rx))
     }
 
     fn poll_fd(&self) -> BorrowedFd<'_> {

@@ -221,6 +221,11 @@ pub(super) fn wake_kernel(fd: BorrowedFd<'_>) {
     let _ = rustix::net::recv(fd, &mut [0u8; 0], RecvFlags::DONTWAIT);
 }
 
+/// Whether the socket still has its interface.
+pub(super) fn is_bound(fd: BorrowedFd<'_>) -> bool {
+    rustix::net::recv(fd, &mut [0u8; 0], RecvFlags::DONTWAIT) != Err(rustix::io::Errno::NXIO)
+}
+
 /// Pads an interface name: xsk-rs copies `IFNAMSIZ` bytes, however short the name is.
 fn interface_name(name: &str) -> Interface {
     let mut bytes = name.as_bytes().to_vec();

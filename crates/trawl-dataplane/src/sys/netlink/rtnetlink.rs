@@ -60,6 +60,8 @@ pub(crate) struct LinkFacts {
     pub length_errors: Option<u64>,
     /// Frames lost in the NIC or its driver.
     pub lost: Option<u64>,
+    /// Frames that the driver or the network stack dropped.
+    pub dropped: Option<u64>,
     /// Id of the attached XDP program.
     pub xdp_program: Option<u32>,
 }
@@ -129,6 +131,7 @@ fn read(body: &[u8]) -> Option<LinkFacts> {
             kind::RX_QUEUES => link.rx_queues = read_u32(value),
             kind::STATISTICS => {
                 link.length_errors = counter(value, RX_LENGTH_ERRORS);
+                link.dropped = counter(value, RX_DROPPED);
                 link.lost = lost(value);
             }
             kind::XDP => {
@@ -151,6 +154,7 @@ fn read(body: &[u8]) -> Option<LinkFacts> {
 }
 
 // Fields of `struct rtnl_link_stats64`, each a u64.
+const RX_DROPPED: usize = 6;
 const RX_LENGTH_ERRORS: usize = 10;
 const RX_OVER_ERRORS: usize = 11;
 const RX_FIFO_ERRORS: usize = 14;
@@ -161,11 +165,13 @@ fn counter(statistics: &[u8], field: usize) -> Option<u64> {
     Some(u64::from_ne_bytes(*bytes))
 }
 
-/// Frames that the NIC missed or had no buffers for.
+/// Frames that the NIC missed, had no buffers for, or refused for their length.
 fn lost(statistics: &[u8]) -> Option<u64> {
     // Some drivers report one event in both counters: a sum would count it twice.
     let overrun = counter(statistics, RX_FIFO_ERRORS)?.max(counter(statistics, RX_OVER_ERRORS)?);
-    counter(statistics, RX_MISSED_ERRORS)?.checked_add(overrun)
+    counter(statistics, RX_MISSED_ERRORS)?
+        .checked_add(overrun)?
+        .checked_add(counter(statistics, RX_LENGTH_ERRORS)?)
 }
 
 /// Where the address of a link comes from. Counts IPv4 addresses, and IPv6 ones that are not link-local. With several
