@@ -20,6 +20,7 @@ use trawl_dataplane::nic::{self, Purpose, Repairs};
 use trawl_dataplane::ring::RingOptions;
 use trawl_dataplane::{Engine, InterfaceName, clock};
 
+use crate::mirror_lock::MirrorLock;
 use crate::open::{self, LosingMode};
 use backoff::Backoff;
 pub(crate) use changes::Action;
@@ -52,6 +53,7 @@ pub(crate) struct Attachment {
     mode_review: Mutex<ModeReview>,
     nic: Mutex<Vec<NicVerdict>>,
     repairs: Mutex<Option<Repairs>>,
+    mirror_lock: Mutex<Option<MirrorLock>>,
 }
 
 /// What the last check found.
@@ -144,6 +146,7 @@ impl Attachment {
             mode_review: Mutex::new(predecessor.mode_review),
             nic: Mutex::new(opened.nic),
             repairs: Mutex::new(opened.repairs),
+            mirror_lock: Mutex::new(opened.lock),
         };
         attachment.check();
         tracing::info!(
@@ -162,6 +165,7 @@ impl Attachment {
                 tracing::warn!(interface = %self.name, problem, "cannot revert a NIC setting");
             }
         }
+        self.mirror_lock.lock().take();
         tracing::info!(tap = %self.tap.name, interface = %self.name, reason, "closed");
     }
 

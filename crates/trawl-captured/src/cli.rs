@@ -13,6 +13,8 @@ use trawl_serve::logs::LogArgs;
 
 use crate::quantity;
 
+const DEFAULT_HISTORY: &str = "64Mi";
+
 /// Captures packets: for the other programs of Trawl over a socket, or into a file.
 #[derive(Debug, Parser)]
 #[command(name = "trawl-captured", version, max_term_width = 100)]
@@ -161,14 +163,14 @@ pub(crate) struct SocketArgs {
 /// Options of the receive rings.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct RingArgs {
-    /// Memory for packet history, for each interface: 0 to 4Gi.
-    #[arg(long, value_name = "SIZE", default_value = "64Mi", value_parser = quantity::parse_history_size)]
+    /// Memory for packet history, for each interface: 0 to 4Gi. Its receive queues share it equally.
+    #[arg(long, value_name = "SIZE", default_value = DEFAULT_HISTORY, value_parser = quantity::parse_history_size)]
     pub history: u64,
     /// Receive threads for a node's own interface, 1 to 64; a mirror interface has one for each of its queues.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub node_threads: u32,
     /// Read mirror interfaces this way. Without this option it is af-xdp where the NIC has zero-copy, and elsewhere the one
-    /// that receives more of the traffic.
+    /// that receives more of the traffic. The status names af-xdp by its mode: zero-copy, copy or generic.
     #[arg(long, value_parser = backend_parser(), conflicts_with = "busy_poll")]
     pub backend: Option<Backend>,
     /// Poll a mirror interface, this many microseconds at a time, instead of waiting for interrupts: less delay, and each
@@ -179,6 +181,33 @@ pub(crate) struct RingArgs {
     /// the threads, which is better unless nothing else runs on these CPUs.
     #[arg(long, value_name = "LIST")]
     pub cpus: Option<CpuList>,
+}
+
+impl RingArgs {
+    /// Names the given options, for an interface that the daemon has opened with its own. `None` when none was given.
+    pub fn ignored_note(&self) -> Option<String> {
+        let options = [
+            (
+                "--history",
+                quantity::parse_history_size(DEFAULT_HISTORY) != Ok(self.history),
+            ),
+            ("--node-threads", self.node_threads != 1),
+            ("--backend", self.backend.is_some()),
+            ("--busy-poll", self.busy_poll.is_some()),
+            ("--cpus", self.cpus.is_some()),
+        ];
+        let given: Vec<_> = options
+            .iter()
+            .filter(|(_, given)| *given)
+            .map(|(name, _)| *name)
+            .collect();
+        (!given.is_empty()).then(|| {
+            format!(
+                "note: ignoring {}: the daemon has opened the interface with its own options",
+                given.join(", ")
+            )
+        })
+    }
 }
 
 fn backend_parser() -> impl TypedValueParser<Value = Backend> {
@@ -242,7 +271,7 @@ pub(crate) struct WatchArgs {
     #[arg(long, short, value_name = "IF")]
     pub interface: Option<InterfaceName>,
     /// The machine uses this interface itself: listen beside it (AF_PACKET) instead of taking its frames.
-    #[arg(long, requires = "interface")]
+    #[arg(long, requires = "interface", conflicts_with_all = ["backend", "busy_poll"])]
     pub node: bool,
     /// Print one JSON object per second and interface.
     #[arg(long)]
@@ -265,7 +294,7 @@ pub(crate) struct RecordArgs {
     #[arg(long, short, value_name = "IF")]
     pub interface: InterfaceName,
     /// The machine uses this interface itself: listen beside it (AF_PACKET) instead of taking its frames.
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["backend", "busy_poll"])]
     pub node: bool,
     /// Record only packets that match; without it, all.
     #[arg(long, short, value_name = "EXPR")]

@@ -12,6 +12,7 @@ mod file_limit;
 mod filter;
 mod generate;
 mod local_daemon;
+mod mirror_lock;
 mod open;
 mod output;
 mod privileges;

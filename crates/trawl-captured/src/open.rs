@@ -10,10 +10,11 @@ use trawl_dataplane::sys::interface_state::{self, InterfaceState};
 use trawl_dataplane::{Engine, EngineError, InterfaceName, MirrorInterface, NodeInterface, OpenError, cpu};
 
 use crate::cli::RingArgs;
+use crate::mirror_lock::MirrorLock;
 use crate::{privileges, settings_directory};
 
-/// How long the XDP program of a daemon that is ending may stay.
-const PROGRAM_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a daemon that is ending may keep an interface.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Ring options of the command line.
 pub(crate) fn ring_options(args: &RingArgs) -> RingOptions {
@@ -53,6 +54,8 @@ pub(crate) struct OpenInterface {
     pub nic: Vec<NicVerdict>,
     /// Changed NIC settings, to be reverted when the interface is closed.
     pub repairs: Option<Repairs>,
+    /// To be dropped after that.
+    pub lock: Option<MirrorLock>,
 }
 
 /// The former opening of a mirror interface whose receive modes are compared because it lost packets.
@@ -109,6 +112,7 @@ pub(crate) fn interface(
                 has_alternative: false,
                 nic: nic::check(name, Purpose::Node),
                 repairs: None,
+                lock: None,
             })
         }
     }
@@ -126,7 +130,7 @@ fn mirror(
     ring: &RingOptions,
     losing: Option<LosingMode>,
 ) -> Result<OpenInterface, ErrorReply> {
-    wait_for_foreign_program(name)?;
+    let lock = wait_until_free(name)?;
     let interface = MirrorInterface(name.clone());
     let (lost, repairs) = losing.map_or((None, None), |losing| (Some(losing.mode), losing.repairs));
     // Before the rings are opened, because some drivers reset their queues when settings change. After `check`, because
@@ -150,20 +154,29 @@ fn mirror(
         nic: repairs.check(engine.mode(), engine.tagged_frames()),
         engine,
         repairs: Some(repairs),
+        lock: Some(lock),
     })
 }
 
-/// Waits for the XDP program of a daemon that is ending. Refuses when the program stays: it is never replaced, because it
-/// may be in use.
-fn wait_for_foreign_program(name: &InterfaceName) -> Result<(), ErrorReply> {
-    let deadline = Instant::now() + PROGRAM_TIMEOUT;
-    while let Some(id) = interface_state(name)?.xdp_program {
+/// Waits for a daemon that is ending, and locks the interface. An XDP program that stays is never replaced, because it may
+/// be in use.
+fn wait_until_free(name: &InterfaceName) -> Result<MirrorLock, ErrorReply> {
+    let deadline = Instant::now() + RELEASE_TIMEOUT;
+    loop {
+        let state = interface_state(name)?;
+        let obstacle = match (state.xdp_program, MirrorLock::try_acquire(state.index)) {
+            (None, Some(lock)) => return Ok(lock),
+            (Some(id), _) => foreign_program(name.as_str(), id),
+            (None, None) => format!(
+                "interface {name} is read by another trawl-captured process; end it, or share the interface through the \
+                 daemon with `trawl-captured attach`"
+            ),
+        };
         if Instant::now() > deadline {
-            return Err(unavailable(foreign_program(name.as_str(), id)));
+            return Err(unavailable(obstacle));
         }
         std::thread::sleep(Duration::from_millis(50));
     }
-    Ok(())
 }
 
 /// Says that an interface has the XDP program of another process, and what to do.

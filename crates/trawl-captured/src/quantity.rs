@@ -68,7 +68,10 @@ pub(crate) fn format_bytes(bytes: u64) -> String {
 
 /// Nanoseconds as `1.2 s`.
 pub(crate) fn format_seconds(nanoseconds: u64) -> String {
-    format!("{:.1} s", nanoseconds as f64 / 1e9)
+    match nanoseconds / 1_000_000 {
+        ms @ 1..100 => format!("{ms} ms"),
+        _ => format!("{:.1} s", nanoseconds as f64 / 1e9),
+    }
 }
 
 /// `950 bit/s`, `9.50 Gbit/s`.

@@ -138,7 +138,8 @@ fn write_row(text: &mut String, row: &Row) {
         let (duplicates, erspan) = (percent(traffic.duplicates), percent(traffic.erspan));
         let _ = writeln!(
             text,
-            "  traffic   {duplicates} % duplicates, {erspan} % in ERSPAN"
+            "  traffic   {duplicates} % duplicates, {erspan} % in ERSPAN, of {} sampled frames",
+            traffic.frames
         );
     }
     if s.active_captures > 0 {

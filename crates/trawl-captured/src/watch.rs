@@ -79,6 +79,9 @@ impl StatusSource {
                 "{name} is attached by the daemon for tap {}; showing its counters",
                 found.tap.name
             );
+            if let Some(note) = args.ring.ignored_note() {
+                message!("{note}");
+            }
             return Ok(Self::Daemon(client, Some(found.tap)));
         }
         let attachment = standalone::open(name, args.node, &args.ring).await?;

@@ -119,7 +119,7 @@ impl Expansion {
             ),
             (
                 self.erspan,
-                "Frames that a switch mirrored with ERSPAN are read as if they had arrived without it."
+                "Frames that a switch mirrored with ERSPAN are read as if they had arrived without it; lengths include its headers."
                     .into(),
             ),
             (

@@ -67,7 +67,7 @@ fn outcome(ended: Ended, started: &Started, attachment: &AttachmentStatus, trigg
         advice: if started.covered_from_ns <= attachment.attached_at_ns {
             "the daemon attached the interface only then"
         } else {
-            "start the daemon with more memory: `serve --history`"
+            "give it more memory: `--history` of `attach`, or else of `serve`"
         },
     }
 }
@@ -80,6 +80,9 @@ fn print_attachment(args: &RecordArgs, attachment: &AttachmentStatus) {
         attachment.tap.name,
         args.output.display()
     );
+    if let Some(note) = args.ring.ignored_note() {
+        message!("{note}");
+    }
     let af_packet = matches!(attachment.source, Source::NodeInterface(_));
     if args.node && !af_packet {
         message!(

@@ -225,3 +225,32 @@ async fn busy_polling_accepts_interrupts_that_are_deferred_already() {
     let attachment = attach(&host.client(), mirror(NEAR)).await;
     assert!(!explains(attachment.status(), "busy-poll: "));
 }
+
+#[test]
+fn second_recording_cannot_take_a_mirror_from_af_packet() {
+    let host = TestHost::new();
+    let first = Recording::start(&host, &["--backend=af-packet", "--duration=60s", "-o", "f"]);
+    first.wait_for("recording");
+    let (code, printed) = Recording::start(&host, &["--duration=1s", "-o", "g"]).finish();
+    assert_eq!(code, Some(1), "{printed}");
+    assert!(printed.contains("another trawl-captured process"), "{printed}");
+    first.signal(Signal::INT);
+    let (code, printed) = first.finish();
+    assert_eq!(code, Some(0), "{printed}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn options_that_the_daemon_overrides_are_named() {
+    let host = TestHost::new();
+    let _daemon = host.daemon();
+    let _attachment = attach(&host.client(), mirror(NEAR)).await;
+    let arguments = [
+        "--backend=af-packet",
+        "--history=1Gi",
+        "--duration=10ms",
+        "-o",
+        "f",
+    ];
+    let (_, printed) = Recording::start(&host, &arguments).finish();
+    assert!(printed.contains("ignoring --history, --backend"), "{printed}");
+}

@@ -232,7 +232,7 @@ fn retry_while_busy<T>(deadline: Instant, mut attempt: impl FnMut() -> io::Resul
 fn explain(step: &str, error: &io::Error, name: &str, multi_buffer: bool) -> String {
     let advice = match error.raw_os_error() {
         Some(libc::EOPNOTSUPP | libc::EINVAL) if multi_buffer => {
-            "; the driver or the kernel (before 6.6) does not take frames of several buffers: an MTU up to 3478 needs one only"
+            "; the driver does not support it at all, or not with frames of several buffers (an MTU above 3478), which also need Linux 6.6"
         }
         Some(libc::EOPNOTSUPP) => "; the driver does not support it",
         Some(libc::EBUSY | libc::EEXIST) => {

@@ -177,10 +177,14 @@ fn sender_vlan(facts: &NicFacts, judged: NicVerdict) -> NicVerdict {
             ..judged
         };
     }
+    let evidence = match facts.tagged_frames {
+        Some(_) => "no frame with a VLAN tag has arrived yet",
+        None => "only the status of an attached interface shows whether tags arrive",
+    };
     NicVerdict {
         state: NicState::Unknown,
         consequence: format!(
-            "no frame with a VLAN tag has arrived yet; the sending end may hand tags over beside the frames, so that captured packets have none; to prevent it, run there: {}",
+            "{evidence}; the sending end may hand tags over beside the frames, so that captured packets have none; to prevent it, run there: {}",
             command("INTERFACE")
         ),
         ..judged

@@ -244,7 +244,7 @@ fn node_xdp(facts: &NicFacts) -> NicVerdict {
             wanted,
             NicState::Wrong,
             format!(
-                "the frames that it drops or redirects are not captured; find its owner with: bpftool prog show id {id}"
+                "the frames that an XDP program of another process drops or redirects are not captured; find its owner with: bpftool prog show id {id}"
             ),
         ),
     }
