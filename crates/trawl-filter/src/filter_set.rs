@@ -30,7 +30,7 @@ pub struct FilterSet {
     /// How frames of each shape are judged, from the first one on.
     plans: [Option<Plan>; FrameShape::COUNT],
     cache: VerdictCache,
-    payoff: Payoff,
+    hit_rate: HitRate,
     /// Verdicts that are not in the cache, one bit for each filter.
     verdicts: Vec<u64>,
     /// All filters look at the frame inside ERSPAN.
@@ -51,7 +51,7 @@ struct Plan {
 
 /// Whether the cache saves more than it costs.
 #[derive(Debug, Default)]
-struct Payoff {
+struct HitRate {
     lookups: u32,
     hits: u32,
     /// Remaining frames without the cache.
@@ -67,7 +67,7 @@ impl FilterSet {
         Self {
             plans: [const { None }; FrameShape::COUNT],
             cache: VerdictCache::new(verdict_words, cache_bytes),
-            payoff: Payoff::default(),
+            hit_rate: HitRate::default(),
             verdicts: vec![0; verdict_words],
             skips_erspan: filters
                 .iter()
@@ -87,12 +87,12 @@ impl FilterSet {
                 words: &[],
             };
         }
-        let usual = if self.filters.len() <= LOOKUP_COST || self.payoff.is_paused() {
+        let cacheable = if self.filters.len() <= LOOKUP_COST || self.hit_rate.is_paused() {
             None
         } else {
-            self.usual_frame(frame)
+            self.cacheable_frame(frame)
         };
-        let words = match usual {
+        let words = match cacheable {
             Some((frame, shape)) => self.look_up(frame, shape, wire_length),
             None => {
                 for (word, filters) in self.verdicts.iter_mut().zip(self.filters.chunks(64)) {
@@ -112,7 +112,7 @@ impl FilterSet {
 
     /// The frame, or the one inside ERSPAN, when verdicts on it can be cached.
     #[inline]
-    fn usual_frame<'f>(&mut self, frame: &'f [u8]) -> Option<(&'f [u8], FrameShape)> {
+    fn cacheable_frame<'f>(&mut self, frame: &'f [u8]) -> Option<(&'f [u8], FrameShape)> {
         let (frame, shape) = match FrameShape::of(frame) {
             Some(shape) => (frame, shape),
             None if self.skips_erspan => {
@@ -138,7 +138,7 @@ impl FilterSet {
         let words = self.cache.key_words();
         let key = &plan.read_key(frame, words)[..words];
         let found = self.cache.find(shape.index(), key);
-        self.payoff.count(found.is_ok(), plan.cached.len());
+        self.hit_rate.count(found.is_ok(), plan.cached.len());
         let judge = |verdicts: &mut [u64], filters: &[usize]| {
             for i in filters {
                 assign(verdicts, *i, self.filters[*i].matches_itself(frame, wire_length));
@@ -223,7 +223,7 @@ impl Filter {
     }
 }
 
-impl Payoff {
+impl HitRate {
     #[inline]
     fn is_paused(&mut self) -> bool {
         self.pause = self.pause.saturating_sub(1);

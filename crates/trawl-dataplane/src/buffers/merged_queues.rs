@@ -24,7 +24,7 @@ pub(crate) enum QueueMessage<B> {
     /// No later packet has an earlier stamp than this.
     CompleteUntil(u64),
     /// Packets will be lost unless buffers return soon. A packet out of order is better than a lost one.
-    Hurry,
+    ForceFlush,
 }
 
 pub(crate) struct MergedQueues<B> {
@@ -57,7 +57,7 @@ impl<B: Run> MergedQueues<B> {
                 self.asked[queue] = false;
                 self.merge.complete(queue, ns);
             }
-            QueueMessage::Hurry => self.merge.stop_waiting(queue),
+            QueueMessage::ForceFlush => self.merge.stop_waiting(queue),
         }
     }
 

@@ -226,9 +226,9 @@ impl CaptureSink {
     }
 
     /// Makes the writer write what it has, also if other queues may send earlier packets.
-    pub fn hurry(&self, pool: &BufferPool) {
+    pub fn force_flush(&self, pool: &BufferPool) {
         if self.pending_bytes > 0 {
-            self.send(FromQueue::Packets(QueueMessage::Hurry), pool);
+            self.send(FromQueue::Packets(QueueMessage::ForceFlush), pool);
         }
     }
 

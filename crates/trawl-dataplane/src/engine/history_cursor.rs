@@ -20,7 +20,7 @@ pub(crate) struct HistoryCursor {
     /// It is paused until its writer has room.
     waits_for_writer: bool,
     /// While it is paused: the writer must go on once the history begins with this frame.
-    hurry_at: Option<u64>,
+    flush_at: Option<u64>,
     /// Number of the first frame behind its window, once that has arrived.
     window_end: Option<u64>,
     /// Stamp of the last frame that it has read.
@@ -36,7 +36,7 @@ impl HistoryCursor {
             at,
             entered_window: false,
             waits_for_writer: false,
-            hurry_at: None,
+            flush_at: None,
             window_end: None,
             reached_ns: 0,
         }
@@ -85,7 +85,7 @@ impl HistoryCursor {
         self.count_lost(from, from + visited.overrun);
         if let Some((filter, sink, index)) = self.captures.take_blocked() {
             self.captures.add(filter, sink);
-            (self.waits_for_writer, self.hurry_at) = (true, None);
+            (self.waits_for_writer, self.flush_at) = (true, None);
             self.at = Position {
                 number: from + visited.overrun + index,
                 hint: 0,
@@ -125,14 +125,14 @@ impl HistoryCursor {
 
     /// Whether it is paused and frames that it needs will be recycled soon: the history begins with frame `oldest` now, and
     /// `held` frames are held for writers. Its writer must go on then, and has time for it until this is true again.
-    pub fn must_hurry(&mut self, oldest: u64, held: usize) -> bool {
+    pub fn must_flush(&mut self, oldest: u64, held: usize) -> bool {
         if !self.waits_for_writer {
             return false;
         }
-        let next_limit = hurry_at(oldest, self.at.number, held);
-        let is_urgent = oldest >= *self.hurry_at.get_or_insert(next_limit);
+        let next_limit = flush_at(oldest, self.at.number, held);
+        let is_urgent = oldest >= *self.flush_at.get_or_insert(next_limit);
         if is_urgent {
-            self.hurry_at = Some(next_limit);
+            self.flush_at = Some(next_limit);
         }
         is_urgent
     }
@@ -163,7 +163,7 @@ pub(super) fn readable_from_ns(queue: &mut impl Queue, now: u64) -> u64 {
 /// Number of the first frame in the history at which the writer of a cursor that is paused at frame `next` must go on.
 /// New frames recycle those between `oldest` and `next` first. Held ones among them give no room, and half of the others
 /// are left for the time that the writer needs. While nothing is recycled, a cursor can wait even at the oldest frame.
-fn hurry_at(oldest: u64, next: u64, held: usize) -> u64 {
+fn flush_at(oldest: u64, next: u64, held: usize) -> u64 {
     let spare = next.saturating_sub(oldest).saturating_sub(held as u64);
     oldest + (spare / 2).max(1)
 }
@@ -173,13 +173,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writers_are_hurried_when_half_of_the_spare_frames_are_recycled() {
+    fn flush_is_forced_when_half_of_the_spare_frames_are_recycled() {
         // Live until it was paused, with a quarter of the history held.
-        assert_eq!(hurry_at(1000, 2000, 250), 1375);
+        assert_eq!(flush_at(1000, 2000, 250), 1375);
         // It reads the oldest frames: any new frame recycles one that it needs.
-        assert_eq!(hurry_at(1000, 1250, 250), 1001);
-        assert_eq!(hurry_at(1000, 1000, 0), 1001);
+        assert_eq!(flush_at(1000, 1250, 250), 1001);
+        assert_eq!(flush_at(1000, 1000, 0), 1001);
         // Frames beyond it are held by others.
-        assert_eq!(hurry_at(1000, 1100, 250), 1001);
+        assert_eq!(flush_at(1000, 1100, 250), 1001);
     }
 }

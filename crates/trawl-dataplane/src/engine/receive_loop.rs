@@ -168,7 +168,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
         let drained = arrived.frames == 0;
         self.close_due(now, drained);
         self.report_progress(now, drained);
-        self.hurry_writers();
+        self.force_flushes();
         drained && !self.cursors.iter().any(|c| c.can_advance(self.live))
     }
 

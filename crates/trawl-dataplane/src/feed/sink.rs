@@ -95,7 +95,7 @@ impl FeedSink {
         };
         let _ = self.out.send((self.place, packets));
         if self.uses(pool, 3) {
-            let _ = self.out.send((self.place, QueueMessage::Hurry));
+            let _ = self.out.send((self.place, QueueMessage::ForceFlush));
         }
     }
 

@@ -137,8 +137,8 @@ fn packets_of_a_known_flow_are_found_in_the_cache() {
             assert_eq!(set.matches(&frame, 100).any(|i| i == 1), flow == 1);
         }
     }
-    assert_eq!(set.payoff.lookups, 30_000);
-    assert!(set.payoff.hits > 26_900, "{:?}", set.payoff);
+    assert_eq!(set.hit_rate.lookups, 30_000);
+    assert!(set.hit_rate.hits > 26_900, "{:?}", set.hit_rate);
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn a_scan_is_judged_without_the_cache() {
     for flow in 0..TRIAL + 100 {
         set.matches(&packet(flow, 0), 100);
     }
-    assert_eq!((set.payoff.lookups, set.payoff.pause), (0, PAUSE - 100));
+    assert_eq!((set.hit_rate.lookups, set.hit_rate.pause), (0, PAUSE - 100));
 }
 
 #[test]

@@ -37,15 +37,18 @@ impl<Q: Queue> ReceiveLoop<Q> {
     }
 
     /// Tells writers that wait for other queues to go on, before frames that they need are recycled.
-    pub(super) fn hurry_writers(&mut self) {
+    pub(super) fn force_flushes(&mut self) {
         let single_queue = self.pool.queue_option.is_none();
         if single_queue || !self.cursors.iter().any(HistoryCursor::waits_for_writer) {
             return;
         }
         let oldest = self.live.number - self.queue.history().packets;
         for cursor in &mut self.cursors {
-            if cursor.must_hurry(oldest, self.pool.held) {
-                cursor.captures.sinks().for_each(|sink| sink.hurry(&self.pool));
+            if cursor.must_flush(oldest, self.pool.held) {
+                cursor
+                    .captures
+                    .sinks()
+                    .for_each(|sink| sink.force_flush(&self.pool));
             }
         }
     }
