@@ -37,7 +37,7 @@ impl RunnerProcess {
             |name: &str| serde_json::json!({"namespace": "ns", "name": name, "uid": format!("{name}-uid")});
         let spec = serde_json::json!({
             "job": identity("job"), "tap": identity("tap"), "node": "node-1", "durationMs": 2_000,
-            "maxSizeBytes": 1 << 30, "snaplen": 0, "uploadBudgetMs": 10_000,
+            "maxSizeBytes": 1 << 30, "snaplen": 0, "uploadBudgetMs": 10_000, "dropDuplicates": true,
             "publicKeys": [key.public_key()],
             "store": {"profile": "local", "backend": {"directory": {"path": root.path().join("store")}}},
         });
