@@ -30,19 +30,14 @@ async fn window_is_read_to_its_end_after_a_long_stop() {
 #[tokio::test(flavor = "multi_thread")]
 async fn capture_fails_when_its_interface_was_away_unnoticed() {
     for source in both_sources() {
-        let (host, elsewhere) = (TestHost::new(), TestHost::new());
-        elsewhere.ip(&["link", "del", NEAR]);
+        let host = TestHost::new();
         let daemon = host.daemon();
         let client = host.client();
         let _attachment = attach(&client, source).await;
         let running = start(&client, capture("t", "", 1500), host.path("f"))
             .await
             .unwrap();
-        daemon.signal(Signal::STOP);
-        host.ip(&["link", "set", NEAR, "netns", elsewhere.namespace.name()]);
-        elsewhere.ip(&["link", "set", NEAR, "netns", host.namespace.name()]);
-        host.ip(&["link", "set", NEAR, "up"]);
-        daemon.signal(Signal::CONT);
+        host.move_link_unnoticed(&daemon);
         let (ended, _) = running.ended().await;
         assert_eq!(
             (ended.stop_reason, ended.balance.lost_ring),

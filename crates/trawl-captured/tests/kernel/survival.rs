@@ -83,8 +83,7 @@ async fn link_flap_loses_only_frames_that_did_not_arrive() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn stalled_ring_is_reported_and_reopened() {
-    let (host, elsewhere) = (TestHost::new(), TestHost::new());
-    elsewhere.ip(&["link", "del", NEAR]);
+    let host = TestHost::new();
     let daemon = host.daemon();
     let client = host.client();
     let _attachment = attach(&client, mirror(NEAR)).await;
@@ -93,12 +92,7 @@ async fn stalled_ring_is_reported_and_reopened() {
     let running = start(&client, capture("t", "", 60_000), host.path("f"))
         .await
         .unwrap();
-    // Unnoticed, the interface leaves the namespace and returns: it is the same, and its rings are dead.
-    daemon.signal(Signal::STOP);
-    host.ip(&["link", "set", NEAR, "netns", elsewhere.namespace.name()]);
-    elsewhere.ip(&["link", "set", NEAR, "netns", host.namespace.name()]);
-    host.ip(&["link", "set", NEAR, "up"]);
-    daemon.signal(Signal::CONT);
+    host.move_link_unnoticed(&daemon);
     let cut = Instant::now();
     let stalled = wait_for(&client, "it is printed", |s| s.problem.is_some()).await;
     assert!(stalled.problem.unwrap().contains("none of them reaches captured"));

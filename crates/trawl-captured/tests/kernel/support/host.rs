@@ -69,6 +69,16 @@ impl TestHost {
         self.namespace.add_veth(&end(near), &end(far));
     }
 
+    /// Moves the near end into another namespace and back while the daemon is stopped: it is the same, and its rings are dead.
+    pub fn move_link_unnoticed(&self, daemon: &Daemon) {
+        let elsewhere = NetworkNamespace::new();
+        daemon.signal(Signal::STOP);
+        self.ip(&["link", "set", NEAR, "netns", elsewhere.name()]);
+        elsewhere.ip(&["link", "set", NEAR, "netns", self.namespace.name()]);
+        self.ip(&["link", "set", NEAR, "up"]);
+        daemon.signal(Signal::CONT);
+    }
+
     pub fn add_link(&self) {
         self.namespace.add_veth(&[NEAR], &[FAR]);
     }
