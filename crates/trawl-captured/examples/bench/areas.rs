@@ -62,7 +62,7 @@ pub fn run(comparison: &Comparison, arguments: &Arguments) -> Outcome<Vec<Row>> 
     let mut runs = vec![vec![]; receivers.len()];
     for round in 0..arguments.rounds.max(1) {
         for at in 0..receivers.len() {
-            // Rotates the order, so that no receiver always runs after the same one.
+            // Rotates the order, so that no receiver always runs first.
             let at = (at + round) % receivers.len();
             let run = measure(&network, &arguments.captured, receivers[at], &comparison.case)?;
             print_run(round, comparison, receivers[at], &run);

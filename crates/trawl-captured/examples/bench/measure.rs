@@ -186,6 +186,7 @@ fn send_and_measure(network: &BenchNetwork, case: &Case, processes: &[u32]) -> O
             .sum::<Outcome<u64>>()
     };
     let idle = load(&work, Duration::from_millis(200))?;
+    warm_free_memory();
     let (process_before, kernel_before, reached_before) = (work()?, kernel()?, network.reached()?);
     let sent = network.send(case.shape(), case.size, case.rate, case.time)?;
     let backlog_seconds = finish_backlog(&work, idle)?;
@@ -201,6 +202,12 @@ fn send_and_measure(network: &BenchNetwork, case: &Case, processes: &[u32]) -> O
         kernel_ns: kernel()? - kernel_before,
         mode: None,
     })
+}
+
+/// Uses and frees more memory than the files of a run take. A virtual machine may give free pages back to its host, and their
+/// next use is several times as expensive: a result would depend on how much the run before it has written.
+fn warm_free_memory() {
+    drop(std::hint::black_box(vec![1u8; 768 << 20]));
 }
 
 /// A run whose counters say nothing.
