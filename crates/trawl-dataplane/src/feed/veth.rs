@@ -4,6 +4,7 @@
 //! The link carries nothing but the copied frames: neither end has an address, resolves any or announces itself, and
 //! no offload changes a frame. A slow reader loses frames in its own socket; the sender never waits.
 
+mod ingress;
 mod name_lock;
 mod pair;
 
@@ -17,6 +18,7 @@ use parking_lot::Mutex;
 use super::{FeedOutput, SendReport, offload};
 use crate::buffers::batch::BatchedPacket;
 use crate::interface::InterfaceName;
+use crate::ring::tpacket::frame_drop;
 use crate::sys::namespace::is_network_namespace;
 use crate::sys::netlink::{Netlink, NetlinkError, rtnetlink};
 use crate::sys::sendmmsg::{Sender, VnetHeader};
@@ -113,6 +115,9 @@ struct Link {
     tap: TapLink,
     /// Opened in the namespace of the local end, so that it works from any thread.
     netlink: Mutex<Netlink>,
+    /// Keeps mirrored broadcasts, such as router advertisements, from the network stack of the analyzer's namespace. A tc
+    /// filter would not survive the move there; this needs Linux 6.6 and CAP_BPF.
+    _peer_drop: Option<OwnedFd>,
     /// Released last: otherwise another process could take the end for a leftover before it is deleted.
     _name_lock: NameLock,
 }
@@ -138,6 +143,7 @@ impl Veth {
             index: pair.local,
             tap,
             netlink: Mutex::new(netlink),
+            _peer_drop: frame_drop::drop_received(pair.peer).ok(),
             _name_lock: name_lock,
         };
         pair::set_up(&mut link.netlink.lock(), &pair, &link.end, name, netns.as_fd())?;

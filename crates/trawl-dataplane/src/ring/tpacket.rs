@@ -4,7 +4,7 @@
 //! received copy is taken. A VLAN tag that the kernel moved into metadata is put back into the frame.
 
 mod block;
-mod frame_drop;
+pub(crate) mod frame_drop;
 mod history;
 mod queue;
 

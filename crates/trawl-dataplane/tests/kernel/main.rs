@@ -3,6 +3,7 @@
 
 mod both;
 mod feed;
+mod feed_isolation;
 mod feed_offload;
 mod nic;
 mod packet;

@@ -2,8 +2,8 @@
 
 use std::os::fd::{AsRawFd, BorrowedFd};
 
-use super::FeedError;
 use super::name_lock::NAME_PREFIX;
+use super::{FeedError, ingress};
 use crate::interface::InterfaceName;
 use crate::sys::ethtool::Ethtool;
 use crate::sys::netlink::rtnetlink::{self, LinkFacts, ifinfo};
@@ -44,8 +44,10 @@ const SENDER_OFFLOADS: [&str; 5] = [
     "tx-tcp-segmentation",
     "tx-generic-segmentation",
 ];
-/// Disabled at the reading end: frames are not merged, and tags stay in the frame.
-const READER_OFFLOADS: [&str; 5] = [
+/// Disabled at the reading end: frames are not merged, and tags stay in the frame. Suricata also warns of
+/// segmentation offloads, which go with scatter-gather.
+const READER_OFFLOADS: [&str; 6] = [
+    "tx-scatter-gather",
     "rx-gro",
     "rx-gro-list",
     "rx-udp-gro-forwarding",
@@ -57,7 +59,7 @@ const READER_OFFLOADS: [&str; 5] = [
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pair {
     pub local: u32,
-    peer: u32,
+    pub peer: u32,
 }
 
 impl Pair {
@@ -121,6 +123,8 @@ pub(super) fn set_up(
         .map_err(|e| FeedError::at("mark the veth pair", e))?;
     set_link_without_ipv6(netlink, |m| m, ifinfo(pair.local, 0, 0))
         .map_err(|e| FeedError::at("turn off IPv6 addresses", e))?;
+    ingress::drop_all(netlink, pair.local)
+        .map_err(|e| FeedError::at("make the feed one-way (needs sch_ingress and cls_bpf)", e))?;
     disable_features(end, &SENDER_OFFLOADS)?;
     if let Ok(peer) = initial_peer_name(end).parse() {
         disable_features(&peer, &READER_OFFLOADS)?;

@@ -14,7 +14,7 @@ const BPF_TCX_INGRESS: libbpf::bpf_attach_type = 46;
 const PROGRAM: [u64; 2] = [0xb7 | 2 << 32, 0x95];
 
 /// Drops all received frames of an interface for as long as the returned link is open.
-pub(super) fn drop_received(index: u32) -> io::Result<OwnedFd> {
+pub(crate) fn drop_received(index: u32) -> io::Result<OwnedFd> {
     // SAFETY: strings are C strings, the program has the layout of bpf_insn and lives through the call, and no options
     // are a valid setting.
     let program = owned(unsafe {
