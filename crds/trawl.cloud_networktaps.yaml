@@ -787,9 +787,19 @@ spec:
                             minLength: 71
                             pattern: ^sha256:[a-f0-9]{64}$
                             type: string
+                          feedDrops:
+                            description: "Packets lost since then between captured and the analyzer. Absent: not measured."
+                            format: int64
+                            minimum: 0
+                            type: integer
                           healthy:
                             description: Whether the analyzer runs and produces records.
                             type: boolean
+                          kernelDrops:
+                            description: "Packets lost since then because the analyzer was too slow, by its own statistics. Absent: not measured."
+                            format: int64
+                            minimum: 0
+                            type: integer
                           lastRecordTime:
                             description: "Time of its newest record. Absent: no record yet."
                             format: date-time
@@ -800,13 +810,37 @@ spec:
                             - Suricata
                             - Zeek
                             type: string
+                          packets:
+                            description: "Packets that the analyzer has received since the sensor started, by its own statistics. Absent: not measured."
+                            format: int64
+                            minimum: 0
+                            type: integer
+                          packetsMissed:
+                            description: "Packets that arrived on the tap since then while the analyzer was starting or down, estimated to a few seconds of traffic for each start. Absent: not measured."
+                            format: int64
+                            minimum: 0
+                            type: integer
                           reason:
-                            description: "Why it is not healthy, at most 256 bytes and without secrets. Absent: it is healthy."
+                            description: "Why it is not healthy, or what needs attention although it is; at most 256 bytes and without secrets. Absent: nothing is wrong."
                             maxLength: 256
                             type: string
                             x-kubernetes-validations:
                             - message: must be at most 256 bytes
                               rule: size(bytes(self)) <= 256
+                          rulesLoaded:
+                            description: "Number of rules that Suricata reports as loaded. Absent: not reported; Zeek has no rules."
+                            format: int64
+                            minimum: 0
+                            type: integer
+                          state:
+                            description: State of an analyzer.
+                            enum:
+                            - Starting
+                            - Running
+                            - ContentStale
+                            - Degraded
+                            - Failed
+                            type: string
                           upstreamFetchedAt:
                             description: "When the rules or scripts in use were fetched from upstream. Absent: not known."
                             format: date-time

@@ -1,8 +1,7 @@
 # The one privileged process of a node. It holds no API token and no bucket credential, listens on no network
 # socket, and is reached only through the Unix socket in the host directory below.
 #
-# It runs on the nodes that carry the label `trawl.cloud/sensor=true`. Taps of type NodeInterface on any other
-# node come later; until then label each node that should be watched.
+# It runs on the nodes that carry the label `trawl.cloud/sensor=true`. Label each node that should be watched.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

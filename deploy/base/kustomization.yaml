@@ -18,6 +18,8 @@ resources:
   - pods-policy.yaml
   - webhook-service.yaml
   - webhooks.yaml
+  - worker-rbac.yaml
+  - worker.yaml
 labels:
   - pairs:
       app.kubernetes.io/part-of: trawl

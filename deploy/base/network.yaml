@@ -1,5 +1,5 @@
-# What may talk to what. Nothing may that is not listed here, in either direction. Three of the policies have no peers
-# yet, because the addresses of the API server and of the store are different everywhere: network.yaml of the overlay
+# What may talk to what. Nothing may that is not listed here, in either direction. Four of the policies have no peers
+# yet, because the addresses of the API server, the store and the content are different everywhere: network.yaml of the overlay
 # gives them, and until it does they allow nothing.
 #
 # captured uses the node's network, so no NetworkPolicy reaches it. It opens no network socket: a Unix socket is the
@@ -15,7 +15,7 @@ spec:
   podSelector: {}
   policyTypes: [Ingress, Egress]
 ---
-# Names of the store, and of the audit sink. Taps need none: they know the API server by address.
+# Names of the store, and of the audit sink. Taps need none: they know the API server and the worker by address.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -79,6 +79,42 @@ spec:
       ports:
         - {protocol: TCP, port: 9444}
 ---
+# Sensors push alerts to the worker. The analyzers in their pods reach it too, but hold no token.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: trawl-worker
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: trawl-worker}
+  policyTypes: [Ingress]
+  ingress:
+    - from: [{podSelector: {matchLabels: {app.kubernetes.io/name: trawl-tap}}}]
+      ports: [{protocol: TCP, port: 8443}]
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: trawl-worker-client
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: trawl-tap}
+  policyTypes: [Egress]
+  egress:
+    - to: [{podSelector: {matchLabels: {app.kubernetes.io/name: trawl-worker}}}]
+      ports: [{protocol: TCP, port: 8443}]
+---
+# Peers from the overlay, unless all content lies on the nodes: the servers of rules, the registries of overlays, and DNS.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: trawl-content
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: trawl-tap}
+  policyTypes: [Egress]
+  egress: []
+---
 # Peers from the overlay: the API server.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -89,7 +125,7 @@ spec:
     matchExpressions:
       - key: app.kubernetes.io/name
         operator: In
-        values: [trawl-operator, trawl-gateway, trawl-tap, trawl-capture]
+        values: [trawl-operator, trawl-gateway, trawl-tap, trawl-capture, trawl-worker]
   policyTypes: [Egress]
   egress: []
 ---

@@ -50,12 +50,17 @@ rules:
     resources: [leases]
     resourceNames: [trawl-operator]
     verbs: [get, update]
-  # The certificates of the webhooks, of the audit sink and of its callers, which it makes itself. The Secrets are
+  # The certificates of the webhooks, the audit sink, its callers and the worker, which it makes itself. The Secrets are
   # there already, empty.
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [trawl-webhook-tls, trawl-audit-tls, trawl-audit-client-gateway]
+    resourceNames: [trawl-webhook-tls, trawl-audit-tls, trawl-audit-client-gateway, trawl-worker-tls]
     verbs: [get, list, watch, update]
+  # The worker's address, which it passes on to the sensors.
+  - apiGroups: [""]
+    resources: [services]
+    resourceNames: [trawl-worker]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -1,7 +1,8 @@
 # What a pod in this namespace may be, far below what Pod Security's `privileged` level would let through: everything
-# that `restricted` asks for, and no more of the host than captured's socket and a directory store. captured itself is
-# the one exception, known by its ServiceAccount: it may use the node's network, run as root, and hold its four
-# capabilities.
+# that `restricted` asks for, and no more of the host than Trawl's own directories. There are two exceptions. captured,
+# known by its ServiceAccount, may use the node's network, run as root, and hold its four capabilities. The containers
+# `suricata` and `zeek` in the pod of a tap may run as root with NET_RAW, as long as they mount only their own volumes and
+# share no process namespace.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -20,6 +21,14 @@ spec:
     - name: containers
       expression: >-
         object.spec.containers + object.spec.?initContainers.orValue([]) + object.spec.?ephemeralContainers.orValue([])
+    - name: analyzers
+      expression: >-
+        object.spec.?serviceAccountName.orValue("").startsWith("trawl-tap-")
+          && !object.spec.?shareProcessNamespace.orValue(false)
+        ? object.spec.containers.filter(c, c.name in ["suricata", "zeek"] && c.?volumeMounts.orValue([]).all(m,
+            (m.name.startsWith(c.name + "-") || m.name == "programs" && m.?readOnly.orValue(false))
+            && object.spec.volumes.exists(v, v.name == m.name && has(v.emptyDir)))).map(c, c.name)
+        : []
     - name: capabilities
       expression: 'variables.captured ? ["NET_RAW", "NET_ADMIN", "BPF", "IPC_LOCK"] : []'
   validations:
@@ -37,10 +46,11 @@ spec:
       message: "every container must set allowPrivilegeEscalation: false and readOnlyRootFilesystem: true"
     - expression: >-
         variables.containers.all(c, "ALL" in c.?securityContext.capabilities.drop.orValue([])
-          && c.?securityContext.capabilities.add.orValue([]).all(x, x in variables.capabilities))
-      message: "every container must drop ALL capabilities; only captured adds some back"
+          && c.?securityContext.capabilities.add.orValue([]).all(x,
+            x in variables.capabilities || x == "NET_RAW" && c.name in variables.analyzers))
+      message: "every container must drop ALL capabilities; only captured and the analyzers of a tap add some back"
     - expression: >-
-        variables.captured || variables.containers.all(c,
+        variables.captured || variables.containers.all(c, c.name in variables.analyzers ||
           c.?securityContext.runAsNonRoot.orValue(object.spec.?securityContext.runAsNonRoot.orValue(false))
           && c.?securityContext.runAsUser.orValue(1) != 0)
       message: "runAsNonRoot: true is required"

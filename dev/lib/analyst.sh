@@ -42,6 +42,11 @@ show_conditions() {
     jq -r '.status.conditions[]? | "  \(.type)=\(.status) \(.reason): \(.message)"' | cut -c1-200
 }
 
+# first_alert: fails while there is none.
+first_alert() {
+  kube logs -l app.kubernetes.io/name=trawl-tap --tail=-1 | jq -es 'map(select(.observation_type == "signature"))[0]'
+}
+
 phase_of() { kube get "capturejob/$1" -o 'jsonpath={.status.phase}'; }
 end_of() { kube get "capturejob/$1" -o 'jsonpath={.status.phase} {.status.failure.reason} {.status.failure.message}'; }
 

@@ -6,7 +6,7 @@
 faults_prepare() {
   mkdir -p "$1"
   write_certificate "$1" "DNS:kubernetes,DNS:kubernetes.default,DNS:kubernetes.default.svc,IP:${SERVICE_CIDR%.0/24}.1,IP:$HOST_IP"
-  export TRAWL_FAULTS_TLS=$1 TRAWL_FAULTS_IMAGES=$IMAGES_DIR
+  export TRAWL_FAULTS_TLS=$1
 }
 
 # faults_clear: the table of a run that was killed. A run that ended has removed it itself.

@@ -37,7 +37,7 @@ build_programs() {
 # load_images DIR BINARIES: packs the programs of a directory.
 load_images() {
   IMAGES_DIR=$1
-  "$DEV_DIR/images" --out "$IMAGES_DIR" --binaries "$2" --load "$CONTAINERD_SOCKET" >/dev/null
+  "$DEV_DIR/images" --out "$IMAGES_DIR" --binaries "$2" --analyzers --load "$CONTAINERD_SOCKET" >/dev/null
 }
 
 # install_trawl [OPTION...]: options of dev/manifests.
@@ -48,7 +48,8 @@ install_trawl() {
 # export_test_environment BINARIES: exports what crates/trawl-testbed needs besides.
 export_test_environment() {
   local address
-  address=$("$("$DEV_DIR/tool" kubectl)" -n trawl-system get service trawl-gateway -o 'jsonpath={.spec.clusterIP}')
-  export TRAWL_TEST_KUBECONFIG=$KUBECONFIG TRAWL_GATEWAY_CA=$CA_CERT
-  export TRAWL_GATEWAY_URL=https://$address TRAWLCTL=$1/trawlctl
+  TRAWL_KUBECTL=$("$DEV_DIR/tool" kubectl)
+  address=$("$TRAWL_KUBECTL" -n trawl-system get service trawl-gateway -o 'jsonpath={.spec.clusterIP}')
+  export TRAWL_KUBECTL TRAWL_TEST_KUBECONFIG=$KUBECONFIG TRAWL_GATEWAY_CA=$CA_CERT
+  export TRAWL_GATEWAY_URL=https://$address TRAWLCTL=$1/trawlctl TRAWL_IMAGES=$IMAGES_DIR
 }

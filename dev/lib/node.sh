@@ -136,7 +136,8 @@ node_up() {
   kubelet_config
   if ! alive kubelet; then since=$(date +%s); fi
   spawn_in_node kubelet "${TOOL[kubelet]}" --config="$S/node/kubelet.yaml" --kubeconfig="$S/node.kubeconfig" \
-    --hostname-override="$NODE_NAME" --node-ip="$NODE_IP" --root-dir=/var/lib/kubelet --node-labels=trawl.cloud/sensor=true --v=1
+    --hostname-override="$NODE_NAME" --node-ip="$NODE_IP" --root-dir=/var/lib/kubelet --node-labels=trawl.cloud/sensor=true --v=1 \
+    ${NODE_TAINT:+"--register-with-taints=$NODE_TAINT"}
   proxy_config
   spawn_in_node proxy "${TOOL[kube-proxy]}" --config="$S/node/proxy.yaml"
   wait_for 60 "node $NODE_NAME Ready" kubelet node_ready_since "$since"

@@ -3,10 +3,16 @@
 
 # copy_with_libraries ROOT PROGRAM: the program and what the loader needs to start it, at the paths it looks in.
 copy_with_libraries() {
-  local root=$1 program=$2 library
+  local root=$1 program=$2
   install -D -m 0755 "$program" "$root/usr/bin/${program##*/}"
   # Debug information is for the workspace's own builds; images carry the symbol table alone.
   strip --strip-debug "$root/usr/bin/${program##*/}"
+  copy_libraries "$root" "$program"
+}
+
+# copy_libraries ROOT FILE
+copy_libraries() {
+  local root=$1 program=$2 library
   if LC_ALL=C ldd "$program" | grep -F 'not found' >&2; then
     die "$program needs the libraries above, which are not installed"
   fi
@@ -22,6 +28,7 @@ make_root() {
   install -d -m 1777 "$root/tmp"
   printf '%s\n' 'root:x:0:0:root:/:/sbin/nologin' 'trawl:x:65532:65532:trawl:/:/sbin/nologin' >"$root/etc/passwd"
   printf '%s\n' 'root:x:0:' 'trawl:x:65532:' >"$root/etc/group"
+  install -D -m 0644 {,"$root"}/etc/ssl/certs/ca-certificates.crt
   copy_with_libraries "$root" "$2"
 }
 

@@ -32,6 +32,12 @@ write_store() {
   fi
 }
 
+# write_content: the upstream directories on the node.
+write_content() {
+  install -D -m 0644 -t "$DATA_DIR/rules" "$DEV_DIR/analyzers/local.rules"
+  install -D -m 0644 -t "$DATA_DIR/scripts" "$DEV_DIR/analyzers/local.zeek"
+}
+
 # write_signing_key DIR: the key of manifests; prints its public half.
 write_signing_key() {
   (
@@ -70,6 +76,15 @@ images:
   runner: $RUNNER_IMAGE
   reporter: $REPORTER_IMAGE
   sensor: $SENSOR_IMAGE
+analyzers:
+  suricata:
+    image: ${SURICATA_IMAGE:?is not packed: run dev/images with --analyzers}
+    upstream: {directory: {path: /var/lib/trawl/rules}}
+  zeek:
+    image: $ZEEK_IMAGE
+    upstream: {directory: {path: /var/lib/trawl/scripts}}
+content: {refreshSeconds: 5, layout: /var/lib/trawl/overlays}
+sensor: {cpuRequestMillis: 10}
 captured:
   socketDir: /run/trawl
 secrets:
@@ -132,7 +147,7 @@ append_site() {
   - target: {kind: Deployment, name: trawl-gateway}
     patch: '[{"op": "add", "path": "/spec/template/spec/hostAliases", "value": [{"ip": "$2", "hostnames": ["trawl-audit.$NAMESPACE.svc"]}]}]'
 images:
-$(for image in "$CAPTURED_IMAGE" "$OPERATOR_IMAGE" "$GATEWAY_IMAGE"; do image_line "$image"; done)
+$(for image in "$CAPTURED_IMAGE" "$OPERATOR_IMAGE" "$GATEWAY_IMAGE" "$WORKER_IMAGE"; do image_line "$image"; done)
 YAML
 }
 

@@ -16,7 +16,11 @@ PACKAGES_peers=(netsniff-ng)
 # A machine of its own kernel, and what puts files into it.
 PACKAGES_vm=(busybox-static cpio debian-archive-keyring ethtool qemu-system-x86)
 PACKAGES_node=(busybox-static conntrack containerd containernetworking-plugins ethtool ipset iptables nftables runc umoci)
-PACKAGES_lint=(shellcheck)
+# What the images of the analyzers are made of, and a clock for one process.
+PACKAGES_analyzers=(libfaketime python3 suricata suricata-update)
+# Where their content comes from.
+PACKAGES_content=(docker-registry minisign umoci)
+PACKAGES_lintPACKAGES_lint=(shellcheck)
 
 # packages_of AREA...: the lists that an area needs.
 packages_of() {
@@ -26,21 +30,38 @@ packages_of() {
       control-plane | s3) printf '%s\n' "${PACKAGES_base[@]}" ;;
       cluster) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_node[@]}" ;;
       unit) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_lint[@]}" ;;
-      api | store | nix) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" ;;
+      api | store | nix | logging) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" ;;
       # Filters are compared with tcpdump and captures with tshark and capinfos.
+      hostile) printf '%s\n' "${PACKAGES_content[@]}" ;;&
       kernel | hostile) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" ;;
-      bench) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_peers[@]}" ;;
+      bench) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_peers[@]}" suricata ;;
       vm) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_vm[@]}" kmod ;;
       dev) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_node[@]}" "${PACKAGES_lint[@]}" ;;
       demo) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_office[@]}" ;;
       test-cluster | all)
-        printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_node[@]}" ;;
+        printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_node[@]}" "${PACKAGES_analyzers[@]}" ;;
       *) die "no package area '$area'" ;;
     esac
   done | sort -u
 }
 
 package_installed() { [ "$(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null)" = installed ]; }
+
+# debian_mirror: where this machine has its Debian packages from.
+debian_mirror() {
+  local site
+  # shellcheck disable=SC2016 # these are the words of apt
+  site=$(apt-get indextargets --format '$(ORIGIN) $(LABEL) $(SITE)' 'Created-By: Packages' | sed -n 's/^Debian Debian //p' | head -n 1)
+  [ -n "$site" ] || die "apt has no source of Debian's packages; add one to /etc/apt/sources.list and run 'apt-get update'"
+  echo "$site"
+}
+
+# add_backports: Debian 12 has Suricata only there. apt upgrades nothing from backports unless it is asked to.
+add_backports() {
+  ! grep -rqs bookworm-backports /etc/apt/sources.list /etc/apt/sources.list.d || return 0
+  say "adding bookworm-backports to the sources of apt, for Suricata"
+  echo "deb $(debian_mirror) bookworm-backports main" >/etc/apt/sources.list.d/bookworm-backports.list
+}
 
 # install_packages AREA...: touches the network only when something is missing.
 install_packages() {
@@ -55,7 +76,16 @@ install_packages() {
   export DEBIAN_FRONTEND=noninteractive
   # The lists may be older than the archive: refresh them, and only now.
   "${apt[@]}" update >&2 || die "apt-get update failed; its message is above"
+  if [[ " ${missing[*]} " == *' suricata '* ]] && grep -qx VERSION_CODENAME=bookworm /etc/os-release; then
+    add_backports
+    "${apt[@]}" update >&2 || die "apt-get update failed; its message is above"
+    missing+=(libhtp2/bookworm-backports)
+  fi
   "${apt[@]}" install --no-install-recommends "${missing[@]}" >&2 || die "apt-get install failed; its message is above"
+  # These packages start a service, which the tests do not use.
+  for package in "${missing[@]}"; do
+    case $package in suricata | docker-registry) systemctl disable --now "$package" >/dev/null 2>&1 || true ;; esac
+  done
 }
 
 # at_least FOUND NEEDED: compares dotted versions.

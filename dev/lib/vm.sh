@@ -8,15 +8,6 @@ VM_KERNEL_LEAST=7.3
 VM_MODULES=(net/core/failover drivers/net/net_failover drivers/net/virtio_net
   drivers/dca/dca drivers/i2c/algos/i2c-algo-bit drivers/net/ethernet/intel/igb/igb)
 
-# debian_mirror: where this machine has its Debian packages from.
-debian_mirror() {
-  local site
-  # shellcheck disable=SC2016 # these are the words of apt
-  site=$(apt-get indextargets --format '$(ORIGIN) $(LABEL) $(SITE)' 'Created-By: Packages' | sed -n 's/^Debian Debian //p' | head -n 1)
-  [ -n "$site" ] || die "apt has no source of Debian's packages; add one to /etc/apt/sources.list and run 'apt-get update'"
-  echo "$site"
-}
-
 # use_suite SUITE: sets APT to options that read this Debian suite alone, from lists of our own.
 use_suite() {
   local d=$VM_CACHE/apt/$1 mirror

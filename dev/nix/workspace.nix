@@ -13,7 +13,9 @@ let
       ../../clippy.toml
       ../../crates/trawl-api/tests/fixtures
       ../../crates/trawl-api/tests/golden
+      ../../crates/trawl-events/tests/data
       ../../crates/trawl-filter/tests/data
+      ../../crates/trawl-sensor/config
       ../../crds
       ../../deny.toml
       ../../deploy/base/webhooks.yaml
@@ -21,6 +23,7 @@ let
       ../../docs/api.md
       ../../docs/conditions.md
       ../../docs/configuration.md
+      ../../docs/observation.schema.json
       ../../docs/refusals
       ../../rustfmt.toml
     ];

@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 use trawl_api::{CapturePolicySpec, HubbleDropTrigger, SuricataAlertTrigger};
-use trawl_policy::{known_category, known_drop_reason, nearly_known_category};
+use trawl_events::category::{known_category, nearly_known_category};
+use trawl_events::drop_reason::known_drop_reason;
 
 use crate::findings::Findings;
 use crate::{Kind, Operation, Request, Rules, capture_settings, spec, template};

@@ -27,3 +27,5 @@ pub const TAP_UID_LABEL: &str = "trawl.cloud/tap-uid";
 pub const CAPTURE_JOB_UID_LABEL: &str = "trawl.cloud/capturejob-uid";
 /// Audience of tokens that the artifact gateway accepts.
 pub const GATEWAY_AUDIENCE: &str = "trawl-artifact-gateway";
+/// Audience of tokens that the worker accepts, and the name in its certificate.
+pub const WORKER_AUDIENCE: &str = "trawl-worker";

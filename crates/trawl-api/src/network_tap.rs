@@ -115,6 +115,18 @@ pub struct AnalyzerConfig {
     pub custom_content: Option<CustomContentRef>,
 }
 
+impl AnalyzerConfig {
+    /// The CPU limit, rounded up to whole CPUs.
+    #[must_use]
+    pub fn cpu_limit(&self) -> Option<u32> {
+        let limit = self.resources.as_ref()?.limits.as_ref()?.get("cpu")?;
+        crate::quantities::nanos(&limit.0)?
+            .div_ceil(1_000_000_000)
+            .try_into()
+            .ok()
+    }
+}
+
 /// Site-specific content, pinned by digest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CustomContentRef {

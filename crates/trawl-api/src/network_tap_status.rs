@@ -132,7 +132,68 @@ pub struct AnalyzerStatus {
     /// Digest of the site-specific content in use, as sha256:<64 hex digits>. Absent: none is in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub custom_content_digest: Option<String>,
-    /// Why it is not healthy, at most 256 bytes and without secrets. Absent: it is healthy.
+    /// Why it is not healthy, or what needs attention although it is; at most 256 bytes and without secrets. Absent:
+    /// nothing is wrong.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// Starting: it has not reported statistics yet. Running: it analyzes its feed. ContentStale: it runs, but not with the
+    /// newest or not with all of its content. Degraded: it runs, and packets or records are lost or wrong. Failed: it
+    /// analyzes nothing. Absent: not reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<AnalyzerState>,
+    /// Packets that the analyzer has received since the sensor started, by its own statistics. Absent: not measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub packets: Option<i64>,
+    /// Packets lost since the sensor started because the analyzer was too slow, by its own statistics. Absent: not measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kernel_drops: Option<i64>,
+    /// Packets lost since the sensor started between captured and the analyzer. Absent: not measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub feed_drops: Option<i64>,
+    /// Packets that arrived on the tap since the sensor started while the analyzer was starting or down, estimated to a few seconds of
+    /// traffic for each start. Absent: not measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub packets_missed: Option<i64>,
+    /// Number of rules that Suricata reports as loaded. Absent: not reported; Zeek has no rules.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rules_loaded: Option<i64>,
 }
+
+impl AnalyzerStatus {
+    /// An analyzer of which nothing is known.
+    #[must_use]
+    pub fn unknown(name: AnalyzerName) -> Self {
+        Self {
+            name,
+            healthy: false,
+            version: None,
+            last_record_time: None,
+            upstream_fetched_at: None,
+            custom_content_digest: None,
+            reason: None,
+            state: None,
+            packets: None,
+            kernel_drops: None,
+            feed_drops: None,
+            packets_missed: None,
+            rules_loaded: None,
+        }
+    }
+}
+
+/// State of an analyzer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum AnalyzerState {
+    /// It has not reported statistics yet.
+    Starting,
+    /// It analyzes its feed.
+    Running,
+    /// It runs, but not with the newest or not with all of its content.
+    ContentStale,
+    /// It runs, and packets or records are lost or wrong.
+    Degraded,
+    /// It analyzes nothing.
+    Failed,
+}
+
+trawl_artifact::wire_names!(AnalyzerState: Starting Running ContentStale Degraded Failed);

@@ -141,7 +141,7 @@ fn hours(text: &str) -> Option<u64> {
     (1..=MAX_HOURS).contains(&hours).then_some(hours)
 }
 
-fn problem_unless(holds: bool, field: &str, problem: &str) -> Option<Problem> {
+pub(crate) fn problem_unless(holds: bool, field: &str, problem: &str) -> Option<Problem> {
     (!holds).then(|| Problem {
         field: field.into(),
         problem: problem.into(),

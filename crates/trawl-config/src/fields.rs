@@ -1,6 +1,8 @@
 //! The schema of the configuration file: type, default or example, and description of every field.
 //! `docs/configuration.md` is generated from it.
 
+mod analyzers;
+
 use crate::schema::{Field, ValueType, optional, required, with_default};
 
 const S3: &[Field] = &[
@@ -212,4 +214,7 @@ pub(crate) const INSTALLATION: &[Field] = &[
         "",
         "The event worker.",
     ),
+    analyzers::ANALYZERS,
+    analyzers::CONTENT,
+    analyzers::SENSOR,
 ];

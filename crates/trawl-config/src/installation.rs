@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::admission::{Audit, Retention, Worker};
+use crate::analyzers::{Analyzers, ContentSettings, SensorSettings};
 use crate::fields::INSTALLATION;
 use crate::names::{is_dns_label, is_dns_subdomain};
 use crate::schema;
@@ -35,6 +36,12 @@ pub struct Installation {
     pub retention: Retention,
     #[serde(default)]
     pub worker: Worker,
+    #[serde(default)]
+    pub analyzers: Analyzers,
+    #[serde(default)]
+    pub content: ContentSettings,
+    #[serde(default)]
+    pub sensor: SensorSettings,
 }
 
 /// Largest configuration file in bytes.
@@ -154,6 +161,9 @@ impl Installation {
         found.extend(self.audit.problems());
         found.extend(self.retention.problems());
         found.extend(self.worker.problems());
+        found.extend(self.analyzers.problems());
+        found.extend(self.content.problems());
+        found.extend(self.sensor.problems());
         found
     }
 }
@@ -169,7 +179,7 @@ fn first_line(text: &str) -> String {
     text.lines().next().unwrap_or_default().into()
 }
 
-fn is_pinned(image: &str) -> bool {
+pub(crate) fn is_pinned(image: &str) -> bool {
     image.split_once("@sha256:").is_some_and(|(name, digest)| {
         let hex = |b: u8| b.is_ascii_digit() || (b'a'..=b'f').contains(&b);
         !name.is_empty() && !name.contains([' ', '@']) && digest.len() == 64 && digest.bytes().all(hex)
@@ -308,6 +318,31 @@ worker: {serviceAccount: Worker}
     }
 
     #[test]
+    fn lists_every_wrong_value_of_the_analyzer_settings() {
+        let wrong = "analyzers:
+  suricata: {image: suricata:latest, command: [], upstream: {archive: {url: 'http://a/b'}}}
+  zeek: {logDirectory: /etc/zeek/logs, upstream: {suricataUpdate: {}}}
+content: {refreshSeconds: 0, layout: /etc}
+sensor: {logVolumeMiB: 1}
+";
+        let wanted = [
+            "analyzers.suricata.image",
+            "analyzers.suricata.command",
+            "analyzers.suricata.upstream.archive.url",
+            "analyzers.suricata.upstream.archive",
+            "analyzers.zeek.logDirectory",
+            "content.refreshSeconds",
+            "content.layout",
+            "sensor.logVolumeMiB",
+        ];
+        assert_eq!(
+            fields(&(yaml() + wrong))[0],
+            "analyzers.zeek.upstream.suricataUpdate"
+        );
+        assert_eq!(fields(&(yaml() + wrong))[2..], wanted);
+    }
+
+    #[test]
     fn refuses_a_ledger_in_the_bucket_of_captures() {
         let ledger = |bucket: &str| {
             format!(
@@ -424,17 +459,25 @@ worker: {serviceAccount: Worker}
                 match &field.value_type {
                     schema::ValueType::Object(inner) => names(inner, &value[field.name]),
                     schema::ValueType::OneOf(inner) => {
-                        let schema::ValueType::Object(s3) = &inner[0].value_type else {
-                            panic!("s3 is an object")
+                        let schema::ValueType::Object(first) = &inner[0].value_type else {
+                            panic!("an alternative is an object")
                         };
-                        names(s3, &value[field.name]["s3"]);
+                        names(first, &value[field.name][inner[0].name]);
                     }
                     _ => {}
                 }
             }
         }
         let ledger = "audit: {s3: {endpoint: 'https://s3:7070', bucket: ledger, region: us-east-1, caPem: '-----BEGIN CERTIFICATE-----'}}\n";
-        let value = serde_json::to_value(Installation::from_yaml(&(yaml() + ledger)).unwrap()).unwrap();
+        let analyzer =
+            format!("{{image: i@sha256:{DIGEST}, upstream: {{directory: {{path: /var/lib/trawl/r}}}}}}");
+        let analysis = format!(
+            "analyzers: {{suricata: {analyzer}, zeek: {analyzer}}}
+content: {{layout: /var/lib/trawl/l, registrySecret: s, caPem: '-----BEGIN CERTIFICATE-----'}}
+sensor: {{stateDirectory: /var/lib/trawl/s}}"
+        );
+        let value =
+            serde_json::to_value(Installation::from_yaml(&(yaml() + ledger + &analysis)).unwrap()).unwrap();
         names(INSTALLATION, &value);
     }
 }

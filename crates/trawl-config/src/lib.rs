@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 pub mod admission;
+pub mod analyzers;
 mod fields;
 pub mod installation;
 pub mod names;
@@ -10,3 +11,4 @@ pub mod reference;
 mod schema;
 pub mod signing;
 pub mod store;
+pub mod volumes;

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 pub use trawl_artifact::manifest::ObjectIdentity;
 
+use crate::analyzers::{AnalyzerSettings, ContentSettings};
 use crate::store::StoreConfig;
 
 /// `trawl-runner --spec`.
@@ -45,7 +46,7 @@ pub struct RunnerSpec {
     pub store: StoreConfig,
 }
 
-/// `trawl-sensor --spec`.
+/// `trawl-sensor run --spec`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SensorSpec {
@@ -54,16 +55,33 @@ pub struct SensorSpec {
     pub interface: String,
     pub promiscuous: bool,
     /// The analyzers that the tap enables; the sensor reports on each of them.
-    #[serde(default)]
-    pub analyzers: Vec<Analyzer>,
+    pub analyzers: Vec<AnalyzerSpec>,
+    pub content: ContentSettings,
+    /// Most bytes of alerts that wait for the worker.
+    pub spool_bytes: u64,
 }
 
-/// An analyzer by its name in the status.
+/// One enabled analyzer of a tap.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct AnalyzerSpec {
+    pub name: Analyzer,
+    pub settings: AnalyzerSettings,
+    /// Threads that process packets.
+    pub threads: u32,
+    /// The tap's own content, as `repository@sha256:...`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overlay: Option<String>,
+}
+
+/// An analyzer. In lower case, it names its container, its volumes and its settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Analyzer {
     Suricata,
     Zeek,
 }
+
+trawl_artifact::wire_names!(Analyzer: Suricata = "suricata", Zeek = "zeek");
 
 /// State of a sensor for which the tap's status has no field: one JSON text per node in the ConfigMap
 /// [`tap_objects_name`]. The operator derives conditions from it, and ignores fields of later versions.

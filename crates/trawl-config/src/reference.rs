@@ -95,7 +95,7 @@ mod tests {
                     ValueType::Object(inner) if field.presence != Presence::Optional => {
                         compare(inner, &value[field.name]);
                     }
-                    ValueType::OneOf(inner) => {
+                    ValueType::OneOf(inner) if field.presence != Presence::Optional => {
                         let ValueType::Object(s3) = &inner[0].value_type else {
                             panic!("s3 is an object")
                         };

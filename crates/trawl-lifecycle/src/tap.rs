@@ -1,5 +1,6 @@
 //! Life of a NetworkTap: Pending, Active, Degraded or Error, computed anew from what is observed.
 
+mod analyzers;
 mod conditions;
 mod decide;
 mod facts;

@@ -20,6 +20,7 @@ use crate::audit::ledger::ConfiguredLedger;
 use crate::audit::metrics::AuditMetrics;
 use crate::audit::sink::{self, Sink};
 use crate::certificates::audit_sink::{READY_SINK, Settings};
+use crate::certificates::worker;
 use crate::context::Context;
 use crate::controllers::{READY_CAPTURES, READY_TAPS};
 use crate::leader_election::{Candidate, run_when_leading};
@@ -227,6 +228,7 @@ async fn serve(
         readiness: readiness.clone(),
     };
     tasks.spawn("audit sink", sink::serve(sink, drop, tasks.shutdown()));
+    tokio::spawn(worker::rotate(client.clone(), config.namespace.clone()));
     let new_context = {
         let client = client.clone();
         move |fence| {

@@ -2,9 +2,9 @@
 
 use k8s_openapi::api::core::v1::{
     Capabilities, ConfigMapProjection, DownwardAPIProjection, DownwardAPIVolumeFile, EnvVar, EnvVarSource,
-    HostPathVolumeSource, KeyToPath, ObjectFieldSelector, Pod, PodSecurityContext, ProjectedVolumeSource,
-    ResourceRequirements, SeccompProfile, SecurityContext, ServiceAccountTokenProjection, Toleration, Volume,
-    VolumeMount, VolumeProjection,
+    HostPathVolumeSource, KeyToPath, Node, ObjectFieldSelector, Pod, PodSecurityContext,
+    ProjectedVolumeSource, ResourceRequirements, SeccompProfile, SecurityContext,
+    ServiceAccountTokenProjection, Toleration, Volume, VolumeMount, VolumeProjection,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
@@ -15,7 +15,7 @@ pub const SENSOR_KEY: &str = "trawl.cloud/sensor";
 pub const SOCKET_DIR: &str = "/run/trawl";
 pub const SOCKET: &str = "/run/trawl/captured.sock";
 pub const TOKEN_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-const TOKEN_SECONDS: i64 = 3600;
+pub const TOKEN_SECONDS: i64 = 3600;
 
 pub fn pod_security() -> PodSecurityContext {
     PodSecurityContext {
@@ -154,6 +154,11 @@ pub fn field_env(name: &str, field: &str) -> EnvVar {
 
 /// Why a pod is not running, as reported by the scheduler or the kubelet.
 pub fn waiting_reason(pod: &Pod) -> Option<String> {
+    waiting_reason_of(pod, |_| true)
+}
+
+/// The same, for the containers whose names are selected.
+pub fn waiting_reason_of(pod: &Pod, select: impl Fn(&str) -> bool) -> Option<String> {
     let status = pod.status.as_ref()?;
     let conditions = status.conditions.as_deref().unwrap_or_default();
     if let Some(c) = conditions
@@ -167,17 +172,36 @@ pub fn waiting_reason(pod: &Pod) -> Option<String> {
     }
     let init = status.init_container_statuses.iter().flatten();
     let states = init.chain(status.container_statuses.iter().flatten());
-    states.into_iter().find_map(|c| {
+    states.filter(|c| select(&c.name)).find_map(|c| {
         let waiting = c.state.as_ref()?.waiting.as_ref()?;
         let reason = waiting.reason.as_deref()?;
         if matches!(reason, "ContainerCreating" | "PodInitializing") {
             return None;
         }
         let last = c.last_state.as_ref().and_then(|s| s.terminated.as_ref());
-        let ended = last
-            .map(|t| format!("; it exited with code {}", t.exit_code))
-            .unwrap_or_default();
+        let ended = last.map(|t| {
+            let cause = t
+                .message
+                .as_ref()
+                .or(t.reason.as_ref())
+                .map(|cause| format!(" ({})", cause.trim()));
+            format!(
+                "; it exited with code {}{}",
+                t.exit_code,
+                cause.unwrap_or_default()
+            )
+        });
         let message = waiting.message.as_deref().unwrap_or_default();
-        Some(format!("{}: {reason} {message}{ended}", c.name))
+        Some(format!(
+            "{}: {reason} {message}{}",
+            c.name,
+            ended.unwrap_or_default()
+        ))
     })
+}
+
+/// Whether a node can run pods.
+pub fn is_node_ready(node: &Node) -> bool {
+    let mut conditions = node.status.iter().flat_map(|s| s.conditions.iter().flatten());
+    conditions.any(|c| c.type_ == "Ready" && c.status == "True")
 }

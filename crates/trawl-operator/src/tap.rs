@@ -4,6 +4,7 @@ mod applied;
 mod apply;
 mod facts;
 mod gather;
+mod pod;
 mod reconcile;
 pub mod workload;
 

@@ -1,31 +1,68 @@
-//! The command line, and the start of the sensor.
+//! The command line: one subcommand for each kind of container in the pod of a tap.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use clap::Parser;
-use jiff::Timestamp;
+use clap::{Args, Parser, Subcommand};
+use rustix::fs::Mode;
 use trawl_config::pods::SensorSpec;
+use trawl_config::volumes::{self, Volumes};
 use trawl_serve::health::{self, Readiness};
 use trawl_serve::logs::LogArgs;
 use trawl_serve::metrics::Metrics;
+use trawl_serve::signals::ShutdownSignals;
 use trawl_serve::tasks::Tasks;
 
-use crate::metrics::SensorMetrics;
-use crate::report::Reporter;
 use crate::sensor::{READY, Sensor};
-use crate::totals::RunningTotals;
 
-/// Holds one interface of this node open for a tap and reports what arrives on it.
+/// Time after SIGTERM for the analyzers to exit, and for their last records and the last report.
+const STOP_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// The programs in the pod of a NetworkTap. The operator starts them.
 #[derive(Debug, Parser)]
 #[command(name = "trawl-sensor", version)]
 pub struct Cli {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    logs: LogArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Prepares the volumes of the pod, and lays out the last good content. Uses no network.
+    Init(PodArgs),
+    /// Attaches the interface, runs the analyzers, and prints their observations as JSON lines.
+    Run(RunArgs),
+    /// Starts and stops the analyzer of this container when the sensor asks for it.
+    Supervise {
+        /// Where the analyzer writes its logs.
+        log_directory: PathBuf,
+    },
+}
+
+#[derive(Debug, Args)]
+struct PodArgs {
     /// Instructions of the operator, as JSON.
     #[arg(long)]
     spec: String,
+    /// Directory in which the volumes are mounted.
+    #[arg(long, default_value = volumes::ROOT)]
+    volumes: PathBuf,
+}
+
+impl PodArgs {
+    fn spec(&self) -> anyhow::Result<SensorSpec> {
+        serde_json::from_str(&self.spec).context("--spec; operator and sensor must have the same version")
+    }
+}
+
+#[derive(Debug, Args)]
+struct RunArgs {
+    #[command(flatten)]
+    pod: PodArgs,
     /// Socket of trawl-captured.
     #[arg(long, default_value = trawl_control::DEFAULT_SOCKET)]
     socket: PathBuf,
@@ -38,67 +75,59 @@ pub struct Cli {
     /// Address to serve /healthz, /readyz and /metrics on.
     #[arg(long, default_value = "0.0.0.0:8081")]
     health_listen: SocketAddr,
-    #[command(flatten)]
-    logs: LogArgs,
 }
 
-/// Time for the last report and for detaching the interface after SIGTERM.
-const STOP_TIMEOUT: Duration = Duration::from_secs(8);
-
-/// Runs the sensor until SIGTERM.
+/// Runs a subcommand.
 ///
 /// # Errors
-/// The sensor cannot start.
+/// It cannot start, or one of its tasks has failed.
 pub fn main(cli: Cli) -> anyhow::Result<()> {
-    let spec: SensorSpec = serde_json::from_str(&cli.spec).context("--spec")?;
     cli.logs.init();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    runtime.block_on(serve(cli, spec))
+    let result = match cli.command {
+        Command::Init(pod) => crate::init::prepare(&pod.spec()?, &Volumes(pod.volumes)),
+        Command::Run(args) => runtime.block_on(run(args)),
+        Command::Supervise { log_directory } => runtime.block_on(supervise(&log_directory)),
+    };
+    // A thread can be blocked on standard output.
+    runtime.shutdown_background();
+    result
 }
 
-async fn serve(cli: Cli, spec: SensorSpec) -> anyhow::Result<()> {
-    let (readiness, metrics) = (Readiness::waiting_for(&[READY]), Metrics::default());
-    let sensor_metrics = SensorMetrics::new(&metrics);
-    health::start(cli.health_listen, readiness.clone(), metrics).await?;
-    let client = trawl_kube::client::infer().await?;
-    let captured =
-        trawl_control::client::Client::new(&cli.socket).with_answer_timeout(Duration::from_secs(15));
-    let reporter = Reporter::new(
-        client,
-        spec.clone(),
-        cli.node_name,
-        cli.pod_name,
-        Timestamp::now(),
-    );
+async fn run(args: RunArgs) -> anyhow::Result<()> {
+    let mut tasks = Tasks::new()?;
+    let sensor = Sensor {
+        spec: args.pod.spec()?,
+        volumes: Volumes(args.pod.volumes),
+        node: args.node_name,
+        pod: args.pod_name,
+        client: trawl_kube::client::infer().await?,
+        captured: trawl_control::Client::new(&args.socket).with_answer_timeout(Duration::from_secs(15)),
+        readiness: Readiness::waiting_for(&[READY]),
+        metrics: Metrics::default(),
+    };
+    health::start(
+        args.health_listen,
+        sensor.readiness.clone(),
+        sensor.metrics.clone(),
+    )
+    .await?;
     tracing::info!(
-        tap = spec.tap.name,
-        interface = spec.interface,
+        tap = sensor.spec.tap.name,
+        interface = sensor.spec.interface,
         "trawl-sensor starts"
     );
-    let mut tasks = Tasks::new()?;
-    let (starting, working) = (tasks.shutdown(), tasks.shutdown());
-    tasks.spawn("sensor", async move {
-        let totals = tokio::select! {
-            totals = resume(&reporter) => totals,
-            () = starting => return Ok::<_, Infallible>(()),
-        };
-        let sensor = Sensor::new(spec, captured, reporter, readiness, sensor_metrics, totals);
-        sensor.run(working).await;
-        Ok(())
-    });
-    tasks.run(STOP_TIMEOUT).await?;
-    Ok(())
+    tasks.spawn("sensor", sensor.run(tasks.shutdown()));
+    Ok(tasks.run(STOP_TIMEOUT).await?)
 }
 
-/// The totals that the status shows. Retries until they are read, because totals must not decrease.
-async fn resume(reporter: &Reporter) -> RunningTotals {
-    loop {
-        match reporter.reported_target().await {
-            Ok(target) => return RunningTotals::resume(target.as_ref()),
-            Err(error) => tracing::warn!(%error, "cannot read the NetworkTap; retrying"),
-        }
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
+async fn supervise(log_directory: &Path) -> anyhow::Result<()> {
+    // The sensor is another user of the same group, and needs write access to the socket and the logs.
+    rustix::process::umask(Mode::RWXO);
+    let mut signals = ShutdownSignals::new()?;
+    let socket = log_directory.join(volumes::SUPERVISOR_SOCKET);
+    let served = trawl_supervisor::serve(&socket, signals.recv()).await;
+    served.with_context(|| format!("cannot listen on {}", socket.display()))
 }

@@ -11,9 +11,10 @@ use trawl_control::{
 use crate::traffic;
 
 /// State of the interface.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Health {
     /// The interface was not attached yet.
+    #[default]
     Starting,
     /// Frames can arrive.
     Attached {

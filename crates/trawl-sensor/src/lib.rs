@@ -1,13 +1,27 @@
-//! The tap pod's sidecar: attaches the interface in captured and reports its counters.
+//! The tap's pod: attaches the interface, runs the analyzers, and reports what they observe.
 //!
-//! captured keeps the interface attached while the connection that attached it is open. [`sensor`] is the main loop,
-//! [`health`] the state of the interface, [`totals`] the monotonic counters, and [`report`] writes to the API server.
+//! [`sensor`] starts these tasks. None waits for another, so that analysis goes on without the API server or the worker.
+//!
+//! | module | what its task does |
+//! |---|---|
+//! | `interface` | keeps the interface attached in captured, and reads its counters |
+//! | `analyzer::content` | refreshes the rules or scripts of an analyzer |
+//! | `analyzer::control` | gives it a feed, starts and restarts it, and judges its health |
+//! | [`logs`] | turns its logs into observations on standard output |
+//! | [`alerts`] | pushes alerts from their spool to the worker |
+//! | `heartbeat` | writes this node's entry in the status of the tap |
 #![forbid(unsafe_code)]
 
+pub mod alerts;
+mod analyzer;
 pub mod cli;
-pub mod health;
-pub mod metrics;
-pub mod report;
+mod health;
+mod heartbeat;
+mod init;
+mod interface;
+pub mod logs;
+mod metrics;
+mod report;
 pub mod sensor;
-pub mod totals;
+mod totals;
 mod traffic;

@@ -2,11 +2,11 @@
 //!
 //! A value that is not measured is absent, never zero: without an attachment there are no queue counters and no history.
 
+mod analyzers;
+
 use std::fmt;
-use std::sync::Arc;
 
 use jiff::Timestamp;
-use parking_lot::Mutex;
 use trawl_control::{AttachmentStatus, CaptureMode, NicState};
 use trawl_serve::metrics::Metrics;
 use trawl_serve::metrics::collector::Collector;
@@ -15,6 +15,7 @@ use trawl_serve::metrics::metrics::MetricType;
 use trawl_serve::metrics::metrics::counter::Counter;
 use trawl_serve::metrics::metrics::family::Family;
 
+use crate::sensor::States;
 use crate::totals::Totals;
 
 const MODES: [CaptureMode; 4] = [
@@ -29,21 +30,13 @@ const MAX_QUEUES: usize = 64;
 /// The metric families of the sensor. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct SensorMetrics {
-    latest: Arc<Mutex<LatestStatus>>,
     heartbeats: Family<[(&'static str, &'static str); 1], Counter>,
-}
-
-#[derive(Clone, Debug, Default)]
-struct LatestStatus {
-    totals: Totals,
-    attachment: Option<AttachmentStatus>,
 }
 
 impl SensorMetrics {
     /// Registers everything.
-    pub fn new(metrics: &Metrics) -> Self {
+    pub fn new(metrics: &Metrics, states: States) -> Self {
         let new = Self {
-            latest: Arc::default(),
             heartbeats: Family::default(),
         };
         for result in ["written", "failed"] {
@@ -52,17 +45,9 @@ impl SensorMetrics {
         let mut registry = metrics.registry();
         let help = "Reports to the tap's status";
         registry.register("sensor_heartbeats", help, new.heartbeats.clone());
-        registry.register_collector(Box::new(LatestCollector(new.latest.clone())));
+        registry.register_collector(Box::new(states));
         drop(registry);
         new
-    }
-
-    /// Sets the values. `attachment` is `None` while captured has none for this tap.
-    pub(crate) fn set(&self, totals: Totals, attachment: Option<&AttachmentStatus>) {
-        *self.latest.lock() = LatestStatus {
-            totals,
-            attachment: attachment.cloned(),
-        };
     }
 
     /// Counts a heartbeat.
@@ -72,13 +57,17 @@ impl SensorMetrics {
     }
 }
 
-#[derive(Debug)]
-struct LatestCollector(Arc<Mutex<LatestStatus>>);
-
-impl Collector for LatestCollector {
+impl Collector for States {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        let latest = self.0.lock().clone();
+        let latest = self.interface.borrow().clone();
+        let analyzers: Vec<_> = self
+            .analyzers
+            .iter()
+            .map(|report| report.borrow().clone())
+            .collect();
         let mut exporter = Exporter(&mut encoder);
+        exporter.analyzers(&analyzers)?;
+        exporter.alerts(&self.alerts.borrow())?;
         exporter.totals(latest.totals)?;
         let attached = latest.attachment.as_ref().is_some_and(|a| a.problem.is_none());
         exporter.gauge(
@@ -202,7 +191,12 @@ impl Exporter<'_, '_> {
 
 #[cfg(test)]
 mod tests {
+    use tokio::sync::watch;
+    use trawl_config::pods::Analyzer;
+
     use super::*;
+    use crate::analyzer::AnalyzerReport;
+    use crate::interface::InterfaceState;
 
     fn attachment() -> AttachmentStatus {
         serde_json::from_value(serde_json::json!({
@@ -221,7 +215,15 @@ mod tests {
     #[test]
     fn exports_measured_values_and_omits_others() {
         let metrics = Metrics::default();
-        let sensor_metrics = SensorMetrics::new(&metrics);
+        let interface = watch::Sender::<InterfaceState>::default();
+        let mut report = AnalyzerReport::new(Analyzer::Suricata);
+        (report.status.feed_drops, report.records.by_severity[1]) = (Some(3), 5);
+        let states = States {
+            interface: interface.subscribe(),
+            analyzers: vec![watch::channel(report).1],
+            alerts: watch::channel(Default::default()).1,
+        };
+        let sensor_metrics = SensorMetrics::new(&metrics, states);
         let before = metrics.text();
         assert!(before.contains("trawl_sensor_attached 0"), "{before}");
         assert!(before.contains("trawl_sensor_packets_total 0"), "{before}");
@@ -231,11 +233,13 @@ mod tests {
             bytes: Some(1200),
             drops: None,
         };
-        sensor_metrics.set(totals, Some(&attachment()));
+        interface.send_modify(|state| (state.totals, state.attachment) = (totals, Some(attachment())));
         sensor_metrics.count_heartbeat(true);
         let page = metrics.text();
         for line in [
             "trawl_sensor_attached 1",
+            "trawl_sensor_alerts_total{analyzer=\"Suricata\",severity=\"2\"} 5",
+            "trawl_sensor_analyzer_lost_packets_total{analyzer=\"Suricata\",stage=\"feed\"} 3",
             "trawl_sensor_packets_total 12",
             "trawl_sensor_bytes_total 1200",
             "trawl_sensor_capture_mode{mode=\"copy\"} 1",
@@ -253,7 +257,12 @@ mod tests {
             );
         }
         assert!(page.contains("trawl_sensor_history_seconds "), "{page}");
-        for absent in ["trawl_sensor_drops_total", "queue_nic_drops_total", "mirror0"] {
+        for absent in [
+            "trawl_sensor_drops_total",
+            "queue_nic_drops_total",
+            "socket",
+            "mirror0",
+        ] {
             assert!(!page.contains(absent), "{absent} is in\n{page}");
         }
     }

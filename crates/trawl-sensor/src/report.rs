@@ -5,15 +5,13 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Api, Client};
 use trawl_api::names::sensor_field_manager;
-use trawl_api::{AnalyzerName, AnalyzerStatus, Duplication, LocalRef, NetworkTap, TargetStatus};
-use trawl_config::pods::{Analyzer, SensorNote, SensorSpec, tap_objects_name};
+use trawl_api::{LocalRef, NetworkTap, TargetStatus};
+use trawl_config::pods::{SensorNote, SensorSpec, tap_objects_name};
 use trawl_kube::apply::{apply, apply_status};
 
 use crate::health::Health;
-use crate::totals::Totals;
-
-/// Reason of the unhealthy analyzers.
-const NO_ANALYZERS: &str = "this build of Trawl does not run analyzers yet";
+use crate::interface::InterfaceState;
+use crate::traffic;
 
 /// Reports for one tap on one node.
 #[derive(Clone)]
@@ -26,9 +24,9 @@ pub struct Reporter {
 }
 
 impl Reporter {
-    /// `started` distinguishes two runs of a container in the same pod.
-    pub fn new(client: Client, spec: SensorSpec, node: String, pod: String, started: Timestamp) -> Self {
-        let instance = format!("{pod}/{}", started.as_millisecond());
+    pub fn new(client: Client, spec: SensorSpec, node: String, pod: String) -> Self {
+        // The time distinguishes two runs of a container in the same pod.
+        let instance = format!("{pod}/{}", Timestamp::now().as_millisecond());
         Self {
             client,
             spec,
@@ -55,15 +53,14 @@ impl Reporter {
         Ok(targets.into_iter().find(|t| t.node_name == self.node))
     }
 
-    /// A new entry of this node.
-    pub fn target(
-        &self,
-        totals: Totals,
-        duplication: Duplication,
-        last_packet: Option<Timestamp>,
-        now: Timestamp,
-    ) -> TargetStatus {
-        let number = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
+    /// A new entry of this node, without its analyzers.
+    pub fn target(&self, interface: &InterfaceState, now: Timestamp) -> TargetStatus {
+        let InterfaceState {
+            totals,
+            last_packet,
+            attachment,
+            ..
+        } = interface;
         TargetStatus {
             node_name: self.node.clone(),
             interface: self.spec.interface.clone(),
@@ -71,24 +68,27 @@ impl Reporter {
             reporter_instance: self.instance.clone(),
             heartbeat_time: Time(now),
             last_packet_time: last_packet.map(Time),
-            packets_observed: number(totals.packets),
-            kernel_drops: totals.drops.map(number),
-            bytes_observed: totals.bytes.map(number),
-            duplication,
+            packets_observed: counter(totals.packets),
+            kernel_drops: totals.drops.map(counter),
+            bytes_observed: totals.bytes.map(counter),
+            duplication: traffic::duplication(attachment.as_ref().and_then(|own| own.traffic.as_ref())),
             rejected_records: 0,
-            analyzers: self.spec.analyzers.iter().copied().map(absent_analyzer).collect(),
+            analyzers: Vec::new(),
         }
     }
 
-    /// Applies the entry.
+    /// Applies the entry, and returns when that was by the clock of the API server.
     ///
     /// # Errors
     /// The request failed. A re-created tap is a conflict.
-    pub async fn heartbeat(&self, target: &TargetStatus) -> kube::Result<()> {
+    pub async fn heartbeat(&self, target: &TargetStatus) -> kube::Result<Option<Timestamp>> {
         let (manager, tap) = (sensor_field_manager(&self.node), &self.spec.tap);
         let status = serde_json::json!({"targets": [target]});
-        apply_status(&self.taps(), &manager, &tap.name, Some(&tap.uid), &status).await?;
-        Ok(())
+        let stored = apply_status(&self.taps(), &manager, &tap.name, Some(&tap.uid), &status).await?;
+        let mut entries = stored.metadata.managed_fields.into_iter().flatten();
+        Ok(entries
+            .find(|entry| entry.manager.as_ref() == Some(&manager))
+            .and_then(|own| Some(own.time?.0)))
     }
 
     /// The note for a state of the interface.
@@ -138,17 +138,7 @@ impl Reporter {
     }
 }
 
-fn absent_analyzer(analyzer: Analyzer) -> AnalyzerStatus {
-    AnalyzerStatus {
-        name: match analyzer {
-            Analyzer::Suricata => AnalyzerName::Suricata,
-            Analyzer::Zeek => AnalyzerName::Zeek,
-        },
-        healthy: false,
-        version: None,
-        last_record_time: None,
-        upstream_fetched_at: None,
-        custom_content_digest: None,
-        reason: Some(NO_ANALYZERS.into()),
-    }
+/// A counter as the API has them.
+pub fn counter(value: u64) -> i64 {
+    i64::try_from(value).unwrap_or(i64::MAX)
 }

@@ -1,207 +1,127 @@
-//! The main loop: keeps the interface attached, polls captured every second, and reports changes and heartbeats.
+//! Starts the tasks of the sensor, and stops them in an order that loses no record.
 
-use std::future::Future;
+use std::fs::{self, File};
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
-use jiff::Timestamp;
-use tokio::time::{Instant, sleep, timeout};
-use trawl_api::Duplication;
+use futures::future::try_join_all;
+use tokio::runtime::Handle;
+use tokio::sync::{oneshot, watch};
+use tokio_util::sync::CancellationToken;
 use trawl_config::pods::SensorSpec;
-use trawl_control::client::{Attachment, Client, ClientError};
-use trawl_control::{AttachmentStatus, DaemonStatus};
+use trawl_config::volumes::Volumes;
 use trawl_serve::health::Readiness;
+use trawl_serve::metrics::Metrics;
 
-use crate::health::{Health, attach_request, identity};
+use crate::alerts::{AlertQueue, AlertState};
+use crate::analyzer::{self, AnalyzerReport};
+use crate::heartbeat::Heartbeat;
+use crate::init::state_directory;
+use crate::interface::{Interface, InterfaceState};
 use crate::metrics::SensorMetrics;
 use crate::report::Reporter;
-use crate::totals::{CounterEpoch, RunningTotals};
-use crate::traffic;
 
-/// Component of the sensor in its readiness.
+/// Component of the sensor in its readiness. Analyzers are none: captures do not depend on them.
 pub const READY: &str = "interface";
-/// Pause between two requests for the status of captured.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Longest pause between two heartbeats.
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
-/// Time for one request to the API server.
-const API_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Keeps the interface of one tap attached, and reports its state.
+/// The sensor of one tap on one node.
 pub struct Sensor {
-    spec: SensorSpec,
-    captured: Client,
-    reporter: Reporter,
-    readiness: Readiness,
-    metrics: SensorMetrics,
-    totals: RunningTotals,
-    health: Health,
-    attachment: Option<Attachment>,
-    last_packet: Option<Timestamp>,
-    duplication: Duplication,
-    /// Whether a capture was running at the last poll.
-    capturing: bool,
-    /// What was written last, so that nothing is written twice.
-    written_note: Option<Health>,
-    reported: Option<(Instant, Health, bool)>,
+    pub spec: SensorSpec,
+    pub volumes: Volumes,
+    pub node: String,
+    pub pod: String,
+    pub client: kube::Client,
+    pub captured: trawl_control::Client,
+    pub readiness: Readiness,
+    pub metrics: Metrics,
+}
+
+/// What the tasks have published last.
+#[derive(Clone, Debug)]
+pub(crate) struct States {
+    pub interface: watch::Receiver<InterfaceState>,
+    pub analyzers: Vec<watch::Receiver<AnalyzerReport>>,
+    pub alerts: watch::Receiver<AlertState>,
 }
 
 impl Sensor {
-    /// A sensor that continues `totals`.
-    pub fn new(
-        spec: SensorSpec,
-        captured: Client,
-        reporter: Reporter,
-        readiness: Readiness,
-        metrics: SensorMetrics,
-        totals: RunningTotals,
-    ) -> Self {
-        Self {
-            spec,
-            captured,
-            reporter,
-            readiness,
-            metrics,
-            totals,
-            health: Health::Starting,
-            attachment: None,
-            last_packet: None,
-            duplication: Duplication::Unknown,
-            capturing: false,
-            written_note: None,
-            reported: None,
-        }
-    }
-
-    /// Runs until `stop` resolves. Then reports once more, and detaches the interface unless a capture is running.
-    pub async fn run(mut self, stop: impl Future<Output = ()>) {
-        tokio::pin!(stop);
-        loop {
-            self.update().await;
-            self.readiness.set(READY, self.health.readiness());
-            self.report().await;
-            tokio::select! {
-                () = &mut stop => break,
-                () = self.pause() => {}
-            }
-        }
-        self.reported = None;
-        if self.attachment.is_some() {
-            self.update().await;
-            self.report().await;
-        }
-        drop(self.attachment.take());
-        if self.capturing {
-            // Detaching would end it. captured keeps the interface for a while for the next sensor of the tap.
-            return;
-        }
-        if let Err(error) = self.captured.detach(identity(&self.spec)).await {
-            tracing::warn!(%error, "cannot detach the interface; captured detaches it after a timeout");
-        }
-    }
-
-    /// Waits for the next poll, or until captured closes the connection.
-    async fn pause(&mut self) {
-        let Some(attachment) = &mut self.attachment else {
-            return sleep(POLL_INTERVAL).await;
+    /// Runs until `stop` resolves.
+    ///
+    /// # Errors
+    /// The state directory or standard output cannot be used.
+    pub async fn run(self, stop: impl Future<Output = ()>) -> anyhow::Result<()> {
+        let state = state_directory(&self.spec, &self.volumes);
+        let _lock = lock(&state).await?;
+        let alerts = Arc::new(AlertQueue::open(&state.join("alerts"), self.spec.spool_bytes)?);
+        let interface = watch::Sender::new(InterfaceState::default());
+        let reports: Vec<_> = self
+            .spec
+            .analyzers
+            .iter()
+            .map(|a| watch::Sender::new(AnalyzerReport::new(a.name)))
+            .collect();
+        let states = States {
+            interface: interface.subscribe(),
+            analyzers: reports.iter().map(watch::Sender::subscribe).collect(),
+            alerts: alerts.subscribe(),
         };
-        if let Ok(error) = timeout(POLL_INTERVAL, attachment.closed()).await {
-            tracing::warn!(%error, "captured closed the attachment; attaching again");
-            self.attachment = None;
-            // A restarted daemon is not available at once.
-            sleep(Duration::from_millis(200)).await;
-        }
-    }
+        let metrics = SensorMetrics::new(&self.metrics, states.clone());
+        let reporter = Reporter::new(
+            self.client.clone(),
+            self.spec.clone(),
+            self.node.clone(),
+            self.pod.clone(),
+        );
+        let (send_earlier, earlier) = oneshot::channel();
 
-    async fn update(&mut self) {
-        let health = match self.attachment.is_some() {
-            true => self.poll().await,
-            false => self.attach().await,
-        };
-        let health = match health {
-            Ok(health) => health,
-            Err(error) => {
-                self.attachment = None;
-                self.metrics.set(self.totals.current(), None);
-                Health::from_error(&error)
-            }
-        };
-        if health != self.health {
-            tracing::info!(%health, "the state of the interface changed");
-            self.health = health;
-        }
+        let [stopping, analyzers_stopped, detached] = [(); 3].map(|()| CancellationToken::new());
+        let analyzers = self.spec.analyzers.iter().zip(reports);
+        let analyzers = analyzers
+            .map(|(spec, report)| analyzer::run(&self, spec, &states, alerts.clone(), report, &stopping));
+        let analyzers: Vec<_> = analyzers.collect();
+        let (queue, worker, drained) = (alerts.clone(), self.volumes.worker(), analyzers_stopped.clone());
+        tokio::try_join!(
+            then_cancel(stop, &stopping),
+            async { then_cancel(try_join_all(analyzers), &analyzers_stopped).await? },
+            on_thread(async move || queue.push_to_worker(&worker, &drained).await),
+            then_cancel(
+                Interface::new(&self, interface, earlier).run(&analyzers_stopped),
+                &detached
+            ),
+            async {
+                Heartbeat::new(reporter, states.clone(), metrics)
+                    .run(send_earlier, &detached)
+                    .await;
+                Ok(())
+            },
+        )?;
+        Ok(())
     }
+}
 
-    async fn attach(&mut self) -> Result<Health, ClientError> {
-        let attachment = self.captured.attach(attach_request(&self.spec)).await?;
-        let daemon = self.captured.status().await?;
-        self.attachment = Some(attachment);
-        Ok(self.apply_status(&daemon))
-    }
+/// Runs a task, then tells those that wait for its end.
+pub(crate) async fn then_cancel<T>(
+    task: impl Future<Output = T>,
+    ended: &CancellationToken,
+) -> anyhow::Result<T> {
+    let output = task.await;
+    ended.cancel();
+    Ok(output)
+}
 
-    /// Only reads: captured itself opens an interface again that has a problem.
-    async fn poll(&mut self) -> Result<Health, ClientError> {
-        let daemon = self.captured.status().await?;
-        Ok(self.apply_status(&daemon))
-    }
+/// Runs a task that blocks on files on a thread of its own. Fails when it panics.
+pub(crate) async fn on_thread(task: impl AsyncFnOnce() + Send + 'static) -> anyhow::Result<()> {
+    Ok(tokio::task::spawn_blocking(|| Handle::current().block_on(task())).await?)
+}
 
-    fn own_attachment<'d>(&self, daemon: &'d DaemonStatus) -> Option<&'d AttachmentStatus> {
-        daemon.attachments.iter().find(|a| a.tap.uid == self.spec.tap.uid)
+/// Waits for the sensor of a terminating pod that uses the same directory of the node.
+async fn lock(directory: &Path) -> std::io::Result<File> {
+    fs::create_dir_all(directory)?;
+    let file = File::open(directory)?;
+    while matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock)) {
+        tracing::info!("waiting for the previous sensor of this tap to exit");
+        tokio::time::sleep(Duration::from_secs(1)).await;
     }
-
-    fn apply_status(&mut self, daemon: &DaemonStatus) -> Health {
-        let Some(own) = self.own_attachment(daemon) else {
-            self.capturing = false;
-            self.metrics.set(self.totals.current(), None);
-            return Health::detached();
-        };
-        let epoch = CounterEpoch {
-            daemon_started_ns: daemon.started_at_ns,
-            attached_ns: own.attached_at_ns,
-        };
-        self.capturing = own.active_captures > 0;
-        let totals = self.totals.observe(epoch, &own.counters);
-        self.metrics.set(totals, Some(own));
-        let last_packet = own
-            .last_packet_ns
-            .and_then(|ns| Timestamp::from_nanosecond(i128::from(ns)).ok());
-        self.last_packet = last_packet.max(self.last_packet);
-        self.duplication = traffic::duplication(own.traffic.as_ref());
-        Health::from_status(own)
-    }
-
-    /// Writes the note and the heartbeat when they are due. A failed write is repeated after the next poll.
-    async fn report(&mut self) {
-        if self.written_note.as_ref() != Some(&self.health) && self.health != Health::Starting {
-            let note = self.reporter.note(&self.health);
-            match timeout(API_TIMEOUT, self.reporter.write_note(&note)).await {
-                Ok(Ok(())) => self.written_note = Some(self.health.clone()),
-                Ok(Err(error)) => tracing::warn!(%error, "cannot write the note for the operator; retrying"),
-                Err(_) => tracing::warn!("writing the note for the operator timed out; retrying"),
-            }
-        }
-        // A heartbeat means that frames can arrive, so there is none without an interface.
-        if !matches!(self.health, Health::Attached { .. }) {
-            // So that the next attachment is reported at once.
-            self.reported = None;
-            return;
-        }
-        let totals = self.totals.current();
-        let any_packets = totals.packets > 0;
-        let due = self.reported.as_ref().is_none_or(|(at, health, any)| {
-            at.elapsed() >= HEARTBEAT_INTERVAL || *health != self.health || *any != any_packets
-        });
-        if !due {
-            return;
-        }
-        let target = self
-            .reporter
-            .target(totals, self.duplication, self.last_packet, Timestamp::now());
-        let outcome = timeout(API_TIMEOUT, self.reporter.heartbeat(&target)).await;
-        self.metrics.count_heartbeat(matches!(outcome, Ok(Ok(()))));
-        match outcome {
-            Ok(Ok(())) => self.reported = Some((Instant::now(), self.health.clone(), any_packets)),
-            Ok(Err(error)) => tracing::warn!(%error, "cannot write the heartbeat; retrying"),
-            Err(_) => tracing::warn!("writing the heartbeat timed out; retrying"),
-        }
-    }
+    Ok(file)
 }

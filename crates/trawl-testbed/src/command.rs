@@ -21,6 +21,21 @@ pub fn isolated(program: &str) -> Command {
     command
 }
 
+/// Runs a script of bash, which must succeed, and returns its output.
+pub async fn shell(script: &str) -> anyhow::Result<String> {
+    let output = tokio::process::Command::new("bash")
+        .args(["-ec", script])
+        .stdin(Stdio::null())
+        .output()
+        .await?;
+    anyhow::ensure!(
+        output.status.success(),
+        "{script}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(String::from_utf8(output.stdout)?.trim().into())
+}
+
 pub async fn run(command: Command) -> Finished {
     finish(command, None).await
 }

@@ -12,5 +12,6 @@ pub mod node;
 pub mod objects;
 pub mod privileges;
 pub mod recorder;
+pub mod tap;
 pub mod tcp_proxy;
 pub mod traffic;

@@ -58,7 +58,7 @@ async fn create_tap(
 ) -> Result<NetworkTap> {
     let resources = json!({
         "requests": {"cpu": "10m", "memory": "32Mi"},
-        "limits": {"cpu": "100m", "memory": "64Mi"},
+        "limits": {"cpu": "1", "memory": "512Mi"},
     });
     let branch = if type_ == "NodeInterface" {
         "nodeInterface"

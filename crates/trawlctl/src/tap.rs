@@ -2,7 +2,7 @@
 
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
-use trawl_api::{NetworkTap, TargetStatus};
+use trawl_api::{AnalyzerName, AnalyzerStatus, NetworkTap, TargetStatus};
 
 use crate::resource::{Description, Printable};
 use trawl_view::table::{age, or_dash};
@@ -100,11 +100,9 @@ fn interface(tap: &NetworkTap) -> Option<String> {
 
 fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) {
     let stale = if is_stale(target, now) { " (stale)" } else { "" };
+    let node = trawl_artifact::text::clean(&target.node_name, 253);
     description
-        .section(&format!(
-            "Node {}",
-            trawl_artifact::text::clean(&target.node_name, 253)
-        ))
+        .section(&format!("Node {node}"))
         .field("Interface", &target.interface)
         .field(
             "Reported",
@@ -120,13 +118,36 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
             format!("{} analyzer records", target.rejected_records),
         );
     for analyzer in &target.analyzers {
-        let health = match analyzer.healthy {
-            true => "healthy".to_owned(),
-            false => format!("not healthy: {}", or_dash(analyzer.reason.clone())),
-        };
-        let version = or_dash(analyzer.version.clone());
-        description.field(analyzer.name.as_str(), format!("{health}, version {version}"));
+        description.section(&format!("{} on {node}", analyzer.name));
+        analyzer_report(description, analyzer, is_stale(target, now));
     }
+}
+
+fn analyzer_report(description: &mut Description, analyzer: &AnalyzerStatus, is_stale: bool) {
+    let healthy = match (is_stale, analyzer.healthy) {
+        (true, _) => "unknown: the report is stale",
+        (_, true) => "yes",
+        (_, false) => "no",
+    };
+    description
+        .field("Healthy", healthy)
+        .optional("State", analyzer.state);
+    if let Some(reason) = &analyzer.reason {
+        description.field("Reason", reason);
+    }
+    description
+        .optional("Version", analyzer.version.as_ref())
+        .time("Last record", &analyzer.last_record_time)
+        .field("Packets", not_measured(analyzer.packets))
+        .field("Kernel drops", not_measured(analyzer.kernel_drops))
+        .field("Feed drops", not_measured(analyzer.feed_drops))
+        .field("Missed (down)", not_measured(analyzer.packets_missed));
+    if analyzer.name == AnalyzerName::Suricata {
+        description.field("Rules loaded", not_measured(analyzer.rules_loaded));
+    }
+    description
+        .time("Upstream of", &analyzer.upstream_fetched_at)
+        .optional("Overlay", analyzer.custom_content_digest.as_ref());
 }
 
 fn not_measured(count: Option<i64>) -> String {

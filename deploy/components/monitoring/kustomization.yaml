@@ -11,6 +11,7 @@ configMapGenerator:
   - name: trawl-dashboards
     namespace: trawl-system
     files:
+      - dashboards/analysis.json
       - dashboards/captures.json
       - dashboards/control.json
       - dashboards/evidence.json

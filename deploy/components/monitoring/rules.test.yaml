@@ -86,3 +86,31 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, result: unavailable}
             exp_annotations: {summary: 'the audit ledger is unavailable: actions that must be recorded are refused'}
+  - name: losses of an analyzer add up over the stages, and a spool that drains is quiet
+    interval: 1m
+    input_series:
+      - {series: 'trawl_sensor_packets_total{pod="a"}', values: '0+1000x30'}
+      - {series: 'trawl_sensor_analyzer_lost_packets_total{pod="a",analyzer="Zeek",stage="feed"}', values: '0+4x30'}
+      - {series: 'trawl_sensor_analyzer_lost_packets_total{pod="a",analyzer="Zeek",stage="socket"}', values: '0+4x30'}
+      - {series: 'trawl_sensor_analyzer_lost_packets_total{pod="a",analyzer="Suricata",stage="socket"}', values: '0+4x30'}
+      - {series: 'trawl_sensor_analyzer_healthy{pod="a",analyzer="Zeek"}', values: '1 0 0 1x10 0x20'}
+      - {series: 'trawl_sensor_spool_bytes{pod="a"}', values: '4096x30'}
+      - {series: 'trawl_sensor_alerts_acknowledged_total{pod="a"}', values: '0+1x15 15x15'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: TrawlAnalyzerLosesPackets
+        exp_alerts:
+          - exp_labels: {severity: warning, pod: a, analyzer: Zeek}
+            exp_annotations: {summary: Zeek misses 0.8% of the packets of its tap}
+      - {eval_time: 2m, alertname: TrawlAnalyzerUnhealthy, exp_alerts: []}
+      - eval_time: 25m
+        alertname: TrawlAnalyzerUnhealthy
+        exp_alerts:
+          - exp_labels: {severity: critical, pod: a, analyzer: Zeek}
+            exp_annotations: {summary: Zeek of a tap is unhealthy}
+      - {eval_time: 15m, alertname: TrawlAlertsWaiting, exp_alerts: []}
+      - eval_time: 28m
+        alertname: TrawlAlertsWaiting
+        exp_alerts:
+          - exp_labels: {severity: warning, pod: a}
+            exp_annotations: {summary: alerts of a tap do not reach the worker}

@@ -190,3 +190,47 @@ spec:
           labels: {severity: info}
           annotations:
             summary: "the {{ $labels.limit }} limit of the gateway refuses many downloads"
+    - name: trawl-analyzers
+      rules:
+        - alert: TrawlAnalyzerUnhealthy
+          expr: trawl_sensor_analyzer_healthy == 0
+          for: 5m
+          labels: {severity: critical}
+          annotations:
+            summary: "{{ $labels.analyzer }} of a tap is unhealthy"
+        - alert: TrawlAnalyzerRestarts
+          expr: increase(trawl_sensor_analyzer_restarts_total[1h]) > 2
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.analyzer }} of a tap keeps failing"
+        - alert: TrawlAnalyzerLosesPackets
+          expr: sum without (stage) (rate(trawl_sensor_analyzer_lost_packets_total[5m])) / ignoring (analyzer) group_left rate(trawl_sensor_packets_total[5m]) > 0.005
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.analyzer }} misses {{ $value | humanizePercentage }} of the packets of its tap"
+        - alert: TrawlContentStale
+          expr: trawl_sensor_analyzer_state{state="ContentStale"} == 1
+          for: 1h
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.analyzer }} of a tap runs with old or incomplete content"
+        - alert: TrawlRecordsMalformed
+          expr: increase(trawl_sensor_records_total{result="malformed"}[15m]) > 0
+          for: 30m
+          labels: {severity: warning}
+          annotations:
+            summary: "records of {{ $labels.analyzer }} are rejected"
+        - alert: TrawlAlertsWaiting
+          expr: trawl_sensor_spool_bytes > 0 and increase(trawl_sensor_alerts_acknowledged_total[5m]) == 0
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "alerts of a tap do not reach the worker"
+        - alert: TrawlAlertsLost
+          expr: increase(trawl_sensor_alerts_lost_total[15m]) > 0
+          for: 1m
+          labels: {severity: critical}
+          annotations:
+            summary: "alerts of a tap will never reach the worker"

@@ -31,3 +31,16 @@ spec:
         - ipBlock: {cidr: 192.0.2.10/32}
       ports:
         - {protocol: TCP, port: 9443}
+---
+# Rules from the internet. The analyzers share the network of their pod: narrow this to a mirror or registry of your own
+# if you have one, and leave it out if all content lies on the nodes.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: trawl-content
+spec:
+  egress:
+    - to: [{ipBlock: {cidr: 0.0.0.0/0, except: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 169.254.0.0/16]}}]
+      ports: [{protocol: TCP, port: 443}]
+    - to: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-system}}, podSelector: {matchLabels: {k8s-app: kube-dns}}}]
+      ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]

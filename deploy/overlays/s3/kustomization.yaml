@@ -47,3 +47,4 @@ patches:
 #   - {name: localhost/trawl/captured, newName: registry.example/trawl/captured, digest: "sha256:..."}
 #   - {name: localhost/trawl/operator, newName: registry.example/trawl/operator, digest: "sha256:..."}
 #   - {name: localhost/trawl/gateway, newName: registry.example/trawl/gateway, digest: "sha256:..."}
+#   - {name: localhost/trawl/worker, newName: registry.example/trawl/worker, digest: "sha256:..."}

@@ -27,3 +27,9 @@ secrets:
 signing:
   publicKeys: # of manifests; the line that `trawlctl keys generate` prints
     - ...
+analyzers: # docs/analyzers.md
+  suricata:
+    image: jasonish/suricata@sha256:...
+    upstream: {suricataUpdate: {}} # ET Open; needs trawl-content in network.yaml
+  zeek:
+    image: zeek/zeek@sha256:...

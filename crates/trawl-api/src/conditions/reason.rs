@@ -42,7 +42,7 @@ words! {
     WorkloadProgressing
     /// Every enabled analyzer runs and produces records. Do: nothing.
     AnalyzersHealthy
-    /// An analyzer is unhealthy or produces no records. Captures do not depend on it.
+    /// An analyzer is starting, or loses packets or records. Captures do not depend on it.
     /// Look: `status.targets[].analyzers`. Do: remove the cause that its `reason` names.
     AnalyzerDegraded
     /// An analyzer does not run. Captures do not depend on it. Look: `status.targets[].analyzers`.
@@ -59,8 +59,8 @@ words! {
     /// The node has no interface of this name, or captured cannot open it. Look: the message; `ip link` on the node.
     /// Do: restore the NIC, which captured then attaches again, or create a tap with the right `interface`.
     InterfaceMissing
-    /// The rules or scripts of an analyzer are outdated. Look: `status.targets[].analyzers[].upstreamFetchedAt`.
-    /// Do: update them.
+    /// Rules or scripts could not be fetched, or the analyzer refused them. With True it runs with the last good ones; with
+    /// False some are missing. Look: the message; docs/content.md. Do: correct the file or the source that it names.
     ContentStale
     /// A mirror is received in a slower mode than zero-copy. Look: the message says why each faster mode was refused;
     /// docs/nic-check.md. Do: change the driver, queues or MTU that the message names.

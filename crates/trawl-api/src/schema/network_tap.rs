@@ -175,4 +175,13 @@ fn status(status: &mut SchemaNode<'_>) {
     analyzer.at("version").length(0, 64);
     shared::reported_sha256_form(&mut analyzer.at("customContentDigest"));
     analyzer.at("reason").bytes(256);
+    for counter in [
+        "packets",
+        "kernelDrops",
+        "feedDrops",
+        "packetsMissed",
+        "rulesLoaded",
+    ] {
+        analyzer.at(counter).counter();
+    }
 }

@@ -21,6 +21,7 @@ pub enum Area {
     Queues,
     Ladder,
     Resources,
+    Feed,
 }
 
 impl Area {
@@ -32,6 +33,7 @@ impl Area {
             Self::Queues => "queues",
             Self::Ladder => "ladder",
             Self::Resources => "resources",
+            Self::Feed => "feed",
         }
     }
 }
@@ -131,7 +133,7 @@ pub fn comparisons(arguments: &Arguments) -> Vec<Comparison> {
                 .flat_map(|size| [1, 2, 8].map(|queues| from_socket(arguments, size, queues)))
                 .collect(),
             // `ladder` and `resources` have no comparisons of this kind.
-            Area::Packets | Area::Ladder | Area::Resources => vec![],
+            Area::Packets | Area::Ladder | Area::Resources | Area::Feed => vec![],
         }
     };
     match arguments.area {

@@ -7,6 +7,7 @@
 
 mod areas;
 mod daemon;
+mod feed;
 mod ladder;
 mod measure;
 mod network;
@@ -68,6 +69,9 @@ fn main() -> Outcome<()> {
         let demands = resources::run(&arguments)?;
         resources::print(&demands);
         return report::write(&demands, &conditions, &arguments);
+    }
+    if arguments.area == areas::Area::Feed {
+        return report::write(&feed::run(&arguments)?, &conditions, &arguments);
     }
     let (mut rows, mut failed) = (vec![], 0);
     for comparison in areas::comparisons(&arguments) {

@@ -19,16 +19,16 @@ use trawl_traffic::test_support::{NetworkNamespace, run};
 use crate::Outcome;
 
 /// The core of the receiver and of the NAPI threads.
-const RECEIVING_CORE: usize = 0;
+pub const RECEIVING_CORE: usize = 0;
 /// The core of the generator.
-const SENDING_CORE: usize = 1;
+pub const SENDING_CORE: usize = 1;
 /// The nice value of generator, receivers and NAPI threads alike.
 const PRIORITY: i32 = -15;
 /// Flows that frames belong to where an interface has several queues.
 const FLOWS: u16 = 256;
 
 pub struct BenchNetwork {
-    namespace: NetworkNamespace,
+    pub namespace: NetworkNamespace,
     /// The receiving end. Its name is unique on the machine, because the names of NAPI threads are not per namespace.
     pub near: String,
     far: String,
@@ -82,8 +82,12 @@ impl BenchNetwork {
 
     /// A command in the namespace, on the receiving core.
     pub fn command(&self) -> Command {
+        self.command_on(RECEIVING_CORE)
+    }
+
+    pub fn command_on(&self, core: usize) -> Command {
         let mut command = self.namespace.command("taskset");
-        command.args(["-c", &RECEIVING_CORE.to_string()]);
+        command.args(["-c", &core.to_string()]);
         command
     }
 

@@ -56,7 +56,9 @@ pub(super) fn readiness<'f>(f: &'f CaptureFacts<'_>, node: &str) -> Result<&'f T
             format!("NetworkTap {name} is being deleted"),
         ));
     }
-    for type_ in [ConditionType::Accepted, ConditionType::TargetsResolved] {
+    // A selected node without the sensor label must not stop captures on the others.
+    let resolved = (tap.type_ == TapType::MirrorInterface).then_some(ConditionType::TargetsResolved);
+    for type_ in [ConditionType::Accepted].into_iter().chain(resolved) {
         if !is_true(&tap.status.conditions, type_, tap.generation) {
             let message = format!(
                 "NetworkTap {name}: {type_} is not True at generation {}",

@@ -2,7 +2,7 @@
 
 use k8s_openapi::jiff::SignedDuration;
 use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, Reason};
-use trawl_api::{AnalyzerName, TapType, TargetStatus};
+use trawl_api::{TapType, TargetStatus};
 
 use super::facts::{ProblemKind, SensorNote, TapFacts, WorkloadFact};
 
@@ -15,19 +15,33 @@ pub(super) fn accepted() -> ObservedCondition {
     )
 }
 
-pub(super) fn targets_resolved(targets: &[String]) -> ObservedCondition {
-    ObservedCondition::new(
-        ConditionType::TargetsResolved,
-        ConditionStatus::True,
-        Reason::TargetsResolved,
-        targets.join(", "),
-    )
+/// Names the targets, and the selected nodes that cannot be one. For a tap on the nodes' own interfaces these are a gap.
+pub(super) fn targets_resolved(f: &TapFacts<'_>, targets: &[String]) -> ObservedCondition {
+    let unlabelled: Vec<&str> = f
+        .nodes
+        .iter()
+        .filter(|n| !n.sensor)
+        .map(|n| n.name.as_str())
+        .collect();
+    let (unlabelled, targets) = (unlabelled.join(", "), targets.join(", "));
+    let message = match unlabelled.is_empty() {
+        true => targets,
+        false => format!(
+            "not observed without the label trawl.cloud/sensor=true: {unlabelled}; observed: {targets}"
+        ),
+    };
+    let (status, reason) = match unlabelled.is_empty() || f.spec.type_ == TapType::MirrorInterface {
+        true => (ConditionStatus::True, Reason::TargetsResolved),
+        false => (ConditionStatus::False, Reason::NoEligibleTargets),
+    };
+    ObservedCondition::new(ConditionType::TargetsResolved, status, reason, message)
 }
 
 /// Whether every sensor runs and has its interface, and in which mode it captures.
 pub(super) fn workload(f: &TapFacts<'_>, targets: &[String]) -> ObservedCondition {
     let interface = f.spec.source().map_or("", |s| s.interface.as_str());
     let obstacle = workload_missing(f)
+        .or_else(|| node_not_ready(f))
         .or_else(|| sensor_problem(f, targets, interface))
         .or_else(|| pod_not_running(f, targets))
         .or_else(|| pods_not_ready(f, targets));
@@ -54,6 +68,21 @@ fn workload_missing(f: &TapFacts<'_>) -> Option<(Reason, String)> {
     Some((reason, message.to_owned()))
 }
 
+fn node_not_ready(f: &TapFacts<'_>) -> Option<(Reason, String)> {
+    let lost: Vec<&str> = f
+        .nodes
+        .iter()
+        .filter(|n| n.sensor && !n.ready)
+        .map(|n| n.name.as_str())
+        .collect();
+    (!lost.is_empty()).then(|| {
+        (
+            Reason::WorkloadUnavailable,
+            format!("node is not Ready: {}", lost.join(", ")),
+        )
+    })
+}
+
 fn sensor_problem(f: &TapFacts<'_>, targets: &[String], interface: &str) -> Option<(Reason, String)> {
     let (node, problem) = targets
         .iter()
@@ -73,10 +102,9 @@ fn pod_not_running(f: &TapFacts<'_>, targets: &[String]) -> Option<(Reason, Stri
 }
 
 fn pods_not_ready(f: &TapFacts<'_>, targets: &[String]) -> Option<(Reason, String)> {
-    let is_ready = |n: &&String| f.pods.get(*n).is_some_and(|p| p.ready);
     let waiting: Vec<&str> = targets
         .iter()
-        .filter(|n| !is_ready(n))
+        .filter(|n| !f.is_ready(n))
         .map(String::as_str)
         .collect();
     let message = format!("waiting for the sensor on {}", waiting.join(", "));
@@ -126,35 +154,6 @@ fn capture_modes(f: &TapFacts<'_>, targets: &[String], interface: &str) -> Obser
 fn note<'f>(f: &'f TapFacts<'_>, node: &str) -> Option<&'f SensorNote> {
     let note = f.notes.get(node)?;
     (f.pods.get(node)?.name == note.pod).then_some(note)
-}
-
-/// Whether every analyzer that reported is healthy.
-pub(super) fn analyzers(fresh: &[&TargetStatus]) -> ObservedCondition {
-    let unhealthy: Vec<String> = fresh
-        .iter()
-        .flat_map(|t| t.analyzers.iter().filter(|a| !a.healthy).map(move |a| (t, a)))
-        .map(|(t, a)| {
-            let name = match a.name {
-                AnalyzerName::Suricata => "Suricata",
-                AnalyzerName::Zeek => "Zeek",
-            };
-            let reason = a.reason.as_deref().unwrap_or("unhealthy");
-            format!("{}/{name}: {reason}", t.node_name)
-        })
-        .collect();
-    let (status, reason, message) = if fresh.iter().all(|t| t.analyzers.is_empty()) {
-        let message = "no sensor has reported on an analyzer".to_owned();
-        (ConditionStatus::Unknown, Reason::ProbeUnavailable, message)
-    } else if unhealthy.is_empty() {
-        (ConditionStatus::True, Reason::AnalyzersHealthy, String::new())
-    } else {
-        (
-            ConditionStatus::False,
-            Reason::AnalyzerFailed,
-            unhealthy.join("; "),
-        )
-    };
-    ObservedCondition::new(ConditionType::AnalyzersHealthy, status, reason, message)
 }
 
 /// Names the nodes that receive ERSPAN, where a user would expect GRE and no mirrored packets.

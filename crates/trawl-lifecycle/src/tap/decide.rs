@@ -1,12 +1,12 @@
 //! The decision: whether the tap can be placed, and what its sensors report.
 
-use trawl_api::conditions::{ConditionStatus, ObservedCondition};
+use trawl_api::conditions::{ConditionStatus, ObservedCondition, Reason};
 use trawl_api::{TapPhase, TargetStatus};
 
-use super::conditions::{accepted, analyzers, packets, targets_resolved, workload};
+use super::conditions::{accepted, packets, targets_resolved, workload};
 use super::facts::{TapDecision, TapFacts, WorkloadAction, WorkloadFact, is_fresh};
-use super::placement;
 use super::status::{count, status};
+use super::{analyzers, placement};
 
 /// What to write and do about a NetworkTap.
 pub fn decide(f: &TapFacts<'_>) -> TapDecision {
@@ -27,23 +27,32 @@ pub fn decide(f: &TapFacts<'_>) -> TapDecision {
         .collect();
     let is_recent = |t: &&TargetStatus| is_fresh(t, f.now, f.timing.heartbeat_stale);
     let fresh: Vec<&TargetStatus> = reports.iter().copied().filter(is_recent).collect();
+    let is_current = |t: &&TargetStatus| f.is_ready(&t.node_name) && f.is_of_current_pod(t);
+    let current: Vec<&TargetStatus> = fresh.iter().copied().filter(is_current).collect();
+    let resolved = targets_resolved(f, &targets);
     let workload = workload(f, &targets);
-    let analyzers = analyzers(&fresh);
-    let packets = packets(f, &reports, &fresh);
+    let analyzers = analyzers::condition(f, &targets, &current);
+    let packets = packets(f, &reports, &current);
 
-    let holds = |c: &ObservedCondition| c.status == ConditionStatus::True;
+    let holds = |c: &&ObservedCondition| c.status == ConditionStatus::True;
+    let is_fault = |c: &&ObservedCondition| {
+        c.status == ConditionStatus::False && c.reason != Reason::WorkloadProgressing
+    };
+    let health = [&resolved, &workload, &analyzers];
     let (phase, action) = if f.workload == WorkloadFact::Foreign {
         (TapPhase::Error, WorkloadAction::Leave)
-    } else if reports.len() < targets.len() {
-        (TapPhase::Pending, WorkloadAction::Apply)
-    } else if fresh.len() < targets.len() || !holds(&workload) || !holds(&analyzers) {
-        (TapPhase::Degraded, WorkloadAction::Apply)
-    } else {
+    } else if health.iter().all(holds) {
         (TapPhase::Active, WorkloadAction::Apply)
+    } else if reports.is_empty() || current.len() == reports.len() && !health.iter().any(is_fault) {
+        // A node that will never report must not keep the others Pending, and so from capturing.
+        (TapPhase::Pending, WorkloadAction::Apply)
+    } else {
+        (TapPhase::Degraded, WorkloadAction::Apply)
     };
-    let is_ready = |t: &&&TargetStatus| f.pods.get(&t.node_name).is_some_and(|p| p.ready);
-    let ready = fresh.iter().filter(is_ready).count();
-    let resolved = targets_resolved(&targets);
+    let ready = current
+        .iter()
+        .filter(|t| t.analyzers.iter().all(|a| a.healthy))
+        .count();
     let mut status = status(f, phase, &[accepted(), resolved, workload, analyzers, packets]);
     status.ready_targets = Some(count(ready));
     TapDecision {

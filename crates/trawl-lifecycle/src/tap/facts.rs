@@ -37,6 +37,7 @@ pub struct NodeMatch {
     pub name: String,
     /// Whether it has the label of sensor nodes. Other nodes are never used.
     pub sensor: bool,
+    pub ready: bool,
 }
 
 /// Another mirror tap, and the interface that it needs.
@@ -64,9 +65,12 @@ pub enum WorkloadFact {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodFact {
     pub name: String,
+    /// Whether it was made for this generation of the tap, and its sensor is ready.
     pub ready: bool,
-    /// Why its container is not running, if known.
+    /// Why its sensor is not running, if known.
     pub waiting_reason: Option<String>,
+    /// Why containers of analyzers are not running, by their names.
+    pub waiting_analyzers: BTreeMap<String, String>,
 }
 
 /// What a sensor reports beside the status: how it captures, or why it cannot.
@@ -125,6 +129,23 @@ pub fn is_fresh(target: &TargetStatus, now: Timestamp, stale: Duration) -> bool 
 }
 
 impl TapFacts<'_> {
+    /// Whether a node and its sensor are ready. The pod of a lost node keeps its last state.
+    pub(super) fn is_ready(&self, node: &str) -> bool {
+        self.nodes.iter().any(|n| n.name == node && n.ready)
+            && self.pods.get(node).is_some_and(|pod| pod.ready)
+    }
+
+    /// Whether a report is of the pod that its node has now.
+    pub(super) fn is_of_current_pod(&self, report: &TargetStatus) -> bool {
+        let pod = self.pods.get(&report.node_name);
+        pod.is_some_and(|pod| {
+            report
+                .pod_ref
+                .as_ref()
+                .is_none_or(|reporter| reporter.name == pod.name)
+        })
+    }
+
     /// Names of the nodes that the tap is placed on, sorted.
     pub(super) fn targets(&self) -> Vec<String> {
         let sensors = self.nodes.iter().filter(|n| n.sensor);

@@ -24,7 +24,7 @@ pub(super) fn refuse(f: &TapFacts<'_>) -> Option<TapDecision> {
     let observed = if let Some(unresolved) = unresolved(f, &targets) {
         vec![accepted(), unresolved]
     } else {
-        vec![interface_conflict(f, &targets)?, targets_resolved(&targets)]
+        vec![interface_conflict(f, &targets)?, targets_resolved(f, &targets)]
     };
     Some(error(f, observed, WorkloadAction::Remove))
 }

@@ -37,7 +37,7 @@ pub(super) fn status(f: &TapFacts<'_>, phase: TapPhase, observed: &[ObservedCond
     NetworkTapStatus {
         observed_generation: Some(f.generation),
         phase: Some(phase),
-        matched_targets: Some(count(f.targets().len())),
+        matched_targets: Some(count(f.nodes.len())),
         // Never goes back: the time stays known when the sensor that reported it is gone.
         last_packet_time: reported.max().max(f.status.last_packet_time.clone()),
         conditions: observed

@@ -1,5 +1,7 @@
 //! Every state and fact of a NetworkTap, and the decision that follows from it.
 
+mod health;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use trawl_api::conditions::{ConditionType, Reason};
@@ -47,6 +49,7 @@ fn node(name: &str) -> NodeMatch {
     NodeMatch {
         name: name.into(),
         sensor: true,
+        ready: true,
     }
 }
 
@@ -64,13 +67,9 @@ fn target(node: &str, age: i64, healthy: bool) -> TargetStatus {
         duplication: Duplication::Unknown,
         rejected_records: 0,
         analyzers: vec![AnalyzerStatus {
-            name: AnalyzerName::Suricata,
             healthy,
-            version: None,
-            last_record_time: None,
-            upstream_fetched_at: None,
-            custom_content_digest: None,
             reason: (!healthy).then(|| "does not run".into()),
+            ..AnalyzerStatus::unknown(AnalyzerName::Suricata)
         }],
     }
 }
@@ -80,6 +79,7 @@ fn pod(name: &str, ready: bool) -> PodFact {
         name: name.into(),
         ready,
         waiting_reason: None,
+        waiting_analyzers: Default::default(),
     }
 }
 

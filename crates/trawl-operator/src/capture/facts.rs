@@ -86,15 +86,7 @@ impl ObservedCapture {
         let Some(node) = &self.node else {
             return NodeFact::Absent;
         };
-        let conditions = node
-            .status
-            .as_ref()
-            .and_then(|s| s.conditions.as_deref())
-            .unwrap_or_default();
-        if !conditions
-            .iter()
-            .any(|c| c.type_ == "Ready" && c.status == "True")
-        {
+        if !crate::pod::is_node_ready(node) {
             return NodeFact::NotReady;
         }
         let selector = self

@@ -1,7 +1,6 @@
 //! The certificates of the audit sink and of its clients, which the operator issues, rotates and distributes.
 
 mod plan;
-mod secrets;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +16,10 @@ use trawl_serve::tls::RustlsConfig;
 
 use super::issued::{CertificateError, IssuedCertificate};
 use super::rotation::RotationTiming;
+use super::secrets::Secrets;
 use super::webhook::{CONFLICT_INTERVAL, RETRY_INTERVAL};
 use crate::error::Error;
 use plan::{CLIENTS, Change, SinkState};
-use secrets::Secrets;
 
 /// Readiness component of the sink.
 pub const READY_SINK: &str = "audit sink";
@@ -29,9 +28,9 @@ pub const SECRET: &str = "trawl-audit-tls";
 /// Service of the sink.
 pub const SERVICE: &str = "trawl-audit";
 /// The kubelet takes up to 90 s to update a mounted Secret.
-const PROPAGATION: Duration = Duration::from_secs(180);
+pub(super) const PROPAGATION: Duration = Duration::from_secs(180);
 /// How often to check the certificates when no Secret changes. Shorter than the propagation time.
-const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Settings of [`SinkCertificates`].
 pub struct Settings {

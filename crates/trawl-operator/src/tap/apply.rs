@@ -3,7 +3,7 @@
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use kube::Resource;
 use kube::api::DeleteParams;
-use trawl_api::conditions::ConditionType;
+use trawl_api::conditions::{ConditionType, Reason};
 use trawl_api::names::OPERATOR_FIELD_MANAGER;
 use trawl_api::{NetworkTap, NetworkTapStatus, TapPhase, TapType};
 use trawl_config::pods::tap_objects_name;
@@ -28,6 +28,16 @@ const OPERATOR_FIELDS: [&str; 6] = [
     "conditions",
 ];
 
+/// Reasons of conditions whose Events are warnings.
+const WARNINGS: [Reason; 6] = [
+    Reason::InterfaceMissing,
+    Reason::WorkloadUnavailable,
+    Reason::CaptureModeDegraded,
+    Reason::AnalyzerFailed,
+    Reason::AnalyzerDegraded,
+    Reason::ContentStale,
+];
+
 /// Applies the workload of a tap and all that it needs, unless this generation was applied recently.
 pub(super) async fn apply_workload(
     ctx: &Context,
@@ -48,6 +58,7 @@ pub(super) async fn apply_workload(
         config: &ctx.config,
         name: &observed.name,
         uid: &observed.uid,
+        generation,
         owner,
         spec: &observed.tap.spec,
         source,
@@ -120,47 +131,44 @@ pub(super) async fn write_status(
     Ok(())
 }
 
-/// Reports a new phase as an Event, and a new state of the workload, which includes the capture mode.
+/// Publishes Events for a new phase, and for changes of the workload, which includes the capture mode, and of the analyzers.
 async fn announce(ctx: &Context, observed: &ObservedTap, status: &NetworkTapStatus) {
-    let find = |s: &NetworkTapStatus, type_: ConditionType| {
-        s.conditions
-            .iter()
-            .find(|c| c.type_ == type_.as_str())
-            .map(|c| (c.reason.clone(), c.message.clone()))
+    let publish = async |is_warning, reason: &str, action, message: &str| {
+        ctx.events
+            .publish(&observed.tap, is_warning, reason, action, message)
+            .await;
     };
     if let Some(phase) = status.phase.filter(|p| Some(*p) != observed.status.phase) {
-        let reason = phase.as_str();
-        let message = [
-            ConditionType::Accepted,
-            ConditionType::TargetsResolved,
-            ConditionType::WorkloadReady,
-        ]
-        .into_iter()
-        .filter_map(|t| find(status, t))
-        .find(|(_, message)| !message.is_empty())
-        .map(|(reason, message)| format!("{reason}: {message}"))
-        .unwrap_or_default();
-        tracing::info!(
-            tap = observed.name,
-            uid = observed.uid,
-            phase = reason,
-            detail = message,
-            "a tap has a new phase"
-        );
-        ctx.events
-            .publish(&observed.tap, phase == TapPhase::Error, reason, "Tap", &message)
-            .await;
+        let cause = status
+            .conditions
+            .iter()
+            .find(|c| c.status != "True" && phase != TapPhase::Active);
+        let message = cause.map_or("all targets and analyzers are healthy".into(), |c| {
+            format!("{}: {}", c.reason, c.message)
+        });
+        tracing::info!(tap = observed.name, uid = observed.uid, %phase, detail = message, "a tap has a new phase");
+        publish(
+            matches!(phase, TapPhase::Error | TapPhase::Degraded),
+            phase.as_str(),
+            "Tap",
+            &message,
+        )
+        .await;
     }
-    let now = find(status, ConditionType::WorkloadReady);
-    if now != find(&observed.status, ConditionType::WorkloadReady)
-        && let Some((reason, message)) = now
-    {
-        let warning = matches!(
-            reason.as_str(),
-            "InterfaceMissing" | "WorkloadUnavailable" | "CaptureModeDegraded"
-        );
-        ctx.events
-            .publish(&observed.tap, warning, &reason, "Workload", &message)
-            .await;
+    for new in &status.conditions {
+        let old = observed
+            .status
+            .conditions
+            .iter()
+            .find(|old| old.type_ == new.type_);
+        let has_new_reason = old.is_none_or(|old| old.reason != new.reason);
+        let is_warning = WARNINGS.iter().any(|reason| reason.as_str() == new.reason);
+        if new.type_ == ConditionType::WorkloadReady.as_str() {
+            if has_new_reason || old.is_some_and(|old| old.message != new.message) {
+                publish(is_warning, &new.reason, "Workload", &new.message).await;
+            }
+        } else if is_warning && has_new_reason {
+            publish(true, &new.reason, "Analyzers", &new.message).await;
+        }
     }
 }

@@ -7,13 +7,15 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::core::{Selector, SelectorExt};
 use trawl_api::{InterfaceSource, NetworkTap, TapType};
-use trawl_config::pods::{self, SensorProblemKind};
+use trawl_config::pods::{self, Analyzer, SensorProblemKind};
 use trawl_lifecycle::claim::Claim;
 use trawl_lifecycle::tap::{CompetingTap, NodeMatch, PodFact, Problem, ProblemKind, SensorNote, TapFacts};
 
 use super::gather::ObservedTap;
+use super::pod::{INIT, SENSOR};
+use super::workload::GENERATION_ANNOTATION;
 use crate::context::Context;
-use crate::pod::{SENSOR_KEY, waiting_reason};
+use crate::pod::{SENSOR_KEY, is_node_ready, waiting_reason_of};
 
 impl ObservedTap {
     /// The facts for a decision at `now`.
@@ -54,6 +56,7 @@ impl ObservedTap {
             .map(|n| NodeMatch {
                 name: n.name_any(),
                 sensor: n.labels().get(SENSOR_KEY).is_some_and(|v| v == "true"),
+                ready: is_node_ready(n),
             })
             .collect()
     }
@@ -89,31 +92,45 @@ impl ObservedTap {
             .filter(|p| p.metadata.deletion_timestamp.is_none())
             .collect();
         pods.sort_by_key(|p| p.creation_timestamp());
-        let only = match nodes {
+        let sensors: Vec<_> = nodes.iter().filter(|node| node.sensor).collect();
+        let only = match sensors[..] {
             [node] => Some(node.name.as_str()),
             _ => None,
         };
         pods.into_iter()
             .filter_map(|pod| {
                 let node = pod.spec.as_ref().and_then(|s| s.node_name.as_deref()).or(only)?;
-                let conditions = pod
-                    .status
-                    .as_ref()
-                    .and_then(|s| s.conditions.as_deref())
-                    .unwrap_or_default();
-                let ready = conditions
-                    .iter()
-                    .any(|c| c.type_ == "Ready" && c.status == "True");
-                Some((
-                    node.to_owned(),
-                    PodFact {
-                        name: pod.name_any(),
-                        ready,
-                        waiting_reason: waiting_reason(pod),
-                    },
-                ))
+                Some((node.to_owned(), self.pod(pod)))
             })
             .collect()
+    }
+
+    /// Readiness is that of the sensor alone: captures must not depend on the container of an analyzer.
+    fn pod(&self, pod: &Pod) -> PodFact {
+        let mut containers = pod
+            .status
+            .iter()
+            .flat_map(|s| s.container_statuses.iter().flatten());
+        let generation = pod
+            .annotations()
+            .get(GENERATION_ANNOTATION)
+            .and_then(|text| text.parse().ok());
+        let waiting = |name: &str| {
+            let reason = waiting_reason_of(pod, |container| container == name)?;
+            Some((
+                name.to_owned(),
+                format!(
+                    "check analyzers.{name}.image in trawl.yaml and the memory limit; container {reason}"
+                ),
+            ))
+        };
+        PodFact {
+            name: pod.name_any(),
+            ready: containers.any(|c| c.name == SENSOR && c.ready)
+                && generation == self.tap.metadata.generation,
+            waiting_reason: waiting_reason_of(pod, |name| [INIT, SENSOR].contains(&name)),
+            waiting_analyzers: Analyzer::ALL.iter().filter_map(|a| waiting(a.as_str())).collect(),
+        }
     }
 
     /// The notes of the sensors. Invalid ones are ignored.

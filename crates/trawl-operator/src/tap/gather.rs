@@ -3,7 +3,7 @@
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod};
 use kube::ResourceExt;
-use kube::api::{ListParams, PartialObjectMeta};
+use kube::api::ListParams;
 use trawl_api::names::TAP_UID_LABEL;
 use trawl_api::{NetworkTap, NetworkTapStatus, TapType};
 use trawl_config::pods::tap_objects_name;
@@ -19,7 +19,7 @@ pub(super) struct ObservedTap {
     pub name: String,
     pub uid: String,
     pub status: NetworkTapStatus,
-    pub nodes: Vec<PartialObjectMeta<Node>>,
+    pub nodes: Vec<Node>,
     pub taps: Vec<NetworkTap>,
     pub workload: WorkloadFact,
     pub pods: Vec<Pod>,
@@ -41,7 +41,7 @@ pub(super) async fn gather(ctx: &Context, name: &str, uid: &str) -> Result<Optio
     let nodes = kube::Api::<Node>::all(ctx.client.clone());
     let (configs, pods) = (ctx.api::<ConfigMap>(), ctx.api::<Pod>());
     let (nodes, taps, pods, notes, workload) = futures::join!(
-        nodes.list_metadata(&everything),
+        nodes.list(&everything),
         api.list(&everything),
         pods.list(&selected),
         configs.get_opt(&objects),

@@ -5,25 +5,35 @@ use k8s_openapi::api::apps::v1::{
     RollingUpdateDaemonSet,
 };
 use k8s_openapi::api::core::v1::{
-    Affinity, ConfigMap, Container, ContainerPort, HTTPGetAction, NodeAffinity, NodeSelector,
-    NodeSelectorRequirement, NodeSelectorTerm, PodSpec, PodTemplateSpec, Probe,
+    Affinity, ConfigMap, NodeAffinity, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, PodSpec,
+    PodTemplateSpec,
 };
 use k8s_openapi::api::rbac::v1::PolicyRule;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use trawl_api::names::{GROUP, TAP_UID_LABEL};
-use trawl_api::{InterfaceSource, NetworkTapSpec, TapType};
+use trawl_api::{AnalyzerConfig, InterfaceSource, NetworkTapSpec, TapType};
 use trawl_config::installation::Installation;
-use trawl_config::pods::{Analyzer, ObjectIdentity, SensorSource, SensorSpec, tap_objects_name};
+use trawl_config::pods::{
+    Analyzer, AnalyzerSpec, ObjectIdentity, SensorSource, SensorSpec, tap_objects_name,
+};
 
 use crate::dependents::{OWNER_ANNOTATION, labels, metadata, rule};
 use crate::pod;
+
+/// A CPU limit may be far above what any node has.
+const MAX_THREADS: u32 = 64;
+/// On a pod: the generation of the tap that it was made for.
+pub(super) const GENERATION_ANNOTATION: &str = "trawl.cloud/tap-generation";
+/// Makes `kubectl logs` show the observations.
+const DEFAULT_CONTAINER_ANNOTATION: &str = "kubectl.kubernetes.io/default-container";
 
 /// Builds the workload of one tap.
 pub struct WorkloadBuilder<'a> {
     pub config: &'a Installation,
     pub name: &'a str,
     pub uid: &'a str,
+    pub generation: i64,
     pub owner: OwnerReference,
     pub spec: &'a NetworkTapSpec,
     pub source: &'a InterfaceSource,
@@ -64,13 +74,30 @@ impl WorkloadBuilder<'_> {
         }
     }
 
-    /// The specification that the sensors get.
-    pub fn sensor_spec(&self) -> SensorSpec {
-        let analyzers = &self.spec.analyzers;
-        let enabled = [
-            (Analyzer::Suricata, &analyzers.suricata),
-            (Analyzer::Zeek, &analyzers.zeek),
+    /// The enabled analyzers: what the sensors get, and what the tap says.
+    fn analyzers(&self) -> (Vec<AnalyzerSpec>, Vec<&AnalyzerConfig>) {
+        let (tap, installation) = (&self.spec.analyzers, &self.config.analyzers);
+        let both = [
+            (Analyzer::Suricata, &tap.suricata, &installation.suricata),
+            (Analyzer::Zeek, &tap.zeek, &installation.zeek),
         ];
+        let enabled = both.into_iter().filter(|(_, requested, _)| requested.enabled);
+        let specs = enabled.map(|(name, requested, settings)| {
+            let spec = AnalyzerSpec {
+                name,
+                settings: settings.clone(),
+                threads: requested.cpu_limit().unwrap_or(1).clamp(1, MAX_THREADS),
+                overlay: requested
+                    .custom_content
+                    .as_ref()
+                    .map(|content| content.reference.clone()),
+            };
+            (spec, requested)
+        });
+        specs.unzip()
+    }
+
+    fn sensor_spec(&self, analyzers: Vec<AnalyzerSpec>) -> SensorSpec {
         SensorSpec {
             tap: ObjectIdentity {
                 namespace: self.config.namespace.clone(),
@@ -83,11 +110,9 @@ impl WorkloadBuilder<'_> {
             },
             interface: self.source.interface.clone(),
             promiscuous: self.source.promiscuous,
-            analyzers: enabled
-                .into_iter()
-                .filter(|(_, c)| c.enabled)
-                .map(|(name, _)| name)
-                .collect(),
+            analyzers,
+            content: self.config.content.clone(),
+            spool_bytes: u64::from(self.config.sensor.spool_mib) << 20,
         }
     }
 
@@ -101,13 +126,22 @@ impl WorkloadBuilder<'_> {
             match_labels: Some([(TAP_UID_LABEL.to_owned(), self.uid.to_owned())].into()),
             ..LabelSelector::default()
         };
+        let annotations = [
+            (OWNER_ANNOTATION, self.name),
+            (GENERATION_ANNOTATION, &self.generation.to_string()),
+            (DEFAULT_CONTAINER_ANNOTATION, super::pod::SENSOR),
+        ];
+        let (analyzers, requested) = self.analyzers();
         let template = PodTemplateSpec {
             metadata: Some(ObjectMeta {
                 labels: meta.labels.clone(),
-                annotations: Some([(OWNER_ANNOTATION.to_owned(), self.name.to_owned())].into()),
+                annotations: Some(annotations.map(|(key, value)| (key.into(), value.into())).into()),
                 ..ObjectMeta::default()
             }),
-            spec: Some(self.pod(&meta)?),
+            spec: Some(PodSpec {
+                affinity: Some(self.affinity()),
+                ..super::pod::spec(self.config, &self.sensor_spec(analyzers), &requested)?
+            }),
         };
         Ok(match self.spec.type_ {
             TapType::MirrorInterface => Workload::Deployment(Box::new(Deployment {
@@ -141,72 +175,6 @@ impl WorkloadBuilder<'_> {
                 }),
                 status: None,
             })),
-        })
-    }
-
-    fn pod(&self, meta: &ObjectMeta) -> Result<PodSpec, serde_json::Error> {
-        Ok(PodSpec {
-            service_account_name: meta.name.clone(),
-            automount_service_account_token: Some(false),
-            enable_service_links: Some(false),
-            termination_grace_period_seconds: Some(10),
-            affinity: Some(self.affinity()),
-            tolerations: Some(pod::tolerations()),
-            security_context: Some(pod::pod_security()),
-            containers: vec![self.sensor()?],
-            volumes: Some(vec![
-                pod::host_directory("socket", &self.config.captured.socket_dir),
-                pod::token_volume("api-access"),
-            ]),
-            ..PodSpec::default()
-        })
-    }
-
-    fn sensor(&self) -> Result<Container, serde_json::Error> {
-        let spec = serde_json::to_string(&self.sensor_spec())?;
-        let health = 8081;
-        let args = [
-            "--spec",
-            &spec,
-            "--socket",
-            pod::SOCKET,
-            "--health-listen",
-            "0.0.0.0:8081",
-        ];
-        let probe = |path: &str, period| Probe {
-            http_get: Some(HTTPGetAction {
-                path: Some(path.into()),
-                port: IntOrString::Int(health),
-                ..HTTPGetAction::default()
-            }),
-            period_seconds: Some(period),
-            failure_threshold: Some(if period > 5 { 6 } else { 1 }),
-            timeout_seconds: Some(3),
-            ..Probe::default()
-        };
-        Ok(Container {
-            name: "sensor".into(),
-            image: Some(self.config.images.sensor.clone()),
-            image_pull_policy: Some("IfNotPresent".into()),
-            args: Some(args.map(pod::argument).into()),
-            env: Some(vec![
-                pod::field_env("NODE_NAME", "spec.nodeName"),
-                pod::field_env("POD_NAME", "metadata.name"),
-            ]),
-            ports: Some(vec![ContainerPort {
-                container_port: health,
-                name: Some("health".into()),
-                ..Default::default()
-            }]),
-            readiness_probe: Some(probe("/readyz", 2)),
-            liveness_probe: Some(probe("/healthz", 10)),
-            volume_mounts: Some(vec![
-                pod::mount("socket", pod::SOCKET_DIR, false),
-                pod::mount("api-access", pod::TOKEN_DIR, true),
-            ]),
-            security_context: Some(pod::container_security()),
-            resources: Some(pod::resources("10m", "16Mi", "128Mi")),
-            ..Container::default()
         })
     }
 

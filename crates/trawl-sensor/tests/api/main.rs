@@ -10,43 +10,28 @@ use support::{Captured, Script, TestCluster, eventually};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use trawl_config::pods::{SensorProblem, SensorProblemKind};
+use trawl_config::volumes::Volumes;
 use trawl_control::Counters;
 use trawl_control::client::Client;
-use trawl_sensor::report::Reporter;
 use trawl_sensor::sensor::Sensor;
-use trawl_sensor::totals::RunningTotals;
 use trawl_serve::health::Readiness;
 
 /// A sensor as `cli` builds it, and the way to stop it.
-async fn start_sensor(cluster: &TestCluster, pod: &str) -> (Readiness, CancellationToken, JoinHandle<()>) {
+fn start_sensor(cluster: &TestCluster, pod: &str) -> (Readiness, CancellationToken, JoinHandle<()>) {
     let readiness = Readiness::waiting_for(&[trawl_sensor::sensor::READY]);
-    let reporter = Reporter::new(
-        cluster.client.clone(),
-        cluster.spec.clone(),
-        "node-1".into(),
-        pod.into(),
-        Timestamp::now(),
-    );
-    let totals = RunningTotals::resume(
-        reporter
-            .reported_target()
-            .await
-            .expect("the tap can be read")
-            .as_ref(),
-    );
-    let captured = Client::new(cluster.socket());
-    let metrics = trawl_sensor::metrics::SensorMetrics::new(&trawl_serve::metrics::Metrics::default());
-    let sensor = Sensor::new(
-        cluster.spec.clone(),
-        captured,
-        reporter,
-        readiness.clone(),
-        metrics,
-        totals,
-    );
+    let sensor = Sensor {
+        spec: cluster.spec.clone(),
+        volumes: Volumes(cluster.dir.path().into()),
+        node: "node-1".into(),
+        pod: pod.into(),
+        client: cluster.client.clone(),
+        captured: Client::new(cluster.socket()),
+        readiness: readiness.clone(),
+        metrics: Default::default(),
+    };
     let stop = CancellationToken::new();
     let stopped = stop.clone();
-    let task = tokio::spawn(sensor.run(async move { stopped.cancelled().await }));
+    let task = tokio::spawn(async move { sensor.run(stopped.cancelled()).await.expect("the sensor runs") });
     (readiness, stop, task)
 }
 
@@ -69,7 +54,7 @@ fn script(attached_ns: u64, packets: u64, dropped_ring: Option<u64>) -> Arc<Mute
 async fn reports_totals_and_problems_and_detaches_at_the_end() {
     let cluster = TestCluster::new("all").await;
     let first = Captured::start(&cluster.socket(), script(1, 10, None));
-    let (readiness, stop, task) = start_sensor(&cluster, "pod-1").await;
+    let (readiness, stop, task) = start_sensor(&cluster, "pod-1");
 
     let target = eventually("the first report", async || cluster.target().await).await;
     assert_eq!((target.packets_observed, target.bytes_observed), (10, Some(600)));
@@ -80,7 +65,7 @@ async fn reports_totals_and_problems_and_detaches_at_the_end() {
             .reason
             .as_ref()
             .unwrap()
-            .contains("does not run analyzers")
+            .contains("set analyzers.zeek.image")
     );
     assert!(target.reporter_instance.starts_with("pod-1/") && target.last_packet_time.is_some());
     let note = eventually("the mode", async || cluster.note().await).await;
@@ -156,7 +141,7 @@ async fn reports_totals_and_problems_and_detaches_at_the_end() {
     let busy = script(later, 1, None);
     busy.lock().unwrap().active_captures = 1;
     let third = Captured::start(&cluster.socket(), busy.clone());
-    let (_, stop, task) = start_sensor(&cluster, "pod-2").await;
+    let (_, stop, task) = start_sensor(&cluster, "pod-2");
     let target = eventually("the new pod's report", async || {
         cluster
             .target()

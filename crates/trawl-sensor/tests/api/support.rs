@@ -11,7 +11,10 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config, ResourceExt};
 use serde_json::json;
 use trawl_api::{NetworkTap, TargetStatus};
-use trawl_config::pods::{Analyzer, ObjectIdentity, SensorNote, SensorSource, SensorSpec, tap_objects_name};
+use trawl_config::analyzers::AnalyzerSettings;
+use trawl_config::pods::{
+    Analyzer, AnalyzerSpec, ObjectIdentity, SensorNote, SensorSource, SensorSpec, tap_objects_name,
+};
 use trawl_control::server::{Listener, receive_request};
 use trawl_control::{
     AttachmentStatus, CaptureMode, Counters, DaemonStatus, ErrorCode, ErrorReply, InterfaceSpec, Reply,
@@ -91,7 +94,7 @@ fn answer(script: &mut Script, body: RequestBody) -> Reply {
             attachments: vec![attachment(script, tap)],
             features: vec![],
         }),
-        RequestBody::Capture(_) | RequestBody::Feed(_) => unreachable!("a sensor never asks for these"),
+        RequestBody::Capture(_) | RequestBody::Feed(_) => unreachable!("no analyzer runs"),
     }
 }
 
@@ -171,7 +174,14 @@ impl TestCluster {
             source: SensorSource::MirrorInterface,
             interface: "mirror0".into(),
             promiscuous: true,
-            analyzers: vec![Analyzer::Zeek],
+            analyzers: vec![AnalyzerSpec {
+                name: Analyzer::Zeek,
+                settings: AnalyzerSettings::new(Analyzer::Zeek),
+                threads: 1,
+                overlay: None,
+            }],
+            content: Default::default(),
+            spool_bytes: 1 << 20,
         };
         Self {
             client,

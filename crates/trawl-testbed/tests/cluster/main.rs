@@ -2,10 +2,14 @@
 //!
 //! `dev/test cluster` brings everything up, sets the environment and runs these one at a time.
 
+mod analyzers;
 mod bounds;
+mod content;
 mod happy;
+mod isolation;
 mod metrics;
 mod network;
 mod privileges;
 mod refusals;
 mod support;
+mod two_nodes;

@@ -6,6 +6,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use trawl_testbed::objects;
+use trawl_testbed::tap::ALERT_PORT;
+use trawl_testbed::traffic::{Sender, frame};
 
 use crate::privileges::with_everything_running;
 use crate::support::*;
@@ -61,9 +63,10 @@ fn documented(program: &str) -> Result<Families> {
 async fn every_program_measures_what_the_documentation_says_and_nothing_else() -> Result<()> {
     let (cluster, job, running) = with_everything_running().await?;
     send_pairs(&cluster, 10, 100)?;
+    Sender::open(&cluster.mirror_peer)?.send(&frame(0, ALERT_PORT, 100))?;
     // The sensor looks once a second.
     tokio::time::sleep(std::time::Duration::from_secs(3)).await;
-    for program in ["operator", "gateway", "sensor"] {
+    for program in ["operator", "gateway", "sensor", "worker"] {
         let network = format!("--net=/proc/{}/ns/net", running[program]);
         let curl = ["curl", "-sS", "--noproxy", "*", "http://127.0.0.1:8081/metrics"];
         let answer = Command::new("nsenter").arg(network).args(curl).output()?;

@@ -133,6 +133,7 @@ async fn attempts(cluster: &Cluster) -> Result<Vec<Attempt>> {
     let (operator, operator_pid) = find(cluster, NAMESPACE, "app.kubernetes.io/name=trawl-operator").await?;
     let (gateway, gateway_pid) = find(cluster, NAMESPACE, "app.kubernetes.io/name=trawl-gateway").await?;
     let (sensor, sensor_pid) = find(cluster, NAMESPACE, &format!("trawl.cloud/tap-uid={tap}")).await?;
+    let (worker, worker_pid) = find(cluster, NAMESPACE, "app.kubernetes.io/name=trawl-worker").await?;
     let (_, capture_pid) = find(cluster, NAMESPACE, "app.kubernetes.io/name=trawl-capture").await?;
     let (_, inside) = stranger(cluster, NAMESPACE).await?;
     let (_, outside) = stranger(cluster, "default").await?;
@@ -149,9 +150,11 @@ async fn attempts(cluster: &Cluster) -> Result<Vec<Attempt>> {
     let measures = ("operator's measurements", at(operator, 8081));
     let downloads = ("gateway", at(gateway, 8443));
     let sensors = ("sensor's measurements", at(sensor, 8081));
+    let alerts = ("worker", at(worker, 8443));
     let own = std::process::id();
     type Peers<'a> = &'a [(&'static str, SocketAddrV4)];
-    let table: [(&str, u32, Peers<'_>, Peers<'_>); 7] = [
+    let table: [(&str, u32, Peers<'_>, Peers<'_>); 8] = [
+        ("worker", worker_pid, &[api], &[store, kubelet, sink, sensors]),
         (
             "operator",
             operator_pid,
@@ -168,25 +171,27 @@ async fn attempts(cluster: &Cluster) -> Result<Vec<Attempt>> {
             "capture",
             capture_pid,
             &[api, store],
-            &[kubelet, webhooks, sink, measures, downloads, sensors],
+            &[kubelet, webhooks, sink, measures, downloads, sensors, alerts],
         ),
         (
             "sensor",
             sensor_pid,
-            &[api],
+            &[api, alerts],
             &[store, kubelet, webhooks, sink, measures, downloads],
         ),
         (
             "stranger inside",
             inside,
             &[],
-            &[api, store, kubelet, webhooks, sink, measures, downloads, sensors],
+            &[
+                api, store, kubelet, webhooks, sink, measures, downloads, sensors, alerts,
+            ],
         ),
         (
             "stranger outside",
             outside,
             &[downloads],
-            &[webhooks, sink, measures, sensors],
+            &[webhooks, sink, measures, sensors, alerts],
         ),
         // The test runs where the API server does.
         (

@@ -18,7 +18,9 @@ use crate::support::*;
 
 /// NET_ADMIN, NET_RAW, IPC_LOCK, BPF.
 const CAPTURED: u64 = 1 << 12 | 1 << 13 | 1 << 14 | 1 << 39;
-const PROGRAMS: [&str; 6] = ["captured", "runner", "reporter", "sensor", "operator", "gateway"];
+const PROGRAMS: [&str; 7] = [
+    "captured", "runner", "reporter", "sensor", "operator", "gateway", "worker",
+];
 
 /// One process of each program, all of this cluster.
 fn programs(cluster: &Cluster, job: &str, tap: &str) -> Result<BTreeMap<&'static str, u32>> {
@@ -183,6 +185,7 @@ async fn each_credential_is_readable_by_one_program_only() -> Result<()> {
         ("token of trawl-operator".to_owned(), vec!["operator"]),
         ("token of trawl-gateway".to_owned(), vec!["gateway"]),
         (format!("token of trawl-tap-{tap}"), vec!["sensor"]),
+        ("token of trawl-worker".to_owned(), vec!["worker"]),
         (capture, vec!["reporter"]),
     ]
     .into();

@@ -119,7 +119,7 @@ fn readable_names() -> BTreeSet<String> {
 #[test]
 fn alerts_and_dashboards_use_only_existing_metrics() {
     let known = readable_names();
-    let dashboards = ["captures", "control", "evidence", "sensors"];
+    let dashboards = ["analysis", "captures", "control", "evidence", "sensors"];
     let mut spoken_of = BTreeSet::new();
     for (place, expression) in alerts()
         .into_iter()
@@ -135,5 +135,16 @@ fn alerts_and_dashboards_use_only_existing_metrics() {
         spoken_of.len() >= 30,
         "only {} measurements are looked at",
         spoken_of.len()
+    );
+}
+
+#[test]
+fn captures_dashboard_shows_the_download_command_and_no_secret() {
+    let board = read("deploy/components/monitoring/dashboards/captures.json");
+    assert!(board.contains(r"\ntrawlctl -n NAMESPACE capture download NAME -o NAME.pcapng\n"));
+    assert!(
+        !["token", "://", "secret"]
+            .iter()
+            .any(|word| board.to_lowercase().contains(word))
     );
 }

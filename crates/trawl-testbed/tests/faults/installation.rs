@@ -297,7 +297,7 @@ impl Installation {
         let name = self.cluster.node_netns.trim_start_matches("trawl-node-");
         let mut load = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../dev/cluster"));
         load.args(["load", "--name", name]).stdin(Stdio::null());
-        for file in std::fs::read_dir(var("TRAWL_FAULTS_IMAGES")?)? {
+        for file in std::fs::read_dir(var("TRAWL_IMAGES")?)? {
             let path = file?.path();
             if path.extension().is_some_and(|e| e == "tar") {
                 load.arg(path);

@@ -10,21 +10,24 @@ mod retention;
 mod run;
 mod special;
 mod table;
+mod taps;
 mod traffic;
 
-use std::collections::VecDeque;
 use std::process::ExitCode;
-use std::sync::Mutex;
 
 use anyhow::{Result, bail};
 
+use futures::{StreamExt, stream};
 use installation::Installation;
-use run::Outcome;
+use report::Outcome;
 use table::{ROWS, Row};
+use taps::table::TAP_ROWS;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Rows that run at the same time when each affects one capture only.
 const CONCURRENT_ROWS: usize = 5;
+/// captured has memory for so many taps beside the shared one.
+const CONCURRENT_TAPS: usize = 4;
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -49,14 +52,19 @@ async fn main() -> ExitCode {
 }
 
 async fn all(wanted: &[String]) -> Result<Vec<Outcome>> {
+    let names = || {
+        ROWS.iter()
+            .map(|row| row.name)
+            .chain(TAP_ROWS.iter().map(|row| row.name))
+    };
     if let Some(none) = wanted
         .iter()
-        .find(|w| !ROWS.iter().any(|row| row.name.contains(w.as_str())))
+        .find(|w| !names().any(|name| name.contains(w.as_str())))
     {
         bail!("no row name contains '{none}'");
     }
-    let chosen = |row: &Row| wanted.is_empty() || wanted.iter().any(|w| row.name.contains(w.as_str()));
-    let rows = || ROWS.iter().enumerate().filter(|(_, row)| chosen(row));
+    let chosen = |name: &str| wanted.is_empty() || wanted.iter().any(|w| name.contains(w.as_str()));
+    let rows = || ROWS.iter().enumerate().filter(|(_, row)| chosen(row.name));
     let installation = Installation::open().await?;
     let mut outcomes = run_concurrently(&installation, rows().filter(|(_, row)| !row.alone).collect()).await;
     let held = invariants::check_leaks(&installation).await;
@@ -70,31 +78,31 @@ async fn all(wanted: &[String]) -> Result<Vec<Outcome>> {
         last.violations
             .extend(invariants::check_ledger(&installation).await);
     }
-    outcomes.sort_by_key(|outcome| ROWS.iter().position(|row| std::ptr::eq(row, outcome.row)));
+    // No row about taps needs the proxy, which would keep a killed captured from starting again.
+    installation.forget_socket();
+    for (is_shared, at_once) in [(false, CONCURRENT_TAPS), (true, 1)] {
+        let rows = TAP_ROWS
+            .iter()
+            .enumerate()
+            .filter(|(_, row)| chosen(row.name) && row.is_shared() == is_shared);
+        let runs = stream::iter(rows).map(|(index, row)| taps::run(&installation, index, row));
+        outcomes.extend(
+            runs.buffer_unordered(at_once)
+                .map(report::print_row)
+                .collect::<Vec<_>>()
+                .await,
+        );
+    }
+    outcomes.sort_by_key(|outcome| names().position(|name| name == outcome.name));
     Ok(outcomes)
 }
 
-/// Starts with the longest rows, so that all workers end at about the same time.
+/// Starts with the longest rows, so that all end at about the same time.
 async fn run_concurrently(installation: &Installation, mut rows: Vec<(usize, &'static Row)>) -> Vec<Outcome> {
     rows.sort_by_key(|(_, row)| std::cmp::Reverse(row.duration()));
-    let queue = Mutex::new(VecDeque::from(rows));
-    let workers = (0..CONCURRENT_ROWS).map(|_| async {
-        let mut done = Vec::new();
-        while let Some((index, row)) = next(&queue) {
-            done.push(report::print_row(run::run(installation, index, row).await));
-        }
-        done
-    });
-    futures::future::join_all(workers)
-        .await
-        .into_iter()
-        .flatten()
+    let runs = stream::iter(rows).map(|(index, row)| run::run(installation, index, row));
+    runs.buffer_unordered(CONCURRENT_ROWS)
+        .map(report::print_row)
         .collect()
-}
-
-fn next(queue: &Mutex<VecDeque<(usize, &'static Row)>>) -> Option<(usize, &'static Row)> {
-    queue
-        .lock()
-        .unwrap_or_else(std::sync::PoisonError::into_inner)
-        .pop_front()
+        .await
 }

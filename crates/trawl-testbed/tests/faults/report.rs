@@ -4,7 +4,27 @@ use std::fmt::Write;
 use std::path::Path;
 use std::process::ExitCode;
 
-use crate::run::Outcome;
+/// The result of a row.
+#[derive(Default)]
+pub struct Outcome {
+    pub name: &'static str,
+    pub component: String,
+    pub proof: String,
+    pub end: String,
+    pub seconds: f64,
+    /// Violated invariants.
+    pub violations: Vec<String>,
+}
+
+impl Outcome {
+    pub fn new(name: &'static str, component: String) -> Self {
+        Self {
+            name,
+            component,
+            ..Self::default()
+        }
+    }
+}
 
 /// Prints the result of a row.
 pub fn print_row(outcome: Outcome) -> Outcome {
@@ -13,10 +33,7 @@ pub fn print_row(outcome: Outcome) -> Outcome {
     } else {
         "FAILED"
     };
-    println!(
-        "row {} ... {verdict} ({:.0} s)",
-        outcome.row.name, outcome.seconds
-    );
+    println!("row {} ... {verdict} ({:.0} s)", outcome.name, outcome.seconds);
     for check in &outcome.violations {
         println!("    {check}");
     }
@@ -54,11 +71,11 @@ fn render(outcomes: &[Outcome]) -> String {
         } else {
             format!("{} bad", o.violations.len())
         };
-        let component = format!("{:?}", o.row.component);
+        let component = &o.component;
         let _ = writeln!(
             text,
             "{component:<10} {:<52} {:<26} {:>4.0}  {invariants:<6} {}",
-            o.row.name, o.end, o.seconds, o.proof
+            o.name, o.end, o.seconds, o.proof
         );
         for check in &o.violations {
             let _ = writeln!(text, "{:>11}! {check}", "");

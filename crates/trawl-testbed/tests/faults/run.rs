@@ -15,6 +15,7 @@ use crate::installation::{ActiveRule, Installation, TAP};
 use crate::invariants;
 use crate::leader_election;
 use crate::points::{Exchange, Point};
+use crate::report::Outcome;
 use crate::retention;
 use crate::special;
 use crate::table::{Component, End, Fault, Row, Until};
@@ -26,16 +27,6 @@ const REACHED: Duration = Duration::from_secs(90);
 /// Timeout for the end of a capture after the fault.
 const ENDED: Duration = Duration::from_secs(240);
 
-/// The result of a row.
-pub struct Outcome {
-    pub row: &'static Row,
-    pub proof: String,
-    pub end: String,
-    pub seconds: f64,
-    /// Violated invariants.
-    pub violations: Vec<String>,
-}
-
 /// A capture of a row.
 pub struct Subject {
     pub name: String,
@@ -45,22 +36,20 @@ pub struct Subject {
 
 pub async fn run(installation: &Installation, index: usize, row: &'static Row) -> Outcome {
     let begun = Instant::now();
-    let mut outcome = Outcome {
-        row,
-        proof: String::new(),
-        end: String::new(),
-        seconds: 0.0,
-        violations: Vec::new(),
-    };
-    if let Err(error) = run_steps(installation, index, &mut outcome).await {
+    let mut outcome = Outcome::new(row.name, format!("{:?}", row.component));
+    if let Err(error) = run_steps(installation, index, row, &mut outcome).await {
         outcome.violations.push(brief(&error));
     }
     outcome.seconds = begun.elapsed().as_secs_f64();
     outcome
 }
 
-async fn run_steps(installation: &Installation, index: usize, outcome: &mut Outcome) -> Result<()> {
-    let row = outcome.row;
+async fn run_steps(
+    installation: &Installation,
+    index: usize,
+    row: &'static Row,
+    outcome: &mut Outcome,
+) -> Result<()> {
     if row.alone {
         installation.settle().await?;
     }

@@ -13,7 +13,7 @@ const WEBHOOKS: &str = "webhooks";
 /// Name of both webhook configurations in `deploy/`.
 const NAME: &str = "trawl-cloud";
 
-/// The operator, the gateway, captured, and the webhooks.
+/// The operator, the gateway, the worker, captured, and the webhooks.
 pub async fn check_all(context: &CheckContext) -> Vec<Check> {
     vec![
         check_deployment(
@@ -25,6 +25,7 @@ pub async fn check_all(context: &CheckContext) -> Vec<Check> {
         )
         .await,
         check_deployment(context, "gateway", "trawl-gateway", "nothing can be downloaded without it").await,
+        check_deployment(context, "worker", "trawl-worker", "alerts wait on the sensors without it").await,
         check_captured(context).await,
         check_webhooks(context).await,
     ]

@@ -135,6 +135,9 @@ pub async fn install_crds(client: &Client) {
 pub fn installation(namespace: &str, store: &str) -> Installation {
     let image = |name: &str| format!("localhost/trawl/{name}@sha256:{}", "0".repeat(64));
     Installation {
+        analyzers: Default::default(),
+        content: Default::default(),
+        sensor: Default::default(),
         api_version: trawl_config::installation::API_VERSION.into(),
         namespace: namespace.into(),
         images: Images {

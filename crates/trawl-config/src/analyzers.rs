@@ -1,0 +1,288 @@
+//! Settings for the pods of taps: the analyzers, their content and the sensor. All have defaults.
+
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::{Map, Value, json};
+use trawl_artifact::text::is_sha256;
+
+use crate::admission::problem_unless;
+use crate::installation::{is_pinned, is_plain_path};
+use crate::names::is_dns_subdomain;
+use crate::pods::Analyzer;
+use crate::store::Problem;
+use crate::volumes;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Analyzers {
+    #[serde(deserialize_with = "suricata")]
+    pub suricata: AnalyzerSettings,
+    #[serde(deserialize_with = "zeek")]
+    pub zeek: AnalyzerSettings,
+}
+
+/// How an analyzer is run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct AnalyzerSettings {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+    pub command: Vec<String>,
+    pub config_directory: String,
+    pub log_directory: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upstream: Option<Upstream>,
+}
+
+/// The source of the content that all taps share.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum Upstream {
+    Directory {
+        path: String,
+    },
+    Archive(Archive),
+    SuricataUpdate {
+        #[serde(default)]
+        arguments: Vec<String>,
+    },
+}
+
+/// A tar archive on an HTTPS server, with either its hash or the minisign key of its signer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Archive {
+    pub url: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sha256: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub public_key: Option<String>,
+}
+
+/// How content is fetched.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct ContentSettings {
+    pub refresh_seconds: u32,
+    #[serde(rename = "maxMiB")]
+    pub max_mib: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub layout: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub registry_secret: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_pem: Option<String>,
+}
+
+/// Resources and volumes of the sensor.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct SensorSettings {
+    pub cpu_request_millis: u32,
+    #[serde(rename = "memoryRequestMiB")]
+    pub memory_request_mib: u32,
+    #[serde(rename = "memoryLimitMiB")]
+    pub memory_limit_mib: u32,
+    #[serde(rename = "logVolumeMiB")]
+    pub log_volume_mib: u32,
+    #[serde(rename = "spoolMiB")]
+    pub spool_mib: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub state_directory: Option<String>,
+}
+
+impl Default for Analyzers {
+    fn default() -> Self {
+        Self {
+            suricata: AnalyzerSettings::new(Analyzer::Suricata),
+            zeek: AnalyzerSettings::new(Analyzer::Zeek),
+        }
+    }
+}
+
+impl Default for ContentSettings {
+    fn default() -> Self {
+        Self {
+            refresh_seconds: 6 * 3600,
+            max_mib: 256,
+            layout: None,
+            registry_secret: None,
+            ca_pem: None,
+        }
+    }
+}
+
+impl Default for SensorSettings {
+    fn default() -> Self {
+        Self {
+            cpu_request_millis: 50,
+            memory_request_mib: 32,
+            memory_limit_mib: 256,
+            log_volume_mib: 64,
+            spool_mib: 256,
+            state_directory: None,
+        }
+    }
+}
+
+fn suricata<'de, D: Deserializer<'de>>(fields: D) -> Result<AnalyzerSettings, D::Error> {
+    with_defaults(Analyzer::Suricata, fields)
+}
+
+fn zeek<'de, D: Deserializer<'de>>(fields: D) -> Result<AnalyzerSettings, D::Error> {
+    with_defaults(Analyzer::Zeek, fields)
+}
+
+/// serde has one set of defaults for a type; these depend on the analyzer.
+fn with_defaults<'de, D: Deserializer<'de>>(name: Analyzer, fields: D) -> Result<AnalyzerSettings, D::Error> {
+    let mut settings = json!(AnalyzerSettings::new(name));
+    for (field, value) in Map::<String, Value>::deserialize(fields)? {
+        settings[field] = value;
+    }
+    serde_json::from_value(settings).map_err(D::Error::custom)
+}
+
+impl Analyzers {
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        [
+            self.suricata.problems("analyzers.suricata"),
+            self.zeek.problems("analyzers.zeek"),
+        ]
+        .concat()
+    }
+}
+
+impl AnalyzerSettings {
+    /// The defaults.
+    pub fn new(name: Analyzer) -> Self {
+        Self {
+            image: None,
+            command: vec![name.to_string()],
+            config_directory: format!("/etc/{name}"),
+            log_directory: format!("/var/log/{name}"),
+            upstream: None,
+        }
+    }
+
+    fn problems(&self, at: &str) -> Vec<Problem> {
+        let rule = |holds, field: &str, problem| problem_unless(holds, &format!("{at}.{field}"), problem);
+        // The log directory holds Unix sockets, whose paths have at most 107 bytes.
+        let is_mount_point = |path: &str, other: &str| {
+            let is_inside = |mount: &&str| Path::new(path).starts_with(mount);
+            is_plain_path(path) && path.len() <= 80 && ![other, "/tmp", volumes::ROOT].iter().any(is_inside)
+        };
+        let mount_point =
+            "must be an absolute path of at most 80 bytes, outside /tmp, /trawl and the other directory";
+        let pinned = "must be pinned by digest: repository@sha256:<64 hex digits>";
+        let mut found = vec![
+            rule(self.image.as_deref().is_none_or(is_pinned), "image", pinned),
+            rule(
+                self.command.first().is_some_and(|program| !program.is_empty()),
+                "command",
+                "must name a program",
+            ),
+            rule(
+                is_mount_point(&self.config_directory, &self.log_directory),
+                "configDirectory",
+                mount_point,
+            ),
+            rule(
+                is_mount_point(&self.log_directory, &self.config_directory),
+                "logDirectory",
+                mount_point,
+            ),
+        ];
+        match &self.upstream {
+            Some(Upstream::Directory { path }) => found.push(host_directory(
+                Some(path),
+                &format!("{at}.upstream.directory.path"),
+            )),
+            Some(Upstream::Archive(archive)) => {
+                let is_verifiable = match (&archive.sha256, &archive.public_key) {
+                    (Some(hash), None) => is_sha256(hash),
+                    (None, Some(key)) => key.len() == 56 && key.starts_with("RW"),
+                    _ => false,
+                };
+                let either =
+                    "must have either sha256 (64 hex digits) or publicKey (56 characters, from minisign)";
+                found.push(rule(
+                    archive.url.starts_with("https://"),
+                    "upstream.archive.url",
+                    "must begin with https://",
+                ));
+                found.push(rule(is_verifiable, "upstream.archive", either));
+            }
+            Some(Upstream::SuricataUpdate { .. }) | None => {}
+        }
+        found.into_iter().flatten().collect()
+    }
+}
+
+impl ContentSettings {
+    pub(crate) fn problems(&self) -> impl Iterator<Item = Problem> {
+        let is_secret = self.registry_secret.as_deref().is_none_or(is_dns_subdomain);
+        let is_pem = self
+            .ca_pem
+            .as_ref()
+            .is_none_or(|pem| pem.contains("-----BEGIN CERTIFICATE-----") && pem.len() <= 32 << 10);
+        let found = [
+            in_range(self.refresh_seconds, 5..=30 * 86_400, "content.refreshSeconds"),
+            in_range(self.max_mib, 1..=4096, "content.maxMiB"),
+            host_directory(self.layout.as_ref(), "content.layout"),
+            problem_unless(
+                is_secret,
+                "content.registrySecret",
+                "must be the name of a Secret",
+            ),
+            problem_unless(
+                is_pem,
+                "content.caPem",
+                "must be certificates in PEM, at most 32 KiB",
+            ),
+        ];
+        found.into_iter().flatten()
+    }
+}
+
+impl SensorSettings {
+    pub(crate) fn problems(&self) -> impl Iterator<Item = Problem> {
+        let found = [
+            in_range(self.cpu_request_millis, 1..=64_000, "sensor.cpuRequestMillis"),
+            in_range(
+                self.memory_request_mib,
+                1..=self.memory_limit_mib,
+                "sensor.memoryRequestMiB",
+            ),
+            in_range(self.memory_limit_mib, 64..=65_536, "sensor.memoryLimitMiB"),
+            in_range(self.log_volume_mib, 32..=65_536, "sensor.logVolumeMiB"),
+            in_range(self.spool_mib, 2..=4096, "sensor.spoolMiB"),
+            host_directory(self.state_directory.as_ref(), "sensor.stateDirectory"),
+        ];
+        found.into_iter().flatten()
+    }
+}
+
+fn in_range(value: u32, range: RangeInclusive<u32>, field: &str) -> Option<Problem> {
+    problem_unless(
+        range.contains(&value),
+        field,
+        &format!("must be from {} to {}", range.start(), range.end()),
+    )
+}
+
+/// The admission policy `trawl-pods` refuses pods that mount other directories.
+fn host_directory(path: Option<&String>, field: &str) -> Option<Problem> {
+    let rest = path?.strip_prefix("/var/lib/trawl/").unwrap_or_default();
+    let is_allowed = !rest.trim_matches('/').is_empty()
+        && rest
+            .bytes()
+            .all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'/'));
+    problem_unless(
+        is_allowed,
+        field,
+        "must be a directory below /var/lib/trawl/, of a-z, 0-9, '-' and '/'",
+    )
+}

@@ -1,0 +1,176 @@
+//! The fields for the pods of taps.
+
+use super::IMAGE;
+use crate::schema::ValueType::{Integer, Object, OneOf, String, StringList};
+use crate::schema::{Field, optional, required, with_default};
+
+const DIRECTORY: Field = optional(
+    "directory",
+    Object(&[required(
+        "path",
+        String,
+        r#""/var/lib/trawl/rules""#,
+        "Below `/var/lib/trawl/`, readable for user 65532.",
+    )]),
+    "",
+    "A directory of each sensor node.",
+);
+
+const ARCHIVE: Field = optional(
+    "archive",
+    Object(&[
+        required(
+            "url",
+            String,
+            r#""https://rules.example/rules.tar.gz""#,
+            "A tar archive, plain or with gzip.",
+        ),
+        optional(
+            "sha256",
+            String,
+            r#""0123""#,
+            "Its hash, for an archive that never changes. It is fetched once.",
+        ),
+        optional(
+            "publicKey",
+            String,
+            r#""RW""#,
+            "Otherwise the minisign key whose signature lies at the same URL with `.minisig`.",
+        ),
+    ]),
+    "",
+    "An archive on an HTTPS server.",
+);
+
+const SURICATA_UPDATE: Field = optional(
+    "suricataUpdate",
+    Object(&[with_default(
+        "arguments",
+        StringList,
+        "[]",
+        "Further arguments, such as `--url`. Without any it fetches ET Open.",
+    )]),
+    "",
+    "What `suricata-update` of the image fetches.",
+);
+
+const fn analyzer([command, config, logs]: [&'static str; 3], sources: &'static [Field]) -> [Field; 5] {
+    [
+        optional(
+            "image",
+            String,
+            IMAGE,
+            "Pinned by digest. Without it a tap that enables the analyzer is Degraded.",
+        ),
+        with_default(
+            "command",
+            StringList,
+            command,
+            "The program in the image, and arguments before those of Trawl.",
+        ),
+        with_default(
+            "configDirectory",
+            String,
+            config,
+            "Where configuration and content are mounted, read-only.",
+        ),
+        with_default("logDirectory", String, logs, "Where the log volume is mounted."),
+        optional(
+            "upstream",
+            OneOf(sources),
+            "",
+            "Rules or scripts for all taps; see [content.md](content.md).",
+        ),
+    ]
+}
+
+const SURICATA: [Field; 5] = analyzer(
+    [r#"["suricata"]"#, r#""/etc/suricata""#, r#""/var/log/suricata""#],
+    &[DIRECTORY, ARCHIVE, SURICATA_UPDATE],
+);
+const ZEEK: [Field; 5] = analyzer(
+    [r#"["zeek"]"#, r#""/etc/zeek""#, r#""/var/log/zeek""#],
+    &[DIRECTORY, ARCHIVE],
+);
+
+pub const ANALYZERS: Field = with_default(
+    "analyzers",
+    Object(&[
+        with_default("suricata", Object(&SURICATA), "", "Suricata 7 or 8."),
+        with_default("zeek", Object(&ZEEK), "", "Zeek 8."),
+    ]),
+    "",
+    "The defaults suit `jasonish/suricata`, `zeek/zeek`, and any image that has the program in its `PATH`.",
+);
+
+pub const CONTENT: Field = with_default(
+    "content",
+    Object(&[
+        with_default(
+            "refreshSeconds",
+            Integer,
+            "21600",
+            "How often each sensor fetches upstream content: 5 s to 30 days.",
+        ),
+        with_default(
+            "maxMiB",
+            Integer,
+            "256",
+            "Largest upstream content and largest overlay, packed or unpacked.",
+        ),
+        optional(
+            "layout",
+            String,
+            r#""/var/lib/trawl/overlays""#,
+            "An OCI layout on each sensor node, searched for overlays before their registry.",
+        ),
+        optional(
+            "registrySecret",
+            String,
+            r#""trawl-registry""#,
+            "Secret of type `kubernetes.io/dockerconfigjson` for the registries of overlays.",
+        ),
+        optional(
+            "caPem",
+            String,
+            r#""-----BEGIN CERTIFICATE-----""#,
+            "Authorities that are trusted for archives and registries, beside the public ones.",
+        ),
+    ]),
+    "",
+    "How rules and scripts are fetched.",
+);
+
+pub const SENSOR: Field = with_default(
+    "sensor",
+    Object(&[
+        with_default(
+            "cpuRequestMillis",
+            Integer,
+            "50",
+            "Its CPU request, in thousandths of a CPU. It has no CPU limit.",
+        ),
+        with_default("memoryRequestMiB", Integer, "32", "Its memory request."),
+        with_default("memoryLimitMiB", Integer, "256", "Its memory limit."),
+        with_default(
+            "logVolumeMiB",
+            Integer,
+            "64",
+            "Log volume of each analyzer. It is memory: records that are not read yet count against the analyzer's limit.",
+        ),
+        with_default(
+            "spoolMiB",
+            Integer,
+            "256",
+            "Disk space for alerts that the worker has not acknowledged.",
+        ),
+        optional(
+            "stateDirectory",
+            String,
+            r#""/var/lib/trawl/sensors""#,
+            "A directory of each sensor node, owned by user 65532, where that spool and the last good content outlive a pod.",
+        ),
+    ]),
+    "",
+    "The sensor in the pod of each tap.",
+);

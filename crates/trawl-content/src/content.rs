@@ -1,0 +1,303 @@
+//! Keeps the best content that an analyzer accepts in its configuration directory.
+
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use rustix::fs::{CWD, RenameFlags};
+use trawl_config::analyzers::{ContentSettings, Upstream};
+
+use crate::layer::LayerWriter;
+use crate::store::{Applied, Store, StoredLayer};
+use crate::{ContentError, archive, overlay, tree};
+
+/// The subdirectory that the analyzer runs with.
+pub const CURRENT: &str = "current";
+/// The subdirectory that it checks.
+pub const STAGED: &str = "staged";
+/// Time to fetch one layer.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// What content needs of its analyzer.
+pub trait Analyzer {
+    /// Identifies the program. Content that another one has accepted is checked again.
+    fn image(&self) -> &str;
+
+    /// Adds the generated configuration to merged content.
+    fn configure(&self, directory: &Path) -> Result<(), ContentError>;
+
+    /// Checks the directory [`STAGED`].
+    fn check(&self) -> impl Future<Output = Result<(), CheckError>>;
+
+    /// Runs `suricata-update`, and stores its rules.
+    fn update(
+        &self,
+        arguments: &[String],
+        layer: &mut LayerWriter,
+    ) -> impl Future<Output = Result<(), ContentError>>;
+}
+
+#[derive(Debug)]
+pub enum CheckError {
+    /// The content is wrong.
+    Refused(String),
+    /// The check did not come to a result.
+    Unavailable(String),
+}
+
+impl From<io::Error> for CheckError {
+    fn from(error: io::Error) -> Self {
+        Self::Unavailable(format!("cannot write content: {error}"))
+    }
+}
+
+/// Where the content of one analyzer comes from.
+#[derive(Clone, Debug)]
+pub struct Sources {
+    pub upstream: Option<Upstream>,
+    /// `repository@sha256:...`
+    pub overlay: Option<String>,
+    pub settings: ContentSettings,
+    /// A `.dockerconfigjson`, which need not exist.
+    pub registry_credentials: PathBuf,
+}
+
+/// The outcome of [`Content::refresh`].
+#[derive(Debug, Default)]
+pub struct Refresh {
+    /// Why the current content is not the newest of all sources.
+    pub problems: Vec<String>,
+    /// Whether a problem may pass before upstream is fetched again.
+    pub should_retry: bool,
+}
+
+/// The content of one analyzer.
+pub struct Content<A> {
+    analyzer: A,
+    sources: Sources,
+    store: Store,
+    directory: PathBuf,
+    last_good: Applied,
+    /// Whether [`CURRENT`] holds `last_good`.
+    is_laid_out: bool,
+    /// The newest layers, good or not.
+    upstream: Option<StoredLayer>,
+    overlay: Option<StoredLayer>,
+    upstream_fetched: Option<Instant>,
+    /// The reasons of the last refresh, by fingerprint: a check can take minutes.
+    refused: HashMap<String, String>,
+}
+
+impl<A: Analyzer> Content<A> {
+    /// Keeps layers in `state`, and the merged content in `directory`.
+    pub fn open(analyzer: A, sources: Sources, state: PathBuf, directory: PathBuf) -> Self {
+        let store = Store(state);
+        let mut last_good = store.load().unwrap_or_default();
+        let is_usable = |layer: &StoredLayer, source: Option<String>| {
+            Some(&layer.source) == source.as_ref() && store.is_intact(layer)
+        };
+        last_good
+            .upstream
+            .take_if(|layer| !is_usable(layer, sources.upstream.as_ref().map(source_name)));
+        last_good
+            .overlay
+            .take_if(|layer| !is_usable(layer, sources.overlay.clone()));
+        let current = tree::fingerprint(&directory.join(CURRENT), analyzer.image(), |_| true);
+        Self {
+            is_laid_out: current.is_ok_and(|current| current == last_good.fingerprint),
+            upstream: last_good.upstream.clone(),
+            overlay: last_good.overlay.clone(),
+            upstream_fetched: None,
+            refused: HashMap::new(),
+            analyzer,
+            sources,
+            store,
+            directory,
+            last_good,
+        }
+    }
+
+    /// What [`CURRENT`] holds.
+    pub fn current(&self) -> Option<&Applied> {
+        self.is_laid_out.then_some(&self.last_good)
+    }
+
+    /// Whether the current content has a layer of every source.
+    pub fn is_complete(&self) -> bool {
+        self.current().is_some_and(|current| {
+            current.upstream.is_some() == self.sources.upstream.is_some()
+                && current.overlay.is_some() == self.sources.overlay.is_some()
+        })
+    }
+
+    /// Lays out the last good content, unless it needs another check. Asks neither a source nor the analyzer.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    pub fn restore(&mut self) -> Result<(), ContentError> {
+        if self.stage(&self.last_good.upstream, &self.last_good.overlay)? == self.last_good.fingerprint {
+            self.swap()?;
+        }
+        Ok(())
+    }
+
+    /// Fetches what is due, and makes the best content current that the analyzer accepts.
+    pub async fn refresh(&mut self, now: Instant) -> Refresh {
+        let mut refresh = Refresh::default();
+        if let Err(error) = self.fetch_overlay().await {
+            let digest = self
+                .sources
+                .overlay
+                .as_ref()
+                .and_then(|reference| reference.rsplit('@').next());
+            refresh
+                .problems
+                .push(format!("overlay {:.19}: {error}", digest.unwrap_or_default()));
+        }
+        if let Err(error) = self.fetch_upstream(now).await {
+            refresh.problems.push(format!("upstream: {error}"));
+        }
+        refresh.should_retry = !refresh.problems.is_empty();
+        let known = std::mem::take(&mut self.refused);
+        for (upstream, overlay) in self.candidates() {
+            match self.apply(upstream, overlay, &known).await {
+                Ok(()) => break,
+                Err(CheckError::Refused(problem)) if refresh.problems.contains(&problem) => {}
+                Err(CheckError::Refused(problem)) => refresh.problems.push(problem),
+                Err(CheckError::Unavailable(problem)) => {
+                    refresh.problems.insert(0, problem);
+                    refresh.should_retry = true;
+                    break;
+                }
+            }
+        }
+        self.store
+            .retain(&[&self.upstream, &self.overlay, &self.last_good.upstream]);
+        refresh
+    }
+
+    /// Pairs of upstream and overlay, the best first.
+    fn candidates(&self) -> Vec<(Option<StoredLayer>, Option<StoredLayer>)> {
+        let mut pairs = Vec::new();
+        for overlay in [&self.overlay, &None] {
+            for upstream in [&self.upstream, &self.last_good.upstream].into_iter().flatten() {
+                pairs.push((Some(upstream.clone()), overlay.clone()));
+            }
+        }
+        pairs.extend([(None, self.overlay.clone()), (None, None)]);
+        pairs
+    }
+
+    async fn apply(
+        &mut self,
+        upstream: Option<StoredLayer>,
+        overlay: Option<StoredLayer>,
+        known: &HashMap<String, String>,
+    ) -> Result<(), CheckError> {
+        let fingerprint = self.stage(&upstream, &overlay).map_err(|error| match error {
+            ContentError::Io(error) => error.into(),
+            other => CheckError::Refused(other.to_string()),
+        })?;
+        if self
+            .current()
+            .is_none_or(|current| current.fingerprint != fingerprint)
+        {
+            let checked = match known.get(&fingerprint).or(self.refused.get(&fingerprint)) {
+                Some(problem) => Err(CheckError::Refused(problem.clone())),
+                None => self.analyzer.check().await,
+            };
+            if let Err(CheckError::Refused(problem)) = &checked {
+                self.refused.insert(fingerprint.clone(), problem.clone());
+            }
+            checked?;
+            self.swap()?;
+        }
+        self.last_good = Applied {
+            fingerprint,
+            upstream,
+            overlay,
+        };
+        Ok(self.store.save(&self.last_good)?)
+    }
+
+    /// Merges layers into [`STAGED`], and returns the fingerprint.
+    fn stage(
+        &self,
+        upstream: &Option<StoredLayer>,
+        overlay: &Option<StoredLayer>,
+    ) -> Result<String, ContentError> {
+        let staged = self.directory.join(STAGED);
+        tree::recreate(&staged)?;
+        for layer in upstream.iter().chain(overlay) {
+            LayerWriter::new(&staged, u64::MAX).copy_directory(&self.store.path(layer))?;
+        }
+        self.analyzer.configure(&staged)?;
+        Ok(tree::fingerprint(&staged, self.analyzer.image(), |_| true)?)
+    }
+
+    fn swap(&mut self) -> io::Result<()> {
+        let (staged, current) = (self.directory.join(STAGED), self.directory.join(CURRENT));
+        fs::create_dir_all(&current)?;
+        rustix::fs::renameat_with(CWD, staged, CWD, current, RenameFlags::EXCHANGE)?;
+        self.is_laid_out = true;
+        Ok(())
+    }
+
+    async fn fetch_overlay(&mut self) -> Result<(), ContentError> {
+        if let (Some(reference), None) = (&self.sources.overlay, &self.overlay) {
+            let fetch = async |layer: &mut LayerWriter| overlay::fetch(reference, &self.sources, layer).await;
+            self.overlay = Some(self.fetch_layer(reference.clone(), fetch).await?);
+        }
+        Ok(())
+    }
+
+    async fn fetch_upstream(&mut self, now: Instant) -> Result<(), ContentError> {
+        let Sources {
+            upstream: Some(upstream),
+            settings,
+            ..
+        } = &self.sources
+        else {
+            return Ok(());
+        };
+        let is_due = match upstream {
+            Upstream::Archive(archive) if archive.sha256.is_some() => self.upstream.is_none(),
+            _ => self
+                .upstream_fetched
+                .is_none_or(|at| (now - at).as_secs() >= settings.refresh_seconds.into()),
+        };
+        if is_due {
+            let fetch = async |layer: &mut LayerWriter| match upstream {
+                Upstream::Directory { path } => {
+                    let copied = layer.copy_directory(Path::new(path));
+                    copied.map_err(|error| ContentError::Invalid(format!("{path}: {error}")))
+                }
+                Upstream::Archive(archive) => {
+                    archive::fetch(archive, settings.ca_pem.as_deref(), layer).await
+                }
+                Upstream::SuricataUpdate { arguments } => self.analyzer.update(arguments, layer).await,
+            };
+            self.upstream = Some(self.fetch_layer(source_name(upstream), fetch).await?);
+            self.upstream_fetched = Some(now);
+        }
+        Ok(())
+    }
+
+    async fn fetch_layer(
+        &self,
+        source: String,
+        fetch: impl AsyncFnOnce(&mut LayerWriter) -> Result<(), ContentError>,
+    ) -> Result<StoredLayer, ContentError> {
+        let mut layer = self
+            .store
+            .begin_layer(u64::from(self.sources.settings.max_mib) << 20)?;
+        let fetched = tokio::time::timeout(FETCH_TIMEOUT, fetch(&mut layer)).await;
+        fetched.map_err(|_| ContentError::Download("timed out after 10 minutes".into()))??;
+        self.store.commit_layer(source)
+    }
+}
+
+fn source_name(upstream: &Upstream) -> String {
+    serde_json::json!(upstream).to_string()
+}

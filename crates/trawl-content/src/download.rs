@@ -1,0 +1,50 @@
+//! What the downloads of archives and overlays share. Nothing is unpacked before it is verified.
+
+use std::fs::File;
+use std::io::{Seek, Write};
+use std::time::Duration;
+
+use futures::{Stream, TryStreamExt};
+use reqwest::{Certificate, Client};
+
+use crate::layer::LayerWriter;
+use crate::{ContentError, tree};
+
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+pub const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A client that trusts the public authorities and those of `ca_pem`.
+pub fn client(ca_pem: Option<&str>) -> reqwest::Result<Client> {
+    Client::builder()
+        .tls_certs_merge(Certificate::from_pem_bundle(
+            ca_pem.unwrap_or_default().as_bytes(),
+        )?)
+        .https_only(true)
+        .referer(false)
+        .user_agent(concat!("trawl/", env!("CARGO_PKG_VERSION")))
+        .connect_timeout(CONNECT_TIMEOUT)
+        .read_timeout(READ_TIMEOUT)
+        .build()
+}
+
+/// Stores a body in a temporary file, within the size limit of `layer`.
+pub async fn save(
+    mut body: impl Stream<Item = Result<impl AsRef<[u8]>, ContentError>> + Unpin,
+    layer: &LayerWriter,
+) -> Result<File, ContentError> {
+    let mut file = layer.temporary_file()?;
+    while let Some(chunk) = body.try_next().await? {
+        file.write_all(chunk.as_ref())?;
+        layer.check_size(file.stream_position()?)?;
+    }
+    file.rewind()?;
+    Ok(file)
+}
+
+/// Compares the hash of a file with `expected`, in hex.
+pub fn verify_hash(mut file: &File, expected: &str) -> Result<(), ContentError> {
+    if tree::sha256(file)? != expected {
+        return Err(ContentError::HashMismatch);
+    }
+    Ok(file.rewind()?)
+}

@@ -1,0 +1,44 @@
+use std::error::Error;
+use std::io;
+
+/// Why a layer cannot be used. Messages say what to do, and hold no URL: those of rule vendors contain licence keys.
+#[derive(Debug, thiserror::Error)]
+pub enum ContentError {
+    #[error("larger than {} MiB; make it smaller or raise content.maxMiB", .0 >> 20)]
+    TooLarge(u64),
+    #[error("more than {0} files; remove some")]
+    TooManyFiles(usize),
+    #[error("{path:?} {problem}; remove it")]
+    Entry { path: String, problem: &'static str },
+    #[error("it holds no file")]
+    Empty,
+    #[error("not found in {0}; push it there or correct customContent.reference")]
+    NotFound(String),
+    #[error("{0} denied access; check the reference and content.registrySecret")]
+    Denied(String),
+    #[error("cannot download it: {0}; check the server and the NetworkPolicy trawl-content")]
+    Download(String),
+    #[error("its SHA-256 is not the pinned one; it is corrupt or has changed")]
+    HashMismatch,
+    #[error("its signature is not valid for the pinned key: {0}")]
+    Signature(#[from] minisign_verify::Error),
+    #[error("{0}")]
+    Invalid(String),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+impl From<reqwest::Error> for ContentError {
+    fn from(error: reqwest::Error) -> Self {
+        Self::download(&error.without_url())
+    }
+}
+
+impl ContentError {
+    pub(crate) fn download(error: &dyn Error) -> Self {
+        match error.source() {
+            Some(cause) => Self::download(cause),
+            None => Self::Download(error.to_string()),
+        }
+    }
+}

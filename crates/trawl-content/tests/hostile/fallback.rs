@@ -1,0 +1,75 @@
+//! Which content is current.
+
+use trawl_content::CURRENT;
+use trawl_fixtures::oci;
+
+use crate::support::Fixture;
+
+fn with_overlay(files: &[(&str, &str)]) -> Fixture {
+    let mut f = Fixture::new();
+    f.set_overlay(&oci::add_files(&f.path("layout"), files));
+    f
+}
+
+#[tokio::test]
+async fn overlay_wins_file_by_file_and_unchanged_content_is_checked_once() {
+    let f = with_overlay(&[("b", "site"), ("c/d", "site")]);
+    let mut content = f.open();
+    for _ in 0..2 {
+        f.expect(&mut content, "a=1 b=site c/d=site", "").await;
+    }
+    assert!(content.is_complete() && f.checks.get() == 1);
+}
+
+#[tokio::test]
+async fn refused_overlay_falls_back_to_upstream_and_says_so() {
+    for (file, problem) in [
+        ("c", "broken"),
+        ("a/c", "a file and a directory"),
+        ("../c", "leads out"),
+    ] {
+        let f = with_overlay(&[(file, "broken")]);
+        let mut content = f.open();
+        for _ in 0..3 {
+            f.expect(&mut content, "a=1 b=1", problem).await;
+        }
+        assert!(!content.is_complete() && f.checks.get() <= 2);
+    }
+}
+
+#[tokio::test]
+async fn last_good_upstream_stays_with_its_time_until_the_source_recovers() {
+    let f = with_overlay(&[("b", "site")]);
+    let mut content = f.open();
+    f.expect(&mut content, "a=1 b=site", "").await;
+    let good = content.current().cloned();
+    for (damage, problem) in [
+        ("printf huge >upstream/a", "out of memory"),
+        ("printf broken >upstream/a", "broken"),
+        ("ln -sf /etc/passwd upstream/a", "is a link"),
+        ("rm upstream/*", "no file"),
+    ] {
+        f.shell(damage);
+        f.expect(&mut content, "a=1 b=site", problem).await;
+        assert_eq!(content.current(), good.as_ref());
+    }
+    f.shell("printf 2 >upstream/a");
+    f.expect(&mut content, "a=2 b=site", "").await;
+    assert_eq!(f.shell("ls -d state/*/ | wc -l"), "2", "other layers are deleted");
+}
+
+#[tokio::test]
+async fn new_pod_restores_the_last_good_content_unless_it_is_damaged() {
+    let f = with_overlay(&[("b", "site")]);
+    f.expect(&mut f.open(), "a=1 b=site", "").await;
+    let good = f.open().current().cloned().unwrap();
+    f.shell("rm -r config upstream layout");
+    f.open().restore().unwrap();
+    assert_eq!(
+        (f.listing(CURRENT).as_str(), f.open().current(), f.checks.get()),
+        ("a=1 b=site", Some(&good), 1)
+    );
+    f.shell("rm -r config; truncate -s 0 state/*/a");
+    f.open().restore().unwrap();
+    assert_eq!(f.open().current(), None);
+}

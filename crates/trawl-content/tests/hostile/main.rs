@@ -1,0 +1,6 @@
+//! Content from broken and hostile sources, a real registry, and real signatures.
+
+mod archives;
+mod fallback;
+mod servers;
+mod support;

@@ -1,0 +1,5 @@
+//! Prints the JSON Schema of observations.
+
+fn main() {
+    println!("{:#}", trawl_events::Observation::schema());
+}

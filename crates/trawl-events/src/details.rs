@@ -1,0 +1,178 @@
+//! The types of observations and their bodies.
+
+use jiff::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::observation::object;
+use crate::text::{Text, TextList};
+use crate::values::Severity;
+
+macro_rules! observation_types {
+    ($($body:ident = $name:literal,)*) => {
+        /// Names the body in `details`.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+        pub enum ObservationType {
+            $(#[serde(rename = $name)] $body,)*
+        }
+
+        trawl_artifact::wire_names!(ObservationType: $($body = $name),*);
+
+        /// Exactly one body.
+        #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+        pub enum Details {
+            $(#[serde(rename = $name)] $body($body),)*
+        }
+
+        impl Details {
+            pub fn observation_type(&self) -> ObservationType {
+                match self {
+                    $(Self::$body(_) => ObservationType::$body,)*
+                }
+            }
+        }
+    };
+}
+
+observation_types! {
+    Signature = "signature",
+    Connection = "connection",
+    Dns = "dns",
+    Http = "http",
+    Tls = "tls",
+    Certificate = "certificate",
+    File = "file",
+    Notice = "notice",
+    Weird = "weird",
+    ClusterFlow = "cluster_flow",
+}
+
+impl ObservationType {
+    pub(crate) fn needs_flow(self) -> bool {
+        !matches!(self, Self::Certificate | Self::File | Self::Notice | Self::Weird)
+    }
+}
+
+object! {
+    /// An alert: a rule of Suricata matched.
+    Signature {
+        rule_id: u32,
+        severity: Severity,
+        /// Description of the rule's classtype; empty when it has none.
+        category: Text<128>,
+        message: Text<512>,
+    } optional {
+        revision: u32,
+        generator_id: u32,
+        application_protocol: Text<64>,
+        /// HTTP host, TLS server name or DNS query of the transaction that matched.
+        host: Text,
+        /// Path of the HTTP request that matched, without its query.
+        path: Text<1024>,
+    }
+}
+
+object! {
+    /// A connection that has ended or timed out (conn.log).
+    Connection {} optional {
+        service: Text,
+        duration_seconds: f64,
+        state: Text<16>,
+        history: Text,
+        source_bytes: u64,
+        destination_bytes: u64,
+        source_packets: u64,
+        destination_packets: u64,
+        missed_bytes: u64,
+    }
+}
+
+object! {
+    /// A DNS query and its answers (dns.log).
+    Dns {} optional {
+        query: Text,
+        query_type: Text<32>,
+        response_code: Text<32>,
+        answers: TextList,
+    }
+}
+
+object! {
+    /// An HTTP request and its response (http.log), without query, credentials and referrer.
+    Http {} optional {
+        method: Text<32>,
+        host: Text,
+        path: Text<1024>,
+        user_agent: Text<512>,
+        status_code: u64,
+        request_bytes: u64,
+        response_bytes: u64,
+    }
+}
+
+object! {
+    /// A TLS handshake (ssl.log).
+    Tls {} optional {
+        version: Text<32>,
+        cipher: Text<128>,
+        server_name: Text,
+        established: bool,
+        resumed: bool,
+        validation_status: Text,
+        /// Fingerprints of the server's chain. TLS 1.3 hides it.
+        certificate_fingerprints: TextList,
+    }
+}
+
+object! {
+    /// An X.509 certificate (x509.log). Zeek logs each one once a day.
+    Certificate {
+        fingerprint: Text<128>,
+    } optional {
+        serial: Text<128>,
+        subject: Text<1024>,
+        issuer: Text<1024>,
+        #[schemars(with = "Option<String>", extend("format" = "date-time"))]
+        not_before: Timestamp,
+        #[schemars(with = "Option<String>", extend("format" = "date-time"))]
+        not_after: Timestamp,
+        dns_names: TextList,
+    }
+}
+
+object! {
+    /// A file in a connection (files.log). It has no hashes when a part is known to be missing.
+    File {
+        file_id: Text<64>,
+    } optional {
+        protocol: Text<64>,
+        name: Text,
+        mime_type: Text<128>,
+        seen_bytes: u64,
+        total_bytes: u64,
+        md5: Text<32>,
+        sha1: Text<40>,
+        sha256: Text<64>,
+    }
+}
+
+object! {
+    /// What a script of Zeek found worth attention (notice.log).
+    Notice { name: Text, } optional { message: Text<1024>, source_ip: crate::values::Address, }
+}
+
+object! {
+    /// A violation of a protocol (weird.log, or an anomaly of Suricata).
+    Weird { name: Text, } optional { layer: Text<64>, }
+}
+
+object! {
+    /// A flow that the network of the cluster reported.
+    ClusterFlow {
+        verdict: Text<32>,
+    } optional {
+        drop_reason: Text<128>,
+        source_namespace: Text,
+        destination_namespace: Text,
+    }
+}

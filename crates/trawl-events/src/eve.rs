@@ -1,0 +1,115 @@
+//! Parses Suricata's EVE, versions 7 and 8: alerts, anomalies and statistics.
+
+use std::borrow::Cow;
+
+use crate::details::{Details, Signature, Weird};
+use crate::fields::Fields;
+use crate::observation::{Endpoint, Flow};
+use crate::record::{Record, Rejection, Statistics};
+use crate::text::{Text, http_path};
+use crate::time;
+use crate::values::{Protocol, Severity};
+
+pub fn parse(line: &str) -> Result<Record, Rejection> {
+    let record = Fields::from_json(line)?;
+    let time =
+        time::from_iso(&record.required::<Cow<str>>("timestamp")?).ok_or(Rejection::Field("timestamp"))?;
+    let details = match record.required::<Cow<str>>("event_type")?.as_ref() {
+        "alert" => Details::Signature(signature(&record)?),
+        "anomaly" => Details::Weird(anomaly(&record.required("anomaly")?)?),
+        "stats" => return statistics(&record.required("stats")?).map(Record::Statistics),
+        _ => return Err(Rejection::Unsupported),
+    };
+    Ok(Record::Event {
+        time,
+        flow: flow(&record)?,
+        details,
+    })
+}
+
+fn flow(record: &Fields) -> Result<Option<Flow>, Rejection> {
+    // For a packet that it could not decode, Suricata writes no address or an empty one.
+    if record
+        .optional::<Cow<str>>("src_ip")?
+        .is_none_or(|ip| ip.is_empty())
+    {
+        return Ok(None);
+    }
+    let name = record.optional::<Cow<str>>("proto")?;
+    let known = name.as_ref().and_then(|name| Protocol::parse(name).ok());
+    let has_ports = known.is_some_and(Protocol::has_ports);
+    let endpoint = |ip, port| {
+        Ok(Endpoint::new(
+            record.required(ip)?,
+            record.optional(port)?.filter(|_| has_ports),
+        ))
+    };
+    Ok(Some(Flow {
+        source: endpoint("src_ip", "src_port")?,
+        destination: endpoint("dest_ip", "dest_port")?,
+        protocol: known
+            .map(|known| known.word().into())
+            .or_else(|| Some(name?.to_lowercase().into())),
+        community_id: record.optional("community_id")?,
+        zeek_uid: None,
+        vlan: record
+            .optional::<Vec<u16>>("vlan")?
+            .and_then(|tags| tags.first().copied()),
+    }))
+}
+
+fn signature(record: &Fields) -> Result<Signature, Rejection> {
+    let alert: Fields = record.required("alert")?;
+    let http: Option<Fields> = record.if_valid("http");
+    Ok(Signature {
+        rule_id: alert.required("signature_id")?,
+        severity: Severity::new(alert.required("severity")?).map_err(|_| Rejection::Field("severity"))?,
+        category: alert.optional("category")?.unwrap_or_default(),
+        message: alert.optional("signature")?.unwrap_or_default(),
+        revision: alert.optional("rev")?,
+        generator_id: alert.optional("gid")?,
+        application_protocol: record
+            .if_valid("app_proto")
+            .filter(|name: &Text<64>| name.as_str() != "failed"),
+        host: http
+            .as_ref()
+            .map_or_else(|| server_name(record), |http| http.if_valid("hostname")),
+        path: http.and_then(|http| http_path(&http.if_valid::<Cow<str>>("url")?)),
+    })
+}
+
+fn server_name(record: &Fields) -> Option<Text> {
+    if let Some(tls) = record.if_valid::<Fields>("tls") {
+        return tls.if_valid("sni");
+    }
+    let dns: Fields = record.if_valid("dns")?;
+    // Suricata 8 renamed the list.
+    let queries: Vec<Fields> = dns.if_valid("queries").or_else(|| dns.if_valid("query"))?;
+    queries.first()?.if_valid("rrname")
+}
+
+fn anomaly(anomaly: &Fields) -> Result<Weird, Rejection> {
+    Ok(Weird {
+        name: anomaly.optional("event")?.unwrap_or_else(|| "unknown".into()),
+        layer: anomaly.optional("app_proto")?.or(anomaly.optional("type")?),
+    })
+}
+
+fn statistics(stats: &Fields) -> Result<Statistics, Rejection> {
+    let capture: Option<Fields> = stats.optional("capture")?;
+    let counter = |name| {
+        capture
+            .as_ref()
+            .map_or(Ok(None), |capture| capture.optional(name))
+    };
+    let detect: Option<Fields> = stats.if_valid("detect");
+    let engines: Option<Vec<Fields>> = detect.and_then(|detect| detect.if_valid("engines"));
+    let rules = |name| engines.as_ref()?.first()?.if_valid(name);
+    Ok(Statistics {
+        packets: counter("kernel_packets")?,
+        drops: counter("kernel_drops")?,
+        uptime: Some(stats.required("uptime")?),
+        rules_loaded: rules("rules_loaded"),
+        rules_failed: rules("rules_failed"),
+    })
+}

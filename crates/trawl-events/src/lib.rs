@@ -1,0 +1,26 @@
+//! Records of Suricata and Zeek, and the observations that they become.
+//!
+//! A [`Normalizer`] takes one line of a log and returns an [`Observation`], [`Statistics`] or a [`Rejection`]. The JSON
+//! Schema of observations, `docs/observation.schema.json`, is generated from their types, which hold no invalid value.
+#![forbid(unsafe_code)]
+
+pub mod category;
+pub mod details;
+pub mod drop_reason;
+mod duplicates;
+mod eve;
+mod fields;
+mod normalizer;
+pub mod observation;
+pub mod push;
+mod record;
+#[cfg(test)]
+mod tests;
+pub mod text;
+mod time;
+pub mod values;
+mod zeek;
+
+pub use normalizer::{Counters, Format, Normalized, Normalizer, Origin};
+pub use observation::Observation;
+pub use record::{Rejection, Statistics};

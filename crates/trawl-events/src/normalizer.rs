@@ -1,0 +1,188 @@
+//! Turns the lines of one analyzer into observations, and counts them.
+
+use std::borrow::Cow;
+
+use jiff::Timestamp;
+use sha2::{Digest, Sha256};
+
+use crate::details::{Details, ObservationType};
+use crate::duplicates::DuplicateDetector;
+use crate::observation::{Duplication, ID_DIGITS, Observation, SchemaVersion, Source, Tap, Target};
+use crate::record::{Record, Rejection, Statistics};
+use crate::{eve, zeek};
+
+/// The format of one log file.
+#[derive(Clone, Debug)]
+pub enum Format {
+    Eve,
+    /// `columns` are those of the header of a TSV file.
+    Zeek {
+        log: String,
+        columns: Vec<String>,
+    },
+}
+
+impl Format {
+    /// For a file of the log with this name, such as `conn`.
+    pub fn zeek(log: &str) -> Self {
+        Self::Zeek {
+            log: log.into(),
+            columns: Vec::new(),
+        }
+    }
+
+    /// Takes the header from the first bytes of a file whose lines are not read from the start.
+    pub fn read_header(&mut self, head: &[u8]) {
+        for line in String::from_utf8_lossy(head)
+            .lines()
+            .take_while(|line| line.starts_with('#'))
+        {
+            let _ = self.parse(line);
+        }
+    }
+
+    fn parse(&mut self, line: &str) -> Result<Record, Rejection> {
+        match self {
+            Self::Eve => eve::parse(line),
+            Self::Zeek { log, columns } => zeek::parse(log, columns, line),
+        }
+    }
+}
+
+/// What all observations of one analyzer have in common.
+#[derive(Clone, Debug)]
+pub struct Origin {
+    pub source: Source,
+    pub tap: Tap,
+    pub target: Target,
+}
+
+/// What became of the lines so far. Header lines are not counted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// Observations and statistics.
+    pub accepted: u64,
+    pub unsupported: u64,
+    pub malformed: u64,
+    /// Observations that are marked as suspected duplicates.
+    pub duplicates: u64,
+    /// Observations, in the order of [`ObservationType::ALL`].
+    pub by_type: [u64; ObservationType::ALL.len()],
+    /// Alerts of severity 1 to 4.
+    pub by_severity: [u64; 4],
+}
+
+/// A line that was not rejected.
+#[derive(Clone, Debug, PartialEq)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly every line is an observation, and none is kept"
+)]
+pub enum Normalized {
+    Observation(Observation),
+    Statistics(Statistics),
+    Header,
+}
+
+/// Normalizes the logs of one analyzer.
+pub struct Normalizer {
+    pub origin: Origin,
+    pub counters: Counters,
+    duplicates: DuplicateDetector,
+}
+
+impl Normalizer {
+    pub fn new(origin: Origin) -> Self {
+        Self {
+            origin,
+            counters: Counters::default(),
+            duplicates: DuplicateDetector::default(),
+        }
+    }
+
+    /// Normalizes a line, without its newline, that was read at `now`. Invalid UTF-8 becomes U+FFFD.
+    ///
+    /// # Errors
+    /// The record is unsupported or malformed.
+    pub fn normalize(
+        &mut self,
+        format: &mut Format,
+        line: &[u8],
+        now: Timestamp,
+    ) -> Result<Normalized, Rejection> {
+        // The strict check is several times faster.
+        let text = str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Cow::Borrowed);
+        let result = format
+            .parse(&text)
+            .and_then(|record| self.wrap(record, line, now));
+        self.count(&result);
+        result
+    }
+
+    /// The id of a line's observation; also all that is logged of a rejected line.
+    pub fn id(&self, line: &[u8]) -> String {
+        let Origin { tap, target, .. } = &self.origin;
+        let mut hash = Sha256::new();
+        for part in [
+            tap.uid.as_str().as_bytes(),
+            b"\n",
+            target.node.as_str().as_bytes(),
+            b"\n",
+            line,
+        ] {
+            hash.update(part);
+        }
+        let first = hash
+            .finalize()
+            .iter()
+            .take(ID_DIGITS / 2)
+            .fold(0, |n, byte| n << 8 | u128::from(*byte));
+        format!("{first:0ID_DIGITS$x}")
+    }
+
+    fn wrap(&mut self, record: Record, line: &[u8], now: Timestamp) -> Result<Normalized, Rejection> {
+        let (event_time, flow, details) = match record {
+            Record::Event { time, flow, details } => (time, flow, details),
+            Record::Statistics(statistics) => return Ok(Normalized::Statistics(statistics)),
+            Record::Header => return Ok(Normalized::Header),
+        };
+        let Origin { source, tap, target } = self.origin.clone();
+        let mut observation = Observation {
+            schema_version: SchemaVersion::V1Alpha1,
+            id: self.id(line),
+            event_time,
+            observed_at: now,
+            source,
+            tap,
+            target,
+            observation_type: details.observation_type(),
+            details,
+            flow,
+            duplication: None,
+        };
+        observation.validate()?;
+        observation.duplication = self
+            .duplicates
+            .is_duplicate(&observation)
+            .then_some(Duplication::Suspected);
+        Ok(Normalized::Observation(observation))
+    }
+
+    fn count(&mut self, result: &Result<Normalized, Rejection>) {
+        let counters = &mut self.counters;
+        match result {
+            Ok(Normalized::Observation(observation)) => {
+                counters.accepted += 1;
+                counters.duplicates += u64::from(observation.duplication.is_some());
+                counters.by_type[observation.observation_type as usize] += 1;
+                if let Details::Signature(alert) = &observation.details {
+                    counters.by_severity[usize::from(alert.severity.get() - 1)] += 1;
+                }
+            }
+            Ok(Normalized::Statistics(_)) => counters.accepted += 1,
+            Ok(Normalized::Header) => {}
+            Err(Rejection::Unsupported) => counters.unsupported += 1,
+            Err(Rejection::Syntax | Rejection::Field(_)) => counters.malformed += 1,
+        }
+    }
+}

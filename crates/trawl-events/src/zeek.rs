@@ -1,0 +1,186 @@
+//! Parses the logs of Zeek, in JSON or in TSV with the default separators.
+
+use std::borrow::Cow;
+
+use crate::details::{Certificate, Connection, Details, Dns, File, Http, Notice, Tls, Weird};
+use crate::fields::Fields;
+use crate::observation::{Endpoint, Flow};
+use crate::record::{Record, Rejection, Statistics};
+use crate::text::{Text, http_path};
+use crate::values::Address;
+
+/// Most bytes of the names of all columns, which are kept for as long as their file is read.
+const MAX_HEADER_BYTES: usize = 4096;
+
+/// Parses a line of the log named `log`. A header line sets `columns`.
+pub fn parse(log: &str, columns: &mut Vec<String>, line: &str) -> Result<Record, Rejection> {
+    if let Some(header) = line.strip_prefix('#') {
+        if let Some(names) = header
+            .strip_prefix("fields\t")
+            .filter(|names| names.len() <= MAX_HEADER_BYTES)
+        {
+            *columns = names.split('\t').map(str::to_owned).collect();
+        }
+        return Ok(Record::Header);
+    }
+    let fields = || match line.starts_with('{') {
+        true => Fields::from_json(line),
+        false => Fields::from_tsv(columns, line),
+    };
+    let details = match log {
+        "conn" => connection,
+        "dns" => dns,
+        "http" => http,
+        "ssl" => tls,
+        "x509" => certificate,
+        "files" => file,
+        "notice" => notice,
+        "weird" => weird,
+        "stats" => return statistics(&fields()?),
+        _ => return Err(Rejection::Unsupported),
+    };
+    let record = fields()?;
+    Ok(Record::Event {
+        time: record.required("ts")?,
+        flow: flow(&record)?,
+        details: details(&record)?,
+    })
+}
+
+fn flow(record: &Fields) -> Result<Option<Flow>, Rejection> {
+    let addresses = match record.optional::<Address>("id.orig_h")? {
+        Some(source) => Some((source, record.required("id.resp_h")?)),
+        // A notice about several connections.
+        None => record.optional("src")?.zip(record.optional("dst")?),
+    };
+    let Some((source, destination)) = addresses else {
+        return Ok(None);
+    };
+    let name = record.optional::<Cow<str>>("proto")?;
+    let protocol: Option<Text<32>> = match name.as_deref() {
+        Some("icmp") if source.get().is_ipv6() => Some("icmp6".into()),
+        Some("unknown_transport") => record.if_valid::<u8>("ip_proto").map(|n| n.to_string().into()),
+        name => name.map(Text::from),
+    };
+    // For ICMP these fields hold type and code. weird.log names the analyzer and no protocol.
+    let is_icmp = match name {
+        Some(name) => name == "icmp",
+        None => record
+            .if_valid::<Cow<str>>("source")
+            .is_some_and(|analyzer| analyzer == "ICMP"),
+    };
+    let port = |name| Ok(record.optional(name)?.filter(|_| !is_icmp));
+    Ok(Some(Flow {
+        source: Endpoint::new(source, port("id.orig_p")?),
+        destination: Endpoint::new(destination, port("id.resp_p")?),
+        protocol,
+        community_id: record.optional("community_id")?,
+        zeek_uid: record.optional("uid")?,
+        vlan: record.optional("vlan")?,
+    }))
+}
+
+fn connection(record: &Fields) -> Result<Details, Rejection> {
+    Ok(Details::Connection(Connection {
+        service: record.optional("service")?,
+        duration_seconds: record.optional("duration")?,
+        state: record.optional("conn_state")?,
+        history: record.optional("history")?,
+        source_bytes: record.optional("orig_bytes")?,
+        destination_bytes: record.optional("resp_bytes")?,
+        source_packets: record.optional("orig_pkts")?,
+        destination_packets: record.optional("resp_pkts")?,
+        missed_bytes: record.optional("missed_bytes")?,
+    }))
+}
+
+fn dns(record: &Fields) -> Result<Details, Rejection> {
+    Ok(Details::Dns(Dns {
+        query: record.optional("query")?,
+        query_type: record.optional("qtype_name")?,
+        response_code: record.optional("rcode_name")?,
+        answers: record.optional("answers")?,
+    }))
+}
+
+fn http(record: &Fields) -> Result<Details, Rejection> {
+    Ok(Details::Http(Http {
+        method: record.optional("method")?,
+        host: record.optional("host")?,
+        path: record
+            .optional::<Cow<str>>("uri")?
+            .and_then(|target| http_path(&target)),
+        user_agent: record.optional("user_agent")?,
+        status_code: record.optional("status_code")?,
+        request_bytes: record.optional("request_body_len")?,
+        response_bytes: record.optional("response_body_len")?,
+    }))
+}
+
+fn tls(record: &Fields) -> Result<Details, Rejection> {
+    Ok(Details::Tls(Tls {
+        version: record.optional("version")?,
+        cipher: record.optional("cipher")?,
+        server_name: record.optional("server_name")?,
+        established: record.optional("established")?,
+        resumed: record.optional("resumed")?,
+        validation_status: record.optional("validation_status")?,
+        certificate_fingerprints: record.optional("cert_chain_fps")?,
+    }))
+}
+
+fn certificate(record: &Fields) -> Result<Details, Rejection> {
+    Ok(Details::Certificate(Certificate {
+        fingerprint: record.required("fingerprint")?,
+        serial: record.optional("certificate.serial")?,
+        subject: record.optional("certificate.subject")?,
+        issuer: record.optional("certificate.issuer")?,
+        // The issuer of a certificate chooses these freely.
+        not_before: record.if_valid("certificate.not_valid_before"),
+        not_after: record.if_valid("certificate.not_valid_after"),
+        dns_names: record.optional("san.dns")?,
+    }))
+}
+
+fn file(record: &Fields) -> Result<Details, Rejection> {
+    let (seen_bytes, total_bytes) = (record.optional("seen_bytes")?, record.optional("total_bytes")?);
+    // When the end of a file was lost, Zeek reports no missing bytes and the hashes of the part.
+    let is_whole = total_bytes.is_none() || total_bytes == seen_bytes;
+    Ok(Details::File(File {
+        file_id: record.required("fuid")?,
+        protocol: record.optional("source")?,
+        name: record.optional("filename")?,
+        mime_type: record.optional("mime_type")?,
+        seen_bytes,
+        total_bytes,
+        md5: record.optional("md5")?.filter(|_| is_whole),
+        sha1: record.optional("sha1")?.filter(|_| is_whole),
+        sha256: record.optional("sha256")?.filter(|_| is_whole),
+    }))
+}
+
+fn notice(record: &Fields) -> Result<Details, Rejection> {
+    let message = record.optional::<Text<2048>>("msg")?;
+    Ok(Details::Notice(Notice {
+        name: record.required("note")?,
+        // Scripts quote URLs.
+        message: message.map(|message| trawl_artifact::sanitize::sanitize(message.as_str()).into()),
+        source_ip: record.optional("src")?,
+    }))
+}
+
+fn weird(record: &Fields) -> Result<Details, Rejection> {
+    Ok(Details::Weird(Weird {
+        name: record.required("name")?,
+        layer: record.optional("source")?,
+    }))
+}
+
+fn statistics(record: &Fields) -> Result<Record, Rejection> {
+    record.required::<u64>("pkts_proc")?;
+    Ok(Record::Statistics(Statistics {
+        packets: record.optional("pkts_link")?,
+        drops: record.optional("pkts_dropped")?,
+        ..Statistics::default()
+    }))
+}

@@ -1,0 +1,318 @@
+//! The pod of a tap: the sensor, a container for each analyzer, and the volumes between them.
+
+use std::path::Path;
+
+use k8s_openapi::api::core::v1::{
+    Capabilities, ConfigMapProjection, Container, ContainerPort, EmptyDirVolumeSource, HTTPGetAction,
+    HostPathVolumeSource, PodSpec, Probe, ProjectedVolumeSource, SecretVolumeSource, SecurityContext,
+    ServiceAccountTokenProjection, Volume, VolumeMount, VolumeProjection,
+};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use trawl_api::AnalyzerConfig;
+use trawl_api::names::WORKER_AUDIENCE;
+use trawl_config::analyzers::Upstream;
+use trawl_config::installation::Installation;
+use trawl_config::pods::{AnalyzerSpec, SensorSpec, tap_objects_name};
+use trawl_config::volumes::{self, Volumes};
+
+use crate::pod;
+
+/// Names of the containers that run the sensor's image. The others are named after their analyzers.
+pub const SENSOR: &str = "sensor";
+pub const INIT: &str = "content";
+const PROGRAMS: &str = "programs";
+const HEALTH_PORT: i32 = 8081;
+/// For checks of content and for `suricata-update`.
+const TMP_MIB: u32 = 1024;
+
+/// Volumes, and where the sensor mounts them.
+#[derive(Clone, Default)]
+struct Mounted {
+    volumes: Vec<Volume>,
+    mounts: Vec<VolumeMount>,
+}
+
+impl Mounted {
+    fn add(&mut self, volume: Volume, path: impl AsRef<Path>, read_only: bool) {
+        let mount = pod::mount(&volume.name, &path.as_ref().to_string_lossy(), read_only);
+        // Both analyzers can have the same upstream directory.
+        if self
+            .mounts
+            .iter()
+            .all(|other| other.mount_path != mount.mount_path)
+        {
+            self.volumes.push(volume);
+            self.mounts.push(mount);
+        }
+    }
+}
+
+/// The pod without its placement. `requested` has the tap's part of each of `spec.analyzers`.
+pub fn spec(
+    config: &Installation,
+    spec: &SensorSpec,
+    requested: &[&AnalyzerConfig],
+) -> Result<PodSpec, serde_json::Error> {
+    let (paths, json) = (Volumes(volumes::ROOT.into()), serde_json::to_string(spec)?);
+    let mut mounted = prepared_volumes(config, spec, &paths);
+    let mut init = container(config, INIT, &["init", "--spec", &json], &mounted);
+    init.termination_message_policy = Some("FallbackToLogsOnError".into());
+    init.volume_mounts.get_or_insert_default().push(pod::mount(
+        PROGRAMS,
+        &paths.programs().to_string_lossy(),
+        false,
+    ));
+    mounted.volumes.push(empty_dir(PROGRAMS, None, None));
+
+    add_sensor_volumes(&mut mounted, config, spec, &paths);
+    // First, so that it starts although the image of an analyzer cannot be pulled.
+    let mut containers = vec![sensor(config, &json, &mounted)];
+    for (spec, requested) in spec
+        .analyzers
+        .iter()
+        .zip(requested)
+        .filter(|(spec, _)| spec.settings.image.is_some())
+    {
+        containers.push(analyzer(spec, requested, &paths));
+        mounted
+            .volumes
+            .push(empty_dir(&format!("{}-tmp", spec.name), None, Some(TMP_MIB)));
+    }
+    Ok(PodSpec {
+        service_account_name: Some(tap_objects_name(&spec.tap.uid)),
+        automount_service_account_token: Some(false),
+        enable_service_links: Some(false),
+        termination_grace_period_seconds: Some(30),
+        tolerations: Some(pod::tolerations()),
+        security_context: Some(pod::pod_security()),
+        init_containers: Some(vec![init]),
+        containers,
+        volumes: Some(mounted.volumes),
+        ..PodSpec::default()
+    })
+}
+
+/// What the init container prepares. The sensor bounds what it writes to disk: a size limit there would evict the pod.
+fn prepared_volumes(config: &Installation, spec: &SensorSpec, paths: &Volumes) -> Mounted {
+    let mut mounted = Mounted::default();
+    let state = config
+        .sensor
+        .state_directory
+        .as_ref()
+        .map(|path| node_directory("state", path));
+    mounted.add(
+        state.unwrap_or_else(|| empty_dir("state", None, None)),
+        paths.state(),
+        false,
+    );
+    for &AnalyzerSpec { name, .. } in &spec.analyzers {
+        mounted.add(
+            empty_dir(&format!("{name}-config"), None, None),
+            paths.config(name),
+            false,
+        );
+        // Only in memory is the limit that of the file system, which stops one analyzer and not the whole pod.
+        let logs = empty_dir(
+            &format!("{name}-logs"),
+            Some("Memory"),
+            Some(config.sensor.log_volume_mib),
+        );
+        mounted.add(logs, paths.log_volume(name), false);
+    }
+    mounted
+}
+
+/// What no other container mounts.
+fn add_sensor_volumes(mounted: &mut Mounted, config: &Installation, spec: &SensorSpec, paths: &Volumes) {
+    mounted.add(
+        pod::host_directory("socket", &config.captured.socket_dir),
+        pod::SOCKET_DIR,
+        false,
+    );
+    mounted.add(pod::token_volume("api-access"), pod::TOKEN_DIR, true);
+    mounted.add(worker_access(), paths.worker(), true);
+    for analyzer in &spec.analyzers {
+        if let Some(Upstream::Directory { path }) = &analyzer.settings.upstream {
+            mounted.add(
+                node_directory(&format!("{}-upstream", analyzer.name), path),
+                path,
+                true,
+            );
+        }
+    }
+    if spec.analyzers.iter().all(|analyzer| analyzer.overlay.is_none()) {
+        return;
+    }
+    if let Some(path) = &config.content.layout {
+        mounted.add(node_directory("layout", path), path, true);
+    }
+    if let secret_name @ Some(_) = config.content.registry_secret.clone() {
+        let secret = SecretVolumeSource {
+            secret_name,
+            default_mode: Some(0o440),
+            optional: Some(true),
+            items: None,
+        };
+        mounted.add(
+            Volume {
+                name: "registry".into(),
+                secret: Some(secret),
+                ..Volume::default()
+            },
+            paths.registry(),
+            true,
+        );
+    }
+}
+
+fn container(config: &Installation, name: &str, args: &[&str], mounted: &Mounted) -> Container {
+    let sensor = &config.sensor;
+    let [request, limit] = [sensor.memory_request_mib, sensor.memory_limit_mib].map(|mib| format!("{mib}Mi"));
+    Container {
+        name: name.into(),
+        image: Some(config.images.sensor.clone()),
+        image_pull_policy: Some("IfNotPresent".into()),
+        args: Some(args.iter().copied().map(pod::argument).collect()),
+        volume_mounts: Some(mounted.mounts.clone()),
+        security_context: Some(pod::container_security()),
+        resources: Some(pod::resources(
+            &format!("{}m", sensor.cpu_request_millis),
+            &request,
+            &limit,
+        )),
+        ..Container::default()
+    }
+}
+
+fn sensor(config: &Installation, spec: &str, mounted: &Mounted) -> Container {
+    let probe = |path: &str, period, failures| Probe {
+        http_get: Some(HTTPGetAction {
+            path: Some(path.into()),
+            port: IntOrString::Int(HEALTH_PORT),
+            ..HTTPGetAction::default()
+        }),
+        period_seconds: Some(period),
+        failure_threshold: Some(failures),
+        timeout_seconds: Some(3),
+        ..Probe::default()
+    };
+    let listen = format!("0.0.0.0:{HEALTH_PORT}");
+    let args = [
+        "run",
+        "--spec",
+        spec,
+        "--socket",
+        pod::SOCKET,
+        "--health-listen",
+        &listen,
+    ];
+    Container {
+        env: Some(vec![
+            pod::field_env("NODE_NAME", "spec.nodeName"),
+            pod::field_env("POD_NAME", "metadata.name"),
+        ]),
+        ports: Some(vec![ContainerPort {
+            container_port: HEALTH_PORT,
+            name: Some("health".into()),
+            ..Default::default()
+        }]),
+        readiness_probe: Some(probe("/readyz", 2, 1)),
+        liveness_probe: Some(probe("/healthz", 10, 6)),
+        ..container(config, SENSOR, &args, mounted)
+    }
+}
+
+fn analyzer(spec: &AnalyzerSpec, requested: &AnalyzerConfig, paths: &Volumes) -> Container {
+    let AnalyzerSpec { name, settings, .. } = spec;
+    Container {
+        name: name.to_string(),
+        image: settings.image.clone(),
+        image_pull_policy: Some("IfNotPresent".into()),
+        command: Some(trawl_supervisor::install::command(&paths.programs())),
+        args: Some(vec!["supervise".into(), pod::argument(&settings.log_directory)]),
+        resources: requested.resources.clone(),
+        volume_mounts: Some(vec![
+            pod::mount(PROGRAMS, &paths.programs().to_string_lossy(), true),
+            VolumeMount {
+                sub_path: Some(volumes::HOSTS_SUBPATH.into()),
+                ..pod::mount(PROGRAMS, "/etc/hosts", true)
+            },
+            pod::mount(&format!("{name}-config"), &settings.config_directory, true),
+            VolumeMount {
+                sub_path: Some(volumes::LOGS_SUBPATH.into()),
+                ..pod::mount(&format!("{name}-logs"), &settings.log_directory, false)
+            },
+            pod::mount(&format!("{name}-tmp"), "/tmp", false),
+        ]),
+        // Kubernetes sets no ambient capabilities, so any other user would lose NET_RAW when its program starts.
+        security_context: Some(SecurityContext {
+            run_as_user: Some(0),
+            run_as_non_root: Some(false),
+            capabilities: Some(Capabilities {
+                drop: Some(vec!["ALL".into()]),
+                add: Some(vec!["NET_RAW".into()]),
+            }),
+            ..pod::container_security()
+        }),
+        ..Container::default()
+    }
+}
+
+fn empty_dir(name: &str, medium: Option<&str>, limit_mib: Option<u32>) -> Volume {
+    let source = EmptyDirVolumeSource {
+        medium: medium.map(Into::into),
+        size_limit: limit_mib.map(|mib| Quantity(format!("{mib}Mi"))),
+    };
+    Volume {
+        name: name.into(),
+        empty_dir: Some(source),
+        ..Volume::default()
+    }
+}
+
+/// Created when it is missing, so that the sensor starts and reports what is wrong.
+fn node_directory(name: &str, path: &str) -> Volume {
+    let source = HostPathVolumeSource {
+        path: path.into(),
+        type_: Some("DirectoryOrCreate".into()),
+    };
+    Volume {
+        name: name.into(),
+        host_path: Some(source),
+        ..Volume::default()
+    }
+}
+
+/// The worker's address and CA, and a token that is valid only there.
+fn worker_access() -> Volume {
+    let token = ServiceAccountTokenProjection {
+        audience: Some(WORKER_AUDIENCE.into()),
+        expiration_seconds: Some(pod::TOKEN_SECONDS),
+        path: volumes::WORKER_TOKEN.into(),
+    };
+    let worker = ConfigMapProjection {
+        name: volumes::WORKER_CONFIG_MAP.into(),
+        optional: Some(true),
+        items: None,
+    };
+    let sources = vec![
+        VolumeProjection {
+            service_account_token: Some(token),
+            ..Default::default()
+        },
+        VolumeProjection {
+            config_map: Some(worker),
+            ..Default::default()
+        },
+    ];
+    let projected = ProjectedVolumeSource {
+        default_mode: Some(0o440),
+        sources: Some(sources),
+    };
+    Volume {
+        name: "worker-access".into(),
+        projected: Some(projected),
+        ..Volume::default()
+    }
+}

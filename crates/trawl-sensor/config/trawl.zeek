@@ -1,0 +1,22 @@
+# Trawl's configuration of Zeek 8. The scripts of the content are loaded after this one and can redefine what it sets; one
+# of the same name replaces it.
+@load policy/tuning/json-logs
+@load policy/protocols/conn/community-id-logging
+@load policy/protocols/conn/vlan-logging
+@load policy/frameworks/notice/community-id
+@load policy/frameworks/files/hash-all-files
+@load policy/misc/stats
+
+# Otherwise TCP of senders with checksum offload is not analyzed.
+redef ignore_checksums = T;
+# Otherwise Zeek shares its packets with any other reader of the same fanout group.
+redef AF_Packet::enable_fanout = F;
+redef AF_Packet::buffer_size = 33554432;
+
+# The sensor needs statistics at least every 10 s.
+redef Stats::report_interval = 5 secs;
+redef Log::flush_interval = 200 msecs;
+# No signal makes Zeek reopen its logs, so it rotates them itself. The sensor deletes them when it has read them.
+redef Log::default_rotation_interval = 1 min;
+# Otherwise a restart empties the logs of the run before.
+redef LogAscii::enable_leftover_log_rotation = T;

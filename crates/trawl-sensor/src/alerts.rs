@@ -1,0 +1,184 @@
+//! Pushes alerts to the worker, at least once: they stay in a spool on disk until it has acknowledged them.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use anyhow::{Context as _, ensure};
+use parking_lot::Mutex;
+use reqwest::{Certificate, Client};
+use tokio::sync::{Notify, watch};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use trawl_api::names::WORKER_AUDIENCE;
+use trawl_config::volumes::{WORKER_ADDRESS, WORKER_CA, WORKER_TOKEN};
+use trawl_events::push::{Acknowledgement, MAX_BATCH_BYTES, PATH, count_lines};
+use trawl_spool::Spool;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// Time for the last alerts when the sensor stops.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// What became of the alerts since the sensor started.
+#[derive(Clone, Debug, Default)]
+pub struct AlertState {
+    pub acknowledged: u64,
+    /// Alerts that the worker will never have. They are on standard output all the same.
+    pub lost: u64,
+    pub last_loss: Option<(Instant, String)>,
+    pub spool_bytes: u64,
+    /// Since when pushing fails, and why.
+    pub failing: Option<(Instant, String)>,
+}
+
+/// The alerts that wait for the worker.
+pub struct AlertQueue {
+    spool: Mutex<Spool>,
+    added: Notify,
+    state: watch::Sender<AlertState>,
+}
+
+/// A client, with the address and the CA bundle that it was built for.
+type Connection = (SocketAddr, String, Client);
+
+impl AlertQueue {
+    /// Opens the spool in `directory`.
+    ///
+    /// # Errors
+    /// The directory cannot be created or read.
+    pub fn open(directory: &Path, max_bytes: u64) -> io::Result<Self> {
+        let spool = Spool::open(directory, max_bytes)?;
+        let state = AlertState {
+            spool_bytes: spool.used_bytes(),
+            ..AlertState::default()
+        };
+        Ok(Self {
+            spool: Mutex::new(spool),
+            added: Notify::new(),
+            state: watch::Sender::new(state),
+        })
+    }
+
+    pub fn subscribe(&self) -> watch::Receiver<AlertState> {
+        self.state.subscribe()
+    }
+
+    /// Flushes at most [`MAX_BATCH_BYTES`] of JSON lines to the spool, or counts them as lost.
+    pub fn add(&self, batch: &[u8]) {
+        let mut spool = self.spool.lock();
+        match spool.push(batch) {
+            Ok(()) => self
+                .state
+                .send_modify(|state| state.spool_bytes = spool.used_bytes()),
+            Err(error) => self.count_lost(count_lines(batch), error.to_string()),
+        }
+        self.added.notify_one();
+    }
+
+    fn count_lost(&self, alerts: u64, why: String) {
+        self.state.send_modify(|state| {
+            state.lost += alerts;
+            state.last_loss = Some((Instant::now(), why));
+        });
+    }
+
+    /// Pushes until `stop`, and once more. `worker` is the directory with address, CA and token, which are renewed.
+    pub async fn push_to_worker(&self, worker: &Path, stop: &CancellationToken) {
+        let mut connection = None;
+        let push = async {
+            loop {
+                match self.drain(worker, &mut connection).await {
+                    Ok(()) => self.added.notified().await,
+                    Err(error) => {
+                        self.set_failing(error.root_cause().to_string());
+                        sleep(RETRY_INTERVAL).await;
+                    }
+                }
+            }
+        };
+        stop.run_until_cancelled(push).await;
+        if !matches!(
+            timeout(DRAIN_TIMEOUT, self.drain(worker, &mut connection)).await,
+            Ok(Ok(()))
+        ) {
+            let bytes = self.spool.lock().used_bytes();
+            tracing::warn!(
+                bytes,
+                "alerts remain in the spool; they outlive the pod only in sensor.stateDirectory"
+            );
+        }
+    }
+
+    fn set_failing(&self, error: String) {
+        self.state.send_modify(|state| {
+            let (_, last) = state.failing.get_or_insert((Instant::now(), String::new()));
+            if *last != error {
+                tracing::warn!(error, "cannot push alerts to the worker; retrying every 2 s");
+                *last = error;
+            }
+        });
+    }
+
+    async fn drain(&self, worker: &Path, connection: &mut Option<Connection>) -> anyhow::Result<()> {
+        loop {
+            let Some(mut front) = self.spool.lock().front(MAX_BATCH_BYTES)? else {
+                return Ok(());
+            };
+            let Acknowledgement { stored, rejected } =
+                post(worker, connection, std::mem::take(&mut front.bytes)).await?;
+            if rejected > 0 {
+                self.count_lost(rejected, "the worker rejected them as invalid".into());
+            }
+            let mut spool = self.spool.lock();
+            spool.remove(&front)?;
+            self.state.send_modify(|state| {
+                state.acknowledged += stored;
+                (state.spool_bytes, state.failing) = (spool.used_bytes(), None);
+            });
+        }
+    }
+}
+
+async fn post(
+    worker: &Path,
+    connection: &mut Option<Connection>,
+    batch: Vec<u8>,
+) -> anyhow::Result<Acknowledgement> {
+    let read = |name| {
+        fs::read_to_string(worker.join(name))
+            .ok()
+            .context("the operator has not written the ConfigMap trawl-worker")
+    };
+    let (address, ca): (SocketAddr, _) = (read(WORKER_ADDRESS)?.parse()?, read(WORKER_CA)?);
+    // Taken out, so that a connection that failed is not used again.
+    let client = match connection.take() {
+        Some((old_address, old_ca, client)) if (old_address, &old_ca) == (address, &ca) => client,
+        _ => Client::builder()
+            .tls_certs_only(Certificate::from_pem_bundle(ca.as_bytes())?)
+            .resolve(WORKER_AUDIENCE, address)
+            .no_proxy()
+            .redirect(reqwest::redirect::Policy::none())
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(REQUEST_TIMEOUT)
+            .build()?,
+    };
+    let lines = count_lines(&batch);
+    let request = client.post(format!("https://{WORKER_AUDIENCE}:{}{PATH}", address.port()));
+    let response = request
+        .bearer_auth(read(WORKER_TOKEN)?.trim())
+        .body(batch)
+        .send()
+        .await?;
+    let status = response.status();
+    ensure!(status.is_success(), "{status}: {}", response.text().await?);
+    let answer: Acknowledgement = response.json().await?;
+    ensure!(
+        answer.stored.checked_add(answer.rejected) == Some(lines),
+        "it acknowledged another number of alerts"
+    );
+    *connection = Some((address, ca, client));
+    Ok(answer)
+}

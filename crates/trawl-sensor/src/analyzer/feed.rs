@@ -1,0 +1,58 @@
+//! Keeps a feed of captured open in the network namespace of the pod.
+
+use std::fs::File;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tokio::sync::watch;
+use trawl_control::Feed;
+use trawl_control::client::FeedGuard;
+
+use crate::health::identity;
+use crate::interface::InterfaceState;
+use crate::sensor::Sensor;
+
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum FeedState {
+    #[default]
+    Requested,
+    /// Since when; tells one feed from the next.
+    Open(Timestamp),
+    Closed(String),
+}
+
+/// Never returns. The feed ends when this is dropped.
+pub async fn keep_open(
+    sensor: &Sensor,
+    name: &str,
+    mut tap: watch::Receiver<InterfaceState>,
+    state: &watch::Sender<FeedState>,
+) {
+    loop {
+        let _ = tap
+            .wait_for(|tap| tap.attachment.as_ref().is_some_and(|own| !own.closed))
+            .await;
+        let problem = match request(sensor, name).await {
+            Ok(mut feed) => {
+                state.send_replace(FeedState::Open(Timestamp::now()));
+                feed.closed().await.to_string()
+            }
+            Err(error) => error.to_string(),
+        };
+        state.send_replace(FeedState::Closed(problem));
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+async fn request(sensor: &Sensor, name: &str) -> anyhow::Result<FeedGuard> {
+    let request = Feed {
+        tap: identity(&sensor.spec),
+        interface: name.into(),
+    };
+    Ok(sensor
+        .captured
+        .feed(request, File::open("/proc/self/ns/net")?)
+        .await?)
+}

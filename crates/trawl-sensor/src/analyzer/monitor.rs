@@ -1,0 +1,171 @@
+//! Decides when an analyzer is started and restarted. Pure: facts in, action out.
+
+mod health;
+mod losses;
+#[cfg(test)]
+mod tests;
+
+use std::time::{Duration, Instant};
+
+use trawl_config::pods::Analyzer;
+use trawl_control::FeedStatus;
+
+use super::content::ContentState;
+use super::feed::FeedState;
+use crate::alerts::AlertState;
+use crate::logs::LogState;
+use losses::Losses;
+
+/// Time without statistics after which an analyzer is restarted.
+const MAX_SILENCE: Duration = Duration::from_secs(40);
+/// After running for so long, its next failure counts as a first one.
+const STABLE_AFTER: Duration = Duration::from_secs(60);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+
+/// All that is known about an analyzer at one moment.
+#[derive(Clone, Debug)]
+pub struct Facts {
+    pub now: Instant,
+    pub process: Process,
+    pub content: ContentState,
+    pub feed: FeedState,
+    /// The counters of captured, up to a second old.
+    pub feed_status: Option<FeedStatus>,
+    pub tap_packets: Option<u64>,
+    pub logs: LogState,
+    pub alerts: AlertState,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Process {
+    /// The supervisor is unavailable.
+    Unknown(String),
+    Absent,
+    /// `is_current`: it was started with the configuration and the feed that it should have.
+    Running {
+        is_current: bool,
+    },
+    /// It has exited or is stopped.
+    Failed(String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    Wait,
+    Start,
+    Terminate,
+    /// It analyzes, and can take commands.
+    Maintain,
+}
+
+#[derive(Debug)]
+struct Failure {
+    at: Instant,
+    /// Continues "it ...".
+    cause: String,
+}
+
+#[derive(Debug)]
+pub struct Monitor {
+    analyzer: Analyzer,
+    created: Instant,
+    /// When the running process was started or first found.
+    started: Option<Instant>,
+    /// When it first reported statistics.
+    ready: Option<Instant>,
+    last_failure: Option<Failure>,
+    consecutive_failures: u32,
+    restarts: u64,
+    losses: Losses,
+}
+
+impl Monitor {
+    pub fn new(analyzer: Analyzer, now: Instant) -> Self {
+        Self {
+            analyzer,
+            created: now,
+            started: None,
+            ready: None,
+            last_failure: None,
+            consecutive_failures: 0,
+            restarts: 0,
+            losses: Losses::default(),
+        }
+    }
+
+    pub fn losses(&self) -> &Losses {
+        &self.losses
+    }
+
+    /// Restarts after a failure; those for new content or a new feed are not counted.
+    pub fn restarts(&self) -> u64 {
+        self.restarts
+    }
+
+    pub fn decide(&mut self, f: &Facts) -> Action {
+        let can_start = f.content.current.is_some() && matches!(f.feed, FeedState::Open(_));
+        let action = match &f.process {
+            Process::Unknown(_) => Action::Wait,
+            Process::Failed(cause) => self.record_failure(cause.clone(), f.now),
+            Process::Absent if self.started.is_some() => {
+                self.record_failure("ended with its container (check its memory limit)".into(), f.now)
+            }
+            Process::Absent if can_start && !self.is_backing_off(f.now) => {
+                self.started = Some(f.now);
+                Action::Start
+            }
+            Process::Running { .. } if !can_start => Action::Wait,
+            Process::Absent => Action::Wait,
+            Process::Running { is_current: false } => {
+                (self.started, self.ready) = (None, None);
+                Action::Terminate
+            }
+            Process::Running { is_current: true } => self.watch(f),
+        };
+        self.losses.observe(f, action == Action::Maintain);
+        action
+    }
+
+    fn watch(&mut self, f: &Facts) -> Action {
+        let started = *self.started.get_or_insert(f.now);
+        let reported = f.logs.statistics_at.filter(|at| *at > started);
+        let limit = match (reported, self.analyzer) {
+            // It loads its rules first.
+            (None, Analyzer::Suricata) => Duration::from_secs(900),
+            _ => MAX_SILENCE,
+        };
+        // By the clock of the log reader: while that is behind, statistics may be waiting.
+        if f.logs
+            .caught_up_at
+            .is_some_and(|at| at - reported.unwrap_or(started) > limit)
+        {
+            return self.record_failure(format!("wrote no statistics for {} s", limit.as_secs()), f.now);
+        }
+        if self.losses.is_deaf(f) {
+            return self.record_failure("received none of the packets of its feed".into(), f.now);
+        }
+        let Some(reported) = reported else {
+            return Action::Wait;
+        };
+        if reported - *self.ready.get_or_insert(reported) >= STABLE_AFTER {
+            self.consecutive_failures = 0;
+        }
+        Action::Maintain
+    }
+
+    /// Records that the process has to be replaced. `cause` continues "it ...".
+    pub fn record_failure(&mut self, cause: String, now: Instant) -> Action {
+        (self.started, self.ready) = (None, None);
+        self.last_failure = Some(Failure { at: now, cause });
+        self.consecutive_failures += 1;
+        self.restarts += 1;
+        Action::Terminate
+    }
+
+    fn is_backing_off(&self, now: Instant) -> bool {
+        let backoff = MAX_BACKOFF.min(Duration::from_millis(500 << self.consecutive_failures.min(8)));
+        self.last_failure
+            .as_ref()
+            .is_some_and(|failure| now - failure.at < backoff)
+    }
+}

@@ -1,0 +1,164 @@
+//! Judges the health of an analyzer: the gravest problem is reported.
+
+use std::time::{Duration, Instant};
+
+use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, Starting};
+use trawl_config::pods::Analyzer;
+
+use super::{Facts, Monitor, Process};
+use crate::analyzer::feed::FeedState;
+
+/// How long a loss keeps an analyzer unhealthy, so that the status and the metrics are sure to show it.
+const RECENT: Duration = Duration::from_secs(60);
+/// How long a healthy analyzer mentions its restart.
+const RESTART_MENTIONED: Duration = Duration::from_secs(600);
+/// How long the container may take to start, the logs may be behind, and statistics may be absent.
+const MAX_DELAY: Duration = Duration::from_secs(20);
+
+#[derive(Debug)]
+pub struct Health {
+    pub healthy: bool,
+    pub state: AnalyzerState,
+    pub reason: Option<String>,
+}
+
+type Problem = (AnalyzerState, String);
+
+impl Monitor {
+    /// The health after [`Monitor::decide`] with the same facts.
+    pub fn health(&self, f: &Facts) -> Health {
+        let problem = (self.cannot_run(f))
+            .or_else(|| self.logs_problem(f))
+            .or_else(|| self.not_analyzing(f))
+            .or_else(|| content_missing(f))
+            .or_else(|| self.losing(f).map(|reason| (Degraded, reason)));
+        let healthy = problem.is_none();
+        let (state, reason) = problem.or_else(|| self.warning(f)).unzip();
+        Health {
+            healthy,
+            state: state.unwrap_or(Running),
+            reason,
+        }
+    }
+
+    fn cannot_run(&self, f: &Facts) -> Option<Problem> {
+        Some(
+            match (&f.process, &f.feed, &f.content.current, &f.content.problem) {
+                (Process::Unknown(_), ..) if self.started.is_none() && f.now - self.created < MAX_DELAY => {
+                    (Starting, "waiting for its container".into())
+                }
+                (Process::Unknown(problem), ..) | (_, _, None, Some(problem)) => (Failed, problem.clone()),
+                (_, FeedState::Closed(problem), ..) => (Failed, format!("it has no feed: {problem}")),
+                (_, _, None, None) => (Starting, "fetching and checking its content".into()),
+                (_, FeedState::Requested, ..) => (Starting, "waiting for its feed".into()),
+                _ => return None,
+            },
+        )
+    }
+
+    /// Comes before the state of the process, which a full volume ends and unread logs hide.
+    fn logs_problem(&self, f: &Facts) -> Option<Problem> {
+        let is_behind = f.now - f.logs.caught_up_at.unwrap_or(self.created) > MAX_DELAY;
+        let reason = if let Some(problem) = &f.logs.problem {
+            format!("the sensor cannot read or delete its logs: {problem}")
+        } else if is_behind {
+            "the sensor is behind with its logs, and loses records when their volume is full; check the node's disk and CPU".into()
+        } else if f.logs.volume_full_at.is_some_and(|at| f.now - at < RECENT) {
+            "its log volume was full in the last minute, and records were lost; raise sensor.logVolumeMiB"
+                .into()
+        } else {
+            return None;
+        };
+        Some((if self.ready.is_some() { Degraded } else { Failed }, reason))
+    }
+
+    fn not_analyzing(&self, f: &Facts) -> Option<Problem> {
+        let cause = self.last_failure.as_ref().map_or("", |failure| &failure.cause);
+        let repeated = format!(
+            "failed {} times in a row; the last time it {cause}",
+            self.consecutive_failures
+        );
+        Some(match (self.ready, self.consecutive_failures) {
+            (None, 0) => (Starting, "starting".into()),
+            (None, 1) => (Failed, format!("restarting: it {cause}")),
+            (None, _) => (Failed, repeated),
+            _ if f.now - f.logs.statistics_at? > MAX_DELAY => (
+                Failed,
+                "it has stopped writing statistics; restarting it soon".into(),
+            ),
+            (_, 2..) => (Degraded, repeated),
+            _ => return None,
+        })
+    }
+
+    fn losing(&self, f: &Facts) -> Option<String> {
+        if let Some(percent @ 1..) = self.losses.recent_percent() {
+            let feed = f.feed_status.as_ref().and_then(|feed| feed.problem.as_deref());
+            let advice = feed.unwrap_or("raise its CPU limit, or mirror less");
+            return Some(format!(
+                "it lost {percent} % of its packets in the last minute; {advice}"
+            ));
+        }
+        let (_, cause) = self
+            .about_alerts(&f.alerts.last_loss)
+            .filter(|(at, _)| f.now - *at < RECENT)?;
+        Some(format!(
+            "{} alerts did not reach the worker: {cause}; check trawl-worker and the node's disk",
+            f.alerts.lost
+        ))
+    }
+
+    /// What needs attention although nothing is being lost.
+    fn warning(&self, f: &Facts) -> Option<Problem> {
+        if let Some(problem) = &f.content.problem {
+            return Some((
+                ContentStale,
+                format!("running with the last good content: {problem}"),
+            ));
+        }
+        if let Some((_, cause)) = self
+            .about_alerts(&f.alerts.failing)
+            .filter(|(since, _)| f.now - *since > MAX_DELAY)
+        {
+            return Some((
+                Running,
+                format!("its alerts wait in the spool: cannot push them to trawl-worker: {cause}"),
+            ));
+        }
+        let failure = self
+            .last_failure
+            .as_ref()
+            .filter(|failure| f.now - failure.at < RESTART_MENTIONED)?;
+        Some((
+            Running,
+            format!("restarted in the last 10 minutes: it {}", failure.cause),
+        ))
+    }
+
+    /// Only Suricata has alerts.
+    fn about_alerts<'a>(&self, problem: &'a Option<(Instant, String)>) -> Option<&'a (Instant, String)> {
+        problem.as_ref().filter(|_| self.analyzer == Analyzer::Suricata)
+    }
+}
+
+fn content_missing(f: &Facts) -> Option<Problem> {
+    let (rules, current) = (f.logs.statistics.latest, f.content.current.as_ref()?);
+    let reason = if !f.content.is_complete {
+        let layers = match (&current.upstream, &current.overlay) {
+            (Some(_), _) => "upstream content only",
+            (_, Some(_)) => "the overlay only",
+            _ => "no content",
+        };
+        format!(
+            "running with {layers}: {}",
+            f.content.problem.as_deref().unwrap_or("fetching the rest")
+        )
+    } else if let Some(failed @ 1..) = rules.rules_failed {
+        format!("{failed} rules failed to load; see the log of its container")
+    } else if rules.rules_loaded == Some(0) {
+        "no rules are loaded; provide *.rules files by analyzers.suricata.upstream in trawl.yaml, or by customContent".into()
+    } else {
+        return None;
+    };
+    Some((ContentStale, reason))
+}

@@ -1,0 +1,188 @@
+//! Runs the program of an analyzer, through the supervisor in its container.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use trawl_config::pods::{Analyzer, AnalyzerSpec};
+use trawl_config::volumes::{SUPERVISOR_SOCKET, Volumes};
+use trawl_content::layer::LayerWriter;
+use trawl_content::{CURRENT, CheckError, ContentError, STAGED, tree};
+use trawl_supervisor::{Client, ClientError, Exit, Output, ProcessState, ProcessStatus};
+
+use super::{suricata, zeek};
+
+const SUCCESS: ProcessState = ProcessState::Exited(Exit::Code(0));
+
+pub struct Program {
+    pub spec: AnalyzerSpec,
+    pub supervisor: Client,
+    /// The directories as the sensor mounts them.
+    pub logs: PathBuf,
+    config: PathBuf,
+}
+
+impl Program {
+    pub fn new(spec: &AnalyzerSpec, volumes: &Volumes) -> Self {
+        let logs = volumes.logs(spec.name);
+        Self {
+            spec: spec.clone(),
+            supervisor: Client::new(logs.join(SUPERVISOR_SOCKET)),
+            config: volumes.config(spec.name),
+            logs,
+        }
+    }
+
+    /// The name of its feed.
+    pub fn interface(&self) -> String {
+        format!("{}0", self.spec.name)
+    }
+
+    /// The first word with a digit at its start in what the program says about itself.
+    pub async fn version(&self) -> Result<Option<String>, ClientError> {
+        let flag = match self.spec.name {
+            Analyzer::Suricata => "-V",
+            Analyzer::Zeek => "--version",
+        };
+        let (status, _) = self.supervisor.run(self.command([flag.into()]), None).await?;
+        if status.state != SUCCESS {
+            return Err(ClientError::CannotStart(format!(
+                "its program {}",
+                self.describe_exit(&status)
+            )));
+        }
+        let version = status
+            .output
+            .last_line
+            .split(' ')
+            .find(|word| word.starts_with(|c: char| c.is_ascii_digit()));
+        Ok(version.map(|version| trawl_api::clean(version, 64)))
+    }
+
+    pub async fn start(&self, label: String) -> Result<(), ClientError> {
+        let config = self.mounted(CURRENT);
+        let arguments = match self.spec.name {
+            Analyzer::Suricata => {
+                suricata::run_arguments(&config, &self.spec.settings.log_directory, &self.interface())
+            }
+            Analyzer::Zeek => zeek::run_arguments(&config, &self.interface()),
+        };
+        self.supervisor.start(self.command(arguments), label).await
+    }
+
+    /// A fingerprint of the current files that no reload reads again.
+    pub fn startup_files(&self) -> io::Result<String> {
+        let is_startup = |file: &Path| self.spec.name == Analyzer::Zeek || suricata::is_configuration(file);
+        tree::fingerprint(&self.config.join(CURRENT), "", is_startup)
+    }
+
+    /// How a process exited, with its error if it wrote one.
+    pub fn describe_exit(&self, status: &ProcessStatus) -> String {
+        match (status.state, self.error(&status.output)) {
+            // Whatever it wrote before did not kill it.
+            (ProcessState::Exited(exit @ Exit::Signal(9)), _) | (ProcessState::Exited(exit), None) => {
+                exit.to_string()
+            }
+            (ProcessState::Exited(exit), Some(error)) => format!("{exit}: {error}"),
+            _ => "did not exit".into(),
+        }
+    }
+
+    /// With paths as they are in the content.
+    fn error(&self, output: &Output) -> Option<String> {
+        let rule = output.errors.iter().find_map(|line| suricata::invalid_rule(line));
+        let mut error = rule.or_else(|| output.errors.last().cloned())?;
+        for directory in [STAGED, CURRENT] {
+            error = error.replace(&format!("{}/", self.mounted(directory)), "");
+        }
+        Some(trawl_api::clean(&error.replace(" ./", " "), 200))
+    }
+
+    fn mounted(&self, subdirectory: &str) -> String {
+        format!("{}/{subdirectory}", self.spec.settings.config_directory)
+    }
+
+    fn command(&self, arguments: impl IntoIterator<Item = String>) -> Vec<String> {
+        self.spec
+            .settings
+            .command
+            .iter()
+            .cloned()
+            .chain(arguments)
+            .collect()
+    }
+}
+
+impl trawl_content::Analyzer for Program {
+    fn image(&self) -> &str {
+        self.spec.settings.image.as_deref().unwrap_or_default()
+    }
+
+    fn configure(&self, directory: &Path) -> Result<(), ContentError> {
+        let files: Vec<String> = tree::files(directory)?
+            .iter()
+            .map(|file| file.to_string_lossy().into())
+            .collect();
+        let generated = match self.spec.name {
+            Analyzer::Suricata => suricata::configuration(&files, self.spec.threads)?,
+            Analyzer::Zeek => zeek::configuration(&files)?,
+        };
+        for (name, text) in generated
+            .into_iter()
+            .filter(|(name, _)| !directory.join(name).exists())
+        {
+            fs::write(directory.join(name), text)?;
+        }
+        Ok(())
+    }
+
+    async fn check(&self) -> Result<(), CheckError> {
+        let arguments = match self.spec.name {
+            Analyzer::Suricata => suricata::check_arguments(&self.mounted(STAGED)),
+            Analyzer::Zeek => zeek::check_arguments(&self.mounted(STAGED)),
+        };
+        let checked = self.supervisor.run(self.command(arguments), None).await;
+        let (status, _) =
+            checked.map_err(|error| CheckError::Unavailable(format!("cannot check new content: {error}")))?;
+        let exit = format!("the check of new content {}", self.describe_exit(&status));
+        match status.state {
+            SUCCESS => Ok(()),
+            ProcessState::Exited(Exit::Signal(9 | 15)) => Err(CheckError::Unavailable(exit)),
+            _ => Err(CheckError::Refused(format!(
+                "{}; correct the file",
+                self.error(&status.output).unwrap_or(exit)
+            ))),
+        }
+    }
+
+    async fn update(&self, arguments: &[String], layer: &mut LayerWriter) -> Result<(), ContentError> {
+        let ran = self
+            .supervisor
+            .run(suricata::update_command(arguments), Some(suricata::UPDATED_RULES))
+            .await;
+        let (status, mut rules) = ran.map_err(|error| ContentError::Invalid(error.to_string()))?;
+        if status.state != SUCCESS {
+            return Err(ContentError::Download(suricata::update_error(&status.output)));
+        }
+        let mut file =
+            tokio::fs::File::from_std(layer.create(Path::new(suricata::UPDATED_RULES), rules.limit())?);
+        match (tokio::io::copy(&mut rules, &mut file).await?, rules.limit()) {
+            (1.., 0) => Ok(()),
+            _ => Err(ContentError::Invalid(
+                "suricata-update delivered no rules, or not all".into(),
+            )),
+        }
+    }
+}
+
+/// Refuses a file name that would mean more than a name in a configuration: a pattern, a comment, another directive.
+pub(super) fn loadable(path: &str) -> Result<&str, ContentError> {
+    match path
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"._-+/".contains(&byte))
+    {
+        true => Ok(path),
+        false => Err(ContentError::Invalid(format!(
+            "{path:?} cannot be loaded; name it with letters, digits and ._-+"
+        ))),
+    }
+}

@@ -1,0 +1,160 @@
+//! Reports to the API server when something has changed, and every 30 s. A failed write is repeated.
+
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use trawl_api::{AnalyzerState, AnalyzerStatus, TargetStatus};
+
+use crate::health::Health;
+use crate::interface::InterfaceState;
+use crate::metrics::SensorMetrics;
+use crate::report::Reporter;
+use crate::sensor::States;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
+/// Shortest pause between two reports that differ only in a reason, which can hold changing numbers.
+const REASON_INTERVAL: Duration = Duration::from_secs(5);
+/// How long the first report of a tap waits for starting analyzers, so that the tap goes from Pending to Active.
+const START_GRACE: Duration = Duration::from_secs(15);
+const API_TIMEOUT: Duration = Duration::from_secs(10);
+/// Beyond this difference from the API server's clock, the node's clock is wrong. Longer than any request.
+const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(30);
+
+pub struct Heartbeat {
+    reporter: Reporter,
+    states: States,
+    metrics: SensorMetrics,
+    /// The entry of the sensor before this one.
+    earlier: Option<TargetStatus>,
+    started: Instant,
+    /// How far the node's clock is ahead, if it is wrong.
+    clock_skew: Option<SignedDuration>,
+    written_note: Option<Health>,
+    written: Option<(Instant, TargetStatus)>,
+}
+
+impl Heartbeat {
+    pub fn new(reporter: Reporter, states: States, metrics: SensorMetrics) -> Self {
+        Self {
+            reporter,
+            states,
+            metrics,
+            earlier: None,
+            started: Instant::now(),
+            clock_skew: None,
+            written_note: None,
+            written: None,
+        }
+    }
+
+    /// Sends the earlier entry of this node to `resume`, then reports until `stop`, and once more.
+    pub async fn run(mut self, resume: oneshot::Sender<Option<TargetStatus>>, stop: &CancellationToken) {
+        let reports = async {
+            self.earlier = loop {
+                match request("read the NetworkTap", self.reporter.reported_target()).await {
+                    Some(earlier) => break earlier,
+                    None => sleep(Duration::from_secs(1)).await,
+                }
+            };
+            let _ = resume.send(self.earlier.clone());
+            loop {
+                self.report().await;
+                sleep(CHECK_INTERVAL).await;
+            }
+        };
+        stop.run_until_cancelled(reports).await;
+        self.written = None;
+        self.report().await;
+    }
+
+    async fn report(&mut self) {
+        let interface = self.states.interface.borrow().clone();
+        if self.written_note.as_ref() != Some(&interface.health) && interface.health != Health::Starting {
+            let note = self.reporter.note(&interface.health);
+            let written = request("write the note for the operator", self.reporter.write_note(&note)).await;
+            self.written_note = written.map(|()| interface.health.clone());
+            self.written = None;
+        }
+        // A heartbeat means that frames can arrive, so there is none without an interface.
+        if !matches!(interface.health, Health::Attached { .. }) || !interface.is_resumed {
+            return;
+        }
+        let target = self.target(&interface);
+        if !self.is_due(&target) {
+            return;
+        }
+        let written = request("write the heartbeat", self.reporter.heartbeat(&target)).await;
+        self.metrics.count_heartbeat(written.is_some());
+        let Some(server_time) = written else { return };
+        let skew = server_time.map(|time| Timestamp::now().duration_since(time));
+        let skew = skew.filter(|skew| skew.abs() > MAX_CLOCK_SKEW);
+        let step = skew.unwrap_or_default() - self.clock_skew.unwrap_or_default();
+        // A heartbeat with a wrong time is replaced at once.
+        self.written = (step.abs() <= MAX_CLOCK_SKEW).then(|| (Instant::now(), target));
+        self.clock_skew = skew;
+    }
+
+    /// Its heartbeat is in the time of the API server, so that a wrong clock neither stops captures nor hides silence.
+    fn target(&self, interface: &InterfaceState) -> TargetStatus {
+        let now = Timestamp::now() - self.clock_skew.unwrap_or_default();
+        let mut target = self.reporter.target(interface, now);
+        target.rejected_records = self
+            .earlier
+            .as_ref()
+            .map_or(0, |earlier| earlier.rejected_records);
+        for report in &self.states.analyzers {
+            let report = report.borrow();
+            target.rejected_records = target
+                .rejected_records
+                .saturating_add_unsigned(report.records.malformed);
+            let mut status = report.status.clone();
+            if let Some(skew) = self.clock_skew.filter(|_| status.healthy) {
+                let direction = if skew.is_positive() { "ahead of" } else { "behind" };
+                let minutes = (skew.as_secs_f64().abs() / 60.0).round();
+                let reason = format!(
+                    "its records have wrong times: the node's clock is {minutes} min {direction} the API server's; check NTP"
+                );
+                (status.healthy, status.state, status.reason) =
+                    (false, Some(AnalyzerState::Degraded), Some(reason));
+            }
+            target.analyzers.push(status);
+        }
+        target
+    }
+
+    fn is_due(&self, target: &TargetStatus) -> bool {
+        let Some((at, written)) = &self.written else {
+            let is_starting = target
+                .analyzers
+                .iter()
+                .any(|a| a.state == Some(AnalyzerState::Starting));
+            return !is_starting || self.earlier.is_some() || self.started.elapsed() >= START_GRACE;
+        };
+        let essence = |a: &AnalyzerStatus| {
+            (
+                a.healthy,
+                a.state,
+                a.rules_loaded,
+                a.custom_content_digest.is_some(),
+            )
+        };
+        let pairs = || written.analyzers.iter().zip(&target.analyzers);
+        at.elapsed() >= HEARTBEAT_INTERVAL
+            || (written.packets_observed > 0) != (target.packets_observed > 0)
+            || pairs().any(|(old, new)| essence(old) != essence(new))
+            || at.elapsed() >= REASON_INTERVAL && pairs().any(|(old, new)| old.reason != new.reason)
+    }
+}
+
+async fn request<T>(what: &str, request: impl Future<Output = kube::Result<T>>) -> Option<T> {
+    match timeout(API_TIMEOUT, request).await {
+        Ok(Ok(answer)) => return Some(answer),
+        Ok(Err(error)) => tracing::warn!(%error, "cannot {what}; retrying"),
+        Err(_) => tracing::warn!("cannot {what}: timed out; retrying"),
+    }
+    None
+}

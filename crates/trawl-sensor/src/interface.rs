@@ -1,0 +1,129 @@
+//! Keeps the interface attached, and polls captured every second.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use trawl_api::TargetStatus;
+use trawl_control::AttachmentStatus;
+use trawl_control::client::{Attachment, ClientError};
+
+use crate::health::{Health, attach_request, identity};
+use crate::sensor::{READY, Sensor};
+use crate::totals::{CounterEpoch, RunningTotals, Totals};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The result of the last poll.
+#[derive(Clone, Debug, Default)]
+pub struct InterfaceState {
+    pub health: Health,
+    /// `None` while captured has none for this tap.
+    pub attachment: Option<AttachmentStatus>,
+    pub totals: Totals,
+    /// Whether `totals` continue those in the status, which must not decrease.
+    pub is_resumed: bool,
+    pub last_packet: Option<Timestamp>,
+}
+
+pub struct Interface<'a> {
+    sensor: &'a Sensor,
+    published: watch::Sender<InterfaceState>,
+    state: InterfaceState,
+    /// The entry of this node in the status, once the API server has answered.
+    earlier: oneshot::Receiver<Option<TargetStatus>>,
+    totals: RunningTotals,
+    /// captured keeps the interface attached while this connection is open.
+    connection: Option<Attachment>,
+}
+
+impl<'a> Interface<'a> {
+    pub fn new(
+        sensor: &'a Sensor,
+        published: watch::Sender<InterfaceState>,
+        earlier: oneshot::Receiver<Option<TargetStatus>>,
+    ) -> Self {
+        Self {
+            sensor,
+            published,
+            state: InterfaceState::default(),
+            earlier,
+            totals: RunningTotals::default(),
+            connection: None,
+        }
+    }
+
+    /// Runs until `stop`. Then polls once more, and detaches the interface unless a capture is running.
+    pub async fn run(mut self, stop: &CancellationToken) {
+        self.update().await;
+        while stop.run_until_cancelled(self.pause()).await.is_some() {
+            self.update().await;
+        }
+        if self.connection.is_some() {
+            self.update().await;
+        }
+        drop(self.connection);
+        if self.state.attachment.is_some_and(|own| own.active_captures > 0) {
+            // Detaching would end it. captured keeps the interface for a while for the next sensor of the tap.
+            return;
+        }
+        if let Err(error) = self.sensor.captured.detach(identity(&self.sensor.spec)).await {
+            tracing::warn!(%error, "cannot detach the interface; captured detaches it after a timeout");
+        }
+    }
+
+    /// Waits for the next poll, or until captured closes the connection.
+    async fn pause(&mut self) {
+        let Some(connection) = &mut self.connection else {
+            return sleep(POLL_INTERVAL).await;
+        };
+        if let Ok(error) = timeout(POLL_INTERVAL, connection.closed()).await {
+            tracing::warn!(%error, "captured closed the attachment; attaching again");
+            self.connection = None;
+            // A restarted daemon is not available at once.
+            sleep(Duration::from_millis(200)).await;
+        }
+    }
+
+    async fn update(&mut self) {
+        self.state.attachment = None;
+        let health = self.poll().await.unwrap_or_else(|error| {
+            self.connection = None;
+            Health::from_error(&error)
+        });
+        if health != self.state.health {
+            tracing::info!(%health, "the state of the interface changed");
+        }
+        self.sensor.readiness.set(READY, health.readiness());
+        self.state.health = health;
+        self.published.send_replace(self.state.clone());
+    }
+
+    /// Once attached, only reads: captured itself opens an interface again that has a problem.
+    async fn poll(&mut self) -> Result<Health, ClientError> {
+        let Sensor { captured, spec, .. } = self.sensor;
+        if self.connection.is_none() {
+            self.connection = Some(captured.attach(attach_request(spec)).await?);
+        }
+        let daemon = captured.status().await?;
+        let Some(own) = daemon.attachments.into_iter().find(|a| a.tap.uid == spec.tap.uid) else {
+            return Ok(Health::detached());
+        };
+        if let Ok(earlier) = self.earlier.try_recv() {
+            self.totals = RunningTotals::resume(earlier.as_ref());
+            self.state.is_resumed = true;
+        }
+        let epoch = CounterEpoch {
+            daemon_started_ns: daemon.started_at_ns,
+            attached_ns: own.attached_at_ns,
+        };
+        self.state.totals = self.totals.observe(epoch, &own.counters);
+        let last_packet = own
+            .last_packet_ns
+            .and_then(|ns| Timestamp::from_nanosecond(ns.into()).ok());
+        self.state.last_packet = last_packet.or(self.state.last_packet);
+        Ok(Health::from_status(self.state.attachment.insert(own)))
+    }
+}

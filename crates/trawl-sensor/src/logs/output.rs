@@ -1,0 +1,56 @@
+//! Writes observations in batches of whole lines, so that those of two analyzers never mix.
+
+use std::io::{self, Write};
+use std::sync::Arc;
+
+use trawl_events::Observation;
+use trawl_events::details::ObservationType;
+use trawl_events::push::MAX_BATCH_BYTES;
+
+use crate::alerts::AlertQueue;
+
+pub struct Output<W> {
+    writer: W,
+    queue: Arc<AlertQueue>,
+    observations: Vec<u8>,
+    alerts: Vec<u8>,
+    error: Option<io::Error>,
+}
+
+impl<W: Write> Output<W> {
+    pub fn new(writer: W, queue: Arc<AlertQueue>) -> Self {
+        Self {
+            writer,
+            queue,
+            observations: Vec::new(),
+            alerts: Vec::new(),
+            error: None,
+        }
+    }
+
+    /// Buffers an observation. The next [`Self::flush`] reports a failure.
+    pub fn write(&mut self, observation: &Observation) {
+        let start = self.observations.len();
+        observation.write_line(&mut self.observations);
+        if observation.observation_type == ObservationType::Signature {
+            self.alerts.extend_from_slice(&self.observations[start..]);
+        }
+        // An observation has a few kilobytes at most, so a batch stays within its limit.
+        if self.observations.len() > MAX_BATCH_BYTES / 2 {
+            self.error = self.flush().err();
+        }
+    }
+
+    pub fn flush(&mut self) -> io::Result<()> {
+        let written = self
+            .writer
+            .write_all(&self.observations)
+            .and_then(|()| self.writer.flush());
+        if !self.alerts.is_empty() {
+            self.queue.add(&self.alerts);
+        }
+        self.observations.clear();
+        self.alerts.clear();
+        self.error.take().map_or(written, Err)
+    }
+}

@@ -1,0 +1,116 @@
+//! The files in the log volume of an analyzer.
+
+use std::fs::{self, DirEntry};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+
+use trawl_config::pods::Analyzer;
+use trawl_events::Format;
+use trawl_tail::{LogName, Logs};
+
+const EVE: &str = "eve.json";
+const ROTATED_EVE: &str = "eve.json.1";
+pub const ROTATE_BYTES: u64 = 8 << 20;
+
+#[derive(Clone)]
+pub struct LogVolume {
+    pub analyzer: Analyzer,
+    pub directory: PathBuf,
+}
+
+impl Logs for LogVolume {
+    type Format = Format;
+
+    fn name(&self, file: &str) -> Option<LogName> {
+        let (log, is_current) = match self.analyzer {
+            Analyzer::Suricata => [EVE, ROTATED_EVE]
+                .contains(&file)
+                .then_some(("eve", file == EVE))?,
+            Analyzer::Zeek => {
+                let stem = file.strip_suffix(".log").filter(|stem| !stem.starts_with('.'))?;
+                without_rotation_time(stem).map_or((stem, true), |log| (log, false))
+            }
+        };
+        Some(LogName {
+            log: log.into(),
+            is_current,
+            file: file.into(),
+        })
+    }
+
+    fn writes_after_rename(&self) -> bool {
+        self.analyzer == Analyzer::Suricata
+    }
+
+    fn format(&self, name: &LogName, head: &[u8]) -> Format {
+        let mut format = match self.analyzer {
+            Analyzer::Suricata => Format::Eve,
+            Analyzer::Zeek => Format::zeek(&name.log),
+        };
+        format.read_header(head);
+        format
+    }
+}
+
+/// `conn` of `conn.2026-12-17-15-02-31` and of `conn-26-12-17_15.14.14`; Zeek uses both.
+fn without_rotation_time(stem: &str) -> Option<&str> {
+    [".0000-00-00-00-00-00", "-00-00-00_00.00.00"]
+        .into_iter()
+        .find_map(|pattern| {
+            let (log, time) = stem.split_at_checked(stem.len().checked_sub(pattern.len())?)?;
+            (time.replace(|c: char| c.is_ascii_digit(), "0") == pattern).then_some(log)
+        })
+}
+
+impl LogVolume {
+    fn is_log(&self, entry: &DirEntry) -> bool {
+        entry
+            .file_name()
+            .to_str()
+            .and_then(|file| self.name(file))
+            .is_some()
+    }
+
+    pub fn has_logs(&self) -> bool {
+        fs::read_dir(&self.directory)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .any(|entry| self.is_log(&entry))
+    }
+
+    /// The used share, from 0 to 1.
+    pub fn usage(&self) -> io::Result<f64> {
+        let volume = rustix::fs::statvfs(&self.directory)?;
+        Ok(1.0 - volume.f_bfree as f64 / volume.f_blocks.max(1) as f64)
+    }
+
+    /// Renames a long EVE file. Returns whether Suricata has yet to open the next one.
+    pub fn rotate(&self) -> io::Result<bool> {
+        let (current, rotated) = (self.directory.join(EVE), self.directory.join(ROTATED_EVE));
+        if !rotated.exists() && current.metadata().is_ok_and(|file| file.len() >= ROTATE_BYTES) {
+            fs::rename(&current, &rotated)?;
+        }
+        Ok(rotated.exists() && !current.exists())
+    }
+
+    /// Deletes what takes space and is no log, such as extracted files and core dumps.
+    pub fn remove_other_files(&self) -> io::Result<()> {
+        for entry in fs::read_dir(&self.directory)? {
+            let entry = entry?;
+            let Ok(metadata) = entry.metadata() else { continue };
+            // Zeek finds the logs of an earlier run by these.
+            let is_shadow = entry.file_name().to_string_lossy().starts_with(".shadow.");
+            if metadata.is_dir() {
+                fs::remove_dir_all(entry.path())?;
+            } else if metadata.blocks() > 0 && !is_shadow && !self.is_log(&entry) {
+                fs::remove_file(entry.path())?;
+            } else {
+                continue;
+            }
+            tracing::warn!(analyzer = %self.analyzer, file = ?entry.file_name(), "deleted a file that is no log: the log volume is half full");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,178 @@
+//! Metrics of the analyzers and of the alert push.
+
+use std::fmt;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use trawl_api::{AnalyzerName, AnalyzerState};
+use trawl_events::details::ObservationType;
+use trawl_serve::metrics::encoding::NoLabelSet;
+use trawl_serve::metrics::metrics::MetricType::{self, Counter, Gauge};
+
+use super::Exporter;
+use crate::alerts::AlertState;
+use crate::analyzer::AnalyzerReport;
+
+/// A label beside `analyzer`, and the value if it is measured.
+type Sample = (Option<(&'static str, &'static str)>, Option<i64>);
+type Family = (
+    &'static str,
+    MetricType,
+    &'static str,
+    fn(&AnalyzerReport) -> Vec<Sample>,
+);
+
+const FAMILIES: [Family; 13] = [
+    (
+        "analyzer_healthy",
+        Gauge,
+        "Whether the analyzer is healthy",
+        |r| single(Some(r.status.healthy.into())),
+    ),
+    ("analyzer_state", Gauge, "Its state is 1", |r| {
+        labelled(
+            "state",
+            AnalyzerState::ALL
+                .iter()
+                .map(|s| (s.as_str(), (r.status.state == Some(*s)).into())),
+        )
+    }),
+    ("analyzer_restarts", Counter, "Restarts after a failure", |r| {
+        single(r.restarts.try_into().ok())
+    }),
+    ("analyzer_packets", Counter, "Packets that it received", |r| {
+        single(r.status.packets)
+    }),
+    (
+        "analyzer_lost_packets",
+        Counter,
+        "Packets of the tap that it did not receive",
+        |r| {
+            let stages = [
+                ("feed", r.status.feed_drops),
+                ("socket", r.status.kernel_drops),
+                ("down", r.status.packets_missed),
+            ];
+            stages.map(|(stage, lost)| (Some(("stage", stage)), lost)).into()
+        },
+    ),
+    ("analyzer_rules", Gauge, "Rules that it has loaded", |r| {
+        single(r.status.rules_loaded)
+    }),
+    (
+        "upstream_fetched_timestamp_seconds",
+        Gauge,
+        "When its upstream content was fetched",
+        |r| time(&r.status.upstream_fetched_at),
+    ),
+    (
+        "last_record_timestamp_seconds",
+        Gauge,
+        "When its last observation was read",
+        |r| time(&r.status.last_record_time),
+    ),
+    (
+        "log_volume_used_percent",
+        Gauge,
+        "How full its log volume is",
+        |r| single(r.log_volume_usage.map(|share| (share * 100.0) as i64)),
+    ),
+    ("records", Counter, "Lines of its logs", |r| {
+        let lines = r.records;
+        labelled(
+            "result",
+            [
+                ("accepted", lines.accepted),
+                ("unsupported", lines.unsupported),
+                ("malformed", lines.malformed),
+            ],
+        )
+    }),
+    ("observations", Counter, "Observations on standard output", |r| {
+        labelled(
+            "type",
+            ObservationType::ALL
+                .iter()
+                .map(|type_| type_.as_str())
+                .zip(r.records.by_type),
+        )
+    }),
+    (
+        "duplicate_observations",
+        Counter,
+        "Those marked as suspected duplicates",
+        |r| single(r.records.duplicates.try_into().ok()),
+    ),
+    (
+        "alerts",
+        Counter,
+        "Alerts; severity 1 is the highest",
+        |r| match r.status.name {
+            AnalyzerName::Suricata => labelled(
+                "severity",
+                ["1", "2", "3", "4"].into_iter().zip(r.records.by_severity),
+            ),
+            AnalyzerName::Zeek => Vec::new(),
+        },
+    ),
+];
+
+fn single(value: Option<i64>) -> Vec<Sample> {
+    vec![(None, value)]
+}
+
+fn time(time: &Option<Time>) -> Vec<Sample> {
+    single(time.as_ref().map(|time| time.0.as_second()))
+}
+
+fn labelled(label: &'static str, values: impl IntoIterator<Item = (&'static str, u64)>) -> Vec<Sample> {
+    values
+        .into_iter()
+        .map(|(name, value)| (Some((label, name)), value.try_into().ok()))
+        .collect()
+}
+
+impl Exporter<'_, '_> {
+    pub(super) fn analyzers(&mut self, reports: &[AnalyzerReport]) -> fmt::Result {
+        for (name, kind, help, read) in FAMILIES {
+            self.family(name, help, kind, |encoder| {
+                for report in reports {
+                    for (label, value) in read(report) {
+                        let labels: Vec<_> = [("analyzer", report.status.name.as_str())]
+                            .into_iter()
+                            .chain(label)
+                            .collect();
+                        match (value, kind) {
+                            (Some(value), Counter) => {
+                                encoder
+                                    .encode_family(&labels)?
+                                    .encode_counter::<NoLabelSet, _, f64>(&value.unsigned_abs(), None)?;
+                            }
+                            (Some(value), _) => encoder.encode_family(&labels)?.encode_gauge(&value)?,
+                            (None, _) => {}
+                        }
+                    }
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn alerts(&mut self, alerts: &AlertState) -> fmt::Result {
+        self.counter(
+            "alerts_acknowledged",
+            "Alerts that the worker has stored",
+            alerts.acknowledged,
+        )?;
+        self.counter(
+            "alerts_lost",
+            "Alerts that will not reach the worker",
+            alerts.lost,
+        )?;
+        self.gauge(
+            "spool_bytes",
+            "Disk space of the alerts that wait for it",
+            alerts.spool_bytes as f64,
+        )
+    }
+}

@@ -1,0 +1,145 @@
+//! A child process in a process group of its own.
+
+use std::io::{self, BufRead, BufReader, PipeReader, Read, Write};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpgid};
+use tokio::time::{sleep, timeout};
+
+use crate::protocol::{Exit, Output, ProcessState, ProcessStatus};
+
+/// Time between SIGTERM and SIGKILL. Analyzers log their open connections in it.
+const TERMINATION_GRACE: Duration = Duration::from_secs(8);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const MAX_LINE_BYTES: u64 = 16 << 10;
+const MAX_ERRORS: usize = 8;
+
+pub struct Process {
+    pid: Pid,
+    label: String,
+    state: ProcessState,
+    output: Arc<Mutex<Output>>,
+    reader: JoinHandle<()>,
+}
+
+impl Process {
+    pub fn spawn(command: &[String], directory: &Path, label: String) -> Result<Self, String> {
+        let (program, arguments) = command.split_first().ok_or("the command is empty")?;
+        let spawn = || {
+            let (pipe, writer) = io::pipe()?;
+            let mut command = Command::new(program);
+            command.args(arguments).current_dir(directory).process_group(0);
+            let child = command
+                .stdin(Stdio::null())
+                .stdout(writer.try_clone()?)
+                .stderr(writer)
+                .spawn()?;
+            io::Result::Ok((Pid::from_child(&child), pipe))
+        };
+        let (pid, pipe) = spawn().map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => format!("the image has no program {program}"),
+            _ => format!("cannot start {program}: {error}"),
+        })?;
+        let output = Arc::<Mutex<Output>>::default();
+        let shared = output.clone();
+        let reader = std::thread::spawn(move || forward_output(pipe, &shared));
+        Ok(Self {
+            pid,
+            label,
+            state: ProcessState::Running,
+            output,
+            reader,
+        })
+    }
+
+    pub async fn status(&mut self) -> ProcessStatus {
+        // The last lines say why it exited, and can still be in the pipe.
+        for _ in 0..25 {
+            if self.has_exited() && !self.reader.is_finished() {
+                sleep(POLL_INTERVAL).await;
+            } else {
+                break;
+            }
+        }
+        ProcessStatus {
+            label: self.label.clone(),
+            state: self.state,
+            output: self.output.lock().clone(),
+        }
+    }
+
+    /// Also reaps the orphans of the group, which process 1 inherits.
+    fn has_exited(&mut self) -> bool {
+        let changes = WaitOptions::NOHANG | WaitOptions::UNTRACED | WaitOptions::CONTINUED;
+        while let Ok(Some((pid, status))) = waitpgid(self.pid, changes) {
+            if pid != self.pid {
+                continue;
+            }
+            self.state = match status
+                .exit_status()
+                .map(Exit::Code)
+                .or(status.terminating_signal().map(Exit::Signal))
+            {
+                Some(exit) => {
+                    self.signal(Signal::KILL);
+                    ProcessState::Exited(exit)
+                }
+                None if status.stopped() => ProcessState::Stopped,
+                None => ProcessState::Running,
+            };
+        }
+        matches!(self.state, ProcessState::Exited(_))
+    }
+
+    pub async fn wait(&mut self) {
+        while !self.has_exited() {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    pub async fn terminate(&mut self) {
+        self.signal(Signal::TERM);
+        self.signal(Signal::CONT);
+        if timeout(TERMINATION_GRACE, self.wait()).await.is_err() {
+            self.signal(Signal::KILL);
+            self.wait().await;
+        }
+    }
+
+    fn signal(&self, signal: Signal) {
+        if !matches!(self.state, ProcessState::Exited(_)) {
+            // Fails only when the group is empty.
+            let _ = kill_process_group(self.pid, signal);
+        }
+    }
+}
+
+/// Copies the output to standard error: standard output of a tap's pod is for observations alone.
+fn forward_output(pipe: PipeReader, output: &Mutex<Output>) {
+    let (mut pipe, mut bytes) = (BufReader::new(pipe), Vec::new());
+    while (&mut pipe)
+        .take(MAX_LINE_BYTES)
+        .read_until(b'\n', &mut bytes)
+        .is_ok_and(|length| length > 0)
+    {
+        let _ = io::stderr().write_all(&bytes);
+        let line = String::from_utf8_lossy(&bytes).trim().to_owned();
+        let mut output = output.lock();
+        if line.starts_with("E: ") || line.to_ascii_lowercase().contains("error") {
+            if output.errors.len() == MAX_ERRORS {
+                output.errors.remove(0);
+            }
+            output.errors.push(line.clone());
+        }
+        if !line.is_empty() {
+            output.last_line = line;
+        }
+        bytes.clear();
+    }
+}

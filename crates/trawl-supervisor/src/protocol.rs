@@ -1,0 +1,93 @@
+//! One request and one reply on each connection, as a line of JSON each.
+
+use std::{fmt, io};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+const MAX_MESSAGE_BYTES: u64 = 1 << 20;
+
+/// The reply to each is a `Result<_, String>`.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Request {
+    /// Returns the [`ProcessStatus`] of the analyzer, unless it was never started, or terminated on request.
+    Status,
+    /// Starts the analyzer in the directory of the socket, after it has terminated a running one.
+    Start { command: Vec<String>, label: String },
+    /// Returns when the analyzer has exited.
+    Terminate,
+    /// Runs a command in an empty directory. Returns its [`ProcessStatus`] and the length of the file `collect` there,
+    /// whose bytes follow.
+    Run {
+        command: Vec<String>,
+        collect: Option<String>,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProcessStatus {
+    /// As it was given at the start. Tells a restarted sensor with what the analyzer runs.
+    pub label: String,
+    pub state: ProcessState,
+    pub output: Output,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ProcessState {
+    Running,
+    /// By SIGSTOP.
+    Stopped,
+    Exited(Exit),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Exit {
+    Code(i32),
+    Signal(i32),
+}
+
+impl fmt::Display for Exit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Code(code) => write!(f, "exited with code {code}"),
+            Self::Signal(9) => f.write_str("was killed by signal 9 (check its memory limit)"),
+            Self::Signal(signal) => write!(f, "was killed by signal {signal}"),
+        }
+    }
+}
+
+/// What is kept of standard output and standard error.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Output {
+    pub last_line: String,
+    /// The last few lines that report an error.
+    pub errors: Vec<String>,
+}
+
+/// Writes a line of JSON.
+///
+/// # Errors
+/// The connection is lost.
+pub async fn send(stream: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {
+    let mut line = serde_json::to_vec(message)?;
+    line.push(b'\n');
+    stream.write_all(&line).await
+}
+
+/// Reads a line of JSON of at most 1 MiB.
+///
+/// # Errors
+/// The connection is lost, or the line is no `T`.
+pub async fn receive<T: DeserializeOwned>(stream: &mut (impl AsyncBufRead + Unpin)) -> io::Result<T> {
+    let mut line = Vec::new();
+    if stream
+        .take(MAX_MESSAGE_BYTES)
+        .read_until(b'\n', &mut line)
+        .await?
+        == 0
+    {
+        return Err(io::Error::other("connection closed"));
+    }
+    serde_json::from_slice(&line).map_err(|_| io::Error::other("invalid message"))
+}

@@ -1,0 +1,110 @@
+//! Answers the requests of the sensor.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use serde::Serialize;
+use tokio::fs::File;
+use tokio::io::{AsyncReadExt, BufReader};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::Mutex;
+
+use crate::process::Process;
+use crate::protocol::{Request, receive, send};
+
+type Connection = BufReader<UnixStream>;
+
+struct Supervisor {
+    directory: PathBuf,
+    analyzer: Mutex<Option<Process>>,
+}
+
+/// Serves on `socket` until `stop` resolves, then terminates the analyzer.
+///
+/// # Errors
+/// The socket cannot be bound.
+pub async fn serve(socket: &Path, stop: impl Future<Output = ()>) -> io::Result<()> {
+    // That of the container before; otherwise binding reports what is wrong.
+    let _ = std::fs::remove_file(socket);
+    let listener = UnixListener::bind(socket)?;
+    let supervisor = Arc::new(Supervisor {
+        directory: socket.with_file_name(""),
+        analyzer: Mutex::default(),
+    });
+    tokio::pin!(stop);
+    loop {
+        let (stream, _) = tokio::select! {
+            accepted = listener.accept() => accepted?,
+            () = &mut stop => break,
+        };
+        tokio::spawn(supervisor.clone().answer(BufReader::new(stream)));
+    }
+    // The socket stays open meanwhile: when it closes, the sensor knows that the logs are complete.
+    terminate(&mut *supervisor.analyzer.lock().await).await;
+    Ok(())
+}
+
+impl Supervisor {
+    async fn answer(self: Arc<Self>, mut connection: Connection) -> io::Result<()> {
+        match receive(&mut connection).await? {
+            Request::Status => {
+                let status = match &mut *self.analyzer.lock().await {
+                    Some(process) => Some(process.status().await),
+                    None => None,
+                };
+                reply(&mut connection, Ok(status)).await
+            }
+            Request::Start { command, label } => {
+                let mut analyzer = self.analyzer.lock().await;
+                terminate(&mut analyzer).await;
+                let started = Process::spawn(&command, &self.directory, label);
+                reply(&mut connection, started.map(|process| *analyzer = Some(process))).await
+            }
+            Request::Terminate => {
+                terminate(&mut *self.analyzer.lock().await).await;
+                reply(&mut connection, Ok(())).await
+            }
+            Request::Run { command, collect } => run(&mut connection, &command, collect).await,
+        }
+    }
+}
+
+async fn reply<T: Serialize>(connection: &mut Connection, result: Result<T, String>) -> io::Result<()> {
+    send(connection, &result).await
+}
+
+async fn terminate(analyzer: &mut Option<Process>) {
+    if let Some(mut process) = analyzer.take() {
+        process.terminate().await;
+    }
+}
+
+async fn run(connection: &mut Connection, command: &[String], collect: Option<String>) -> io::Result<()> {
+    let directory =
+        tempfile::tempdir().map_err(|error| format!("cannot create a temporary directory: {error}"));
+    let started = directory.and_then(|directory| {
+        Ok((
+            Process::spawn(command, directory.path(), String::new())?,
+            directory,
+        ))
+    });
+    let (mut process, directory) = match started {
+        Ok(started) => started,
+        Err(problem) => return reply::<()>(connection, Err(problem)).await,
+    };
+    tokio::select! {
+        () = process.wait() => {}
+        // The sensor has timed out or restarted.
+        _ = connection.read_u8() => process.terminate().await,
+    }
+    let file = collect.and_then(|name| std::fs::File::open(directory.path().join(name)).ok());
+    let length = file
+        .as_ref()
+        .map_or(Ok(0), |file| file.metadata().map(|metadata| metadata.len()))?;
+    reply(connection, Ok((process.status().await, length))).await?;
+    if let Some(file) = file {
+        tokio::io::copy(&mut File::from_std(file), connection).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,97 @@
+use std::time::Duration;
+
+use tokio::io::AsyncReadExt;
+
+use super::*;
+
+async fn supervisor() -> (tempfile::TempDir, Client) {
+    let directory = tempfile::tempdir().unwrap();
+    let socket = directory.path().join("socket");
+    let client = Client::new(socket.clone());
+    tokio::spawn(async move { serve(&socket, std::future::pending()).await });
+    while client.status().await.is_err() {
+        tokio::task::yield_now().await;
+    }
+    (directory, client)
+}
+
+fn shell(script: &str) -> Vec<String> {
+    ["sh", "-c", script].map(String::from).into()
+}
+
+async fn next_state(client: &Client) -> ProcessStatus {
+    loop {
+        match client.status().await.unwrap().unwrap() {
+            ProcessStatus {
+                state: ProcessState::Running,
+                ..
+            } => tokio::time::sleep(Duration::from_millis(10)).await,
+            status => return status,
+        }
+    }
+}
+
+#[tokio::test]
+async fn reports_how_and_why_the_analyzer_exited() {
+    let (_directory, client) = supervisor().await;
+    client
+        .start(shell("echo fatal error >&2; echo bye; exit 3"), "first".into())
+        .await
+        .unwrap();
+    let status = next_state(&client).await;
+    assert_eq!(
+        (status.label.as_str(), status.state),
+        ("first", ProcessState::Exited(Exit::Code(3)))
+    );
+    assert_eq!(
+        status.output,
+        Output {
+            last_line: "bye".into(),
+            errors: vec!["fatal error".into()]
+        }
+    );
+    let missing = client.start(vec!["absent-program".into()], String::new()).await;
+    assert_eq!(
+        missing.unwrap_err().to_string(),
+        "the image has no program absent-program"
+    );
+}
+
+#[tokio::test]
+async fn stopped_analyzer_is_noticed_and_terminates_gracefully() {
+    let (directory, client) = supervisor().await;
+    client
+        .start(
+            shell("trap ': >flushed; exit' TERM; kill -STOP $$; sleep 60"),
+            String::new(),
+        )
+        .await
+        .unwrap();
+    assert_eq!(next_state(&client).await.state, ProcessState::Stopped);
+    client.terminate().await.unwrap();
+    assert!(directory.path().join("flushed").exists());
+    assert_eq!(client.status().await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn run_returns_the_collected_file() {
+    let (_directory, client) = supervisor().await;
+    let (status, mut file) = client.run(shell("echo rules >out"), Some("out")).await.unwrap();
+    let mut text = String::new();
+    file.read_to_string(&mut text).await.unwrap();
+    assert_eq!(
+        (status.state, text.as_str()),
+        (ProcessState::Exited(Exit::Code(0)), "rules\n")
+    );
+}
+
+#[tokio::test]
+async fn link_to_another_socket_is_not_followed() {
+    let (directory, _) = supervisor().await;
+    let link = directory.path().join("link");
+    std::os::unix::fs::symlink("socket", &link).unwrap();
+    assert_eq!(
+        connect_untrusted(&link).await.unwrap_err().to_string(),
+        "not a socket"
+    );
+}

@@ -1,0 +1,145 @@
+//! Reads the lines of one file.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::Path;
+
+use rustix::fs::{FallocateFlags, Mode, OFlags};
+use serde::{Deserialize, Serialize};
+
+/// Longest line, without its newline.
+pub const MAX_LINE_BYTES: usize = 1 << 20;
+/// The start of a file, which identifies its content and holds its header.
+const HEAD_BYTES: u64 = 4096;
+/// What was read is released in steps of this size.
+const RELEASE_BYTES: u64 = 1 << 20;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Line<'a> {
+    /// Without its newline.
+    Complete(&'a [u8]),
+    /// Longer than [`MAX_LINE_BYTES`]; reported once.
+    Oversized,
+    /// The file was rotated or truncated before the line ended.
+    Partial,
+}
+
+/// How far a file was read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cursor {
+    pub(crate) inode: u64,
+    offset: u64,
+    /// CRC-32 of the head. Tells when the inode was reused, or the file was truncated and has grown beyond `offset` again.
+    head_checksum: u32,
+    in_oversized_line: bool,
+}
+
+pub struct LogFile {
+    file: File,
+    pub cursor: Cursor,
+    /// Whether a line without its end follows the cursor.
+    has_partial_line: bool,
+    released: u64,
+}
+
+impl LogFile {
+    /// Opens a regular file, at its cursor if there is one.
+    pub fn open(path: &Path, cursors: &[Cursor]) -> io::Result<Self> {
+        let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let open = |access| rustix::fs::open(path, flags | access, Mode::empty());
+        // Write access only serves to release disk space early.
+        let file = File::from(open(OFlags::RDWR).or_else(|_| open(OFlags::RDONLY))?);
+        let metadata = file.metadata()?;
+        if !metadata.is_file() {
+            return Err(io::Error::other("not a regular file"));
+        }
+        let inode = metadata.ino();
+        let saved = cursors.iter().find(|cursor| cursor.inode == inode);
+        Ok(Self {
+            file,
+            cursor: saved.copied().unwrap_or(Cursor {
+                inode,
+                ..Cursor::default()
+            }),
+            has_partial_line: false,
+            released: 0,
+        })
+    }
+
+    /// What was read of the start of the file.
+    pub fn head(&self) -> io::Result<Vec<u8>> {
+        let mut head = vec![0; self.cursor.offset.min(HEAD_BYTES) as usize];
+        let length = self.file.read_at(&mut head, 0)?;
+        head.truncate(length);
+        Ok(head)
+    }
+
+    /// Reads as many lines as fit into `buffer`, which holds a longest line and its newline. Returns whether more may follow.
+    pub fn read(&mut self, buffer: &mut [u8], mut on_line: impl FnMut(Line<'_>)) -> io::Result<bool> {
+        let length = self.file.read_at(buffer, self.cursor.offset)?;
+        // Checked after the read: a truncation between a check and the read would go unnoticed.
+        if self.was_truncated()? {
+            self.finish(on_line);
+            self.cursor = Cursor {
+                inode: self.cursor.inode,
+                ..Cursor::default()
+            };
+            self.released = 0;
+            return Ok(true);
+        }
+        let mut start = 0;
+        for end in memchr::memchr_iter(b'\n', &buffer[..length]) {
+            if !std::mem::take(&mut self.cursor.in_oversized_line) && end > start {
+                on_line(Line::Complete(&buffer[start..end]));
+            }
+            start = end + 1;
+        }
+        if length - start > MAX_LINE_BYTES && !std::mem::replace(&mut self.cursor.in_oversized_line, true) {
+            on_line(Line::Oversized);
+        }
+        if self.cursor.in_oversized_line {
+            start = length;
+        }
+        self.has_partial_line = start < length;
+        self.advance(&buffer[..start]);
+        Ok(length == buffer.len())
+    }
+
+    fn was_truncated(&self) -> io::Result<bool> {
+        Ok(self.file.metadata()?.len() < self.cursor.offset
+            || crc32fast::hash(&self.head()?) != self.cursor.head_checksum)
+    }
+
+    fn advance(&mut self, bytes: &[u8]) {
+        let of_head = HEAD_BYTES.saturating_sub(self.cursor.offset) as usize;
+        let mut checksum = crc32fast::Hasher::new_with_initial(self.cursor.head_checksum);
+        checksum.update(&bytes[..of_head.min(bytes.len())]);
+        self.cursor.head_checksum = checksum.finalize();
+        self.cursor.offset += bytes.len() as u64;
+    }
+
+    /// Reports a last line that will never end.
+    pub fn finish(&mut self, mut on_line: impl FnMut(Line<'_>)) {
+        if std::mem::take(&mut self.has_partial_line) {
+            on_line(Line::Partial);
+        }
+    }
+
+    /// Whether the file has no name any more.
+    pub fn is_deleted(&self) -> io::Result<bool> {
+        Ok(self.file.metadata()?.nlink() == 0)
+    }
+
+    /// Punches a hole into what was read, so that a writer that rotates by time alone cannot fill the disk.
+    pub fn release(&mut self) -> io::Result<()> {
+        let end = self.cursor.offset / RELEASE_BYTES * RELEASE_BYTES;
+        if end > self.released && !self.was_truncated()? {
+            let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+            // Where this is not possible, the space is released after the next rotation.
+            let _ = rustix::fs::fallocate(&self.file, hole, HEAD_BYTES, end - HEAD_BYTES);
+            self.released = end;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,131 @@
+//! Finds the sensor that a token belongs to, by TokenReview.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec, UserInfo};
+use kube::api::{ListParams, PostParams};
+use kube::{Api, Client, ResourceExt};
+use parking_lot::Mutex;
+use sha2::{Digest, Sha256};
+use tokio::sync::Semaphore;
+use trawl_api::NetworkTap;
+use trawl_api::names::WORKER_AUDIENCE;
+use trawl_config::pods::tap_objects_name;
+use trawl_events::observation::Tap;
+
+use crate::Refusal;
+
+/// How long a review is used for further batches, and so how long the token of a deleted pod can still push.
+const CACHE_TIME: Duration = Duration::from_secs(30);
+const REVIEW_TIMEOUT: Duration = Duration::from_secs(10);
+/// Bounds the load that callers without a valid token put on the API server.
+const MAX_REVIEWS: usize = 4;
+const MAX_TOKEN_BYTES: usize = 8192;
+/// The API server sets it for a token that is bound to a pod.
+const NODE_CLAIM: &str = "authentication.kubernetes.io/node-name";
+
+/// An authenticated sensor.
+#[derive(Clone, Debug)]
+pub struct SensorIdentity {
+    pub tap: Tap,
+    pub node: String,
+}
+
+pub struct Authenticator {
+    client: Client,
+    namespace: String,
+    reviews: Semaphore,
+    /// By the hash of the token.
+    cache: Mutex<HashMap<[u8; 32], (Instant, SensorIdentity)>>,
+}
+
+impl Authenticator {
+    /// For the taps in `namespace`.
+    pub fn new(client: Client, namespace: String) -> Self {
+        Self {
+            client,
+            namespace,
+            reviews: Semaphore::new(MAX_REVIEWS),
+            cache: Mutex::default(),
+        }
+    }
+
+    pub(crate) async fn authenticate(&self, token: &str) -> Result<SensorIdentity, Refusal> {
+        if !(1..=MAX_TOKEN_BYTES).contains(&token.len()) {
+            return Err(Refusal::Unauthenticated);
+        }
+        let key: [u8; 32] = Sha256::digest(token).into();
+        if let Some((_, sensor)) = self
+            .cache
+            .lock()
+            .get(&key)
+            .filter(|(at, _)| at.elapsed() < CACHE_TIME)
+        {
+            return Ok(sensor.clone());
+        }
+        let review = async {
+            let _permit = self.reviews.acquire().await;
+            self.identify(self.review(token).await?).await
+        };
+        let sensor = tokio::time::timeout(REVIEW_TIMEOUT, review).await;
+        let sensor = sensor.map_err(|error| Refusal::unavailable("cannot review the token", error))??;
+        let mut cache = self.cache.lock();
+        cache.retain(|_, (at, _)| at.elapsed() < CACHE_TIME);
+        cache.insert(key, (Instant::now(), sensor.clone()));
+        Ok(sensor)
+    }
+
+    async fn review(&self, token: &str) -> Result<UserInfo, Refusal> {
+        let audiences = Some(vec![WORKER_AUDIENCE.to_owned()]);
+        let spec = TokenReviewSpec {
+            token: Some(token.into()),
+            audiences: audiences.clone(),
+        };
+        let review = TokenReview {
+            spec,
+            ..TokenReview::default()
+        };
+        let review = Api::all(self.client.clone())
+            .create(&PostParams::default(), &review)
+            .await;
+        let status = review
+            .map_err(|error| Refusal::unavailable("cannot review the token", error))?
+            .status;
+        // An authenticator that knows no audiences accepts tokens for the API server, and names none.
+        let valid =
+            status.filter(|status| status.authenticated == Some(true) && status.audiences == audiences);
+        valid
+            .and_then(|status| status.user)
+            .ok_or(Refusal::Unauthenticated)
+    }
+
+    async fn identify(&self, user: UserInfo) -> Result<SensorIdentity, Refusal> {
+        const NO_TAP: Refusal = Refusal::Forbidden("the token is not of the ServiceAccount of a NetworkTap");
+        let prefix = format!(
+            "system:serviceaccount:{}:{}",
+            self.namespace,
+            tap_objects_name("")
+        );
+        let uid = user
+            .username
+            .as_ref()
+            .and_then(|name| name.strip_prefix(&prefix))
+            .ok_or(NO_TAP)?;
+        let node = user.extra.and_then(|mut claims| claims.remove(NODE_CLAIM)?.pop());
+        let node = node.ok_or(Refusal::Forbidden("the token is not bound to a pod on a node"))?;
+        let api = Api::<NetworkTap>::namespaced(self.client.clone(), &self.namespace);
+        let taps = api.list_metadata(&ListParams::default()).await;
+        let taps = taps.map_err(|error| Refusal::unavailable("cannot list the NetworkTaps", error))?;
+        let tap = taps
+            .iter()
+            .find(|tap| tap.metadata.uid.as_deref() == Some(uid))
+            .ok_or(NO_TAP)?;
+        let tap = Tap {
+            namespace: self.namespace.as_str().into(),
+            name: tap.name_any().into(),
+            uid: uid.into(),
+        };
+        Ok(SensorIdentity { tap, node })
+    }
+}

@@ -1,0 +1,47 @@
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+
+/// Why a batch is not stored. Its sensor sends it again.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    #[error("a valid bearer token for the audience trawl-worker is required")]
+    Unauthenticated,
+    #[error("{0}")]
+    Forbidden(&'static str),
+    #[error("the batch must have at most 1 MiB, and arrive within 10 s")]
+    Body,
+    #[error("{0}")]
+    Unavailable(&'static str),
+}
+
+impl Refusal {
+    /// Every value of [`Self::label`].
+    pub(crate) const LABELS: [&str; 4] = ["unauthenticated", "forbidden", "invalid", "unavailable"];
+
+    pub(crate) fn label(&self) -> &'static str {
+        match self {
+            Self::Unauthenticated => "unauthenticated",
+            Self::Forbidden(_) => "forbidden",
+            Self::Body => "invalid",
+            Self::Unavailable(_) => "unavailable",
+        }
+    }
+
+    /// Logs the cause, which is not for the caller.
+    pub(crate) fn unavailable(what: &'static str, error: impl std::fmt::Display) -> Self {
+        tracing::warn!(%error, "{what}");
+        Self::Unavailable(what)
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        let status = match self {
+            Self::Unauthenticated => StatusCode::UNAUTHORIZED,
+            Self::Forbidden(_) => StatusCode::FORBIDDEN,
+            Self::Body => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        (status, self.to_string()).into_response()
+    }
+}
