@@ -788,7 +788,7 @@ spec:
                             pattern: ^sha256:[a-f0-9]{64}$
                             type: string
                           feedDrops:
-                            description: "Packets lost since then between captured and the analyzer. Absent: not measured."
+                            description: "Packets lost since the sensor started between captured and the analyzer. Absent: not measured."
                             format: int64
                             minimum: 0
                             type: integer
@@ -796,7 +796,7 @@ spec:
                             description: Whether the analyzer runs and produces records.
                             type: boolean
                           kernelDrops:
-                            description: "Packets lost since then because the analyzer was too slow, by its own statistics. Absent: not measured."
+                            description: "Packets lost since the sensor started because the analyzer was too slow, by its own statistics. Absent: not measured."
                             format: int64
                             minimum: 0
                             type: integer
@@ -816,7 +816,7 @@ spec:
                             minimum: 0
                             type: integer
                           packetsMissed:
-                            description: "Packets that arrived on the tap since then while the analyzer was starting or down, estimated to a few seconds of traffic for each start. Absent: not measured."
+                            description: "Packets that arrived on the tap since the sensor started while the analyzer was starting or down, estimated to a few seconds of traffic for each start. Absent: not measured."
                             format: int64
                             minimum: 0
                             type: integer

@@ -1,4 +1,4 @@
-# A mirror port on one sensor node, watched by both analyzers.
+# A mirror port on one sensor node, watched by both analyzers. With a rule set like ET Open, give Suricata 2Gi.
 apiVersion: trawl.cloud/v1alpha1
 kind: NetworkTap
 metadata:

@@ -16,6 +16,8 @@ use crate::{ContentError, archive, overlay, tree};
 pub const CURRENT: &str = "current";
 /// The subdirectory that it checks.
 pub const STAGED: &str = "staged";
+/// When refused content is checked again: the cause need not have been the content.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// Time to fetch one layer.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -27,8 +29,8 @@ pub trait Analyzer {
     /// Adds the generated configuration to merged content.
     fn configure(&self, directory: &Path) -> Result<(), ContentError>;
 
-    /// Checks the directory [`STAGED`].
-    fn check(&self) -> impl Future<Output = Result<(), CheckError>>;
+    /// Checks the directory [`STAGED`], and says why it cannot be used.
+    fn check(&self) -> impl Future<Output = Result<(), String>>;
 
     /// Runs `suricata-update`, and stores its rules.
     fn update(
@@ -39,14 +41,14 @@ pub trait Analyzer {
 }
 
 #[derive(Debug)]
-pub enum CheckError {
+enum ApplyError {
     /// The content is wrong.
     Refused(String),
-    /// The check did not come to a result.
+    /// It cannot be written now.
     Unavailable(String),
 }
 
-impl From<io::Error> for CheckError {
+impl From<io::Error> for ApplyError {
     fn from(error: io::Error) -> Self {
         Self::Unavailable(format!("cannot write content: {error}"))
     }
@@ -87,6 +89,7 @@ pub struct Content<A> {
     upstream_fetched: Option<Instant>,
     /// The reasons of the last refresh, by fingerprint: a check can take minutes.
     refused: HashMap<String, String>,
+    refused_since: Option<Instant>,
 }
 
 impl<A: Analyzer> Content<A> {
@@ -110,6 +113,7 @@ impl<A: Analyzer> Content<A> {
             overlay: last_good.overlay.clone(),
             upstream_fetched: None,
             refused: HashMap::new(),
+            refused_since: None,
             analyzer,
             sources,
             store,
@@ -142,6 +146,17 @@ impl<A: Analyzer> Content<A> {
         Ok(())
     }
 
+    /// Has a new image or configuration check the last good layers, so that it need not wait for a source.
+    pub async fn recheck(&mut self) {
+        let Applied {
+            upstream, overlay, ..
+        } = self.last_good.clone();
+        if !self.is_laid_out && (upstream.is_some() || overlay.is_some()) {
+            // The next refresh reports a failure.
+            let _ = self.apply(upstream, overlay, &HashMap::new()).await;
+        }
+    }
+
     /// Fetches what is due, and makes the best content current that the analyzer accepts.
     pub async fn refresh(&mut self, now: Instant) -> Refresh {
         let mut refresh = Refresh::default();
@@ -159,13 +174,16 @@ impl<A: Analyzer> Content<A> {
             refresh.problems.push(format!("upstream: {error}"));
         }
         refresh.should_retry = !refresh.problems.is_empty();
+        if now - *self.refused_since.get_or_insert(now) >= RECHECK_INTERVAL {
+            (self.refused, self.refused_since) = (HashMap::new(), None);
+        }
         let known = std::mem::take(&mut self.refused);
         for (upstream, overlay) in self.candidates() {
             match self.apply(upstream, overlay, &known).await {
                 Ok(()) => break,
-                Err(CheckError::Refused(problem)) if refresh.problems.contains(&problem) => {}
-                Err(CheckError::Refused(problem)) => refresh.problems.push(problem),
-                Err(CheckError::Unavailable(problem)) => {
+                Err(ApplyError::Refused(problem)) if refresh.problems.contains(&problem) => {}
+                Err(ApplyError::Refused(problem)) => refresh.problems.push(problem),
+                Err(ApplyError::Unavailable(problem)) => {
                     refresh.problems.insert(0, problem);
                     refresh.should_retry = true;
                     break;
@@ -194,20 +212,20 @@ impl<A: Analyzer> Content<A> {
         upstream: Option<StoredLayer>,
         overlay: Option<StoredLayer>,
         known: &HashMap<String, String>,
-    ) -> Result<(), CheckError> {
+    ) -> Result<(), ApplyError> {
         let fingerprint = self.stage(&upstream, &overlay).map_err(|error| match error {
             ContentError::Io(error) => error.into(),
-            other => CheckError::Refused(other.to_string()),
+            other => ApplyError::Refused(other.to_string()),
         })?;
         if self
             .current()
             .is_none_or(|current| current.fingerprint != fingerprint)
         {
             let checked = match known.get(&fingerprint).or(self.refused.get(&fingerprint)) {
-                Some(problem) => Err(CheckError::Refused(problem.clone())),
-                None => self.analyzer.check().await,
+                Some(problem) => Err(ApplyError::Refused(problem.clone())),
+                None => self.analyzer.check().await.map_err(ApplyError::Refused),
             };
-            if let Err(CheckError::Refused(problem)) = &checked {
+            if let Err(ApplyError::Refused(problem)) = &checked {
                 self.refused.insert(fingerprint.clone(), problem.clone());
             }
             checked?;
@@ -276,7 +294,11 @@ impl<A: Analyzer> Content<A> {
                 Upstream::Archive(archive) => {
                     archive::fetch(archive, settings.ca_pem.as_deref(), layer).await
                 }
-                Upstream::SuricataUpdate { arguments } => self.analyzer.update(arguments, layer).await,
+                Upstream::SuricataUpdate { arguments } => {
+                    // Its arguments can name files of the overlay.
+                    self.stage(&None, &self.overlay)?;
+                    self.analyzer.update(arguments, layer).await
+                }
             };
             self.upstream = Some(self.fetch_layer(source_name(upstream), fetch).await?);
             self.upstream_fetched = Some(now);

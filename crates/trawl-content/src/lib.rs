@@ -14,6 +14,6 @@ mod overlay;
 mod store;
 pub mod tree;
 
-pub use content::{Analyzer, CURRENT, CheckError, Content, Refresh, STAGED, Sources};
+pub use content::{Analyzer, CURRENT, Content, Refresh, STAGED, Sources};
 pub use error::ContentError;
 pub use store::{Applied, StoredLayer};

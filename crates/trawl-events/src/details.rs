@@ -118,6 +118,7 @@ object! {
         server_name: Text,
         established: bool,
         resumed: bool,
+        /// Only when the content loads `policy/protocols/ssl/validate-certs`.
         validation_status: Text,
         /// Fingerprints of the server's chain. TLS 1.3 hides it.
         certificate_fingerprints: TextList,
@@ -152,6 +153,7 @@ object! {
         total_bytes: u64,
         md5: Text<32>,
         sha1: Text<40>,
+        /// Only when a script of the content has Zeek compute it.
         sha256: Text<64>,
     }
 }

@@ -10,7 +10,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-pub use decide::decide;
+pub use decide::{decide, departed_nodes};
 pub use facts::{
     CompetingTap, NodeMatch, PodFact, Problem, ProblemKind, SensorNote, TapDecision, TapFacts,
     WorkloadAction, WorkloadFact, is_fresh,

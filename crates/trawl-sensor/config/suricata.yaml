@@ -56,8 +56,17 @@ stream:
   checksum-validation: no
   # Connections that began before Suricata did are inspected too.
   midstream: true
+  # So are those of which only one direction is mirrored.
+  async-oneside: true
   reassembly:
     depth: 1mb
+    # Otherwise one urgent byte hides a pattern.
+    urgent: {policy: oob, oob-limit-policy: drop}
+# As in the configuration that Suricata ships; the built-in limits are far lower.
+flow:
+  memcap: 128mb
+defrag:
+  memcap: 32mb
 vlan:
   # Many switches tag only one direction of what they mirror.
   use-for-tracking: false

@@ -35,7 +35,7 @@ pub struct AnalyzerReport {
 }
 
 impl AnalyzerReport {
-    /// Of an analyzer that is starting.
+    /// Creates the report of an analyzer that is starting.
     pub fn new(analyzer: Analyzer) -> Self {
         let mut status = AnalyzerStatus::unknown(match analyzer {
             Analyzer::Suricata => AnalyzerName::Suricata,
@@ -70,7 +70,7 @@ pub async fn run(
         report.send_modify(|report| {
             report.fail(format!(
                 "no image is configured; set analyzers.{name}.image in trawl.yaml"
-            ))
+            ));
         });
         stop.cancelled().await;
         return Ok(());

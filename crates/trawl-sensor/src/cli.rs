@@ -41,6 +41,11 @@ enum Command {
         /// Where the analyzer writes its logs.
         log_directory: PathBuf,
     },
+    /// Fails when the supervisor of this container does not answer.
+    Probe {
+        /// As for `supervise`.
+        log_directory: PathBuf,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -90,6 +95,13 @@ pub fn main(cli: Cli) -> anyhow::Result<()> {
         Command::Init(pod) => crate::init::prepare(&pod.spec()?, &Volumes(pod.volumes)),
         Command::Run(args) => runtime.block_on(run(args)),
         Command::Supervise { log_directory } => runtime.block_on(supervise(&log_directory)),
+        Command::Probe { log_directory } => {
+            let supervisor = trawl_supervisor::Client::new(log_directory.join(volumes::SUPERVISOR_SOCKET));
+            runtime
+                .block_on(supervisor.status())
+                .map(drop)
+                .context("the supervisor")
+        }
     };
     // A thread can be blocked on standard output.
     runtime.shutdown_background();
@@ -128,6 +140,6 @@ async fn supervise(log_directory: &Path) -> anyhow::Result<()> {
     rustix::process::umask(Mode::RWXO);
     let mut signals = ShutdownSignals::new()?;
     let socket = log_directory.join(volumes::SUPERVISOR_SOCKET);
-    let served = trawl_supervisor::serve(&socket, signals.recv()).await;
+    let served = trawl_supervisor::serve(&socket, Path::new("/tmp/trawl"), signals.recv()).await;
     served.with_context(|| format!("cannot listen on {}", socket.display()))
 }

@@ -29,7 +29,7 @@ pub struct Heartbeat {
     states: States,
     metrics: SensorMetrics,
     /// The entry of the sensor before this one.
-    earlier: Option<TargetStatus>,
+    previous: Option<TargetStatus>,
     started: Instant,
     /// How far the node's clock is ahead, if it is wrong.
     clock_skew: Option<SignedDuration>,
@@ -43,7 +43,7 @@ impl Heartbeat {
             reporter,
             states,
             metrics,
-            earlier: None,
+            previous: None,
             started: Instant::now(),
             clock_skew: None,
             written_note: None,
@@ -51,16 +51,16 @@ impl Heartbeat {
         }
     }
 
-    /// Sends the earlier entry of this node to `resume`, then reports until `stop`, and once more.
+    /// Sends the previous entry of this node to `resume`, then reports until `stop`, and once more.
     pub async fn run(mut self, resume: oneshot::Sender<Option<TargetStatus>>, stop: &CancellationToken) {
         let reports = async {
-            self.earlier = loop {
+            self.previous = loop {
                 match request("read the NetworkTap", self.reporter.reported_target()).await {
-                    Some(earlier) => break earlier,
+                    Some(previous) => break previous,
                     None => sleep(Duration::from_secs(1)).await,
                 }
             };
-            let _ = resume.send(self.earlier.clone());
+            let _ = resume.send(self.previous.clone());
             loop {
                 self.report().await;
                 sleep(CHECK_INTERVAL).await;
@@ -103,9 +103,9 @@ impl Heartbeat {
         let now = Timestamp::now() - self.clock_skew.unwrap_or_default();
         let mut target = self.reporter.target(interface, now);
         target.rejected_records = self
-            .earlier
+            .previous
             .as_ref()
-            .map_or(0, |earlier| earlier.rejected_records);
+            .map_or(0, |previous| previous.rejected_records);
         for report in &self.states.analyzers {
             let report = report.borrow();
             target.rejected_records = target
@@ -132,9 +132,9 @@ impl Heartbeat {
                 .analyzers
                 .iter()
                 .any(|a| a.state == Some(AnalyzerState::Starting));
-            return !is_starting || self.earlier.is_some() || self.started.elapsed() >= START_GRACE;
+            return !is_starting || self.previous.is_some() || self.started.elapsed() >= START_GRACE;
         };
-        let essence = |a: &AnalyzerStatus| {
+        let significant_fields = |a: &AnalyzerStatus| {
             (
                 a.healthy,
                 a.state,
@@ -145,7 +145,7 @@ impl Heartbeat {
         let pairs = || written.analyzers.iter().zip(&target.analyzers);
         at.elapsed() >= HEARTBEAT_INTERVAL
             || (written.packets_observed > 0) != (target.packets_observed > 0)
-            || pairs().any(|(old, new)| essence(old) != essence(new))
+            || pairs().any(|(old, new)| significant_fields(old) != significant_fields(new))
             || at.elapsed() >= REASON_INTERVAL && pairs().any(|(old, new)| old.reason != new.reason)
     }
 }

@@ -33,7 +33,7 @@ pub struct Interface<'a> {
     published: watch::Sender<InterfaceState>,
     state: InterfaceState,
     /// The entry of this node in the status, once the API server has answered.
-    earlier: oneshot::Receiver<Option<TargetStatus>>,
+    previous: oneshot::Receiver<Option<TargetStatus>>,
     totals: RunningTotals,
     /// captured keeps the interface attached while this connection is open.
     connection: Option<Attachment>,
@@ -43,13 +43,13 @@ impl<'a> Interface<'a> {
     pub fn new(
         sensor: &'a Sensor,
         published: watch::Sender<InterfaceState>,
-        earlier: oneshot::Receiver<Option<TargetStatus>>,
+        previous: oneshot::Receiver<Option<TargetStatus>>,
     ) -> Self {
         Self {
             sensor,
             published,
             state: InterfaceState::default(),
-            earlier,
+            previous,
             totals: RunningTotals::default(),
             connection: None,
         }
@@ -111,8 +111,8 @@ impl<'a> Interface<'a> {
         let Some(own) = daemon.attachments.into_iter().find(|a| a.tap.uid == spec.tap.uid) else {
             return Ok(Health::detached());
         };
-        if let Ok(earlier) = self.earlier.try_recv() {
-            self.totals = RunningTotals::resume(earlier.as_ref());
+        if let Ok(previous) = self.previous.try_recv() {
+            self.totals = RunningTotals::resume(previous.as_ref());
             self.state.is_resumed = true;
         }
         let epoch = CounterEpoch {

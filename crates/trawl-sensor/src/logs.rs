@@ -6,6 +6,7 @@ mod statistics;
 mod tests;
 mod volume;
 
+use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ use volume::LogVolume;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What the logs have said so far.
+/// The progress of a [`LogReader`].
 #[derive(Clone, Debug, Default)]
 pub struct LogState {
     pub records: Counters,
@@ -42,6 +43,8 @@ pub struct LogState {
     pub volume_usage: Option<f64>,
     /// Whether Suricata still writes to a renamed file.
     pub needs_reopen: bool,
+    /// Files that are no logs, when the volume is half full.
+    pub to_remove: Vec<OsString>,
     /// Why logs cannot be read or removed.
     pub problem: Option<String>,
 }
@@ -159,9 +162,11 @@ impl<W: Write> LogReader<W> {
         }
         self.tailer.release()?;
         state.needs_reopen = self.volume.rotate()?;
-        if usage > 0.5 {
-            self.volume.remove_other_files()?;
-        }
+        state.to_remove = if usage > 0.5 {
+            self.volume.other_files()?
+        } else {
+            Vec::new()
+        };
         Ok(())
     }
 }

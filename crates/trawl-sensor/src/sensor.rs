@@ -73,25 +73,26 @@ impl Sensor {
             self.node.clone(),
             self.pod.clone(),
         );
-        let (send_earlier, earlier) = oneshot::channel();
+        let (send_previous, previous) = oneshot::channel();
 
         let [stopping, analyzers_stopped, detached] = [(); 3].map(|()| CancellationToken::new());
         let analyzers = self.spec.analyzers.iter().zip(reports);
         let analyzers = analyzers
             .map(|(spec, report)| analyzer::run(&self, spec, &states, alerts.clone(), report, &stopping));
         let analyzers: Vec<_> = analyzers.collect();
-        let (queue, worker, drained) = (alerts.clone(), self.volumes.worker(), analyzers_stopped.clone());
+        let (queue, worker, stop_pushing) =
+            (alerts.clone(), self.volumes.worker(), analyzers_stopped.clone());
         tokio::try_join!(
             then_cancel(stop, &stopping),
             async { then_cancel(try_join_all(analyzers), &analyzers_stopped).await? },
-            on_thread(async move || queue.push_to_worker(&worker, &drained).await),
+            on_thread(async move || queue.push_to_worker(&worker, &stop_pushing).await),
             then_cancel(
-                Interface::new(&self, interface, earlier).run(&analyzers_stopped),
+                Interface::new(&self, interface, previous).run(&analyzers_stopped),
                 &detached
             ),
             async {
                 Heartbeat::new(reporter, states.clone(), metrics)
-                    .run(send_earlier, &detached)
+                    .run(send_previous, &detached)
                     .await;
                 Ok(())
             },

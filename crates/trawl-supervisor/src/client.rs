@@ -1,5 +1,6 @@
 //! The sensor's end. It trusts no reply: the analyzer parses hostile traffic, and can take the supervisor's place.
 
+use std::ffi::OsString;
 use std::io;
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
@@ -70,6 +71,13 @@ impl Client {
     /// Terminates the analyzer and waits for its exit.
     pub async fn terminate(&self) -> Result<(), ClientError> {
         self.request(Request::Terminate, REPLY_TIMEOUT)
+            .await
+            .map(|((), _)| ())
+    }
+
+    /// Deletes files and directories of the log volume.
+    pub async fn remove(&self, names: Vec<OsString>) -> Result<(), ClientError> {
+        self.request(Request::Remove { names }, REPLY_TIMEOUT)
             .await
             .map(|((), _)| ())
     }

@@ -1,5 +1,6 @@
 //! One request and one reply on each connection, as a line of JSON each.
 
+use std::ffi::OsString;
 use std::{fmt, io};
 
 use serde::de::DeserializeOwned;
@@ -17,6 +18,8 @@ pub enum Request {
     Start { command: Vec<String>, label: String },
     /// Returns when the analyzer has exited.
     Terminate,
+    /// Deletes entries of the directory of the socket, whose subdirectories only the analyzer's user can change.
+    Remove { names: Vec<OsString> },
     /// Runs a command in an empty directory. Returns its [`ProcessStatus`] and the length of the file `collect` there,
     /// whose bytes follow.
     Run {

@@ -17,19 +17,23 @@ type Connection = BufReader<UnixStream>;
 
 struct Supervisor {
     directory: PathBuf,
+    scratch: PathBuf,
     analyzer: Mutex<Option<Process>>,
 }
 
-/// Serves on `socket` until `stop` resolves, then terminates the analyzer.
+/// Serves on `socket` until `stop` resolves, then terminates the analyzer. Commands are run below `scratch`.
 ///
 /// # Errors
 /// The socket cannot be bound.
-pub async fn serve(socket: &Path, stop: impl Future<Output = ()>) -> io::Result<()> {
-    // That of the container before; otherwise binding reports what is wrong.
-    let _ = std::fs::remove_file(socket);
+pub async fn serve(socket: &Path, scratch: &Path, stop: impl Future<Output = ()>) -> io::Result<()> {
+    // Removes what a killed container has left.
+    remove(socket);
+    remove(scratch);
+    std::fs::create_dir_all(scratch)?;
     let listener = UnixListener::bind(socket)?;
     let supervisor = Arc::new(Supervisor {
         directory: socket.with_file_name(""),
+        scratch: scratch.into(),
         analyzer: Mutex::default(),
     });
     tokio::pin!(stop);
@@ -65,8 +69,22 @@ impl Supervisor {
                 terminate(&mut *self.analyzer.lock().await).await;
                 reply(&mut connection, Ok(())).await
             }
-            Request::Run { command, collect } => run(&mut connection, &command, collect).await,
+            Request::Remove { names } => {
+                names.iter().for_each(|name| remove(&self.directory.join(name)));
+                reply(&mut connection, Ok(())).await
+            }
+            Request::Run { command, collect } => run(&mut connection, &self.scratch, &command, collect).await,
         }
+    }
+}
+
+/// Deletes a file or a tree, as far as that is possible.
+fn remove(path: &Path) {
+    if std::fs::remove_file(path)
+        .or_else(|_| std::fs::remove_dir_all(path))
+        .is_ok()
+    {
+        eprintln!("trawl-sensor: deleted {}", path.display());
     }
 }
 
@@ -80,9 +98,14 @@ async fn terminate(analyzer: &mut Option<Process>) {
     }
 }
 
-async fn run(connection: &mut Connection, command: &[String], collect: Option<String>) -> io::Result<()> {
-    let directory =
-        tempfile::tempdir().map_err(|error| format!("cannot create a temporary directory: {error}"));
+async fn run(
+    connection: &mut Connection,
+    scratch: &Path,
+    command: &[String],
+    collect: Option<String>,
+) -> io::Result<()> {
+    let directory = tempfile::tempdir_in(scratch)
+        .map_err(|error| format!("cannot create a temporary directory: {error}"));
     let started = directory.and_then(|directory| {
         Ok((
             Process::spawn(command, directory.path(), String::new())?,

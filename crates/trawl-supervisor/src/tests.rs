@@ -8,7 +8,9 @@ async fn supervisor() -> (tempfile::TempDir, Client) {
     let directory = tempfile::tempdir().unwrap();
     let socket = directory.path().join("socket");
     let client = Client::new(socket.clone());
-    tokio::spawn(async move { serve(&socket, std::future::pending()).await });
+    tokio::spawn(
+        async move { serve(&socket, &socket.with_file_name("scratch"), std::future::pending()).await },
+    );
     while client.status().await.is_err() {
         tokio::task::yield_now().await;
     }

@@ -5,7 +5,8 @@ use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 
-use rustix::fs::{FallocateFlags, Mode, OFlags};
+use rustix::fs::{FallocateFlags, Mode, OFlags, SeekFrom};
+use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
 /// Longest line, without its newline.
@@ -77,6 +78,14 @@ impl LogFile {
 
     /// Reads as many lines as fit into `buffer`, which holds a longest line and its newline. Returns whether more may follow.
     pub fn read(&mut self, buffer: &mut [u8], mut on_line: impl FnMut(Line<'_>)) -> io::Result<bool> {
+        if self.cursor.in_oversized_line {
+            // A sparse file can be longer than could ever be read.
+            let data = rustix::fs::seek(&self.file, SeekFrom::Data(self.cursor.offset));
+            self.cursor.offset = data.unwrap_or(self.cursor.offset);
+            if data == Err(Errno::NXIO) && !self.was_truncated()? {
+                return Ok(false);
+            }
+        }
         let length = self.file.read_at(buffer, self.cursor.offset)?;
         // Checked after the read: a truncation between a check and the read would go unnoticed.
         if self.was_truncated()? {

@@ -142,6 +142,15 @@ fn lines_that_were_read_take_no_disk_space() {
 }
 
 #[test]
+fn hole_of_a_sparse_file_is_skipped() {
+    let mut f = Fixture::new();
+    File::create(f.path("a")).unwrap().set_len(1 << 40).unwrap();
+    assert_eq!(f.read(), ["Oversized"]);
+    f.append("a", "\nnext\n");
+    assert_eq!(f.read(), ["next"]);
+}
+
+#[test]
 fn links_and_pipes_are_reported_and_not_read() {
     let mut f = Fixture::new();
     std::os::unix::fs::symlink("/etc/passwd", f.path("a")).unwrap();

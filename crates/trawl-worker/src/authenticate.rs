@@ -1,6 +1,7 @@
 //! Finds the sensor that a token belongs to, by TokenReview.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec, UserInfo};
@@ -36,8 +37,19 @@ pub struct Authenticator {
     client: Client,
     namespace: String,
     reviews: Semaphore,
+    /// Each peer waits for one review at a time, so that none can keep the others waiting.
+    waiting: Mutex<HashSet<IpAddr>>,
     /// By the hash of the token.
     cache: Mutex<HashMap<[u8; 32], (Instant, SensorIdentity)>>,
+}
+
+/// Removes a peer from the waiting ones, also when its request is cancelled.
+struct Waiting<'a>(&'a Mutex<HashSet<IpAddr>>, IpAddr);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.lock().remove(&self.1);
+    }
 }
 
 impl Authenticator {
@@ -47,11 +59,12 @@ impl Authenticator {
             client,
             namespace,
             reviews: Semaphore::new(MAX_REVIEWS),
+            waiting: Mutex::default(),
             cache: Mutex::default(),
         }
     }
 
-    pub(crate) async fn authenticate(&self, token: &str) -> Result<SensorIdentity, Refusal> {
+    pub(crate) async fn authenticate(&self, peer: IpAddr, token: &str) -> Result<SensorIdentity, Refusal> {
         if !(1..=MAX_TOKEN_BYTES).contains(&token.len()) {
             return Err(Refusal::Unauthenticated);
         }
@@ -64,6 +77,12 @@ impl Authenticator {
         {
             return Ok(sensor.clone());
         }
+        if !self.waiting.lock().insert(peer) {
+            return Err(Refusal::Unavailable(
+                "another token from this address is being reviewed",
+            ));
+        }
+        let _waiting = Waiting(&self.waiting, peer);
         let review = async {
             let _permit = self.reviews.acquire().await;
             self.identify(self.review(token).await?).await

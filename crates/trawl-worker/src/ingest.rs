@@ -1,9 +1,10 @@
 //! The endpoint for alerts: authenticates, checks, stores, acknowledges.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{Request, State};
+use axum::extract::{ConnectInfo, Request, State};
 use axum::http::header::AUTHORIZATION;
 use axum::routing::post;
 use axum::{Json, Router};
@@ -68,9 +69,10 @@ pub fn router(authenticator: Authenticator, spool: Spool, metrics: &Metrics) -> 
 
 async fn receive(
     State(ingest): State<Arc<Ingest>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
     request: Request,
 ) -> Result<Json<Acknowledgement>, Refusal> {
-    let result = ingest.accept(request).await;
+    let result = ingest.accept(peer, request).await;
     ingest
         .batches
         .add(result.as_ref().map_or_else(Refusal::label, |_| "acknowledged"), 1);
@@ -78,7 +80,7 @@ async fn receive(
 }
 
 impl Ingest {
-    async fn accept(&self, request: Request) -> Result<Acknowledgement, Refusal> {
+    async fn accept(&self, peer: SocketAddr, request: Request) -> Result<Acknowledgement, Refusal> {
         let (head, body) = request.into_parts();
         let token = head
             .headers
@@ -86,7 +88,7 @@ impl Ingest {
             .and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
         let sender = self
             .authenticator
-            .authenticate(token.ok_or(Refusal::Unauthenticated)?)
+            .authenticate(peer.ip(), token.ok_or(Refusal::Unauthenticated)?)
             .await?;
         let _permit = self.permits.acquire().await;
         let body = tokio::time::timeout(BODY_TIMEOUT, axum::body::to_bytes(body, MAX_BATCH_BYTES)).await;

@@ -56,6 +56,9 @@ async fn main() -> anyhow::Result<()> {
     let router = ingest::router(Authenticator::new(client, namespace), spool, &metrics);
     health::start(flags.health_listen, Readiness::waiting_for(&[]), metrics).await?;
     let server = tls::server(listener, certificate, Duration::from_secs(8), tasks.shutdown());
-    tasks.spawn("alerts", server.serve(router.into_make_service()));
+    tasks.spawn(
+        "alerts",
+        server.serve(router.into_make_service_with_connect_info::<SocketAddr>()),
+    );
     Ok(tasks.run(Duration::from_secs(10)).await?)
 }

@@ -1,5 +1,6 @@
 //! Which content is current.
 
+use trawl_config::analyzers::Upstream;
 use trawl_content::CURRENT;
 use trawl_fixtures::oci;
 
@@ -44,7 +45,6 @@ async fn last_good_upstream_stays_with_its_time_until_the_source_recovers() {
     f.expect(&mut content, "a=1 b=site", "").await;
     let good = content.current().cloned();
     for (damage, problem) in [
-        ("printf huge >upstream/a", "out of memory"),
         ("printf broken >upstream/a", "broken"),
         ("ln -sf /etc/passwd upstream/a", "is a link"),
         ("rm upstream/*", "no file"),
@@ -69,7 +69,29 @@ async fn new_pod_restores_the_last_good_content_unless_it_is_damaged() {
         (f.listing(CURRENT).as_str(), f.open().current(), f.checks.get()),
         ("a=1 b=site", Some(&good), 1)
     );
+    f.shell("rm -r config");
+    f.open().recheck().await;
+    assert_eq!((f.open().current(), f.checks.get()), (Some(&good), 2));
     f.shell("rm -r config; truncate -s 0 state/*/a");
     f.open().restore().unwrap();
     assert_eq!(f.open().current(), None);
+}
+
+#[tokio::test]
+async fn first_suricata_update_sees_the_files_of_the_overlay() {
+    let mut f = with_overlay(&[("disable", "1")]);
+    f.sources.upstream = Some(Upstream::SuricataUpdate {
+        arguments: Vec::new(),
+    });
+    f.expect(&mut f.open(), "disable=1 updated=disable=1", "").await;
+}
+
+#[tokio::test]
+async fn refused_content_is_checked_again_after_an_hour() {
+    let f = with_overlay(&[("c", "broken")]);
+    let mut content = f.open();
+    for _ in 0..70 {
+        f.expect(&mut content, "a=1 b=1", "broken").await;
+    }
+    assert_eq!(f.checks.get(), 3);
 }

@@ -1,12 +1,13 @@
 use std::cell::Cell;
 use std::fs;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use trawl_config::analyzers::{ContentSettings, Upstream};
 use trawl_content::layer::LayerWriter;
-use trawl_content::{Analyzer, CURRENT, CheckError, Content, ContentError, STAGED, Sources, tree};
+use trawl_content::{Analyzer, CURRENT, Content, ContentError, STAGED, Sources, tree};
 
 /// Directories, and an analyzer that refuses files with the text `broken`.
 pub struct Fixture {
@@ -25,17 +26,19 @@ impl Analyzer for &Fixture {
         Ok(())
     }
 
-    async fn check(&self) -> Result<(), CheckError> {
+    async fn check(&self) -> Result<(), String> {
         self.checks.update(|checks| checks + 1);
         match self.listing(STAGED) {
-            files if files.contains("broken") => Err(CheckError::Refused("a file is broken".into())),
-            files if files.contains("huge") => Err(CheckError::Unavailable("out of memory".into())),
+            files if files.contains("broken") => Err("a file is broken".into()),
             _ => Ok(()),
         }
     }
 
-    async fn update(&self, _: &[String], _: &mut LayerWriter) -> Result<(), ContentError> {
-        unreachable!("tested in a cluster")
+    async fn update(&self, _: &[String], layer: &mut LayerWriter) -> Result<(), ContentError> {
+        let staged = self.listing(STAGED);
+        Ok(layer
+            .create(Path::new("updated"), staged.len() as u64)?
+            .write_all(staged.as_bytes())?)
     }
 }
 
@@ -52,6 +55,7 @@ impl Fixture {
             overlay: None,
             settings: ContentSettings {
                 max_mib: 1,
+                refresh_seconds: 60,
                 layout: Some(path("layout")),
                 ..Default::default()
             },
@@ -116,9 +120,9 @@ impl Fixture {
             .join(" ")
     }
 
-    /// Refreshes a day later, and checks the current files and words of the problem.
+    /// Refreshes a minute later, and checks the current files and words of the problem.
     pub async fn expect(&self, content: &mut Content<&Self>, files: &str, problem: &str) {
-        self.now.update(|now| now + Duration::from_secs(86_400));
+        self.now.update(|now| now + Duration::from_secs(60));
         let problems = content.refresh(self.now.get()).await.problems.join("; ");
         assert!(
             problems.contains(problem) && problems.is_empty() == problem.is_empty(),

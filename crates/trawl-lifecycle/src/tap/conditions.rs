@@ -44,7 +44,8 @@ pub(super) fn workload(f: &TapFacts<'_>, targets: &[String]) -> ObservedConditio
         .or_else(|| node_not_ready(f))
         .or_else(|| sensor_problem(f, targets, interface))
         .or_else(|| pod_not_running(f, targets))
-        .or_else(|| pods_not_ready(f, targets));
+        .or_else(|| pods_not_ready(f, targets))
+        .or_else(|| pods_outdated(f, targets));
     match obstacle {
         Some((reason, message)) => ObservedCondition::new(
             ConditionType::WorkloadReady,
@@ -109,6 +110,16 @@ fn pods_not_ready(f: &TapFacts<'_>, targets: &[String]) -> Option<(Reason, Strin
         .collect();
     let message = format!("waiting for the sensor on {}", waiting.join(", "));
     (!waiting.is_empty()).then_some((Reason::WorkloadProgressing, message))
+}
+
+fn pods_outdated(f: &TapFacts<'_>, targets: &[String]) -> Option<(Reason, String)> {
+    let node = targets
+        .iter()
+        .find(|node| f.pods.get(*node).is_some_and(|pod| pod.outdated))?;
+    Some((
+        Reason::WorkloadProgressing,
+        format!("the pod on {node} still runs with the previous spec"),
+    ))
 }
 
 /// The condition of ready sensors: in which mode each one captures.

@@ -1,5 +1,6 @@
 //! The decision: whether the tap can be placed, and what its sensors report.
 
+use k8s_openapi::jiff::SignedDuration;
 use trawl_api::conditions::{ConditionStatus, ObservedCondition, Reason};
 use trawl_api::{TapPhase, TargetStatus};
 
@@ -7,6 +8,9 @@ use super::conditions::{accepted, packets, targets_resolved, workload};
 use super::facts::{TapDecision, TapFacts, WorkloadAction, WorkloadFact, is_fresh};
 use super::status::{count, status};
 use super::{analyzers, placement};
+
+/// How long a new tap waits for the first reports of further nodes.
+const START_GRACE: SignedDuration = SignedDuration::from_secs(120);
 
 /// What to write and do about a NetworkTap.
 pub fn decide(f: &TapFacts<'_>) -> TapDecision {
@@ -39,12 +43,16 @@ pub fn decide(f: &TapFacts<'_>) -> TapDecision {
         c.status == ConditionStatus::False && c.reason != Reason::WorkloadProgressing
     };
     let health = [&resolved, &workload, &analyzers];
+    // A node that never reports must not keep the tap Pending, and so the other nodes from capturing.
+    let is_starting = matches!(f.status.phase, None | Some(TapPhase::Pending))
+        && f.now.duration_since(f.claim.created_at) < START_GRACE
+        && current.len() == reports.len()
+        && !health.iter().any(is_fault);
     let (phase, action) = if f.workload == WorkloadFact::Foreign {
         (TapPhase::Error, WorkloadAction::Leave)
     } else if health.iter().all(holds) {
         (TapPhase::Active, WorkloadAction::Apply)
-    } else if reports.is_empty() || current.len() == reports.len() && !health.iter().any(is_fault) {
-        // A node that will never report must not keep the others Pending, and so from capturing.
+    } else if reports.is_empty() || is_starting {
         (TapPhase::Pending, WorkloadAction::Apply)
     } else {
         (TapPhase::Degraded, WorkloadAction::Apply)
@@ -60,4 +68,17 @@ pub fn decide(f: &TapFacts<'_>) -> TapDecision {
         workload: action,
         requeue: Some(f.timing.tap_requeue),
     }
+}
+
+/// Nodes whose entries in `targets[]` are to be removed: they are no longer selected, and their sensors have stopped.
+pub fn departed_nodes(f: &TapFacts<'_>) -> Vec<String> {
+    let stale = f
+        .status
+        .targets
+        .iter()
+        .filter(|t| !is_fresh(t, f.now, f.timing.heartbeat_stale));
+    stale
+        .map(|t| t.node_name.clone())
+        .filter(|name| f.nodes.iter().all(|node| node.name != *name))
+        .collect()
 }

@@ -65,8 +65,10 @@ pub enum WorkloadFact {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodFact {
     pub name: String,
-    /// Whether it was made for this generation of the tap, and its sensor is ready.
+    /// Whether its sensor is ready.
     pub ready: bool,
+    /// Whether it was made for an earlier generation of the tap.
+    pub outdated: bool,
     /// Why its sensor is not running, if known.
     pub waiting_reason: Option<String>,
     /// Why containers of analyzers are not running, by their names.

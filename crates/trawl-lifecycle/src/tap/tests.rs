@@ -78,6 +78,7 @@ fn pod(name: &str, ready: bool) -> PodFact {
     PodFact {
         name: name.into(),
         ready,
+        outdated: false,
         waiting_reason: None,
         waiting_analyzers: Default::default(),
     }

@@ -1,13 +1,15 @@
 //! Applies a decision about one NetworkTap.
 
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
+use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Resource;
 use kube::api::DeleteParams;
+use serde_json::json;
 use trawl_api::conditions::{ConditionType, Reason};
-use trawl_api::names::OPERATOR_FIELD_MANAGER;
+use trawl_api::names::{OPERATOR_FIELD_MANAGER, sensor_field_manager};
 use trawl_api::{NetworkTap, NetworkTapStatus, TapPhase, TapType};
 use trawl_config::pods::tap_objects_name;
-use trawl_kube::apply::{apply_status, is_not_found};
+use trawl_kube::apply::{apply, apply_status, is_not_found};
 use trawl_kube::status::is_unchanged;
 use trawl_lifecycle::tap::WorkloadFact;
 
@@ -106,6 +108,26 @@ pub(super) async fn remove_workload(
         Err(error) if !is_not_found(&error) => Err(error).step("delete the workload"),
         _ => Ok(()),
     }
+}
+
+/// Removes what the sensor of a node has written, by applying nothing in its name.
+pub(super) async fn remove_reports(ctx: &Context, observed: &ObservedTap, node: &str) -> Result<(), Error> {
+    let (manager, name) = (sensor_field_manager(node), tap_objects_name(&observed.uid));
+    if observed.notes.is_some() {
+        let empty = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}});
+        apply(&ctx.api::<ConfigMap>(), &manager, &name, &empty)
+            .await
+            .step("remove the note of a node")?;
+    }
+    let removed = apply_status(
+        &ctx.api::<NetworkTap>(),
+        &manager,
+        &observed.name,
+        Some(&observed.uid),
+        &json!({}),
+    )
+    .await;
+    removed.map(drop).step("remove the report of a node")
 }
 
 /// Writes the operator's part of the status if it has changed, and reports the changes.

@@ -15,7 +15,7 @@ use super::gather::ObservedTap;
 use super::pod::{INIT, SENSOR};
 use super::workload::GENERATION_ANNOTATION;
 use crate::context::Context;
-use crate::pod::{SENSOR_KEY, is_node_ready, waiting_reason_of};
+use crate::pod::{SENSOR_KEY, waiting_reason_of};
 
 impl ObservedTap {
     /// The facts for a decision at `now`.
@@ -56,7 +56,7 @@ impl ObservedTap {
             .map(|n| NodeMatch {
                 name: n.name_any(),
                 sensor: n.labels().get(SENSOR_KEY).is_some_and(|v| v == "true"),
-                ready: is_node_ready(n),
+                ready: self.ready_nodes.contains(&n.name_any()),
             })
             .collect()
     }
@@ -126,8 +126,8 @@ impl ObservedTap {
         };
         PodFact {
             name: pod.name_any(),
-            ready: containers.any(|c| c.name == SENSOR && c.ready)
-                && generation == self.tap.metadata.generation,
+            ready: containers.any(|c| c.name == SENSOR && c.ready),
+            outdated: generation != self.tap.metadata.generation,
             waiting_reason: waiting_reason_of(pod, |name| [INIT, SENSOR].contains(&name)),
             waiting_analyzers: Analyzer::ALL.iter().filter_map(|a| waiting(a.as_str())).collect(),
         }

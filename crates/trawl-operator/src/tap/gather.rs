@@ -3,7 +3,8 @@
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod};
 use kube::ResourceExt;
-use kube::api::ListParams;
+use kube::api::{ListParams, PartialObjectMeta};
+use kube::core::Selector;
 use trawl_api::names::TAP_UID_LABEL;
 use trawl_api::{NetworkTap, NetworkTapStatus, TapType};
 use trawl_config::pods::tap_objects_name;
@@ -12,6 +13,7 @@ use trawl_lifecycle::tap::WorkloadFact;
 use crate::context::Context;
 use crate::dependents::is_owned_by;
 use crate::error::{Error, Step};
+use crate::pod::is_node_ready;
 
 /// One NetworkTap and its surroundings, as they were read.
 pub(super) struct ObservedTap {
@@ -19,7 +21,9 @@ pub(super) struct ObservedTap {
     pub name: String,
     pub uid: String,
     pub status: NetworkTapStatus,
-    pub nodes: Vec<Node>,
+    pub nodes: Vec<PartialObjectMeta<Node>>,
+    /// The names of the selected nodes that are Ready.
+    pub ready_nodes: Vec<String>,
     pub taps: Vec<NetworkTap>,
     pub workload: WorkloadFact,
     pub pods: Vec<Pod>,
@@ -40,8 +44,9 @@ pub(super) async fn gather(ctx: &Context, name: &str, uid: &str) -> Result<Optio
     let objects = tap_objects_name(uid);
     let nodes = kube::Api::<Node>::all(ctx.client.clone());
     let (configs, pods) = (ctx.api::<ConfigMap>(), ctx.api::<Pod>());
-    let (nodes, taps, pods, notes, workload) = futures::join!(
-        nodes.list(&everything),
+    let (nodes, ready_nodes, taps, pods, notes, workload) = futures::join!(
+        nodes.list_metadata(&everything),
+        ready_nodes(&nodes, &tap),
         api.list(&everything),
         pods.list(&selected),
         configs.get_opt(&objects),
@@ -52,6 +57,7 @@ pub(super) async fn gather(ctx: &Context, name: &str, uid: &str) -> Result<Optio
         uid: uid.into(),
         status: tap.status.clone().unwrap_or_default(),
         nodes: nodes.step("list nodes")?.items,
+        ready_nodes: ready_nodes?,
         taps: taps.step("list taps")?.items,
         pods: pods.step("list the tap's pods")?.items,
         notes: notes
@@ -60,6 +66,23 @@ pub(super) async fn gather(ctx: &Context, name: &str, uid: &str) -> Result<Optio
         workload: workload?,
         tap,
     }))
+}
+
+/// The status of a node is large, so only the selected nodes are read in full. An invalid selector matches none.
+async fn ready_nodes(nodes: &kube::Api<Node>, tap: &NetworkTap) -> Result<Vec<String>, Error> {
+    let source = tap.spec.source().filter(|_| tap.spec.validate().is_empty());
+    let Some(Ok(selector)) = source.map(|source| Selector::try_from(source.node_selector.clone())) else {
+        return Ok(Vec::new());
+    };
+    let selected = nodes
+        .list(&ListParams::default().labels_from(&selector))
+        .await
+        .step("list the selected nodes")?;
+    Ok(selected
+        .iter()
+        .filter(|node| is_node_ready(node))
+        .map(ResourceExt::name_any)
+        .collect())
 }
 
 async fn workload(ctx: &Context, tap: &NetworkTap, uid: &str) -> Result<WorkloadFact, Error> {

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use k8s_openapi::api::core::v1::{
-    Capabilities, ConfigMapProjection, Container, ContainerPort, EmptyDirVolumeSource, HTTPGetAction,
-    HostPathVolumeSource, PodSpec, Probe, ProjectedVolumeSource, SecretVolumeSource, SecurityContext,
-    ServiceAccountTokenProjection, Volume, VolumeMount, VolumeProjection,
+    Capabilities, ConfigMapProjection, Container, ContainerPort, EmptyDirVolumeSource, ExecAction,
+    HTTPGetAction, HostPathVolumeSource, PodSpec, Probe, ProjectedVolumeSource, SecretVolumeSource,
+    SecurityContext, ServiceAccountTokenProjection, Volume, VolumeMount, VolumeProjection,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -24,16 +24,16 @@ pub const INIT: &str = "content";
 const PROGRAMS: &str = "programs";
 const HEALTH_PORT: i32 = 8081;
 /// For checks of content and for `suricata-update`.
-const TMP_MIB: u32 = 1024;
+const TMP_MIB: u32 = 512;
 
 /// Volumes, and where the sensor mounts them.
 #[derive(Clone, Default)]
-struct Mounted {
+struct PodVolumes {
     volumes: Vec<Volume>,
     mounts: Vec<VolumeMount>,
 }
 
-impl Mounted {
+impl PodVolumes {
     fn add(&mut self, volume: Volume, path: impl AsRef<Path>, read_only: bool) {
         let mount = pod::mount(&volume.name, &path.as_ref().to_string_lossy(), read_only);
         // Both analyzers can have the same upstream directory.
@@ -75,9 +75,11 @@ pub fn spec(
         .filter(|(spec, _)| spec.settings.image.is_some())
     {
         containers.push(analyzer(spec, requested, &paths));
-        mounted
-            .volumes
-            .push(empty_dir(&format!("{}-tmp", spec.name), None, Some(TMP_MIB)));
+        mounted.volumes.push(empty_dir(
+            &format!("{}-tmp", spec.name),
+            Some("Memory"),
+            Some(TMP_MIB),
+        ));
     }
     Ok(PodSpec {
         service_account_name: Some(tap_objects_name(&spec.tap.uid)),
@@ -94,8 +96,8 @@ pub fn spec(
 }
 
 /// What the init container prepares. The sensor bounds what it writes to disk: a size limit there would evict the pod.
-fn prepared_volumes(config: &Installation, spec: &SensorSpec, paths: &Volumes) -> Mounted {
-    let mut mounted = Mounted::default();
+fn prepared_volumes(config: &Installation, spec: &SensorSpec, paths: &Volumes) -> PodVolumes {
+    let mut mounted = PodVolumes::default();
     let state = config
         .sensor
         .state_directory
@@ -124,7 +126,7 @@ fn prepared_volumes(config: &Installation, spec: &SensorSpec, paths: &Volumes) -
 }
 
 /// What no other container mounts.
-fn add_sensor_volumes(mounted: &mut Mounted, config: &Installation, spec: &SensorSpec, paths: &Volumes) {
+fn add_sensor_volumes(mounted: &mut PodVolumes, config: &Installation, spec: &SensorSpec, paths: &Volumes) {
     mounted.add(
         pod::host_directory("socket", &config.captured.socket_dir),
         pod::SOCKET_DIR,
@@ -166,7 +168,7 @@ fn add_sensor_volumes(mounted: &mut Mounted, config: &Installation, spec: &Senso
     }
 }
 
-fn container(config: &Installation, name: &str, args: &[&str], mounted: &Mounted) -> Container {
+fn container(config: &Installation, name: &str, args: &[&str], mounted: &PodVolumes) -> Container {
     let sensor = &config.sensor;
     let [request, limit] = [sensor.memory_request_mib, sensor.memory_limit_mib].map(|mib| format!("{mib}Mi"));
     Container {
@@ -185,7 +187,7 @@ fn container(config: &Installation, name: &str, args: &[&str], mounted: &Mounted
     }
 }
 
-fn sensor(config: &Installation, spec: &str, mounted: &Mounted) -> Container {
+fn sensor(config: &Installation, spec: &str, mounted: &PodVolumes) -> Container {
     let probe = |path: &str, period, failures| Probe {
         http_get: Some(HTTPGetAction {
             path: Some(path.into()),
@@ -225,12 +227,25 @@ fn sensor(config: &Installation, spec: &str, mounted: &Mounted) -> Container {
 
 fn analyzer(spec: &AnalyzerSpec, requested: &AnalyzerConfig, paths: &Volumes) -> Container {
     let AnalyzerSpec { name, settings, .. } = spec;
+    let supervisor = |subcommand: &str| {
+        let mut command = trawl_supervisor::install::command(&paths.programs());
+        command.extend([subcommand, &settings.log_directory].map(pod::argument));
+        Some(command)
+    };
     Container {
         name: name.to_string(),
         image: settings.image.clone(),
         image_pull_policy: Some("IfNotPresent".into()),
-        command: Some(trawl_supervisor::install::command(&paths.programs())),
-        args: Some(vec!["supervise".into(), pod::argument(&settings.log_directory)]),
+        command: supervisor("supervise"),
+        liveness_probe: Some(Probe {
+            exec: Some(ExecAction {
+                command: supervisor("probe"),
+            }),
+            period_seconds: Some(20),
+            timeout_seconds: Some(15),
+            termination_grace_period_seconds: Some(10),
+            ..Probe::default()
+        }),
         resources: requested.resources.clone(),
         volume_mounts: Some(vec![
             pod::mount(PROGRAMS, &paths.programs().to_string_lossy(), true),
@@ -244,6 +259,8 @@ fn analyzer(spec: &AnalyzerSpec, requested: &AnalyzerConfig, paths: &Volumes) ->
                 ..pod::mount(&format!("{name}-logs"), &settings.log_directory, false)
             },
             pod::mount(&format!("{name}-tmp"), "/tmp", false),
+            // Otherwise all containers of a pod share it.
+            pod::mount(&format!("{name}-tmp"), "/dev/shm", false),
         ]),
         // Kubernetes sets no ambient capabilities, so any other user would lose NET_RAW when its program starts.
         security_context: Some(SecurityContext {
@@ -271,7 +288,7 @@ fn empty_dir(name: &str, medium: Option<&str>, limit_mib: Option<u32>) -> Volume
     }
 }
 
-/// Created when it is missing, so that the sensor starts and reports what is wrong.
+/// Created when it is missing, so that a container starts and reports what is wrong.
 fn node_directory(name: &str, path: &str) -> Volume {
     let source = HostPathVolumeSource {
         path: path.into(),

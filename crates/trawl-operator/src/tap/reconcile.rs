@@ -5,10 +5,10 @@ use std::sync::Arc;
 use kube::ResourceExt;
 use kube::runtime::controller::Action;
 use trawl_api::NetworkTap;
-use trawl_lifecycle::tap::{WorkloadAction, decide};
+use trawl_lifecycle::tap::{WorkloadAction, decide, departed_nodes};
 
 use super::applied::AppliedGenerations;
-use super::apply::{apply_workload, remove_workload, write_status};
+use super::apply::{apply_workload, remove_reports, remove_workload, write_status};
 use super::gather::gather;
 use crate::context::Context;
 use crate::error::Error;
@@ -27,7 +27,8 @@ pub async fn reconcile(
         applied.forget(&uid);
         return Ok(Action::await_change());
     };
-    let decision = decide(&observed.facts(&ctx, (ctx.now)()));
+    let facts = observed.facts(&ctx, (ctx.now)());
+    let decision = decide(&facts);
     let result = match decision.workload {
         WorkloadAction::Apply => apply_workload(&ctx, &observed, &applied).await,
         WorkloadAction::Remove => remove_workload(&ctx, &observed, &applied).await,
@@ -38,6 +39,9 @@ pub async fn reconcile(
         write_status(&ctx, &observed, status).await?;
     }
     result?;
+    for node in departed_nodes(&facts) {
+        remove_reports(&ctx, &observed, &node).await?;
+    }
     Ok(decision
         .requeue
         .map_or_else(Action::await_change, Action::requeue))

@@ -94,3 +94,28 @@ async fn younger_tap_takes_over_when_the_older_is_deleted() {
         .await;
     cluster.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stale_report_is_removed_when_its_node_is_no_longer_selected() {
+    let cluster = TestCluster::new().await;
+    let tap = cluster.make_tap("mirror").await;
+    cluster
+        .sensor_reports(&tap, 1, Timestamp::now() - Duration::from_secs(100))
+        .await;
+    cluster
+        .tap_until("mirror", "Degraded", |s| {
+            s.phase == Some(TapPhase::Degraded) && s.targets.len() == 1
+        })
+        .await;
+    let elsewhere =
+        json!({"spec": {"mirrorInterface": {"nodeSelector": {"matchLabels": {"rack": "other"}}}}});
+    cluster
+        .taps()
+        .patch("mirror", &Default::default(), &kube::api::Patch::Merge(elsewhere))
+        .await
+        .unwrap();
+    cluster
+        .tap_until("mirror", "no targets", |s| s.targets.is_empty())
+        .await;
+    cluster.end().await;
+}

@@ -17,7 +17,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Debug, Default)]
 pub struct ContentState {
-    /// Of the program that checks the content.
+    /// Version of the program that checks the content.
     pub version: Option<String>,
     /// What the configuration directory holds.
     pub current: Option<Applied>,
@@ -63,6 +63,7 @@ pub async fn run(
             problem,
         })
     };
+    content.recheck().await;
     publish(&content, None);
     let (interval, mut backoff) = (
         Duration::from_secs(sensor.content.refresh_seconds.into()),

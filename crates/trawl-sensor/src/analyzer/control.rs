@@ -22,7 +22,7 @@ use crate::report::counter;
 use crate::sensor::{Sensor, States};
 
 const TICK: Duration = Duration::from_millis(250);
-/// Of `reason` in the status.
+/// Longest `reason` in the status.
 const MAX_REASON_BYTES: usize = 256;
 
 pub struct Control<'a> {
@@ -93,7 +93,7 @@ impl<'a> Control<'a> {
                 label,
                 ..
             })) => Process::Running {
-                is_current: label == self.label(&content, &feed),
+                is_current: label == process_label(&content, &feed),
             },
             Ok(Some(ProcessStatus {
                 state: ProcessState::Stopped,
@@ -117,15 +117,11 @@ impl<'a> Control<'a> {
         }
     }
 
-    /// Names all that the analyzer cannot change while it runs. Suricata finds a new feed itself; Zeek never does.
-    fn label(&self, content: &ContentState, feed: &FeedState) -> String {
-        match (self.program.spec.name, feed) {
-            (Analyzer::Zeek, FeedState::Open(since)) => format!("{} {since}", content.startup_files),
-            _ => content.startup_files.clone(),
-        }
-    }
-
     async fn apply(&mut self, action: Action, facts: &Facts) {
+        if !facts.logs.to_remove.is_empty() {
+            // Tried again for as long as the reader finds them.
+            let _ = self.program.supervisor.remove(facts.logs.to_remove.clone()).await;
+        }
         match action {
             Action::Wait => {}
             Action::Terminate => {
@@ -135,7 +131,11 @@ impl<'a> Control<'a> {
             }
             Action::Start => {
                 (self.command, self.loaded) = (None, facts.content.current.clone());
-                if let Err(error) = self.program.start(self.label(&facts.content, &facts.feed)).await {
+                if let Err(error) = self
+                    .program
+                    .start(process_label(&facts.content, &facts.feed))
+                    .await
+                {
                     self.monitor
                         .record_failure(format!("could not be started: {error}"), facts.now);
                 }
@@ -214,4 +214,10 @@ impl<'a> Control<'a> {
         report.restarts = self.monitor.restarts();
         report.log_volume_usage = facts.logs.volume_usage;
     }
+}
+
+/// Names all that an analyzer cannot change while it runs. Zeek never finds a new feed. Suricata 7.0 and 8.0 do, and count its
+/// packets, but go on at their position in the old ring, and so inspect them late or never.
+fn process_label(content: &ContentState, feed: &FeedState) -> String {
+    format!("{} {feed:?}", content.startup_files)
 }

@@ -120,13 +120,13 @@ impl Monitor {
                 (self.started, self.ready) = (None, None);
                 Action::Terminate
             }
-            Process::Running { is_current: true } => self.watch(f),
+            Process::Running { is_current: true } => self.check_liveness(f),
         };
         self.losses.observe(f, action == Action::Maintain);
         action
     }
 
-    fn watch(&mut self, f: &Facts) -> Action {
+    fn check_liveness(&mut self, f: &Facts) -> Action {
         let started = *self.started.get_or_insert(f.now);
         let reported = f.logs.statistics_at.filter(|at| *at > started);
         let limit = match (reported, self.analyzer) {
@@ -141,7 +141,7 @@ impl Monitor {
         {
             return self.record_failure(format!("wrote no statistics for {} s", limit.as_secs()), f.now);
         }
-        if self.losses.is_deaf(f) {
+        if self.losses.is_stalled(f) {
             return self.record_failure("received none of the packets of its feed".into(), f.now);
         }
         let Some(reported) = reported else {

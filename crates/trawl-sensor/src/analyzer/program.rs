@@ -1,12 +1,13 @@
 //! Runs the program of an analyzer, through the supervisor in its container.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use std::{fs, io};
 
 use trawl_config::pods::{Analyzer, AnalyzerSpec};
 use trawl_config::volumes::{SUPERVISOR_SOCKET, Volumes};
 use trawl_content::layer::LayerWriter;
-use trawl_content::{CURRENT, CheckError, ContentError, STAGED, tree};
+use trawl_content::{CURRENT, ContentError, STAGED, tree};
 use trawl_supervisor::{Client, ClientError, Exit, Output, ProcessState, ProcessStatus};
 
 use super::{suricata, zeek};
@@ -90,7 +91,13 @@ impl Program {
     /// With paths as they are in the content.
     fn error(&self, output: &Output) -> Option<String> {
         let rule = output.errors.iter().find_map(|line| suricata::invalid_rule(line));
-        let mut error = rule.or_else(|| output.errors.last().cloned())?;
+        // Both end with a summary that names no cause.
+        let is_cause = |line: &&String| {
+            !["errors occurred while", "Loading signatures failed"]
+                .iter()
+                .any(|s| line.contains(s))
+        };
+        let mut error = rule.or_else(|| output.errors.iter().rfind(is_cause).cloned())?;
         for directory in [STAGED, CURRENT] {
             error = error.replace(&format!("{}/", self.mounted(directory)), "");
         }
@@ -135,23 +142,35 @@ impl trawl_content::Analyzer for Program {
         Ok(())
     }
 
-    async fn check(&self) -> Result<(), CheckError> {
+    async fn check(&self) -> Result<(), String> {
         let arguments = match self.spec.name {
             Analyzer::Suricata => suricata::check_arguments(&self.mounted(STAGED)),
             Analyzer::Zeek => zeek::check_arguments(&self.mounted(STAGED)),
         };
-        let checked = self.supervisor.run(self.command(arguments), None).await;
-        let (status, _) =
-            checked.map_err(|error| CheckError::Unavailable(format!("cannot check new content: {error}")))?;
-        let exit = format!("the check of new content {}", self.describe_exit(&status));
-        match status.state {
-            SUCCESS => Ok(()),
-            ProcessState::Exited(Exit::Signal(9 | 15)) => Err(CheckError::Unavailable(exit)),
-            _ => Err(CheckError::Refused(format!(
-                "{}; correct the file",
-                self.error(&status.output).unwrap_or(exit)
-            ))),
+        // A check that exceeds the memory limit can take the running analyzer with it, so it is repeated only once.
+        for _ in 0..2 {
+            while self.supervisor.status().await.is_err() {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+            let Ok((status, _)) = self.supervisor.run(self.command(arguments.clone()), None).await else {
+                continue;
+            };
+            match (status.state, self.error(&status.output)) {
+                (SUCCESS, _) => return Ok(()),
+                (ProcessState::Exited(Exit::Signal(9 | 15)), _) => {}
+                (_, Some(error)) => return Err(format!("{error}; correct the file")),
+                (_, None) => {
+                    return Err(format!(
+                        "the check of new content {}",
+                        self.describe_exit(&status)
+                    ));
+                }
+            }
         }
+        Err(
+            "the check of new content was killed or timed out; raise the analyzer's memory or CPU limit"
+                .into(),
+        )
     }
 
     async fn update(&self, arguments: &[String], layer: &mut LayerWriter) -> Result<(), ContentError> {

@@ -14,6 +14,8 @@ use super::program::loadable;
 const CONFIGURATION: &str = include_str!("../../config/suricata.yaml");
 const YAML_HEADER: &str = "%YAML 1.1\n---\n";
 const RULE_FILES: &str = "rule-files.yaml";
+/// Suricata warns of each key of `reference` that it does not know. Observations do not use them.
+const REFERENCE_KEYS: &str = "arachnids bid bugtraq cve mcafee md5 nessus secunia url";
 const COMMAND_SOCKET: &str = ".suricata.sock";
 /// Reloading a large rule set on a fraction of a CPU takes minutes.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(900);
@@ -41,7 +43,13 @@ pub fn configuration(files: &[String], threads: u32) -> Result<Vec<(&'static str
         (RULE_FILES, format!("{YAML_HEADER}rule-files: {rules}\n")),
         ("site.yaml", format!("{YAML_HEADER}{{}}\n")),
         ("classification.config", categories.collect()),
-        ("reference.config", "config reference: url https://\n".into()),
+        (
+            "reference.config",
+            REFERENCE_KEYS
+                .split(' ')
+                .map(|key| format!("config reference: {key} https://\n"))
+                .collect(),
+        ),
         ("threshold.config", String::new()),
     ])
 }

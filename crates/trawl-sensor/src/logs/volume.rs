@@ -1,5 +1,6 @@
 //! The files in the log volume of an analyzer.
 
+use std::ffi::OsString;
 use std::fs::{self, DirEntry};
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -95,22 +96,20 @@ impl LogVolume {
         Ok(rotated.exists() && !current.exists())
     }
 
-    /// Deletes what takes space and is no log, such as extracted files and core dumps.
-    pub fn remove_other_files(&self) -> io::Result<()> {
-        for entry in fs::read_dir(&self.directory)? {
-            let entry = entry?;
-            let Ok(metadata) = entry.metadata() else { continue };
+    /// Some of what takes space and is no log, such as extracted files and core dumps.
+    pub fn other_files(&self) -> io::Result<Vec<OsString>> {
+        let is_other = |entry: &DirEntry| {
             // Zeek finds the logs of an earlier run by these.
-            let is_shadow = entry.file_name().to_string_lossy().starts_with(".shadow.");
-            if metadata.is_dir() {
-                fs::remove_dir_all(entry.path())?;
-            } else if metadata.blocks() > 0 && !is_shadow && !self.is_log(&entry) {
-                fs::remove_file(entry.path())?;
-            } else {
-                continue;
-            }
-            tracing::warn!(analyzer = %self.analyzer, file = ?entry.file_name(), "deleted a file that is no log: the log volume is half full");
-        }
-        Ok(())
+            let is_shadow = entry.file_name().to_string_lossy().contains(".shadow.");
+            entry
+                .metadata()
+                .is_ok_and(|file| file.is_dir() || file.blocks() > 0 && !is_shadow && !self.is_log(entry))
+        };
+        Ok(fs::read_dir(&self.directory)?
+            .flatten()
+            .filter(is_other)
+            .take(256)
+            .map(|entry| entry.file_name())
+            .collect())
     }
 }

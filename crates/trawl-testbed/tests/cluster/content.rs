@@ -34,7 +34,7 @@ async fn overlay_adds_rules_and_changes_the_configuration() -> Result<()> {
     ];
     let digest = oci::add_files(&on_node("overlays")?, &files);
     let tap = TestTap::create(&cluster, "site", |spec| {
-        spec["analyzers"]["suricata"]["customContent"] = overlay(&digest)
+        spec["analyzers"]["suricata"]["customContent"] = overlay(&digest);
     })
     .await?;
     let suricata = &tap.wait_active().await?.targets[0].analyzers[0];
@@ -80,7 +80,7 @@ async fn bad_overlay_is_named_and_upstream_keeps_alerting() -> Result<()> {
         .enumerate()
         .map(async |(n, (analyzer, digest, words))| {
             let tap = TestTap::create(cluster, &format!("bad{n}"), |spec| {
-                spec["analyzers"][analyzer]["customContent"] = overlay(digest)
+                spec["analyzers"][analyzer]["customContent"] = overlay(digest);
             })
             .await?;
             let status = json!(tap.wait_condition(Degraded, "ContentStale", words).await?).to_string();

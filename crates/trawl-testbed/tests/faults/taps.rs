@@ -44,7 +44,7 @@ async fn run_steps(
             .map(|program| tap.pid(*program))
             .collect::<Result<Vec<_>>>()
     };
-    let (before, _traffic) = (pids()?, background_traffic(&tap)?);
+    let (before, traffic) = (pids()?, background_traffic(&tap)?);
     tap.send(0..ALERTS, ALERT_PORT).await?;
     tap.wait_stored(ALERTS as usize).await?;
     let job = start_capture(&tap).await?;
@@ -57,13 +57,6 @@ async fn run_steps(
         Ok(())
     };
     let alerts_meanwhile = inject::with_fault(installation, &tap, row.fault, shown).await?;
-
-    tap.wait_active().await?;
-    tap.send(0..ALERTS, ALERT_PORT).await?;
-    tap.send(0..1, 7002).await?;
-    tap.wait_stored((2 * ALERTS + alerts_meanwhile) as usize).await?;
-    tap.wait_observations("connection", 7002, 1).await?;
-    ensure!(pids()? == before, "one of {:?} was restarted", row.unaffected);
 
     let client = &installation.cluster.client;
     let job = objects::wait_for_job(
@@ -90,6 +83,16 @@ async fn run_steps(
             "the capture has a gap"
         );
     }
+
+    // On a quiet link, no later packet can push these through a ring that is stuck.
+    drop(traffic);
+    tap.wait_active().await?;
+    tap.send(0..ALERTS, ALERT_PORT).await?;
+    tap.send(0..1, 7002).await?;
+    tap.wait_stored((2 * ALERTS + alerts_meanwhile) as usize).await?;
+    tap.wait_observations("connection", 7002, 1).await?;
+    ensure!(pids()? == before, "one of {:?} was restarted", row.unaffected);
+
     objects::delete_job(client, &job).await
 }
 

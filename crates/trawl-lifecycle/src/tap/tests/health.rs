@@ -102,3 +102,27 @@ fn waiting_analyzer_container_is_named_and_leaves_the_workload_ready() {
     );
     assert_condition(&d, WorkloadReady, "True", Reason::WorkloadReady, "");
 }
+
+#[test]
+fn silent_new_node_does_not_make_an_active_tap_pending() {
+    let mut fixture = Fixture::two_nodes();
+    fixture.status.phase = Some(TapPhase::Active);
+    fixture.status.targets.pop();
+    assert_eq!(counts(&fixture.decide()), (TapPhase::Degraded, 1, 2));
+}
+
+#[test]
+fn outdated_pod_still_reports_and_keeps_the_tap_from_active() {
+    let mut fixture = Fixture::new();
+    fixture.status.phase = Some(TapPhase::Active);
+    fixture.pods.get_mut("n1").unwrap().outdated = true;
+    let d = fixture.decide();
+    assert_eq!(counts(&d), (TapPhase::Degraded, 1, 1));
+    assert_condition(
+        &d,
+        WorkloadReady,
+        "False",
+        Reason::WorkloadProgressing,
+        "previous spec",
+    );
+}

@@ -31,7 +31,7 @@ impl Monitor {
             .or_else(|| self.logs_problem(f))
             .or_else(|| self.not_analyzing(f))
             .or_else(|| content_missing(f))
-            .or_else(|| self.losing(f).map(|reason| (Degraded, reason)));
+            .or_else(|| self.recent_loss(f).map(|reason| (Degraded, reason)));
         let healthy = problem.is_none();
         let (state, reason) = problem.or_else(|| self.warning(f)).unzip();
         Health {
@@ -91,7 +91,7 @@ impl Monitor {
         })
     }
 
-    fn losing(&self, f: &Facts) -> Option<String> {
+    fn recent_loss(&self, f: &Facts) -> Option<String> {
         if let Some(percent @ 1..) = self.losses.recent_percent() {
             let feed = f.feed_status.as_ref().and_then(|feed| feed.problem.as_deref());
             let advice = feed.unwrap_or("raise its CPU limit, or mirror less");
@@ -99,8 +99,13 @@ impl Monitor {
                 "it lost {percent} % of its packets in the last minute; {advice}"
             ));
         }
+        if let Some(percent @ 10..) = self.losses.uncounted_percent() {
+            return Some(format!(
+                "its statistics lack {percent} % of its packets; remove its BPF filter, or delete the pod if a thread hangs"
+            ));
+        }
         let (_, cause) = self
-            .about_alerts(&f.alerts.last_loss)
+            .if_suricata(&f.alerts.last_loss)
             .filter(|(at, _)| f.now - *at < RECENT)?;
         Some(format!(
             "{} alerts did not reach the worker: {cause}; check trawl-worker and the node's disk",
@@ -117,7 +122,7 @@ impl Monitor {
             ));
         }
         if let Some((_, cause)) = self
-            .about_alerts(&f.alerts.failing)
+            .if_suricata(&f.alerts.failing)
             .filter(|(since, _)| f.now - *since > MAX_DELAY)
         {
             return Some((
@@ -136,7 +141,7 @@ impl Monitor {
     }
 
     /// Only Suricata has alerts.
-    fn about_alerts<'a>(&self, problem: &'a Option<(Instant, String)>) -> Option<&'a (Instant, String)> {
+    fn if_suricata<'a>(&self, problem: &'a Option<(Instant, String)>) -> Option<&'a (Instant, String)> {
         problem.as_ref().filter(|_| self.analyzer == Analyzer::Suricata)
     }
 }

@@ -9,8 +9,11 @@ const LOSS_WINDOW: Duration = Duration::from_secs(60);
 /// captured's counters can show a packet later than the analyzer's do.
 const COUNTER_LAG: Duration = Duration::from_secs(6);
 /// So many packets must be unreceived for so long. Suricata does not count fragments that stay incomplete.
-const DEAF_PACKETS: u64 = 10;
-const DEAF_AFTER: Duration = Duration::from_secs(15);
+const STALL_PACKETS: u64 = 10;
+const STALL_AFTER: Duration = Duration::from_secs(15);
+
+/// Long enough that the lag of statistics is a small part of it.
+const UNCOUNTED_WINDOW: Duration = Duration::from_secs(600);
 
 /// The total of a counter that starts again at zero now and then.
 #[derive(Debug, Default)]
@@ -40,6 +43,8 @@ pub struct Losses {
     missed: u64,
     /// Time, packets for the analyzer, and dropped packets.
     samples: VecDeque<(Instant, u64, u64)>,
+    /// Time, fed packets and received packets, at each of the statistics of this run.
+    reports: VecDeque<(Instant, u64, u64)>,
     received_at: Option<Instant>,
     /// Packets that were fed since then, and when they had become too many.
     unreceived: u64,
@@ -63,7 +68,13 @@ impl Losses {
             self.unreceived += fed;
             self.suspected_at = self
                 .suspected_at
-                .or((self.unreceived >= DEAF_PACKETS).then_some(f.now));
+                .or((self.unreceived >= STALL_PACKETS).then_some(f.now));
+        }
+        self.reports
+            .retain(|(at, ..)| is_analyzing && f.now - *at <= UNCOUNTED_WINDOW);
+        let is_new = |at: &Instant| self.reports.back().is_none_or(|(last, ..)| at > last);
+        if let Some(at) = f.logs.statistics_at.min(f.logs.caught_up_at).filter(is_new) {
+            self.reports.push_back((at, self.fed.sum, self.received.sum));
         }
         let with_feed_drops = |packets: u64| packets.saturating_add(self.feed_drops.sum);
         self.samples.push_back((
@@ -75,14 +86,14 @@ impl Losses {
     }
 
     /// Whether current statistics show none of the packets that were fed well before.
-    pub fn is_deaf(&self, f: &Facts) -> bool {
+    pub fn is_stalled(&self, f: &Facts) -> bool {
         let reported = f.logs.statistics_at.min(f.logs.caught_up_at);
         let is_unchanged = f.logs.statistics.packets == self.received.last;
         is_unchanged
             && self
                 .suspected_at
                 .zip(reported)
-                .is_some_and(|(since, reported)| reported - since > DEAF_AFTER)
+                .is_some_and(|(since, reported)| reported - since > STALL_AFTER)
     }
 
     /// Percentage of the packets of the last minute that were dropped in the feed or in the analyzer's socket.
@@ -91,6 +102,18 @@ impl Losses {
         (last.2 - first.2)
             .saturating_mul(100)
             .checked_div(last.1 - first.1)
+    }
+
+    /// At least this percentage of the fed packets is in no counter of the analyzer, as when one of its threads hangs.
+    pub fn uncounted_percent(&self) -> Option<u64> {
+        let (first, last) = self.reports.front().zip(self.reports.back())?;
+        // The analyzer's span begins earlier and ends later than the feed's, so that no lag looks like a loss.
+        let mut inner = self
+            .reports
+            .iter()
+            .filter(|(at, ..)| *at - first.0 > COUNTER_LAG && last.0 - *at > STALL_AFTER);
+        let fed = inner.next_back()?.1 - inner.next()?.1;
+        (fed >= 1000).then(|| fed.saturating_sub(last.2 - first.2) * 100 / fed)
     }
 
     pub fn feed_drops(&self) -> Option<u64> {

@@ -53,7 +53,7 @@ impl Fixture {
             match self.monitor.decide(&self.facts) {
                 Action::Start => {
                     (self.facts.process, self.starts) =
-                        (Process::Running { is_current: true }, self.starts + 1)
+                        (Process::Running { is_current: true }, self.starts + 1);
                 }
                 Action::Terminate => self.facts.process = Process::Absent,
                 Action::Wait | Action::Maintain => {}
@@ -182,4 +182,15 @@ fn missing_content_is_unhealthy_and_old_content_a_warning() {
     f.expect(false, ContentStale, "no rules are loaded");
     f.facts.content.is_complete = false;
     f.expect(false, ContentStale, "running with no content: not found");
+}
+
+#[test]
+fn analyzer_that_counts_only_a_part_of_its_feed_is_degraded() {
+    let three_threads_of_four = |f: &mut Facts| {
+        feed(f);
+        *f.logs.statistics.packets.as_mut().unwrap() += 75;
+    };
+    Fixture::new()
+        .run(600, three_threads_of_four)
+        .expect(false, Degraded, "statistics lack 22 %");
 }

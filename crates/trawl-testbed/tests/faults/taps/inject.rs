@@ -65,19 +65,15 @@ pub async fn with_fault(
             shown.await?;
         }
         TapFault::Signal(program, signal) => {
-            between(format!("kill -{signal} {}", tap.pid(program)?), shown, "").await?
+            between(format!("kill -{signal} {}", tap.pid(program)?), shown, "").await?;
         }
         TapFault::CrashLoop(program) => keep_killing(|| tap.pid(program), shown).await?,
-        TapFault::ContainerKilled(program) => {
-            between(
-                format!(
-                    "kill -KILL {}",
-                    node::parent(tap.pid(program)?).context("no supervisor")?
-                ),
-                shown,
-                "",
-            )
-            .await?;
+        TapFault::ContainerSignal(signal) => {
+            node::signal(
+                node::parent(tap.pid(Program::Suricata)?).context("no supervisor")?,
+                signal,
+            )?;
+            shown.await?;
         }
         TapFault::Image(image) => {
             let good = tap
@@ -96,7 +92,7 @@ pub async fn with_fault(
             let logs = tap.volume(&format!("{program:?}-logs/files").to_lowercase())?;
             // The sensor would delete the file at once. Zeek aborts at its next rotation.
             let fill = format!(
-                "kill -STOP {sensor}; ! cat /dev/zero >{}/filler; sleep 16; kill -CONT {sensor}",
+                "kill -STOP {sensor}; cd {}; mkdir -m 700 extracted; ! cat /dev/zero >extracted/file; sleep 16; kill -CONT {sensor}",
                 logs.display()
             );
             between(fill, shown, "").await?;
@@ -128,7 +124,7 @@ pub async fn with_fault(
                 shown,
                 &format!("{ip} del zeek0"),
             )
-            .await?
+            .await?;
         }
         TapFault::InterfaceRemoved => {
             between(format!("ip link del {}", tap.peer()), shown, "").await?;
@@ -161,7 +157,7 @@ pub async fn with_fault(
             return Ok(ALERTS);
         }
         TapFault::CapturedKilled => {
-            keep_killing(|| Ok(installation.processes(Component::Captured, "")?[0]), shown).await?
+            keep_killing(|| Ok(installation.processes(Component::Captured, "")?[0]), shown).await?;
         }
         TapFault::WorkerStopped => {
             let worker = installation
