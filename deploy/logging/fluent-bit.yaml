@@ -24,6 +24,7 @@ pipeline:
       match: trawl
       host: ${LOKI_HOST}
       port: ${LOKI_PORT}
-      labels: job=trawl, tap=$tap['name'], type=$observation_type
+      # A field that becomes a label is removed from the line.
+      labels: job=trawl
       retry_limit: no_limits
       storage.total_limit_size: 1G

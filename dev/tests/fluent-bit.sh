@@ -37,6 +37,6 @@ pushed() { jq -cS '.streams[].values[][1] | fromjson' "$work/pushed" | sort; }
 all_pushed() { [ "$(pushed | wc -l)" -ge "$(wc -l <"$work/observations")" ]; }
 wait_for 30 "the pushes" '' all_pushed
 succeeds "every observation arrives unchanged, and nothing else" cmp <(pushed) <(jq -cS . "$work/observations" | sort)
-check "streams are labelled by tap and type" '"job":"trawl","tap":"bench","type":"dns"' jq -cS '.streams[].stream' "$work/pushed"
+check "the stream is labelled" '"job":"trawl"' jq -cS '.streams[].stream' "$work/pushed"
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

@@ -21,7 +21,12 @@ const FEED: &str = "suricata0";
 const PATTERNS: u64 = 2000;
 /// Suricata's ring must not hide that it is too slow.
 const MIN_SECONDS: f64 = 3.0;
-const FIRST_RATE: u64 = 100_000;
+/// Rules with a regular expression, which no prefilter spares a packet; Suricata's core; and the first rate to try.
+const CASES: [(u64, usize, u64); 3] = [
+    (40, SENDING_CORE, 20_000),
+    (40, RECEIVING_CORE, 20_000),
+    (0, SENDING_CORE, 150_000),
+];
 
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Counts {
@@ -35,6 +40,7 @@ pub struct Counts {
 #[serde(rename_all = "camelCase")]
 pub struct Row {
     suricata_shares_core_with: &'static str,
+    expressions: u64,
     bytes: usize,
     rate: u64,
     direct: Counts,
@@ -45,6 +51,7 @@ struct Case<'a> {
     network: &'a BenchNetwork,
     arguments: &'a Arguments,
     core: usize,
+    expressions: u64,
     bytes: usize,
 }
 
@@ -52,20 +59,25 @@ struct Case<'a> {
 pub fn run(arguments: &Arguments) -> Outcome<Vec<Row>> {
     let (network, mut rows) = (&BenchNetwork::new(1, &arguments.directory)?, Vec::new());
     println!(
-        "| Suricata's core is shared with | bytes | kpps | analyzed directly | packets, feed to direct | alerts |\n|---|---|---|---|---|---|"
+        "| expressions | Suricata's core is shared with | bytes | kpps | analyzed directly | packets, feed to direct | alerts |\n|---|---|---|---|---|---|---|"
     );
     for &bytes in arguments.sizes.as_deref().unwrap_or(&[512]) {
-        for (core, neighbour) in [
-            (SENDING_CORE, "the generator"),
-            (RECEIVING_CORE, "captured and the kernel"),
-        ] {
+        for (expressions, core, first_rate) in CASES {
+            let neighbour = if core == SENDING_CORE {
+                "the generator"
+            } else {
+                "captured and the kernel"
+            };
             let case = Case {
                 network,
                 arguments,
                 core,
+                expressions,
                 bytes,
             };
-            let lossless = arguments.rate.map_or_else(|| case.lossless_rate(), Ok)?;
+            let lossless = arguments
+                .rate
+                .map_or_else(|| case.lossless_rate(first_rate), Ok)?;
             for rate in [lossless, 2 * lossless] {
                 let [direct, feed] = case.medians(rate)?;
                 let ratio = |count: fn(&Counts) -> u64| count(&feed) as f64 / count(&direct) as f64;
@@ -74,12 +86,13 @@ pub fn run(arguments: &Arguments) -> Outcome<Vec<Row>> {
                     direct.packets * 100 / direct.sent,
                 );
                 println!(
-                    "| {neighbour} | {bytes} | {kpps:.0} | {percent} % | {:.2} | {:.2} |",
+                    "| {expressions} | {neighbour} | {bytes} | {kpps:.0} | {percent} % | {:.2} | {:.2} |",
                     ratio(|c| c.packets),
                     ratio(|c| c.alerts)
                 );
                 rows.push(Row {
                     suricata_shares_core_with: neighbour,
+                    expressions,
                     bytes,
                     rate,
                     direct,
@@ -97,11 +110,11 @@ impl Case<'_> {
     }
 
     /// The highest rate at which Suricata alone analyzes 99.9 %, in one of two attempts.
-    fn lossless_rate(&self) -> Outcome<u64> {
+    fn lossless_rate(&self, first: u64) -> Outcome<u64> {
         let keeps_up = |rate| {
             Outcome::Ok(self.measure(rate, false)?.packets as f64 >= 0.999 * rate as f64 * self.seconds())
         };
-        let (mut lossless, mut rate) = (None, FIRST_RATE);
+        let (mut lossless, mut rate) = (None, first);
         while keeps_up(rate)? || keeps_up(rate)? {
             (lossless, rate) = (Some(rate), rate * 5 / 4);
         }
@@ -132,6 +145,11 @@ impl Case<'_> {
         network.use_napi();
         let suricata = self.start_suricata(if on_feed { FEED } else { &network.near })?;
         network.schedule_napi_threads(true)?;
+        // Interrupt moderation, as on a NIC. Otherwise the kernel's thread preempts all others for each packet.
+        let device = format!("/sys/class/net/{}", network.near);
+        network.namespace.shell(&format!(
+            "echo 2 >{device}/napi_defer_hard_irqs; echo 100000 >{device}/gro_flush_timeout"
+        ));
         let shape = Shape {
             flows: 256,
             needle_every: 1000,
@@ -175,6 +193,12 @@ impl Case<'_> {
                 sid.wrapping_mul(0x9e37_79b9_7f4a_7c15)
             )
         };
+        let expression = |n| {
+            format!(
+                "alert udp any any -> any any (pcre:\"/[a-f]{{9}}={n}/\"; sid:{};)\n",
+                PATTERNS + n
+            )
+        };
         let needle = format!("alert udp any any -> any {NEEDLE_PORT} (content:\"TRWL\"; sid:1;)\n");
         for (name, text) in [
             (
@@ -186,7 +210,14 @@ impl Case<'_> {
                 "%YAML 1.1\n---\n{default-rule-path: ., rule-files: [bench.rules]}".into(),
             ),
             ("site.yaml", "%YAML 1.1\n---\nunix-command.enabled: no".into()),
-            ("bench.rules", (2..=PATTERNS).map(rule).chain([needle]).collect()),
+            (
+                "bench.rules",
+                (2..=PATTERNS)
+                    .map(rule)
+                    .chain((1..=self.expressions).map(expression))
+                    .chain([needle])
+                    .collect(),
+            ),
             ("eve.json", String::new()),
         ] {
             fs::write(path(name), text)?;
