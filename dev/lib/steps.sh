@@ -50,9 +50,12 @@ print_usage() {
 Everything keeps running. In another shell:
   export KUBECONFIG=$KUBECONFIG
   $KUBECTL -n $NAMESPACE get networktaps,capturejobs
+  $TRAWLCTL tap describe $TAP
+  $KUBECTL -n $NAMESPACE logs --tail=-1 -l app.kubernetes.io/name=trawl-tap | grep signature
   $TRAWLCTL capture create --tap $TAP --filter 'udp port 53' --duration 10s --wait
   $TRAWLCTL capture download NAME -o dns.pcapng \\
     --token-exec '$KUBECTL -n $NAMESPACE create token demo-analyst --audience trawl-artifact-gateway'
+Suricata's rules, reloaded when they change: $DATA_DIR/rules
 The capture of this run: $S/capture.pcapng
 Stop it all with: ${TRAWL_DEV_STATE:+TRAWL_DEV_STATE=$TRAWL_DEV_STATE }dev/demo cluster --down
 

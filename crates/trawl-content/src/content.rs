@@ -160,6 +160,10 @@ impl<A: Analyzer> Content<A> {
     /// Fetches what is due, and makes the best content current that the analyzer accepts.
     pub async fn refresh(&mut self, now: Instant) -> Refresh {
         let mut refresh = Refresh::default();
+        // Layers that were deleted by hand are fetched again.
+        for layer in [&mut self.upstream, &mut self.overlay] {
+            layer.take_if(|layer| !self.store.path(layer).exists());
+        }
         if let Err(error) = self.fetch_overlay().await {
             let digest = self
                 .sources

@@ -61,7 +61,16 @@ pub async fn fetch(reference: &str, sources: &Sources, layer: &mut LayerWriter) 
         }
         _ => Repository::registry(reference, sources)?,
     };
-    let mut manifest = repository.manifest(digest).await?;
+    let mut manifest =
+        repository
+            .manifest(digest)
+            .await
+            .map_err(|error| match (&repository, &sources.settings.layout) {
+                (Repository::Registry(_), Some(_)) => {
+                    ContentError::Invalid(format!("not in content.layout, and {error}"))
+                }
+                _ => error,
+            })?;
     // Content is the same on every platform, and builders list attestations last.
     if let Some(first) = manifest.manifests.first() {
         manifest = repository.manifest(&first.digest).await?;

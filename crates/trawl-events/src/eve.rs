@@ -61,9 +61,10 @@ fn flow(record: &Fields) -> Result<Option<Flow>, Rejection> {
 fn signature(record: &Fields) -> Result<Signature, Rejection> {
     let alert: Fields = record.required("alert")?;
     let http: Option<Fields> = record.if_valid("http");
+    let rule_id = alert.required("signature_id")?;
     Ok(Signature {
-        rule_id: alert.required("signature_id")?,
-        severity: Severity::new(alert.required("severity")?).map_err(|_| Rejection::Field("severity"))?,
+        rule_id,
+        severity: Severity::new(alert.required("severity")?).map_err(|_| Rejection::Priority(rule_id))?,
         category: alert.optional("category")?.unwrap_or_default(),
         message: alert.optional("signature")?.unwrap_or_default(),
         revision: alert.optional("rev")?,

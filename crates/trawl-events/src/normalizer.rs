@@ -182,7 +182,7 @@ impl Normalizer {
             Ok(Normalized::Statistics(_)) => counters.accepted += 1,
             Ok(Normalized::Header) => {}
             Err(Rejection::Unsupported) => counters.unsupported += 1,
-            Err(Rejection::Syntax | Rejection::Field(_)) => counters.malformed += 1,
+            Err(_) => counters.malformed += 1,
         }
     }
 }

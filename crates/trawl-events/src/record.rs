@@ -43,4 +43,6 @@ pub enum Rejection {
     Syntax,
     #[error("field {0} is missing, invalid, or repeated with another value")]
     Field(&'static str),
+    #[error("rule {0} needs a priority from 1 to 4")]
+    Priority(u32),
 }

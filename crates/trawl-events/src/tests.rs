@@ -151,7 +151,7 @@ fn every_recorded_eve_line_has_its_documented_outcome() {
         Ok(("/flow/source", json!({"ip": "2001:db8::1", "port": 44321}))),
         Ok(("/flow/protocol", json!("icmp6"))),
         Ok(("/flow/vlan", json!(100))),
-        Err(Field("severity")),
+        Err(Rejection::Priority(2_019_401)),
         Ok(("/details/signature/category", json!(""))),
         Err(Field("alert")),
         Err(Syntax),

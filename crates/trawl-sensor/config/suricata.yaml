@@ -84,10 +84,10 @@ app-layer:
     enip: {enabled: yes, detection-ports: {dp: 44818, sp: 44818}}
     modbus: {enabled: yes, detection-ports: {dp: 502}}
 
-# The sensor needs eve.json, its statistics at least every 10 s, and the command socket.
+# The sensor refuses content that takes alerts or statistics out of eve.json. It sets their interval and the command socket
+# on the command line.
 stats:
   enabled: yes
-  interval: 2
 outputs:
   - eve-log:
       enabled: yes
@@ -98,8 +98,6 @@ outputs:
         - alert
         - anomaly
         - stats
-unix-command:
-  enabled: yes
 logging:
   default-log-level: notice
   outputs:

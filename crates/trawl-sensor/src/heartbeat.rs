@@ -139,6 +139,8 @@ impl Heartbeat {
                 a.healthy,
                 a.state,
                 a.rules_loaded,
+                a.packets > Some(0),
+                a.last_record_time.is_some(),
                 a.custom_content_digest.is_some(),
             )
         };

@@ -33,6 +33,8 @@ pub struct LogState {
     pub records: Counters,
     /// When the newest observation was read.
     pub last_record: Option<Timestamp>,
+    /// When a malformed record was read last, and what was wrong with it.
+    pub last_malformed: Option<(Instant, String)>,
     pub statistics: StatisticsTotals,
     /// When the newest statistics were read.
     pub statistics_at: Option<Instant>,
@@ -43,7 +45,7 @@ pub struct LogState {
     pub volume_usage: Option<f64>,
     /// Whether Suricata still writes to a renamed file.
     pub needs_reopen: bool,
-    /// Files that are no logs, when the volume is half full.
+    /// Files that are no readable logs, when the volume is half full or one of them cannot be opened.
     pub to_remove: Vec<OsString>,
     /// Why logs cannot be read or removed.
     pub problem: Option<String>,
@@ -162,7 +164,7 @@ impl<W: Write> LogReader<W> {
         }
         self.tailer.release()?;
         state.needs_reopen = self.volume.rotate()?;
-        state.to_remove = if usage > 0.5 {
+        state.to_remove = if usage > 0.5 || self.tailer.unreadable().is_some() {
             self.volume.other_files()?
         } else {
             Vec::new()
@@ -175,7 +177,7 @@ impl<W: Write> Records<W> {
     fn process(&mut self, format: &mut Format, line: Line<'_>, now: Timestamp) {
         let Line::Complete(bytes) = line else {
             self.normalizer.counters.malformed += 1;
-            return self.log_malformed(
+            return self.report_malformed(
                 if line == Line::Partial {
                     "incomplete"
                 } else {
@@ -194,12 +196,13 @@ impl<W: Write> Records<W> {
                 self.state.statistics_at = Some(Instant::now());
             }
             Ok(Normalized::Header) | Err(Rejection::Unsupported) => {}
-            Err(rejection) => self.log_malformed(&rejection.to_string(), Some(bytes)),
+            Err(rejection) => self.report_malformed(&rejection.to_string(), Some(bytes)),
         }
     }
 
     /// Logs the first few, then ever fewer.
-    fn log_malformed(&self, problem: &str, line: Option<&[u8]>) {
+    fn report_malformed(&mut self, problem: &str, line: Option<&[u8]>) {
+        self.state.last_malformed = Some((Instant::now(), problem.into()));
         let total = self.normalizer.counters.malformed;
         if total <= 16 || total.is_power_of_two() {
             let (analyzer, hash) = (

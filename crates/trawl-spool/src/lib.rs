@@ -84,6 +84,7 @@ impl Spool {
         if used_bytes > self.max_bytes {
             return Err(PushError::Full);
         }
+        fs::create_dir_all(&self.directory)?;
         let partial = self.directory.join("partial");
         let mut file = File::create(&partial)?;
         file.write_all(batch)?;
@@ -172,8 +173,8 @@ mod tests {
         spool.push(b"b").unwrap();
         assert!(matches!(spool.push(b"c"), Err(PushError::Full)));
         assert_eq!(pop(&mut spool, 1), b"a");
+        fs::remove_dir_all(&directory).unwrap();
         spool.push(b"d").unwrap();
-        fs::remove_file(spool.path(1)).unwrap();
         assert_eq!((pop(&mut spool, 9), spool.used_bytes()), (b"d".to_vec(), 0));
     }
 }

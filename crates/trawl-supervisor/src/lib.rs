@@ -13,5 +13,5 @@ mod server;
 mod tests;
 
 pub use client::{Client, ClientError, connect_untrusted};
-pub use protocol::{Exit, Output, ProcessState, ProcessStatus, receive, send};
+pub use protocol::{Exit, Output, ProcessState, ProcessStatus, STDOUT, receive, send};
 pub use server::serve;

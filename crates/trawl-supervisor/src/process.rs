@@ -1,5 +1,6 @@
 //! A child process in a process group of its own.
 
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, PipeReader, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -12,7 +13,7 @@ use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpgid};
 use tokio::time::{sleep, timeout};
 
-use crate::protocol::{Exit, Output, ProcessState, ProcessStatus};
+use crate::protocol::{Exit, Output, ProcessState, ProcessStatus, STDOUT};
 
 /// Time between SIGTERM and SIGKILL. Analyzers log their open connections in it.
 const TERMINATION_GRACE: Duration = Duration::from_secs(8);
@@ -29,15 +30,25 @@ pub struct Process {
 }
 
 impl Process {
-    pub fn spawn(command: &[String], directory: &Path, label: String) -> Result<Self, String> {
+    pub fn spawn(
+        command: &[String],
+        directory: &Path,
+        label: String,
+        keeps_stdout: bool,
+    ) -> Result<Self, String> {
         let (program, arguments) = command.split_first().ok_or("the command is empty")?;
         let spawn = || {
             let (pipe, writer) = io::pipe()?;
+            let stdout: Stdio = if keeps_stdout {
+                File::create(directory.join(STDOUT))?.into()
+            } else {
+                writer.try_clone()?.into()
+            };
             let mut command = Command::new(program);
             command.args(arguments).current_dir(directory).process_group(0);
             let child = command
                 .stdin(Stdio::null())
-                .stdout(writer.try_clone()?)
+                .stdout(stdout)
                 .stderr(writer)
                 .spawn()?;
             io::Result::Ok((Pid::from_child(&child), pipe))

@@ -7,6 +7,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
+/// The name under which the standard output of a command is collected.
+pub const STDOUT: &str = "stdout";
 const MAX_MESSAGE_BYTES: u64 = 1 << 20;
 
 /// The reply to each is a `Result<_, String>`.

@@ -11,7 +11,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::Mutex;
 
 use crate::process::Process;
-use crate::protocol::{Request, receive, send};
+use crate::protocol::{Request, STDOUT, receive, send};
 
 type Connection = BufReader<UnixStream>;
 
@@ -62,7 +62,7 @@ impl Supervisor {
             Request::Start { command, label } => {
                 let mut analyzer = self.analyzer.lock().await;
                 terminate(&mut analyzer).await;
-                let started = Process::spawn(&command, &self.directory, label);
+                let started = Process::spawn(&command, &self.directory, label, false);
                 reply(&mut connection, started.map(|process| *analyzer = Some(process))).await
             }
             Request::Terminate => {
@@ -108,7 +108,12 @@ async fn run(
         .map_err(|error| format!("cannot create a temporary directory: {error}"));
     let started = directory.and_then(|directory| {
         Ok((
-            Process::spawn(command, directory.path(), String::new())?,
+            Process::spawn(
+                command,
+                directory.path(),
+                String::new(),
+                collect.as_deref() == Some(STDOUT),
+            )?,
             directory,
         ))
     });

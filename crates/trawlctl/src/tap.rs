@@ -103,6 +103,7 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
     let node = trawl_artifact::text::clean(&target.node_name, 253);
     description
         .section(&format!("Node {node}"))
+        .optional("Pod", target.pod_ref.as_ref().map(|pod| &pod.name))
         .field("Interface", &target.interface)
         .field(
             "Reported",
@@ -146,7 +147,7 @@ fn analyzer_report(description: &mut Description, analyzer: &AnalyzerStatus, is_
         description.field("Rules loaded", not_measured(analyzer.rules_loaded));
     }
     description
-        .time("Upstream of", &analyzer.upstream_fetched_at)
+        .time("Upstream fetch", &analyzer.upstream_fetched_at)
         .optional("Overlay", analyzer.custom_content_digest.as_ref());
 }
 

@@ -132,7 +132,7 @@ async fn image_is_pulled_from_a_registry_with_credentials() {
     f.expect(
         &mut f.open(),
         "a=1 b=1",
-        "sha256:000000000000: not found in localhost",
+        "sha256:000000000000: not in content.layout, and not found in localhost",
     )
     .await;
 }

@@ -108,7 +108,11 @@ fn pods_not_ready(f: &TapFacts<'_>, targets: &[String]) -> Option<(Reason, Strin
         .filter(|n| !f.is_ready(n))
         .map(String::as_str)
         .collect();
-    let message = format!("waiting for the sensor on {}", waiting.join(", "));
+    let hint = match waiting.iter().all(|node| f.pods.contains_key(*node)) {
+        true => "",
+        false => "; if no pod appears, check the node's taints, and `kubectl get events` for FailedCreate",
+    };
+    let message = format!("waiting for the sensor on {}{hint}", waiting.join(", "));
     (!waiting.is_empty()).then_some((Reason::WorkloadProgressing, message))
 }
 
@@ -197,7 +201,7 @@ pub(super) fn packets(
     let (status, reason, message) = if reports.is_empty() {
         (Unknown, Reason::Pending, "no sensor has reported yet".to_owned())
     } else if fresh.is_empty() {
-        let message = "no sensor has reported recently".to_owned();
+        let message = "no sensor is ready and has reported recently".to_owned();
         (Unknown, Reason::ProbeUnavailable, message)
     } else if nodes.is_empty() {
         let message = "no packet has arrived for ten minutes, or since the sensor attached".to_owned();

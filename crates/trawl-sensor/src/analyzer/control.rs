@@ -46,7 +46,7 @@ impl<'a> Control<'a> {
         content: watch::Receiver<ContentState>,
         logs: watch::Receiver<LogState>,
     ) -> Self {
-        let monitor = Monitor::new(program.spec.name, Instant::now());
+        let monitor = Monitor::new(program.spec.name, program.spec.threads, Instant::now());
         Self {
             sensor,
             program,

@@ -68,6 +68,8 @@ struct Failure {
 #[derive(Debug)]
 pub struct Monitor {
     analyzer: Analyzer,
+    /// For several threads of Suricata the kernel holds fragments back, so a host could make it look stalled.
+    counts_every_packet: bool,
     created: Instant,
     /// When the running process was started or first found.
     started: Option<Instant>,
@@ -80,9 +82,10 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    pub fn new(analyzer: Analyzer, now: Instant) -> Self {
+    pub fn new(analyzer: Analyzer, threads: u32, now: Instant) -> Self {
         Self {
             analyzer,
+            counts_every_packet: analyzer == Analyzer::Zeek || threads == 1,
             created: now,
             started: None,
             ready: None,
@@ -141,7 +144,7 @@ impl Monitor {
         {
             return self.record_failure(format!("wrote no statistics for {} s", limit.as_secs()), f.now);
         }
-        if self.losses.is_stalled(f) {
+        if self.counts_every_packet && self.losses.is_stalled(f) {
             return self.record_failure("received none of the packets of its feed".into(), f.now);
         }
         let Some(reported) = reported else {

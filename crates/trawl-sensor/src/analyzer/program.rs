@@ -4,11 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use tokio::io::AsyncReadExt;
 use trawl_config::pods::{Analyzer, AnalyzerSpec};
 use trawl_config::volumes::{SUPERVISOR_SOCKET, Volumes};
 use trawl_content::layer::LayerWriter;
 use trawl_content::{CURRENT, ContentError, STAGED, tree};
-use trawl_supervisor::{Client, ClientError, Exit, Output, ProcessState, ProcessStatus};
+use trawl_supervisor::{Client, ClientError, Exit, ProcessState, ProcessStatus, STDOUT};
 
 use super::{suricata, zeek};
 
@@ -78,7 +79,14 @@ impl Program {
 
     /// How a process exited, with its error if it wrote one.
     pub fn describe_exit(&self, status: &ProcessStatus) -> String {
-        match (status.state, self.error(&status.output)) {
+        // Zeek ends a failed start with a summary that names no cause.
+        let last = status
+            .output
+            .errors
+            .iter()
+            .rfind(|line| !line.contains("errors occurred while"));
+        let error = last.and_then(|line| first_error(std::slice::from_ref(line)));
+        match (status.state, error.map(|error| self.shorten(&error))) {
             // Whatever it wrote before did not kill it.
             (ProcessState::Exited(exit @ Exit::Signal(9)), _) | (ProcessState::Exited(exit), None) => {
                 exit.to_string()
@@ -88,20 +96,25 @@ impl Program {
         }
     }
 
-    /// With paths as they are in the content.
-    fn error(&self, output: &Output) -> Option<String> {
-        let rule = output.errors.iter().find_map(|line| suricata::invalid_rule(line));
-        // Both end with a summary that names no cause.
-        let is_cause = |line: &&String| {
-            !["errors occurred while", "Loading signatures failed"]
-                .iter()
-                .any(|s| line.contains(s))
-        };
-        let mut error = rule.or_else(|| output.errors.iter().rfind(is_cause).cloned())?;
+    /// The staged configuration, as Suricata has merged it.
+    async fn staged_settings(&self) -> Option<String> {
+        let command = self.command(suricata::dump_arguments(&self.mounted(STAGED)));
+        let (status, output) = self.supervisor.run(command, Some(STDOUT)).await.ok()?;
+        let (mut output, mut settings) = (output.take(1 << 20), String::new());
+        tokio::time::timeout(Duration::from_secs(30), output.read_to_string(&mut settings))
+            .await
+            .ok()?
+            .ok()?;
+        (status.state == SUCCESS).then_some(settings)
+    }
+
+    /// Shortens the paths in an error to those of the content.
+    fn shorten(&self, error: &str) -> String {
+        let mut error = error.to_owned();
         for directory in [STAGED, CURRENT] {
             error = error.replace(&format!("{}/", self.mounted(directory)), "");
         }
-        Some(trawl_api::clean(&error.replace(" ./", " "), 200))
+        trawl_api::clean(&error.replace(" ./", " "), 200)
     }
 
     fn mounted(&self, subdirectory: &str) -> String {
@@ -155,8 +168,16 @@ impl trawl_content::Analyzer for Program {
             let Ok((status, _)) = self.supervisor.run(self.command(arguments.clone()), None).await else {
                 continue;
             };
-            match (status.state, self.error(&status.output)) {
-                (SUCCESS, _) => return Ok(()),
+            match (
+                status.state,
+                first_error(&status.output.errors).map(|error| self.shorten(&error)),
+            ) {
+                (SUCCESS, _) if self.spec.name == Analyzer::Zeek => return Ok(()),
+                (SUCCESS, _) => {
+                    if let Some(settings) = self.staged_settings().await {
+                        return suricata::check_outputs(&settings);
+                    }
+                }
                 (ProcessState::Exited(Exit::Signal(9 | 15)), _) => {}
                 (_, Some(error)) => return Err(format!("{error}; correct the file")),
                 (_, None) => {
@@ -191,6 +212,10 @@ impl trawl_content::Analyzer for Program {
             )),
         }
     }
+}
+
+fn first_error(errors: &[String]) -> Option<String> {
+    suricata::invalid_rule(errors).or_else(|| errors.first().cloned())
 }
 
 /// Refuses a file name that would mean more than a name in a configuration: a pattern, a comment, another directive.

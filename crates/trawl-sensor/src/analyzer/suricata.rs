@@ -63,6 +63,8 @@ pub fn run_arguments(config: &str, logs: &str, interface: &str) -> Vec<String> {
     let mut arguments = paths(config, logs);
     arguments.extend([
         format!("--set=unix-command.filename={logs}/{COMMAND_SOCKET}"),
+        "--set=unix-command.enabled=yes".into(),
+        "--set=stats.interval=2".into(),
         format!("--af-packet={interface}"),
     ]);
     arguments
@@ -70,6 +72,36 @@ pub fn run_arguments(config: &str, logs: &str, interface: &str) -> Vec<String> {
 
 pub fn check_arguments(config: &str) -> Vec<String> {
     [vec!["-T".into()], paths(config, ".")].concat()
+}
+
+pub fn dump_arguments(config: &str) -> Vec<String> {
+    [vec!["--dump-config".into()], paths(config, ".")].concat()
+}
+
+/// Refuses settings, as `--dump-config` prints them, with which Suricata would run and the sensor read no alerts.
+pub fn check_outputs(settings: &str) -> Result<(), String> {
+    let settings: Vec<(&str, &str)> = settings
+        .lines()
+        .filter_map(|line| line.split_once(" = "))
+        .collect();
+    let is_readable = |output: &str| {
+        let has = |key: &str, values: &[&str]| {
+            let prefix = format!("{output}.eve-log.{key}");
+            settings
+                .iter()
+                .any(|(key, value)| key.starts_with(&prefix) && values.contains(value))
+        };
+        let is_on = |key| has(key, &["yes", "true", "on", "1"]);
+        is_on("enabled")
+            && !is_on("threaded")
+            && has("filename", &["eve.json"])
+            && has("types.", &["alert"])
+            && has("types.", &["stats"])
+    };
+    match settings.iter().any(|(output, kind)| *kind == "eve-log" && is_readable(output)) {
+        true => Ok(()),
+        false => Err("outputs must keep an enabled eve-log with filename eve.json and the types alert and stats; correct site.yaml".into()),
+    }
 }
 
 /// These are arguments, so that the same files serve as staged and as current content.
@@ -112,10 +144,21 @@ pub fn update_error(output: &Output) -> String {
     format!("suricata-update: {cause}")
 }
 
-/// File and line of an error about a rule. The error quotes the rule, which is not for all who may read a status.
-pub fn invalid_rule(error: &str) -> Option<String> {
-    let (file, line) = error.rsplit_once("\" from file ")?.1.rsplit_once(" at line ")?;
-    Some(format!("invalid rule in {file}, line {line}"))
+/// File and line of the first invalid rule. Most errors quote the rule, which is not for all who may read a status.
+pub fn invalid_rule(errors: &[String]) -> Option<String> {
+    const FROM_FILE: &str = "\" from file ";
+    let at = errors.iter().position(|error| error.contains(FROM_FILE))?;
+    let (file, line) = errors[at].rsplit_once(FROM_FILE)?.1.rsplit_once(" at line ")?;
+    let cause = errors[..at].iter().find_map(|error| {
+        let start = error
+            .find("unknown rule keyword")
+            .or_else(|| error.find("Variable \""))?;
+        Some(format!(" ({})", error[start..].split('.').next()?))
+    });
+    Some(format!(
+        "invalid rule in {file}, line {line}{}",
+        cause.unwrap_or_default()
+    ))
 }
 
 /// Sends a command to the socket in `logs`, and waits until it is done.
@@ -140,7 +183,15 @@ mod tests {
     #[test]
     fn errors_quote_neither_rules_nor_urls() {
         let error = r#"E: detect: error parsing signature "alert ip secret" from file a.rules at line 3"#;
-        assert_eq!(invalid_rule(error).unwrap(), "invalid rule in a.rules, line 3");
+        assert_eq!(
+            invalid_rule(&["bad secret".into(), error.into()]).unwrap(),
+            "invalid rule in a.rules, line 3"
+        );
+        let typo = invalid_rule(&[
+            "E: detect-parse: unknown rule keyword 'contnet'.".into(),
+            error.into(),
+        ]);
+        assert!(typo.unwrap().ends_with("line 3 (unknown rule keyword 'contnet')"));
         let last_line =
             "<Error> -- Failed to fetch https://rules.example/secret/a.tar.gz: HTTP Error 403".into();
         assert_eq!(

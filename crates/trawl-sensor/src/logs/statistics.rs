@@ -2,6 +2,9 @@
 
 use trawl_events::Statistics;
 
+/// More than any link carries between two records. A forged one must not leave the totals no room to grow.
+const MAX_INCREASE: u64 = 1 << 34;
+
 /// Totals since the sensor started. `None` is "not measured".
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StatisticsTotals {
@@ -32,7 +35,7 @@ impl StatisticsTotals {
             Some(
                 total
                     .unwrap_or(0)
-                    .saturating_add(new?.saturating_sub(counted.unwrap_or(0))),
+                    .saturating_add(new?.saturating_sub(counted.unwrap_or(0)).min(MAX_INCREASE)),
             )
         };
         self.packets = sum(self.packets, new.packets, counted.packets).or(self.packets);
@@ -57,6 +60,10 @@ mod tests {
             }
             (totals.packets, totals.drops)
         };
+        assert_eq!(
+            total(false, &[(None, u64::MAX), (None, 1)]).0,
+            Some(MAX_INCREASE + 1)
+        );
         let suricata = [(Some(2), 10), (Some(4), 15), (Some(2), 20)];
         assert_eq!(total(false, &suricata), (Some(35), None));
         assert_eq!(total(true, &suricata), (Some(25), None));

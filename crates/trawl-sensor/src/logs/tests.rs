@@ -123,3 +123,19 @@ fn long_eve_file_is_renamed_and_deleted_after_the_reopen() {
     fs::write(f.log("eve.json"), "").unwrap();
     assert!(!f.read().1.needs_reopen && !f.log("eve.json.1").exists());
 }
+
+#[test]
+fn files_that_pose_as_logs_are_listed_for_removal() {
+    let f = Fixture::new(Analyzer::Zeek);
+    fs::create_dir(f.log("http.log")).unwrap();
+    for (name, length) in [
+        ("conn.log", 5000),
+        (".shadow.conn.log", 6),
+        (".shadow.large", 5000),
+    ] {
+        fs::write(f.log(name), vec![b'#'; length]).unwrap();
+    }
+    let mut names = f.read().1.to_remove;
+    names.sort();
+    assert_eq!(names, [".shadow.large", "http.log"]);
+}

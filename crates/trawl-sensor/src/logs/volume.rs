@@ -96,14 +96,15 @@ impl LogVolume {
         Ok(rotated.exists() && !current.exists())
     }
 
-    /// Some of what takes space and is no log, such as extracted files and core dumps.
+    /// Some of what is no readable log and takes space or the name of one, such as extracted files and core dumps.
     pub fn other_files(&self) -> io::Result<Vec<OsString>> {
         let is_other = |entry: &DirEntry| {
             // Zeek finds the logs of an earlier run by these.
             let is_shadow = entry.file_name().to_string_lossy().contains(".shadow.");
-            entry
-                .metadata()
-                .is_ok_and(|file| file.is_dir() || file.blocks() > 0 && !is_shadow && !self.is_log(entry))
+            entry.metadata().is_ok_and(|file| match self.is_log(entry) {
+                true => !file.is_file() || file.mode() & 0o040 == 0,
+                false => file.is_dir() || file.len() > if is_shadow { 4096 } else { 0 },
+            })
         };
         Ok(fs::read_dir(&self.directory)?
             .flatten()

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
+use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::{Value, json};
 use trawl_api::TapPhase::Degraded;
 use trawl_fixtures::oci;
@@ -52,11 +53,18 @@ async fn bad_overlay_is_named_and_upstream_keeps_alerting() -> Result<()> {
     let mut huge = oci::add_blob(&layout, b"");
     huge["size"] = json!(10_000_000_000u64);
     let rules = format!("# comment\n{RULE}alert udp any any -> any any (msg:\"secret\" sid:8;)\n");
+    let no_alerts =
+        "%YAML 1.1\n---\noutputs: [{eve-log: {enabled: yes, filename: eve.json, types: [stats]}}]";
     let cases = [
         (
             "suricata",
+            oci::add_files(&layout, &[("site.yaml", no_alerts)]),
+            "outputs must keep",
+        ),
+        (
+            "suricata",
             format!("sha256:{}", "0".repeat(64)),
-            "overlay sha256:000000000000: cannot download it",
+            "overlay sha256:000000000000: not in content.layout, and cannot download it",
         ),
         (
             "suricata",
@@ -91,7 +99,7 @@ async fn bad_overlay_is_named_and_upstream_keeps_alerting() -> Result<()> {
             tap.send(0..1, ALERT_PORT).await?;
             tap.wait_stored(1).await
         });
-    futures::future::try_join_all(runs).await.map(drop)
+    stream::iter(runs).buffer_unordered(3).try_collect().await
 }
 
 #[tokio::test]

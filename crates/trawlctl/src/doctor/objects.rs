@@ -66,6 +66,21 @@ fn check_taps(taps: &[NetworkTap], now: Timestamp) -> Check {
     if !waiting.is_empty() {
         return Check::warn(TAPS, format!("not Active: {}", names(&waiting)), advice);
     }
+    for tap in taps {
+        let mut analyzers = tap
+            .status
+            .iter()
+            .flat_map(|s| &s.targets)
+            .flat_map(|t| &t.analyzers);
+        if let Some((analyzer, reason)) = analyzers.find_map(|a| Some((a.name, a.reason.as_ref()?))) {
+            let found = format!(
+                "{analyzer} of {}: {}",
+                tap.name_any(),
+                trawl_api::clean(reason, 256)
+            );
+            return Check::warn(TAPS, found, advice);
+        }
+    }
     Check::ok(TAPS, format!("all {} are Active, with fresh reports", taps.len()))
 }
 

@@ -10,8 +10,8 @@ use crate::analyzer::feed::FeedState;
 
 /// How long a loss keeps an analyzer unhealthy, so that the status and the metrics are sure to show it.
 const RECENT: Duration = Duration::from_secs(60);
-/// How long a healthy analyzer mentions its restart.
-const RESTART_MENTIONED: Duration = Duration::from_secs(600);
+/// How long a healthy analyzer mentions a restart or a rejected record.
+const MENTIONED: Duration = Duration::from_secs(600);
 /// How long the container may take to start, the logs may be behind, and statistics may be absent.
 const MAX_DELAY: Duration = Duration::from_secs(20);
 
@@ -130,13 +130,24 @@ impl Monitor {
                 format!("its alerts wait in the spool: cannot push them to trawl-worker: {cause}"),
             ));
         }
-        let failure = self
+        if let Some(failure) = self
             .last_failure
             .as_ref()
-            .filter(|failure| f.now - failure.at < RESTART_MENTIONED)?;
+            .filter(|failure| f.now - failure.at < MENTIONED)
+        {
+            return Some((
+                Running,
+                format!("restarted in the last 10 minutes: it {}", failure.cause),
+            ));
+        }
+        let (_, problem) = f
+            .logs
+            .last_malformed
+            .as_ref()
+            .filter(|(at, _)| f.now - *at < MENTIONED)?;
         Some((
             Running,
-            format!("restarted in the last 10 minutes: it {}", failure.cause),
+            format!("a record was rejected in the last 10 minutes: {problem}"),
         ))
     }
 

@@ -8,7 +8,7 @@ use super::Facts;
 const LOSS_WINDOW: Duration = Duration::from_secs(60);
 /// captured's counters can show a packet later than the analyzer's do.
 const COUNTER_LAG: Duration = Duration::from_secs(6);
-/// So many packets must be unreceived for so long. Suricata does not count fragments that stay incomplete.
+/// So many packets must be unreceived for so long.
 const STALL_PACKETS: u64 = 10;
 const STALL_AFTER: Duration = Duration::from_secs(15);
 
@@ -60,7 +60,7 @@ impl Losses {
         self.feed_drops
             .observe(f.feed_status.as_ref().map(|feed| feed.dropped));
         if !is_analyzing {
-            self.missed += arrived + self.unreceived;
+            self.missed += arrived + if self.is_stalled(f) { self.unreceived } else { 0 };
         }
         if self.received.observe(f.logs.statistics.packets) > 0 || !is_analyzing {
             (self.received_at, self.unreceived, self.suspected_at) = (Some(f.now), 0, None);

@@ -36,7 +36,7 @@ impl Fixture {
             alerts: AlertState::default(),
         };
         let mut fixture = Self {
-            monitor: Monitor::new(Analyzer::Suricata, now),
+            monitor: Monitor::new(Analyzer::Suricata, 1, now),
             facts,
             starts: 0,
         };
@@ -193,4 +193,29 @@ fn analyzer_that_counts_only_a_part_of_its_feed_is_degraded() {
     Fixture::new()
         .run(600, three_threads_of_four)
         .expect(false, Degraded, "statistics lack 22 %");
+}
+
+#[test]
+fn rejected_record_is_mentioned_for_ten_minutes() {
+    let mut f = Fixture::new();
+    f.facts.logs.last_malformed = Some((f.facts.now, "rule 7 needs a priority".into()));
+    f.expect(true, Running, "rule 7 needs a priority");
+    f.run(600, analyze).expect(true, Running, "");
+}
+
+#[test]
+fn fragments_restart_no_suricata_with_several_threads() {
+    let mut f = Fixture::new();
+    f.monitor = Monitor::new(Analyzer::Suricata, 2, f.facts.now);
+    f.run(60, feed).expect(false, Degraded, "statistics lack 100 %");
+    assert_eq!(f.starts, 1);
+}
+
+#[test]
+fn packets_just_before_a_new_feed_are_not_missed() {
+    let mut f = Fixture::new();
+    f.run(60, report)
+        .run(1, feed)
+        .run(1, |f| f.process = Process::Running { is_current: false });
+    assert_eq!(f.monitor.losses().missed(), Some(0));
 }
