@@ -84,7 +84,10 @@ impl<'a> Control<'a> {
 
     async fn gather(&self, feed: &watch::Sender<FeedState>) -> Facts {
         let status = self.program.supervisor.status().await;
-        let (content, feed) = (self.content.borrow().clone(), feed.borrow().clone());
+        let (mut content, feed) = (self.content.borrow().clone(), feed.borrow().clone());
+        // A layer that was missing counts only when the analyzer has loaded it.
+        let layers = |content: &Applied| (content.upstream.is_some(), content.overlay.is_some());
+        content.is_complete &= self.loaded.as_ref().map(layers) == content.current.as_ref().map(layers);
         let process = match status {
             Err(error) => Process::Unknown(error.to_string()),
             Ok(None) => Process::Absent,

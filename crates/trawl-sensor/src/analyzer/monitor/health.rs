@@ -165,10 +165,10 @@ fn content_missing(f: &Facts) -> Option<Problem> {
             (_, Some(_)) => "the overlay only",
             _ => "no content",
         };
-        format!(
-            "running with {layers}: {}",
-            f.content.problem.as_deref().unwrap_or("fetching the rest")
-        )
+        match &f.content.problem {
+            Some(problem) => format!("running with {layers}: {problem}"),
+            None => "a layer of its content is still being fetched or loaded".into(),
+        }
     } else if let Some(failed @ 1..) = rules.rules_failed {
         format!("{failed} rules failed to load; see the log of its container")
     } else if rules.rules_loaded == Some(0) {
