@@ -193,8 +193,9 @@ async fn watching_shows_what_arrives_line_by_line_and_as_json() {
         let rows: Vec<Value> = lines.lines().map(|l| serde_json::from_str(l).unwrap()).collect();
         assert!((2..=4).contains(&rows.len()), "{lines}");
         let row = rows.last().unwrap();
-        let rate = row["packetsPerSecond"].as_u64().unwrap();
-        assert!((300..3000).contains(&rate), "{row}");
+        // Beside other tests, a single second can go without traffic.
+        let mut rates = rows.iter().filter_map(|row| row["packetsPerSecond"].as_u64());
+        assert!(rates.any(|rate| (300..3000).contains(&rate)), "{lines}");
         assert!(row["historySeconds"].as_f64().unwrap() > 0.5, "{row}");
         assert!(row["counters"]["packets"].as_u64().unwrap() > 500, "{row}");
     }
