@@ -94,14 +94,14 @@ async fn capture_without_packets_is_a_valid_file() -> Result<()> {
 }
 
 #[tokio::test]
-async fn tap_without_running_analyzers_is_degraded() -> Result<()> {
+async fn tap_with_a_running_analyzer_is_active() -> Result<()> {
     let cluster = cluster().await?;
     let api = objects::taps(&cluster.client);
     let tap = objects::wait_until(
-        "tap degraded",
+        "tap active",
         SOON,
         async || Ok(api.get(TAP).await?),
-        |t| t.status.as_ref().and_then(|s| s.phase) == Some(trawl_api::TapPhase::Degraded),
+        |t| t.status.as_ref().and_then(|s| s.phase) == Some(trawl_api::TapPhase::Active),
     )
     .await?;
     let status = tap.status.context("status")?;
@@ -110,7 +110,7 @@ async fn tap_without_running_analyzers_is_degraded() -> Result<()> {
         .iter()
         .find(|c| c.type_ == "AnalyzersHealthy")
         .context("AnalyzersHealthy")?;
-    assert_ne!(healthy.status, "True");
+    assert_eq!(healthy.status, "True");
     assert_eq!(status.matched_targets, Some(1));
     assert_eq!(status.targets[0].node_name, cluster.node);
     assert_eq!(status.targets[0].interface, cluster.mirror_iface);
