@@ -143,7 +143,7 @@ node_up() {
   wait_for 60 "node $NODE_NAME Ready" kubelet node_ready_since "$since"
   wait_for 30 "Services routed (kube-proxy)" proxy in_node curl -sf http://127.0.0.1:10256/healthz
   wait_for 30 "API server reached by its ClusterIP $API_SERVICE_IP" proxy \
-    curl -sf --cacert "$PKI/ca.crt" --cert "$PKI/admin.crt" --key "$PKI/admin.key" "https://$API_SERVICE_IP/readyz"
+    curl -sf -m 2 --cacert "$PKI/ca.crt" --cert "$PKI/admin.crt" --key "$PKI/admin.key" "https://$API_SERVICE_IP/readyz"
   policies_up
 }
 
