@@ -73,29 +73,38 @@ impl Heartbeat {
 
     async fn report(&mut self) {
         let interface = self.states.interface.borrow().clone();
-        if self.written_note.as_ref() != Some(&interface.health) && interface.health != Health::Starting {
-            let note = self.reporter.note(&interface.health);
-            let written = request("write the note for the operator", self.reporter.write_note(&note)).await;
-            self.written_note = written.map(|()| interface.health.clone());
+        let is_note_due =
+            self.written_note.as_ref() != Some(&interface.health) && interface.health != Health::Starting;
+        if is_note_due {
             self.written = None;
         }
-        // A heartbeat means that frames can arrive, so there is none without an interface.
-        if !matches!(interface.health, Health::Attached { .. }) || !interface.is_resumed {
-            return;
+        // A heartbeat means that frames can arrive, so there is none without an interface. It precedes the note: otherwise the
+        // operator would join the return of the interface with the analyzers' health from before its loss.
+        if matches!(interface.health, Health::Attached { .. }) && interface.is_resumed {
+            let target = self.target(&interface);
+            if self.is_due(&target) && self.write(target).await.is_none() {
+                return;
+            }
         }
-        let target = self.target(&interface);
-        if !self.is_due(&target) {
-            return;
+        if is_note_due {
+            let note = self.reporter.note(&interface.health);
+            let written = request("write the note for the operator", self.reporter.write_note(&note)).await;
+            self.written_note = written.map(|()| interface.health);
         }
+    }
+
+    /// Returns `None` when the request has failed.
+    async fn write(&mut self, target: TargetStatus) -> Option<()> {
         let written = request("write the heartbeat", self.reporter.heartbeat(&target)).await;
         self.metrics.count_heartbeat(written.is_some());
-        let Some(server_time) = written else { return };
+        let server_time = written?;
         let skew = server_time.map(|time| Timestamp::now().duration_since(time));
         let skew = skew.filter(|skew| skew.abs() > MAX_CLOCK_SKEW);
         let step = skew.unwrap_or_default() - self.clock_skew.unwrap_or_default();
         // A heartbeat with a wrong time is replaced at once.
         self.written = (step.abs() <= MAX_CLOCK_SKEW).then(|| (Instant::now(), target));
         self.clock_skew = skew;
+        Some(())
     }
 
     /// Its heartbeat is in the time of the API server, so that a wrong clock neither stops captures nor hides silence.

@@ -86,6 +86,8 @@ async fn run_steps(
 
     // On a quiet link, no later packet can push these through a ring that is stuck.
     drop(traffic);
+    // The status follows a replaced feed within a few polls, not at once.
+    tokio::time::sleep(Duration::from_secs(4)).await;
     tap.wait_active().await?;
     tap.send(0..ALERTS, ALERT_PORT).await?;
     tap.send(0..1, 7002).await?;
