@@ -62,8 +62,9 @@ impl<'a> Control<'a> {
     /// Runs until `stop`, then terminates the analyzer.
     pub async fn run(mut self, report: &watch::Sender<AnalyzerReport>, stop: &CancellationToken) {
         let (feed, interface) = (watch::Sender::default(), self.program.interface());
-        let keep_feed = feed::keep_open(self.sensor, &interface, self.states.interface.clone(), &feed);
-        tokio::pin!(keep_feed);
+        let feed_task =
+            feed::request_with_retry(self.sensor, &interface, self.states.interface.clone(), &feed);
+        tokio::pin!(feed_task);
         let supervise = async {
             loop {
                 let facts = self.gather(&feed).await;
@@ -74,7 +75,7 @@ impl<'a> Control<'a> {
             }
         };
         tokio::select! {
-            () = &mut keep_feed => {}
+            () = &mut feed_task => {}
             _ = stop.run_until_cancelled(supervise) => {}
         }
         report.send_modify(|report| report.fail("its pod is terminating".into()));

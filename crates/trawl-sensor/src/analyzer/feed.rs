@@ -23,8 +23,8 @@ pub enum FeedState {
     Closed(String),
 }
 
-/// Never returns. The feed ends when this is dropped.
-pub async fn keep_open(
+/// Requests a feed from the capture daemon, and again whenever it closes. Dropping the future ends the feed.
+pub async fn request_with_retry(
     sensor: &Sensor,
     name: &str,
     mut tap: watch::Receiver<InterfaceState>,

@@ -11,7 +11,7 @@ use crate::analyzer::feed::FeedState;
 /// How long a loss keeps an analyzer unhealthy, so that the status and the metrics are sure to show it.
 const RECENT: Duration = Duration::from_secs(60);
 /// How long a healthy analyzer mentions a restart or a rejected record.
-const MENTIONED: Duration = Duration::from_secs(600);
+const WARNING_DURATION: Duration = Duration::from_secs(600);
 /// How long the container may take to start, the logs may be behind, and statistics may be absent.
 const MAX_DELAY: Duration = Duration::from_secs(20);
 
@@ -133,7 +133,7 @@ impl Monitor {
         if let Some(failure) = self
             .last_failure
             .as_ref()
-            .filter(|failure| f.now - failure.at < MENTIONED)
+            .filter(|failure| f.now - failure.at < WARNING_DURATION)
         {
             return Some((
                 Running,
@@ -144,7 +144,7 @@ impl Monitor {
             .logs
             .last_malformed
             .as_ref()
-            .filter(|(at, _)| f.now - *at < MENTIONED)?;
+            .filter(|(at, _)| f.now - *at < WARNING_DURATION)?;
         Some((
             Running,
             format!("a record was rejected in the last 10 minutes: {problem}"),

@@ -67,7 +67,7 @@ pub async fn with_fault(
         TapFault::Signal(program, signal) => {
             between(format!("kill -{signal} {}", tap.pid(program)?), shown, "").await?;
         }
-        TapFault::CrashLoop(program) => keep_killing(|| tap.pid(program), shown).await?,
+        TapFault::CrashLoop(program) => kill_repeatedly(|| tap.pid(program), shown).await?,
         TapFault::ContainerSignal(signal) => {
             node::signal(
                 node::parent(tap.pid(Program::Suricata)?).context("no supervisor")?,
@@ -157,7 +157,7 @@ pub async fn with_fault(
             return Ok(ALERTS);
         }
         TapFault::CapturedKilled => {
-            keep_killing(|| Ok(installation.processes(Component::Captured, "")?[0]), shown).await?;
+            kill_repeatedly(|| Ok(installation.processes(Component::Captured, "")?[0]), shown).await?;
         }
         TapFault::WorkerStopped => {
             let worker = installation
@@ -206,7 +206,10 @@ async fn between(cause: String, shown: impl Future<Output = Result<()>>, remedy:
     shell(remedy).await.and(result)
 }
 
-async fn keep_killing(find: impl Fn() -> Result<u32>, shown: impl Future<Output = Result<()>>) -> Result<()> {
+async fn kill_repeatedly(
+    find: impl Fn() -> Result<u32>,
+    shown: impl Future<Output = Result<()>>,
+) -> Result<()> {
     tokio::pin!(shown);
     loop {
         let _ = find().and_then(|pid| node::signal(pid, "KILL"));
