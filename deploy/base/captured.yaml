@@ -58,8 +58,8 @@ spec:
             # rates. Memory as measured with two taps that see little traffic: 116Mi.
             requests: {cpu: "1", memory: 128Mi}
             # For each tap on the node its history and 32Mi that the kernel receives into, however many queues the NIC has; up
-            # to 32Mi more while its captures wait for the disk; 64Mi for the rest. This is enough for four taps. Raise it with
-            # --history. A tap that does not fit is refused, and the others go on.
+            # to 32Mi more while its captures wait for the disk, and its history once more for holds; 64Mi for the rest. This is
+            # enough for four taps. Raise it with --history. A tap that does not fit is refused, and the others go on.
             limits: {memory: 768Mi}
           securityContext:
             runAsUser: 0

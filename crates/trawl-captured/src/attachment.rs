@@ -197,6 +197,7 @@ impl Attachment {
             traffic: self.engine.traffic(),
             nic: self.nic.lock().clone(),
             feeds: self.engine.feeds(),
+            holds: Some(self.engine.hold_status()),
         }
     }
 

@@ -178,7 +178,7 @@ impl<'a> ProgressTimer<'a> {
     }
 }
 
-fn capture_spec(attachment: &Attachment, request: &Capture, compiled: &Compiled) -> CaptureSpec {
+pub(crate) fn capture_spec(attachment: &Attachment, request: &Capture, compiled: &Compiled) -> CaptureSpec {
     CaptureSpec {
         filter: compiled.filter.clone(),
         filter_text: request.filter.clone().unwrap_or_default(),

@@ -225,6 +225,9 @@ pub(crate) struct ServeArgs {
     /// Group that may use the socket (mode 0660); its members must have it as primary group.
     #[arg(long, value_name = "GID", default_value_t = 65532)]
     pub socket_group: u32,
+    /// Stop when the process that started this one ends, also when that is killed.
+    #[arg(long)]
+    pub stop_with_parent: bool,
     #[command(flatten)]
     pub logs: LogArgs,
     #[command(flatten)]

@@ -11,6 +11,7 @@ mod feed;
 mod file_limit;
 mod filter;
 mod generate;
+mod hold;
 mod local_daemon;
 mod mirror_lock;
 mod open;

@@ -126,7 +126,7 @@ impl Registry {
             daemon_version: env!("CARGO_PKG_VERSION").into(),
             started_at_ns: self.started_at_ns,
             attachments,
-            features: vec![Feature::Crc32, Feature::DropDuplicates],
+            features: vec![Feature::Crc32, Feature::DropDuplicates, Feature::Hold],
         }
     }
 

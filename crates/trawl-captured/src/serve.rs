@@ -28,6 +28,9 @@ pub(crate) fn prepare(args: &ServeArgs) -> anyhow::Result<BoundSocket> {
     args.logs.init();
     let bound = BoundSocket::new(&args.socket, Some(args.socket_group))?;
     privileges::drop_unneeded()?;
+    if args.stop_with_parent {
+        rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))?;
+    }
     for capability in privileges::missing() {
         tracing::warn!(
             capability,

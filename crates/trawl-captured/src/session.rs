@@ -7,7 +7,7 @@ use trawl_control::{Attach, Connection, ErrorReply, PeerFd, Reply, RequestBody};
 
 use crate::registry::Registry;
 use crate::reply::send_reply;
-use crate::{capture, feed};
+use crate::{capture, feed, hold};
 
 /// Serves one client until its request is done or it disconnects.
 pub(crate) async fn serve(mut connection: Connection, registry: Arc<Registry>) {
@@ -45,6 +45,11 @@ async fn answer(
             Ok(())
         }
         RequestBody::Capture(request) => capture::serve(connection, registry, request, fd).await,
+        RequestBody::Hold(request) => {
+            hold::place(registry, request).await?;
+            send_reply(connection, &Reply::Held).await;
+            Ok(())
+        }
         RequestBody::Feed(request) => feed::serve(connection, registry, request, fd).await,
     }
 }

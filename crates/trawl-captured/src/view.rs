@@ -248,6 +248,7 @@ mod tests {
             traffic: None,
             nic: vec![],
             feeds: vec![],
+            holds: None,
         }
     }
 

@@ -11,8 +11,8 @@ use tokio::time::timeout;
 
 use crate::connection::{Connection, ConnectionError};
 use crate::messages::{
-    Attach, AttachmentStatus, Capture, DaemonStatus, Detach, ErrorReply, Feed, FeedStatus, PROTOCOL_VERSION,
-    Reply, Request, RequestBody, TapIdentity,
+    Attach, AttachmentStatus, Capture, DaemonStatus, Detach, ErrorReply, Feed, FeedStatus, Hold,
+    PROTOCOL_VERSION, Reply, Request, RequestBody, TapIdentity,
 };
 
 /// Default timeout of one reply. Opening an interface may retry a busy queue for seconds.
@@ -168,6 +168,18 @@ impl Client {
                 stream: Arc::new(stream),
             },
         ))
+    }
+
+    /// Starts a capture into the daemon's memory, for a later [`Self::capture`].
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn hold(&self, request: Hold) -> Result<(), ClientError> {
+        let mut connection = self.send_request(RequestBody::Hold(request)).await?;
+        match self.receive_reply(&mut connection).await? {
+            Reply::Held => Ok(()),
+            _ => Err(ClientError::Unexpected),
+        }
     }
 
     /// Makes captured send a copy of everything that an attachment receives into `namespace`, a descriptor of a network

@@ -45,7 +45,7 @@ pub struct Request {
     pub body: RequestBody,
 }
 
-/// The five requests.
+/// The requests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", content = "value")]
 pub enum RequestBody {
@@ -63,6 +63,19 @@ pub enum RequestBody {
     /// is sent with this message as one `SCM_RIGHTS` descriptor (of `/proc/self/ns/net`, for example). The feed lives as
     /// long as the connection.
     Feed(Feed),
+    /// Start a capture whose file comes later. Idempotent. Only for daemons with [`Feature::Hold`].
+    Hold(Hold),
+}
+
+/// A capture whose packets wait in memory, so that the history may be recycled. The first `Capture` with the same filter,
+/// window and bounds takes them over.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Hold {
+    /// With `trigger_ns`. Its comments and checksum are ignored.
+    pub capture: Capture,
+    /// How long it waits for that request, 1 ms to 2 minutes.
+    pub lifetime_ms: u64,
 }
 
 /// The tap that an attachment belongs to.
@@ -168,7 +181,7 @@ pub struct Capture {
 
 /// A reply of captured. `Attach` is answered by `Attached` (the connection then stays open), `Detach` by `Detached`,
 /// `Status` by `Status`, `Capture` by `FilterAccepted`, `Started`, `Progress`..., `Ended`, `Feed` by `Fed` (the connection then
-/// stays open). `Error` ends any of them.
+/// stays open), `Hold` by `Held`. `Error` ends any of them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", content = "value")]
 pub enum Reply {
@@ -181,6 +194,7 @@ pub enum Reply {
     Progress(Progress),
     Ended(Ended),
     Fed(FeedStatus),
+    Held,
     Error(ErrorReply),
 }
 

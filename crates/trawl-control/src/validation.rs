@@ -1,6 +1,6 @@
 //! Validates requests. Clients validate before they send, and the daemon before it opens anything.
 
-use crate::messages::{Attach, Capture, ErrorCode, ErrorReply};
+use crate::messages::{Attach, Capture, ErrorCode, ErrorReply, Hold};
 
 const MAX_DURATION_MS: u64 = 3_600_000;
 const MIN_SIZE: u64 = 1 << 20;
@@ -14,6 +14,10 @@ const MAX_COMMENTS: usize = 16;
 pub const MAX_HISTORY_BYTES: u64 = 4 << 30;
 /// How far in the future a trigger may be, in nanoseconds: the clocks of two machines differ.
 pub const TRIGGER_SLACK_NS: u64 = 1_000_000_000;
+/// Most holds of one tap.
+pub const MAX_HOLDS: usize = 16;
+/// Longest time that a hold waits for its capture, in milliseconds.
+pub const MAX_HOLD_MS: u64 = 120_000;
 /// Longest comment, in bytes.
 pub const MAX_COMMENT_BYTES: usize = 1024;
 
@@ -54,6 +58,21 @@ pub fn validate_capture(capture: &Capture) -> Result<(), ErrorReply> {
         );
     }
     Ok(())
+}
+
+/// Validates the bounds of a hold.
+///
+/// # Errors
+/// The refusal of the first field that is out of bounds.
+pub fn validate_hold(hold: &Hold) -> Result<(), ErrorReply> {
+    let wrong = |field, message: String| Err(ErrorReply::for_field(ErrorCode::InvalidBounds, field, message));
+    if !(1..=MAX_HOLD_MS).contains(&hold.lifetime_ms) {
+        return wrong("lifetimeMs", format!("lifetimeMs must be 1 to {MAX_HOLD_MS}"));
+    }
+    if hold.capture.trigger_ns.is_none() {
+        return wrong("triggerNs", "triggerNs is required for a hold".into());
+    }
+    validate_capture(&hold.capture)
 }
 
 /// Validates the trigger time against the local clock.

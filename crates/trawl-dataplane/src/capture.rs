@@ -1,7 +1,9 @@
 //! Captures: what is captured, the part in each receive thread ([`sink`]), and the thread that writes the file
 //! ([`writer`]).
 
+pub(crate) mod hold;
 pub(crate) mod loss_samples;
+pub(crate) mod output;
 pub(crate) mod output_file;
 mod preallocation;
 pub(crate) mod recent_frames;
@@ -54,6 +56,13 @@ pub struct CaptureSpec {
 }
 
 impl CaptureSpec {
+    /// Whether both files would hold the same packets.
+    pub(crate) fn selects_same_packets(&self, other: &Self) -> bool {
+        let window = |s: &Self| (s.trigger_ns, s.pre_trigger_ns, s.duration_ns);
+        let limits = |s: &Self| (s.max_size, s.snaplen, s.drop_duplicates);
+        window(self) == window(other) && limits(self) == limits(other) && self.filter == other.filter
+    }
+
     /// Section header and interface description of the file.
     pub(crate) fn file_header(&self) -> Vec<u8> {
         let uname = rustix::system::uname();

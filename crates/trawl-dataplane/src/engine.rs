@@ -20,11 +20,14 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use trawl_control::{CaptureMode, FeedStatus, StopReason};
+use trawl_control::validation::MAX_HOLDS;
+use trawl_control::{CaptureMode, FeedStatus, HoldStatus, StopReason};
 
 use self::receive_loop::{CaptureStart, Command};
 use self::receiver::{ReceiverHandle, refresh};
 use crate::buffers::merged_queues::RequestProgress;
+use crate::capture::hold::{HoldLimits, Holds};
+use crate::capture::output::{Destination, Output};
 use crate::capture::output_file::OutputFile;
 use crate::capture::statistics::{self, MeasuredLosses};
 use crate::capture::window::Window;
@@ -39,6 +42,8 @@ use crate::ring::{Guard, OpenRings};
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 /// Tolerance for triggers in the future: clocks on one machine do not differ by more.
 const FUTURE_NS: u64 = 1_000_000_000;
+/// Room that a hold leaves for the header of its file: more than the longest comments and filter of a request need.
+const MAX_HEADER_BYTES: usize = 20 << 10;
 
 /// A request to the engine failed.
 #[derive(Debug, thiserror::Error)]
@@ -57,6 +62,11 @@ pub enum EngineError {
         /// Bytes of an empty file.
         needed: u64,
     },
+    /// The holds of the interface are at their limit.
+    #[error(
+        "the tap has {MAX_HOLDS} holds, or they fill their memory; the capture will get what is left of the history"
+    )]
+    TooManyHolds,
     /// The trigger lies in the future.
     #[error("the trigger is {ahead_ms} ms in the future; use a time in the past, or omit it to start now")]
     Future {
@@ -78,6 +88,7 @@ pub struct Engine {
     measured: MeasuredLosses,
     next_id: AtomicU64,
     captures: Captures,
+    holds: Arc<Holds>,
     feeds: Mutex<Vec<Arc<Feed>>>,
 }
 
@@ -147,6 +158,7 @@ impl Engine {
             },
             next_id: AtomicU64::new(1),
             captures: Captures::default(),
+            holds: Arc::default(),
             feeds: Mutex::default(),
         };
         let (count, mut receivers) = (queues.len(), Vec::new());
@@ -162,7 +174,8 @@ impl Engine {
         Ok(engine)
     }
 
-    /// Starts a capture into `file`. `on_end` is called once, from another thread, when the file is finished.
+    /// Starts a capture into `file`, or continues its hold there. `on_end` is called once, from another thread, when the
+    /// file is finished.
     ///
     /// # Errors
     /// See [`EngineError`].
@@ -172,6 +185,47 @@ impl Engine {
         file: File,
         on_end: OnEnd,
     ) -> Result<RunningCapture, EngineError> {
+        let header = spec.file_header();
+        let header_bytes = header.len();
+        let destination = Destination::new(
+            OutputFile::new(file, spec.checksum, spec.max_size),
+            header,
+            on_end,
+        );
+        if header_bytes <= MAX_HEADER_BYTES
+            && let Some((running, claim)) = self.holds.claim(&spec)
+        {
+            running.window.is_hold.store(false, Ordering::Relaxed);
+            claim.send(destination).map_err(|_| EngineError::Gone)?;
+            return Ok(running);
+        }
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        self.start_capture(id, &spec, header_bytes, Output::File(Box::new(destination)))
+    }
+
+    /// Starts a capture into memory. [`Self::capture`] with the same filter, window and limits continues it.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn hold(&self, spec: &CaptureSpec, limits: HoldLimits) -> Result<(), EngineError> {
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        let start = |buffer| self.start_capture(id, spec, MAX_HEADER_BYTES, Output::Hold(buffer));
+        self.holds.place((id, spec), limits, start)
+    }
+
+    /// Memory and counters of the holds.
+    #[must_use]
+    pub fn hold_status(&self) -> HoldStatus {
+        self.holds.status()
+    }
+
+    fn start_capture(
+        &self,
+        id: u64,
+        spec: &CaptureSpec,
+        header_bytes: usize,
+        output: Output,
+    ) -> Result<RunningCapture, EngineError> {
         let now = clock::realtime_ns();
         let trigger_ns = spec.trigger_ns.unwrap_or(now);
         if trigger_ns > now + FUTURE_NS {
@@ -180,8 +234,17 @@ impl Engine {
             });
         }
         let requested_from_ns = trigger_ns.saturating_sub(spec.pre_trigger_ns);
-        let window = self.window(&spec, (now, trigger_ns))?;
-        let complete_from = self.begin(&spec, &window, requested_from_ns, (file, on_end));
+        let needed = header_bytes as u64 + statistics::length(self.measured);
+        let room = spec
+            .max_size
+            .checked_sub(needed)
+            .ok_or(EngineError::NoRoom { needed })?;
+        let end_ns = trigger_ns.saturating_add(spec.duration_ns);
+        let window = Arc::new(Window::new(id, (now, end_ns), room, spec.snaplen));
+        window
+            .is_hold
+            .store(matches!(output, Output::Hold(_)), Ordering::Relaxed);
+        let complete_from = self.begin(spec, &window, requested_from_ns, output);
         let Ok(complete_from_ns) = complete_from else {
             window.end_now(StopReason::Error, now, Some(EngineError::Gone.to_string()));
             refresh(&self.receivers);
@@ -199,20 +262,6 @@ impl Engine {
         })
     }
 
-    fn window(&self, spec: &CaptureSpec, (now, trigger_ns): (u64, u64)) -> Result<Arc<Window>, EngineError> {
-        let needed = spec.file_header().len() as u64 + statistics::length(self.measured);
-        let room = spec
-            .max_size
-            .checked_sub(needed)
-            .ok_or(EngineError::NoRoom { needed })?;
-        Ok(Arc::new(Window::new(
-            self.next_id.fetch_add(1, Ordering::Relaxed),
-            (now, trigger_ns.saturating_add(spec.duration_ns)),
-            room,
-            spec.snaplen,
-        )))
-    }
-
     /// Starts the writer and notifies all receive threads. Returns the time since when the history of all of them is
     /// complete.
     fn begin(
@@ -220,22 +269,18 @@ impl Engine {
         spec: &CaptureSpec,
         window: &Arc<Window>,
         from_ns: u64,
-        (file, on_end): (File, OnEnd),
+        output: Output,
     ) -> Result<u64, EngineError> {
         let (id, captures) = (window.id, Arc::clone(&self.captures));
         captures.lock().insert(id, Arc::clone(window));
         let running = Arc::clone(&captures);
         let started = writer::start(WriterConfig {
-            output: OutputFile::new(file, spec.checksum, spec.max_size),
-            header: spec.file_header(),
+            output,
             measured: self.measured,
             window: Arc::clone(window),
             queues: self.receivers.len(),
             request: self.progress_requests(id, (0..self.receivers.len()).collect()),
-            on_end: Box::new(move |ended| {
-                running.lock().remove(&id);
-                on_end(ended);
-            }),
+            on_close: Box::new(move || drop(running.lock().remove(&id))),
         });
         let out = started.inspect_err(|_| drop(captures.lock().remove(&id)))?;
         let (reply, replies) = sync_channel(self.receivers.len());
@@ -319,6 +364,7 @@ impl Engine {
     /// Waits for the receive threads, but not for the writers.
     pub fn stop(&self, message: &str) {
         drop(self.guard.lock().take());
+        self.holds.clear();
         for receiver in self.receivers.iter() {
             let _ = receiver.send(Command::Stop(message.into()));
         }

@@ -23,6 +23,7 @@ pub mod ring;
 #[allow(unsafe_code, reason = "system calls that no safe library offers")]
 pub mod sys;
 
+pub use capture::hold::HoldLimits;
 pub use capture::{CaptureSpec, OnEnd, RunningCapture};
 pub use engine::{Engine, EngineError, FeedHandle};
 pub use feed::{FeedOutput, SendReport};

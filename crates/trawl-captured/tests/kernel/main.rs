@@ -14,6 +14,7 @@ mod duplicates;
 mod feeds;
 mod hardening;
 mod hidden_losses;
+mod holds;
 mod leftover_settings;
 mod memory;
 mod modes;

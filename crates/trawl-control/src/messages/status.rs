@@ -26,6 +26,8 @@ pub enum Feature {
     Crc32,
     /// `dropDuplicates` in captures.
     DropDuplicates,
+    /// The request `Hold`.
+    Hold,
     /// A feature of a later version.
     #[serde(other)]
     Unknown,
@@ -85,6 +87,20 @@ pub struct AttachmentStatus {
     /// The feeds of analyzers.
     #[serde(default)]
     pub feeds: Vec<FeedStatus>,
+    /// Absent without [`Feature::Hold`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub holds: Option<HoldStatus>,
+}
+
+/// The holds of an attachment. The counters restart when the interface is reopened.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HoldStatus {
+    /// Memory of the packets that wait for their captures.
+    pub bytes: u64,
+    pub claimed: u64,
+    pub expired: u64,
+    pub refused: u64,
 }
 
 impl AttachmentStatus {

@@ -1,6 +1,7 @@
 //! The part of a capture in one receive thread: counts frames and fills blocks for the writer.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 
 use trawl_control::StopReason;
@@ -163,7 +164,7 @@ impl CaptureSink {
             self.flush(pool);
         }
         let parts = 1 + frame.more.len();
-        let hold = kept >= MIN_HELD_BYTES && pool.can_hold(self.pending_held + self.blocks.held.len(), parts);
+        let hold = self.avoids_copy(kept) && pool.can_hold(self.pending_held + self.blocks.held.len(), parts);
         if !hold && !self.can_copy(frame, kept, pool) {
             return self.block(index, before, pool);
         }
@@ -186,10 +187,16 @@ impl CaptureSink {
         }
     }
 
+    /// Whether a packet of this length is passed to the writer in its receive buffer where that is possible.
+    #[inline]
+    fn avoids_copy(&self, kept: usize) -> bool {
+        kept >= MIN_HELD_BYTES && !self.window.is_hold.load(Ordering::Relaxed)
+    }
+
     /// Whether the frame can be copied. Always true when nothing is on its way to the writer, since no buffer would
     /// ever come back then.
     fn can_copy(&self, frame: &Frame<'_>, kept: usize, pool: &BufferPool) -> bool {
-        let worth_waiting = kept >= MIN_HELD_BYTES && frame.hold_state.is_some() && pool.has_large_quota();
+        let worth_waiting = self.avoids_copy(kept) && frame.hold_state.is_some() && pool.has_large_quota();
         let fits = self.pending_bytes + self.blocks.bytes.len() + kept <= pool.max_pending_bytes;
         (fits && !worth_waiting)
             || (self.pending_bytes == 0 && self.blocks.bytes.len() < pool.max_pending_bytes)

@@ -38,6 +38,8 @@ pub(crate) struct Window {
     pub snaplen: u32,
     /// No more packets are accepted, whatever their stamp.
     over: AtomicBool,
+    /// The capture is an unclaimed hold. It copies every frame, so that it cannot pin the buffers of the history.
+    pub is_hold: AtomicBool,
     ending: Mutex<Option<Ending>>,
     pub progress: Progress,
 }
@@ -54,6 +56,7 @@ impl Window {
             reserved: AtomicU64::new(0),
             snaplen,
             over: AtomicBool::new(false),
+            is_hold: AtomicBool::new(false),
             ending: Mutex::new(None),
             progress: Progress::default(),
         }

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::time::Duration;
 
 use trawl_control::{Ended, LossBalance, StopReason};
 
-use super::OnEnd;
-use super::output_file::OutputFile;
+use super::output::{CLAIM_INTERVAL, Destination, Output};
 use super::statistics::{self, MeasuredLosses};
 use super::window::{Ending, Window};
 use crate::buffers::lent::Lent;
@@ -42,14 +42,14 @@ pub(crate) enum FromQueue {
 
 /// What a writer needs to start.
 pub(crate) struct WriterConfig {
-    pub output: OutputFile,
-    pub header: Vec<u8>,
+    pub output: Output,
     pub measured: MeasuredLosses,
     pub window: Arc<Window>,
     /// Number of receive threads.
     pub queues: usize,
     pub request: RequestProgress,
-    pub on_end: OnEnd,
+    /// Called when no more packets will be written.
+    pub on_close: Box<dyn FnOnce() + Send>,
 }
 
 /// Starts the writer thread of a capture. It ends when each receive thread has sent its [`QueueSummary`].
@@ -60,19 +60,22 @@ pub(crate) fn start(job: WriterConfig) -> std::io::Result<Sender<WriterMessage>>
         .spawn(move || {
             cpu::avoid_dedicated_cpus();
             give_up_capabilities();
-            let on_end = job.on_end;
-            let writer = Writer {
+            let mut writer = Writer {
                 output: job.output,
                 measured: job.measured,
                 window: job.window,
                 queues: MergedQueues::new(job.queues, job.request),
                 summaries: Vec::with_capacity(job.queues),
                 expected: job.queues,
-                summary: PacketSummary::default(),
                 beyond_limit: 0,
                 gathered: Vec::new(),
             };
-            on_end(writer.run(&job.header, &messages));
+            writer.run(&messages);
+            let destination = writer.output.take_destination();
+            (job.on_close)();
+            if let Some(destination) = destination {
+                writer.finish(*destination);
+            }
         })?;
     Ok(out)
 }
@@ -91,36 +94,34 @@ fn give_up_capabilities() {
 type PacketSlice = Slice<Lent<PacketBlocks>>;
 
 struct Writer {
-    output: OutputFile,
+    output: Output,
     measured: MeasuredLosses,
     window: Arc<Window>,
     queues: MergedQueues<Lent<PacketBlocks>>,
     summaries: Vec<QueueSummary>,
     /// Number of summaries that must come.
     expected: usize,
-    /// Statistics of the packets in the file.
-    summary: PacketSummary,
     /// Packets of several queues that came after the size limit was reached, with the one that exceeded it.
     beyond_limit: u64,
     gathered: Vec<u8>,
 }
 
 impl Writer {
-    fn run(mut self, header: &[u8], messages: &Receiver<WriterMessage>) -> Ended {
-        self.output.append(header);
-        self.report();
+    fn run(&mut self, messages: &Receiver<WriterMessage>) {
         let mut has_woken = false;
         while self.summaries.len() < self.expected {
-            let timeout = self.queues.request_missing();
+            self.output.open(Duration::ZERO);
+            self.report();
+            let mut timeout = self.queues.request_missing();
+            if matches!(self.output, Output::Hold(_)) {
+                timeout = timeout.min(CLAIM_INTERVAL);
+            }
             match messages.recv_timeout(timeout) {
                 Ok(message) => self.receive(message),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => {
                     self.queues.end();
                     self.write_ready();
-                    self.output.fail(
-                        "a receive thread ended unexpectedly; detach the interface and attach it again",
-                    );
                     break;
                 }
             }
@@ -132,7 +133,6 @@ impl Writer {
                 has_woken = true;
             }
         }
-        self.finish()
     }
 
     fn receive(&mut self, (queue, message): WriterMessage) {
@@ -188,10 +188,10 @@ impl Writer {
         for slice in &slices {
             summary.add(slice.run.summary(&slice.packets));
         }
-        let good = if let [only] = &slices[..]
+        if let [only] = &slices[..]
             && let Some(blocks) = only.run.contiguous(&only.packets)
         {
-            self.output.append(blocks)
+            self.output.append(blocks, summary);
         } else {
             // Checksum and kernel are so much faster with one piece in the CPU's cache that the copy pays.
             self.gathered.clear();
@@ -200,58 +200,77 @@ impl Writer {
             }
             // Returns the buffers before the write, which takes longer than the copy.
             drop(slices);
-            self.output.append(&self.gathered)
-        };
-        if good {
-            self.summary.add(summary);
+            self.output.append(&self.gathered, summary);
         }
         self.report();
     }
 
     fn report(&self) {
+        let destination = match &self.output {
+            Output::File(destination) => destination,
+            Output::Hold(_) => return,
+            Output::Expired => {
+                return self
+                    .window
+                    .end_now(StopReason::Cancelled, clock::realtime_ns(), None);
+            }
+        };
         let progress = &self.window.progress;
-        progress.packets.store(self.summary.packets, Ordering::Relaxed);
-        progress.bytes.store(self.output.length(), Ordering::Relaxed);
-        if let Some(failure) = self.output.failure() {
+        progress
+            .packets
+            .store(destination.packets.packets, Ordering::Relaxed);
+        progress.bytes.store(destination.file.length(), Ordering::Relaxed);
+        if let Some(failure) = destination.file.failure() {
             self.window
                 .end_now(StopReason::Error, clock::realtime_ns(), Some(failure.to_owned()));
         }
     }
 
-    fn finish(mut self) -> Ended {
+    fn finish(self, destination: Destination) {
+        let Destination {
+            mut file,
+            packets: summary,
+            on_end,
+            ..
+        } = destination;
+        if self.summaries.len() < self.expected {
+            file.fail("a receive thread ended unexpectedly; detach the interface and attach it again");
+        }
         let ending = self.window.ending();
         let from_ns = self.window.start_ns().unwrap_or(ending.at_ns);
-        let balance = self.balance();
+        let balance = self.balance(summary.packets);
         let clock_source = self.summaries.first().map_or("unknown", |p| p.clock_source);
         let window = (from_ns, ending.at_ns.max(from_ns));
         let closing = statistics::block(self.measured, window, &balance, clock_source);
-        self.output.append(&closing);
-        let failure = self.output.failure().map(str::to_owned);
+        file.append(&closing);
+        let failure = file.failure().map(str::to_owned);
         let Ending { reason, message, .. } = ending;
-        Ended {
+        let ended = Ended {
             stop_reason: failure.as_ref().map_or(reason, |_| StopReason::Error),
             started_at_ns: self.window.begun_ns,
             ended_at_ns: ending.at_ns.max(self.window.begun_ns),
-            packets: self.summary.packets,
-            bytes: self.output.length(),
-            checksum: self.output.finish(),
-            first_packet_ns: self.summary.first_ns,
-            last_packet_ns: self.summary.last_ns,
-            truncated_packets: self.summary.truncated,
+            packets: summary.packets,
+            bytes: file.length(),
+            checksum: file.finish(),
+            first_packet_ns: summary.first_ns,
+            last_packet_ns: summary.last_ns,
+            truncated_packets: summary.truncated,
             balance,
             clock_source: clock_source.into(),
             message: failure.or(message),
-        }
+        };
+        // Returns the buffers that are left before the client learns of the end.
+        drop(self);
+        on_end(ended);
     }
 
-    fn balance(&self) -> LossBalance {
+    fn balance(&self, written: u64) -> LossBalance {
         let parts = &self.summaries;
         let sum = |of: fn(&QueueSummary) -> u64| parts.iter().map(of).sum::<u64>();
         // The ring losses are known only if all queues report them. One queue reports those of the NIC.
         let all = parts.len() == self.expected;
         let ring = parts.iter().map(|p| p.losses.ring).sum::<Option<u64>>();
         let nic = parts.iter().find_map(|p| p.losses.nic);
-        let written = self.summary.packets;
         let duplicates = parts.iter().filter_map(|p| p.duplicates).reduce(|a, b| a + b);
         let kept = written + duplicates.unwrap_or(0);
         // Of the packets beyond the size limit only the first belongs to the window. The counts of a crashed receive

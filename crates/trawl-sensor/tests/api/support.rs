@@ -94,7 +94,9 @@ fn answer(script: &mut Script, body: RequestBody) -> Reply {
             attachments: vec![attachment(script, tap)],
             features: vec![],
         }),
-        RequestBody::Capture(_) | RequestBody::Feed(_) => unreachable!("no analyzer runs"),
+        RequestBody::Capture(_) | RequestBody::Feed(_) | RequestBody::Hold(_) => {
+            unreachable!("no analyzer runs")
+        }
     }
 }
 
@@ -122,6 +124,7 @@ fn attachment(script: &Script, mut tap: TapIdentity) -> AttachmentStatus {
         traffic: None,
         nic: vec![],
         feeds: vec![],
+        holds: None,
     }
 }
 

@@ -152,6 +152,7 @@ fn name_of(request: &RequestBody) -> &'static str {
         RequestBody::Status => "Status",
         RequestBody::Capture(_) => "Capture",
         RequestBody::Feed(_) => "Feed",
+        RequestBody::Hold(_) => "Hold",
     }
 }
 

@@ -100,14 +100,18 @@ impl Harness {
             ring: true,
             nic: false,
         };
+        let destination = Destination::new(
+            OutputFile::new(file.try_clone().unwrap(), ChecksumAlgorithm::Crc32, u64::MAX),
+            spec("").file_header(),
+            Box::new(move |e| drop(done.send(e))),
+        );
         let out = writer::start(WriterConfig {
-            output: OutputFile::new(file.try_clone().unwrap(), ChecksumAlgorithm::Crc32, u64::MAX),
-            header: spec("").file_header(),
+            output: Output::File(Box::new(destination)),
             measured,
             window: Arc::clone(&window),
             queues: 1,
             request: Box::new(|_| true),
-            on_end: Box::new(move |e| drop(done.send(e))),
+            on_close: Box::new(|| {}),
         });
         let start = CaptureStart {
             filter: COMPILED[filter].clone(),

@@ -1,0 +1,33 @@
+//! Serves hold requests: starts a capture whose file comes later.
+
+use std::time::Duration;
+
+use trawl_control::validation::{validate_hold, validate_trigger};
+use trawl_control::{ErrorCode, ErrorReply, Hold};
+use trawl_dataplane::{HoldLimits, clock};
+
+use crate::capture::capture_spec;
+use crate::registry::Registry;
+use crate::{filter, open};
+
+/// Memory for the holds of a tap with little or no history.
+const MIN_TOTAL_BYTES: u64 = 8 << 20;
+
+/// Places a hold. Those of one tap share as much memory as its history has.
+pub(crate) async fn place(registry: &Registry, hold: Hold) -> Result<(), ErrorReply> {
+    validate_hold(&hold)?;
+    let request = hold.capture;
+    validate_trigger(&request, clock::realtime_ns())?;
+    let filter = request.filter.clone().unwrap_or_default();
+    let compiled = filter::compile_off_thread(filter, request.filter_tunnels).await?;
+    let (attachment, _kept_open) = registry.available(&request.tap).await?;
+    let spec = capture_spec(&attachment, &request, &compiled);
+    let limits = HoldLimits {
+        lifetime: Duration::from_millis(hold.lifetime_ms),
+        total_bytes: attachment.ring.history_bytes.max(MIN_TOTAL_BYTES),
+    };
+    let placed = tokio::task::spawn_blocking(move || attachment.engine.hold(&spec, limits)).await;
+    placed
+        .map_err(|_| ErrorReply::new(ErrorCode::Internal, "placing the hold failed unexpectedly"))?
+        .map_err(|error| open::engine_error(&error))
+}

@@ -1,0 +1,137 @@
+//! Holds save the packets of a capture that starts after the history was recycled.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+use trawl_control::{Capture, ErrorCode, Hold, StopReason};
+use trawl_dataplane::clock::realtime_ns;
+
+use crate::support::*;
+
+fn from_now(filter: &str, duration_ms: u64) -> Capture {
+    Capture {
+        trigger_ns: Some(realtime_ns()),
+        pre_trigger_ms: 100,
+        ..capture("t", filter, duration_ms)
+    }
+}
+
+fn hold(request: &Capture, lifetime_ms: u64) -> Hold {
+    Hold {
+        capture: request.clone(),
+        lifetime_ms,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn late_capture_with_a_hold_equals_one_that_started_at_once() {
+    for source in both_sources() {
+        let host = TestHost::with_queues(2, 1500);
+        let _daemon = host.daemon_with(&["--history", "16Mi"]);
+        let client = host.client();
+        let _attachment = attach(&client, source).await;
+        let _load = Load::start(&host, 20_000);
+        sleep(Duration::from_millis(300)).await;
+        // One window is over before its capture comes.
+        let mut held = Vec::new();
+        for duration_ms in [300, 4000] {
+            let request = Capture {
+                pre_trigger_ms: 20,
+                ..from_now("udp port 99", duration_ms)
+            };
+            let prompt = start(
+                &client,
+                request.clone(),
+                host.path(&format!("prompt{duration_ms}")),
+            )
+            .await
+            .unwrap();
+            for _repeated in 0..2 {
+                client.hold(hold(&request, 60_000)).await.unwrap();
+            }
+            held.push((request, prompt));
+        }
+        let triggered = realtime_ns();
+        wait_for(&client, "a recycled history", |s| {
+            s.history.is_some_and(|h| h.complete_from_ns > triggered)
+        })
+        .await;
+        for (request, prompt) in held {
+            let path = |name| host.path(&format!("{name}{}", request.duration_ms));
+            let late = start(
+                &client,
+                Capture {
+                    comments: vec!["c".repeat(1024); 16],
+                    ..request.clone()
+                },
+                path("late"),
+            )
+            .await
+            .unwrap();
+            let unheld = start(&client, request.clone(), path("unheld")).await.unwrap();
+            let from_ns = late.started.covered_from_ns;
+            assert!(from_ns < triggered && unheld.started.covered_from_ns > triggered);
+            let ((ended, packets), (_, mut expected)) = (late.ended().await, prompt.ended().await);
+            expected.retain(|packet| packet.stamp_ns >= from_ns);
+            assert!(
+                !packets.is_empty() && packets == expected,
+                "{} of {}: {ended:?}",
+                packets.len(),
+                expected.len()
+            );
+        }
+        let holds = status_of(&client, "t").await.holds.unwrap();
+        assert_eq!((holds.claimed, holds.bytes), (2, 0));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn holds_are_bounded_in_number_bytes_and_time() {
+    let host = TestHost::new();
+    let _daemon = host.daemon_with(&["--history", "16Mi"]);
+    let client = host.client();
+    let _attachment = attach(&client, mirror(NEAR)).await;
+    let endless = refusal(client.hold(hold(&from_now("", 1), 120_001)).await);
+    assert_eq!(endless.field.unwrap(), "lifetimeMs");
+    let requests: Vec<_> = (0..16).map(|number| from_now("", 60_000 + number)).collect();
+    for request in &requests {
+        client.hold(hold(request, 6000)).await.unwrap();
+    }
+    assert_eq!(
+        refusal(client.hold(hold(&from_now("", 1), 1)).await).code,
+        ErrorCode::TooManyCaptures
+    );
+
+    let load = Load::start(&host, 20_000);
+    wait_for(&client, "full holds", |s| s.holds.unwrap().bytes >= 16 << 20).await;
+    let (beside, _) = start(&client, capture("t", "udp port 99", 2000), host.path("beside"))
+        .await
+        .unwrap()
+        .ended()
+        .await;
+    assert_eq!(beside.balance.lost_history + beside.balance.lost_writer, 0);
+    let status = status_of(&client, "t").await;
+    assert!(status.holds.unwrap().bytes < 17 << 20);
+    assert!(
+        status.history.unwrap().packets > 8000,
+        "no buffer is pinned: {status:?}"
+    );
+
+    load.stop();
+    let claimed = start(&client, requests[0].clone(), host.path("claimed"))
+        .await
+        .unwrap();
+    claimed.cancel.cancel().unwrap();
+    let (ended, packets) = claimed.ended().await;
+    assert_eq!(
+        (ended.stop_reason, number_of(&packets[0])),
+        (StopReason::Cancelled, 0)
+    );
+    assert!(ended.balance.lost_history > 0, "what did not fit is counted");
+    wait_for(&client, "expired holds", |s| s.active_captures == 0).await;
+    let holds = status_of(&client, "t").await.holds.unwrap();
+    assert_eq!(
+        (holds.bytes, holds.claimed, holds.expired, holds.refused),
+        (0, 1, 15, 1)
+    );
+}
