@@ -1,7 +1,7 @@
 //! Makes the running program startable in any image, whichever C library that has.
 
-use std::collections::BTreeSet;
 use std::path::Path;
+use std::process::Command;
 use std::{env, fs, io};
 
 const LOADER: &str = "ld.so";
@@ -13,17 +13,12 @@ const PROGRAM: &str = "trawl-sensor";
 /// A file cannot be copied, or the program is linked statically.
 pub fn install(directory: &Path) -> io::Result<()> {
     let program = env::current_exe()?;
-    let maps = fs::read_to_string("/proc/self/maps")?;
-    let code = maps.lines().filter(|line| line.contains(" r-xp "));
-    let files: BTreeSet<&Path> = code
-        .filter_map(|line| Some(Path::new(&line[line.find('/')?..])))
-        .collect();
-    for file in files {
-        let name = match file.file_name().and_then(|name| name.to_str()) {
-            _ if file == program => PROGRAM,
-            Some(name) if name.starts_with("ld-") => LOADER,
-            name => name.unwrap_or_default(),
-        };
+    // What `ldd` does. A library is searched under its soname, which need not be the name of its file.
+    let listed = Command::new(&program)
+        .env("LD_TRACE_LOADED_OBJECTS", "1")
+        .output()?;
+    let listed = String::from_utf8_lossy(&listed.stdout);
+    for (name, file) in listed.lines().filter_map(library).chain([(PROGRAM, &*program)]) {
         // An init container can run twice, and the first copy can be read-only or in use.
         let _ = fs::remove_file(directory.join(name));
         fs::copy(file, directory.join(name))?;
@@ -32,6 +27,14 @@ pub fn install(directory: &Path) -> io::Result<()> {
         true => Ok(()),
         false => Err(io::Error::other("this program must be linked dynamically")),
     }
+}
+
+/// Parses `soname => path (address)`. The loader has a path in place of a soname, and the vDSO has no path.
+fn library(line: &str) -> Option<(&str, &Path)> {
+    let (names, _) = line.trim().rsplit_once(" (")?;
+    let (name, path) = names.split_once(" => ").unwrap_or((names, names));
+    let name = if name.contains('/') { LOADER } else { name };
+    path.contains('/').then(|| (name, Path::new(path)))
 }
 
 /// The command that starts the copy in `directory`. It sets no variable that the analyzer would inherit.
