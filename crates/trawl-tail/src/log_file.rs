@@ -115,6 +115,15 @@ impl LogFile {
         Ok(length == buffer.len())
     }
 
+    /// Moves to the last byte, and discards the line that it belongs to.
+    pub fn skip_to_end(&mut self) -> io::Result<()> {
+        if let Some(last) = self.file.metadata()?.len().checked_sub(1) {
+            (self.cursor.offset, self.cursor.in_oversized_line) = (last, true);
+            self.cursor.head_checksum = crc32fast::hash(&self.head()?);
+        }
+        Ok(())
+    }
+
     fn was_truncated(&self) -> io::Result<bool> {
         Ok(self.file.metadata()?.len() < self.cursor.offset
             || crc32fast::hash(&self.head()?) != self.cursor.head_checksum)

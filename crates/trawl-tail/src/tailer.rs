@@ -169,7 +169,23 @@ impl<L: Logs> Tailer<L> {
                 }
             }
         }
-        self.files.retain(|followed| !followed.is_finished);
+        self.close_finished();
         Ok(())
+    }
+
+    /// Closes the files that were read to their end. For logs that another program deletes, in place of [`Self::release`].
+    pub fn close_finished(&mut self) {
+        self.files.retain(|followed| !followed.is_finished);
+    }
+
+    /// Skips the lines that the files have now, without reading them.
+    ///
+    /// # Errors
+    /// The directory or a file cannot be read.
+    pub fn skip_to_end(&mut self) -> io::Result<()> {
+        self.discover()?;
+        self.files
+            .iter_mut()
+            .try_for_each(|followed| followed.file.skip_to_end())
     }
 }
