@@ -9,8 +9,9 @@ GO_BUILD_FLAGS=(-p 2 -trimpath -gcflags=all=-dwarf=false)
 tool_group() {
   case $1 in
     etcd | kube-apiserver | kube-controller-manager | kube-scheduler | kubelet | kube-proxy | kubectl) echo kubernetes ;;
+    hubble-relay | hubble-peer | cilium-agent) echo hubble ;;
     versitygw | kube-router) echo "$1" ;;
-    *) die "no tool named '$1'; there are ${KUBERNETES_TOOLS[*]} kube-router versitygw" ;;
+    *) die "no tool named '$1'; there are ${KUBERNETES_TOOLS[*]} kube-router versitygw hubble-relay hubble-peer cilium-agent" ;;
   esac
 }
 
@@ -22,6 +23,7 @@ tool_version() {
     etcd) module_version kubernetes go.etcd.io/etcd/server/v3 ;;
     versitygw) module_version versitygw github.com/versity/versitygw ;;
     kube-router) module_version kube-router github.com/cloudnativelabs/kube-router/v2 ;;
+    hubble-* | cilium-agent) module_version hubble github.com/cilium/cilium ;;
     *) module_version kubernetes k8s.io/kubernetes ;;
   esac
 }
@@ -42,6 +44,8 @@ linker_flags() {
       flags+=" -X $package.gitVersion=$version -X $package.gitMajor=$major -X $package.gitMinor=$minor"
       flags+=" -X $package.gitTreeState=archive -X $package.gitCommit=unknown"
     done
+  elif [ "$1" = hubble ]; then
+    flags+=" -X 'github.com/cilium/cilium/pkg/version.ciliumVersion=$(tool_version cilium-agent | tr -d v) unknown -'"
   fi
   echo "$flags"
 }
@@ -49,7 +53,7 @@ linker_flags() {
 # cache_dir GROUP: named by a hash of everything that decides the bytes of the binaries.
 cache_dir() {
   local d=$DEV_DIR/toolchain/$1
-  echo "$TOOL_CACHE/$1-$({ cat "$d/go.mod" "$d/go.sum"; go version; echo "${GO_BUILD_FLAGS[*]} $(linker_flags "$1") CGO_ENABLED=0"; } | sha256sum | cut -c1-16)"
+  echo "$TOOL_CACHE/$1-$({ cat "$d/go.mod" "$d/go.sum"; [ "$1" != hubble ] || cat "$d"/peer/*.go; go version; echo "${GO_BUILD_FLAGS[*]} $(linker_flags "$1") CGO_ENABLED=0"; } | sha256sum | cut -c1-16)"
 }
 
 tool_package() {
@@ -57,6 +61,9 @@ tool_package() {
     etcd) echo go.etcd.io/etcd/server/v3 ;;
     versitygw) echo github.com/versity/versitygw/cmd/versitygw ;;
     kube-router) echo github.com/cloudnativelabs/kube-router/v2/cmd/kube-router ;;
+    hubble-relay) echo github.com/cilium/cilium/hubble-relay ;;
+    hubble-peer) echo ./peer ;;
+    cilium-agent) echo github.com/cilium/cilium/daemon ;;
     *) echo "k8s.io/kubernetes/cmd/$1" ;;
   esac
 }
