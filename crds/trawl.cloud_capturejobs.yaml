@@ -254,6 +254,13 @@ spec:
                         x-kubernetes-validations:
                         - message: "must be the name of a namespace: at most 63 lower-case letters, digits and -, beginning and ending with a letter or a digit"
                           rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                      dropPoint:
+                        description: "Where the packet was dropped. Ingress: after it had arrived at the node. Egress: before it left the node. WithinNode: between two pods of the node. Absent: not known."
+                        enum:
+                        - Ingress
+                        - Egress
+                        - WithinNode
+                        type: string
                       dropReason:
                         description: Why Cilium dropped it, for example POLICY_DENIED.
                         maxLength: 128
@@ -297,6 +304,10 @@ spec:
                       message:
                         description: "Message of the signature, at most 512 characters. Absent: not stated."
                         maxLength: 512
+                        type: string
+                      packetDigest:
+                        description: "Hash of the headers of the packet that raised the alert, at most 16 characters. Absent: not stated."
+                        maxLength: 16
                         type: string
                       revision:
                         description: "Revision of the signature, 0 to 4294967295. Absent: not stated."
@@ -572,6 +583,7 @@ spec:
                     - ArtifactMismatch
                     - TapInactive
                     - TargetUnavailable
+                    - FlowNotOnInterface
                     type: string
                 required:
                 - attempts
@@ -674,6 +686,7 @@ spec:
                     - ArtifactMismatch
                     - TapInactive
                     - TargetUnavailable
+                    - FlowNotOnInterface
                     type: string
                   sha256:
                     description: "SHA-256 that the runner computed, as 64 lower-case hex digits. Absent: not stated."

@@ -86,8 +86,8 @@ spec:
                         quantity(string(self)).sub(int(quantity(string(self)).asApproximateFloat() +
                         0.5)).compareTo(quantity('0')) == 0
                   preTrigger:
-                    default: 0s
-                    description: "How long before the event the capture begins, 0s to 5m, as far as the sensor's history reaches. Absent: 0s, which begins at the packet of the event."
+                    default: 10s
+                    description: "How long before the event the capture begins, 0s to 5m, as far as the sensor's history reaches. Absent: 10s. An event is later than its packet, so a capture begins at least 0.5s before it."
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -125,8 +125,8 @@ spec:
                 properties:
                   cooldown:
                     description: >-
-                      Time since the newest capture of a flow was created in which the same flow is
-                      not captured again, 1s to 1h. Events within it count as duplicate.
+                      Time around the event of a capture in which the same flow is not captured
+                      again, 1s to 1h. Events within it count as duplicate.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:

@@ -15,7 +15,7 @@ spec:
   podSelector: {}
   policyTypes: [Ingress, Egress]
 ---
-# Names of the store, and of the audit sink. Taps need none: they know the API server and the worker by address.
+# Names of the store, the audit sink and Hubble Relay. Taps need none: they know the API server and the worker by address.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -23,7 +23,7 @@ metadata:
 spec:
   podSelector:
     matchExpressions:
-      - {key: app.kubernetes.io/name, operator: In, values: [trawl-operator, trawl-gateway, trawl-capture]}
+      - {key: app.kubernetes.io/name, operator: In, values: [trawl-operator, trawl-gateway, trawl-capture, trawl-worker]}
   policyTypes: [Egress]
   egress:
     - to:

@@ -18,6 +18,17 @@ rules:
   - apiGroups: [trawl.cloud]
     resources: [networktaps/status, capturejobs/status]
     verbs: [get, update, patch]
+  # It tells sensors which policies are armed, and reports a worker that is silent.
+  - apiGroups: [trawl.cloud]
+    resources: [capturepolicies]
+    verbs: [list, watch]
+  - apiGroups: [trawl.cloud]
+    resources: [capturepolicies/status]
+    verbs: [patch]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [trawl-worker-status]
+    verbs: [get]
   # Needed to set an owner reference that blocks deletion where the API server checks that.
   - apiGroups: [trawl.cloud]
     resources: [networktaps/finalizers, capturejobs/finalizers]

@@ -20,13 +20,21 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: trawl-wo
 subjects:
   - {kind: ServiceAccount, name: trawl-worker, namespace: trawl-system}
 ---
-# Finding the tap of that ServiceAccount.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: trawl-worker
 rules:
-  - {apiGroups: [trawl.cloud], resources: [networktaps], verbs: [list]}
+  - {apiGroups: [trawl.cloud], resources: [networktaps], verbs: [list, watch]}
+  # Patch is for the annotations of drills; admission lets the worker change no spec.
+  - {apiGroups: [trawl.cloud], resources: [capturepolicies], verbs: [list, watch, patch]}
+  - {apiGroups: [trawl.cloud], resources: [capturepolicies/status], verbs: [patch]}
+  - {apiGroups: [trawl.cloud], resources: [capturejobs], verbs: [get, list, watch, create]}
+  - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
+  # Leader election, and the heartbeat that the operator watches. A Lease has no name yet when it is created.
+  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [trawl-worker, trawl-worker-status], verbs: [get, update, patch]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [trawl-hubble-cursor], verbs: [get, patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

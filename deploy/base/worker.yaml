@@ -1,4 +1,4 @@
-# The event worker receives the alerts of all taps.
+# The event worker turns the alerts of all taps into CaptureJobs. Of several replicas one leads.
 apiVersion: v1
 kind: Service
 metadata:
@@ -50,7 +50,9 @@ spec:
         - name: worker
           image: localhost/trawl/worker
           imagePullPolicy: IfNotPresent
-          args: [--tls-dir=/tls, --alerts-dir=/alerts, --alerts-mib=256]
+          args: [--tls-dir=/tls]
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
           ports:
             - {name: https, containerPort: 8443}
             - {name: health, containerPort: 8081}
@@ -70,7 +72,6 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: tls, mountPath: /tls, readOnly: true}
-            - {name: alerts, mountPath: /alerts}
             - {name: api-access, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
       volumes:
         # The keys are named so that the pod waits for them.
@@ -79,8 +80,6 @@ spec:
             secretName: trawl-worker-tls
             defaultMode: 0440
             items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]
-        - name: alerts
-          emptyDir: {sizeLimit: 320Mi}
         - name: api-access
           projected:
             defaultMode: 0440

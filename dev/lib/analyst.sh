@@ -7,21 +7,27 @@ render_tap() {
     -e "s/^  name: .*/  name: $TAP/" -e 's/\(requests: {cpu:\) 500m/\1 100m/' "$DEV_DIR/../deploy/samples/networktap-mirror.yaml"
 }
 
-render_job() {
-  cat <<YAML
-apiVersion: trawl.cloud/v1alpha1
-kind: CaptureJob
-metadata:
-  generateName: report-upload-
-  namespace: $NAMESPACE
-spec:
-  tapRef:
-    name: $TAP
-  targetNode: $NODE_NAME
-  filter: "$FILTER"
-  duration: 10s
-  maxSize: 50Mi
-YAML
+# render_denial_policy: the sample, for the tap of the demo and with a short capture.
+render_denial_policy() {
+  sed -e "s/name: cluster-nodes/name: $TAP/" -e 's/duration: 2m/duration: 3s/' -e 's/ and host {{destination.ip}}//' \
+    "$DEV_DIR/../deploy/samples/capturepolicy-hubble.yaml"
+}
+
+# arm NAME <MANIFEST
+arm() {
+  tee "$S/$1.yaml" | sed -n '/^spec/,$s/^/  | /p'
+  kube apply -f "$S/$1.yaml"
+  kube wait "capturepolicy/$1" --for=condition=Ready --timeout=60s >/dev/null
+  show_conditions "capturepolicy/$1"
+}
+
+# denied_probe: one datagram of the desk, and its report to dev/hubble.
+denied_probe() {
+  in_office desk socat -u - "UDP-SENDTO:$FILES:161,bind=$DESK:40000" <<<probe
+  curl -fsS "$HUBBLE_DATAPATH" -d @- <<JSON
+{"count": 1, "source": {"address": "$DESK:40000", "namespace": "default"},
+ "destination": {"address": "$FILES:161", "namespace": "files", "id": 1}}
+JSON
 }
 
 # analyst_kubeconfig: a person who may ask for captures and download them, and no more.
@@ -47,19 +53,14 @@ first_alert() {
   kube logs -l app.kubernetes.io/name=trawl-tap --tail=-1 | jq -es 'map(select(.observation_type == "signature"))[0]'
 }
 
-phase_of() { kube get "capturejob/$1" -o 'jsonpath={.status.phase}'; }
-end_of() { kube get "capturejob/$1" -o 'jsonpath={.status.phase} {.status.failure.reason} {.status.failure.message}'; }
+as_analyst() { "$TRAWLCTL" --kubeconfig "$S/analyst.kubeconfig" -n "$NAMESPACE" "$@"; }
 
-# wait_for_capturing JOB SECONDS: a job that ends before it captures is a failure at once.
-wait_for_capturing() {
-  local limit=$2 start; start=$(now_ms)
-  while :; do
-    case $(phase_of "$1") in
-      Capturing) return 0 ;;
-      '' | Pending) ;;
-      *) die "the capture ended before the desk sent anything: $(end_of "$1")" ;;
-    esac
-    [ $(($(now_ms) - start)) -lt $((limit * 1000)) ] || die "the capture did not start within $limit s"
-    sleep 0.2
-  done
+# show_capture POLICY: follows its capture to the end, downloads it as POLICY.pcapng, and shows it.
+show_capture() {
+  local job newest='jsonpath={.status.lastCaptureRef.name}'
+  job=$(kube wait "capturepolicy/$1" --for="$newest" --timeout=30s -o "$newest")
+  as_analyst capture watch "$job"
+  kube create token demo-analyst --audience trawl-artifact-gateway | as_analyst capture download "$job" -o "$S/$1.pcapng" --token-stdin
+  as_analyst capture view "$S/$1.pcapng" --flows 4 \
+    --manifest-key "$(kube get configmap trawl-config -o 'jsonpath={.data.trawl\.yaml}' | sed -n 's/.*publicKeys: \[\(.*\)\]/\1/p')"
 }

@@ -29,3 +29,14 @@ same_conversation() {
       "$(count_frames "$reference" "($filter) and $direction host $address")" "$(count_frames "$capture" "$direction host $address")"
   done
 }
+
+# holds_upload CAPTURE: fails unless it has the whole of office_upload, whose handshake is older than the alert.
+holds_upload() {
+  local lost
+  stop_process sender-tcpdump
+  lost=$(sed -n 's/^\([0-9]*\) packets dropped by kernel/\1/p' "$S/logs/sender-tcpdump.log")
+  [ "$lost" = 0 ] || die "the reference is not whole: tcpdump at the sender lost ${lost:-an unknown number of} packets"
+  tcpdump -r - -w - "$UPLOAD" <"$1" >"$S/upload.pcap" 2>/dev/null
+  same_conversation "$S/sender.pcap" "$S/upload.pcap" "$UPLOAD" "$DESK"
+  grep -qF 'trawl trigger packet: its headers' "$1" || die "the packet that raised the alert is not marked"
+}

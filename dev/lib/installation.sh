@@ -28,6 +28,12 @@ start_store() {
   export TRAWL_STORE TRAWL_STORE_ROOT
 }
 
+# start_hubble: a Relay for the node of the cluster, which install_trawl then connects the worker to.
+start_hubble() {
+  "$DEV_DIR/hubble" up --name "h${CLUSTER_NAME}" --address "$HOST_IP" --node "$NODE_NAME"
+  export_settings "$DEV_DIR/hubble" env --name "h${CLUSTER_NAME}"
+}
+
 # build_programs: all of them, without the many minutes that the optimizations of a release take; prints their directory.
 build_programs() {
   (cd "$DEV_DIR/.." && cargo build --profile demo --workspace --bins --locked) || return

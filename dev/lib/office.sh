@@ -82,6 +82,17 @@ office_transfer() {
   stop_process office-files
   cmp "$1" "$S/received"
 }
+
+UPLOAD="host $DESK and host $FILES and tcp port 9000"
+# office_upload: what raises the alert of both demos, after some seconds of everyday traffic. tcpdump records it at the desk.
+office_upload() {
+  spawn sender-tcpdump nsenter --net="/run/netns/$(office_ns desk)" tcpdump -i eth0 -B 16384 -s 4096 -U -w "$S/sender.pcap" "$UPLOAD"
+  wait_for 10 "tcpdump at the desk, for the proof" sender-tcpdump test -s "$S/sender.pcap"
+  sleep 5
+  head -c 262144 /dev/urandom >"$S/report.bin"
+  office_transfer "$S/report.bin" 9000
+  echo "  the desk sent 262144 bytes to $FILES:9000 at $(date +%T)"
+}
 listening() { [ -n "$(in_office "$1" ss -Hltn "sport = :$2")" ]; }
 
 # office_down MIRROR_PEER: pulls the cable first, so that it outlives the switch.

@@ -132,6 +132,16 @@ write_network() {
   } >"$1/network.yaml"
 }
 
+# write_hubble DIR: adds the component, with the address and the certificates of dev/hubble.
+write_hubble() {
+  local component=$1/../../components/hubble
+  sed -i "s|https://hubble-relay[^\"]*|$HUBBLE_RELAY|" "$component/worker.yaml"
+  allow_egress "$HUBBLE_ADDRESS/32" 4245 >>"$component/network.yaml"
+  install -D -m 0600 -t "$1/hubble" "$HUBBLE_TLS"/{ca.crt,tls.crt,tls.key}
+  sed -i -e 's|^components:|&\n  - ../../components/hubble|' \
+    -e 's|^secretGenerator:|&\n  - {name: trawl-hubble-tls, files: [hubble/ca.crt, hubble/tls.crt, hubble/tls.key]}|' "$1/kustomization.yaml"
+}
+
 image_line() { printf -- '- {name: %s, digest: "%s"}\n' "${1%@*}" "${1#*@}"; }
 
 # append_site DIR AUDIT-ADDRESS [REPLICAS]: the digests, a mark that restarts pods on a new configuration, how many of each

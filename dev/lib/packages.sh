@@ -20,7 +20,7 @@ PACKAGES_node=(busybox-static conntrack containerd containernetworking-plugins e
 PACKAGES_analyzers=(libfaketime python3 suricata suricata-update)
 # Where their content comes from.
 PACKAGES_content=(docker-registry minisign umoci)
-PACKAGES_lintPACKAGES_lint=(shellcheck)
+PACKAGES_lint=(shellcheck)
 
 # packages_of AREA...: the lists that an area needs.
 packages_of() {
@@ -30,14 +30,15 @@ packages_of() {
       control-plane | s3) printf '%s\n' "${PACKAGES_base[@]}" ;;
       cluster) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_node[@]}" ;;
       unit) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_lint[@]}" ;;
-      api | store | nix | logging) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" ;;
+      api | store | hubble | nix | logging) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" ;;
       # Filters are compared with tcpdump and captures with tshark and capinfos.
       hostile) printf '%s\n' "${PACKAGES_content[@]}" ;;&
-      kernel | hostile) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" ;;
+      cilium) echo clang-19 ;;&
+      kernel | hostile | cilium) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" ;;
       bench) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_peers[@]}" suricata ;;
       vm) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_vm[@]}" kmod ;;
       dev) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_node[@]}" "${PACKAGES_lint[@]}" ;;
-      demo) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_office[@]}" ;;
+      demo) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_office[@]}" suricata ;;
       test-cluster | all)
         printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_node[@]}" "${PACKAGES_analyzers[@]}" ;;
       *) die "no package area '$area'" ;;

@@ -33,7 +33,7 @@ explain_failure() {
     [ ! -s "$log" ] || say "$(basename "$log" .log) last said: $(tail -n 1 "$log" | cut -c1-400)"
   done
   [ -n "${KUBECTL:-}" ] && kube get namespace "$NAMESPACE" >/dev/null 2>&1 || return 0
-  kube get pods,networktaps,capturejobs -o wide >&2
+  kube get pods,networktaps,capturepolicies,capturejobs -o wide >&2
   # A taint such as disk-pressure keeps every pod off the node, and the scheduler does not say which one it is.
   kube get nodes -o 'custom-columns=NODE:.metadata.name,TAINTS:.spec.taints[*].key' >&2
   for pod in $(kube get pods -o name); do
@@ -49,14 +49,15 @@ print_usage() {
 
 Everything keeps running. In another shell:
   export KUBECONFIG=$KUBECONFIG
-  $KUBECTL -n $NAMESPACE get networktaps,capturejobs
+  $KUBECTL -n $NAMESPACE get networktaps,capturepolicies,capturejobs
   $TRAWLCTL tap describe $TAP
   $KUBECTL -n $NAMESPACE logs --tail=-1 -l app.kubernetes.io/name=trawl-tap | grep signature
+  $TRAWLCTL policy describe around-severe-alerts
   $TRAWLCTL capture create --tap $TAP --filter 'udp port 53' --duration 10s --wait
   $TRAWLCTL capture download NAME -o dns.pcapng \\
     --token-exec '$KUBECTL -n $NAMESPACE create token demo-analyst --audience trawl-artifact-gateway'
 Suricata's rules, reloaded when they change: $DATA_DIR/rules
-The capture of this run: $S/capture.pcapng
+The captures of this run: $S/*.pcapng
 Stop it all with: ${TRAWL_DEV_STATE:+TRAWL_DEV_STATE=$TRAWL_DEV_STATE }dev/demo cluster --down
 
 TXT

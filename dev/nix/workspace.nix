@@ -15,11 +15,13 @@ let
       ../../crates/trawl-api/tests/golden
       ../../crates/trawl-events/tests/data
       ../../crates/trawl-filter/tests/data
+      ../../crates/trawl-hubble/proto
       ../../crates/trawl-sensor/config
       ../../crds
       ../../deny.toml
       ../../deploy/base/webhooks.yaml
       ../../deploy/samples
+      ../../deploy/systemd
       ../../docs/api.md
       ../../docs/conditions.md
       ../../docs/configuration.md

@@ -1,7 +1,9 @@
 //! CapturePolicy.
 
 use serde_json::Value;
-use trawl_api::{CapturePolicySpec, HubbleDropTrigger, SuricataAlertTrigger};
+use trawl_api::limits::{DEFAULT_PRE_TRIGGER, DRILL_INTERVAL};
+use trawl_api::names::{DRILL_EVERY_ANNOTATION, DRILL_RESULT_ANNOTATION};
+use trawl_api::{CapturePolicySpec, GoDuration, HubbleDropTrigger, SuricataAlertTrigger};
 use trawl_events::category::{known_category, nearly_known_category};
 use trawl_events::drop_reason::known_drop_reason;
 
@@ -41,16 +43,50 @@ pub fn validate(rules: &Rules, request: &Request, object: &Value, findings: &mut
     }
     capture_settings::tap(request.tap, findings);
     capture_settings::snaplen("spec.capture.snaplen", new.capture.snaplen, findings);
-    capture_settings::pre_trigger(
-        "spec.capture.preTrigger",
-        new.capture.effective_pre_trigger(),
-        findings,
-    );
+    let before = new.capture.effective_pre_trigger();
+    if GoDuration::parse(DEFAULT_PRE_TRIGGER).is_ok_and(|default| before.get() > default.get()) {
+        capture_settings::pre_trigger("spec.capture.preTrigger", before.get(), findings);
+    }
     if let Some(alert) = &new.trigger.suricata_alert {
         categories(alert, findings);
     }
     if let Some(drop) = &new.trigger.hubble_drop {
         reasons(drop, findings);
+    }
+}
+
+/// Validates the annotations of drills that a request sets or changes, and that the worker changes nothing else.
+pub fn drills(rules: &Rules, request: &Request, findings: &mut Findings) {
+    let changed = |name: &str| {
+        let [new, old] = [&request.object, &request.old]
+            .map(|object| object.as_ref()?["metadata"]["annotations"][name].as_str());
+        new.filter(|_| new != old)
+    };
+    let range = DRILL_INTERVAL;
+    let is_valid =
+        |text| GoDuration::parse(text).is_ok_and(|every| (range.min..=range.max).contains(&every.get()));
+    if changed(DRILL_EVERY_ANNOTATION).is_some_and(|text| !is_valid(text)) {
+        findings.problem(
+            format!("metadata.annotations[{DRILL_EVERY_ANNOTATION}]"),
+            format!(
+                "must be a duration from {} to {}, such as {}",
+                range.min_text, range.max_text, range.examples
+            ),
+        );
+    }
+    if let (Some(new), Some(old)) = (&request.object, &request.old)
+        && request.caller.username == rules.worker
+        && new["spec"] != old["spec"]
+    {
+        findings.problem("spec", "may not be changed by the event worker");
+    }
+    // A restored policy may have the result of another UID, which counts for nothing.
+    let is_by_user = request.operation == Operation::Update && request.caller.username != rules.worker;
+    if is_by_user && changed(DRILL_RESULT_ANNOTATION).is_some() {
+        findings.problem(
+            format!("metadata.annotations[{DRILL_RESULT_ANNOTATION}]"),
+            "is reserved for the event worker of Trawl; remove it from the manifest, and run trawlctl policy drill",
+        );
     }
 }
 
@@ -90,7 +126,7 @@ fn reasons(drop: &HubbleDropTrigger, findings: &mut Findings) {
         if !known_drop_reason(reason) {
             findings.warn(
                 &format!("spec.trigger.hubbleDrop.reasons[{index}]"),
-                "is no drop reason of Cilium 1.19, where they look like POLICY_DENIED; it matches only if another \
+                "is no drop reason of Cilium 1.20, where they look like POLICY_DENIED; it matches only if another \
                  version has it",
             );
         }

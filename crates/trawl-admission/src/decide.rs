@@ -32,6 +32,9 @@ pub fn verdict(rules: &Rules, request: &Request) -> Verdict {
             }
         }
     }
+    if request.kind == Kind::CapturePolicy {
+        capture_policy::drills(rules, request, &mut findings);
+    }
     let (problems, warnings) = findings.into_parts();
     Verdict {
         problems,

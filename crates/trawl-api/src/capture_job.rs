@@ -16,6 +16,7 @@ use crate::quantities::{ByteSize, GoDuration};
     version = "v1alpha1",
     kind = "CaptureJob",
     namespaced,
+    derive = "PartialEq",
     status = "CaptureJobStatus",
     shortname = "capture",
     shortname = "captures",
@@ -117,8 +118,10 @@ pub struct TriggerSnapshot {
     /// Identity of the event as sha256:<64 hex digits>; stable when it is read again.
     pub fingerprint: String,
     /// When the event happened, by the clock of its source; RFC 3339, from 1970 to 9998.
+    #[serde(serialize_with = "with_fraction")]
     pub event_time: Time,
     /// When Trawl received it; RFC 3339, from 1970 to 9998.
+    #[serde(serialize_with = "with_fraction")]
     pub observed_at: Time,
     /// The conversation that the event is about. Absent: the event names none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -129,6 +132,11 @@ pub struct TriggerSnapshot {
     /// The drop. Required when source is HubbleDrop, forbidden otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hubble: Option<HubbleSnapshot>,
+}
+
+/// `Time` would write whole seconds, which do not tell a packet.
+fn with_fraction<S: serde::Serializer>(time: &Time, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(&time.0)
 }
 
 /// One conversation.
@@ -171,6 +179,9 @@ pub struct SuricataSnapshot {
     /// Message of the signature, at most 512 characters. Absent: not stated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// Hash of the headers of the packet that raised the alert, at most 16 characters. Absent: not stated.
+    #[serde(rename = "packetDigest", default, skip_serializing_if = "Option::is_none")]
+    pub packet_digest: Option<String>,
 }
 
 /// One dropped flow.
@@ -185,4 +196,19 @@ pub struct HubbleSnapshot {
     /// Namespace of the destination. Absent: the destination is outside the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination_namespace: Option<String>,
+    /// Where the packet was dropped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drop_point: Option<DropPoint>,
+}
+
+/// Where the packet was dropped. Ingress: after it had arrived at the node. Egress: before it left the node. WithinNode:
+/// between two pods of the node. Absent: not known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub enum DropPoint {
+    /// After it had arrived at the node.
+    Ingress,
+    /// Before it left the node.
+    Egress,
+    /// Between two pods of the node.
+    WithinNode,
 }

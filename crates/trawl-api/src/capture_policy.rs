@@ -16,6 +16,7 @@ use crate::quantities::{ByteSize, GoDuration};
     kind = "CapturePolicy",
     plural = "capturepolicies",
     namespaced,
+    derive = "PartialEq",
     status = "CapturePolicyStatus",
     shortname = "cpolicy",
     shortname = "cpolicies",
@@ -133,8 +134,8 @@ pub struct CaptureBounds {
     /// Maximum size of the file as a quantity of whole bytes, 1Mi to 1Gi. The file never exceeds it, and its last
     /// packet is whole.
     pub max_size: ByteSize,
-    /// How long before the event the capture begins, 0s to 5m, as far as the sensor's history reaches. Absent: 0s, which
-    /// begins at the packet of the event.
+    /// How long before the event the capture begins, 0s to 5m, as far as the sensor's history reaches. Absent: 10s.
+    /// An event is later than its packet, so a capture begins at least 0.5s before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pre_trigger: Option<GoDuration>,
 }
@@ -146,7 +147,7 @@ pub struct RateLimit {
     /// Maximum number of captures that the policy starts within any 60 minutes, 1 to 100. Further events count as
     /// rateLimited.
     pub max_captures_per_hour: i32,
-    /// Time since the newest capture of a flow was created in which the same flow is not captured again, 1s to 1h.
+    /// Time around the event of a capture in which the same flow is not captured again, 1s to 1h.
     /// Events within it count as duplicate.
     pub cooldown: GoDuration,
 }

@@ -54,6 +54,14 @@ pub const PRE_TRIGGER: DurationRange = DurationRange::new(
     ("5m", MINUTE.saturating_mul(5)),
     "0s, 30s or 5m",
 );
+/// How far the capture of a policy reaches back unless the policy says otherwise.
+pub const DEFAULT_PRE_TRIGGER: &str = "10s";
+/// Time between two scheduled drills.
+pub const DRILL_INTERVAL: DurationRange = DurationRange::new(
+    ("10m", MINUTE.saturating_mul(10)),
+    ("30d", HOUR.saturating_mul(30 * 24)),
+    "1h, 24h or 7d",
+);
 /// How long artifacts are kept.
 pub const RETENTION: DurationRange = DurationRange::new(
     ("1h", HOUR),

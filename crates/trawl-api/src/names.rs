@@ -9,6 +9,8 @@ pub const DEFAULT_NAMESPACE: &str = "trawl-system";
 
 /// Server-side-apply field owner of the operator.
 pub const OPERATOR_FIELD_MANAGER: &str = "trawl-operator";
+/// Server-side-apply field owner of the event worker.
+pub const WORKER_FIELD_MANAGER: &str = "trawl-worker";
 /// Server-side-apply field owner of the reporter beside a capture runner.
 pub const REPORTER_FIELD_MANAGER: &str = "trawl-capture-reporter";
 
@@ -19,9 +21,19 @@ pub fn sensor_field_manager(node: &str) -> String {
 
 /// Authenticated user who created a CaptureJob.
 pub const REQUESTER_ANNOTATION: &str = "trawl.cloud/requester";
+/// On the CaptureJob of a policy: how many captures the policy has started with this one.
+pub const CAPTURE_NUMBER_ANNOTATION: &str = "trawl.cloud/capture-number";
+/// On a CapturePolicy: each new value requests a drill.
+pub const DRILL_ANNOTATION: &str = "trawl.cloud/drill";
+/// On a CapturePolicy: the time between two scheduled drills.
+pub const DRILL_EVERY_ANNOTATION: &str = "trawl.cloud/drill-every";
+/// On a CapturePolicy: how its last drill ended, as JSON. Only the worker may set it.
+pub const DRILL_RESULT_ANNOTATION: &str = "trawl.cloud/drill-result";
+/// Label on the CaptureJob of a policy: the policy's UID.
+pub const POLICY_UID_LABEL: &str = "trawl.cloud/policy-uid";
 /// Holds a CaptureJob until its Job and its objects are gone.
 pub const CAPTURE_JOB_FINALIZER: &str = "trawl.cloud/capturejob-cleanup";
-/// Label on what the operator makes for a NetworkTap: the tap's UID.
+/// Label on what the operator makes for a NetworkTap, and on the CaptureJob of a policy: the tap's UID.
 pub const TAP_UID_LABEL: &str = "trawl.cloud/tap-uid";
 /// Label on what the operator makes for a CaptureJob: the job's UID.
 pub const CAPTURE_JOB_UID_LABEL: &str = "trawl.cloud/capturejob-uid";

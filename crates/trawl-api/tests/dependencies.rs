@@ -19,7 +19,9 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-events",
     "trawl-filter",
     "trawl-fixtures",
+    "trawl-hubble",
     "trawl-pcapng",
+    "trawl-recorder",
     "trawl-runner",
     "trawl-serve",
     "trawl-spool",
@@ -218,6 +220,16 @@ fn captured_contains_no_http_and_no_tls() {
             "the test looks for the right names"
         );
     }
+}
+
+#[test]
+fn standalone_contains_no_network_client() {
+    let packages = compiled_into("trawl-standalone", PLATFORMS[0]);
+    assert!(packages.contains("trawl-lifecycle"));
+    assert_eq!(
+        ["hyper", "kube-client", "rustls"].map(|name| packages.contains(name)),
+        [false; 3]
+    );
 }
 
 #[test]

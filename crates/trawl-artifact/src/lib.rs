@@ -9,6 +9,7 @@ pub mod range;
 pub mod sanitize;
 pub mod signature;
 pub mod text;
+pub mod trigger_packet;
 pub mod verify;
 mod wire_names;
 

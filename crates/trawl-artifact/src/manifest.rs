@@ -108,8 +108,8 @@ pub struct Bounds {
     pub duration_ms: u64,
     pub max_size_bytes: u64,
     pub pre_trigger_ms: u64,
-    /// Time between a manual request and the start of the capture in milliseconds, at most five seconds: the window begins
-    /// this much earlier than `pre_trigger_ms` says.
+    /// The window begins this many milliseconds earlier than `pre_trigger_ms` says: the time between a manual request and
+    /// the start, at most five seconds, or the time by which the stamp of an event may follow that of its packet.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub lead_ms: u64,
 }
@@ -140,6 +140,17 @@ pub struct LossBalance {
 }
 
 impl LossBalance {
+    /// The losses of all stages that were measured.
+    pub fn lost(&self) -> u64 {
+        let stages = [
+            Some(self.lost_writer),
+            Some(self.lost_history),
+            self.lost_ring,
+            self.lost_nic,
+        ];
+        stages.into_iter().flatten().fold(0, u64::saturating_add)
+    }
+
     /// Whether the counters account for every packet that was seen. An overflow counts as no.
     pub fn adds_up(&self) -> bool {
         let sum = |parts: &[u64]| parts.iter().try_fold(0u64, |all, part| all.checked_add(*part));

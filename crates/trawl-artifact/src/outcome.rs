@@ -62,12 +62,15 @@ pub enum FailureReason {
     /// The node did not become available within 180 s. Look: `status.targets` of the tap; `kubectl describe node`.
     /// Do: restore the node, then create another CaptureJob.
     TargetUnavailable,
+    /// The capture of a dropped flow is empty, and the tapped interface cannot have carried that flow: it was denied at
+    /// egress, or both pods are on one node. Look: `spec.trigger.hubble`. Do: use the flow that Hubble has recorded.
+    FlowNotOnInterface,
 }
 
 crate::wire_names! {
     FailureReason:
     InvalidBounds InterfaceUnavailable InvalidFilter CaptureFailed SizeExceeded UploadFailed
-    InternalError ArtifactMissing ArtifactMismatch TapInactive TargetUnavailable
+    InternalError ArtifactMissing ArtifactMismatch TapInactive TargetUnavailable FlowNotOnInterface
 }
 
 impl FailureReason {

@@ -10,6 +10,30 @@ use crate::store::StoreConfig;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RunnerSpec {
+    #[serde(flatten)]
+    pub recording: RecordingSpec,
+    /// Time limit of the upload with all retries, in milliseconds.
+    pub upload_budget_ms: u64,
+    /// Public keys whose signatures the operator accepts, 32 bytes in base64 each.
+    pub public_keys: Vec<String>,
+    pub store: StoreConfig,
+}
+
+/// How the packet that caused an event is recognised.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct TriggerPacket {
+    /// Matches the packets of its flow in its direction.
+    pub filter: String,
+    /// See [`trawl_artifact::trigger_packet::digest`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
+}
+
+/// What to capture, and what the file says about it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RecordingSpec {
     pub job: ObjectIdentity,
     pub tap: ObjectIdentity,
     pub node: String,
@@ -36,14 +60,11 @@ pub struct RunnerSpec {
     /// Description of the event, for the comments of the capture file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trigger: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trigger_packet: Option<TriggerPacket>,
     /// Requesting user, when known, for the comments of the capture file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requester: Option<String>,
-    /// Time limit of the upload with all retries, in milliseconds.
-    pub upload_budget_ms: u64,
-    /// Public keys whose signatures the operator accepts, 32 bytes in base64 each.
-    pub public_keys: Vec<String>,
-    pub store: StoreConfig,
 }
 
 /// `trawl-sensor run --spec`.

@@ -69,6 +69,10 @@ object! {
         host: Text,
         /// Path of the HTTP request that matched, without its query.
         path: Text<1024>,
+        /// Hash of the headers of the packet that matched, by which a capture finds it.
+        packet_digest: Text<16>,
+        /// Id of the drill that made the alert up. Such an alert goes to the worker only.
+        drill: Text<32>,
     }
 }
 

@@ -1,6 +1,8 @@
 //! The reasons that Cilium has for dropping a packet.
 //!
-//! Source: enum `DropReason` of Cilium 1.19, `api/v1/flow/flow.proto`.
+//! Source: enum `DropReason` of Cilium 1.20, `api/v1/flow/flow.proto`.
+
+use crate::text::Text;
 
 /// Whether Cilium has a reason of that name, exactly as it is written. Newer versions may have more, and a number that
 /// has no name yet stands for itself.
@@ -8,6 +10,18 @@
 pub fn known_drop_reason(name: &str) -> bool {
     let number = !name.is_empty() && name.bytes().all(|b| b.is_ascii_digit());
     number || DROP_REASONS.iter().any(|(_, known)| *known == name)
+}
+
+/// The name of a reason, or the number itself.
+pub fn name(number: u32) -> Text<128> {
+    let known = DROP_REASONS.iter().find(|(known, _)| *known == number);
+    known.map_or_else(|| number.to_string().into(), |(_, name)| (*name).into())
+}
+
+/// The number of a reason that is given by name or by number.
+pub fn number(name: &str) -> Option<u32> {
+    let known = DROP_REASONS.iter().find(|(_, known)| *known == name);
+    known.map(|(number, _)| *number).or_else(|| name.parse().ok())
 }
 
 /// Numbers and names of all of them.
@@ -88,6 +102,7 @@ pub const DROP_REASONS: &[(u32, &str)] = &[
     (203, "DROP_EP_NOT_READY"),
     (204, "DROP_NO_EGRESS_IP"),
     (205, "DROP_PUNT_PROXY"),
+    (207, "DROP_FRAG_NOT_FOUND_WORLD"),
 ];
 
 #[cfg(test)]
@@ -123,6 +138,6 @@ mod tests {
     fn no_two_share_a_number_or_a_name() {
         let numbers: HashSet<u32> = DROP_REASONS.iter().map(|(number, _)| *number).collect();
         let names: HashSet<&str> = DROP_REASONS.iter().map(|(_, name)| *name).collect();
-        assert_eq!((numbers.len(), names.len()), (76, 76));
+        assert_eq!((numbers.len(), names.len()), (77, 77));
     }
 }

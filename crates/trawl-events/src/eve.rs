@@ -2,6 +2,9 @@
 
 use std::borrow::Cow;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
+use trawl_artifact::trigger_packet;
+
 use crate::details::{Details, Signature, Weird};
 use crate::fields::Fields;
 use crate::observation::{Endpoint, Flow};
@@ -76,7 +79,18 @@ fn signature(record: &Fields) -> Result<Signature, Rejection> {
             .as_ref()
             .map_or_else(|| server_name(record), |http| http.if_valid("hostname")),
         path: http.and_then(|http| http_path(&http.if_valid::<Cow<str>>("url")?)),
+        packet_digest: packet_digest(record),
+        drill: record.if_valid("trawl_drill"),
     })
+}
+
+fn packet_digest(record: &Fields) -> Option<Text<16>> {
+    let encoded: Cow<str> = record.if_valid("packet")?;
+    // 96 bytes are more than the digest reads.
+    let head = BASE64_STANDARD
+        .decode(encoded.get(..128).unwrap_or(&encoded))
+        .ok()?;
+    (!head.is_empty()).then(|| trigger_packet::digest(&head).into())
 }
 
 fn server_name(record: &Fields) -> Option<Text> {

@@ -1,4 +1,4 @@
-//! Records of Suricata and Zeek, and the observations that they become.
+//! Records of Suricata, Zeek and Hubble, and the observations and events that they become.
 //!
 //! A [`Normalizer`] takes one line of a log and returns an [`Observation`], [`Statistics`] or a [`Rejection`]. The JSON
 //! Schema of observations, `docs/observation.schema.json`, is generated from their types, which hold no invalid value.
@@ -9,7 +9,10 @@ pub mod details;
 pub mod drop_reason;
 mod duplicates;
 mod eve;
+pub mod event;
 mod fields;
+pub mod gap;
+pub mod hubble;
 mod normalizer;
 pub mod observation;
 pub mod push;

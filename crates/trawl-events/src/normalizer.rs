@@ -7,7 +7,9 @@ use sha2::{Digest, Sha256};
 
 use crate::details::{Details, ObservationType};
 use crate::duplicates::DuplicateDetector;
-use crate::observation::{Duplication, ID_DIGITS, Observation, SchemaVersion, Source, Tap, Target};
+use crate::observation::{
+    Duplication, ID_DIGITS, Observation, SchemaVersion, Source, SourceKind, Tap, Target,
+};
 use crate::record::{Record, Rejection, Statistics};
 use crate::{eve, zeek};
 
@@ -55,6 +57,27 @@ pub struct Origin {
     pub source: Source,
     pub tap: Tap,
     pub target: Target,
+}
+
+impl Origin {
+    /// Of a Suricata outside any cluster. The name of the tap is also its UID.
+    pub fn local(tap: &str, node: &str) -> Self {
+        Self {
+            source: Source {
+                kind: SourceKind::Suricata,
+                version: None,
+            },
+            tap: Tap {
+                namespace: "local".into(),
+                name: tap.into(),
+                uid: tap.into(),
+            },
+            target: Target {
+                node: node.into(),
+                interface: tap.into(),
+            },
+        }
+    }
 }
 
 /// What became of the lines so far. Header lines are not counted.
@@ -171,6 +194,7 @@ impl Normalizer {
     fn count(&mut self, result: &Result<Normalized, Rejection>) {
         let counters = &mut self.counters;
         match result {
+            Ok(Normalized::Observation(observation)) if observation.is_drill() => {}
             Ok(Normalized::Observation(observation)) => {
                 counters.accepted += 1;
                 counters.duplicates += u64::from(observation.duplication.is_some());

@@ -1,5 +1,8 @@
 //! The envelope `trawl.observation/v1alpha1`.
 
+use std::fmt;
+use std::net::SocketAddr;
+
 use jiff::Timestamp;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
@@ -10,7 +13,7 @@ use serde_json::{Value, json};
 use crate::details::{Details, ObservationType};
 use crate::record::Rejection;
 use crate::text::Text;
-use crate::values::{Address, Port};
+use crate::values::{Address, Port, Protocol};
 
 /// Hex digits of [`Observation::id`].
 pub(crate) const ID_DIGITS: usize = 32;
@@ -119,9 +122,43 @@ object! {
     Endpoint { ip: Address, } optional { port: Port, }
 }
 
+impl Flow {
+    pub fn new(source: Endpoint, destination: Endpoint, protocol: Option<Protocol>) -> Self {
+        Self {
+            source,
+            destination,
+            protocol: protocol.map(|protocol| protocol.word().into()),
+            community_id: None,
+            zeek_uid: None,
+            vlan: None,
+        }
+    }
+
+    /// The protocol, if filters have a word for it.
+    pub fn known_protocol(&self) -> Option<Protocol> {
+        Protocol::parse(self.protocol.as_ref()?.as_str()).ok()
+    }
+}
+
+impl fmt::Display for Flow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let protocol = self.protocol.as_ref().map_or("ip", Text::as_str);
+        write!(f, "{protocol} {} -> {}", self.source, self.destination)
+    }
+}
+
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.port {
+            Some(port) => SocketAddr::new(self.ip.get(), port.get()).fmt(f),
+            None => self.ip.fmt(f),
+        }
+    }
+}
+
 impl Endpoint {
     /// Analyzers write port 0 where there is none.
-    pub(crate) fn new(ip: Address, port: Option<u16>) -> Self {
+    pub fn new(ip: Address, port: Option<u16>) -> Self {
         Self {
             ip,
             port: port.and_then(|port| Port::new(port.into()).ok()),
@@ -145,6 +182,11 @@ impl Observation {
             "details",
         )?;
         require(self.flow.is_some() || !self.observation_type.needs_flow(), "flow")
+    }
+
+    /// Whether a drill made it up.
+    pub fn is_drill(&self) -> bool {
+        matches!(&self.details, Details::Signature(alert) if alert.drill.is_some())
     }
 
     /// Appends the observation as one line of JSON.

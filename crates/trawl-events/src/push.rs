@@ -10,8 +10,9 @@ pub const MAX_BATCH_BYTES: usize = 1 << 20;
 /// The response to a batch that needs not be sent again. The numbers add up to its lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acknowledgement {
-    /// Alerts that are on the worker's disk.
-    pub stored: u64,
+    /// Alerts that all policies have decided on.
+    #[serde(rename = "stored")]
+    pub decided: u64,
     /// Lines that are no alert.
     pub rejected: u64,
 }

@@ -1,4 +1,4 @@
-//! Waits for changes of single objects, in place of polling them.
+//! Waits for changes of objects, in place of polling them.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -6,8 +6,41 @@ use std::time::Duration;
 use futures::stream::{BoxStream, SelectAll, StreamExt};
 use futures::{FutureExt, future};
 use kube::api::PartialObjectMeta;
+use kube::runtime::reflector::{self, Store};
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Resource};
+use serde::de::DeserializeOwned;
+
+/// Seconds after which a watch is renewed, and so after which one that has died silently is noticed.
+const TIMEOUT_SECS: u32 = 25;
+
+/// The events of a watch that never ends. Failures are logged and retried.
+pub fn events<K>(api: Api<K>, config: watcher::Config) -> BoxStream<'static, watcher::Event<K>>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
+{
+    let results = watcher(api, config.timeout(TIMEOUT_SECS).page_size(100))
+        .default_backoff()
+        .modify(|object| object.meta_mut().managed_fields = None);
+    let log = |error: &watcher::Error| tracing::warn!(kind = %K::kind(&()), %error, "cannot watch; retrying");
+    results
+        .filter_map(move |result| future::ready(result.inspect_err(log).ok()))
+        .boxed()
+}
+
+/// A cache of objects, and the stream that fills it while it is polled, with an item for each change.
+pub fn cache<K>(api: Api<K>, config: watcher::Config) -> (Store<K>, BoxStream<'static, ()>)
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+{
+    let (store, mut writer) = reflector::store();
+    (
+        store,
+        events(api, config)
+            .map(move |event| writer.apply_watcher_event(&event))
+            .boxed(),
+    )
+}
 
 /// A watch of a few objects whose names are known.
 #[derive(Default)]

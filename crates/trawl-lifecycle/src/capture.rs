@@ -7,8 +7,10 @@ mod decision;
 mod facts;
 mod failure;
 mod readiness;
+mod recording;
 mod start;
 mod status;
+mod trigger;
 
 #[cfg(test)]
 pub(crate) mod fixture;
@@ -26,3 +28,4 @@ pub use facts::{
     ArtifactFact, CaptureFacts, CleanupFact, JobFact, NodeFact, ObjectsFact, RunnerFact, TapFact, TapView,
     VerifiedArtifact,
 };
+pub use recording::recording;

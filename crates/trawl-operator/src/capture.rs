@@ -7,6 +7,5 @@ mod finalizer;
 mod gather;
 pub mod job;
 mod reconcile;
-mod trigger;
 
 pub use reconcile::reconcile;

@@ -21,7 +21,7 @@ use crate::context::Context;
 use crate::dependents::OWNER_ANNOTATION;
 use crate::error::Error;
 use crate::metrics::{Kind, Metrics};
-use crate::{audit, sweep};
+use crate::{audit, policy, sweep};
 
 /// Readiness checks that [`run`] reports on.
 pub const READY_CAPTURES: &str = "watch of CaptureJobs";
@@ -44,6 +44,7 @@ where
         captures::run_retention(ctx.clone(), cache.clone(), retention_queue, stop.clone()),
         sweep::run(ctx.clone(), cache, stop.clone()),
         replay(ctx.clone(), stop.clone()),
+        policy::run(ctx.clone(), stop.clone()),
         taps::run(ctx, readiness, stop),
     );
 }

@@ -18,6 +18,7 @@ pub mod error;
 pub mod leader_election;
 pub mod metrics;
 pub mod pod;
+mod policy;
 pub mod retention;
 pub mod sweep;
 pub mod tap;

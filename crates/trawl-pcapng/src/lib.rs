@@ -7,6 +7,7 @@
 
 mod block;
 pub mod check;
+pub mod comment;
 mod interface;
 pub mod read;
 pub mod write;

@@ -99,6 +99,11 @@ impl<R: Read> PacketReader<R> {
         }
     }
 
+    /// Offset of the first byte behind the last packet.
+    pub fn position(&self) -> u64 {
+        self.source.at
+    }
+
     /// Comments of the interface statistics blocks read so far, the last 16.
     pub fn statistics_comments(&self) -> &[String] {
         match &self.format {

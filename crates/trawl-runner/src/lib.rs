@@ -4,26 +4,19 @@
 //! the exit code agree.
 #![forbid(unsafe_code)]
 
-mod capture;
-mod capture_file;
-mod check;
-mod failure;
-mod manifest;
 mod progress;
 mod retry;
 mod run;
-mod spec;
 mod upload;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-pub use failure::{Failure, reason_of};
-pub use retry::SigtermTime;
 pub use run::{Settings, run};
 
 use tokio::time::Instant;
 use trawl_artifact::outcome::FailureReason;
+pub use trawl_recorder::{Failure, SigtermTime};
 use trawl_serve::logs::LogArgs;
 use trawl_serve::signals::ShutdownSignals;
 

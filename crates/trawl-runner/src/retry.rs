@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use trawl_artifact::outcome::FailureReason;
 use trawl_store::StoreError;
 
-use crate::Failure;
+use crate::{Failure, SigtermTime};
 
 const FIRST_DELAY: Duration = Duration::from_millis(500);
 const MAX_DELAY: Duration = Duration::from_secs(30);
@@ -17,8 +17,10 @@ const TIME_AFTER_SIGTERM: Duration = Duration::from_secs(90);
 /// How long a refused credential is retried: a rotated Secret reaches a running pod up to 90 s later.
 const CREDENTIAL_LAG: Duration = Duration::from_secs(150);
 
-/// When SIGTERM arrived, if it did.
-pub type SigtermTime = Option<Instant>;
+/// The failure that an error of the store causes.
+pub(crate) fn upload_failed(error: StoreError) -> Failure {
+    Failure::new(FailureReason::UploadFailed, error.to_string())
+}
 
 /// Deadline and backoff of all requests to the store.
 pub(crate) struct StoreRetry {
@@ -88,7 +90,7 @@ impl StoreRetry {
                 return Some(Ok(value));
             }
             Some(Err(error)) if error.is_retryable() || self.awaits_new_credential(&error) => error,
-            Some(Err(error)) => return Some(Err(error.into())),
+            Some(Err(error)) => return Some(Err(upload_failed(error))),
             None => return Some(Err(self.budget_spent("the store is too slow"))),
         };
         let left = self.deadline.saturating_duration_since(Instant::now());

@@ -6,17 +6,18 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use tokio::sync::watch;
+use trawl_artifact::keys;
+use trawl_artifact::manifest::Manifest;
 use trawl_artifact::outcome::{FailureReason, Outcome, StopReason};
 use trawl_artifact::progress::{CaptureResult, ProgressBody, ProgressWriter};
 use trawl_artifact::signature::SigningKey;
-use trawl_artifact::{Measured, keys};
 use trawl_config::pods::RunnerSpec;
+use trawl_recorder::{Recorder, Recording};
 use trawl_store::Store;
 
-use crate::check::check_file;
 use crate::progress::ProgressRecords;
-use crate::retry::{SigtermTime, StoreRetry};
-use crate::{Arguments, Failure, capture, capture_file, manifest, spec, upload};
+use crate::retry::{StoreRetry, upload_failed};
+use crate::{Arguments, Failure, SigtermTime, upload};
 
 /// Paths and time limits of the Job.
 #[derive(Clone, Debug)]
@@ -57,7 +58,10 @@ struct FileFacts {
 /// Runs the Job, writes the result record and returns the exit code that agrees with it. SIGTERM cancels a running
 /// capture; a running upload is finished.
 pub async fn run(job: RunnerSpec, settings: Settings, sigterm: watch::Receiver<SigtermTime>) -> i32 {
-    let records = ProgressRecords::new(ProgressWriter::new(&settings.progress_dir, &job.job.uid));
+    let records = ProgressRecords::new(ProgressWriter::new(
+        &settings.progress_dir,
+        &job.recording.job.uid,
+    ));
     let work = async {
         let mut facts = FileFacts::default();
         let outcome = capture_and_store(&job, &settings, &records, sigterm, &mut facts).await;
@@ -106,37 +110,39 @@ async fn capture_and_store(
     sigterm: watch::Receiver<SigtermTime>,
     facts: &mut FileFacts,
 ) -> Result<(), Failure> {
-    spec::check(job)?;
     let key = signing_key(&settings.signing_key, &job.public_keys)?;
-    let store = Store::open(&job.store, &settings.credentials_dir)?;
+    let store = Store::open(&job.store, &settings.credentials_dir).map_err(upload_failed)?;
     // Runs beside the capture, so that it costs no time.
     let store_check = tokio::spawn({
         let store = store.clone();
         async move { store.check_conditional_writes().await }
     });
-    let path = settings.work_dir.join(capture_file::NAME);
-    let file = capture_file::create(&path)?;
-    let run = capture::capture(job, settings, &file, records, sigterm.clone()).await?;
-    let file = capture_file::open(&path)?;
-    let checked = check_file(&run, file, records).await?;
-    let (end, measured, contents) = (&checked.end, &checked.measured, &checked.contents);
-    *facts = FileFacts {
-        stop_reason: Some(end.stop_reason),
-        packet_count: Some(contents.packets),
-        size_bytes: Some(measured.size_bytes),
-        sha256: Some(measured.sha256.clone()),
+    let path = settings.work_dir.join("capture.pcapng");
+    let recorder = Recorder {
+        socket: settings.socket.clone(),
+        start_budget: settings.start_budget,
     };
-    if measured.size_bytes > job.max_size_bytes {
-        let message = format!(
-            "the file has {} bytes, the bound was {}",
-            measured.size_bytes, job.max_size_bytes
-        );
+    let progress = |body| records.write(body);
+    let Recording {
+        mut manifest,
+        problem,
+    } = recorder
+        .record(&job.recording, &path, &progress, sigterm.clone())
+        .await?;
+    *facts = FileFacts {
+        stop_reason: Some(manifest.stop_reason),
+        packet_count: Some(manifest.packet_count),
+        size_bytes: Some(manifest.size_bytes),
+        sha256: Some(manifest.sha256.clone()),
+    };
+    let (size, bound) = (manifest.size_bytes, manifest.bounds.max_size_bytes);
+    if size > bound {
+        let message = format!("the file has {size} bytes, the bound was {bound}");
         return Err(Failure::new(FailureReason::SizeExceeded, message));
     }
-    let mut manifest = manifest::build(job, &run, end, measured, contents);
+
     key.sign(&mut manifest)
         .map_err(|e| Failure::internal(e.to_string()))?;
-    let manifest = manifest.to_json().map_err(|e| Failure::internal(e.to_string()))?;
     let mut retry = StoreRetry::new(Duration::from_millis(job.upload_budget_ms), sigterm);
     let stored = async {
         // The check beside the capture fails when the store was unavailable.
@@ -144,16 +150,16 @@ async fn capture_and_store(
             let check = async || store.check_conditional_writes().await;
             retry.run("check of conditional writes", check).await?;
         }
-        upload_artifact(job, &store, (&path, measured), manifest, &mut retry).await
+        upload_artifact(&store, &path, &manifest, &mut retry).await
     };
     let stored = stored.await;
-    let Some(problem) = checked.problem else {
+    let Some(problem) = problem else {
         return stored;
     };
     let message = match stored {
         Ok(()) => format!(
             "{problem}; {} whole packets are stored as a partial artifact",
-            contents.packets
+            manifest.packet_count
         ),
         Err(failure) => format!("{problem}; the partial artifact could not be stored: {failure}"),
     };
@@ -162,16 +168,16 @@ async fn capture_and_store(
 
 /// Uploads the capture file, then its manifest.
 async fn upload_artifact(
-    job: &RunnerSpec,
     store: &Store,
-    (path, measured): (&Path, &Measured),
-    manifest: Vec<u8>,
+    path: &Path,
+    manifest: &Manifest,
     retry: &mut StoreRetry,
 ) -> Result<(), Failure> {
-    let (namespace, uid) = (&job.job.namespace, &job.job.uid);
-    let file = (path, measured.size_bytes, measured.sha256.as_str());
+    let json = manifest.to_json().map_err(|e| Failure::internal(e.to_string()))?;
+    let (namespace, uid) = (&manifest.job.namespace, &manifest.job.uid);
+    let file = (path, manifest.size_bytes, manifest.sha256.as_str());
     upload::file(store, &keys::capture_key(namespace, uid), file, retry).await?;
-    upload::bytes(store, &keys::manifest_key(namespace, uid), manifest.into(), retry).await
+    upload::bytes(store, &keys::manifest_key(namespace, uid), json.into(), retry).await
 }
 
 /// Reads the signing key before the capture: a capture without a trusted signature could not be verified.

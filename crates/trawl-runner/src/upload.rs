@@ -10,7 +10,7 @@ use trawl_artifact::verify::hex;
 use trawl_store::{Store, StoreError};
 
 use crate::Failure;
-use crate::retry::StoreRetry;
+use crate::retry::{StoreRetry, upload_failed};
 
 /// How long aborting a failed upload may take.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -22,7 +22,7 @@ pub(crate) async fn file(
     (path, size, sha256): (&Path, u64, &str),
     retry: &mut StoreRetry,
 ) -> Result<(), Failure> {
-    let mut upload = store.upload(key, path, size, sha256)?;
+    let mut upload = store.upload(key, path, size, sha256).map_err(upload_failed)?;
     let mut may_exist = false;
     let attempt = async || {
         let outcome = upload.attempt().await.map(drop);

@@ -95,7 +95,9 @@ outputs:
       filename: eve.json
       community-id: true
       types:
-        - alert
+        # The sensor passes on a hash of the packet's headers, by which a capture marks it.
+        - alert:
+            packet: yes
         - anomaly
         - stats
 logging:

@@ -1,24 +1,19 @@
 //! Pushes alerts to the worker, at least once: they stay in a spool on disk until it has acknowledged them.
 
-use std::net::SocketAddr;
+use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
-use std::{fs, io};
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use parking_lot::Mutex;
-use reqwest::{Certificate, Client};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use trawl_api::names::WORKER_AUDIENCE;
-use trawl_config::volumes::{WORKER_ADDRESS, WORKER_CA, WORKER_TOKEN};
 use trawl_events::push::{Acknowledgement, MAX_BATCH_BYTES, PATH, count_lines};
 use trawl_spool::Spool;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+use crate::worker::{RETRY_INTERVAL, WorkerClient};
+
 /// Time for the last alerts when the sensor stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -40,9 +35,6 @@ pub struct AlertQueue {
     added: Notify,
     state: watch::Sender<AlertState>,
 }
-
-/// A client, with the address and the CA bundle that it was built for.
-type Connection = (SocketAddr, String, Client);
 
 impl AlertQueue {
     /// Opens the spool in `directory`.
@@ -87,10 +79,10 @@ impl AlertQueue {
 
     /// Pushes until `stop`, and once more. `worker` is the directory with address, CA and token, which are renewed.
     pub async fn push_to_worker(&self, worker: &Path, stop: &CancellationToken) {
-        let mut connection = None;
+        let mut worker = WorkerClient::new(worker);
         let push = async {
             loop {
-                match self.drain(worker, &mut connection).await {
+                match self.drain(&mut worker).await {
                     Ok(()) => self.added.notified().await,
                     Err(error) => {
                         self.set_failing(error.root_cause().to_string());
@@ -100,10 +92,7 @@ impl AlertQueue {
             }
         };
         stop.run_until_cancelled(push).await;
-        if !matches!(
-            timeout(DRAIN_TIMEOUT, self.drain(worker, &mut connection)).await,
-            Ok(Ok(()))
-        ) {
+        if !matches!(timeout(DRAIN_TIMEOUT, self.drain(&mut worker)).await, Ok(Ok(()))) {
             let bytes = self.spool.lock().used_bytes();
             tracing::warn!(
                 bytes,
@@ -122,63 +111,25 @@ impl AlertQueue {
         });
     }
 
-    async fn drain(&self, worker: &Path, connection: &mut Option<Connection>) -> anyhow::Result<()> {
+    async fn drain(&self, worker: &mut WorkerClient) -> anyhow::Result<()> {
         loop {
-            let Some(mut front) = self.spool.lock().front(MAX_BATCH_BYTES)? else {
+            let Some(front) = self.spool.lock().front(MAX_BATCH_BYTES)? else {
                 return Ok(());
             };
-            let Acknowledgement { stored, rejected } =
-                post(worker, connection, std::mem::take(&mut front.bytes)).await?;
+            let Acknowledgement { decided, rejected } = worker.post(PATH, &front.bytes).await?;
+            ensure!(
+                decided.checked_add(rejected) == Some(count_lines(&front.bytes)),
+                "it acknowledged another number of alerts"
+            );
             if rejected > 0 {
                 self.count_lost(rejected, "the worker rejected them as invalid".into());
             }
             let mut spool = self.spool.lock();
             spool.remove(&front)?;
             self.state.send_modify(|state| {
-                state.acknowledged += stored;
+                state.acknowledged += decided;
                 (state.spool_bytes, state.failing) = (spool.used_bytes(), None);
             });
         }
     }
-}
-
-async fn post(
-    worker: &Path,
-    connection: &mut Option<Connection>,
-    batch: Vec<u8>,
-) -> anyhow::Result<Acknowledgement> {
-    let read = |name| {
-        fs::read_to_string(worker.join(name))
-            .ok()
-            .context("the operator has not written the ConfigMap trawl-worker")
-    };
-    let (address, ca): (SocketAddr, _) = (read(WORKER_ADDRESS)?.parse()?, read(WORKER_CA)?);
-    // Taken out, so that a connection that failed is not used again.
-    let client = match connection.take() {
-        Some((old_address, old_ca, client)) if (old_address, &old_ca) == (address, &ca) => client,
-        _ => Client::builder()
-            .tls_certs_only(Certificate::from_pem_bundle(ca.as_bytes())?)
-            .resolve(WORKER_AUDIENCE, address)
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(REQUEST_TIMEOUT)
-            .build()?,
-    };
-    let lines = count_lines(&batch);
-    let request = client.post(format!("https://{WORKER_AUDIENCE}:{}{PATH}", address.port()));
-    let response = request
-        .bearer_auth(read(WORKER_TOKEN)?.trim())
-        .body(batch)
-        .send()
-        .await?;
-    let status = response.status();
-    ensure!(status.is_success(), "{status}: {}", response.text().await?);
-    let answer: Acknowledgement = response.json().await?;
-    ensure!(
-        answer.stored.checked_add(answer.rejected) == Some(lines),
-        "it acknowledged another number of alerts"
-    );
-    *connection = Some((address, ca, client));
-    Ok(answer)
 }

@@ -18,6 +18,7 @@ use trawl_events::observation::{Source, SourceKind, Tap, Target};
 use trawl_events::{Counters, Origin};
 
 use crate::alerts::AlertQueue;
+use crate::holds::Holds;
 use crate::init::state_directory;
 use crate::logs::{LogReader, LogState};
 use crate::sensor::{Sensor, States, on_thread, then_cancel};
@@ -62,6 +63,7 @@ pub async fn run(
     spec: &AnalyzerSpec,
     states: &States,
     alerts: Arc<AlertQueue>,
+    holds: Holds,
     report: watch::Sender<AnalyzerReport>,
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
@@ -99,7 +101,8 @@ pub async fn run(
         origin(sensor, name),
         std::io::stdout(),
         alerts,
-    );
+    )
+    .with_holds(holds);
     let (versions, complete) = (content.clone(), terminated.clone());
     let read = tokio::task::spawn_blocking(move || {
         reader.run(|| versions.borrow().version.clone(), &publish_logs, &complete)

@@ -9,19 +9,25 @@
 //! | `analyzer::control` | gives it a feed, starts and restarts it, and judges its health |
 //! | [`logs`] | turns its logs into observations on standard output |
 //! | [`alerts`] | pushes alerts from their spool to the worker |
+//! | `holds` | has captured hold the packets of the captures to come |
+//! | `orders` | asks the worker for holds and drills |
 //! | `heartbeat` | writes this node's entry in the status of the tap |
 #![forbid(unsafe_code)]
 
 pub mod alerts;
 mod analyzer;
 pub mod cli;
+mod drill;
 mod health;
 mod heartbeat;
+mod holds;
 mod init;
 mod interface;
 pub mod logs;
 mod metrics;
+mod orders;
 mod report;
 pub mod sensor;
 mod totals;
 mod traffic;
+mod worker;

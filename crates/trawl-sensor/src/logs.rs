@@ -17,14 +17,18 @@ use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use trawl_config::pods::Analyzer;
+use trawl_events::details::ObservationType;
 use trawl_events::{Counters, Format, Normalized, Normalizer, Origin, Rejection};
 use trawl_tail::{Cursor, Line, Tailer};
 
 use crate::alerts::AlertQueue;
+use crate::holds::Holds;
 use output::Output;
 pub use statistics::StatisticsTotals;
 use volume::LogVolume;
 
+/// The alerts of drills, beside Suricata's log.
+pub(crate) const DRILL_LOG: &str = "drill.json";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The progress of a [`LogReader`].
@@ -63,6 +67,7 @@ pub struct LogReader<W> {
 struct Records<W> {
     normalizer: Normalizer,
     output: Output<W>,
+    holds: Option<Holds>,
     state: LogState,
 }
 
@@ -88,12 +93,19 @@ impl<W: Write> LogReader<W> {
             records: Records {
                 normalizer: Normalizer::new(origin),
                 output: Output::new(output, alerts),
+                holds: None,
                 state,
             },
             volume,
             cursor_file,
             saved,
         }
+    }
+
+    /// Passes alerts to `holds` as well.
+    pub(crate) fn with_holds(mut self, holds: Holds) -> Self {
+        self.records.holds = Some(holds);
+        self
     }
 
     /// Blocks until `stop`, and until all that was written before it is read.
@@ -188,8 +200,14 @@ impl<W: Write> Records<W> {
         };
         match self.normalizer.normalize(format, bytes, now) {
             Ok(Normalized::Observation(observation)) => {
-                self.state.last_record = Some(now);
+                if !observation.is_drill() {
+                    self.state.last_record = Some(now);
+                }
                 self.output.write(&observation);
+                if let (Some(holds), ObservationType::Signature) = (&self.holds, observation.observation_type)
+                {
+                    holds.add_alert(observation, now);
+                }
             }
             Ok(Normalized::Statistics(statistics)) => {
                 self.state.statistics.add(statistics);

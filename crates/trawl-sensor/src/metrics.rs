@@ -144,6 +144,24 @@ impl Exporter<'_, '_> {
             let help = "When the last frame arrived";
             self.gauge("last_packet_timestamp_seconds", help, last as f64 / 1e9)?;
         }
+        if let Some(holds) = attachment.holds {
+            self.gauge(
+                "hold_bytes",
+                "Memory of the packets that wait for their captures",
+                holds.bytes as f64,
+            )?;
+            self.counter(
+                "holds_claimed",
+                "Holds that a capture has taken over",
+                holds.claimed,
+            )?;
+            self.counter("holds_expired", "Holds that no capture came for", holds.expired)?;
+            self.counter(
+                "holds_refused",
+                "Holds beyond the limit of the tap",
+                holds.refused,
+            )?;
+        }
         if let Some(history) = attachment.history {
             let age = now.as_nanosecond() - i128::from(history.complete_from_ns);
             let help = "How far back a capture may begin";

@@ -17,9 +17,11 @@ use trawl_serve::metrics::Metrics;
 use crate::alerts::{AlertQueue, AlertState};
 use crate::analyzer::{self, AnalyzerReport};
 use crate::heartbeat::Heartbeat;
+use crate::holds::Holds;
 use crate::init::state_directory;
 use crate::interface::{Interface, InterfaceState};
 use crate::metrics::SensorMetrics;
+use crate::orders;
 use crate::report::Reporter;
 
 /// Component of the sensor in its readiness. Analyzers are none: captures do not depend on them.
@@ -76,15 +78,27 @@ impl Sensor {
         let (send_previous, previous) = oneshot::channel();
 
         let [stopping, analyzers_stopped, detached] = [(); 3].map(|()| CancellationToken::new());
+        let (holds, place_holds) = Holds::new(&self);
+        let for_policies = futures::future::join(place_holds, orders::run(&self, &holds, &states.alerts));
         let analyzers = self.spec.analyzers.iter().zip(reports);
-        let analyzers = analyzers
-            .map(|(spec, report)| analyzer::run(&self, spec, &states, alerts.clone(), report, &stopping));
+        let analyzers = analyzers.map(|(spec, report)| {
+            analyzer::run(
+                &self,
+                spec,
+                &states,
+                alerts.clone(),
+                holds.clone(),
+                report,
+                &stopping,
+            )
+        });
         let analyzers: Vec<_> = analyzers.collect();
         let (queue, worker, stop_pushing) =
             (alerts.clone(), self.volumes.worker(), analyzers_stopped.clone());
         tokio::try_join!(
             then_cancel(stop, &stopping),
             async { then_cancel(try_join_all(analyzers), &analyzers_stopped).await? },
+            async { Ok(analyzers_stopped.run_until_cancelled(for_policies).await) },
             on_thread(async move || queue.push_to_worker(&worker, &stop_pushing).await),
             then_cancel(
                 Interface::new(&self, interface, previous).run(&analyzers_stopped),

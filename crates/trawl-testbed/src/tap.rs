@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -21,7 +22,7 @@ use crate::cluster::{Cluster, var};
 use crate::command::shell;
 use crate::node;
 use crate::objects::{self, NAMESPACE, wait_until};
-use crate::traffic::Sender;
+use crate::traffic::{Sender, frame};
 
 /// Every datagram to this port is an alert of `dev/analyzers/local.rules`.
 pub const ALERT_PORT: u16 = 6666;
@@ -38,18 +39,20 @@ pub enum Program {
 
 pub struct TestTap<'a> {
     pub cluster: &'a Cluster,
-    /// Also the name of its interface on the node.
+    /// Its first 5 characters are the name of its interface on the node.
     pub name: String,
     pub uid: String,
+    created_at: Timestamp,
 }
 
 impl<'a> TestTap<'a> {
-    /// Creates the link and the tap. `name` has at most 5 characters; `change` gets the spec.
+    /// Creates the link and the tap. `change` gets the spec.
     pub async fn create(cluster: &'a Cluster, name: &str, change: impl FnOnce(&mut Value)) -> Result<Self> {
         let mut new = Self {
             cluster,
             name: name.into(),
             uid: String::new(),
+            created_at: Timestamp::now(),
         };
         new.create_link().await?;
         let sample = concat!(
@@ -59,7 +62,7 @@ impl<'a> TestTap<'a> {
         let mut tap: Value =
             serde_saphyr::from_str(&fs::read_to_string(sample)?.replace("cpu: 500m", "cpu: 50m"))?;
         tap["metadata"]["name"] = name.into();
-        tap["spec"]["mirrorInterface"] = json!({"interface": name, "nodeSelector": {"matchLabels": {"kubernetes.io/hostname": cluster.node}}});
+        tap["spec"]["mirrorInterface"] = json!({"interface": format!("{name:.5}"), "nodeSelector": {"matchLabels": {"kubernetes.io/hostname": cluster.node}}});
         change(&mut tap["spec"]);
         let tap = objects::taps(&cluster.client)
             .create(&Default::default(), &serde_json::from_value(tap)?)
@@ -77,7 +80,7 @@ impl<'a> TestTap<'a> {
 
     /// The far end of the link, in this network namespace.
     pub fn peer(&self) -> String {
-        format!("{}{}", self.cluster.mirror_peer, self.name)
+        format!("{}{:.5}", self.cluster.mirror_peer, self.name)
     }
 
     /// Two queues, and no traffic of its own.
@@ -89,10 +92,10 @@ impl<'a> TestTap<'a> {
             "numtxqueues 2 numrxqueues 2",
         );
         let script = format!(
-            "ip link add name {peer} {queues} type veth peer name {name} {queues} netns {netns}
+            "ip link add name {peer} {queues} type veth peer name {name:.5} {queues} netns {netns}
             sysctl -qew net.ipv6.conf.{peer}.disable_ipv6=1
             ip link set dev {peer} up
-            ip -n {netns} link set dev {name} up"
+            ip -n {netns} link set dev {name:.5} up"
         );
         shell(&script).await.map(drop)
     }
@@ -102,6 +105,19 @@ impl<'a> TestTap<'a> {
         let peer = self.peer();
         let send = move || Sender::open(&peer)?.send_numbered(numbers, port, 100, Duration::from_micros(200));
         tokio::task::spawn_blocking(send).await?
+    }
+
+    /// Sends numbered datagrams until the result is dropped or the link is gone.
+    pub fn background_traffic(&self) -> Result<impl Sized + use<>> {
+        let (mut sender, (guard, dropped)) = (Sender::open(&self.peer())?, channel::<()>());
+        let is_wanted =
+            move |_: &u64| dropped.recv_timeout(Duration::from_millis(20)) == Err(RecvTimeoutError::Timeout);
+        std::thread::spawn(move || {
+            (0..)
+                .take_while(is_wanted)
+                .try_for_each(|n| sender.send(&frame(n, 7001, 100)))
+        });
+        Ok(guard)
     }
 
     /// Merges `analyzers` into the spec.
@@ -228,25 +244,18 @@ impl<'a> TestTap<'a> {
 
     /// The observations of one type on standard output, with the time at which the runtime read each. Needs no API server.
     pub fn observations(&self, type_: &str) -> Result<Vec<(Timestamp, Value)>> {
-        let pods = fs::read_dir(Path::new(&var("STATE_DIR")?).join("node/log-pods"))?.flatten();
-        let own = pods.filter(|pod| pod.file_name().to_string_lossy().contains(&self.uid));
         let mut found = Vec::new();
-        for file in own
-            .flat_map(|pod| fs::read_dir(pod.path().join("sensor")))
-            .flatten()
+        for (time, line) in container_logs(&self.uid, "sensor")?
+            .lines()
+            .filter_map(|l| l.split_once(" stdout F "))
         {
-            for (time, line) in fs::read_to_string(file?.path())?
-                .lines()
-                .filter_map(|l| l.split_once(" stdout F "))
-            {
-                let observation: Value = serde_json::from_str(line)?;
-                ensure!(
-                    observation["tap"]["uid"] == self.uid,
-                    "not an observation of this tap: {line}"
-                );
-                if observation["observation_type"] == type_ {
-                    found.push((time.parse()?, observation));
-                }
+            let observation: Value = serde_json::from_str(line)?;
+            ensure!(
+                observation["tap"]["uid"] == self.uid,
+                "not an observation of this tap: {line}"
+            );
+            if observation["observation_type"] == type_ {
+                found.push((time.parse()?, observation));
             }
         }
         Ok(found)
@@ -268,22 +277,23 @@ impl<'a> TestTap<'a> {
         .map(drop)
     }
 
-    /// Waits until exactly `count` different alerts of this tap are on the disk of the worker.
-    pub async fn wait_stored(&self, count: usize) -> Result<()> {
+    /// Waits until exactly `count` different alerts of this tap have a decision record in the log of the worker.
+    pub async fn wait_decided(&self, count: usize) -> Result<()> {
         let read = async || {
-            let worker = node::processes_of_pods("trawl-worker", "", &self.cluster.node_netns)
-                .pop()
-                .context("no worker")?;
-            let mut ids = BTreeSet::new();
-            for file in fs::read_dir(format!("/proc/{}/root/alerts", worker.pid))? {
-                for line in fs::read_to_string(file?.path())?
-                    .lines()
-                    .filter(|line| line.contains(&self.uid))
-                {
-                    ids.insert(serde_json::from_str::<Value>(line)?["id"].to_string());
-                }
-            }
-            Ok(ids.len())
+            let logs = container_logs("trawl-worker", "worker")?;
+            let own = logs
+                .lines()
+                .filter(|line| line.contains(&format!(r#""tap":"{}""#, self.name)));
+            let records =
+                own.filter_map(|line| serde_json::from_str::<Value>(line.split_once(" stderr F ")?.1).ok());
+            let is_new = |record: &Value| {
+                record["timestamp"].as_str().and_then(|time| time.parse().ok()) > Some(self.created_at)
+            };
+            Ok(records
+                .filter(is_new)
+                .filter_map(|record| Some(record.get("event")?.to_string()))
+                .collect::<BTreeSet<_>>()
+                .len())
         };
         wait_until(
             &format!("{count} alerts at the worker"),
@@ -294,6 +304,20 @@ impl<'a> TestTap<'a> {
         .await
         .map(drop)
     }
+}
+
+/// The log files of a container in the pods whose names have `pod` in them, as the runtime wrote them.
+fn container_logs(pod: &str, container: &str) -> Result<String> {
+    let pods = fs::read_dir(Path::new(&var("STATE_DIR")?).join("node/log-pods"))?.flatten();
+    let named = pods.filter(|entry| entry.file_name().to_string_lossy().contains(pod));
+    let files = named
+        .flat_map(|entry| fs::read_dir(entry.path().join(container)))
+        .flatten()
+        .flatten();
+    let plain = files
+        .map(|file| file.path())
+        .filter(|path| path.extension().is_none_or(|ending| ending != "gz"));
+    plain.map(|path| Ok(fs::read_to_string(path)?)).collect()
 }
 
 impl Drop for TestTap<'_> {

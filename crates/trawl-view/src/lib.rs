@@ -3,7 +3,7 @@
 //! [`View::read`] reads the file once in bounded memory, hashes it and compares it with its manifest, if there is one.
 #![forbid(unsafe_code)]
 
-mod flow;
+pub mod flow;
 mod flows;
 mod report;
 pub mod table;

@@ -37,7 +37,15 @@ pub fn text(view: &View, most: usize, ascii: bool) -> String {
 pub fn trigger(view: &View) -> Option<u64> {
     let manifest = &view.claim.as_ref()?.manifest;
     let from = u64::try_from(manifest.requested_from.as_nanosecond()).ok()?;
-    from.checked_add(manifest.bounds.pre_trigger_ms.checked_mul(1_000_000)?)
+    // The lead of an event lies before it, that of a request after it.
+    let lead_ms = trawl_comment(view, "trigger").map_or(0, |_| manifest.bounds.lead_ms);
+    from.checked_add(
+        manifest
+            .bounds
+            .pre_trigger_ms
+            .checked_add(lead_ms)?
+            .checked_mul(1_000_000)?,
+    )
 }
 
 fn field(lines: &mut Vec<String>, name: &str, value: impl AsRef<str>) {
@@ -345,8 +353,21 @@ fn timeline(lines: &mut Vec<String>, view: &View, ascii: bool) {
 
 /// Marks the time of the event below the timeline.
 fn trigger_mark(lines: &mut Vec<String>, view: &View, slices: &Slices) {
-    let Some(at) = trigger(view) else { return };
-    let moment = or_dash(timestamp(at));
+    let mut comments = view.tally.comments.iter();
+    let packet = comments
+        .find(|(_, text)| text.starts_with(trawl_artifact::trigger_packet::COMMENT))
+        .and_then(|(at, _)| *at);
+    let Some(at) = packet.or_else(|| trigger(view)) else {
+        return;
+    };
+    let moment = match packet.and(view.measured.salvageable.span_ns) {
+        Some((first, last)) => format!(
+            "{} before, {} after",
+            span(at.saturating_sub(first)),
+            span(last.saturating_sub(at))
+        ),
+        None => or_dash(timestamp(at)),
+    };
     match slices.slice_of(at) {
         Some(slice) => raw(lines, "  trigger", format!(" {}^ {moment}", " ".repeat(slice))),
         None if at < slices.start_ns => raw(

@@ -78,9 +78,7 @@ impl Authenticator {
             return Ok(sensor.clone());
         }
         if !self.waiting.lock().insert(peer) {
-            return Err(Refusal::Unavailable(
-                "another token from this address is being reviewed",
-            ));
+            return Err(Refusal::ReviewPending);
         }
         let _waiting = Waiting(&self.waiting, peer);
         let review = async {

@@ -1,122 +1,118 @@
-//! The endpoint for alerts: authenticates, checks, stores, acknowledges.
+//! The endpoints for sensors: alerts, which are acknowledged once they are decided, and orders.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{ConnectInfo, Request, State};
+use axum::body::{Body, Bytes};
+use axum::extract::{ConnectInfo, State};
+use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use axum::routing::post;
 use axum::{Json, Router};
-use parking_lot::Mutex;
-use tokio::sync::Semaphore;
-use trawl_events::push::{Acknowledgement, MAX_BATCH_BYTES, PATH, count_lines};
-use trawl_serve::metrics::Metrics;
-use trawl_serve::metrics::metrics::counter::Counter;
-use trawl_serve::metrics::metrics::family::Family;
-use trawl_spool::{PushError, Spool};
+use jiff::Timestamp;
+use tokio::sync::{Semaphore, mpsc};
+use trawl_events::push::{self, Acknowledgement, MAX_BATCH_BYTES};
+use trawl_lifecycle::policy::orders::{self, NumberedOrder, POLL_TIME, Poll};
+use trawl_lifecycle::policy::sources::Source;
 
-use crate::authenticate::Authenticator;
-use crate::{Refusal, batch};
+use crate::authenticate::{Authenticator, SensorIdentity};
+use crate::decisions::{Batch, submit};
+use crate::{Refusal, Worker, batch};
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Batches in memory at a time.
-const MAX_BATCHES: usize = 32;
-
-/// A counter with the label `result`.
-struct Results(Family<[(&'static str, &'static str); 1], Counter>);
-
-impl Results {
-    fn register(metrics: &Metrics, name: &str, help: &str, results: &[&'static str]) -> Self {
-        let counter = Self(Family::default());
-        results.iter().for_each(|result| counter.add(result, 0));
-        metrics.registry().register(name, help, counter.0.clone());
-        counter
-    }
-
-    fn add(&self, result: &'static str, count: u64) {
-        self.0.get_or_create(&[("result", result)]).inc_by(count);
-    }
-}
+const MAX_BATCHES: usize = 16;
+const MAX_POLL_BYTES: usize = 16 << 10;
 
 struct Ingest {
     authenticator: Authenticator,
-    spool: Mutex<Spool>,
+    worker: Arc<Worker>,
     permits: Semaphore,
-    batches: Results,
-    alerts: Results,
 }
 
-/// The route that stores alerts in `spool`.
-pub fn router(authenticator: Authenticator, spool: Spool, metrics: &Metrics) -> Router {
-    let outcomes = [&["acknowledged"][..], &Refusal::LABELS].concat();
+pub fn router(authenticator: Authenticator, worker: Arc<Worker>) -> Router {
     let ingest = Ingest {
         authenticator,
-        spool: Mutex::new(spool),
+        worker,
         permits: Semaphore::new(MAX_BATCHES),
-        batches: Results::register(metrics, "worker_batches", "Requests with alerts", &outcomes),
-        alerts: Results::register(
-            metrics,
-            "worker_alerts",
-            "Alerts of sensors",
-            &["stored", "rejected", "evicted"],
-        ),
     };
     Router::new()
-        .route(PATH, post(receive))
+        .route(push::PATH, post(receive_alerts))
+        .route(orders::PATH, post(send_orders))
         .with_state(Arc::new(ingest))
 }
 
-async fn receive(
+async fn receive_alerts(
     State(ingest): State<Arc<Ingest>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
-    request: Request,
+    headers: HeaderMap,
+    body: Body,
 ) -> Result<Json<Acknowledgement>, Refusal> {
-    let result = ingest.accept(peer, request).await;
-    ingest
-        .batches
-        .add(result.as_ref().map_or_else(Refusal::label, |_| "acknowledged"), 1);
-    result.map(Json)
+    let receive = async {
+        let (sensor, batches) = ingest.admit(peer, &headers).await?;
+        let _permit = ingest.permits.acquire().await;
+        let body = read(body, MAX_BATCH_BYTES).await?;
+        let (events, rejected) = tokio::task::block_in_place(|| batch::check(&body, &sensor))?;
+        let decided = events.len() as u64;
+        submit(&batches, events).await.ok_or(Refusal::NotLeading)?;
+        ingest.worker.metrics.rejected_alerts.inc_by(rejected);
+        Ok(Json(Acknowledgement { decided, rejected }))
+    };
+    let result = receive.await;
+    ingest.worker.metrics.count_batch(result.as_ref().err());
+    result
+}
+
+async fn send_orders(
+    State(ingest): State<Arc<Ingest>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<Vec<NumberedOrder>>, Refusal> {
+    let (sensor, batches) = ingest.admit(peer, &headers).await?;
+    let poll: Poll = serde_json::from_slice(&read(body, MAX_POLL_BYTES).await?).map_err(|_| Refusal::Poll)?;
+    let (worker, tap_uid) = (&ingest.worker, sensor.tap.uid.as_str());
+    let gap = worker
+        .state
+        .lock()
+        .sources
+        .add_poll(tap_uid, &sensor.node, poll.lost_alerts, Timestamp::now());
+    if let Some(gap) = gap {
+        worker.report_gap(Source::Sensors(tap_uid.into()), gap);
+    }
+    for report in poll.drills {
+        worker.report_drill_sample(&sensor, report);
+    }
+    tokio::select! {
+        orders = tokio::time::timeout(POLL_TIME, worker.orders.next(&sensor, poll.after)) => Ok(Json(orders.unwrap_or_default())),
+        () = batches.closed() => Err(Refusal::NotLeading),
+    }
 }
 
 impl Ingest {
-    async fn accept(&self, peer: SocketAddr, request: Request) -> Result<Acknowledgement, Refusal> {
-        let (head, body) = request.into_parts();
-        let token = head
-            .headers
+    /// Authenticates the sensor, if this replica leads.
+    async fn admit(
+        &self,
+        peer: SocketAddr,
+        headers: &HeaderMap,
+    ) -> Result<(SensorIdentity, mpsc::Sender<Batch>), Refusal> {
+        let token = headers
             .get(AUTHORIZATION)
             .and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
-        let sender = self
-            .authenticator
-            .authenticate(peer.ip(), token.ok_or(Refusal::Unauthenticated)?)
-            .await?;
-        let _permit = self.permits.acquire().await;
-        let body = tokio::time::timeout(BODY_TIMEOUT, axum::body::to_bytes(body, MAX_BATCH_BYTES)).await;
-        let body = body.ok().and_then(Result::ok).ok_or(Refusal::Body)?;
-        tokio::task::block_in_place(|| {
-            let (alerts, counts) = batch::check(&body, &sender)?;
-            if !alerts.is_empty() {
-                self.store(&alerts)
-                    .map_err(|error| Refusal::unavailable("cannot store alerts", error))?;
-            }
-            self.alerts.add("stored", counts.stored);
-            self.alerts.add("rejected", counts.rejected);
-            Ok(counts)
-        })
+        let token = token.ok_or(Refusal::Unauthenticated)?;
+        let batches = self
+            .worker
+            .state
+            .lock()
+            .batches
+            .clone()
+            .ok_or(Refusal::NotLeading)?;
+        Ok((self.authenticator.authenticate(peer.ip(), token).await?, batches))
     }
+}
 
-    /// No policy consumes alerts yet, so the oldest make room.
-    fn store(&self, alerts: &[u8]) -> Result<(), PushError> {
-        let mut spool = self.spool.lock();
-        loop {
-            match spool.push(alerts) {
-                Err(PushError::Full) => {
-                    let oldest = spool.front(0)?.ok_or(PushError::Full)?;
-                    spool.remove(&oldest)?;
-                    self.alerts.add("evicted", count_lines(&oldest.bytes));
-                }
-                result => return result,
-            }
-        }
-    }
+async fn read(body: Body, limit: usize) -> Result<Bytes, Refusal> {
+    let bytes = tokio::time::timeout(BODY_TIMEOUT, axum::body::to_bytes(body, limit)).await;
+    bytes.ok().and_then(Result::ok).ok_or(Refusal::Body)
 }

@@ -1,12 +1,32 @@
-//! The event worker: receives the alerts of sensors.
+//! The event worker: turns alerts and dropped flows into CaptureJobs, and writes the status of CapturePolicies.
 //!
-//! [`authenticate`] finds the tap and node of a token, [`batch`] checks that every alert is of them, and [`ingest`] stores
-//! the alerts before it acknowledges them.
+//! Every replica serves [`ingest`], where sensors push alerts and ask for orders. One replica [leads](leader), and runs:
+//!
+//! | module | what its task does |
+//! |---|---|
+//! | `watches` | tells the engine of policies, taps and jobs |
+//! | `hubble` | follows Hubble Relay from the stored cursor |
+//! | `decisions` | decides on one event after the other, and creates the jobs |
+//! | `status` | writes the statuses, the cursor, and the Lease that the operator watches |
+//! | `drills` | runs requested and scheduled drills |
+//!
+//! The decisions themselves are [`trawl_lifecycle::policy`].
 #![forbid(unsafe_code)]
 
 pub mod authenticate;
 pub mod batch;
+mod decisions;
+mod drills;
+mod hubble;
 pub mod ingest;
+pub mod leader;
+mod metrics;
+mod orders;
+pub mod record;
 mod refusal;
+mod state;
+mod status;
+mod watches;
 
 pub use refusal::Refusal;
+pub use state::Worker;

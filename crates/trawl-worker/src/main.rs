@@ -5,17 +5,21 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use axum::http::Uri;
 use clap::Parser;
+use futures::FutureExt;
+use trawl_hubble::RelayConfig;
 use trawl_serve::health::{self, Readiness};
 use trawl_serve::logs::LogArgs;
 use trawl_serve::metrics::Metrics;
 use trawl_serve::tasks::Tasks;
 use trawl_serve::tls;
-use trawl_spool::Spool;
 use trawl_worker::authenticate::Authenticator;
-use trawl_worker::ingest;
+use trawl_worker::{Worker, ingest, leader};
 
-/// Receives the alerts of the NetworkTaps in its namespace, and stores them.
+/// Turns alerts and dropped flows into CaptureJobs, by the CapturePolicies of its namespace.
+///
+/// For a machine without a cluster, see trawl-standalone.
 #[derive(Debug, Parser)]
 #[command(name = "trawl-worker", version)]
 struct Flags {
@@ -25,17 +29,35 @@ struct Flags {
     /// Directory with tls.crt and tls.key; read again when they change
     #[arg(long, default_value = "/tls")]
     tls_dir: PathBuf,
-    /// Directory for the alerts, as files of JSON lines
-    #[arg(long, default_value = "/alerts")]
-    alerts_dir: PathBuf,
-    /// Disk space for them in MiB; beyond it the oldest are deleted
-    #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u64).range(4..=4096))]
-    alerts_mib: u64,
+    /// Hubble Relay, such as https://hubble-relay.kube-system.svc:443. Without it HubbleDrop policies are Degraded
+    #[arg(long, env = "HUBBLE_RELAY", value_name = "URL", value_parser = relay_url)]
+    hubble_relay: Option<Uri>,
+    /// A name that the certificate of Relay is valid for
+    #[arg(
+        long,
+        env = "HUBBLE_SERVER_NAME",
+        default_value = "instance.hubble-relay.cilium.io"
+    )]
+    hubble_server_name: String,
+    /// Directory with Relay's ca.crt, and for mutual TLS tls.crt and tls.key; read for every connection
+    #[arg(long, default_value = "/hubble")]
+    hubble_tls_dir: PathBuf,
+    /// Name of this replica in the leader election
+    #[arg(long, env = "POD_NAME")]
+    identity: String,
     /// Address to serve /healthz, /readyz and /metrics on, plain HTTP
     #[arg(long, default_value = "0.0.0.0:8081")]
     health_listen: SocketAddr,
     #[command(flatten)]
     logs: LogArgs,
+}
+
+fn relay_url(text: &str) -> Result<Uri, &'static str> {
+    let url = text
+        .parse()
+        .ok()
+        .filter(|url: &Uri| matches!(url.scheme_str(), Some("https" | "http")));
+    url.ok_or("must be https://HOST:PORT, or http://HOST:PORT for a Relay without TLS")
 }
 
 #[tokio::main]
@@ -45,7 +67,6 @@ async fn main() -> anyhow::Result<()> {
     let mut tasks = Tasks::new()?;
     let client = trawl_kube::client::infer().await?;
     let namespace = client.default_namespace().to_owned();
-    let spool = Spool::open(&flags.alerts_dir, flags.alerts_mib << 20).context("--alerts-dir")?;
     let certificate = tls::load(tls::Files::in_directory(&flags.tls_dir), tls::HTTP1).await?;
     let listener = tokio::net::TcpListener::bind(flags.listen)
         .await
@@ -53,7 +74,15 @@ async fn main() -> anyhow::Result<()> {
     tracing::info!(namespace, address = %flags.listen, "trawl-worker starts");
 
     let metrics = Metrics::default();
-    let router = ingest::router(Authenticator::new(client, namespace), spool, &metrics);
+    let relay = flags.hubble_relay.map(|url| RelayConfig {
+        url,
+        server_name: flags.hubble_server_name,
+        tls_directory: flags.hubble_tls_dir,
+    });
+    let worker = Worker::new(relay, &metrics);
+    let router = ingest::router(Authenticator::new(client.clone(), namespace), worker.clone());
+    let election = leader::run(worker, client, flags.identity, tasks.shutdown());
+    tasks.spawn("leader election", election.map(anyhow::Ok));
     health::start(flags.health_listen, Readiness::waiting_for(&[]), metrics).await?;
     let server = tls::server(listener, certificate, Duration::from_secs(8), tasks.shutdown());
     tasks.spawn(

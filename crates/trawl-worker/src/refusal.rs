@@ -1,7 +1,7 @@
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 
-/// Why a batch is not stored. Its sensor sends it again.
+/// Why a request is refused. Its sensor sends it again.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     #[error("a valid bearer token for the audience trawl-worker is required")]
@@ -10,20 +10,33 @@ pub enum Refusal {
     Forbidden(&'static str),
     #[error("the batch must have at most 1 MiB, and arrive within 10 s")]
     Body,
+    #[error("the body is no request for orders; sensor and worker must have the same version")]
+    Poll,
+    #[error("this replica does not lead")]
+    NotLeading,
+    #[error("another token from this address is being reviewed")]
+    ReviewPending,
     #[error("{0}")]
     Unavailable(&'static str),
 }
 
 impl Refusal {
     /// Every value of [`Self::label`].
-    pub(crate) const LABELS: [&str; 4] = ["unauthenticated", "forbidden", "invalid", "unavailable"];
+    pub(crate) const LABELS: [&str; 5] = [
+        "not_leading",
+        "unauthenticated",
+        "forbidden",
+        "invalid",
+        "unavailable",
+    ];
 
     pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::Unauthenticated => "unauthenticated",
             Self::Forbidden(_) => "forbidden",
-            Self::Body => "invalid",
-            Self::Unavailable(_) => "unavailable",
+            Self::Body | Self::Poll => "invalid",
+            Self::NotLeading => "not_leading",
+            Self::ReviewPending | Self::Unavailable(_) => "unavailable",
         }
     }
 
@@ -39,6 +52,9 @@ impl IntoResponse for Refusal {
         let status = match self {
             Self::Unauthenticated => StatusCode::UNAUTHORIZED,
             Self::Forbidden(_) => StatusCode::FORBIDDEN,
+            Self::Poll => StatusCode::BAD_REQUEST,
+            Self::NotLeading => StatusCode::MISDIRECTED_REQUEST,
+            Self::ReviewPending => StatusCode::TOO_MANY_REQUESTS,
             Self::Body => StatusCode::PAYLOAD_TOO_LARGE,
             Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
         };

@@ -146,6 +146,52 @@ pub enum PolicyCommand {
     /// Forbid a policy to start captures; running ones continue
     #[command(after_help = "Example:\n  trawlctl policy disarm on-high-severity-alert")]
     Disarm(PolicyArgs),
+    /// Prove an armed policy: send a marked event through it, and wait for the verified capture
+    #[command(after_help = "\
+The event names a flow that is on the tap now, so the tap needs traffic. It counts in no counter
+and against no limit; its capture takes a second and is kept for 1h. Needs update on the policy.
+
+Examples:
+  trawlctl policy drill on-high-severity-alert
+  trawlctl policy drill on-high-severity-alert --every 24h")]
+    Drill(DrillArgs),
+    /// Show which recorded events would have led to which captures, and why the others not; needs no cluster
+    #[command(after_help = "\
+Prints one line for each event and policy, with the line number of the event. All policies count
+as armed and as being on one tap; the clock is that of the events.
+
+Examples:
+  trawlctl policy test -f policy.yaml --events /var/log/suricata/eve.json
+  hubble observe --type drop --since 1h -o jsonpb | trawlctl policy test -f policy.yaml --events -")]
+    Test(DryRunArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct DrillArgs {
+    /// Name of the policy
+    pub name: String,
+    /// Also repeat the drill at this interval, 10m to 30d
+    #[arg(long, value_name = "DURATION", value_parser = GoDuration::parse)]
+    pub every: Option<GoDuration>,
+    /// End the repeated drills, and run none
+    #[arg(long, conflicts_with = "every")]
+    pub no_schedule: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct DryRunArgs {
+    /// File with one or more CapturePolicies
+    #[arg(short, long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub filename: PathBuf,
+    /// Suricata's eve.json, a tap's observations, or the output of hubble observe -o jsonpb; - for standard input
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub events: PathBuf,
+    /// Print only the events that lead to a capture
+    #[arg(long)]
+    pub captures: bool,
+    /// Print one JSON object a line
+    #[arg(short, long, value_name = "FORMAT")]
+    pub output: Option<ReportFormat>,
 }
 
 #[derive(Debug, Subcommand)]

@@ -75,6 +75,8 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             PolicyCommand::Describe(args) => resource::describe::<CapturePolicy>(cluster_args, &args).await,
             PolicyCommand::Arm(args) => policy::arm(cluster_args, &args.name, true).await,
             PolicyCommand::Disarm(args) => policy::arm(cluster_args, &args.name, false).await,
+            PolicyCommand::Drill(args) => policy::drill::run(cluster_args, &args).await,
+            PolicyCommand::Test(args) => policy::dry_run::run(&args),
         },
         Command::Mirror(command) => inspect::<PortMirror>(cluster_args, command).await,
         Command::Doctor(args) => doctor::run(cluster_args, &args).await,

@@ -1,6 +1,6 @@
 //! `trawlctl lint`: validates manifests as the cluster would.
 
-mod manifests;
+pub(crate) mod manifests;
 
 use std::path::Path;
 

@@ -1,5 +1,8 @@
 //! `trawlctl policy`: which events start captures, and whether they may.
 
+pub mod drill;
+pub mod dry_run;
+
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
@@ -79,12 +82,18 @@ impl Printable for CapturePolicy {
             .optional("Namespace", self.namespace())
             .field("Armed", spec.armed)
             .optional("Phase", status.phase)
-            .field("Tap", &spec.tap_ref.name);
+            .field("Tap", &spec.tap_ref.name)
+            .field("Proof", trawl_lifecycle::policy::drill::describe(self))
+            .optional(
+                "Drill every",
+                self.annotations().get(trawl_api::names::DRILL_EVERY_ANNOTATION),
+            );
         trigger(&mut description, self);
         let filter = spec.capture.filter_template.clone();
         description
             .section("Capture")
             .field("Duration", &spec.capture.duration)
+            .field("Pre-trigger", spec.capture.effective_pre_trigger())
             .field("Max size", &spec.capture.max_size)
             .field("Filter", filter.unwrap_or_else(|| "none: everything".into()))
             .optional("Retention", spec.retention.clone())

@@ -114,3 +114,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, pod: a}
             exp_annotations: {summary: alerts of a tap do not reach the worker}
+  - interval: 1m
+    input_series:
+      - {series: 'trawl_worker_leader{pod="a"}', values: '1x10 0x10'}
+      - {series: 'trawl_trigger_gaps_total{cause="interrupted"}', values: '0+1x20'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: TrawlNoWorker, exp_alerts: []}
+      - {eval_time: 10m, alertname: TrawlEventsMissed, exp_alerts: []}
+      - eval_time: 16m
+        alertname: TrawlNoWorker
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations: {summary: "no event worker leads, so no policy starts captures"}

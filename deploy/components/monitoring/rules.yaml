@@ -234,3 +234,35 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "alerts of a tap will never reach the worker"
+    - name: trawl-policies
+      rules:
+        - alert: TrawlNoWorker
+          expr: absent(trawl_worker_leader == 1)
+          for: 3m
+          labels: {severity: critical}
+          annotations:
+            summary: "no event worker leads, so no policy starts captures"
+        - alert: TrawlPolicyDegraded
+          expr: trawl_policies{phase=~"Degraded|RateLimited"} > 0
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: "an armed policy is degraded or at its hourly limit"
+        - alert: TrawlEventsMissed
+          expr: increase(trawl_trigger_gaps_total{cause!="interrupted"}[15m]) > 0
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            summary: "policies may have missed events"
+        - alert: TrawlDecisionsFailing
+          expr: increase(trawl_trigger_decisions_total{outcome="Failed"}[15m]) > 0
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            summary: "events match a policy and are not captured"
+        - alert: TrawlDrillFailed
+          expr: increase(trawl_policy_drills_total{result="failed"}[1h]) > 0
+          for: 1m
+          labels: {severity: critical}
+          annotations:
+            summary: "the drill of a policy failed"

@@ -308,7 +308,7 @@ fn the_two_policy_reasons_of_cilium_are_told_apart() {
 
 #[test]
 fn a_missing_tap_small_packets_and_the_past_are_warnings() {
-    let mut request = create(policy(json!({"capture": {"snaplen": 64, "preTrigger": "10s"}})));
+    let mut request = create(policy(json!({"capture": {"snaplen": 64, "preTrigger": "11s"}})));
     request.tap = TapReference::Missing;
     let verdict = must_admit(&rules(), &request);
     must_warn(&verdict, "spec.tapRef.name", "no NetworkTap");
@@ -327,4 +327,29 @@ fn policies_live_in_one_namespace() {
         "must be trawl-system",
     );
     assert_eq!(verdict.action, Some(Action::CapturePolicyArm));
+}
+
+#[test]
+fn worker_alone_records_drills_and_changes_no_spec() {
+    let (rules, old) = (rules(), stored(SURICATA));
+    let mut record = update(
+        old.clone(),
+        with(
+            old.clone(),
+            json!({"metadata": {"annotations": {"trawl.cloud/drill-result": "{}"}}}),
+        ),
+    );
+    must_refuse(
+        &rules,
+        &record,
+        "metadata.annotations[trawl.cloud/drill-result]",
+        "reserved",
+    );
+    record.caller.username.clone_from(&rules.worker);
+    must_admit(&rules, &record);
+    let disarm = Request {
+        caller: record.caller,
+        ..update(old, policy(json!({})))
+    };
+    must_refuse(&rules, &disarm, "spec", "event worker");
 }

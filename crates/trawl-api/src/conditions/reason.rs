@@ -74,11 +74,11 @@ words! {
     TapNotActive
     /// The event source is connected. Do: nothing.
     SourceConnected
-    /// The event worker could not connect to the event source. Look: the log of the worker.
+    /// Events of at least one node do not reach the event worker. Look: the message; the log of the worker.
     /// Do: restore the source; events that were missed are reported as `SourceGap`.
     SourceDisconnected
-    /// Events may have been missed for a time. Look: the message has the interval.
-    /// Do: search that interval by other means if it matters.
+    /// Events may have been missed for a time. Look: the message has time and cause.
+    /// Do: search that time by other means if it matters.
     SourceGap
     /// The event worker has not reported, so the state of the event source is unknown.
     /// Look: the pods of the worker; the Lease `trawl-worker-status`.

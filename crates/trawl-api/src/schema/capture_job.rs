@@ -97,6 +97,7 @@ fn trigger(trigger: &mut SchemaNode<'_>) {
     let mut alert = trigger.at("suricata");
     alert.at("severity").range(1, 4);
     shared::recorded_word(&mut alert, ".category");
+    alert.at("packetDigest").length(0, 16);
     alert.at("message").length(0, 512);
 
     let mut drop = trigger.at("hubble");

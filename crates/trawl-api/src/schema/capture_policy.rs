@@ -63,7 +63,7 @@ fn bounds(capture: &mut SchemaNode<'_>) {
     );
     shared::snaplen(&mut capture.at("snaplen"));
     shared::max_size(&mut capture.at("maxSize"));
-    capture.at("preTrigger").default("0s");
+    capture.at("preTrigger").default(limits::DEFAULT_PRE_TRIGGER);
     shared::duration(&mut capture.at("preTrigger"), limits::PRE_TRIGGER);
 }
 

@@ -44,8 +44,9 @@ impl CapturePolicySpec {
 
 impl CaptureBounds {
     /// How far before the event a capture begins; the default where the spec says nothing.
-    pub fn effective_pre_trigger(&self) -> Duration {
-        self.pre_trigger.as_ref().map_or(Duration::ZERO, GoDuration::get)
+    pub fn effective_pre_trigger(&self) -> GoDuration {
+        let default = || GoDuration::parse(limits::DEFAULT_PRE_TRIGGER).expect("a valid literal");
+        self.pre_trigger.clone().unwrap_or_else(default)
     }
 }
 

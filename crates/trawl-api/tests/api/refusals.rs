@@ -283,7 +283,7 @@ async fn absent_fields_take_the_documented_defaults() {
         assert_eq!(policy["spec"]["armed"], false);
         assert_eq!(policy["spec"]["retention"], "30d");
         assert_eq!(policy["spec"]["capture"]["snaplen"], 0);
-        assert_eq!(policy["spec"]["capture"]["preTrigger"], "0s");
+        assert_eq!(policy["spec"]["capture"]["preTrigger"], "10s");
 
         let mut job = cases::sample("capturejob-manual");
         for field in ["requestType", "snaplen", "retention"] {

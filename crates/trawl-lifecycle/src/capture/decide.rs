@@ -144,7 +144,23 @@ fn invalid_spec(f: &CaptureFacts<'_>) -> Option<Decision> {
 fn verified(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Decision {
     let mut status = StatusBuilder::with_target(f);
     status.set_artifact(artifact);
-    if artifact.outcome == Outcome::Succeeded {
+    let unseen = f
+        .spec
+        .trigger
+        .as_ref()
+        .and_then(super::trigger::why_not_on_interface);
+    if let (Some(why), 0, Outcome::Succeeded) = (unseen, artifact.packet_count, artifact.outcome) {
+        status.set_condition(
+            ConditionType::Downloadable,
+            ConditionStatus::False,
+            Reason::NotDownloadable,
+            "the stored artifact holds no packet",
+        );
+        status.fail(
+            FailureReason::FlowNotOnInterface,
+            &format!("no packet was captured: {why}"),
+        );
+    } else if artifact.outcome == Outcome::Succeeded {
         status.complete();
     } else {
         let (reason, message) = match failure::cause(f) {

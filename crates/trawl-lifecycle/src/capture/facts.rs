@@ -122,6 +122,10 @@ pub struct VerifiedArtifact {
     pub sha256: String,
     /// From the manifest; `Failed` is a partial capture.
     pub outcome: Outcome,
+    /// From the manifest: where the history let the capture begin, when that is later than requested.
+    pub late_start: Option<Timestamp>,
+    /// From the manifest: packets that were lost at any stage.
+    pub lost: u64,
 }
 
 /// What remains of a CaptureJob that is being deleted.

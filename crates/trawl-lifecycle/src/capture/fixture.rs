@@ -58,6 +58,8 @@ pub(crate) fn verified(outcome: Outcome) -> VerifiedArtifact {
         size_bytes: 900,
         sha256: "ab".repeat(32),
         outcome,
+        late_start: None,
+        lost: 0,
     }
 }
 
@@ -140,6 +142,7 @@ impl Fixture {
             flow: None,
             suricata: None,
             hubble: Some(trawl_api::HubbleSnapshot {
+                drop_point: None,
                 drop_reason: "POLICY_DENIED".into(),
                 source_namespace: None,
                 destination_namespace: None,

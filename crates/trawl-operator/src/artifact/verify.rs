@@ -79,6 +79,8 @@ async fn read_back(
         size_bytes: report.size_bytes,
         sha256: report.sha256,
         outcome: manifest.outcome,
+        late_start: (manifest.covered_from > manifest.requested_from).then_some(manifest.covered_from),
+        lost: manifest.loss_balance.map_or(0, |balance| balance.lost()),
     })
 }
 

@@ -56,6 +56,19 @@ impl Act {
         }
     }
 
+    /// That the job of a policy exists; admission has recorded that it may. The worker could die between the two.
+    pub fn created_by(policy: &trawl_api::ImmutablePolicyReference) -> Self {
+        Self {
+            action: Action::CaptureJobPolicyCreate,
+            decision: Decision::Succeeded,
+            reason: text(Reason::Accepted),
+            message: format!(
+                "created for CapturePolicy {} (uid {}, generation {})",
+                policy.name, policy.uid, policy.generation
+            ),
+        }
+    }
+
     /// The deletion of stored objects.
     pub fn expire(decision: Decision, reason: Reason, message: impl Into<String>) -> Self {
         Self {

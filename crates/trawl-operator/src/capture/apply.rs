@@ -72,6 +72,9 @@ async fn record(
     if let (Some(transition), Some(status)) = (decision.record, &decision.status) {
         let creates_job = matches!(decision.before, Some(Before::Create { job: true, .. }));
         let node = capture.job.spec.target_node.as_deref().filter(|_| creates_job);
+        if let (None, Some(policy)) = (transition.from, &capture.job.spec.policy_ref) {
+            ctx.record(capture.about(), Act::created_by(policy)).await?;
+        }
         let act = Act::transition(transition.from, status, node);
         ctx.record(capture.about(), act).await?;
         earlier.recorded = Some(transition);

@@ -61,7 +61,6 @@ fn builder<'a>(ctx: &'a Context, capture: &'a ObservedCapture) -> Option<JobBuil
             name: tap.name_any(),
             uid: tap.uid().unwrap_or_default(),
         },
-        node: node_name,
         hostname: node
             .labels()
             .get("kubernetes.io/hostname")
@@ -82,7 +81,7 @@ async fn create_job(ctx: &Context, capture: &ObservedCapture, builder: &JobBuild
     };
     match ctx.api::<Job>().create(&params, &job).await {
         Ok(_) => {
-            let (capturejob, node) = (&capture.name, builder.node);
+            let (capturejob, node) = (&capture.name, builder.job.spec.target_node.as_deref());
             tracing::info!(capturejob, node, "created the Job of a capture");
             Ok(())
         }

@@ -11,15 +11,15 @@ use k8s_openapi::api::rbac::v1::PolicyRule;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use k8s_openapi::jiff::Timestamp;
-use trawl_api::names::{CAPTURE_JOB_UID_LABEL, GROUP, REQUESTER_ANNOTATION};
-use trawl_api::{CaptureJob, GoDuration};
+use trawl_api::CaptureJob;
+use trawl_api::names::{CAPTURE_JOB_UID_LABEL, GROUP};
 use trawl_config::installation::Installation;
 use trawl_config::pods::{ObjectIdentity, RunnerSpec, capture_objects_name};
 use trawl_config::signing::PRIVATE_KEY_FILE;
 use trawl_config::store::StoreBackend;
+use trawl_lifecycle::capture::recording;
 use trawl_lifecycle::timing::{START_BUDGET, STOP_BUDGET, UPLOAD_BUDGET};
 
-use super::trigger;
 use crate::dependents::{OWNER_ANNOTATION, labels, metadata, rule};
 use crate::pod;
 
@@ -44,7 +44,6 @@ pub struct JobBuilder<'a> {
     pub uid: &'a str,
     pub name: &'a str,
     pub tap: ObjectIdentity,
-    pub node: &'a str,
     /// Value of the node's `kubernetes.io/hostname` label.
     pub hostname: &'a str,
     pub now: Timestamp,
@@ -79,38 +78,12 @@ impl JobBuilder<'_> {
 
     /// The specification that the runner gets.
     pub fn runner_spec(&self) -> RunnerSpec {
-        let spec = &self.job.spec;
+        let mut recording = recording(self.job, self.tap.clone(), self.config.capture);
+        if self.job.spec.trigger.is_none() {
+            recording.asked_ns = u64::try_from(requested_at(self.job, self.now).as_nanosecond()).ok();
+        }
         RunnerSpec {
-            job: ObjectIdentity {
-                namespace: self.config.namespace.clone(),
-                name: self.name.into(),
-                uid: self.uid.into(),
-            },
-            tap: self.tap.clone(),
-            node: self.node.into(),
-            filter: spec.filter.clone(),
-            filter_tunnels: self.config.capture.filter_tunnels,
-            drop_duplicates: self.config.capture.drop_duplicates,
-            duration_ms: spec.duration.as_millis(),
-            max_size_bytes: spec.max_size.bytes(),
-            snaplen: u32::try_from(spec.snaplen).unwrap_or(0),
-            trigger_ns: spec
-                .trigger
-                .as_ref()
-                .and_then(|trigger| u64::try_from(trigger.event_time.0.as_nanosecond()).ok()),
-            asked_ns: match spec.trigger {
-                Some(_) => None,
-                None => u64::try_from(requested_at(self.job, self.now).as_nanosecond()).ok(),
-            },
-            trigger: spec.trigger.as_ref().map(trigger::lines).unwrap_or_default(),
-            pre_trigger_ms: spec.pre_trigger.as_ref().map_or(0, GoDuration::as_millis),
-            requester: self
-                .job
-                .metadata
-                .annotations
-                .as_ref()
-                .and_then(|a| a.get(REQUESTER_ANNOTATION))
-                .cloned(),
+            recording,
             upload_budget_ms: UPLOAD_BUDGET.as_millis() as u64,
             public_keys: self.config.signing.public_keys.clone(),
             store: self.config.store.clone(),

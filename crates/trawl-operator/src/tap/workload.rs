@@ -57,16 +57,21 @@ impl WorkloadBuilder<'_> {
         )
     }
 
-    /// Rights of the sensors: to read their tap, to patch its status, and to write their notes.
+    /// Rights of the sensors: to read their tap, to patch its status, to watch its policies and to write their notes.
     pub fn sensor_rules(&self) -> Vec<PolicyRule> {
         vec![
             rule(GROUP, "networktaps", self.name, &["get"]),
             rule(GROUP, "networktaps/status", self.name, &["get", "patch"]),
-            rule("", "configmaps", &tap_objects_name(self.uid), &["get", "patch"]),
+            rule(
+                "",
+                "configmaps",
+                &tap_objects_name(self.uid),
+                &["get", "list", "watch", "patch"],
+            ),
         ]
     }
 
-    /// The sensors' notes for the operator, which have no field in the status. The sensors own its data.
+    /// The sensors' notes for the operator, which have no field in the status. Also has the tap's armed policies.
     pub fn notes(&self) -> ConfigMap {
         ConfigMap {
             metadata: self.metadata(),

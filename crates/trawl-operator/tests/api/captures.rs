@@ -162,10 +162,17 @@ async fn job_is_pinned_and_only_its_reporter_has_a_token() {
     let arguments = runner.args.as_ref().unwrap();
     let spec: RunnerSpec = serde_json::from_str(&arguments[1]).unwrap();
     assert_eq!(
-        (spec.filter.as_deref(), spec.duration_ms, spec.max_size_bytes),
+        (
+            spec.recording.filter.as_deref(),
+            spec.recording.duration_ms,
+            spec.recording.max_size_bytes
+        ),
         (Some("tcp port 80"), 2000, 1 << 20)
     );
-    assert_eq!(spec.requester, None, "no webhook sets the requester here");
+    assert_eq!(
+        spec.recording.requester, None,
+        "no webhook sets the requester here"
+    );
     cluster.end().await;
 }
 
@@ -188,7 +195,7 @@ async fn runner_gets_event_time_and_pre_trigger() {
         .await;
     let spec = cluster.runner_spec(&uid).await;
     assert_eq!(
-        (spec.trigger_ns, spec.pre_trigger_ms),
+        (spec.recording.trigger_ns, spec.recording.pre_trigger_ms),
         (Some(1_796_032_800_000_000_000), 5_000)
     );
     cluster.end().await;

@@ -39,7 +39,7 @@ impl TestJob {
             uid: format!("{name}-uid"),
         };
         let path = root.path().join("store").to_str().unwrap().to_owned();
-        let spec = RunnerSpec {
+        let recording = trawl_config::pods::RecordingSpec {
             job: id("job"),
             tap: id("tap"),
             node: "node-1".into(),
@@ -54,6 +54,10 @@ impl TestJob {
             asked_ns: None,
             pre_trigger_ms: 0,
             requester: Some("alice".into()),
+            trigger_packet: None,
+        };
+        let spec = RunnerSpec {
+            recording,
             upload_budget_ms: 2_000,
             public_keys: vec![PUBLIC_KEY.into()],
             store: StoreConfig {
@@ -412,7 +416,7 @@ async fn captures_nothing_with_an_untrusted_signing_key() {
 #[tokio::test]
 async fn refuses_wrong_bounds_before_the_capture() {
     let mut job = TestJob::new();
-    job.spec.duration_ms = 0;
+    job.spec.recording.duration_ms = 0;
     assert_eq!(job.run().await, 10);
     let result = job.assert_failed(10, FailureReason::InvalidBounds);
     assert!(result.message.unwrap().starts_with("durationMs"));

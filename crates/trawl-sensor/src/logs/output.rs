@@ -35,8 +35,11 @@ impl<W: Write> Output<W> {
         if observation.observation_type == ObservationType::Signature {
             self.alerts.extend_from_slice(&self.observations[start..]);
         }
+        if observation.is_drill() {
+            self.observations.truncate(start);
+        }
         // An observation has a few kilobytes at most, so a batch stays within its limit.
-        if self.observations.len() > MAX_BATCH_BYTES / 2 {
+        if self.observations.len().max(self.alerts.len()) > MAX_BATCH_BYTES / 2 {
             self.error = self.flush().err();
         }
     }

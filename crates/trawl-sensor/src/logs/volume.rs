@@ -25,6 +25,7 @@ impl Logs for LogVolume {
 
     fn name(&self, file: &str) -> Option<LogName> {
         let (log, is_current) = match self.analyzer {
+            Analyzer::Suricata if file == super::DRILL_LOG => ("drill", true),
             Analyzer::Suricata => [EVE, ROTATED_EVE]
                 .contains(&file)
                 .then_some(("eve", file == EVE))?,

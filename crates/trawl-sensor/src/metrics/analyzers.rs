@@ -161,7 +161,7 @@ impl Exporter<'_, '_> {
     pub(super) fn alerts(&mut self, alerts: &AlertState) -> fmt::Result {
         self.counter(
             "alerts_acknowledged",
-            "Alerts that the worker has stored",
+            "Alerts that the worker has decided on",
             alerts.acknowledged,
         )?;
         self.counter(

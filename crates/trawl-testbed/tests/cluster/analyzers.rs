@@ -31,10 +31,13 @@ async fn alerts_are_prompt_and_none_is_lost_in_a_flood() -> Result<()> {
     }
     tap.send(0..960, PORT).await?;
     tap.wait_observations("connection", PORT, 1).await?;
-    tap.wait_stored(40).await?;
+    tap.wait_decided(40).await?;
     let mut delays = Vec::new();
     for (printed, alert) in tap.observations("signature")? {
-        assert_eq!(alert["details"]["signature"]["category"], "Misc Attack");
+        assert_eq!(
+            alert["details"]["signature"]["category"],
+            "Attempted Administrator Privilege Gain"
+        );
         assert_eq!(
             alert["target"],
             json!({"node": cluster.node, "interface": "alert"})

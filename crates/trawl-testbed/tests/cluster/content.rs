@@ -97,7 +97,7 @@ async fn bad_overlay_is_named_and_upstream_keeps_alerting() -> Result<()> {
                 "{status}"
             );
             tap.send(0..1, ALERT_PORT).await?;
-            tap.wait_stored(1).await
+            tap.wait_decided(1).await
         });
     stream::iter(runs).buffer_unordered(3).try_collect().await
 }

@@ -103,7 +103,7 @@ async fn policy_admits_only_these_containers(cluster: &Cluster, real: &Pod) -> R
 }
 
 #[tokio::test]
-async fn worker_stores_only_alerts_of_the_tap_and_node_of_the_token() -> Result<()> {
+async fn worker_takes_only_alerts_of_the_tap_and_node_of_the_token() -> Result<()> {
     let cluster = Cluster::from_env().await?;
     let (tap, other) = tokio::try_join!(TestTap::start(&cluster, "own"), TestTap::start(&cluster, "other"))?;
     tap.send(0..1, ALERT_PORT).await?;
@@ -163,5 +163,5 @@ async fn worker_stores_only_alerts_of_the_tap_and_node_of_the_token() -> Result<
         .await?;
         ensure!(found.ends_with(response), "{found}, not {response}");
     }
-    tap.wait_stored(2).await
+    tap.wait_decided(2).await
 }

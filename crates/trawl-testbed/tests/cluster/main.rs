@@ -9,6 +9,7 @@ mod happy;
 mod isolation;
 mod metrics;
 mod network;
+mod policies;
 mod privileges;
 mod refusals;
 mod support;

@@ -75,7 +75,12 @@ async fn every_program_measures_what_the_documentation_says_and_nothing_else() -
         for secret in [TAP, FILTER, cluster.node.as_str(), cluster.mirror_iface.as_str()] {
             ensure!(!page.contains(secret), "{program} measures {secret} by name");
         }
-        assert_eq!(families(&page)?, documented(program)?, "{program}");
+        let [found, documented] = [families(&page)?, documented(program)?].map(|mut families| {
+            // Absent without a proof. The test of drills reads it.
+            families.remove("trawl_policy_oldest_proof_timestamp_seconds");
+            families
+        });
+        assert_eq!(found, documented, "{program}");
     }
     objects::delete_job(&cluster.client, &job).await
 }

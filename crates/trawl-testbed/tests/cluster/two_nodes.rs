@@ -47,7 +47,7 @@ async fn exercise(cluster: &Cluster, node: &str, address: &str, power_off: &str)
     let counts = |status: NetworkTapStatus| status.ready_targets.zip(status.matched_targets);
     ensure!(counts(tap.wait_active().await?) == Some((2, 2)));
     UdpSocket::bind("0.0.0.0:0")?.send_to(b"alert", (address, ALERT_PORT))?;
-    tap.wait_stored(1).await?;
+    tap.wait_decided(1).await?;
 
     shell(&format!("$TRAWL_KUBECTL label node {node} trawl.cloud/sensor-")).await?;
     ensure!(

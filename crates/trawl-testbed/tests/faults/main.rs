@@ -5,6 +5,7 @@ mod installation;
 mod invariants;
 mod leader_election;
 mod points;
+mod policies;
 mod report;
 mod retention;
 mod run;
@@ -19,6 +20,7 @@ use anyhow::{Result, bail};
 
 use futures::{StreamExt, stream};
 use installation::Installation;
+use policies::table::POLICY_ROWS;
 use report::Outcome;
 use table::{ROWS, Row};
 use taps::table::TAP_ROWS;
@@ -56,6 +58,7 @@ async fn all(wanted: &[String]) -> Result<Vec<Outcome>> {
         ROWS.iter()
             .map(|row| row.name)
             .chain(TAP_ROWS.iter().map(|row| row.name))
+            .chain(POLICY_ROWS.iter().map(|row| row.name))
     };
     if let Some(none) = wanted
         .iter()
@@ -92,6 +95,9 @@ async fn all(wanted: &[String]) -> Result<Vec<Outcome>> {
                 .collect::<Vec<_>>()
                 .await,
         );
+    }
+    for (index, row) in POLICY_ROWS.iter().enumerate().filter(|(_, row)| chosen(row.name)) {
+        outcomes.push(report::print_row(policies::run(&installation, index, row).await));
     }
     outcomes.sort_by_key(|outcome| names().position(|name| name == outcome.name));
     Ok(outcomes)

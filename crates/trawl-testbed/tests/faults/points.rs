@@ -129,6 +129,10 @@ pub const OWN_RECORD: Exchange = Exchange {
 pub const ALL_OF_LEDGER: Exchange = store("trawlledger", "", "");
 pub const LEASE: Exchange = api(OPERATOR, "", "/leases", "renewTime");
 
+pub const POLICY_JOB: Exchange = api("trawl-worker", "POST", "/capturejobs", "");
+pub const POLICY_STATUS: Exchange = api("trawl-worker", "PATCH", "/status", "lastCaptureRef");
+pub const HUBBLE_CURSOR: Exchange = api("trawl-worker", "PATCH", "/configmaps", "");
+
 pub const CAPTURE_PUT: Exchange = store("trawlrunner", "PUT", "/UID/capture.pcapng");
 /// Of a capture that goes in parts.
 pub const SECOND_PART: Exchange = store("trawlrunner", "PUT", "/UID/capture.pcapng?partNumber=2");

@@ -3,7 +3,6 @@
 mod inject;
 pub mod table;
 
-use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -12,7 +11,6 @@ use trawl_api::{CaptureJob, JobPhase};
 use trawl_testbed::capture_files;
 use trawl_testbed::objects::{self, JobRequest, NAMESPACE};
 use trawl_testbed::tap::{ALERT_PORT, TRUE_WITHIN, TestTap};
-use trawl_testbed::traffic::{Sender, frame};
 
 use crate::installation::Installation;
 use crate::report::Outcome;
@@ -44,9 +42,9 @@ async fn run_steps(
             .map(|program| tap.pid(*program))
             .collect::<Result<Vec<_>>>()
     };
-    let (before, traffic) = (pids()?, background_traffic(&tap)?);
+    let (before, traffic) = (pids()?, tap.background_traffic()?);
     tap.send(0..ALERTS, ALERT_PORT).await?;
-    tap.wait_stored(ALERTS as usize).await?;
+    tap.wait_decided(ALERTS as usize).await?;
     let job = start_capture(&tap).await?;
 
     let (injected, (phase, reason, words)) = (Instant::now(), row.status);
@@ -91,24 +89,11 @@ async fn run_steps(
     tap.wait_active().await?;
     tap.send(0..ALERTS, ALERT_PORT).await?;
     tap.send(0..1, 7002).await?;
-    tap.wait_stored((2 * ALERTS + alerts_meanwhile) as usize).await?;
+    tap.wait_decided((2 * ALERTS + alerts_meanwhile) as usize).await?;
     tap.wait_observations("connection", 7002, 1).await?;
     ensure!(pids()? == before, "one of {:?} was restarted", row.unaffected);
 
     objects::delete_job(client, &job).await
-}
-
-/// Sends numbered datagrams until the result is dropped or the link is gone.
-fn background_traffic(tap: &TestTap) -> Result<impl Sized> {
-    let (mut sender, (guard, dropped)) = (Sender::open(&tap.peer())?, channel::<()>());
-    let is_wanted =
-        move |_: &u64| dropped.recv_timeout(Duration::from_millis(20)) == Err(RecvTimeoutError::Timeout);
-    std::thread::spawn(move || {
-        (0..)
-            .take_while(is_wanted)
-            .try_for_each(|n| sender.send(&frame(n, 7001, 100)))
-    });
-    Ok(guard)
 }
 
 async fn start_capture(tap: &TestTap<'_>) -> Result<CaptureJob> {

@@ -1,10 +1,13 @@
-//! Checks taps without reports, and captures that are stuck or past their retention.
+//! Checks taps without reports, armed policies that do not capture, and captures that are stuck or past their retention.
 
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use trawl_api::{CaptureJob, ConditionType, JobPhase, NetworkTap, Reason, TapPhase};
+use trawl_api::{
+    CaptureJob, CapturePolicy, ConditionType, JobPhase, NetworkTap, PolicyPhase, Reason, TapPhase,
+};
+use trawl_lifecycle::policy::drill;
 use trawl_lifecycle::timing::Timing;
 
 use super::CheckContext;
@@ -12,6 +15,7 @@ use super::check::Check;
 use crate::{resource, tap};
 
 const TAPS: &str = "taps";
+const POLICIES: &str = "policies";
 const CAPTURES: &str = "captures";
 const RETENTION: &str = "retention";
 const LEDGER: &str = "held captures";
@@ -20,13 +24,19 @@ const LATE: Duration = Duration::from_secs(15 * 60);
 /// Names in one line.
 const MAX_NAMES: usize = 5;
 
-/// All taps and all captures.
+/// All taps, policies and captures.
 pub async fn check_all(context: &CheckContext) -> Vec<Check> {
     let now = Timestamp::now();
     let mut checks = match resource::all::<NetworkTap>(&context.client, &context.namespace).await {
         Ok(taps) => vec![check_taps(&taps, now)],
         Err(error) => vec![Check::of_error(TAPS, "the taps", &error)],
     };
+    checks.push(
+        match resource::all::<CapturePolicy>(&context.client, &context.namespace).await {
+            Ok(policies) => check_policies(&policies),
+            Err(error) => Check::of_error(POLICIES, "the policies", &error),
+        },
+    );
     match resource::all::<CaptureJob>(&context.client, &context.namespace).await {
         Ok(jobs) => checks.extend([
             check_stuck(&jobs, now),
@@ -36,6 +46,33 @@ pub async fn check_all(context: &CheckContext) -> Vec<Check> {
         Err(error) => checks.push(Check::of_error(CAPTURES, "the captures", &error)),
     }
     checks
+}
+
+fn check_policies(policies: &[CapturePolicy]) -> Check {
+    let armed = || policies.iter().filter(|policy| policy.spec.armed);
+    let works = |policy: &CapturePolicy| {
+        let status = policy
+            .status
+            .as_ref()
+            .filter(|status| status.observed_generation == policy.metadata.generation);
+        status.is_some_and(|status| status.phase == Some(PolicyPhase::Armed))
+            && drill::last_result(policy).is_none_or(|result| result.problem.is_none())
+    };
+    let failing: Vec<_> = armed()
+        .filter(|policy| !works(policy))
+        .map(ResourceExt::name_any)
+        .collect();
+    if failing.is_empty() {
+        return Check::ok(
+            POLICIES,
+            format!("{} of {} armed", armed().count(), policies.len()),
+        );
+    }
+    let found = format!(
+        "armed, but not ready or failed in the last drill: {}",
+        names(&failing)
+    );
+    Check::warn(POLICIES, found, "see why: trawlctl policy describe NAME")
 }
 
 fn check_taps(taps: &[NetworkTap], now: Timestamp) -> Check {

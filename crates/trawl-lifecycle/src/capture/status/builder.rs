@@ -11,6 +11,7 @@ use super::{capture_phase, ever_created, initial_conditions, reported_phase};
 use crate::capture::facts::{CaptureFacts, JobFact, TapView, VerifiedArtifact};
 use crate::capture::failure::failed_phase;
 use crate::capture::readiness::{NotReady, readiness};
+use crate::capture::trigger::shortfalls;
 use crate::capture_status::{kept_until, retention_deadline};
 
 /// The operator's part of the next status.
@@ -160,11 +161,17 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
             verified_at: Time(self.facts.now),
         });
         let (packets, bytes) = (artifact.packet_count, artifact.size_bytes);
+        let mut parts = vec![format!(
+            "{packets} packets, {bytes} bytes, read back and re-hashed"
+        )];
+        if let Some(trigger) = &self.facts.spec.trigger {
+            parts.extend(shortfalls(trigger, artifact));
+        }
         self.set_condition(
             ConditionType::ArtifactVerified,
             ConditionStatus::True,
             Reason::ArtifactVerified,
-            format!("{packets} packets, {bytes} bytes, read back and re-hashed"),
+            parts.join("; "),
         );
     }
 

@@ -17,7 +17,7 @@ async fn webhooks_record_only_the_acts_of_people() {
         .await;
     let spec = cluster.runner_spec(&uid).await;
     assert_eq!(
-        spec.requester.as_deref(),
+        spec.recording.requester.as_deref(),
         Some("admin"),
         "who asked goes into the manifest"
     );

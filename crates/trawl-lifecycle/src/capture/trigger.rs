@@ -1,6 +1,57 @@
 //! Describes the event that triggered a capture, for the comments in the capture file.
 
-use trawl_api::{FlowSnapshot, HubbleSnapshot, SuricataSnapshot, TriggerSnapshot};
+use trawl_api::{CaptureJob, DropPoint, FlowSnapshot, HubbleSnapshot, SuricataSnapshot, TriggerSnapshot};
+
+use super::VerifiedArtifact;
+use crate::policy::drill::is_drill;
+
+/// Names the policy, and says when the event was made up.
+pub fn policy_line(job: &CaptureJob) -> Option<String> {
+    let policy = job.spec.policy_ref.as_ref()?;
+    let drill = if is_drill(job) {
+        "; a drill, not a detection"
+    } else {
+        ""
+    };
+    Some(format!(
+        "CapturePolicy {}, generation {}{drill}",
+        policy.name, policy.generation
+    ))
+}
+
+/// Why the interface of a node does not carry the dropped packet.
+pub fn why_not_on_interface(trigger: &TriggerSnapshot) -> Option<&'static str> {
+    match trigger.hubble.as_ref()?.drop_point? {
+        DropPoint::Ingress => None,
+        DropPoint::Egress => Some("the flow was denied at egress, before it reached the node's interface"),
+        DropPoint::WithinNode => {
+            Some("both pods are on this node, so the flow does not pass the node's interface")
+        }
+    }
+}
+
+/// What the capture of an event lacks.
+pub fn shortfalls(trigger: &TriggerSnapshot, artifact: &VerifiedArtifact) -> impl Iterator<Item = String> {
+    let late =
+        artifact.late_start.map(
+            |start| match trigger.event_time.0.duration_since(start).as_secs_f64() {
+                before @ 0.0.. => format!("the history reached only {before:.1} s before the event"),
+                after => format!(
+                    "the history no longer reached the event: the first {:.1} s after it are missing",
+                    -after
+                ),
+            },
+        );
+    let lost = (artifact.lost > 0).then(|| {
+        format!(
+            "{} packets of the interface were lost; see the manifest",
+            artifact.lost
+        )
+    });
+    [late, lost, why_not_on_interface(trigger).map(str::to_owned)]
+        .into_iter()
+        .flatten()
+}
 
 /// One line each for the event, its flow, its rule or drop reason, and its message.
 pub fn lines(trigger: &TriggerSnapshot) -> Vec<String> {
@@ -14,6 +65,7 @@ pub fn lines(trigger: &TriggerSnapshot) -> Vec<String> {
         lines.extend(alert.message.as_ref().map(|text| format!("message {text}")));
     }
     lines.extend(trigger.hubble.as_ref().map(drop));
+    lines.extend(why_not_on_interface(trigger).map(str::to_owned));
     lines
 }
 
@@ -93,6 +145,32 @@ mod tests {
                 "message GPL x",
             ]
         );
+    }
+
+    #[test]
+    fn late_start_and_losses_are_named() {
+        let event = trigger(serde_json::json!({}));
+        let whole = crate::capture::fixture::verified(trawl_api::Outcome::Succeeded);
+        assert_eq!(shortfalls(&event, &whole).count(), 0);
+        for (start, words) in [
+            ("04", "only 1.0 s before the event"),
+            ("08", "the first 3.0 s after it are missing"),
+        ] {
+            let late_start = format!("2026-01-02T03:04:{start}Z").parse().ok();
+            let found: Vec<_> = shortfalls(
+                &event,
+                &VerifiedArtifact {
+                    late_start,
+                    lost: 7,
+                    ..whole.clone()
+                },
+            )
+            .collect();
+            assert!(
+                found[0].ends_with(words) && found[1].starts_with("7 packets"),
+                "{found:?}"
+            );
+        }
     }
 
     #[test]

@@ -1,14 +1,14 @@
-//! Turns the operator's instruction into the request to captured.
+//! Turns a recording's spec into the request to captured.
 
 use trawl_artifact::text::clean;
-use trawl_config::pods::RunnerSpec;
+use trawl_config::pods::{ObjectIdentity, RecordingSpec};
 use trawl_control::validation::{self, MAX_COMMENT_BYTES};
 use trawl_control::{Capture, ChecksumAlgorithm, ClientError, TapIdentity};
 
-use crate::Failure;
+use crate::{Failure, trigger_packet};
 
 /// Checks the bounds before anything is started: a mistake of the operator must not fill the disk.
-pub(crate) fn check(spec: &RunnerSpec) -> Result<(), Failure> {
+pub(crate) fn check(spec: &RecordingSpec) -> Result<(), Failure> {
     validation::validate_capture(&request(spec, now_ns()))
         .map_err(|refusal| Failure::from(&ClientError::Refused(refusal)))
 }
@@ -17,8 +17,15 @@ pub(crate) fn check(spec: &RunnerSpec) -> Result<(), Failure> {
 /// a longer lead would displace live traffic.
 const MAX_LEAD_MS: u64 = 5_000;
 
-/// Time between the user's request and the start of the capture, in milliseconds, at most [`MAX_LEAD_MS`].
-fn lead_ms(spec: &RunnerSpec, now_ns: u64) -> u64 {
+/// Least time that a window begins before its event, in milliseconds. An analyzer stamps the copy of a packet, and Hubble
+/// the report of a drop, so an event is later than its packet: by up to 60 ms with several queues, more on a busy node.
+const MIN_BEFORE_EVENT_MS: u64 = 500;
+
+/// How much earlier than its pre-trigger time the window begins, in milliseconds.
+fn lead_ms(spec: &RecordingSpec, now_ns: u64) -> u64 {
+    if spec.trigger_ns.is_some() {
+        return MIN_BEFORE_EVENT_MS.saturating_sub(spec.pre_trigger_ms);
+    }
     let lead = spec
         .asked_ns
         .map_or(0, |asked| now_ns.saturating_sub(asked) / 1_000_000);
@@ -27,7 +34,7 @@ fn lead_ms(spec: &RunnerSpec, now_ns: u64) -> u64 {
 }
 
 /// The request to captured, sent at `now_ns`.
-pub(crate) fn request(spec: &RunnerSpec, now_ns: u64) -> Capture {
+pub fn request(spec: &RecordingSpec, now_ns: u64) -> Capture {
     let mut comments = vec![
         format!(
             "trawl CaptureJob {}/{} uid {}",
@@ -45,12 +52,13 @@ pub(crate) fn request(spec: &RunnerSpec, now_ns: u64) -> Capture {
             .map(|user| format!("trawl requester {user}")),
     );
     comments.extend(spec.trigger.iter().map(|line| format!("trawl trigger {line}")));
+    comments.extend(
+        spec.trigger_packet
+            .iter()
+            .map(|_| trigger_packet::NOT_FOUND.into()),
+    );
     Capture {
-        tap: TapIdentity {
-            namespace: spec.tap.namespace.clone(),
-            name: spec.tap.name.clone(),
-            uid: spec.tap.uid.clone(),
-        },
+        tap: tap_identity(&spec.tap),
         filter: spec.filter.clone(),
         filter_tunnels: spec.filter_tunnels,
         drop_duplicates: spec.drop_duplicates,
@@ -68,8 +76,17 @@ pub(crate) fn request(spec: &RunnerSpec, now_ns: u64) -> Capture {
     }
 }
 
+/// A tap as captured knows it.
+pub fn tap_identity(tap: &ObjectIdentity) -> TapIdentity {
+    TapIdentity {
+        namespace: tap.namespace.clone(),
+        name: tap.name.clone(),
+        uid: tap.uid.clone(),
+    }
+}
+
 /// Nanoseconds since the epoch.
-pub(crate) fn now_ns() -> u64 {
+pub fn now_ns() -> u64 {
     u64::try_from(jiff::Timestamp::now().as_nanosecond()).unwrap_or(0)
 }
 
@@ -77,12 +94,11 @@ pub(crate) fn now_ns() -> u64 {
 mod tests {
     use super::*;
 
-    fn spec() -> RunnerSpec {
+    fn spec() -> RecordingSpec {
         let identity = serde_json::json!({"namespace": "n", "name": "x", "uid": "u"});
         let spec = serde_json::json!({
             "job": identity, "tap": identity, "node": "node-1", "durationMs": 1000, "maxSizeBytes": 1 << 20,
-            "snaplen": 0, "uploadBudgetMs": 1000, "publicKeys": [],
-            "store": {"profile": "local", "backend": {"directory": {"path": "/x"}}},
+            "snaplen": 0,
         });
         serde_json::from_value(spec).unwrap()
     }
@@ -100,7 +116,7 @@ mod tests {
     fn requested_capture_begins_with_the_request() {
         let mut spec = spec();
         const MS: u64 = 1_000_000;
-        let window = |spec: &RunnerSpec, now| {
+        let window = |spec: &RecordingSpec, now| {
             let request = request(spec, now);
             (request.trigger_ns, request.pre_trigger_ms)
         };

@@ -5,7 +5,7 @@ use trawl_artifact::Measured;
 use trawl_artifact::manifest::{self, Bounds, FilterExpansion, MANIFEST_SCHEMA, Manifest, Versions};
 use trawl_artifact::outcome::{Outcome, StopReason};
 use trawl_artifact::verify::timestamp;
-use trawl_config::pods::RunnerSpec;
+use trawl_config::pods::RecordingSpec;
 use trawl_control::{EffectiveFilter, Ended, LossBalance};
 use trawl_pcapng::FileSummary;
 
@@ -24,7 +24,7 @@ pub(crate) struct CaptureEnd {
 
 /// Builds the manifest. Everything that the file itself shows is taken from the measurement, not from captured.
 pub(crate) fn build(
-    spec: &RunnerSpec,
+    spec: &RecordingSpec,
     run: &CaptureRun,
     end: &CaptureEnd,
     measured: &Measured,

@@ -11,9 +11,6 @@ use trawl_control::{Checksum, ChecksumAlgorithm};
 
 use crate::Failure;
 
-/// Name of the capture file in the work directory.
-pub(crate) const NAME: &str = "capture.pcapng";
-
 /// Bytes read at a time.
 const CHUNK: usize = 256 * 1024;
 
@@ -25,24 +22,14 @@ pub(crate) fn create(path: &Path) -> Result<File, Failure> {
         .create_new(true)
         .mode(0o600)
         .open(path);
-    created.map_err(|e| {
-        Failure::internal(format!(
-            "cannot create {NAME} in the work directory: {}",
-            e.kind()
-        ))
-    })
+    created.map_err(|e| Failure::internal(format!("cannot create the capture file: {}", e.kind())))
 }
 
 /// Opens the file again. captured writes through a duplicate of the descriptor of [`create`], and duplicates share one file
 /// offset: reading through it would move the place where a daemon that still runs writes.
 pub(crate) fn open(path: &Path) -> Result<File, Failure> {
     let opened = File::options().read(true).write(true).open(path);
-    opened.map_err(|e| {
-        Failure::internal(format!(
-            "cannot open {NAME} in the work directory again: {}",
-            e.kind()
-        ))
-    })
+    opened.map_err(|e| Failure::internal(format!("cannot open the capture file again: {}", e.kind())))
 }
 
 /// Measurements of the whole file.

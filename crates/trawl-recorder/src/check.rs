@@ -7,13 +7,13 @@ use trawl_artifact::outcome::{FailureReason, StopReason};
 use trawl_artifact::progress::{CaptureEnded, ProgressBody};
 use trawl_artifact::verify::timestamp;
 use trawl_artifact::{Measured, text};
+use trawl_config::pods::RecordingSpec;
 use trawl_pcapng::FileSummary;
 
 use crate::capture::{CaptureRun, LastReply};
 use crate::capture_file::MeasuredFile;
 use crate::manifest::CaptureEnd;
-use crate::progress::ProgressRecords;
-use crate::{Failure, capture_file};
+use crate::{Failure, Progress, capture_file, trigger_packet};
 
 /// A file that is to be stored.
 pub(crate) struct CheckedFile {
@@ -26,9 +26,10 @@ pub(crate) struct CheckedFile {
 
 /// Compares the file with what captured reported, and salvages whole packets from a broken one.
 pub(crate) async fn check_file(
+    spec: &RecordingSpec,
     run: &CaptureRun,
-    file: File,
-    records: &ProgressRecords,
+    file: &File,
+    progress: Progress<'_>,
 ) -> Result<CheckedFile, Failure> {
     match &run.last_reply {
         LastReply::Ended(ended) if ended.stop_reason != trawl_control::StopReason::Error => {
@@ -38,42 +39,50 @@ pub(crate) async fn check_file(
                 summary: Some(ended.as_ref().clone()),
                 salvaged: false,
             };
-            let file = blocking(file, capture_file::measure).await?;
-            records.write(ended_record(&end, ended.packets, &file.measured));
-            let contents = compare(ended, &file)?;
+            let found = blocking(file, capture_file::measure).await?;
+            let contents = compare(ended, &found);
+            let measured = match contents {
+                Ok(_) => mark_trigger_packet(spec, file, found.measured).await?,
+                Err(_) => found.measured,
+            };
+            progress(ended_record(&end, ended.packets, &measured));
             let cancelled = end.stop_reason == StopReason::Cancelled;
             let problem = cancelled.then(|| "the capture was cancelled".to_owned());
             Ok(CheckedFile {
                 end,
-                measured: file.measured,
-                contents,
+                measured,
+                contents: contents?,
                 problem,
             })
         }
         LastReply::Ended(ended) => {
             let problem = ended.message.as_deref().unwrap_or("captured gave no reason");
             let problem = format!("the capture failed: {}", text::clean(problem, 256));
-            salvage(file, records, problem, Some(ended)).await
+            salvage(spec, file, progress, problem, Some(ended)).await
         }
-        LastReply::Missing(problem) => salvage(file, records, text::clean(problem, 256), None).await,
+        LastReply::Missing(problem) => salvage(spec, file, progress, text::clean(problem, 256), None).await,
     }
 }
 
 async fn salvage(
-    file: File,
-    records: &ProgressRecords,
+    spec: &RecordingSpec,
+    file: &File,
+    progress: Progress<'_>,
     problem: String,
     ended: Option<&trawl_control::Ended>,
 ) -> Result<CheckedFile, Failure> {
     let failure = |why: &str| Failure::new(FailureReason::CaptureFailed, format!("{problem}; {why}"));
-    let file = blocking(file, capture_file::salvage)
+    let found = blocking(file, capture_file::salvage)
         .await?
         .ok_or_else(|| failure("no whole packet could be salvaged"))?;
-    let measured = &file.measured;
-    let contents = measured.contents.clone().map_err(|e| failure(&e.to_string()))?;
+    let contents = found
+        .measured
+        .contents
+        .clone()
+        .map_err(|e| failure(&e.to_string()))?;
     // The summary by captured counts only when it is about exactly this file.
     let whole =
-        ended.is_some_and(|ended| file.has_checksum(&ended.checksum) && balances(ended, contents.packets));
+        ended.is_some_and(|ended| found.has_checksum(&ended.checksum) && balances(ended, contents.packets));
     let end = CaptureEnd {
         stop_reason: StopReason::Error,
         ended_at: ended
@@ -82,13 +91,30 @@ async fn salvage(
         summary: ended.filter(|_| whole).cloned(),
         salvaged: !whole,
     };
-    records.write(ended_record(&end, contents.packets, measured));
+    let measured = mark_trigger_packet(spec, file, found.measured).await?;
+    progress(ended_record(&end, contents.packets, &measured));
     Ok(CheckedFile {
         end,
-        measured: file.measured,
+        measured,
         contents,
         problem: Some(problem),
     })
+}
+
+/// Comments the trigger packet, and measures the file again if that has changed it.
+async fn mark_trigger_packet(
+    spec: &RecordingSpec,
+    file: &File,
+    before: Measured,
+) -> Result<Measured, Failure> {
+    let Some((packet, event_ns)) = spec.trigger_packet.clone().zip(spec.trigger_ns) else {
+        return Ok(before);
+    };
+    let mark = move |file: &mut File| match trigger_packet::mark(file, &packet, event_ns)? {
+        true => Ok(capture_file::measure(file)?.measured),
+        false => Ok(before),
+    };
+    blocking(file, mark).await
 }
 
 fn ended_record(end: &CaptureEnd, packet_count: u64, measured: &Measured) -> ProgressBody {
@@ -141,10 +167,11 @@ fn stop_reason(reason: trawl_control::StopReason) -> StopReason {
 }
 
 async fn blocking<T: Send + 'static>(
-    mut file: File,
+    file: &File,
     work: impl FnOnce(&mut File) -> std::io::Result<T> + Send + 'static,
 ) -> Result<T, Failure> {
-    let done = tokio::task::spawn_blocking(move || work(&mut file)).await;
+    let file = file.try_clone();
+    let done = tokio::task::spawn_blocking(move || work(&mut file?)).await;
     let done = done.map_err(|_| Failure::internal("reading the capture file stopped unexpectedly"))?;
     done.map_err(|e| {
         Failure::new(

@@ -10,14 +10,12 @@ use trawl_artifact::outcome::FailureReason;
 use trawl_artifact::progress::{CaptureStarted, FilterVerdict, ProgressBody};
 use trawl_artifact::text::{MAX_MESSAGE_BYTES, clean};
 use trawl_artifact::verify::timestamp;
-use trawl_config::pods::RunnerSpec;
+use trawl_config::pods::RecordingSpec;
 use trawl_control::{
     CancelHandle, Client, ClientError, DaemonStatus, Ended, ErrorCode, Replies, Reply, Started,
 };
 
-use crate::progress::ProgressRecords;
-use crate::retry::SigtermTime;
-use crate::{Failure, Settings, spec};
+use crate::{Failure, Progress, Recorder, SigtermTime, request};
 
 /// Delay between two attempts to start.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -31,7 +29,7 @@ pub(crate) struct CaptureRun {
     pub(crate) started: Started,
     pub(crate) last_reply: LastReply,
     pub(crate) captured_version: String,
-    /// Time between the user's request and the start, in milliseconds; 0 for the capture of an event.
+    /// How much earlier than its pre-trigger time the window begins, in milliseconds.
     pub(crate) lead_ms: u64,
 }
 
@@ -53,13 +51,13 @@ enum StartError {
 
 /// Captures into `file`, and returns when the capture has ended, however it did.
 pub(crate) async fn capture(
-    job: &RunnerSpec,
-    settings: &Settings,
+    job: &RecordingSpec,
+    recorder: &Recorder,
     file: &File,
-    records: &ProgressRecords,
+    progress: Progress<'_>,
     mut sigterm: watch::Receiver<SigtermTime>,
 ) -> Result<CaptureRun, Failure> {
-    let client = Client::new(&settings.socket);
+    let client = Client::new(&recorder.socket);
     let begun = Instant::now();
     loop {
         if sigterm.borrow().is_some() {
@@ -68,10 +66,10 @@ pub(crate) async fn capture(
                 "cancelled before the capture began",
             ));
         }
-        let (failure, budget) = match attempt(&client, job, file, records, &mut sigterm).await {
+        let (failure, budget) = match attempt(&client, job, file, progress, &mut sigterm).await {
             Ok(run) => return Ok(run),
             Err(StartError::Final(failure)) => return Err(failure),
-            Err(StartError::Retryable(failure, budget)) => (failure, budget.min(settings.start_budget)),
+            Err(StartError::Retryable(failure, budget)) => (failure, budget.min(recorder.start_budget)),
         };
         if begun.elapsed() + RETRY_DELAY >= budget {
             return Err(failure);
@@ -86,9 +84,9 @@ pub(crate) async fn capture(
 
 async fn attempt(
     client: &Client,
-    job: &RunnerSpec,
+    job: &RecordingSpec,
     mut file: &File,
-    records: &ProgressRecords,
+    progress: Progress<'_>,
     sigterm: &mut watch::Receiver<SigtermTime>,
 ) -> Result<CaptureRun, StartError> {
     let status = match client.status().await {
@@ -103,13 +101,13 @@ async fn attempt(
     file.set_len(0)
         .and_then(|()| file.seek(SeekFrom::Start(0)))
         .map_err(|e| StartError::Final(Failure::internal(format!("capture file: {}", e.kind()))))?;
-    let request = status.adapt(spec::request(job, spec::now_ns()));
+    let request = status.adapt(request::request(job, request::now_ns()));
     if job.drop_duplicates && !request.drop_duplicates {
         tracing::warn!(version = %status.daemon_version, "captured cannot drop duplicates, and keeps them; update it");
     }
     let lead_ms = request.pre_trigger_ms - job.pre_trigger_ms;
     let (mut replies, cancel) = client.capture(request, file).await.map_err(|e| start_error(&e))?;
-    let started = wait_for_start(&mut replies, &cancel, records, sigterm).await?;
+    let started = wait_for_start(&mut replies, &cancel, progress, sigterm).await?;
     let last_reply = wait_for_end(
         &mut replies,
         &cancel,
@@ -129,7 +127,7 @@ async fn attempt(
 async fn wait_for_start(
     replies: &mut Replies,
     cancel: &CancelHandle,
-    records: &ProgressRecords,
+    progress: Progress<'_>,
     sigterm: &mut watch::Receiver<SigtermTime>,
 ) -> Result<Started, StartError> {
     let mut cancelled = false;
@@ -149,10 +147,10 @@ async fn wait_for_start(
                     rejects_all: false,
                     message: None,
                 };
-                records.write(ProgressBody::Filter(verdict));
+                progress(ProgressBody::Filter(verdict));
             }
             Ok(Some(Reply::Started(started))) => {
-                records.write(ProgressBody::Started(CaptureStarted {
+                progress(ProgressBody::Started(CaptureStarted {
                     interface: started.interface.clone(),
                     mode: started.mode.as_str().into(),
                     started_at: timestamp(started.started_at_ns).unwrap_or_else(jiff::Timestamp::now),
@@ -167,7 +165,7 @@ async fn wait_for_start(
                 )));
             }
             Err(error) => {
-                record_refused_filter(&error, records);
+                record_refused_filter(&error, progress);
                 return Err(start_error(&error));
             }
         }
@@ -175,14 +173,14 @@ async fn wait_for_start(
 }
 
 /// Writes the progress record of a filter that captured refused.
-fn record_refused_filter(error: &ClientError, records: &ProgressRecords) {
+fn record_refused_filter(error: &ClientError, progress: Progress<'_>) {
     let ClientError::Refused(refusal) = error else {
         return;
     };
     let rejects_all = refusal.code == ErrorCode::FilterRejectsAll;
     if rejects_all || refusal.code == ErrorCode::InvalidFilter {
         let message = Some(clean(&refusal.message, MAX_MESSAGE_BYTES));
-        records.write(ProgressBody::Filter(FilterVerdict {
+        progress(ProgressBody::Filter(FilterVerdict {
             accepted: false,
             rejects_all,
             message,

@@ -1,12 +1,11 @@
-//! Maps errors of captured and of the store to the failure reason in the job's status.
+//! Maps errors of captured to the failure reason in the job's status.
 
 use trawl_artifact::outcome::FailureReason;
 use trawl_artifact::sanitize::sanitize;
 use trawl_artifact::text::{MAX_MESSAGE_BYTES, clean};
 use trawl_control::{ClientError, ErrorCode};
-use trawl_store::StoreError;
 
-/// Why the Job failed.
+/// Why a capture failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
@@ -23,13 +22,13 @@ impl Failure {
         }
     }
 
-    pub(crate) fn internal(message: impl AsRef<str>) -> Self {
+    pub fn internal(message: impl AsRef<str>) -> Self {
         Self::new(FailureReason::InternalError, message)
     }
 }
 
 /// The reason for a refusal by captured.
-pub fn reason_of(code: ErrorCode) -> FailureReason {
+fn reason_of(code: ErrorCode) -> FailureReason {
     match code {
         ErrorCode::InvalidBounds => FailureReason::InvalidBounds,
         ErrorCode::InvalidFilter | ErrorCode::FilterRejectsAll => FailureReason::InvalidFilter,
@@ -62,12 +61,6 @@ impl From<&ClientError> for Failure {
             }
             _ => Self::new(FailureReason::CaptureFailed, error.to_string()),
         }
-    }
-}
-
-impl From<StoreError> for Failure {
-    fn from(error: StoreError) -> Self {
-        Self::new(FailureReason::UploadFailed, error.to_string())
     }
 }
 

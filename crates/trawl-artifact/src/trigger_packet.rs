@@ -1,0 +1,22 @@
+//! How the packet that caused an event is recognised, and marked in a capture file.
+
+use sha2::{Digest, Sha256};
+
+use crate::verify::hex;
+
+/// Beginning of the packet's comment.
+pub const COMMENT: &str = "trawl trigger packet";
+
+const VLAN_TYPES: [[u8; 2]; 2] = [[0x81, 0x00], [0x88, 0xa8]];
+/// Enough for the headers of IPv6 and TCP, whose sequence number and checksum tell packets apart.
+const DIGEST_BYTES: usize = 64;
+
+/// 16 hex digits that identify an Ethernet frame by its headers. VLAN tags are left out: an analyzer gets the outer one
+/// beside the bytes.
+pub fn digest(frame: &[u8]) -> String {
+    let mut packet = frame.get(12..).unwrap_or_default();
+    while packet.len() > 4 && VLAN_TYPES.iter().any(|tag| packet.starts_with(tag)) {
+        packet = &packet[4..];
+    }
+    hex(&Sha256::digest(&packet[..packet.len().min(DIGEST_BYTES)])[..8])
+}

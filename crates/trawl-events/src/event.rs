@@ -1,0 +1,86 @@
+//! The events that policies decide on: alerts and dropped packets.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::Observation;
+use crate::details::{Details, Signature};
+use crate::observation::{Flow, Tap};
+use crate::text::Text;
+
+/// How long an event may wait for its decision, in a spool or in Hubble. By then the longest window is over.
+pub const REPLAY_BOUND: Duration = Duration::from_secs(3600);
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Event {
+    /// The same when the event is read again.
+    pub id: u128,
+    /// By the clock of the node.
+    pub time: Timestamp,
+    /// When Trawl read it.
+    pub observed_at: Timestamp,
+    pub node: Text,
+    /// Absent when the event has no usable addresses.
+    pub flow: Option<Flow>,
+    /// Id of the drill that made it up.
+    pub drill: Option<Text<32>>,
+    pub kind: EventKind,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum EventKind {
+    Alert { tap: Tap, signature: Signature },
+    Drop(DroppedPacket),
+}
+
+/// A packet that Cilium dropped.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DroppedPacket {
+    /// The name of the reason, or its number where Trawl knows no name.
+    pub reason: Text<128>,
+    pub source: Peer,
+    pub destination: Peer,
+    pub is_egress: bool,
+}
+
+/// Sender or receiver of a dropped packet.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Peer {
+    /// Absent for what is no pod.
+    pub namespace: Option<Text>,
+    /// Whether it is a pod on the node that dropped the packet.
+    pub is_local: bool,
+}
+
+impl Peer {
+    /// From an endpoint of Hubble, which has an id only on its own node.
+    pub fn new(endpoint_id: u32, namespace: &str) -> Self {
+        Self {
+            namespace: (!namespace.is_empty()).then(|| namespace.into()),
+            is_local: endpoint_id != 0,
+        }
+    }
+}
+
+impl Event {
+    /// `None` for an observation that is invalid, or no alert.
+    pub fn from_observation(observation: Observation) -> Option<Self> {
+        observation.validate().ok()?;
+        let Details::Signature(mut signature) = observation.details else {
+            return None;
+        };
+        Some(Self {
+            id: u128::from_str_radix(&observation.id, 16).ok()?,
+            time: observation.event_time,
+            observed_at: observation.observed_at,
+            node: observation.target.node,
+            flow: observation.flow,
+            drill: signature.drill.take(),
+            kind: EventKind::Alert {
+                tap: observation.tap,
+                signature,
+            },
+        })
+    }
+}

@@ -1,0 +1,28 @@
+//! CapturePolicy: which event becomes a capture, and what the policy's status says.
+//!
+//! [`decide`] is the decision for one event and one policy. The [`Engine`] applies it to many of both, and is the same in
+//! the worker, in a sensor that places holds, in a dry run, and on one machine.
+
+mod decide;
+pub mod drill;
+mod engine;
+pub mod file;
+mod history;
+mod index;
+mod job;
+mod known_events;
+pub mod orders;
+mod outcome;
+mod resolved;
+pub mod sources;
+pub mod status;
+#[cfg(test)]
+mod tests;
+mod threshold;
+pub mod witness;
+
+pub use decide::decide;
+pub use engine::{Counts, Engine};
+pub use history::History;
+pub use outcome::{Mismatch, Outcome};
+pub use resolved::{Policy, Problem, ResolvedTap};

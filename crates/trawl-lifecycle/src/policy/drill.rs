@@ -1,0 +1,145 @@
+//! Drills: a marked event that proves a policy from its source to a verified file. Request, schedule and result are
+//! annotations of the policy.
+
+use std::time::Duration;
+
+use k8s_openapi::jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use trawl_api::limits::{DRILL_INTERVAL, MIN_SIZE};
+use trawl_api::names::{DRILL_ANNOTATION, DRILL_EVERY_ANNOTATION, DRILL_RESULT_ANNOTATION};
+use trawl_api::{ByteSize, CaptureJob, CaptureJobSpec, CapturePolicy, GoDuration, JobPhase};
+
+use super::job::sha256;
+
+/// A drill fails when its capture is not verified by then.
+pub const TIMEOUT: Duration = Duration::from_secs(120);
+/// The name marks the job of a drill, because it cannot be changed.
+const JOB_PREFIX: &str = "drill-";
+
+/// How the last drill ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DrillResult {
+    /// A copy of the policy does not inherit its proof.
+    #[serde(rename = "policyUID")]
+    pub policy_uid: String,
+    pub id: String,
+    pub finished_at: Timestamp,
+    /// Why it failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+    /// Of this drill or an earlier one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_proof: Option<Proof>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Proof {
+    pub at: Timestamp,
+    /// Of the policy.
+    pub generation: i64,
+    pub capture: String,
+    pub packets: i64,
+}
+
+fn annotation<'a>(policy: &'a CapturePolicy, name: &str) -> Option<&'a String> {
+    policy.metadata.annotations.as_ref()?.get(name)
+}
+
+pub fn last_result(policy: &CapturePolicy) -> Option<DrillResult> {
+    let result: DrillResult = serde_json::from_str(annotation(policy, DRILL_RESULT_ANNOTATION)?).ok()?;
+    (Some(&result.policy_uid) == policy.metadata.uid.as_ref()).then_some(result)
+}
+
+/// The id of the drill that has no result yet.
+pub fn pending(policy: &CapturePolicy) -> Option<String> {
+    let request = annotation(policy, DRILL_ANNOTATION)?;
+    let id = sha256(&format!("{} {request}", policy.metadata.uid.as_ref()?))[..16].to_owned();
+    last_result(policy).is_none_or(|last| last.id != id).then_some(id)
+}
+
+/// Whether the schedule of an armed policy asks for a drill.
+pub fn is_due(policy: &CapturePolicy, now: Timestamp) -> bool {
+    let Some(Ok(every)) = annotation(policy, DRILL_EVERY_ANNOTATION).map(|text| GoDuration::parse(text))
+    else {
+        return false;
+    };
+    let every = every.get().clamp(DRILL_INTERVAL.min, DRILL_INTERVAL.max);
+    policy.spec.armed
+        && pending(policy).is_none()
+        && last_result(policy).is_none_or(|last| last.finished_at <= now - every)
+}
+
+pub fn job_name(id: &str) -> String {
+    format!("{JOB_PREFIX}{id}")
+}
+
+pub fn is_drill(job: &CaptureJob) -> bool {
+    job.spec.policy_ref.is_some()
+        && job
+            .metadata
+            .name
+            .as_ref()
+            .is_some_and(|name| name.starts_with(JOB_PREFIX))
+}
+
+/// The job of a drill: the policy's filter with the smallest bounds.
+pub(super) fn job(id: &str, real: CaptureJobSpec) -> CaptureJob {
+    let duration = |text| GoDuration::parse(text).expect("a valid literal");
+    let spec = CaptureJobSpec {
+        duration: duration("1s"),
+        pre_trigger: Some(duration("0s")),
+        max_size: ByteSize::from_bytes(MIN_SIZE),
+        retention: Some(duration("1h")),
+        deduplication_key: Some(format!("sha256:{}", sha256(id))),
+        ..real
+    };
+    CaptureJob::new(&job_name(id), spec)
+}
+
+/// What the job of a drill proves; `None` while it runs.
+pub fn verdict(job: &CaptureJob) -> Option<Result<Proof, String>> {
+    let (status, capture) = (job.status.as_ref()?, job.metadata.name.clone()?);
+    let Some(policy) = &job.spec.policy_ref else {
+        return Some(Err(format!("a manual CaptureJob has the name {capture}")));
+    };
+    Some(match (status.phase?, status.packet_count, &status.failure) {
+        (JobPhase::Pending | JobPhase::Capturing | JobPhase::Storing, ..) => return None,
+        (_, _, Some(failure)) => Err(format!(
+            "CaptureJob {capture} failed: {}: {}",
+            failure.reason, failure.message
+        )),
+        (_, Some(packets @ 1..), _) => Ok(Proof {
+            at: status.completed_at.as_ref()?.0,
+            generation: policy.generation,
+            capture,
+            packets,
+        }),
+        _ => Err(format!(
+            "CaptureJob {capture} holds no packet; check the length of the tap's history"
+        )),
+    })
+}
+
+/// When the policy was last proved, and why a later drill failed.
+pub fn describe(policy: &CapturePolicy) -> String {
+    let result = last_result(policy);
+    let proved = match result.as_ref().and_then(|result| result.last_proof.as_ref()) {
+        Some(proof) if Some(proof.generation) == policy.metadata.generation => {
+            format!("last proved by a drill at {:.0}", proof.at)
+        }
+        Some(proof) => format!(
+            "last proved by a drill at {:.0}, before the spec was changed",
+            proof.at
+        ),
+        None => "never proved by a drill".into(),
+    };
+    match result {
+        Some(DrillResult {
+            problem: Some(problem),
+            finished_at,
+            ..
+        }) => format!("{proved}; the drill of {finished_at:.0} failed: {problem}"),
+        _ => proved,
+    }
+}

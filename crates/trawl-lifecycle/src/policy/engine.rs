@@ -1,0 +1,207 @@
+//! Applies the decision to all policies, and counts its outcomes.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use k8s_openapi::jiff::Timestamp;
+use trawl_api::names::CAPTURE_NUMBER_ANNOTATION;
+use trawl_api::{CaptureJob, CapturePolicyStatus, Decisions};
+use trawl_events::event::Event;
+
+use super::index::Index;
+use super::known_events::KnownEvents;
+use super::{History, Outcome, Policy, decide};
+
+/// What one policy has decided since it was created.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Counts {
+    /// `matched` is the number on its newest job, so that no restart can lose or double one.
+    pub decisions: Decisions,
+    pub last_trigger: Option<Timestamp>,
+    pub last_capture: Option<String>,
+    /// When a decision failed last, and why.
+    pub last_failure: Option<(Timestamp, String)>,
+}
+
+impl Counts {
+    fn add_capture(&mut self, number: i64, name: Option<&String>, trigger: Option<Timestamp>) {
+        self.last_trigger = self.last_trigger.max(trigger);
+        if number > self.decisions.matched {
+            (self.decisions.matched, self.last_capture) = (number, name.cloned());
+        }
+    }
+}
+
+/// An event passes [`Self::select`], then [`Self::decide`] for each selected policy, then [`Self::finish`]. A job that is
+/// created must be [added](Self::add_job) before the next decision.
+#[derive(Debug, Default)]
+pub struct Engine {
+    /// In the order of their names.
+    policies: Vec<Arc<Policy>>,
+    index: Index,
+    pub history: History,
+    /// By UID. `not_matched` is short of the events that [`Self::update_counts`] adds.
+    counts: HashMap<String, Counts>,
+    known: KnownEvents,
+}
+
+impl Engine {
+    pub fn set_policies(&mut self, policies: impl IntoIterator<Item = Policy>) {
+        self.update_counts();
+        let old = std::mem::replace(&mut self.policies, policies.into_iter().map(Arc::new).collect());
+        self.policies
+            .sort_by(|a, b| a.reference.name.cmp(&b.reference.name));
+        self.index = Index::default();
+        let mut triggers = HashMap::new();
+        for (position, policy) in self.policies.iter().enumerate() {
+            self.index.add(position, policy);
+            self.counts.entry(policy.reference.uid.clone()).or_default();
+            triggers.insert(&policy.reference.uid, &policy.spec.trigger);
+        }
+        for changed in old
+            .iter()
+            .filter(|old| triggers.get(&old.reference.uid) != Some(&&old.spec.trigger))
+        {
+            self.history.thresholds.remove(&changed.reference.uid);
+        }
+        self.counts
+            .retain(|uid, _| triggers.contains_key(uid) || self.history.has_jobs(uid));
+    }
+
+    pub fn policies(&self) -> &[Arc<Policy>] {
+        &self.policies
+    }
+
+    /// Raises the counts of a policy to those of its stored status. They are written as totals, so that a write whose
+    /// result is unknown can be repeated.
+    pub fn restore(&mut self, uid: &str, stored: &CapturePolicyStatus) {
+        let counts = self.counts.entry(uid.into()).or_default();
+        let (own, decisions) = (&mut counts.decisions, stored.decisions.unwrap_or_default());
+        own.not_matched = own.not_matched.max(decisions.not_matched);
+        own.duplicate = own.duplicate.max(decisions.duplicate);
+        own.rate_limited = own.rate_limited.max(decisions.rate_limited);
+        own.failed = own.failed.max(decisions.failed);
+        let (capture, trigger) = (
+            stored.last_capture_ref.as_ref(),
+            stored.last_trigger_time.as_ref(),
+        );
+        counts.add_capture(
+            decisions.matched,
+            capture.map(|job| &job.name),
+            trigger.map(|time| time.0),
+        );
+    }
+
+    /// Adds or updates a job that exists.
+    pub fn add_job(&mut self, job: &CaptureJob, now: Timestamp) {
+        self.history.add_job(job, now);
+        let annotations = job.metadata.annotations.as_ref();
+        let number = annotations.and_then(|all| all.get(CAPTURE_NUMBER_ANNOTATION)?.parse::<u32>().ok());
+        if let (Some(number), Some(policy), Some(trigger)) = (number, &job.spec.policy_ref, &job.spec.trigger)
+        {
+            let counts = self.counts.entry(policy.uid.clone()).or_default();
+            counts.add_capture(
+                number.into(),
+                job.metadata.name.as_ref(),
+                Some(trigger.event_time.0),
+            );
+        }
+    }
+
+    /// The policies whose triggers list the values of the event, which is counted towards their thresholds. `None` for
+    /// an event that was decided before.
+    pub fn select(&mut self, event: &Event) -> Option<Vec<Arc<Policy>>> {
+        if self.known.contains(event.id) {
+            return None;
+        }
+        let candidates = self
+            .index
+            .candidates(event)
+            .into_iter()
+            .map(|position| &self.policies[position]);
+        let selected: Vec<_> = candidates
+            .filter(|policy| policy.applies_to(event) && policy.mismatch(event).is_none())
+            .cloned()
+            .collect();
+        for policy in &selected {
+            if let Some(threshold) = policy.threshold().filter(|_| event.drill.is_none()) {
+                self.history
+                    .thresholds
+                    .entry(policy.reference.uid.clone())
+                    .or_default()
+                    .add(event, threshold);
+            }
+        }
+        Some(selected)
+    }
+
+    /// [`decide`], with the number of a new job.
+    pub fn decide(&self, event: &Event, policy: &Policy, now: Timestamp) -> Option<Outcome> {
+        let mut outcome = decide(event, policy, &self.history, now)?;
+        if let (Outcome::Created(job), None) = (&mut outcome, &event.drill) {
+            let number = self.counts(&policy.reference.uid).decisions.matched + 1;
+            job.metadata.annotations = Some([(CAPTURE_NUMBER_ANNOTATION.into(), number.to_string())].into());
+        }
+        Some(outcome)
+    }
+
+    /// Counts the outcomes of an event. Returns the number of further policies that it did not match.
+    pub fn finish(&mut self, event: &Event, outcomes: &[(Arc<Policy>, Outcome)], now: Timestamp) -> usize {
+        if event.drill.is_some() {
+            return 0;
+        }
+        self.known.insert(event.id);
+        let Some(source) = self.index.of_event(event) else {
+            return 0;
+        };
+        source.events += 1;
+        for (policy, outcome) in outcomes {
+            let Some(counts) = self.counts.get_mut(&policy.reference.uid) else {
+                continue;
+            };
+            match outcome {
+                Outcome::NotMatched(_) => continue,
+                Outcome::Disarmed | Outcome::Created(_) => {}
+                Outcome::Duplicate(_) => counts.decisions.duplicate += 1,
+                Outcome::RateLimited => counts.decisions.rate_limited += 1,
+                Outcome::Failed(problem) => {
+                    counts.decisions.failed += 1;
+                    counts.last_failure = Some((now, problem.clone()));
+                }
+            }
+            counts.decisions.not_matched -= 1;
+            counts.last_trigger = counts.last_trigger.max(Some(event.time.min(now)));
+        }
+        source.policies.saturating_sub(outcomes.len())
+    }
+
+    /// All steps at once, where every job counts as created. `None` for an event that was decided before.
+    pub fn evaluate(&mut self, event: &Event, now: Timestamp) -> Option<Vec<(Arc<Policy>, Outcome)>> {
+        let mut outcomes = Vec::new();
+        for policy in self.select(event)? {
+            let outcome = self.decide(event, &policy, now);
+            if let Some(Outcome::Created(job)) = &outcome {
+                self.add_job(job, now);
+            }
+            outcomes.extend(outcome.map(|outcome| (policy, outcome)));
+        }
+        self.finish(event, &outcomes, now);
+        Some(outcomes)
+    }
+
+    /// Adds the events of each source to `not_matched` of its policies. To do that for each event would take a time in
+    /// proportion to the policies.
+    pub fn update_counts(&mut self) {
+        for policy in &self.policies {
+            if let Some(Counts { decisions, .. }) = self.counts.get_mut(&policy.reference.uid) {
+                decisions.not_matched = (decisions.not_matched + self.index.of_policy(policy).events).max(0);
+            }
+        }
+        self.index.reset_events();
+    }
+
+    /// Complete after [`Self::update_counts`].
+    pub fn counts(&self, uid: &str) -> Counts {
+        self.counts.get(uid).cloned().unwrap_or_default()
+    }
+}

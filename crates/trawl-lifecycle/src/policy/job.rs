@@ -1,0 +1,151 @@
+//! The CaptureJob for an event.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use sha2::{Digest, Sha256};
+use trawl_api::names::{POLICY_UID_LABEL, TAP_UID_LABEL};
+use trawl_api::validation::summary;
+use trawl_api::{
+    CaptureJob, CaptureJobSpec, DropPoint, FlowSnapshot, HubbleSnapshot, RequestType, SuricataSnapshot,
+    TriggerSnapshot, TriggerSource,
+};
+use trawl_artifact::verify::hex;
+use trawl_events::details::Signature;
+use trawl_events::event::{DroppedPacket, Event, EventKind};
+use trawl_events::observation::Flow;
+use trawl_events::text::Text;
+
+use super::history::FlowKey;
+use super::{Policy, ResolvedTap, drill};
+
+pub(super) fn sha256(text: &str) -> String {
+    hex(&Sha256::digest(text))
+}
+
+/// Builds the job, or says why the event gives none.
+pub(super) fn build(
+    event: &Event,
+    flow: &Flow,
+    policy: &Policy,
+    tap: &ResolvedTap,
+) -> Result<CaptureJob, String> {
+    let (source, alert, dropped) = match &event.kind {
+        EventKind::Alert { signature, .. } => (TriggerSource::SuricataAlert, Some(signature), None),
+        EventKind::Drop(packet) => (TriggerSource::HubbleDrop, None, Some(packet)),
+    };
+    let (filter, _) = policy.render(flow, alert)?;
+
+    // Two events of one bucket are within the cooldown of each other, so that equal names never hide a capture.
+    let cooldown_ns = policy.spec.rate_limit.cooldown.get().as_nanos() as i128;
+    let bucket_ns = event.time.as_nanosecond() / cooldown_ns * cooldown_ns;
+    let key = sha256(&format!(
+        "{} {} {cooldown_ns} {bucket_ns}",
+        tap.uid,
+        FlowKey::of(flow)
+    ));
+
+    let bounds = &policy.spec.capture;
+    let mut spec = CaptureJobSpec {
+        request_type: RequestType::Policy,
+        tap_ref: policy.spec.tap_ref.clone(),
+        target_node: tap
+            .nodes
+            .iter()
+            .find(|node| *node == event.node.as_str())
+            .cloned(),
+        filter: Some(filter).filter(|filter| !filter.trim().is_empty()),
+        duration: bounds.duration.clone(),
+        snaplen: bounds.snaplen,
+        max_size: bounds.max_size.clone(),
+        pre_trigger: Some(bounds.effective_pre_trigger()),
+        retention: policy.spec.retention.clone(),
+        policy_ref: Some(policy.reference.clone()),
+        trigger: Some(TriggerSnapshot {
+            source,
+            fingerprint: format!("sha256:{}", sha256(&format!("{:032x}", event.id))),
+            event_time: Time(event.time),
+            observed_at: Time(event.observed_at),
+            flow: Some(flow_snapshot(flow)),
+            suricata: alert.map(alert_snapshot),
+            hubble: dropped.map(drop_snapshot),
+        }),
+        deduplication_key: Some(format!("sha256:{key}")),
+    };
+    let mut problems = spec.validate();
+    problems.retain(|problem| omit(&mut spec, &problem.field).is_none());
+    if !problems.is_empty() {
+        return Err(summary(&problems));
+    }
+    let mut job = match &event.drill {
+        Some(id) => drill::job(id.as_str(), spec),
+        None => CaptureJob::new(
+            &format!("auto-{}-{}", &key[..16], bucket_ns / 1_000_000_000),
+            spec,
+        ),
+    };
+    job.metadata.labels = Some(
+        [
+            (POLICY_UID_LABEL.into(), policy.reference.uid.clone()),
+            (TAP_UID_LABEL.into(), tap.uid.clone()),
+        ]
+        .into(),
+    );
+    Ok(job)
+}
+
+/// Takes out an invalid field that only describes the event: it must not cost the capture.
+fn omit(spec: &mut CaptureJobSpec, field: &str) -> Option<String> {
+    let trigger = spec.trigger.as_mut()?;
+    match field.strip_prefix("spec.trigger.")? {
+        "flow.protocol" => trigger.flow.as_mut()?.protocol.take(),
+        "flow.communityID" => trigger.flow.as_mut()?.community_id.take(),
+        "suricata.category" => trigger.suricata.as_mut()?.category.take(),
+        "hubble.sourceNamespace" => trigger.hubble.as_mut()?.source_namespace.take(),
+        "hubble.destinationNamespace" => trigger.hubble.as_mut()?.destination_namespace.take(),
+        _ => None,
+    }
+}
+
+fn unless_empty<const MAX: usize>(text: &Text<MAX>) -> Option<String> {
+    Some(text.as_str().to_owned()).filter(|text| !text.is_empty())
+}
+
+fn flow_snapshot(flow: &Flow) -> FlowSnapshot {
+    FlowSnapshot {
+        source_ip: Some(flow.source.ip.to_string()),
+        source_port: flow.source.port.map(|port| port.get().into()),
+        destination_ip: Some(flow.destination.ip.to_string()),
+        destination_port: flow.destination.port.map(|port| port.get().into()),
+        protocol: flow
+            .protocol
+            .as_ref()
+            .map(|name| name.as_str().to_ascii_uppercase()),
+        community_id: flow.community_id.as_ref().and_then(unless_empty),
+    }
+}
+
+fn alert_snapshot(alert: &Signature) -> SuricataSnapshot {
+    SuricataSnapshot {
+        rule_id: alert.rule_id,
+        revision: alert.revision,
+        severity: alert.severity.get().into(),
+        category: unless_empty(&alert.category),
+        message: unless_empty(&alert.message),
+        packet_digest: alert.packet_digest.as_ref().and_then(unless_empty),
+    }
+}
+
+fn drop_snapshot(packet: &DroppedPacket) -> HubbleSnapshot {
+    let point = match (packet.source.is_local, packet.destination.is_local) {
+        (true, true) => Some(DropPoint::WithinNode),
+        (true, false) => Some(DropPoint::Egress),
+        (false, true) => Some(DropPoint::Ingress),
+        // Hubble says ingress whenever it does not know the sender, also for the link-local packets of a pod.
+        (false, false) => packet.is_egress.then_some(DropPoint::Egress),
+    };
+    HubbleSnapshot {
+        drop_reason: packet.reason.as_str().into(),
+        source_namespace: packet.source.namespace.as_ref().and_then(unless_empty),
+        destination_namespace: packet.destination.namespace.as_ref().and_then(unless_empty),
+        drop_point: point,
+    }
+}

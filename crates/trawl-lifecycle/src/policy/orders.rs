@@ -1,0 +1,63 @@
+//! What sensors are told about policies: by the operator in the tap's ConfigMap, and by the worker in its answers.
+
+use std::time::Duration;
+
+use k8s_openapi::jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use trawl_api::{CaptureJob, CapturePolicy};
+use trawl_config::installation::CaptureDefaults;
+use trawl_events::observation::Flow;
+
+/// Key of [`ArmedPolicies`] in the tap's ConfigMap. The other keys are names of nodes, which have no underscore.
+pub const POLICIES_KEY: &str = "_policies";
+/// Path to which a sensor posts a [`Poll`]. The answer is a list of [`NumberedOrder`].
+pub const PATH: &str = "/v1/orders";
+/// How long the worker waits for an order before it answers with none.
+pub const POLL_TIME: Duration = Duration::from_secs(8);
+
+/// What a sensor needs to place holds without the worker.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct ArmedPolicies {
+    pub defaults: CaptureDefaults,
+    /// Those for the alerts of this tap.
+    pub policies: Vec<CapturePolicy>,
+}
+
+/// A sensor's request for orders, which also shows that it reaches the worker.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Poll {
+    /// Number of the last order that it got.
+    pub after: u64,
+    /// Alerts that it lost since it started; 0 when the last loss is long ago.
+    pub lost_alerts: u64,
+    pub drills: Vec<DrillReport>,
+}
+
+/// An order and its number, which grows.
+pub type NumberedOrder = (u64, Order);
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Order {
+    /// Place the hold for this job.
+    Hold(Box<CaptureJob>),
+    /// Find a flow that the policy's filter would capture; for a policy on alerts, also log an alert about it.
+    Drill { id: String, policy: Box<CapturePolicy> },
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct DrillReport {
+    pub id: String,
+    /// The flow and the time of one of its packets, or why there is none.
+    pub sample: Result<(Flow, Timestamp), String>,
+}
+
+/// A policy without what sensors do not need.
+pub fn for_sensors(policy: &CapturePolicy) -> CapturePolicy {
+    let mut bare = CapturePolicy::new(
+        policy.metadata.name.as_deref().unwrap_or_default(),
+        policy.spec.clone(),
+    );
+    bare.metadata.uid.clone_from(&policy.metadata.uid);
+    bare
+}

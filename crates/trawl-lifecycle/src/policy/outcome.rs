@@ -1,0 +1,72 @@
+//! What became of an event, and why.
+
+use std::fmt;
+
+use trawl_api::CaptureJob;
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Outcome {
+    NotMatched(Mismatch),
+    Disarmed,
+    /// The job to create. Its name is the lock against a second one.
+    Created(Box<CaptureJob>),
+    /// The name of the job that has the flow.
+    Duplicate(String),
+    RateLimited,
+    /// Why there is no capture. Repeats neither filter nor event.
+    Failed(String),
+}
+
+/// Why a trigger does not select an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mismatch {
+    /// The list of the trigger with this name lacks the event's value.
+    NotListed(&'static str),
+    BelowThreshold {
+        count: usize,
+        needed: usize,
+    },
+}
+
+impl Outcome {
+    /// Every value of [`Self::name`].
+    pub const NAMES: [&str; 6] = [
+        "NotMatched",
+        "Disarmed",
+        "Created",
+        "Duplicate",
+        "RateLimited",
+        "Failed",
+    ];
+
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::NotMatched(_) => "NotMatched",
+            Self::Disarmed => "Disarmed",
+            Self::Created(_) => "Created",
+            Self::Duplicate(_) => "Duplicate",
+            Self::RateLimited => "RateLimited",
+            Self::Failed(_) => "Failed",
+        }
+    }
+}
+
+/// The reason, or the name of the new job.
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotMatched(Mismatch::NotListed(list)) => write!(f, "not in {list}"),
+            Self::NotMatched(Mismatch::BelowThreshold { count: 0, .. }) => {
+                f.write_str("older than threshold.window")
+            }
+            Self::NotMatched(Mismatch::BelowThreshold { count, needed }) => {
+                write!(f, "drop {count} of {needed} between these hosts")
+            }
+            Self::Disarmed => f.write_str("the policy is not armed"),
+            Self::Created(job) => f.write_str(job.metadata.name.as_deref().unwrap_or_default()),
+            Self::Duplicate(job) => write!(f, "within the cooldown of {job}"),
+            Self::RateLimited => f.write_str("maxCapturesPerHour is reached"),
+            Self::Failed(problem) => f.write_str(problem),
+        }
+    }
+}

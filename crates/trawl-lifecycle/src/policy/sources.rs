@@ -1,0 +1,151 @@
+//! Whether the events of a policy reach the worker, and which may have been missed.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
+
+use k8s_openapi::jiff::Timestamp;
+use trawl_api::{AnalyzerName, NetworkTap, TargetStatus, TriggerType};
+use trawl_events::gap::{Gap, GapCause};
+
+use super::orders::POLL_TIME;
+
+/// How long gaps and failed decisions are shown.
+pub const SHOWN_FOR: Duration = Duration::from_secs(900);
+/// A sensor that has not asked for orders for so long is disconnected.
+const SENSOR_TIMEOUT: Duration = POLL_TIME.saturating_mul(3);
+
+/// Where events come from.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Source {
+    /// The sensors of the tap with this UID.
+    Sensors(String),
+    Hubble,
+}
+
+#[derive(Debug)]
+struct LastPoll {
+    at: Timestamp,
+    lost_alerts: u64,
+}
+
+#[derive(Debug)]
+pub struct Sources {
+    /// The nodes whose drops arrive, or why none do.
+    pub hubble: Result<BTreeSet<String>, String>,
+    /// By tap UID and node.
+    sensors: HashMap<(String, String), LastPoll>,
+    /// Number, time and message of the latest ones.
+    gaps: BTreeMap<(Source, GapCause), (u64, Timestamp, String)>,
+}
+
+impl Default for Sources {
+    fn default() -> Self {
+        Self {
+            hubble: Err(
+                "the worker has no Hubble Relay; add deploy/components/hubble to the installation".into(),
+            ),
+            sensors: HashMap::new(),
+            gaps: BTreeMap::new(),
+        }
+    }
+}
+
+impl Sources {
+    /// Notes that a sensor reaches the worker. Returns a gap when it has lost further alerts.
+    pub fn add_poll(&mut self, tap_uid: &str, node: &str, lost_alerts: u64, now: Timestamp) -> Option<Gap> {
+        let before = self
+            .sensors
+            .insert((tap_uid.into(), node.into()), LastPoll { at: now, lost_alerts });
+        let is_new = lost_alerts > 0 && before.is_none_or(|before| before.lost_alerts != lost_alerts);
+        is_new.then(|| {
+            Gap::new(
+                GapCause::LostEvents,
+                format!("the sensor on node {node} lost {lost_alerts} alerts; see the NetworkTap"),
+            )
+        })
+    }
+
+    pub fn add_gap(&mut self, source: Source, gap: Gap, now: Timestamp) {
+        let latest = self.gaps.entry((source, gap.cause)).or_default();
+        *latest = (latest.0 + 1, now, gap.message);
+    }
+
+    /// Forgets sensors that are disconnected, and gaps that are no longer shown.
+    pub fn expire(&mut self, now: Timestamp) {
+        self.sensors.retain(|_, poll| poll.at > now - SENSOR_TIMEOUT);
+        self.gaps.retain(|_, (_, at, _)| *at > now - SHOWN_FOR);
+    }
+
+    /// The number of connected sensors.
+    pub fn sensors(&self) -> usize {
+        self.sensors.len()
+    }
+
+    /// Why events on at least one node of the tap do not arrive.
+    pub(super) fn problem(&self, trigger: TriggerType, tap: Option<&NetworkTap>) -> Option<String> {
+        let targets = tap
+            .and_then(|tap| tap.status.as_ref())
+            .map_or(&[][..], |status| &status.targets);
+        let mut problems: Vec<_> = match (trigger, tap, &self.hubble) {
+            (TriggerType::HubbleDrop, _, Err(problem)) => return Some(problem.clone()),
+            (TriggerType::HubbleDrop, _, Ok(nodes)) => {
+                let missing = targets.iter().filter(|target| !nodes.contains(&target.node_name));
+                missing
+                    .map(|target| {
+                        format!(
+                            "Hubble Relay is not connected to node {}; check its Cilium agent",
+                            target.node_name
+                        )
+                    })
+                    .collect()
+            }
+            (_, Some(tap), _) if !tap.spec.analyzers.suricata.enabled => {
+                return Some(
+                    "the NetworkTap runs no Suricata; set its spec.analyzers.suricata.enabled".into(),
+                );
+            }
+            (_, Some(tap), _) if !targets.is_empty() => targets
+                .iter()
+                .filter_map(|target| self.sensor_problem(tap, target))
+                .collect(),
+            _ => return Some("the NetworkTap has no sensor".into()),
+        };
+        let first = problems.pop()?;
+        Some(match problems.len() {
+            0 => first,
+            others => format!("on {} of {} nodes: {first}", others + 1, targets.len()),
+        })
+    }
+
+    fn sensor_problem(&self, tap: &NetworkTap, target: &TargetStatus) -> Option<String> {
+        let node = &target.node_name;
+        if !self
+            .sensors
+            .contains_key(&(tap.metadata.uid.clone().unwrap_or_default(), node.clone()))
+        {
+            return Some(format!(
+                "the sensor on node {node} is not connected to the worker; see the log of its pod"
+            ));
+        }
+        let suricata = target
+            .analyzers
+            .iter()
+            .find(|analyzer| analyzer.name == AnalyzerName::Suricata);
+        let why = suricata
+            .and_then(|suricata| suricata.reason.as_deref())
+            .unwrap_or("it has not reported");
+        suricata
+            .is_none_or(|suricata| !suricata.healthy)
+            .then(|| format!("Suricata on node {node} is not healthy: {why}"))
+    }
+
+    /// The recent gaps of a source, the gravest first.
+    pub(super) fn gaps(&self, source: &Source) -> Vec<String> {
+        let own = self.gaps.iter().filter(|((other, _), _)| other == source);
+        let describe = |(count, at, message): &(u64, Timestamp, String)| match count {
+            1 => format!("at {at:.0}: {message}"),
+            _ => format!("{count} times, last at {at:.0}: {message}"),
+        };
+        own.map(|(_, latest)| describe(latest)).collect()
+    }
+}

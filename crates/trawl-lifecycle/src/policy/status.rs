@@ -1,0 +1,227 @@
+//! The status of a policy, as the worker writes it.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
+use trawl_api::conditions::ConditionStatus::{False, True, Unknown};
+use trawl_api::conditions::{ObservedCondition, merge};
+use trawl_api::{
+    CapturePolicy, CapturePolicyStatus, ConditionType, LocalRef, NetworkTap, PolicyPhase, Reason, TapType,
+    TriggerType,
+};
+use trawl_events::category::known_category;
+
+use super::sources::{SHOWN_FOR, Source, Sources};
+use super::{Counts, Engine, Policy, Problem, ResolvedTap, drill};
+
+pub struct PolicyFacts<'a> {
+    pub policy: &'a CapturePolicy,
+    pub tap: Option<&'a NetworkTap>,
+    /// With its counts updated.
+    pub engine: &'a Engine,
+    pub sources: &'a Sources,
+    /// Why no job can be created now.
+    pub dependency: Option<&'a Problem>,
+    pub now: Timestamp,
+}
+
+/// The whole status.
+pub fn derive(f: &PolicyFacts<'_>) -> CapturePolicyStatus {
+    let (spec, uid) = (
+        &f.policy.spec,
+        f.policy.metadata.uid.as_deref().unwrap_or_default(),
+    );
+    let counts = f.engine.counts(uid);
+    let tap = ResolvedTap::resolve(&spec.tap_ref.name, f.tap);
+    let policy = Policy::new(f.policy, tap.clone());
+    let conditions = [
+        accepted(&policy),
+        tap_resolved(f, &tap),
+        source_connected(f),
+        within_rate_limit(f, &policy),
+    ];
+
+    let failing = conditions.iter().find(|condition| condition.status == False);
+    let problem = failing
+        .map(|condition| Problem::new(condition.reason, &condition.message))
+        .or_else(|| f.dependency.cloned());
+    let ready =
+        |status, reason, message| ObservedCondition::new(ConditionType::Ready, status, reason, message);
+    let (phase, ready) = match problem {
+        _ if !spec.armed => (
+            PolicyPhase::Disarmed,
+            ready(False, Reason::Disarmed, "the policy is not armed".into()),
+        ),
+        Some(Problem {
+            reason: reason @ Reason::RateLimited,
+            message,
+        }) => (PolicyPhase::RateLimited, ready(False, reason, message)),
+        Some(Problem { reason, message }) => (PolicyPhase::Degraded, ready(False, reason, message)),
+        None => (
+            PolicyPhase::Armed,
+            ready(True, Reason::Accepted, progress(f, &counts)),
+        ),
+    };
+
+    let generation = f.policy.metadata.generation.unwrap_or(0);
+    let stored = f
+        .policy
+        .status
+        .as_ref()
+        .map_or(&[][..], |status| &status.conditions);
+    CapturePolicyStatus {
+        observed_generation: Some(generation),
+        phase: Some(phase),
+        resolved_tap_uid: f.tap.and_then(|tap| tap.metadata.uid.clone()),
+        total_captures: Some(counts.decisions.matched),
+        active_captures: f.engine.history.active_jobs(uid).try_into().ok(),
+        last_trigger_time: counts
+            .last_trigger
+            .and_then(|time| Timestamp::from_second(time.as_second()).ok())
+            .map(Time),
+        last_capture_ref: counts.last_capture.map(LocalRef::new),
+        decisions: Some(counts.decisions),
+        conditions: conditions
+            .iter()
+            .chain([&ready])
+            .map(|condition| merge(stored, condition, generation, f.now))
+            .collect(),
+    }
+}
+
+/// Whether a change is written at once. Counters of decisions and messages wait for the next flush.
+pub fn is_urgent(stored: &CapturePolicyStatus, next: &CapturePolicyStatus) -> bool {
+    let fields = |s: &CapturePolicyStatus| {
+        (
+            s.observed_generation,
+            s.phase,
+            s.total_captures,
+            s.active_captures,
+            s.resolved_tap_uid.clone(),
+        )
+    };
+    let is_stored = |type_, reason| {
+        stored
+            .conditions
+            .iter()
+            .any(|c| (&c.type_, &c.reason) == (type_, reason))
+    };
+    fields(stored) != fields(next) || !next.conditions.iter().all(|c| is_stored(&c.type_, &c.reason))
+}
+
+fn accepted(policy: &Result<Policy, Problem>) -> ObservedCondition {
+    let trigger = match policy {
+        Ok(policy) => &policy.spec.trigger,
+        Err(problem) => {
+            return ObservedCondition::new(ConditionType::Accepted, False, problem.reason, &problem.message);
+        }
+    };
+    let categories = trigger
+        .suricata_alert
+        .iter()
+        .flat_map(|alerts| &alerts.categories);
+    let lists = |reason: &str| {
+        trigger
+            .hubble_drop
+            .iter()
+            .flat_map(|drops| &drops.reasons)
+            .any(|listed| listed == reason)
+    };
+    let message = match categories.filter(|name| known_category(name).is_none()).count() {
+        0 if lists("POLICY_DENIED") && !lists("POLICY_DENY") => {
+            "drops by an explicit deny rule do not match: their reason is POLICY_DENY".into()
+        }
+        0 => String::new(),
+        unknown => format!(
+            "categories that Suricata does not ship with: {unknown}; they match only as the description of a classification"
+        ),
+    };
+    ObservedCondition::new(ConditionType::Accepted, True, Reason::Accepted, message)
+}
+
+fn tap_resolved(f: &PolicyFacts<'_>, tap: &Result<ResolvedTap, Problem>) -> ObservedCondition {
+    let is_mirror = f
+        .tap
+        .is_some_and(|tap| tap.spec.type_ == TapType::MirrorInterface);
+    let (status, reason, message) = match tap {
+        Err(problem) => (False, problem.reason, problem.message.as_str()),
+        Ok(_) if is_mirror && f.policy.spec.trigger.type_ == TriggerType::HubbleDrop => (
+            True,
+            Reason::TapResolved,
+            "the tap is a MirrorInterface: captures of drops on other nodes than its own fail; use a NodeInterface tap",
+        ),
+        Ok(_) => (True, Reason::TapResolved, ""),
+    };
+    ObservedCondition::new(ConditionType::TapResolved, status, reason, message)
+}
+
+fn source_connected(f: &PolicyFacts<'_>) -> ObservedCondition {
+    let trigger = f.policy.spec.trigger.type_;
+    let gaps = f.sources.gaps(&match trigger {
+        TriggerType::SuricataAlert => {
+            Source::Sensors(f.tap.and_then(|tap| tap.metadata.uid.clone()).unwrap_or_default())
+        }
+        TriggerType::HubbleDrop => Source::Hubble,
+    });
+    let (status, reason, message) = match f.sources.problem(trigger, f.tap) {
+        Some(problem) => (False, Reason::SourceDisconnected, problem),
+        None if gaps.is_empty() => (True, Reason::SourceConnected, String::new()),
+        None => (True, Reason::SourceGap, gaps.join("; ")),
+    };
+    ObservedCondition::new(ConditionType::SourceConnected, status, reason, message)
+}
+
+fn within_rate_limit(f: &PolicyFacts<'_>, policy: &Result<Policy, Problem>) -> ObservedCondition {
+    let limit = f.policy.spec.rate_limit.max_captures_per_hour;
+    let (status, reason, message) = match policy
+        .as_ref()
+        .map(|policy| f.engine.history.limited_until(policy, f.now))
+    {
+        Ok(Some(until)) => (
+            False,
+            Reason::RateLimited,
+            format!("maxCapturesPerHour ({limit}) is reached until {until:.0}"),
+        ),
+        Ok(None) => (True, Reason::WithinRateLimit, String::new()),
+        Err(problem) => (Unknown, problem.reason, String::new()),
+    };
+    ObservedCondition::new(ConditionType::WithinRateLimit, status, reason, message)
+}
+
+/// What an armed policy has to say: its threshold, its last failure, its last drill.
+fn progress(f: &PolicyFacts<'_>, counts: &Counts) -> String {
+    let mut parts = Vec::new();
+    let threshold = f
+        .policy
+        .spec
+        .trigger
+        .hubble_drop
+        .as_ref()
+        .and_then(|drops| drops.threshold.as_ref());
+    let drops = f
+        .policy
+        .metadata
+        .uid
+        .as_ref()
+        .and_then(|uid| f.engine.history.thresholds.get(uid));
+    if let Some((threshold, drops)) = threshold.zip(drops) {
+        let highest = drops.highest(f.now, threshold);
+        if highest > 0 {
+            parts.push(format!(
+                "{highest} of {} drops between two hosts within {}",
+                threshold.count, threshold.window
+            ));
+        }
+        if drops.overflowed_at > Some(f.now - SHOWN_FOR) {
+            parts.push("too many hosts for the threshold: the lowest counts were reset".into());
+        }
+    }
+    if let Some((at, problem)) = counts
+        .last_failure
+        .as_ref()
+        .filter(|(at, _)| *at > f.now - SHOWN_FOR)
+    {
+        parts.push(format!("an event at {at:.0} was not captured: {problem}"));
+    }
+    parts.push(drill::describe(f.policy));
+    parts.join("; ")
+}

@@ -1,0 +1,221 @@
+//! Status, witness and the schedule of drills.
+
+use trawl_api::{CapturePolicyStatus, NetworkTap, Reason};
+
+use super::super::sources::{Source, Sources};
+use super::super::status::{PolicyFacts, derive, is_urgent};
+use super::*;
+
+struct Scene {
+    policy: CapturePolicy,
+    tap: Option<NetworkTap>,
+    engine: Engine,
+    sources: Sources,
+    dependency: Option<Problem>,
+}
+
+impl Scene {
+    fn new(sample: &str) -> Self {
+        let policy = object(sample, "p", json!({"rateLimit": {"maxCapturesPerHour": 1}}));
+        let target = json!({
+            "nodeName": NODE, "interface": "i", "reporterInstance": "r", "heartbeatTime": at(0), "packetsObserved": 1,
+            "duplication": "Unknown", "rejectedRecords": 0, "analyzers": [{"name": "Suricata", "healthy": true}],
+        });
+        let accepted = json!({"type": "Accepted", "status": "True", "observedGeneration": 1, "lastTransitionTime": at(0)});
+        let status = json!({"phase": "Active", "targets": [target], "conditions": [accepted]});
+        let tap = serde_saphyr::from_str(include_str!(
+            "../../../../../deploy/samples/networktap-mirror.yaml"
+        ))
+        .unwrap();
+        let tap = merged(
+            tap,
+            json!({"metadata": {"uid": TAP, "generation": 1}, "status": status}),
+        );
+        let mut sources = Sources::default();
+        sources.add_poll(TAP, NODE, 0, at(0));
+        Self {
+            engine: engine_of(std::slice::from_ref(&policy)),
+            policy,
+            tap: serde_json::from_value(tap).unwrap(),
+            sources,
+            dependency: None,
+        }
+    }
+
+    fn status(&mut self) -> CapturePolicyStatus {
+        self.engine.update_counts();
+        let Self {
+            policy,
+            tap,
+            engine,
+            sources,
+            dependency,
+        } = self;
+        derive(&PolicyFacts {
+            policy,
+            tap: tap.as_ref(),
+            engine,
+            sources,
+            dependency: dependency.as_ref(),
+            now: at(1000),
+        })
+    }
+
+    #[track_caller]
+    fn shows(&mut self, type_: &str, expected: &str) {
+        let status = self.status();
+        let c = status.conditions.iter().find(|c| c.type_ == type_).unwrap();
+        let found = format!(
+            "{} {} {}: {}",
+            status.phase.unwrap(),
+            c.status,
+            c.reason,
+            c.message
+        );
+        assert!(found.starts_with(expected), "{found}");
+    }
+
+    fn tap(&mut self) -> &mut NetworkTap {
+        self.tap.as_mut().unwrap()
+    }
+}
+
+#[test]
+fn each_problem_takes_precedence_over_those_before() {
+    let mut scene = Scene::new(ON_ALERTS);
+    scene.shows("Ready", "Armed True Accepted: never proved");
+    scene.dependency = Some(Problem::new(Reason::AuditUnavailable, ""));
+    scene.shows("Ready", "Degraded False AuditUnavailable");
+    jobs(&mut scene.engine, &alert(0, json!({})), at(0));
+    scene.shows(
+        "Ready",
+        "RateLimited False RateLimited: maxCapturesPerHour (1) is reached until 2027-01-15T09:00:00Z",
+    );
+    scene.tap().status.as_mut().unwrap().targets[0].analyzers[0].healthy = false;
+    scene.shows(
+        "Ready",
+        "Degraded False SourceDisconnected: Suricata on node sensor-1",
+    );
+    scene.sources.expire(at(25_000));
+    scene.shows(
+        "Ready",
+        "Degraded False SourceDisconnected: the sensor on node sensor-1",
+    );
+    scene.tap().spec.analyzers.suricata.enabled = false;
+    scene.shows(
+        "Ready",
+        "Degraded False SourceDisconnected: the NetworkTap runs no Suricata",
+    );
+    scene.tap().metadata.generation = Some(2);
+    scene.shows("Ready", "Degraded False TapNotActive");
+    scene.tap = None;
+    scene.shows("Ready", "Degraded False TapNotFound");
+    scene.policy.spec.trigger.suricata_alert = None;
+    scene.shows("Ready", "Degraded False InvalidSpec: spec.trigger.suricataAlert");
+    scene.policy.spec.armed = false;
+    scene.shows("Ready", "Disarmed False Disarmed");
+}
+
+#[test]
+fn policy_on_drops_needs_relay_on_every_node_of_its_tap() {
+    let mut scene = Scene::new(ON_DROPS);
+    scene.shows(
+        "SourceConnected",
+        "Degraded False SourceDisconnected: the worker has no Hubble Relay",
+    );
+    scene.sources.hubble = Ok(["other".into()].into());
+    scene.shows(
+        "SourceConnected",
+        "Degraded False SourceDisconnected: Hubble Relay is not connected to node sensor-1",
+    );
+    scene.sources.hubble = Ok([NODE.into()].into());
+    scene.shows(
+        "TapResolved",
+        "Armed True TapResolved: the tap is a MirrorInterface",
+    );
+    scene.shows(
+        "Accepted",
+        "Armed True Accepted: drops by an explicit deny rule do not match",
+    );
+    scene
+        .engine
+        .evaluate(&drop_between(0, "10.0.0.1", "10.0.0.2"), at(0));
+    scene.engine.evaluate(&drop_between(0, "", ""), at(0));
+    scene.shows("Ready", "Armed True Accepted: 1 of 5 drops between two hosts within 1m; an event at 2027-01-15T08:00:00Z was not captured: the event has no usable IP");
+}
+
+#[test]
+fn lost_alerts_are_one_gap_for_a_quarter_of_an_hour() {
+    let mut scene = Scene::new(ON_ALERTS);
+    let gap = scene.sources.add_poll(TAP, NODE, 3, at(0)).unwrap();
+    scene.sources.add_gap(Source::Sensors(TAP.into()), gap, at(0));
+    scene.shows(
+        "SourceConnected",
+        "Armed True SourceGap: at 2027-01-15T08:00:00Z: the sensor on node sensor-1 lost 3",
+    );
+    assert_eq!(scene.sources.add_poll(TAP, NODE, 3, at(900_000)), None);
+    scene.sources.expire(at(900_000));
+    scene.shows("SourceConnected", "Armed True SourceConnected");
+}
+
+#[test]
+fn flush_with_unknown_result_loses_and_doubles_nothing() {
+    let mut scene = Scene::new(ON_ALERTS);
+    let stored = serde_json::from_value(json!({"decisions": {"notMatched": 10}})).unwrap();
+    scene.engine.restore("p", &stored);
+    scene
+        .engine
+        .evaluate(&alert(0, json!({"alert": {"severity": 4}})), at(0));
+    let first = scene.status();
+    scene
+        .engine
+        .evaluate(&alert(1, json!({"alert": {"severity": 4}})), at(0));
+    assert!(!is_urgent(&first, &scene.status()));
+    for either in [stored, first] {
+        scene.engine.restore("p", &either);
+        assert_eq!(scene.status().decisions.unwrap().not_matched, 12);
+    }
+}
+
+#[test]
+fn witness_writes_phase_and_two_conditions_once() {
+    let mut scene = Scene::new(ON_ALERTS);
+    assert_eq!(witness::decide(&scene.policy, Some(at(0)), at(89_999)), None);
+    assert_eq!(
+        witness::decide(&object(ON_ALERTS, "p", json!({"armed": false})), None, at(0)),
+        None
+    );
+    assert!(witness::decide(&scene.policy, None, at(0)).is_some());
+    let written = witness::decide(&scene.policy, Some(at(0)), at(90_000)).unwrap();
+    assert_eq!(
+        (
+            json!(written).as_object().unwrap().len(),
+            written.conditions.len()
+        ),
+        (2, 2)
+    );
+    scene.policy.status = Some(written);
+    assert_eq!(witness::decide(&scene.policy, Some(at(0)), at(100_000)), None);
+}
+
+#[test]
+fn proof_belongs_to_one_policy_and_one_spec() {
+    let mut policy = object(ON_ALERTS, "p", json!({}));
+    let proof = json!({"at": at(0), "generation": 1, "capture": "c", "packets": 1});
+    let result = json!({"policyUID": "p", "id": "i", "finishedAt": at(0), "lastProof": proof}).to_string();
+    policy.metadata.annotations =
+        serde_json::from_value(json!({"trawl.cloud/drill-every": "1h", "trawl.cloud/drill-result": result}))
+            .unwrap();
+    assert_eq!(
+        [3_599_999, 3_600_000].map(|now| drill::is_due(&policy, at(now))),
+        [false, true]
+    );
+    assert_eq!(
+        drill::describe(&policy),
+        "last proved by a drill at 2027-01-15T08:00:00Z"
+    );
+    policy.metadata.generation = Some(2);
+    assert!(drill::describe(&policy).ends_with("before the spec was changed"));
+    policy.metadata.uid = Some("copy".into());
+    assert!(drill::is_due(&policy, at(0)) && drill::describe(&policy).starts_with("never"));
+}

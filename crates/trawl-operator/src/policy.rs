@@ -1,0 +1,136 @@
+//! The operator's two duties for CapturePolicies: it tells sensors which are armed, and witnesses a silent worker.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::ResourceExt;
+use kube::api::{Patch, PatchParams};
+use kube::runtime::watcher;
+use serde_json::json;
+use tokio::sync::Notify;
+use trawl_api::names::{OPERATOR_FIELD_MANAGER, TAP_UID_LABEL};
+use trawl_api::{CapturePolicy, Reason, TriggerType};
+use trawl_kube::apply::apply_status_at;
+use trawl_kube::watch::cache;
+use trawl_lifecycle::policy::orders::{ArmedPolicies, POLICIES_KEY, for_sensors};
+use trawl_lifecycle::policy::witness;
+
+use crate::context::Context;
+
+/// Interval of the witness, and of retries.
+const INTERVAL: Duration = Duration::from_secs(10);
+/// Least time between two rounds, so that a flush of all statuses causes a few.
+const PAUSE: Duration = Duration::from_millis(500);
+/// Half of what a ConfigMap holds. Further policies get their holds by order of the worker.
+const MAX_POLICY_BYTES: usize = 512 << 10;
+
+/// Runs until `stop`.
+pub async fn run(ctx: Arc<Context>, stop: impl Future<Output = ()>) {
+    let (policies, policy_changes) = cache(ctx.api::<CapturePolicy>(), watcher::Config::default());
+    let (config_maps, config_map_changes) = cache(
+        ctx.api::<ConfigMap>(),
+        watcher::Config::default().labels(TAP_UID_LABEL),
+    );
+    let changed = Notify::new();
+    let mut changes = stream::select(policy_changes, config_map_changes);
+    let watch = async {
+        while changes.next().await.is_some() {
+            changed.notify_one();
+        }
+    };
+    let work = async {
+        while policies.wait_until_ready().await.is_ok() {
+            let mut armed = policies.state();
+            armed.retain(|policy| policy.spec.armed);
+            armed.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
+            witness(&ctx, &armed).await;
+            for config_map in config_maps.state() {
+                publish(&ctx, &config_map, &armed).await;
+            }
+            tokio::time::sleep(PAUSE).await;
+            let _ = tokio::time::timeout(INTERVAL, changed.notified()).await;
+        }
+    };
+    tokio::select! {
+        () = watch => {}
+        () = work => {}
+        () = stop => {}
+    }
+}
+
+async fn witness(ctx: &Context, armed: &[Arc<CapturePolicy>]) {
+    if armed.is_empty() {
+        return;
+    }
+    let renewed = match ctx.api::<Lease>().get_opt(witness::LEASE).await {
+        Ok(lease) => lease.and_then(|lease| Some(lease.spec?.renew_time?.0)),
+        Err(error) => return tracing::warn!(%error, "cannot read the worker's Lease; retrying"),
+    };
+    for policy in armed {
+        let Some(status) = witness::decide(policy, renewed, (ctx.now)()) else {
+            continue;
+        };
+        let (name, version) = (policy.name_any(), policy.resource_version().unwrap_or_default());
+        match apply_status_at(
+            &ctx.api::<CapturePolicy>(),
+            OPERATOR_FIELD_MANAGER,
+            &name,
+            &version,
+            &status,
+        )
+        .await
+        {
+            Ok(policy) => {
+                ctx.events
+                    .publish(
+                        &policy,
+                        true,
+                        Reason::WorkerStale.as_str(),
+                        "Witness",
+                        &status.conditions[0].message,
+                    )
+                    .await
+            }
+            Err(error) => tracing::warn!(policy = name, %error, "cannot report the silent worker; retrying"),
+        }
+    }
+}
+
+/// Writes the policies on the alerts of a tap into its ConfigMap.
+async fn publish(ctx: &Context, config_map: &ConfigMap, armed: &[Arc<CapturePolicy>]) {
+    let Some(tap) = config_map.owner_references().first() else {
+        return;
+    };
+    let own = armed.iter().filter(|policy| {
+        policy.spec.tap_ref.name == tap.name && policy.spec.trigger.type_ == TriggerType::SuricataAlert
+    });
+    let mut bytes = 0;
+    let policies = own.map(|policy| for_sensors(policy)).take_while(|policy| {
+        bytes += json!(policy).to_string().len();
+        bytes <= MAX_POLICY_BYTES
+    });
+    let wanted = ArmedPolicies {
+        defaults: ctx.config.capture,
+        policies: policies.collect(),
+    };
+    let text = (wanted != ArmedPolicies::default()).then(|| json!(wanted).to_string());
+    if config_map.data.as_ref().and_then(|data| data.get(POLICIES_KEY)) == text.as_ref() {
+        return;
+    }
+    // Not an apply: that of the workload, by the same field manager, would remove the key.
+    let params = PatchParams {
+        field_manager: Some(OPERATOR_FIELD_MANAGER.into()),
+        ..PatchParams::default()
+    };
+    let patch = Patch::Merge(json!({"data": {POLICIES_KEY: text}}));
+    if let Err(error) = ctx
+        .api::<ConfigMap>()
+        .patch(&config_map.name_any(), &params, &patch)
+        .await
+    {
+        tracing::warn!(tap = tap.name, %error, "cannot tell the sensors of their policies; retrying");
+    }
+}

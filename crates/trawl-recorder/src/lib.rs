@@ -1,0 +1,67 @@
+//! Has captured fill a file, checks it, marks the trigger packet, and builds the manifest.
+//!
+//! The runner uploads the result; on one machine it stays in a directory.
+#![forbid(unsafe_code)]
+
+mod capture;
+mod capture_file;
+mod check;
+mod failure;
+mod manifest;
+pub mod request;
+mod trigger_packet;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::Instant;
+use trawl_artifact::manifest::Manifest;
+use trawl_artifact::progress::ProgressBody;
+use trawl_config::pods::RecordingSpec;
+
+pub use failure::Failure;
+
+/// When SIGTERM arrived, if it did.
+pub type SigtermTime = Option<Instant>;
+/// Is told each step of a recording.
+pub type Progress<'a> = &'a (dyn Fn(ProgressBody) + Sync);
+
+/// Records through one captured.
+#[derive(Clone, Debug)]
+pub struct Recorder {
+    pub socket: PathBuf,
+    /// How long the start is retried while captured is unavailable.
+    pub start_budget: Duration,
+}
+
+/// A checked file.
+#[derive(Debug)]
+pub struct Recording {
+    /// Not signed yet.
+    pub manifest: Manifest,
+    /// Why the file is partial.
+    pub problem: Option<String>,
+}
+
+impl Recorder {
+    /// Captures into the new file `path`. SIGTERM ends the capture early.
+    ///
+    /// # Errors
+    /// The capture did not start, or left no file that can be trusted.
+    pub async fn record(
+        &self,
+        spec: &RecordingSpec,
+        path: &Path,
+        progress: Progress<'_>,
+        sigterm: watch::Receiver<SigtermTime>,
+    ) -> Result<Recording, Failure> {
+        request::check(spec)?;
+        let run = capture::capture(spec, self, &capture_file::create(path)?, progress, sigterm).await?;
+        let checked = check::check_file(spec, &run, &capture_file::open(path)?, progress).await?;
+        Ok(Recording {
+            manifest: manifest::build(spec, &run, &checked.end, &checked.measured, &checked.contents),
+            problem: checked.problem,
+        })
+    }
+}

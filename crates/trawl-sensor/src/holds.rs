@@ -1,0 +1,118 @@
+//! Places holds at captured, so that the packets before an event outlast the start of its capture.
+//!
+//! The sensor runs the worker's engine on its own alerts, and so places a hold without waiting for the worker.
+
+use std::sync::Arc;
+
+use futures::StreamExt;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::runtime::watcher;
+use kube::{Api, ResourceExt};
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use trawl_api::CaptureJob;
+use trawl_config::installation::CaptureDefaults;
+use trawl_config::pods::tap_objects_name;
+use trawl_control::Hold;
+use trawl_control::validation::{MAX_HOLD_MS, MAX_HOLDS};
+use trawl_events::Observation;
+use trawl_events::event::Event;
+use trawl_lifecycle::capture::recording;
+use trawl_lifecycle::policy::orders::{ArmedPolicies, POLICIES_KEY};
+use trawl_lifecycle::policy::{Engine, Outcome, Policy, ResolvedTap};
+use trawl_recorder::request::{now_ns, request};
+
+use crate::sensor::Sensor;
+
+/// Takes alerts and orders. Cheap to clone.
+#[derive(Clone)]
+pub struct Holds {
+    engine: Arc<Mutex<Engine>>,
+    jobs: mpsc::Sender<Box<CaptureJob>>,
+}
+
+impl Holds {
+    /// The task places the holds until it is dropped.
+    pub fn new(sensor: &Sensor) -> (Self, impl Future<Output = ()>) {
+        let (jobs, queue) = mpsc::channel(MAX_HOLDS * 2);
+        let holds = Self {
+            engine: Arc::default(),
+            jobs,
+        };
+        (holds.clone(), holds.run(sensor, queue))
+    }
+
+    /// Places a hold for each job that the worker will make of an alert.
+    pub fn add_alert(&self, alert: Observation, now: Timestamp) {
+        let mut engine = self.engine.lock();
+        let Some(event) = Event::from_observation(alert).filter(|_| !engine.policies().is_empty()) else {
+            return;
+        };
+        for (_, outcome) in engine.evaluate(&event, now).unwrap_or_default() {
+            if let Outcome::Created(job) = outcome {
+                self.add_job(job);
+                engine.history.remove_old_jobs(now);
+            }
+        }
+    }
+
+    pub fn add_job(&self, job: Box<CaptureJob>) {
+        // captured would refuse what does not fit here.
+        let _ = self.jobs.try_send(job);
+    }
+
+    async fn run(self, sensor: &Sensor, mut jobs: mpsc::Receiver<Box<CaptureJob>>) {
+        let tap = &sensor.spec.tap;
+        let own = watcher::Config::default().fields(&format!("metadata.name={}", tap_objects_name(&tap.uid)));
+        let mut changes = trawl_kube::watch::events(
+            Api::<ConfigMap>::namespaced(sensor.client.clone(), &tap.namespace),
+            own,
+        );
+        let mut defaults = CaptureDefaults::default();
+        loop {
+            tokio::select! {
+                Some(change) = changes.next() => if let watcher::Event::Apply(config_map) | watcher::Event::InitApply(config_map) = change {
+                    defaults = self.set_policies(sensor, config_map);
+                },
+                Some(job) = jobs.recv() => place(sensor, &job, defaults).await,
+            }
+        }
+    }
+
+    fn set_policies(&self, sensor: &Sensor, config_map: ConfigMap) -> CaptureDefaults {
+        let parse = |text: &String| {
+            serde_json::from_str(text)
+                .inspect_err(|_| {
+                    tracing::warn!("cannot read the policies of the tap; holds wait for the worker")
+                })
+                .ok()
+        };
+        let armed: ArmedPolicies = config_map
+            .data
+            .and_then(|data| parse(data.get(POLICIES_KEY)?))
+            .unwrap_or_default();
+        let tap = ResolvedTap::on_node(&sensor.spec.tap.uid, &sensor.node);
+        self.engine.lock().set_policies(
+            armed
+                .policies
+                .iter()
+                .filter_map(|policy| Policy::new(policy, Ok(tap.clone())).ok()),
+        );
+        armed.defaults
+    }
+}
+
+async fn place(sensor: &Sensor, job: &CaptureJob, defaults: CaptureDefaults) {
+    let capture = request(&recording(job, sensor.spec.tap.clone(), defaults), now_ns());
+    if let Err(error) = sensor
+        .captured
+        .hold(Hold {
+            capture,
+            lifetime_ms: MAX_HOLD_MS,
+        })
+        .await
+    {
+        tracing::warn!(job = job.name_any(), %error, "cannot place a hold");
+    }
+}

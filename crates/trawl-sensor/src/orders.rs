@@ -1,0 +1,61 @@
+//! Asks the worker for orders, and carries them out.
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use tokio::sync::watch;
+use trawl_lifecycle::policy::orders::{DrillReport, NumberedOrder, Order, PATH, Poll};
+use trawl_lifecycle::policy::sources::SHOWN_FOR;
+
+use crate::alerts::AlertState;
+use crate::drill;
+use crate::holds::Holds;
+use crate::sensor::Sensor;
+use crate::worker::{RETRY_INTERVAL, WorkerClient};
+
+/// Runs until it is dropped.
+pub async fn run(sensor: &Sensor, holds: &Holds, alerts: &watch::Receiver<AlertState>) {
+    let mut worker = WorkerClient::new(&sensor.volumes.worker());
+    let (mut poll, mut drills, mut last_error) = (Poll::default(), FuturesUnordered::new(), None);
+    loop {
+        poll.lost_alerts = recent_losses(&alerts.borrow());
+        let body = serde_json::json!(poll).to_string();
+        let answer = tokio::select! {
+            answer = worker.post::<Vec<NumberedOrder>>(PATH, body.as_bytes()) => answer,
+            // The next request carries it at once.
+            Some(report) = drills.next() => {
+                poll.drills.push(report);
+                continue;
+            }
+        };
+        let error = answer.as_ref().err().map(|error| error.root_cause().to_string());
+        if error.is_some() && error != last_error {
+            tracing::warn!(error, "cannot ask the worker for orders; retrying every 2 s");
+        }
+        last_error = error;
+        let Ok(orders) = answer else {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            continue;
+        };
+        poll.drills.clear();
+        for (number, order) in orders {
+            poll.after = number;
+            match order {
+                Order::Hold(job) => holds.add_job(job),
+                Order::Drill { id, policy } => drills.push(async move {
+                    let sample = drill::run(sensor, &id, &policy)
+                        .await
+                        .map_err(|error| format!("{error:#}"));
+                    DrillReport { id, sample }
+                }),
+            }
+        }
+    }
+}
+
+fn recent_losses(alerts: &AlertState) -> u64 {
+    let is_recent = alerts
+        .last_loss
+        .as_ref()
+        .is_some_and(|(at, _)| at.elapsed() < SHOWN_FOR);
+    if is_recent { alerts.lost } else { 0 }
+}

@@ -1,0 +1,89 @@
+//! The client of the worker.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use reqwest::{Certificate, Client, StatusCode};
+use serde::de::DeserializeOwned;
+use trawl_api::names::WORKER_AUDIENCE;
+use trawl_config::volumes::{WORKER_ADDRESS, WORKER_CA, WORKER_TOKEN};
+
+/// Pause after a request that failed.
+pub const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+/// The Service gives each connection to any replica, and only one of them leads.
+const ATTEMPTS: u32 = 10;
+const ATTEMPT_INTERVAL: Duration = Duration::from_millis(20);
+
+pub struct WorkerClient {
+    /// Has address, CA and token, which are renewed.
+    directory: PathBuf,
+    /// With the address and the CA bundle that it was built for.
+    connection: Option<(SocketAddr, String, Client)>,
+}
+
+impl WorkerClient {
+    pub fn new(directory: &Path) -> Self {
+        Self {
+            directory: directory.into(),
+            connection: None,
+        }
+    }
+
+    /// Posts to the replica that leads, and parses its answer.
+    pub async fn post<T: DeserializeOwned>(&mut self, path: &str, body: &[u8]) -> anyhow::Result<T> {
+        let read = |name| {
+            fs::read_to_string(self.directory.join(name))
+                .ok()
+                .context("the operator has not written the ConfigMap trawl-worker")
+        };
+        let (address, ca, token): (SocketAddr, _, _) = (
+            read(WORKER_ADDRESS)?.parse()?,
+            read(WORKER_CA)?,
+            read(WORKER_TOKEN)?,
+        );
+        let mut attempt = 1;
+        loop {
+            // Taken out, so that a connection that failed is not used again.
+            let client = match self.connection.take() {
+                Some((old_address, old_ca, client)) if (old_address, &old_ca) == (address, &ca) => client,
+                _ => build_client(address, &ca)?,
+            };
+            let request = client.post(format!("https://{WORKER_AUDIENCE}:{}{path}", address.port()));
+            let response = request
+                .bearer_auth(token.trim())
+                .body(body.to_vec())
+                .send()
+                .await?;
+            let status = response.status();
+            if attempt == ATTEMPTS
+                || !matches!(
+                    status,
+                    StatusCode::MISDIRECTED_REQUEST | StatusCode::TOO_MANY_REQUESTS
+                )
+            {
+                ensure!(status.is_success(), "{status}: {}", response.text().await?);
+                let answer = response.json().await?;
+                self.connection = Some((address, ca, client));
+                return Ok(answer);
+            }
+            attempt += 1;
+            tokio::time::sleep(ATTEMPT_INTERVAL).await;
+        }
+    }
+}
+
+fn build_client(address: SocketAddr, ca: &str) -> reqwest::Result<Client> {
+    Client::builder()
+        .tls_certs_only(Certificate::from_pem_bundle(ca.as_bytes())?)
+        .resolve(WORKER_AUDIENCE, address)
+        .no_proxy()
+        .redirect(reqwest::redirect::Policy::none())
+        .connect_timeout(CONNECT_TIMEOUT)
+        .timeout(REQUEST_TIMEOUT)
+        .build()
+}

@@ -1,0 +1,134 @@
+//! Has captured attach the interface, and starts a daemon where none runs.
+
+use std::path::Path;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, anyhow, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+use tempfile::TempDir;
+use tokio::process::{Child, Command};
+use tokio::time::{sleep, timeout};
+use trawl_config::pods::ObjectIdentity;
+use trawl_control::{Attach, Attachment, Client, DEFAULT_SOCKET, InterfaceSpec, Source};
+use trawl_recorder::request::tap_identity;
+
+use crate::Args;
+
+const START_TIMEOUT: Duration = Duration::from_secs(10);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+pub struct Captured {
+    client: Client,
+    request: Attach,
+    attachment: Attachment,
+    /// Our own daemon, and the directory of its socket.
+    daemon: Option<(Child, TempDir)>,
+}
+
+impl Captured {
+    pub async fn attach(args: &Args, tap: &ObjectIdentity) -> anyhow::Result<Self> {
+        let (mut client, mut daemon) = (
+            Client::new(args.socket.as_deref().unwrap_or(DEFAULT_SOCKET.as_ref())),
+            None,
+        );
+        let is_absent =
+            async |client: &Client| client.status().await.is_err_and(|error| error.is_not_running());
+        if args.socket.is_none() && is_absent(&client).await {
+            let directory = TempDir::with_prefix("trawl-")?;
+            client = Client::new(directory.path().join("captured.sock"));
+            daemon = Some((start_daemon(client.socket())?, directory));
+        }
+        let began = Instant::now();
+        while began.elapsed() < START_TIMEOUT && is_absent(&client).await {
+            sleep(Duration::from_millis(50)).await;
+        }
+        let request = Attach {
+            tap: tap_identity(tap),
+            // AF_XDP would take the frames away from Suricata.
+            source: Source::NodeInterface(InterfaceSpec {
+                interface: args.interface.clone(),
+                promiscuous: true,
+            }),
+            history_bytes: args.history.as_ref().map(trawl_api::ByteSize::bytes),
+        };
+        let attachment = client
+            .attach(request.clone())
+            .await
+            .with_context(|| format!("cannot attach {}", args.interface))?;
+        Ok(Self {
+            client,
+            request,
+            attachment,
+            daemon,
+        })
+    }
+
+    pub fn socket(&self) -> &Path {
+        self.client.socket()
+    }
+
+    /// Reports problems of the interface, and attaches it again when the daemon restarts. Returns when our own has ended.
+    pub async fn supervise(&mut self) -> anyhow::Error {
+        let mut reported = None;
+        loop {
+            if timeout(CHECK_INTERVAL, self.attachment.closed()).await.is_ok() {
+                if self.daemon.is_some() {
+                    return anyhow!("trawl-captured has ended");
+                }
+                match self.client.attach(self.request.clone()).await {
+                    Ok(attachment) => self.attachment = attachment,
+                    Err(_) => sleep(CHECK_INTERVAL).await,
+                }
+            }
+            let problem = self.check().await.err().map(|error| error.to_string());
+            match &problem {
+                _ if problem == reported => {}
+                Some(problem) => tracing::warn!(problem, "no packets arrive"),
+                None => tracing::info!("the interface works again"),
+            }
+            reported = problem;
+        }
+    }
+
+    async fn check(&self) -> anyhow::Result<()> {
+        let mut attachments = self.client.status().await?.attachments.into_iter();
+        let own = attachments
+            .find(|other| other.tap == self.request.tap)
+            .context("the interface is not attached; retrying")?;
+        own.problem.map_or(Ok(()), |problem| Err(anyhow!(problem)))?;
+        ensure!(own.link_up, "the link is down");
+        Ok(())
+    }
+
+    /// Stops our own daemon. Another one keeps the history for a restart.
+    pub async fn stop(self) {
+        if let Some((mut daemon, _directory)) = self.daemon
+            && let Some(pid) = daemon.id().and_then(|id| Pid::from_raw(id.try_into().ok()?))
+        {
+            let _ = kill_process(pid, Signal::TERM);
+            let _ = daemon.wait().await;
+        }
+    }
+}
+
+fn start_daemon(socket: &Path) -> anyhow::Result<Child> {
+    ensure!(
+        rustix::process::geteuid().is_root(),
+        "no trawl-captured listens at {DEFAULT_SOCKET}; start it, or run this as root"
+    );
+    let program = std::env::current_exe()?.with_file_name("trawl-captured");
+    let mut command = Command::new(&program);
+    command
+        .args([
+            "serve",
+            "--log-level=warn",
+            "--stop-with-parent",
+            "--socket-group=0",
+            "--socket",
+        ])
+        .arg(socket);
+    // In a group of its own, so that Ctrl-C ends it only after the captures are finished.
+    let started = command.stdin(Stdio::null()).process_group(0).spawn();
+    started.with_context(|| format!("cannot start {}", program.display()))
+}

@@ -1,0 +1,44 @@
+//! The command line.
+
+use std::path::PathBuf;
+
+use trawl_serve::logs::LogArgs;
+
+/// Turns the alerts of a Suricata on this machine into captures that begin before them. Needs no cluster.
+#[derive(Debug, clap::Parser)]
+#[command(
+    name = "trawl-standalone",
+    version,
+    after_help = "\
+Each capture is NAME.pcapng with a signed NAME.pcapng.manifest.json, and is deleted after the
+retention of its policy. Without a running trawl-captured it starts one, and then needs root.
+
+Example:
+  trawl-standalone -f policy.yaml -i enp5s0 -o captures
+  trawlctl capture view captures/NAME.pcapng --manifest-key \"$(cat captures/public-key)\""
+)]
+pub struct Args {
+    /// File with CapturePolicies of type SuricataAlert; their tapRef is ignored
+    #[arg(short = 'f', long, value_name = "FILE")]
+    pub policy: PathBuf,
+    /// The interface that Suricata reads. It is shared, and set to promiscuous mode
+    #[arg(short, long)]
+    pub interface: String,
+    /// Suricata's EVE log. It is only read; the first start begins at its end
+    #[arg(long, value_name = "FILE", default_value = "/var/log/suricata/eve.json")]
+    pub eve: PathBuf,
+    /// Directory for the captures
+    #[arg(short, long, value_name = "DIR")]
+    pub output: PathBuf,
+    /// Memory for the packets before an alert, such as 512Mi [default: that of trawl-captured]
+    #[arg(long, value_name = "SIZE", value_parser = trawl_api::ByteSize::parse)]
+    pub history: Option<trawl_api::ByteSize>,
+    /// Lets filters match packets inside VXLAN, GRE and Geneve, whose inner addresses alerts name
+    #[arg(long)]
+    pub filter_tunnels: bool,
+    /// Socket of a trawl-captured to wait for [default: /run/trawl/captured.sock if one listens there]
+    #[arg(long, value_name = "PATH")]
+    pub socket: Option<PathBuf>,
+    #[command(flatten)]
+    pub logs: LogArgs,
+}

@@ -1,0 +1,50 @@
+//! Any bytes as a response of Relay, and as lines of Hubble and Suricata: every job that policies make of them is valid.
+#![no_main]
+
+use libfuzzer_sys::fuzz_target;
+use serde_json::json;
+use trawl_events::event::Event;
+use trawl_events::hubble::{Message, parse_line};
+use trawl_events::{Format, Normalized, Normalizer, Origin};
+use trawl_lifecycle::policy::orders::{NumberedOrder, Poll};
+use trawl_lifecycle::policy::{Engine, Outcome, Policy, ResolvedTap, file};
+
+fn policy(name: &str, trigger: serde_json::Value) -> Policy {
+    let spec = json!({
+        "tapRef": {"name": "t"}, "armed": true, "trigger": trigger, "rateLimit": {"maxCapturesPerHour": 3, "cooldown": "1m"},
+        "capture": {"duration": "1s", "maxSize": "1Mi", "filterTemplate": "host {{source.ip}} and host {{destination.ip}}"},
+    });
+    let object = trawl_api::CapturePolicy::new(name, serde_json::from_value(spec).unwrap());
+    Policy::new(&object, Ok(ResolvedTap::on_node("t", "n"))).unwrap()
+}
+
+fuzz_target!(|bytes: &[u8]| {
+    let _ = serde_json::from_slice::<Poll>(bytes);
+    let _ = serde_json::from_slice::<Vec<NumberedOrder>>(bytes);
+    let _ = serde_json::from_slice(bytes)
+        .map(|document| file::policies(vec![document], &ResolvedTap::on_node("t", "n")));
+    let (mut engine, now) = (Engine::default(), jiff::Timestamp::constant(1_700_000_000, 0));
+    engine.set_policies([
+        policy("a", json!({"type": "SuricataAlert", "suricataAlert": {"severities": [1, 2, 3, 4]}})),
+        policy("d", json!({"type": "HubbleDrop", "hubbleDrop": {"reasons": ["133"], "threshold": {"count": 1, "window": "1s"}}})),
+    ]);
+    let mut normalizer = Normalizer::new(Origin::local("t", "n"));
+    let lines = bytes.split(|byte| *byte == b'\n').filter_map(|line| {
+        match (
+            parse_line(line),
+            normalizer.normalize(&mut Format::Eve, line, now),
+        ) {
+            (Some(Ok(Message::Drop(event))), _) => Some(*event),
+            (_, Ok(Normalized::Observation(alert))) => Event::from_observation(alert),
+            _ => None,
+        }
+    });
+    for event in lines.chain(trawl_hubble::flow::decode(bytes, now)) {
+        for (_, outcome) in engine.evaluate(&event, now).unwrap_or_default() {
+            if let Outcome::Created(job) = outcome {
+                assert_eq!(job.spec.filter.unwrap().split(' ').count(), 5);
+                assert!(trawl_api::validation::is_subdomain(&job.metadata.name.unwrap()));
+            }
+        }
+    }
+});

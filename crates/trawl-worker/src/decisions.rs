@@ -1,0 +1,230 @@
+//! Decides on one event after the other, and creates the jobs.
+//!
+//! An event is acknowledged, or passed by the cursor, only after its jobs exist. One that is delivered again finds them.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use kube::ResourceExt;
+use kube::api::PostParams;
+use tokio::sync::{mpsc, oneshot};
+use trawl_api::names::WORKER_FIELD_MANAGER;
+use trawl_api::{CaptureJob, Reason, sanitize};
+use trawl_events::event::{Event, EventKind, REPLAY_BOUND};
+use trawl_events::gap::{Gap, GapCause};
+use trawl_hubble::Update;
+use trawl_kube::apply::is_conflict;
+use trawl_lifecycle::policy::orders::Order;
+use trawl_lifecycle::policy::sources::Source;
+use trawl_lifecycle::policy::{Outcome, Policy, Problem};
+
+use crate::leader::Term;
+use crate::record;
+
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const CREATE_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long the refusal of a job stands for the further jobs of its policy: each attempt costs an audit record.
+const REFUSAL_TIME: Duration = Duration::from_secs(1);
+
+/// Events of one sender.
+pub struct Batch {
+    pub events: Vec<Event>,
+    pub decided: oneshot::Sender<()>,
+}
+
+/// Waits until all events are decided. `None` when this replica stopped leading first.
+pub async fn submit(batches: &mpsc::Sender<Batch>, events: Vec<Event>) -> Option<()> {
+    let (decided, done) = oneshot::channel();
+    batches.send(Batch { events, decided }).await.ok()?;
+    done.await.ok()
+}
+
+pub async fn run(term: &Term, mut batches: mpsc::Receiver<Batch>, mut updates: mpsc::Receiver<Update>) {
+    let mut decider = Decider {
+        term,
+        refusals: HashMap::new(),
+    };
+    let mut received = Vec::new();
+    loop {
+        tokio::select! {
+            Some(batch) = batches.recv() => {
+                for event in &batch.events {
+                    decider.process(event).await;
+                }
+                let _ = batch.decided.send(());
+            }
+            1.. = updates.recv_many(&mut received, 1024) => for update in received.drain(..) {
+                decider.update(update).await;
+            },
+            else => return,
+        }
+    }
+}
+
+struct Decider<'a> {
+    term: &'a Term,
+    /// By the UID of the policy.
+    refusals: HashMap<String, (Instant, String)>,
+}
+
+impl Decider<'_> {
+    async fn update(&mut self, update: Update) {
+        let worker = &self.term.worker;
+        match update {
+            Update::Drop(event) => {
+                self.process(&event).await;
+                worker
+                    .state
+                    .lock()
+                    .cursor
+                    .iter_mut()
+                    .for_each(|cursor| cursor.pass(&event));
+            }
+            Update::Replayed(event) => drop(worker.state.lock().engine.select(&event)),
+            Update::Gap(gap) => worker.report_gap(Source::Hubble, gap),
+            Update::Connection(nodes) => worker.state.lock().sources.hubble = nodes,
+            Update::Cursor(cursor) => worker.state.lock().cursor = Some(cursor),
+        }
+    }
+
+    async fn process(&mut self, event: &Event) {
+        // The Lease is renewed by the same task.
+        tokio::task::consume_budget().await;
+        let worker = &self.term.worker;
+        let Some(selected) = worker.state.lock().engine.select(event) else {
+            return;
+        };
+        let mut outcomes = Vec::new();
+        for policy in selected {
+            let outcome = self.decide(event, policy.clone()).await;
+            worker.state.lock().dependency = None;
+            outcomes.extend(outcome.map(|outcome| (policy, outcome)));
+        }
+        let now = Timestamp::now();
+        let not_matched = worker.state.lock().engine.finish(event, &outcomes, now);
+        record::log(event, &outcomes, not_matched);
+        if let Some(id) = &event.drill {
+            return worker.report_drill_outcome(id.as_str(), outcomes.first().map(|(_, outcome)| outcome));
+        }
+        worker.metrics.count_event(event, &outcomes, not_matched, now);
+        if event.observed_at < now - REPLAY_BOUND && !outcomes.is_empty() {
+            let source = match &event.kind {
+                EventKind::Alert { tap, .. } => Source::Sensors(tap.uid.as_str().into()),
+                EventKind::Drop(_) => Source::Hubble,
+            };
+            worker.report_gap(
+                source,
+                Gap::new(
+                    GapCause::NotReplayable,
+                    "an event had waited for more than an hour",
+                ),
+            );
+        }
+    }
+
+    /// Decides, and creates the job. While the API server or the ledger is unavailable, decides again and again, by the
+    /// policy as it is then.
+    async fn decide(&mut self, event: &Event, mut policy: Arc<Policy>) -> Option<Outcome> {
+        let state = &self.term.worker.state;
+        let mut attempted: Option<Box<CaptureJob>> = None;
+        loop {
+            let outcome = state.lock().engine.decide(event, &policy, Timestamp::now())?;
+            let job = match (outcome, attempted) {
+                // The last attempt succeeded although its answer was lost.
+                (Outcome::Duplicate(name), Some(job)) if name == job.name_any() => {
+                    return Some(Outcome::Created(job));
+                }
+                (Outcome::Created(job), _) => job,
+                (outcome, _) => return Some(outcome),
+            };
+            let error = match tokio::time::timeout(CREATE_TIMEOUT, self.create(&policy, &job)).await {
+                Ok(Ok(outcome)) => return Some(outcome),
+                Ok(Err(kube::Error::Api(status))) => status.message,
+                Ok(Err(error)) => error.to_string(),
+                Err(_) => "timed out".into(),
+            };
+            let is_ledger = error.contains(Reason::AuditUnavailable.as_str());
+            let reason = if is_ledger {
+                Reason::AuditUnavailable
+            } else {
+                Reason::DependencyUnavailable
+            };
+            tracing::warn!(
+                job = job.name_any(),
+                error = sanitize(&error),
+                "cannot create a CaptureJob; retrying"
+            );
+            state.lock().dependency = Some(Problem::new(
+                reason,
+                format!("events are waiting: cannot create a CaptureJob: {error}"),
+            ));
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            let current = state
+                .lock()
+                .engine
+                .policies()
+                .iter()
+                .find(|current| current.reference.uid == policy.reference.uid)
+                .cloned();
+            (policy, attempted) = (current?, Some(job));
+        }
+    }
+
+    /// Fails when it is worth another attempt.
+    async fn create(&mut self, policy: &Policy, job: &CaptureJob) -> kube::Result<Outcome> {
+        let (worker, api, name) = (&self.term.worker, self.term.api::<CaptureJob>(), job.name_any());
+        self.refusals.retain(|_, (at, _)| at.elapsed() < REFUSAL_TIME);
+        if let Some((_, refusal)) = self.refusals.get(&policy.reference.uid) {
+            return Ok(Outcome::Failed(refusal.clone()));
+        }
+        // Also for an alert: the sensor's own history of jobs begins with its start, and may have told it otherwise.
+        if let (Ok(tap), Some(node)) = (&policy.tap, &job.spec.target_node) {
+            worker
+                .orders
+                .add(&tap.uid, node, Order::Hold(Box::new(job.clone())));
+        }
+        let params = PostParams {
+            field_manager: Some(WORKER_FIELD_MANAGER.into()),
+            dry_run: false,
+        };
+        let stored = match api.create(&params, job).await {
+            Err(error) if is_conflict(&error) => api.get(&name).await?,
+            Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422) => {
+                let refusal = sanitize(&format!("the CaptureJob was refused: {}", status.message));
+                self.refusals
+                    .insert(policy.reference.uid.clone(), (Instant::now(), refusal.clone()));
+                return Ok(Outcome::Failed(refusal));
+            }
+            created => created?,
+        };
+        let mut state = worker.state.lock();
+        state.engine.add_job(&stored, Timestamp::now());
+        let origin = |job: &CaptureJob| {
+            Some((
+                job.spec.policy_ref.clone()?.uid,
+                job.spec.trigger.clone()?.fingerprint,
+            ))
+        };
+        Ok(match origin(&stored) {
+            None => Outcome::Failed(format!("a manual CaptureJob has the name {name}")),
+            other if other != origin(job) => Outcome::Duplicate(name),
+            Some((uid, _)) => {
+                if let Some(object) = state
+                    .policies
+                    .iter()
+                    .find(|object| object.metadata.uid.as_ref() == Some(&uid))
+                {
+                    self.term.announce(
+                        object.clone(),
+                        false,
+                        "CaptureCreated",
+                        format!("created CaptureJob {name}"),
+                    );
+                }
+                Outcome::Created(Box::new(stored))
+            }
+        })
+    }
+}

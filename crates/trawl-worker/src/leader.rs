@@ -1,0 +1,111 @@
+//! Leader election: of several replicas one decides and writes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kube::{Api, Client, Resource};
+use tokio::sync::{mpsc, oneshot};
+use trawl_api::CapturePolicy;
+use trawl_api::names::WORKER_FIELD_MANAGER;
+use trawl_kube::events::Events;
+use trawl_kube::lease::{Fence, Leader, LeaseTiming, fenced};
+
+use crate::{Worker, decisions, drills, hubble, status, watches};
+
+/// Name of the Lease of the election.
+pub const LEASE: &str = "trawl-worker";
+/// Time for the last flush after a stop.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// One period in which this replica leads.
+pub(crate) struct Term {
+    pub worker: Arc<Worker>,
+    pub identity: String,
+    /// Writes only while the Lease is held.
+    client: Client,
+    events: Events,
+}
+
+impl Term {
+    pub fn api<K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>>(&self) -> Api<K> {
+        Api::default_namespaced(self.client.clone())
+    }
+
+    /// Publishes an Event on a policy, without waiting for it.
+    pub fn announce(&self, policy: Arc<CapturePolicy>, is_warning: bool, reason: &str, note: String) {
+        let (events, reason) = (self.events.clone(), reason.to_owned());
+        // Events with the same action are merged into a series that shows the first note only.
+        let action = trawl_api::clean(&note, 128);
+        tokio::spawn(async move {
+            events
+                .publish(&*policy, is_warning, &reason, &action, &note)
+                .await
+        });
+    }
+
+    async fn run(&self) {
+        let (report_listed, listed) = oneshot::channel();
+        let work = async {
+            // A decision without all jobs could repeat one.
+            let _ = listed.await;
+            let ((send_batch, batches), (send_update, updates)) = (mpsc::channel(8), mpsc::channel(1024));
+            self.worker.state.lock().batches = Some(send_batch.clone());
+            let report = async {
+                status::wait_for_sources().await;
+                tokio::join!(status::run(self), drills::run(self, &send_batch))
+            };
+            tokio::join!(
+                decisions::run(self, batches, updates),
+                hubble::follow(self, send_update),
+                report
+            )
+        };
+        tokio::join!(watches::run(self, report_listed), work);
+    }
+}
+
+/// Works whenever this replica leads, until `stop`. `identity` is unique among the replicas.
+pub async fn run(worker: Arc<Worker>, client: Client, identity: String, stop: impl Future<Output = ()>) {
+    let mut stop = std::pin::pin!(stop);
+    loop {
+        let fence = Fence::closed();
+        let mut leader = Leader::new(
+            client.clone(),
+            client.default_namespace(),
+            LEASE,
+            &identity,
+            LeaseTiming::default(),
+            fence.clone(),
+        );
+        tokio::select! {
+            () = leader.acquire(|| {}) => {}
+            () = &mut stop => return,
+        }
+        tracing::info!(identity, "became the leader");
+        let client = fenced(client.clone(), fence);
+        let term = Term {
+            worker: worker.clone(),
+            identity: identity.clone(),
+            events: Events::new(client.clone(), WORKER_FIELD_MANAGER),
+            client,
+        };
+        worker.metrics.set_leading(true);
+        let is_lost = tokio::select! {
+            () = term.run() => true,
+            () = leader.renew() => true,
+            () = &mut stop => false,
+        };
+        let has_decided = worker.state.lock().batches.take().is_some();
+        if !is_lost {
+            if has_decided {
+                let _ = tokio::time::timeout(STOP_TIMEOUT, status::flush(&term, true)).await;
+            }
+            return leader.release().await;
+        }
+        tracing::warn!(identity, "lost the leadership");
+        worker.metrics.set_leading(false);
+        let mut state = worker.state.lock();
+        (state.dependency, state.cursor) = (None, None);
+        state.drills.clear();
+    }
+}

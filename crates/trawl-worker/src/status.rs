@@ -1,0 +1,138 @@
+//! Writes the status of every policy, and then renews the Lease that the operator's witness watches.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use jiff::Timestamp;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use kube::ResourceExt;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+use trawl_api::names::WORKER_FIELD_MANAGER;
+use trawl_api::{CapturePolicy, CapturePolicyStatus, ConditionType, Reason};
+use trawl_kube::apply::{apply, apply_status_at, is_conflict, is_not_found};
+use trawl_lifecycle::policy::status::{derive, is_urgent};
+use trawl_lifecycle::policy::witness;
+
+use crate::hubble::save_cursor;
+use crate::leader::Term;
+
+const FLUSH_INTERVAL: Duration = Duration::from_secs(15);
+/// Interval at which urgent changes are written, and a failed flush is repeated.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const CONCURRENT_WRITES: usize = 8;
+
+/// Gives sensors and Relay the time to connect to a new leader, which would report them as disconnected otherwise.
+pub async fn wait_for_sources() {
+    sleep(Duration::from_secs(3)).await;
+}
+
+pub async fn run(term: &Term) {
+    let mut due = Instant::now();
+    loop {
+        let is_due = Instant::now() >= due;
+        if flush(term, is_due).await && is_due && renew_lease(term).await {
+            due = Instant::now() + FLUSH_INTERVAL;
+        }
+        sleep(CHECK_INTERVAL).await;
+    }
+}
+
+/// Writes `all` changes, or the urgent ones. Returns whether every write succeeded.
+pub async fn flush(term: &Term, all: bool) -> bool {
+    let (mut statuses, cursor) = {
+        let (mut state, now) = (term.worker.state.lock(), Timestamp::now());
+        state.engine.update_counts();
+        state.sources.expire(now);
+        let statuses: Vec<_> = state
+            .policies
+            .iter()
+            .map(|policy| (policy.clone(), derive(&state.facts(policy, now))))
+            .collect();
+        term.worker.metrics.set_gauges(&state.sources, &statuses);
+        (statuses, state.cursor.clone())
+    };
+    statuses.retain(|(policy, next)| {
+        policy
+            .status
+            .as_ref()
+            .is_none_or(|stored| is_urgent(stored, next) || (all && stored != next))
+    });
+    // First, so that a crash between the two counts no drop twice.
+    if let Some(cursor) = cursor.filter(|_| all || !statuses.is_empty()) {
+        save_cursor(term, &cursor).await;
+    }
+    let writes: Vec<_> = statuses
+        .into_iter()
+        .map(|(policy, next)| write(term, policy, next))
+        .collect();
+    let written: Vec<bool> = stream::iter(writes)
+        .buffer_unordered(CONCURRENT_WRITES)
+        .collect()
+        .await;
+    !written.contains(&false)
+}
+
+async fn write(term: &Term, policy: Arc<CapturePolicy>, next: CapturePolicyStatus) -> bool {
+    let (name, version) = (policy.name_any(), policy.resource_version().unwrap_or_default());
+    if let Err(error) = apply_status_at(
+        &term.api::<CapturePolicy>(),
+        WORKER_FIELD_MANAGER,
+        &name,
+        &version,
+        &next,
+    )
+    .await
+    {
+        if !is_conflict(&error) && !is_not_found(&error) {
+            tracing::warn!(policy = name, %error, "cannot write the status; retrying");
+        }
+        return false;
+    }
+    let stored = policy
+        .status
+        .as_ref()
+        .map_or(&[][..], |status| &status.conditions);
+    for new in next.conditions.iter().filter(|c| {
+        !stored
+            .iter()
+            .any(|old| (&old.type_, &old.reason) == (&c.type_, &c.reason))
+    }) {
+        match (
+            ConditionType::from_wire(&new.type_),
+            Reason::from_wire(&new.reason),
+        ) {
+            (Some(ConditionType::Ready), Some(Reason::Accepted)) => term.announce(
+                policy.clone(),
+                false,
+                "Armed",
+                "a matching event starts a capture".into(),
+            ),
+            (Some(ConditionType::Ready), _) | (_, Some(Reason::SourceGap)) => term.announce(
+                policy.clone(),
+                policy.spec.armed,
+                &new.reason,
+                new.message.clone(),
+            ),
+            _ => {}
+        }
+    }
+    true
+}
+
+async fn renew_lease(term: &Term) -> bool {
+    let spec = json!({
+        "holderIdentity": term.identity,
+        "leaseDurationSeconds": witness::STALE_AFTER.as_secs(),
+        "renewTime": MicroTime(Timestamp::now()),
+    });
+    let lease = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": witness::LEASE}, "spec": spec});
+    let renewed = apply(&term.api::<Lease>(), WORKER_FIELD_MANAGER, witness::LEASE, &lease).await;
+    renewed
+        .inspect_err(
+            |error| tracing::warn!(lease = witness::LEASE, %error, "cannot renew the Lease; retrying"),
+        )
+        .is_ok()
+}

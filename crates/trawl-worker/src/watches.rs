@@ -1,0 +1,93 @@
+//! Tells the engine of policies, taps and jobs.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use jiff::Timestamp;
+use kube::ResourceExt;
+use kube::runtime::watcher::{Config, Event};
+use tokio::sync::{Notify, oneshot};
+use trawl_api::{CaptureJob, CapturePolicy, NetworkTap};
+use trawl_kube::watch::{cache, events};
+use trawl_lifecycle::policy::{Policy, ResolvedTap};
+
+use crate::leader::Term;
+use crate::state::State;
+
+/// Least time between two updates of the engine, so that a flush of all statuses causes a few.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Never returns. Reports to `listed` once the engine has all objects.
+pub async fn run(term: &Term, listed: oneshot::Sender<()>) {
+    let (policies, policy_changes) = cache(term.api::<CapturePolicy>(), Config::default());
+    let (taps, tap_changes) = cache(term.api::<NetworkTap>(), Config::default());
+    let (changed, jobs_listed) = (Notify::new(), Notify::new());
+    let mut changes = stream::select(policy_changes, tap_changes);
+    let watch = async {
+        while changes.next().await.is_some() {
+            changed.notify_one();
+        }
+    };
+    let update = async {
+        let _ = tokio::join!(
+            policies.wait_until_ready(),
+            taps.wait_until_ready(),
+            jobs_listed.notified()
+        );
+        let update = || set_objects(&mut term.worker.state.lock(), policies.state(), taps.state());
+        update();
+        let _ = listed.send(());
+        loop {
+            changed.notified().await;
+            update();
+            tokio::time::sleep(PAUSE).await;
+        }
+    };
+    tokio::join!(watch, update, watch_jobs(term, &jobs_listed));
+}
+
+fn set_objects(state: &mut State, policies: Vec<Arc<CapturePolicy>>, taps: Vec<Arc<NetworkTap>>) {
+    state.taps = taps.into_iter().map(|tap| (tap.name_any(), tap)).collect();
+    let mut resolved = HashMap::new();
+    // An invalid policy decides nothing, and its status says why.
+    state.engine.set_policies(policies.iter().filter_map(|policy| {
+        let name = &policy.spec.tap_ref.name;
+        let tap = resolved
+            .entry(name)
+            .or_insert_with(|| ResolvedTap::resolve(name, state.taps.get(name).map(Arc::as_ref)));
+        Policy::new(policy, tap.clone()).ok()
+    }));
+    for policy in &policies {
+        if let (Some(uid), Some(status)) = (&policy.metadata.uid, &policy.status) {
+            state.engine.restore(uid, status);
+        }
+    }
+    state.policies = policies;
+}
+
+/// Jobs are many, so only what the engine takes from them stays in memory.
+async fn watch_jobs(term: &Term, listed: &Notify) {
+    let (mut changes, mut unlisted) = (
+        events(term.api::<CaptureJob>(), Config::default()),
+        BTreeSet::new(),
+    );
+    while let Some(change) = changes.next().await {
+        let engine = &mut term.worker.state.lock().engine;
+        match change {
+            Event::Init => unlisted = engine.history.job_names(),
+            Event::InitApply(job) | Event::Apply(job) => {
+                unlisted.remove(&job.name_any());
+                engine.add_job(&job, Timestamp::now());
+            }
+            Event::Delete(job) => engine.history.remove_job(&job.name_any()),
+            Event::InitDone => {
+                std::mem::take(&mut unlisted)
+                    .iter()
+                    .for_each(|name| engine.history.remove_job(name));
+                listed.notify_one();
+            }
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! `trawlctl policy drill`: requests a drill, and follows it to its result.
+
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use kube::api::PostParams;
+use kube::{Api, ResourceExt};
+use trawl_api::names::{DRILL_ANNOTATION, DRILL_EVERY_ANNOTATION};
+use trawl_api::{CaptureJob, CapturePolicy};
+use trawl_lifecycle::policy::drill::{self, DrillResult};
+
+use super::FIELD_MANAGER;
+use crate::cli::{ClusterArgs, DrillArgs};
+use crate::connect::{api_failure, connect};
+use crate::{Failure, output, resource};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// Time for the worker to begin, and to record the result.
+const GRACE: Duration = Duration::from_secs(30);
+
+pub async fn run(cluster_args: &ClusterArgs, args: &DrillArgs) -> Result<(), Failure> {
+    let ((client, namespace), name) = (connect(cluster_args).await?, &args.name);
+    let policy = request(&client, &namespace, args).await?;
+    let Some(id) = drill::pending(&policy).filter(|_| !args.no_schedule) else {
+        return output::line(&format!("policy {name} has no scheduled drills"));
+    };
+    eprintln!(
+        "drill requested; waiting for a flow on tap {}",
+        policy.spec.tap_ref.name
+    );
+    let (jobs, job_name) = (
+        Api::<CaptureJob>::namespaced(client.clone(), &namespace),
+        drill::job_name(&id),
+    );
+    let (began, mut shown) = (Instant::now(), None);
+    while began.elapsed() < drill::TIMEOUT + GRACE {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        // Progress only: a drill needs no right on captures.
+        let phase = jobs.get(&job_name).await.ok().and_then(|job| job.status?.phase);
+        if let Some(phase) = phase.filter(|phase| shown.replace(*phase) != Some(*phase)) {
+            eprintln!("capture {job_name}: {phase}");
+        }
+        let policy = resource::get(&client, &namespace, name).await?;
+        if let Some(result) = drill::last_result(&policy).filter(|result| result.id == id) {
+            return report(args, result);
+        }
+    }
+    Err(
+        Failure::new("timed out: the event worker has not finished the drill").hint(format!(
+            "see trawlctl policy describe {name}, and trawlctl doctor"
+        )),
+    )
+}
+
+/// Sets the annotations by an update. Joins a drill that is under way.
+async fn request(client: &kube::Client, namespace: &str, args: &DrillArgs) -> Result<CapturePolicy, Failure> {
+    let params = PostParams {
+        field_manager: Some(FIELD_MANAGER.into()),
+        dry_run: false,
+    };
+    let name = &args.name;
+    loop {
+        let mut policy: CapturePolicy = resource::get(client, namespace, name).await?;
+        if args.no_schedule {
+            policy.annotations_mut().remove(DRILL_EVERY_ANNOTATION);
+        } else if !policy.spec.armed {
+            return Err(Failure::new(format!("policy \"{name}\" is not armed"))
+                .hint(format!("trawlctl policy arm {name}")));
+        } else if drill::pending(&policy).is_none() {
+            policy
+                .annotations_mut()
+                .insert(DRILL_ANNOTATION.into(), Timestamp::now().to_string());
+        }
+        policy.annotations_mut().extend(
+            args.every
+                .iter()
+                .map(|every| (DRILL_EVERY_ANNOTATION.into(), every.to_string())),
+        );
+        match Api::namespaced(client.clone(), namespace)
+            .replace(name, &params, &policy)
+            .await
+        {
+            // The worker has written the status meanwhile.
+            Err(kube::Error::Api(status)) if status.code == 409 => tokio::time::sleep(POLL_INTERVAL).await,
+            result => {
+                return result.map_err(|error| {
+                    api_failure(&format!("policy \"{name}\" was not updated"), namespace, &error)
+                });
+            }
+        }
+    }
+}
+
+fn report(args: &DrillArgs, result: DrillResult) -> Result<(), Failure> {
+    let name = &args.name;
+    let Some(proof) = result.last_proof.filter(|_| result.problem.is_none()) else {
+        let problem = result.problem.unwrap_or_default();
+        return Err(
+            Failure::new(format!("the drill of policy \"{name}\" failed: {problem}"))
+                .hint(format!("see trawlctl policy describe {name}")),
+        );
+    };
+    let schedule = args
+        .every
+        .as_ref()
+        .map(|every| format!("; the next drill is in {every}"))
+        .unwrap_or_default();
+    output::line(&format!(
+        "policy {name} is proved: capture {} is verified (packets: {}), and expires in 1h{schedule}",
+        proof.capture, proof.packets
+    ))
+}
