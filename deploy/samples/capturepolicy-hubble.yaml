@@ -1,4 +1,4 @@
-# Captures two hosts once Cilium has dropped five of their flows within a minute.
+# Captures two hosts once Cilium has dropped five of their packets within a minute.
 apiVersion: trawl.cloud/v1alpha1
 kind: CapturePolicy
 metadata:

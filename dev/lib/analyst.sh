@@ -45,7 +45,7 @@ analyst_kubeconfig() (
 # show_conditions KIND/NAME: what the status claims, and why.
 show_conditions() {
   kube get "$1" -o json |
-    jq -r '.status.conditions[]? | "  \(.type)=\(.status) \(.reason): \(.message)"' | cut -c1-200
+    jq -r '.status.conditions[]? | "  \(.type)=\(.status) \(.reason): \(.message)"' | fold -s -w 160
 }
 
 # first_alert: fails while there is none.

@@ -38,5 +38,5 @@ holds_upload() {
   [ "$lost" = 0 ] || die "the reference is not whole: tcpdump at the sender lost ${lost:-an unknown number of} packets"
   tcpdump -r - -w - "$UPLOAD" <"$1" >"$S/upload.pcap" 2>/dev/null
   same_conversation "$S/sender.pcap" "$S/upload.pcap" "$UPLOAD" "$DESK"
-  grep -qF 'trawl trigger packet: its headers' "$1" || die "the packet that raised the alert is not marked"
+  grep -qF 'trawl trigger packet: matched by' "$1" || die "the packet that raised the alert is not marked"
 }

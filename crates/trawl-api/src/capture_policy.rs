@@ -48,6 +48,13 @@ pub struct CapturePolicySpec {
     pub rate_limit: RateLimit,
 }
 
+impl CapturePolicy {
+    /// The stored conditions.
+    pub fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |status| &status.conditions)
+    }
+}
+
 /// Kind of trigger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum TriggerType {

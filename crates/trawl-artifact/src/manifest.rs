@@ -140,17 +140,6 @@ pub struct LossBalance {
 }
 
 impl LossBalance {
-    /// The losses of all stages that were measured.
-    pub fn lost(&self) -> u64 {
-        let stages = [
-            Some(self.lost_writer),
-            Some(self.lost_history),
-            self.lost_ring,
-            self.lost_nic,
-        ];
-        stages.into_iter().flatten().fold(0, u64::saturating_add)
-    }
-
     /// Whether the counters account for every packet that was seen. An overflow counts as no.
     pub fn adds_up(&self) -> bool {
         let sum = |parts: &[u64]| parts.iter().try_fold(0u64, |all, part| all.checked_add(*part));
@@ -203,6 +192,45 @@ impl Manifest {
             length if length > MAX_MANIFEST_BYTES => Err(ManifestError::TooLarge(length)),
             _ => Ok(bytes),
         }
+    }
+
+    /// The losses of all stages that were measured, without the packet that exceeded the size and so ended the capture.
+    pub fn lost(&self) -> Option<u64> {
+        let balance = self.loss_balance?;
+        let by_writer = balance
+            .lost_writer
+            .saturating_sub((self.stop_reason == StopReason::Size).into());
+        let stages = [
+            Some(by_writer),
+            Some(balance.lost_history),
+            balance.lost_ring,
+            balance.lost_nic,
+        ];
+        Some(stages.into_iter().flatten().fold(0, u64::saturating_add))
+    }
+
+    /// The time of the last packet, if the file has reached its size.
+    pub fn full_at(&self) -> Option<Timestamp> {
+        self.last_packet.filter(|_| self.stop_reason == StopReason::Size)
+    }
+
+    /// The end of the requested window.
+    pub fn requested_until(&self) -> Timestamp {
+        let Bounds {
+            pre_trigger_ms,
+            lead_ms,
+            duration_ms,
+            ..
+        } = self.bounds;
+        let length = std::time::Duration::from_millis(
+            pre_trigger_ms.saturating_add(lead_ms).saturating_add(duration_ms),
+        );
+        self.requested_from.checked_add(length).unwrap_or(Timestamp::MAX)
+    }
+
+    /// Whether the window was over before the history began. The file then says nothing about the traffic.
+    pub fn covers_nothing(&self) -> bool {
+        self.covered_from >= self.requested_until()
     }
 
     /// Whether this is the manifest of the job with this namespace and UID.

@@ -37,7 +37,8 @@ pub enum FailureReason {
     /// The filter does not compile, is not allowed, or matches no packet. Look: `trawlctl filter explain`.
     /// Do: create another CaptureJob with a corrected filter.
     InvalidFilter,
-    /// The capture ended with an error: captured ended, the disk was full, or the connection to captured broke. Complete
+    /// The history did not reach the window at all, or the capture ended with an error: captured ended, the disk was
+    /// full, or the connection to captured broke. Complete
     /// packets up to then are stored. Look: `status.artifact`; free space on the node; the log of captured.
     /// Do: use the partial artifact; remove the cause; capture again.
     CaptureFailed,

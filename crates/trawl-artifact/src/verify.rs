@@ -215,14 +215,7 @@ fn compare_window(manifest: &Manifest, file: &FileSummary) -> Option<Mismatch> {
 /// Latest end of the window. The queues of an interface do not stop at the same moment, and the clock may be set back, so
 /// packets up to the requested end are always valid.
 fn window_end(manifest: &Manifest) -> Timestamp {
-    let bounds = &manifest.bounds;
-    let requested = bounds
-        .pre_trigger_ms
-        .saturating_add(bounds.lead_ms)
-        .saturating_add(bounds.duration_ms);
-    let requested = std::time::Duration::from_millis(requested);
-    let end = manifest.requested_from.checked_add(requested);
-    end.unwrap_or(Timestamp::MAX).max(manifest.ended_at)
+    manifest.requested_until().max(manifest.ended_at)
 }
 
 /// Converts nanoseconds since the epoch.

@@ -64,7 +64,7 @@ pub enum EngineError {
     },
     /// The holds of the interface are at their limit.
     #[error(
-        "the tap has {MAX_HOLDS} holds, or they fill their memory; the capture will get what is left of the history"
+        "the tap has {MAX_HOLDS} holds, which is the limit; the capture will get what is left of the history"
     )]
     TooManyHolds,
     /// The trigger lies in the future.

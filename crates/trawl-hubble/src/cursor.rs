@@ -59,7 +59,7 @@ impl Cursor {
                 .map_or(self.started_at, |node| node.last_drop)
     }
 
-    /// Moves behind a drop.
+    /// Advances the cursor past a drop.
     pub fn pass(&mut self, event: &Event) {
         let node = self.position(event.node.as_str());
         // One time from the future must not hide the drops that follow.

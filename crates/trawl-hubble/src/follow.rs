@@ -90,7 +90,7 @@ impl Follower {
         let mut responses = relay.follow_drops(resumed.since(window, now)).await?;
         self.is_streaming = !nodes.is_empty();
         if self.is_streaming {
-            // After the stream has begun: what a ring has now, it had then.
+            // Checks for gaps after opening the stream, so that no overwrite in between is missed.
             for gap in resumed.gaps(&nodes, &relay.oldest_flows().await.unwrap_or_default(), now) {
                 self.send(Update::Gap(gap)).await;
             }

@@ -23,6 +23,6 @@ pub mod witness;
 
 pub use decide::decide;
 pub use engine::{Counts, Engine};
-pub use history::History;
-pub use outcome::{Mismatch, Outcome};
+pub use history::DecisionHistory;
+pub use outcome::{Failure, Mismatch, Outcome};
 pub use resolved::{Policy, Problem, ResolvedTap};

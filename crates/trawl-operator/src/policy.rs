@@ -22,8 +22,8 @@ use crate::context::Context;
 
 /// Interval of the witness, and of retries.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// Least time between two rounds, so that a flush of all statuses causes a few.
-const PAUSE: Duration = Duration::from_millis(500);
+/// Least time between two rounds, so that a burst of status writes causes few of them.
+const DEBOUNCE: Duration = Duration::from_millis(500);
 /// Half of what a ConfigMap holds. Further policies get their holds by order of the worker.
 const MAX_POLICY_BYTES: usize = 512 << 10;
 
@@ -50,7 +50,7 @@ pub async fn run(ctx: Arc<Context>, stop: impl Future<Output = ()>) {
             for config_map in config_maps.state() {
                 publish(&ctx, &config_map, &armed).await;
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(DEBOUNCE).await;
             let _ = tokio::time::timeout(INTERVAL, changed.notified()).await;
         }
     };
@@ -92,7 +92,7 @@ async fn witness(ctx: &Context, armed: &[Arc<CapturePolicy>]) {
                         "Witness",
                         &status.conditions[0].message,
                     )
-                    .await
+                    .await;
             }
             Err(error) => tracing::warn!(policy = name, %error, "cannot report the silent worker; retrying"),
         }

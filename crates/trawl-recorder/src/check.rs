@@ -42,7 +42,7 @@ pub(crate) async fn check_file(
             let found = blocking(file, capture_file::measure).await?;
             let contents = compare(ended, &found);
             let measured = match contents {
-                Ok(_) => mark_trigger_packet(spec, file, found.measured).await?,
+                Ok(_) => mark_trigger_packet(spec, &end, file, found.measured).await?,
                 Err(_) => found.measured,
             };
             progress(ended_record(&end, ended.packets, &measured));
@@ -91,7 +91,7 @@ async fn salvage(
         summary: ended.filter(|_| whole).cloned(),
         salvaged: !whole,
     };
-    let measured = mark_trigger_packet(spec, file, found.measured).await?;
+    let measured = mark_trigger_packet(spec, &end, file, found.measured).await?;
     progress(ended_record(&end, contents.packets, &measured));
     Ok(CheckedFile {
         end,
@@ -104,13 +104,15 @@ async fn salvage(
 /// Comments the trigger packet, and measures the file again if that has changed it.
 async fn mark_trigger_packet(
     spec: &RecordingSpec,
+    end: &CaptureEnd,
     file: &File,
     before: Measured,
 ) -> Result<Measured, Failure> {
     let Some((packet, event_ns)) = spec.trigger_packet.clone().zip(spec.trigger_ns) else {
         return Ok(before);
     };
-    let mark = move |file: &mut File| match trigger_packet::mark(file, &packet, event_ns)? {
+    let is_cut_short = end.stop_reason != StopReason::Duration;
+    let mark = move |file: &mut File| match trigger_packet::mark(file, &packet, event_ns, is_cut_short)? {
         true => Ok(capture_file::measure(file)?.measured),
         false => Ok(before),
     };

@@ -11,17 +11,22 @@ use trawl_pcapng::{PacketReader, comment};
 /// In the section header until the packet is found, whose comment then takes its bytes.
 pub(crate) const NOT_FOUND: &str =
     "trawl trigger packet not found: it was filtered, lost, or not in the window";
-const BY_DIGEST: &str = "its headers are those that the alert names";
+const BY_DIGEST: &str = "matched by the headers in the alert";
 const BY_TIME: &str = "the last of its flow before the event";
 /// How long before its event a packet is searched for.
 const BEFORE_NS: u64 = 2_000_000_000;
 /// An analyzer with a socket of its own on the interface may stamp a packet before captured does.
 const AFTER_NS: u64 = 1_000_000;
 
-/// Returns whether the packet was found.
-pub(crate) fn mark(mut file: &File, wanted: &TriggerPacket, event_ns: u64) -> io::Result<bool> {
+/// Returns whether the packet was found. `is_cut_short`: the file ends before its window does.
+pub(crate) fn mark(
+    mut file: &File,
+    wanted: &TriggerPacket,
+    event_ns: u64,
+    is_cut_short: bool,
+) -> io::Result<bool> {
     file.rewind()?;
-    let Some((end, how)) = find(file, wanted, event_ns) else {
+    let Some((end, how)) = find(file, wanted, event_ns, is_cut_short) else {
         return Ok(false);
     };
     comment::move_to_packet(file, NOT_FOUND, end, &format!("{COMMENT}: {how}"))?;
@@ -29,7 +34,12 @@ pub(crate) fn mark(mut file: &File, wanted: &TriggerPacket, event_ns: u64) -> io
 }
 
 /// Where the packet's block ends, and how it was recognised.
-fn find(file: &File, wanted: &TriggerPacket, event_ns: u64) -> Option<(u64, &'static str)> {
+fn find(
+    file: &File,
+    wanted: &TriggerPacket,
+    event_ns: u64,
+    is_cut_short: bool,
+) -> Option<(u64, &'static str)> {
     let options = Options {
         literal: false,
         tunnels: true,
@@ -37,12 +47,14 @@ fn find(file: &File, wanted: &TriggerPacket, event_ns: u64) -> Option<(u64, &'st
     let flow = trawl_filter::compile_with(&wanted.filter, &options).ok()?.filter;
     let mut packets = PacketReader::open(BufReader::new(file)).ok()?;
     let (mut by_digest, mut by_time) = (None, None);
+    let mut reaches_event = !is_cut_short;
     while let Some(packet) = packets.next_packet().ok()? {
         let stamp_ns = packet.time_ns?;
-        if stamp_ns > event_ns + AFTER_NS {
+        reaches_event |= stamp_ns >= event_ns;
+        if stamp_ns > event_ns.saturating_add(AFTER_NS) {
             break;
         }
-        if stamp_ns + BEFORE_NS < event_ns {
+        if stamp_ns < event_ns.saturating_sub(BEFORE_NS) {
             continue;
         }
         let frame = mirrored_frame(&packet.data).unwrap_or(&packet.data);
@@ -58,7 +70,7 @@ fn find(file: &File, wanted: &TriggerPacket, event_ns: u64) -> Option<(u64, &'st
             by_time = Some((packets.position(), BY_TIME));
         }
     }
-    by_digest.or(by_time)
+    by_digest.or(by_time.filter(|_| reaches_event))
 }
 
 #[cfg(test)]
@@ -84,7 +96,7 @@ mod tests {
         frame
     }
 
-    /// Marks a file with one packet a millisecond. Returns the comments by packet number.
+    /// Marks a file with one packet a millisecond that was full after a second. Returns the comments by packet number.
     fn comments(queue: Option<u32>, named: Option<u64>, event_ms: u64) -> Vec<(u64, String)> {
         let comments = &["first".into(), NOT_FOUND.into()];
         let mut bytes = write::header(&FileHeader {
@@ -102,7 +114,7 @@ mod tests {
             filter: "dst port 80".into(),
             digest: named.map(|number| digest(&frame(number))),
         };
-        let is_marked = mark(&file, &wanted, event_ms * MS).unwrap();
+        let is_marked = mark(&file, &wanted, event_ms * MS, true).unwrap();
 
         let measured = measure(&mut file).unwrap().measured;
         assert_eq!(measured.size_bytes, bytes.len() as u64);
@@ -142,6 +154,6 @@ mod tests {
 
     #[test]
     fn file_says_when_the_packet_is_missing() {
-        assert_eq!(comments(None, None, 4000), []);
+        assert_eq!(comments(None, None, 1500), []);
     }
 }

@@ -40,10 +40,8 @@ pub async fn run(sensor: &Sensor, id: &str, policy: &CapturePolicy) -> anyhow::R
         .transpose()?;
     let began = Instant::now();
     while began.elapsed() < SEARCH_TIME {
-        let (next, packets) = (
-            tokio::time::sleep(Duration::from_millis(SAMPLE_MS)),
-            sample(sensor).await?,
-        );
+        let next = tokio::time::sleep(Duration::from_millis(SAMPLE_MS));
+        let packets = sample(sensor).await?;
         if let Some((flow, time)) = newest_match(&packets, &policy, alert.as_ref()) {
             if let Some(alert) = &alert {
                 log_alert(sensor, id, alert, &flow, time)
@@ -123,7 +121,7 @@ fn flow_of(frame: &[u8]) -> Option<Flow> {
     ))
 }
 
-/// Not into Suricata's own file, where the line could land inside one of its records.
+/// Appends the alert to a log of its own; in Suricata's it could split a record.
 fn log_alert(
     sensor: &Sensor,
     id: &str,

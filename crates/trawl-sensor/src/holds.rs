@@ -58,8 +58,12 @@ impl Holds {
     }
 
     pub fn add_job(&self, job: Box<CaptureJob>) {
-        // captured would refuse what does not fit here.
-        let _ = self.jobs.try_send(job);
+        if let Err(full) = self.jobs.try_send(job) {
+            tracing::warn!(
+                job = full.into_inner().name_any(),
+                "cannot place a hold: too many are waiting for captured"
+            );
+        }
     }
 
     async fn run(self, sensor: &Sensor, mut jobs: mpsc::Receiver<Box<CaptureJob>>) {
@@ -84,7 +88,7 @@ impl Holds {
         let parse = |text: &String| {
             serde_json::from_str(text)
                 .inspect_err(|_| {
-                    tracing::warn!("cannot read the policies of the tap; holds wait for the worker")
+                    tracing::warn!("cannot read the policies of the tap; holds wait for the worker");
                 })
                 .ok()
         };

@@ -50,7 +50,7 @@ impl Captured {
                 interface: args.interface.clone(),
                 promiscuous: true,
             }),
-            history_bytes: args.history.as_ref().map(trawl_api::ByteSize::bytes),
+            history_bytes: args.history,
         };
         let attachment = client
             .attach(request.clone())

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use trawl_control::validation::MAX_HISTORY_BYTES;
 use trawl_serve::logs::LogArgs;
 
 /// Turns the alerts of a Suricata on this machine into captures that begin before them. Needs no cluster.
@@ -31,8 +32,8 @@ pub struct Args {
     #[arg(short, long, value_name = "DIR")]
     pub output: PathBuf,
     /// Memory for the packets before an alert, such as 512Mi [default: that of trawl-captured]
-    #[arg(long, value_name = "SIZE", value_parser = trawl_api::ByteSize::parse)]
-    pub history: Option<trawl_api::ByteSize>,
+    #[arg(long, value_name = "SIZE", value_parser = history_bytes)]
+    pub history: Option<u64>,
     /// Lets filters match packets inside VXLAN, GRE and Geneve, whose inner addresses alerts name
     #[arg(long)]
     pub filter_tunnels: bool,
@@ -41,4 +42,11 @@ pub struct Args {
     pub socket: Option<PathBuf>,
     #[command(flatten)]
     pub logs: LogArgs,
+}
+
+fn history_bytes(text: &str) -> Result<u64, &'static str> {
+    let bytes = trawl_api::ByteSize::parse(text).ok().map(|size| size.bytes());
+    bytes
+        .filter(|bytes| (1 << 20..=MAX_HISTORY_BYTES).contains(bytes))
+        .ok_or("must be 1Mi to 4Gi, such as 512Mi")
 }

@@ -14,7 +14,7 @@ use trawl_recorder::{Failure, Recording};
 
 const STATE: &str = ".state";
 const JOBS: &str = ".state/jobs";
-/// Endings of the files of a job.
+/// Extensions of the files of a job.
 const PART: &str = "pcapng.part";
 const CAPTURE: &str = "pcapng";
 const MANIFEST: &str = "pcapng.manifest.json";
@@ -61,8 +61,8 @@ impl Directory {
         self.path.join(STATE).join("cursor.json")
     }
 
-    fn file(&self, job: &CaptureJob, ending: &str) -> PathBuf {
-        self.path.join(format!("{}.{ending}", name(job)))
+    fn file(&self, job: &CaptureJob, extension: &str) -> PathBuf {
+        self.path.join(format!("{}.{extension}", name(job)))
     }
 
     fn job_file(&self, job: &CaptureJob) -> PathBuf {
@@ -74,7 +74,7 @@ impl Directory {
         let files = fs::read_dir(self.path.join(JOBS))?
             .flatten()
             .map(|entry| entry.path());
-        Ok(files.filter(|path| path.extension().is_some_and(|ending| ending == "json")).filter_map(|path| {
+        Ok(files.filter(|path| path.extension().is_some_and(|extension| extension == "json")).filter_map(|path| {
             let job = fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
             job.inspect_err(|error| tracing::warn!(file = %path.display(), %error, "cannot read a job; its capture will not expire")).ok()
         }))
@@ -157,8 +157,8 @@ impl Directory {
                     .ok()
             });
             if ended.is_some_and(|ended| ended <= now - job.spec.effective_retention()) {
-                for ending in [PART, CAPTURE, MANIFEST, INTERRUPTED] {
-                    ignore_missing(fs::remove_file(self.file(&job, ending)))?;
+                for extension in [PART, CAPTURE, MANIFEST, INTERRUPTED] {
+                    ignore_missing(fs::remove_file(self.file(&job, extension)))?;
                 }
                 fs::remove_file(self.job_file(&job))?;
                 tracing::info!(capture = name(&job), "deleted after its retention");
@@ -169,12 +169,18 @@ impl Directory {
 }
 
 fn summarize(job: &CaptureJob, Recording { manifest, problem }: &Recording) -> String {
+    if manifest.covers_nothing() {
+        return "failed, the window was over before the history began".into();
+    }
     let alert = job
         .spec
         .trigger
         .as_ref()
         .map_or(manifest.started_at, |trigger| trigger.event_time.0);
-    let before = alert.duration_since(manifest.covered_from).as_secs_f64();
+    let before = alert
+        .min(manifest.started_at)
+        .duration_since(manifest.covered_from)
+        .as_secs_f64();
     let side = if before < 0.0 { "after" } else { "before" };
     let short = if manifest.covered_from > manifest.requested_from {
         " (the history reached no further)"
@@ -182,13 +188,18 @@ fn summarize(job: &CaptureJob, Recording { manifest, problem }: &Recording) -> S
         ""
     };
     let lost = manifest
-        .loss_balance
-        .map_or_else(|| "unknown".into(), |balance| balance.lost().to_string());
+        .lost()
+        .map_or_else(|| "unknown".into(), |lost| lost.to_string());
+    let full = match manifest.full_at() {
+        Some(at) if at < alert => ", maxSize was reached before the alert",
+        Some(_) => " until maxSize",
+        None => "",
+    };
     let state = problem
         .as_ref()
         .map_or_else(|| "completed".into(), |problem| format!("partial ({problem})"));
     format!(
-        "{state}, from {:.1} s {side} the alert{short}, packets {}, lost {lost}",
+        "{state}, from {:.1} s {side} the alert{short}{full}, packets {}, lost {lost}",
         before.abs(),
         manifest.packet_count
     )

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use jiff::Timestamp;
-use trawl_events::event::Event;
+use trawl_events::event::{Event, REPLAY_BOUND};
 use trawl_events::{Format, Normalized, Normalizer, Origin, Rejection};
 use trawl_tail::{Cursor, Line, LogName, Logs, Tailer};
 
@@ -39,7 +39,7 @@ pub struct EveLog {
 }
 
 impl EveLog {
-    /// Continues where `cursor_file` says, or at the end.
+    /// Continues where `cursor_file` says. Without the file it begins at the end, and with a damaged one at the start.
     pub fn open(path: &Path, cursor_file: PathBuf, origin: Origin) -> anyhow::Result<Self> {
         let path = path
             .canonicalize()
@@ -50,7 +50,7 @@ impl EveLog {
             .context("not a file")?;
         let saved: Option<Vec<Cursor>> = fs::read(&cursor_file)
             .ok()
-            .and_then(|bytes| serde_json::from_slice(&bytes).ok());
+            .map(|bytes| serde_json::from_slice(&bytes).unwrap_or_default());
         let mut tailer = Tailer::new(directory, OneFile(name.into()), saved.clone().unwrap_or_default());
         if saved.is_none() {
             tailer.skip_to_end()?;
@@ -115,8 +115,10 @@ fn parse(normalizer: &mut Normalizer, line: Line<'_>) -> Result<Option<Event>, S
     };
     match normalizer.normalize(&mut Format::Eve, bytes, Timestamp::now()) {
         Ok(Normalized::Observation(mut observation)) => {
-            // The log is the spool: an alert has waited since it was written.
-            observation.observed_at = observation.observed_at.min(observation.event_time);
+            // The log is the spool: an old alert has waited since it was written, and starts no capture.
+            if observation.event_time < observation.observed_at - REPLAY_BOUND {
+                observation.observed_at = observation.event_time;
+            }
             Ok(Event::from_observation(observation))
         }
         Ok(_) | Err(Rejection::Unsupported) => Ok(None),

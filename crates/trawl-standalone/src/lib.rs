@@ -21,7 +21,7 @@ use trawl_config::pods::ObjectIdentity;
 use trawl_events::Origin;
 use trawl_events::event::Event;
 use trawl_lifecycle::capture::recording;
-use trawl_lifecycle::policy::{Engine, Outcome, ResolvedTap, file};
+use trawl_lifecycle::policy::{Engine, Failure, Outcome, ResolvedTap, file};
 use trawl_recorder::{Recorder, SigtermTime};
 use trawl_serve::signals::ShutdownSignals;
 
@@ -173,17 +173,20 @@ impl Captures {
 
     fn decide(&mut self, event: &Event) {
         let now = Timestamp::now();
-        for (policy, mut outcome) in self.engine.evaluate(event, now).unwrap_or_default() {
+        for (policy, mut outcome) in self.engine.evaluate_all(event, now).unwrap_or_default() {
             if let Outcome::Created(job) = &outcome {
                 match self.directory.create_job(CaptureJob::clone(job), now) {
                     Ok(job) => self.start(job),
                     Err(error) => {
                         self.engine.history.remove_job(directory::name(job));
-                        outcome = Outcome::Failed(format!("cannot write to the output directory: {error}"));
+                        outcome = Outcome::Failed(Failure::NotCreated(error.to_string()));
                     }
                 }
             }
             let (event, policy) = (format!("{:032x}", event.id), &policy.reference.name);
+            if let Outcome::Failed(failure) = &outcome {
+                tracing::warn!(event, policy, %failure, "an alert was not captured");
+            }
             tracing::info!(event, policy, outcome = outcome.name(), reason = %outcome, "decision");
         }
     }

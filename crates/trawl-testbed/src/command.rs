@@ -11,6 +11,9 @@ pub struct Finished {
     pub err: String,
 }
 
+/// kubectl in the namespace of the installation, for [`shell`].
+pub const KUBECTL: &str = "\"$TRAWL_KUBECTL\" -n trawl-system";
+
 /// A command that sees no kubeconfig of the caller.
 pub fn isolated(program: &str) -> Command {
     let mut command = Command::new(program);

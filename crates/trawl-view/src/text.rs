@@ -81,24 +81,36 @@ fn with_manifest(lines: &mut Vec<String>, view: &View, manifest: &Manifest) {
         lines,
         "Window",
         format!(
-            "requested from {} on, at most {} or {}",
+            "requested from {} on, until {} after the trigger or {}",
             manifest.requested_from,
             span(manifest.bounds.duration_ms.saturating_mul(1_000_000)),
             bytes(manifest.bounds.max_size_bytes)
         ),
     );
+    if manifest.covers_nothing() {
+        return field(
+            lines,
+            "",
+            "nothing is covered: the window was over before the history began",
+        );
+    }
     field(
         lines,
         "",
         format!("covered from {} ({late})", manifest.covered_from),
     );
-    let lasted = manifest.ended_at.as_nanosecond() - manifest.covered_from.as_nanosecond();
+    // A capture of the past ends later than its window.
+    let until = manifest
+        .full_at()
+        .unwrap_or(manifest.ended_at)
+        .min(manifest.requested_until());
+    let lasted = until.as_nanosecond() - manifest.covered_from.as_nanosecond();
     field(
         lines,
         "",
         format!(
             "until {}, {} in all; stopped by {}, {}",
-            manifest.ended_at,
+            until,
             span(u64::try_from(lasted).unwrap_or(0)),
             manifest.stop_reason,
             manifest.outcome

@@ -9,24 +9,25 @@ use std::time::{Duration, Instant};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::PostParams;
+use kube::runtime::events::EventType;
 use tokio::sync::{mpsc, oneshot};
 use trawl_api::names::WORKER_FIELD_MANAGER;
 use trawl_api::{CaptureJob, Reason, sanitize};
-use trawl_events::event::{Event, EventKind, REPLAY_BOUND};
+use trawl_events::event::{Event, EventKind};
 use trawl_events::gap::{Gap, GapCause};
 use trawl_hubble::Update;
 use trawl_kube::apply::is_conflict;
 use trawl_lifecycle::policy::orders::Order;
 use trawl_lifecycle::policy::sources::Source;
-use trawl_lifecycle::policy::{Outcome, Policy, Problem};
+use trawl_lifecycle::policy::{Failure, Outcome, Policy, Problem};
 
-use crate::leader::Term;
+use crate::leader::{Term, reason};
 use crate::record;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const CREATE_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long the refusal of a job stands for the further jobs of its policy: each attempt costs an audit record.
-const REFUSAL_TIME: Duration = Duration::from_secs(1);
+const REFUSAL_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Events of one sender.
 pub struct Batch {
@@ -66,7 +67,7 @@ pub async fn run(term: &Term, mut batches: mpsc::Receiver<Batch>, mut updates: m
 struct Decider<'a> {
     term: &'a Term,
     /// By the UID of the policy.
-    refusals: HashMap<String, (Instant, String)>,
+    refusals: HashMap<String, (Instant, Failure)>,
 }
 
 impl Decider<'_> {
@@ -82,7 +83,7 @@ impl Decider<'_> {
                     .iter_mut()
                     .for_each(|cursor| cursor.pass(&event));
             }
-            Update::Replayed(event) => drop(worker.state.lock().engine.select(&event)),
+            Update::Replayed(event) => worker.state.lock().engine.refill_thresholds(&event),
             Update::Gap(gap) => worker.report_gap(Source::Hubble, gap),
             Update::Connection(nodes) => worker.state.lock().sources.hubble = nodes,
             Update::Cursor(cursor) => worker.state.lock().cursor = Some(cursor),
@@ -90,7 +91,7 @@ impl Decider<'_> {
     }
 
     async fn process(&mut self, event: &Event) {
-        // The Lease is renewed by the same task.
+        // Yields, so that a long batch does not delay the renewal of the Lease in this task.
         tokio::task::consume_budget().await;
         let worker = &self.term.worker;
         let Some(selected) = worker.state.lock().engine.select(event) else {
@@ -100,6 +101,9 @@ impl Decider<'_> {
         for policy in selected {
             let outcome = self.decide(event, policy.clone()).await;
             worker.state.lock().dependency = None;
+            if let Some(Outcome::Created(job)) = &outcome {
+                self.publish_capture(&policy, job);
+            }
             outcomes.extend(outcome.map(|outcome| (policy, outcome)));
         }
         let now = Timestamp::now();
@@ -109,7 +113,10 @@ impl Decider<'_> {
             return worker.report_drill_outcome(id.as_str(), outcomes.first().map(|(_, outcome)| outcome));
         }
         worker.metrics.count_event(event, &outcomes, not_matched, now);
-        if event.observed_at < now - REPLAY_BOUND && !outcomes.is_empty() {
+        if outcomes
+            .iter()
+            .any(|(_, outcome)| *outcome == Outcome::Failed(Failure::TooOld))
+        {
             let source = match &event.kind {
                 EventKind::Alert { tap, .. } => Source::Sensors(tap.uid.as_str().into()),
                 EventKind::Drop(_) => Source::Hubble,
@@ -145,21 +152,12 @@ impl Decider<'_> {
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => "timed out".into(),
             };
-            let is_ledger = error.contains(Reason::AuditUnavailable.as_str());
-            let reason = if is_ledger {
-                Reason::AuditUnavailable
-            } else {
-                Reason::DependencyUnavailable
-            };
             tracing::warn!(
                 job = job.name_any(),
                 error = sanitize(&error),
                 "cannot create a CaptureJob; retrying"
             );
-            state.lock().dependency = Some(Problem::new(
-                reason,
-                format!("events are waiting: cannot create a CaptureJob: {error}"),
-            ));
+            state.lock().dependency = Some(dependency_problem(&error));
             tokio::time::sleep(RETRY_INTERVAL).await;
             let current = state
                 .lock()
@@ -172,59 +170,92 @@ impl Decider<'_> {
         }
     }
 
-    /// Fails when it is worth another attempt.
+    /// Orders the hold and creates the job. Returns an error only when it can be retried.
     async fn create(&mut self, policy: &Policy, job: &CaptureJob) -> kube::Result<Outcome> {
-        let (worker, api, name) = (&self.term.worker, self.term.api::<CaptureJob>(), job.name_any());
-        self.refusals.retain(|_, (at, _)| at.elapsed() < REFUSAL_TIME);
+        self.refusals.retain(|_, (at, _)| at.elapsed() < REFUSAL_BACKOFF);
         if let Some((_, refusal)) = self.refusals.get(&policy.reference.uid) {
             return Ok(Outcome::Failed(refusal.clone()));
         }
-        // Also for an alert: the sensor's own history of jobs begins with its start, and may have told it otherwise.
+        // For alerts too: after a restart the sensor's cooldowns can differ from the worker's.
         if let (Ok(tap), Some(node)) = (&policy.tap, &job.spec.target_node) {
-            worker
+            self.term
+                .worker
                 .orders
                 .add(&tap.uid, node, Order::Hold(Box::new(job.clone())));
         }
+        let api = self.term.api::<CaptureJob>();
         let params = PostParams {
             field_manager: Some(WORKER_FIELD_MANAGER.into()),
             dry_run: false,
         };
         let stored = match api.create(&params, job).await {
-            Err(error) if is_conflict(&error) => api.get(&name).await?,
-            Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422) => {
-                let refusal = sanitize(&format!("the CaptureJob was refused: {}", status.message));
+            Err(error) if is_conflict(&error) => api.get(&job.name_any()).await?,
+            Err(kube::Error::Api(status)) if is_final(&status) => {
+                let refusal = Failure::NotCreated(sanitize(&status.message));
                 self.refusals
                     .insert(policy.reference.uid.clone(), (Instant::now(), refusal.clone()));
                 return Ok(Outcome::Failed(refusal));
             }
             created => created?,
         };
-        let mut state = worker.state.lock();
-        state.engine.add_job(&stored, Timestamp::now());
-        let origin = |job: &CaptureJob| {
-            Some((
-                job.spec.policy_ref.clone()?.uid,
-                job.spec.trigger.clone()?.fingerprint,
-            ))
-        };
-        Ok(match origin(&stored) {
-            None => Outcome::Failed(format!("a manual CaptureJob has the name {name}")),
-            other if other != origin(job) => Outcome::Duplicate(name),
-            Some((uid, _)) => {
-                if let Some(object) = state
-                    .policies
-                    .iter()
-                    .find(|object| object.metadata.uid.as_ref() == Some(&uid))
-                {
-                    self.term.announce(
-                        object.clone(),
-                        false,
-                        "CaptureCreated",
-                        format!("created CaptureJob {name}"),
-                    );
-                }
-                Outcome::Created(Box::new(stored))
-            }
-        })
+        self.term
+            .worker
+            .state
+            .lock()
+            .engine
+            .add_job(&stored, Timestamp::now());
+        Ok(outcome_of_stored(job, stored))
     }
+
+    fn publish_capture(&self, policy: &Policy, job: &CaptureJob) {
+        let state = self.term.worker.state.lock();
+        if let Some(object) = state
+            .policies
+            .iter()
+            .find(|object| object.metadata.uid.as_ref() == Some(&policy.reference.uid))
+        {
+            self.term.publish_event(
+                object.clone(),
+                EventType::Normal,
+                reason::CAPTURE_CREATED,
+                format!("created CaptureJob {}", job.name_any()),
+            );
+        }
+    }
+}
+
+/// The job that has the name may be that of another event, of another policy, or of a person.
+fn outcome_of_stored(wanted: &CaptureJob, stored: CaptureJob) -> Outcome {
+    let origin = |job: &CaptureJob| {
+        Some((
+            job.spec.policy_ref.clone()?.uid,
+            job.spec.trigger.clone()?.fingerprint,
+        ))
+    };
+    match origin(&stored) {
+        None => Outcome::Failed(Failure::NotCreated(format!(
+            "a manual CaptureJob has the name {}",
+            stored.name_any()
+        ))),
+        other if other != origin(wanted) => Outcome::Duplicate(stored.name_any()),
+        Some(_) => Outcome::Created(Box::new(stored)),
+    }
+}
+
+/// Whether the job itself is refused. RBAC and quotas answer 403 too, also for a moment while an API server starts.
+fn is_final(status: &kube::core::Status) -> bool {
+    matches!(status.code, 400 | 422) || (status.code == 403 && status.message.contains(" denied "))
+}
+
+fn dependency_problem(error: &str) -> Problem {
+    let is_ledger = error.contains(Reason::AuditUnavailable.as_str());
+    let reason = if is_ledger {
+        Reason::AuditUnavailable
+    } else {
+        Reason::DependencyUnavailable
+    };
+    Problem::new(
+        reason,
+        format!("events are waiting: cannot create a CaptureJob: {error}"),
+    )
 }

@@ -9,11 +9,12 @@ use futures::stream::FuturesUnordered;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
+use kube::runtime::events::EventType;
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use trawl_api::names::{DRILL_ANNOTATION, DRILL_RESULT_ANNOTATION, WORKER_FIELD_MANAGER};
-use trawl_api::{CaptureJob, CapturePolicy, HubbleDropTrigger, PolicyPhase, clean};
+use trawl_api::{CaptureJob, CapturePolicy, ConditionType, HubbleDropTrigger, PolicyPhase, clean};
 use trawl_events::drop_reason;
 use trawl_events::event::Event;
 use trawl_events::observation::Flow;
@@ -24,7 +25,7 @@ use trawl_lifecycle::policy::{Outcome, status};
 use crate::Worker;
 use crate::authenticate::SensorIdentity;
 use crate::decisions::{Batch, submit};
-use crate::leader::Term;
+use crate::leader::{Term, reason};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -93,26 +94,31 @@ pub async fn run(term: &Term, batches: &mpsc::Sender<Batch>) {
 }
 
 async fn run_and_record(term: &Term, batches: &mpsc::Sender<Batch>, policy: &Arc<CapturePolicy>, id: String) {
-    let verdict = prove(term, batches, policy, &id)
+    let proof = prove(term, batches, policy, &id)
         .await
         .map_err(|problem| clean(&problem, 300));
     term.worker.state.lock().drills.remove(&id);
-    term.worker.metrics.count_drill(verdict.is_ok());
-    match &verdict {
-        Ok(proof) => term.announce(
+    term.worker.metrics.count_drill(proof.is_ok());
+    match &proof {
+        Ok(proof) => term.publish_event(
             policy.clone(),
-            false,
-            "DrillPassed",
+            EventType::Normal,
+            reason::DRILL_PASSED,
             format!("CaptureJob {} is verified", proof.capture),
         ),
-        Err(problem) => term.announce(policy.clone(), true, "DrillFailed", problem.clone()),
+        Err(problem) => term.publish_event(
+            policy.clone(),
+            EventType::Warning,
+            reason::DRILL_FAILED,
+            problem.clone(),
+        ),
     }
     let result = DrillResult {
         policy_uid: policy.uid().unwrap_or_default(),
         id,
         finished_at: Timestamp::now(),
-        problem: verdict.clone().err(),
-        last_proof: verdict.ok().or_else(|| drill::last_result(policy)?.last_proof),
+        problem: proof.clone().err(),
+        last_proof: proof.ok().or_else(|| drill::last_result(policy)?.last_proof),
     };
     annotate(term, policy, DRILL_RESULT_ANNOTATION, json!(result).to_string()).await;
 }
@@ -123,17 +129,15 @@ async fn prove(
     policy: &CapturePolicy,
     id: &str,
 ) -> Result<Proof, String> {
-    let (jobs, name, deadline) = (
-        term.api::<CaptureJob>(),
-        drill::job_name(id),
-        Instant::now() + drill::TIMEOUT,
-    );
+    let jobs = term.api::<CaptureJob>();
+    let name = drill::job_name(id);
+    let deadline = Instant::now() + drill::TIMEOUT;
     let (report, mut progress) = mpsc::channel(4);
     let (mut ordered, mut step) = (None, "the sensor did not answer");
     while Instant::now() < deadline {
         match jobs.get_opt(&name).await {
-            Ok(Some(job)) => match drill::verdict(&job) {
-                Some(verdict) => return verdict,
+            Ok(Some(job)) => match drill::result_of_job(&job) {
+                Some(proof) => return proof,
                 None => step = "its CaptureJob did not end",
             },
             // An earlier leader may have created the job.
@@ -175,11 +179,12 @@ fn order(
     let mut state = worker.state.lock();
     let facts = state.facts(policy, Timestamp::now());
     // The event enters behind Suricata and Relay, so it would prove nothing while they fail.
-    let mut status = status::derive(&facts);
+    let status = status::derive(&facts);
     if !matches!(status.phase, Some(PolicyPhase::Armed | PolicyPhase::RateLimited)) {
         return Err(status
             .conditions
-            .pop()
+            .into_iter()
+            .find(|condition| condition.type_ == ConditionType::Ready.as_str())
             .map(|ready| ready.message)
             .unwrap_or_default());
     }
@@ -226,7 +231,7 @@ fn dropped_flow(trigger: &HubbleDropTrigger, node: &str, (flow, time): &(Flow, T
     )
 }
 
-/// After a failure the drill is still due or pending.
+/// Sets an annotation. After a failure the next round retries.
 async fn annotate(term: &Term, policy: &CapturePolicy, annotation: &str, value: String) {
     let params = PatchParams {
         field_manager: Some(WORKER_FIELD_MANAGER.into()),

@@ -26,7 +26,7 @@ pub async fn follow(term: &Term, updates: mpsc::Sender<Update>) {
         match load_cursor(term).await {
             Ok(cursor) => break cursor,
             Err(error) => {
-                state.lock().sources.hubble = Err(format!("cannot read the ConfigMap {CONFIG_MAP}: {error}"))
+                state.lock().sources.hubble = Err(format!("cannot read the ConfigMap {CONFIG_MAP}: {error}"));
             }
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
@@ -61,7 +61,7 @@ async fn load_cursor(term: &Term) -> kube::Result<Cursor> {
     Ok(Cursor::new(Timestamp::now()))
 }
 
-/// A failure only makes the next leader replay more.
+/// Stores the cursor. After a failure the next leader replays more.
 pub async fn save_cursor(term: &Term, cursor: &Cursor) {
     let patch = Patch::Merge(json!({"data": {KEY: json!(cursor).to_string()}}));
     if let Err(error) = term

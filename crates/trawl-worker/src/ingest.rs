@@ -50,7 +50,7 @@ async fn receive_alerts(
     body: Body,
 ) -> Result<Json<Acknowledgement>, Refusal> {
     let receive = async {
-        let (sensor, batches) = ingest.admit(peer, &headers).await?;
+        let (sensor, batches) = ingest.authenticate(peer, &headers).await?;
         let _permit = ingest.permits.acquire().await;
         let body = read(body, MAX_BATCH_BYTES).await?;
         let (events, rejected) = tokio::task::block_in_place(|| batch::check(&body, &sensor))?;
@@ -70,7 +70,7 @@ async fn send_orders(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<Vec<NumberedOrder>>, Refusal> {
-    let (sensor, batches) = ingest.admit(peer, &headers).await?;
+    let (sensor, batches) = ingest.authenticate(peer, &headers).await?;
     let poll: Poll = serde_json::from_slice(&read(body, MAX_POLL_BYTES).await?).map_err(|_| Refusal::Poll)?;
     let (worker, tap_uid) = (&ingest.worker, sensor.tap.uid.as_str());
     let gap = worker
@@ -92,7 +92,7 @@ async fn send_orders(
 
 impl Ingest {
     /// Authenticates the sensor, if this replica leads.
-    async fn admit(
+    async fn authenticate(
         &self,
         peer: SocketAddr,
         headers: &HeaderMap,

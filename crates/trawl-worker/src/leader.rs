@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kube::runtime::events::EventType;
 use kube::{Api, Client, Resource};
 use tokio::sync::{mpsc, oneshot};
 use trawl_api::CapturePolicy;
@@ -16,6 +17,14 @@ use crate::{Worker, decisions, drills, hubble, status, watches};
 pub const LEASE: &str = "trawl-worker";
 /// Time for the last flush after a stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Reasons of Events, beside those of conditions.
+pub(crate) mod reason {
+    pub const ARMED: &str = "Armed";
+    pub const CAPTURE_CREATED: &str = "CaptureCreated";
+    pub const DRILL_PASSED: &str = "DrillPassed";
+    pub const DRILL_FAILED: &str = "DrillFailed";
+}
 
 /// One period in which this replica leads.
 pub(crate) struct Term {
@@ -32,14 +41,14 @@ impl Term {
     }
 
     /// Publishes an Event on a policy, without waiting for it.
-    pub fn announce(&self, policy: Arc<CapturePolicy>, is_warning: bool, reason: &str, note: String) {
+    pub fn publish_event(&self, policy: Arc<CapturePolicy>, type_: EventType, reason: &str, note: String) {
         let (events, reason) = (self.events.clone(), reason.to_owned());
         // Events with the same action are merged into a series that shows the first note only.
         let action = trawl_api::clean(&note, 128);
         tokio::spawn(async move {
             events
-                .publish(&*policy, is_warning, &reason, &action, &note)
-                .await
+                .publish(&*policy, type_ == EventType::Warning, &reason, &action, &note)
+                .await;
         });
     }
 
@@ -98,7 +107,7 @@ pub async fn run(worker: Arc<Worker>, client: Client, identity: String, stop: im
         let has_decided = worker.state.lock().batches.take().is_some();
         if !is_lost {
             if has_decided {
-                let _ = tokio::time::timeout(STOP_TIMEOUT, status::flush(&term, true)).await;
+                let _ = tokio::time::timeout(STOP_TIMEOUT, status::flush(&term, status::Changes::All)).await;
             }
             return leader.release().await;
         }

@@ -75,7 +75,7 @@ impl WorkerMetrics {
             unproved: add(
                 metrics,
                 "policies_unproved",
-                "Armed policies without a drill, or whose last one failed",
+                "Armed policies without a drill of their current spec, or whose last one failed",
             ),
             oldest_proof: add(
                 metrics,
@@ -189,18 +189,10 @@ impl WorkerMetrics {
             let armed = statuses
                 .iter()
                 .filter(|(policy, _)| policy.spec.armed && policy.spec.trigger.type_ == trigger);
-            let results: Vec<_> = armed.map(|(policy, _)| drill::last_result(policy)).collect();
-            let passed = results
-                .iter()
-                .flatten()
-                .filter(|result| result.problem.is_none())
-                .count();
-            self.unproved
-                .get_or_create(&label)
-                .set((results.len() - passed) as i64);
-            if let Some(oldest) = results
-                .into_iter()
-                .filter_map(|result| Some(result?.last_proof?.at))
+            let unproved = armed.clone().filter(|(policy, _)| !drill::is_proved(policy));
+            self.unproved.get_or_create(&label).set(unproved.count() as i64);
+            if let Some(oldest) = armed
+                .filter_map(|(policy, _)| Some(drill::last_result(policy)?.last_proof?.at))
                 .min()
             {
                 self.oldest_proof.get_or_create(&label).set(oldest.as_second());

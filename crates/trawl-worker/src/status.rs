@@ -8,16 +8,17 @@ use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::ResourceExt;
+use kube::runtime::events::EventType;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 use trawl_api::names::WORKER_FIELD_MANAGER;
 use trawl_api::{CapturePolicy, CapturePolicyStatus, ConditionType, Reason};
 use trawl_kube::apply::{apply, apply_status_at, is_conflict, is_not_found};
-use trawl_lifecycle::policy::status::{derive, is_urgent};
+use trawl_lifecycle::policy::status::{derive, is_urgent, new_reasons};
 use trawl_lifecycle::policy::witness;
 
 use crate::hubble::save_cursor;
-use crate::leader::Term;
+use crate::leader::{Term, reason};
 
 const FLUSH_INTERVAL: Duration = Duration::from_secs(15);
 /// Interval at which urgent changes are written, and a failed flush is repeated.
@@ -32,16 +33,24 @@ pub async fn wait_for_sources() {
 pub async fn run(term: &Term) {
     let mut due = Instant::now();
     loop {
-        let is_due = Instant::now() >= due;
-        if flush(term, is_due).await && is_due && renew_lease(term).await {
+        if Instant::now() < due {
+            flush(term, Changes::Urgent).await;
+        } else if flush(term, Changes::All).await && renew_lease(term).await {
             due = Instant::now() + FLUSH_INTERVAL;
         }
         sleep(CHECK_INTERVAL).await;
     }
 }
 
-/// Writes `all` changes, or the urgent ones. Returns whether every write succeeded.
-pub async fn flush(term: &Term, all: bool) -> bool {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Changes {
+    All,
+    Urgent,
+}
+
+/// Writes statuses that have changed. Returns whether every write succeeded.
+pub async fn flush(term: &Term, changes: Changes) -> bool {
+    let all = changes == Changes::All;
     let (mut statuses, cursor) = {
         let (mut state, now) = (term.worker.state.lock(), Timestamp::now());
         state.engine.update_counts();
@@ -91,31 +100,25 @@ async fn write(term: &Term, policy: Arc<CapturePolicy>, next: CapturePolicyStatu
         }
         return false;
     }
-    let stored = policy
-        .status
-        .as_ref()
-        .map_or(&[][..], |status| &status.conditions);
-    for new in next.conditions.iter().filter(|c| {
-        !stored
-            .iter()
-            .any(|old| (&old.type_, &old.reason) == (&c.type_, &c.reason))
-    }) {
+    let type_ = if policy.spec.armed {
+        EventType::Warning
+    } else {
+        EventType::Normal
+    };
+    for new in new_reasons(policy.conditions(), &next) {
         match (
             ConditionType::from_wire(&new.type_),
             Reason::from_wire(&new.reason),
         ) {
-            (Some(ConditionType::Ready), Some(Reason::Accepted)) => term.announce(
+            (Some(ConditionType::Ready), Some(Reason::Accepted)) => term.publish_event(
                 policy.clone(),
-                false,
-                "Armed",
+                EventType::Normal,
+                reason::ARMED,
                 "a matching event starts a capture".into(),
             ),
-            (Some(ConditionType::Ready), _) | (_, Some(Reason::SourceGap)) => term.announce(
-                policy.clone(),
-                policy.spec.armed,
-                &new.reason,
-                new.message.clone(),
-            ),
+            (Some(ConditionType::Ready), _) | (_, Some(Reason::SourceGap)) => {
+                term.publish_event(policy.clone(), type_, &new.reason, new.message.clone());
+            }
             _ => {}
         }
     }

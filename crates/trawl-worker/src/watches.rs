@@ -16,8 +16,8 @@ use trawl_lifecycle::policy::{Policy, ResolvedTap};
 use crate::leader::Term;
 use crate::state::State;
 
-/// Least time between two updates of the engine, so that a flush of all statuses causes a few.
-const PAUSE: Duration = Duration::from_millis(100);
+/// Least time between two updates of the engine, so that a burst of status writes causes few of them.
+const DEBOUNCE: Duration = Duration::from_millis(100);
 
 /// Never returns. Reports to `listed` once the engine has all objects.
 pub async fn run(term: &Term, listed: oneshot::Sender<()>) {
@@ -42,7 +42,7 @@ pub async fn run(term: &Term, listed: oneshot::Sender<()>) {
         loop {
             changed.notified().await;
             update();
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(DEBOUNCE).await;
         }
     };
     tokio::join!(watch, update, watch_jobs(term, &jobs_listed));
@@ -69,10 +69,8 @@ fn set_objects(state: &mut State, policies: Vec<Arc<CapturePolicy>>, taps: Vec<A
 
 /// Jobs are many, so only what the engine takes from them stays in memory.
 async fn watch_jobs(term: &Term, listed: &Notify) {
-    let (mut changes, mut unlisted) = (
-        events(term.api::<CaptureJob>(), Config::default()),
-        BTreeSet::new(),
-    );
+    let mut changes = events(term.api::<CaptureJob>(), Config::default());
+    let mut unlisted = BTreeSet::new();
     while let Some(change) = changes.next().await {
         let engine = &mut term.worker.state.lock().engine;
         match change {

@@ -103,7 +103,7 @@ async fn holds_are_bounded_in_number_bytes_and_time() {
     );
 
     let load = Load::start(&host, 20_000);
-    wait_for(&client, "full holds", |s| s.holds.unwrap().bytes >= 16 << 20).await;
+    wait_for(&client, "full holds", |s| s.holds.unwrap().bytes >= 11 << 20).await;
     let (beside, _) = start(&client, capture("t", "udp port 99", 2000), host.path("beside"))
         .await
         .unwrap()
@@ -111,7 +111,7 @@ async fn holds_are_bounded_in_number_bytes_and_time() {
         .await;
     assert_eq!(beside.balance.lost_history + beside.balance.lost_writer, 0);
     let status = status_of(&client, "t").await;
-    assert!(status.holds.unwrap().bytes < 17 << 20);
+    assert!(status.holds.unwrap().bytes <= 16 << 20);
     assert!(
         status.history.unwrap().packets > 8000,
         "no buffer is pinned: {status:?}"
@@ -133,5 +133,25 @@ async fn holds_are_bounded_in_number_bytes_and_time() {
     assert_eq!(
         (holds.bytes, holds.claimed, holds.expired, holds.refused),
         (0, 1, 15, 1)
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hold_on_a_bulk_flow_leaves_room_for_others() {
+    let host = TestHost::new();
+    let _daemon = host.daemon_with(&["--history", "16Mi"]);
+    let client = host.client();
+    let _attachment = attach(&client, mirror(NEAR)).await;
+    client.hold(hold(&from_now("", 60_000), 60_000)).await.unwrap();
+    let _load = Load::start(&host, 20_000);
+    wait_for(&client, "a full hold", |s| s.holds.unwrap().bytes >= 11 << 20).await;
+    sleep(Duration::from_millis(500)).await;
+    let small = from_now("udp port 99", 200);
+    client.hold(hold(&small, 60_000)).await.unwrap();
+    sleep(Duration::from_secs(2)).await;
+    let (ended, packets) = start(&client, small, host.path("f")).await.unwrap().ended().await;
+    assert!(
+        !packets.is_empty() && ended.balance.lost_history == 0,
+        "{ended:?}"
     );
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -57,7 +57,7 @@ impl Holds {
         if entries.iter().any(|entry| entry.spec.selects_same_packets(spec)) {
             return Ok(());
         }
-        if entries.len() >= MAX_HOLDS || self.bytes.load(Ordering::Relaxed) >= limits.total_bytes {
+        if entries.len() >= MAX_HOLDS {
             self.refused.fetch_add(1, Ordering::Relaxed);
             return Err(EngineError::TooManyHolds);
         }
@@ -69,6 +69,7 @@ impl Holds {
             deadline: Instant::now() + limits.lifetime,
             total_bytes: limits.total_bytes,
             chunks: Vec::new(),
+            bytes: 0,
         })?;
         entries.push(Entry {
             spec: spec.clone(),
@@ -112,15 +113,20 @@ pub(crate) struct HoldBuffer {
     deadline: Instant,
     total_bytes: u64,
     chunks: Vec<(Vec<u8>, PacketSummary)>,
+    bytes: u64,
 }
 
 impl HoldBuffer {
     /// Stores whole packet blocks. Returns false when the memory of holds is used up.
     pub fn push(&mut self, blocks: &[u8], packets: PacketSummary) -> bool {
+        // A quarter of the memory is divided in advance, so that a hold on a bulk flow cannot starve the others.
+        let reserved = self.total_bytes / 4;
+        let is_reserved = self.bytes + blocks.len() as u64 <= reserved / MAX_HOLDS as u64;
         let grow = |before: u64| {
             let after = before + blocks.len() as u64;
             let is_checked = before / MEMORY_CHECK_BYTES == after / MEMORY_CHECK_BYTES;
-            (before < self.total_bytes && (is_checked || has_free_memory())).then_some(after)
+            let has_room = is_reserved || after <= self.total_bytes - reserved;
+            (has_room && (is_checked || has_free_memory())).then_some(after)
         };
         let fits = self
             .holds
@@ -128,6 +134,7 @@ impl HoldBuffer {
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow)
             .is_ok();
         if fits {
+            self.bytes += blocks.len() as u64;
             self.chunks.push((blocks.to_vec(), packets));
         }
         fits
@@ -137,20 +144,19 @@ impl HoldBuffer {
         &self.chunks
     }
 
-    /// Where the claim arrives. Disconnects once the hold has expired; a claim that came first is still delivered.
-    pub fn claims(&self) -> &Receiver<Destination> {
+    /// Waits for the claim, and expires the hold when its time is over. The error is `Disconnected` then.
+    pub fn wait_for_claim(&self, timeout: Duration) -> Result<Destination, RecvTimeoutError> {
         if Instant::now() >= self.deadline && self.holds.remove(|entry| entry.running.id == self.id).is_some()
         {
             self.holds.expired.fetch_add(1, Ordering::Relaxed);
         }
-        &self.claims
+        self.claims.recv_timeout(timeout)
     }
 }
 
 impl Drop for HoldBuffer {
     fn drop(&mut self) {
-        let bytes = self.chunks.iter().map(|(blocks, _)| blocks.len() as u64).sum();
-        self.holds.bytes.fetch_sub(bytes, Ordering::Relaxed);
+        self.holds.bytes.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 

@@ -56,7 +56,7 @@ impl Output {
     pub fn open(&mut self, timeout: Duration) {
         match self {
             Self::File(destination) => destination.write_header(),
-            Self::Hold(hold) => match hold.claims().recv_timeout(timeout) {
+            Self::Hold(hold) => match hold.wait_for_claim(timeout) {
                 Ok(mut destination) => {
                     destination.write_header();
                     for (blocks, packets) in hold.chunks() {

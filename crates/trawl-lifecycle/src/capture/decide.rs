@@ -144,22 +144,14 @@ fn invalid_spec(f: &CaptureFacts<'_>) -> Option<Decision> {
 fn verified(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Decision {
     let mut status = StatusBuilder::with_target(f);
     status.set_artifact(artifact);
-    let unseen = f
-        .spec
-        .trigger
-        .as_ref()
-        .and_then(super::trigger::why_not_on_interface);
-    if let (Some(why), 0, Outcome::Succeeded) = (unseen, artifact.packet_count, artifact.outcome) {
+    if let Some((reason, why)) = why_empty(f, artifact) {
         status.set_condition(
             ConditionType::Downloadable,
             ConditionStatus::False,
             Reason::NotDownloadable,
             "the stored artifact holds no packet",
         );
-        status.fail(
-            FailureReason::FlowNotOnInterface,
-            &format!("no packet was captured: {why}"),
-        );
+        status.fail(reason, &format!("no packet was captured: {why}"));
     } else if artifact.outcome == Outcome::Succeeded {
         status.complete();
     } else {
@@ -180,6 +172,25 @@ fn verified(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Decision {
     }
     status.set_retention_deadline();
     Decision::end(status.build())
+}
+
+/// Why the empty capture of an event could not have held its packets.
+fn why_empty(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Option<(FailureReason, &'static str)> {
+    let trigger = f
+        .spec
+        .trigger
+        .as_ref()
+        .filter(|_| artifact.packet_count == 0 && artifact.outcome == Outcome::Succeeded)?;
+    if artifact.late_start >= trigger.event_time.0.checked_add(f.spec.duration.get()).ok() {
+        return Some((
+            FailureReason::CaptureFailed,
+            "the window was over before the history began",
+        ));
+    }
+    Some((
+        FailureReason::FlowNotOnInterface,
+        super::trigger::why_not_on_interface(trigger)?,
+    ))
 }
 
 /// Nothing is known of an artifact that would end the capture: its Job decides.

@@ -126,6 +126,8 @@ pub struct VerifiedArtifact {
     pub late_start: Option<Timestamp>,
     /// From the manifest: packets that were lost at any stage.
     pub lost: u64,
+    /// From the manifest: when the file reached its size.
+    pub full_at: Option<Timestamp>,
 }
 
 /// What remains of a CaptureJob that is being deleted.

@@ -60,6 +60,7 @@ pub(crate) fn verified(outcome: Outcome) -> VerifiedArtifact {
         outcome,
         late_start: None,
         lost: 0,
+        full_at: None,
     }
 }
 

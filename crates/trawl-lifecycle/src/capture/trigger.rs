@@ -42,13 +42,22 @@ pub fn shortfalls(trigger: &TriggerSnapshot, artifact: &VerifiedArtifact) -> imp
                 ),
             },
         );
+    let full = artifact
+        .full_at
+        .map(|at| match at.duration_since(trigger.event_time.0).as_secs_f64() {
+            after @ 0.0.. => format!("maxSize was reached {after:.1} s after the event"),
+            before => format!(
+                "maxSize was reached {:.1} s before the event; raise it, or shorten preTrigger",
+                -before
+            ),
+        });
     let lost = (artifact.lost > 0).then(|| {
         format!(
             "{} packets of the interface were lost; see the manifest",
             artifact.lost
         )
     });
-    [late, lost, why_not_on_interface(trigger).map(str::to_owned)]
+    [late, full, lost, why_not_on_interface(trigger).map(str::to_owned)]
         .into_iter()
         .flatten()
 }
@@ -116,7 +125,11 @@ fn drop(drop: &HubbleSnapshot) -> String {
 
 #[cfg(test)]
 mod tests {
+    use trawl_api::{JobPhase, Outcome};
+
     use super::*;
+    use crate::capture::ArtifactFact;
+    use crate::capture::fixture::{Fixture, verified};
 
     fn trigger(rest: serde_json::Value) -> TriggerSnapshot {
         let mut all = serde_json::json!({
@@ -150,8 +163,13 @@ mod tests {
     #[test]
     fn late_start_and_losses_are_named() {
         let event = trigger(serde_json::json!({}));
-        let whole = crate::capture::fixture::verified(trawl_api::Outcome::Succeeded);
+        let whole = verified(Outcome::Succeeded);
         assert_eq!(shortfalls(&event, &whole).count(), 0);
+        let full = VerifiedArtifact {
+            full_at: "2026-01-02T03:04:03Z".parse().ok(),
+            ..whole.clone()
+        };
+        assert!(shortfalls(&event, &full).any(|text| text.contains("2.0 s before the event")));
         for (start, words) in [
             ("04", "only 1.0 s before the event"),
             ("08", "the first 3.0 s after it are missing"),
@@ -170,6 +188,20 @@ mod tests {
                 found[0].ends_with(words) && found[1].starts_with("7 packets"),
                 "{found:?}"
             );
+        }
+    }
+
+    #[test]
+    fn window_before_the_history_is_no_empty_success() {
+        let mut fixture = Fixture::policy();
+        let end = fixture.spec.trigger.as_ref().unwrap().event_time.0 + fixture.spec.duration.get();
+        for (late_start, phase) in [(None, JobPhase::Completed), (Some(end), JobPhase::Failed)] {
+            fixture.artifact = ArtifactFact::Verified(VerifiedArtifact {
+                packet_count: 0,
+                late_start,
+                ..verified(Outcome::Succeeded)
+            });
+            assert_eq!(fixture.decide().status.unwrap().phase, Some(phase));
         }
     }
 

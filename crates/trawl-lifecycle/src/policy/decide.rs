@@ -4,17 +4,17 @@ use k8s_openapi::jiff::Timestamp;
 use trawl_events::event::{Event, EventKind, REPLAY_BOUND};
 
 use super::history::FlowKey;
-use super::{History, Mismatch, Outcome, Policy, job};
+use super::{DecisionHistory, Failure, Mismatch, Outcome, Policy, job};
 
 /// What becomes of `event`. `None` when it is of another type or tap, or the policy is being deleted. `history` already
 /// counts the event towards the threshold.
-pub fn decide(event: &Event, policy: &Policy, history: &History, now: Timestamp) -> Option<Outcome> {
+pub fn decide(event: &Event, policy: &Policy, history: &DecisionHistory, now: Timestamp) -> Option<Outcome> {
     policy
         .applies_to(event)
         .then(|| outcome(event, policy, history, now))
 }
 
-fn outcome(event: &Event, policy: &Policy, history: &History, now: Timestamp) -> Outcome {
+fn outcome(event: &Event, policy: &Policy, history: &DecisionHistory, now: Timestamp) -> Outcome {
     // A drill is subject to no threshold, cooldown or hourly limit.
     let is_real = event.drill.is_none();
     let limits = &policy.spec.rate_limit;
@@ -33,28 +33,28 @@ fn outcome(event: &Event, policy: &Policy, history: &History, now: Timestamp) ->
     }
     let tap = match &policy.tap {
         Ok(tap) => tap,
-        Err(problem) => return Outcome::Failed(problem.message.clone()),
+        Err(problem) => return Outcome::Failed(Failure::TapUnavailable(problem.message.clone())),
     };
     if matches!(&event.kind, EventKind::Alert { tap: origin, .. } if origin.uid.as_str() != tap.uid) {
-        return Outcome::Failed("the alert is of an earlier NetworkTap of the same name".into());
+        return Outcome::Failed(Failure::TapRecreated);
     }
     let Some(flow) = &event.flow else {
-        return Outcome::Failed("the event has no usable IP addresses".into());
+        return Outcome::Failed(Failure::NoAddresses);
     };
     if is_real
         && let Some(job) =
-            history.capture_near(&tap.uid, FlowKey::of(flow), event.time, limits.cooldown.get())
+            history.job_within_cooldown(&tap.uid, FlowKey::of(flow), event.time, limits.cooldown.get())
     {
         return Outcome::Duplicate(job.into());
     }
     if event.observed_at < now - REPLAY_BOUND {
-        return Outcome::Failed("the event has waited for more than an hour".into());
+        return Outcome::Failed(Failure::TooOld);
     }
     if is_real && history.limited_until(policy, now).is_some() {
         return Outcome::RateLimited;
     }
     match job::build(event, flow, policy, tap) {
         Ok(job) => Outcome::Created(Box::new(job)),
-        Err(problem) => Outcome::Failed(problem),
+        Err(failure) => Outcome::Failed(failure),
     }
 }

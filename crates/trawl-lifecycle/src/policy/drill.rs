@@ -40,6 +40,18 @@ pub struct Proof {
     pub generation: i64,
     pub capture: String,
     pub packets: i64,
+    #[serde(rename = "tapUID")]
+    pub tap_uid: Option<String>,
+}
+
+impl Proof {
+    fn is_current(&self, policy: &CapturePolicy) -> bool {
+        let tap_uid = policy
+            .status
+            .as_ref()
+            .and_then(|status| status.resolved_tap_uid.as_ref());
+        Some(self.generation) == policy.metadata.generation && self.tap_uid.as_ref() == tap_uid
+    }
 }
 
 fn annotation<'a>(policy: &'a CapturePolicy, name: &str) -> Option<&'a String> {
@@ -49,6 +61,14 @@ fn annotation<'a>(policy: &'a CapturePolicy, name: &str) -> Option<&'a String> {
 pub fn last_result(policy: &CapturePolicy) -> Option<DrillResult> {
     let result: DrillResult = serde_json::from_str(annotation(policy, DRILL_RESULT_ANNOTATION)?).ok()?;
     (Some(&result.policy_uid) == policy.metadata.uid.as_ref()).then_some(result)
+}
+
+/// Whether the last drill passed with the current spec and tap.
+pub fn is_proved(policy: &CapturePolicy) -> bool {
+    let passed = last_result(policy).filter(|result| result.problem.is_none());
+    passed
+        .and_then(|result| result.last_proof)
+        .is_some_and(|proof| proof.is_current(policy))
 }
 
 /// The id of the drill that has no result yet.
@@ -89,6 +109,8 @@ pub(super) fn job(id: &str, real: CaptureJobSpec) -> CaptureJob {
     let spec = CaptureJobSpec {
         duration: duration("1s"),
         pre_trigger: Some(duration("0s")),
+        // Headers prove the path, and the flow has done nothing to have its content stored.
+        snaplen: 128,
         max_size: ByteSize::from_bytes(MIN_SIZE),
         retention: Some(duration("1h")),
         deduplication_key: Some(format!("sha256:{}", sha256(id))),
@@ -98,7 +120,7 @@ pub(super) fn job(id: &str, real: CaptureJobSpec) -> CaptureJob {
 }
 
 /// What the job of a drill proves; `None` while it runs.
-pub fn verdict(job: &CaptureJob) -> Option<Result<Proof, String>> {
+pub fn result_of_job(job: &CaptureJob) -> Option<Result<Proof, String>> {
     let (status, capture) = (job.status.as_ref()?, job.metadata.name.clone()?);
     let Some(policy) = &job.spec.policy_ref else {
         return Some(Err(format!("a manual CaptureJob has the name {capture}")));
@@ -114,6 +136,7 @@ pub fn verdict(job: &CaptureJob) -> Option<Result<Proof, String>> {
             generation: policy.generation,
             capture,
             packets,
+            tap_uid: status.resolved_tap_uid.clone(),
         }),
         _ => Err(format!(
             "CaptureJob {capture} holds no packet; check the length of the tap's history"
@@ -125,11 +148,11 @@ pub fn verdict(job: &CaptureJob) -> Option<Result<Proof, String>> {
 pub fn describe(policy: &CapturePolicy) -> String {
     let result = last_result(policy);
     let proved = match result.as_ref().and_then(|result| result.last_proof.as_ref()) {
-        Some(proof) if Some(proof.generation) == policy.metadata.generation => {
+        Some(proof) if proof.is_current(policy) => {
             format!("last proved by a drill at {:.0}", proof.at)
         }
         Some(proof) => format!(
-            "last proved by a drill at {:.0}, before the spec was changed",
+            "last proved by a drill at {:.0}, before its spec or its tap was changed",
             proof.at
         ),
         None => "never proved by a drill".into(),

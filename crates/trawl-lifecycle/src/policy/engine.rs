@@ -10,7 +10,7 @@ use trawl_events::event::Event;
 
 use super::index::Index;
 use super::known_events::KnownEvents;
-use super::{History, Outcome, Policy, decide};
+use super::{DecisionHistory, Failure, Outcome, Policy, decide};
 
 /// What one policy has decided since it was created.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -20,7 +20,9 @@ pub struct Counts {
     pub last_trigger: Option<Timestamp>,
     pub last_capture: Option<String>,
     /// When a decision failed last, and why.
-    pub last_failure: Option<(Timestamp, String)>,
+    pub last_failure: Option<(Timestamp, Failure)>,
+    /// Events since [`Engine::update_counts`] with another outcome than NotMatched.
+    matching: i64,
 }
 
 impl Counts {
@@ -39,8 +41,8 @@ pub struct Engine {
     /// In the order of their names.
     policies: Vec<Arc<Policy>>,
     index: Index,
-    pub history: History,
-    /// By UID. `not_matched` is short of the events that [`Self::update_counts`] adds.
+    pub history: DecisionHistory,
+    /// By UID. `not_matched` excludes the events that [`Self::update_counts`] adds.
     counts: HashMap<String, Counts>,
     known: KnownEvents,
 }
@@ -48,7 +50,14 @@ pub struct Engine {
 impl Engine {
     pub fn set_policies(&mut self, policies: impl IntoIterator<Item = Policy>) {
         self.update_counts();
-        let old = std::mem::replace(&mut self.policies, policies.into_iter().map(Arc::new).collect());
+        let old = std::mem::replace(
+            &mut self.policies,
+            policies
+                .into_iter()
+                .filter(|policy| !policy.is_deleting)
+                .map(Arc::new)
+                .collect(),
+        );
         self.policies
             .sort_by(|a, b| a.reference.name.cmp(&b.reference.name));
         self.index = Index::default();
@@ -103,7 +112,7 @@ impl Engine {
             counts.add_capture(
                 number.into(),
                 job.metadata.name.as_ref(),
-                Some(trigger.event_time.0),
+                Some(trigger.event_time.0.min(trigger.observed_at.0)),
             );
         }
     }
@@ -135,6 +144,11 @@ impl Engine {
         Some(selected)
     }
 
+    /// Counts an event that was decided before a restart towards the thresholds.
+    pub fn refill_thresholds(&mut self, event: &Event) {
+        self.select(event);
+    }
+
     /// [`decide`], with the number of a new job.
     pub fn decide(&self, event: &Event, policy: &Policy, now: Timestamp) -> Option<Outcome> {
         let mut outcome = decide(event, policy, &self.history, now)?;
@@ -164,12 +178,12 @@ impl Engine {
                 Outcome::Disarmed | Outcome::Created(_) => {}
                 Outcome::Duplicate(_) => counts.decisions.duplicate += 1,
                 Outcome::RateLimited => counts.decisions.rate_limited += 1,
-                Outcome::Failed(problem) => {
+                Outcome::Failed(failure) => {
                     counts.decisions.failed += 1;
-                    counts.last_failure = Some((now, problem.clone()));
+                    counts.last_failure = Some((now, failure.clone()));
                 }
             }
-            counts.decisions.not_matched -= 1;
+            counts.matching += 1;
             counts.last_trigger = counts.last_trigger.max(Some(event.time.min(now)));
         }
         source.policies.saturating_sub(outcomes.len())
@@ -189,12 +203,25 @@ impl Engine {
         Some(outcomes)
     }
 
+    /// As [`Self::evaluate`], with the reasons of the policies that do not match. Takes a time in proportion to them.
+    pub fn evaluate_all(&mut self, event: &Event, now: Timestamp) -> Option<Vec<(Arc<Policy>, Outcome)>> {
+        let mut selected = self.evaluate(event, now)?.into_iter().peekable();
+        let outcomes = self.policies.iter().filter_map(|policy| {
+            selected
+                .next_if(|(other, _)| Arc::ptr_eq(other, policy))
+                .or_else(|| Some((policy.clone(), self.decide(event, policy, now)?)))
+        });
+        Some(outcomes.collect())
+    }
+
     /// Adds the events of each source to `not_matched` of its policies. To do that for each event would take a time in
     /// proportion to the policies.
     pub fn update_counts(&mut self) {
         for policy in &self.policies {
-            if let Some(Counts { decisions, .. }) = self.counts.get_mut(&policy.reference.uid) {
-                decisions.not_matched = (decisions.not_matched + self.index.of_policy(policy).events).max(0);
+            if let Some(counts) = self.counts.get_mut(&policy.reference.uid) {
+                // Negative only when the policy changed its source while a job was being created.
+                counts.decisions.not_matched +=
+                    (self.index.of_policy(policy).events - std::mem::take(&mut counts.matching)).max(0);
             }
         }
         self.index.reset_events();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use trawl_api::names::TAP_UID_LABEL;
-use trawl_api::{CaptureJob, FlowSnapshot, JobPhase};
+use trawl_api::{CaptureJob, FailureReason, FlowSnapshot, JobPhase};
 use trawl_events::event::Event;
 use trawl_events::observation::{Endpoint, Flow};
 use trawl_policy::{Address, Protocol};
@@ -62,6 +62,7 @@ struct JobRecord {
     event_time: Timestamp,
     requested_at: Timestamp,
     is_active: bool,
+    failure: Option<FailureReason>,
 }
 
 impl JobRecord {
@@ -82,6 +83,7 @@ impl JobRecord {
             requested_at: requested_at
                 .or(job.metadata.creation_timestamp.as_ref())
                 .map_or(now, |time| time.0),
+            failure: status.and_then(|status| Some(status.failure.as_ref()?.reason)),
             is_active: !matches!(
                 phase,
                 Some(JobPhase::Completed | JobPhase::Failed | JobPhase::Expired)
@@ -94,7 +96,7 @@ impl JobRecord {
 type Timeline = BTreeSet<(Timestamp, String)>;
 
 #[derive(Debug, Default)]
-pub struct History {
+pub struct DecisionHistory {
     jobs: HashMap<String, JobRecord>,
     /// By the time of the event.
     by_flow: HashMap<FlowKey, Timeline>,
@@ -104,7 +106,7 @@ pub struct History {
     pub(super) thresholds: HashMap<String, DropCounts>,
 }
 
-impl History {
+impl DecisionHistory {
     /// Adds or updates a job. Manual jobs and drills are ignored.
     pub(super) fn add_job(&mut self, job: &CaptureJob, now: Timestamp) {
         let name = job.metadata.name.clone().unwrap_or_default();
@@ -159,7 +161,7 @@ impl History {
 
     /// A job for this flow whose event is less than `cooldown` away. By the times of events and in both directions, so
     /// that the answer is the same whenever and in whichever order they are replayed.
-    pub(super) fn capture_near(
+    pub(super) fn job_within_cooldown(
         &self,
         tap_uid: &str,
         flow: FlowKey,
@@ -185,6 +187,10 @@ impl History {
             .iter()
             .nth_back(limit - 1)?;
         requested_at.checked_add(HOUR).ok().filter(|until| *until > now)
+    }
+
+    pub(super) fn failure_of(&self, job: &str) -> Option<FailureReason> {
+        self.jobs.get(job)?.failure
     }
 
     pub(super) fn has_jobs(&self, policy_uid: &str) -> bool {

@@ -46,14 +46,14 @@ impl Index {
             &policy.spec.trigger.hubble_drop,
         ) {
             (Some(alerts), _) if !alerts.rule_ids.is_empty() => {
-                add(&mut source.by_rule, &alerts.rule_ids, position)
+                add(&mut source.by_rule, &alerts.rule_ids, position);
             }
             (Some(alerts), _) if !alerts.categories.is_empty() => {
-                add(&mut source.by_category, &alerts.categories, position)
+                add(&mut source.by_category, &alerts.categories, position);
             }
             (Some(alerts), _) => add(&mut source.by_severity, &alerts.severities, position),
             (_, Some(drops)) if !drops.source_namespaces.is_empty() => {
-                add(&mut source.by_namespace, &drops.source_namespaces, position)
+                add(&mut source.by_namespace, &drops.source_namespaces, position);
             }
             (_, Some(drops)) => add(&mut source.by_reason, &drops.reasons, position),
             (None, None) => {}

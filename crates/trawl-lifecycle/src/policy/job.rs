@@ -15,7 +15,7 @@ use trawl_events::observation::Flow;
 use trawl_events::text::Text;
 
 use super::history::FlowKey;
-use super::{Policy, ResolvedTap, drill};
+use super::{Failure, Policy, ResolvedTap, drill};
 
 pub(super) fn sha256(text: &str) -> String {
     hex(&Sha256::digest(text))
@@ -27,22 +27,13 @@ pub(super) fn build(
     flow: &Flow,
     policy: &Policy,
     tap: &ResolvedTap,
-) -> Result<CaptureJob, String> {
-    let (source, alert, dropped) = match &event.kind {
-        EventKind::Alert { signature, .. } => (TriggerSource::SuricataAlert, Some(signature), None),
-        EventKind::Drop(packet) => (TriggerSource::HubbleDrop, None, Some(packet)),
+) -> Result<CaptureJob, Failure> {
+    let alert = match &event.kind {
+        EventKind::Alert { signature, .. } => Some(signature),
+        EventKind::Drop(_) => None,
     };
     let (filter, _) = policy.render(flow, alert)?;
-
-    // Two events of one bucket are within the cooldown of each other, so that equal names never hide a capture.
-    let cooldown_ns = policy.spec.rate_limit.cooldown.get().as_nanos() as i128;
-    let bucket_ns = event.time.as_nanosecond() / cooldown_ns * cooldown_ns;
-    let key = sha256(&format!(
-        "{} {} {cooldown_ns} {bucket_ns}",
-        tap.uid,
-        FlowKey::of(flow)
-    ));
-
+    let (name, key) = name_and_key(event, flow, policy, tap);
     let bounds = &policy.spec.capture;
     let mut spec = CaptureJobSpec {
         request_type: RequestType::Policy,
@@ -59,28 +50,17 @@ pub(super) fn build(
         pre_trigger: Some(bounds.effective_pre_trigger()),
         retention: policy.spec.retention.clone(),
         policy_ref: Some(policy.reference.clone()),
-        trigger: Some(TriggerSnapshot {
-            source,
-            fingerprint: format!("sha256:{}", sha256(&format!("{:032x}", event.id))),
-            event_time: Time(event.time),
-            observed_at: Time(event.observed_at),
-            flow: Some(flow_snapshot(flow)),
-            suricata: alert.map(alert_snapshot),
-            hubble: dropped.map(drop_snapshot),
-        }),
-        deduplication_key: Some(format!("sha256:{key}")),
+        trigger: Some(trigger_snapshot(event, flow)),
+        deduplication_key: Some(key),
     };
     let mut problems = spec.validate();
     problems.retain(|problem| omit(&mut spec, &problem.field).is_none());
     if !problems.is_empty() {
-        return Err(summary(&problems));
+        return Err(Failure::NotCreated(summary(&problems)));
     }
     let mut job = match &event.drill {
         Some(id) => drill::job(id.as_str(), spec),
-        None => CaptureJob::new(
-            &format!("auto-{}-{}", &key[..16], bucket_ns / 1_000_000_000),
-            spec,
-        ),
+        None => CaptureJob::new(&name, spec),
     };
     job.metadata.labels = Some(
         [
@@ -90,6 +70,38 @@ pub(super) fn build(
         .into(),
     );
     Ok(job)
+}
+
+/// The name of the job, and its deduplication key. Two events of one bucket are within the cooldown of each other, so
+/// equal names never hide a capture.
+fn name_and_key(event: &Event, flow: &Flow, policy: &Policy, tap: &ResolvedTap) -> (String, String) {
+    let cooldown_ns = policy.spec.rate_limit.cooldown.get().as_nanos() as i128;
+    let bucket_ns = event.time.as_nanosecond() / cooldown_ns * cooldown_ns;
+    let hash = sha256(&format!(
+        "{} {} {cooldown_ns} {bucket_ns}",
+        tap.uid,
+        FlowKey::of(flow)
+    ));
+    (
+        format!("auto-{}-{}", &hash[..16], bucket_ns / 1_000_000_000),
+        format!("sha256:{hash}"),
+    )
+}
+
+fn trigger_snapshot(event: &Event, flow: &Flow) -> TriggerSnapshot {
+    let (source, alert, dropped) = match &event.kind {
+        EventKind::Alert { signature, .. } => (TriggerSource::SuricataAlert, Some(signature), None),
+        EventKind::Drop(packet) => (TriggerSource::HubbleDrop, None, Some(packet)),
+    };
+    TriggerSnapshot {
+        source,
+        fingerprint: format!("sha256:{}", sha256(&format!("{:032x}", event.id))),
+        event_time: Time(event.time),
+        observed_at: Time(event.observed_at),
+        flow: Some(flow_snapshot(flow)),
+        suricata: alert.map(alert_snapshot),
+        hubble: dropped.map(drop_snapshot),
+    }
 }
 
 /// Takes out an invalid field that only describes the event: it must not cost the capture.

@@ -13,8 +13,26 @@ pub enum Outcome {
     /// The name of the job that has the flow.
     Duplicate(String),
     RateLimited,
-    /// Why there is no capture. Repeats neither filter nor event.
-    Failed(String),
+    Failed(Failure),
+}
+
+/// Why a matching event is not captured. Repeats neither filter nor event.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Failure {
+    #[error("{0}")]
+    TapUnavailable(String),
+    #[error("the NetworkTap was re-created after the alert")]
+    TapRecreated,
+    #[error("the event has no usable IP addresses")]
+    NoAddresses,
+    #[error("the event has waited for more than an hour")]
+    TooOld,
+    #[error("filterTemplate: {0}")]
+    Render(#[from] trawl_policy::RenderError),
+    #[error("filterTemplate with the values of the event: {0}")]
+    Filter(#[from] trawl_filter::FilterError),
+    #[error("cannot create the job: {0}")]
+    NotCreated(String),
 }
 
 /// Why a trigger does not select an event.
@@ -66,7 +84,7 @@ impl fmt::Display for Outcome {
             Self::Created(job) => f.write_str(job.metadata.name.as_deref().unwrap_or_default()),
             Self::Duplicate(job) => write!(f, "within the cooldown of {job}"),
             Self::RateLimited => f.write_str("maxCapturesPerHour is reached"),
-            Self::Failed(problem) => f.write_str(problem),
+            Self::Failed(failure) => failure.fmt(f),
         }
     }
 }

@@ -16,7 +16,7 @@ use trawl_events::observation::Flow;
 use trawl_filter::Filter;
 use trawl_policy::{Template, Values};
 
-use super::{Mismatch, drill};
+use super::{Failure, Mismatch, drill};
 
 /// Why a policy cannot start captures, for a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,7 +100,7 @@ pub struct Policy {
     /// The name of the tap in its alerts. Outside a cluster that is not `tapRef`.
     pub(super) source_tap: String,
     pub(super) template: Template,
-    is_deleting: bool,
+    pub(super) is_deleting: bool,
     /// Id of the drill that waits for its event.
     drill: Option<String>,
 }
@@ -213,7 +213,7 @@ impl Policy {
     ///
     /// # Errors
     /// The event lacks a value, or its values contradict the template.
-    pub fn render(&self, flow: &Flow, alert: Option<&Signature>) -> Result<(String, Filter), String> {
+    pub fn render(&self, flow: &Flow, alert: Option<&Signature>) -> Result<(String, Filter), Failure> {
         let values = Values {
             source_ip: Some(flow.source.ip),
             source_port: flow.source.port,
@@ -223,12 +223,8 @@ impl Policy {
             rule_id: alert.map(|alert| alert.rule_id),
             severity: alert.map(|alert| alert.severity),
         };
-        let text = self
-            .template
-            .render(&values)
-            .map_err(|error| format!("filterTemplate: {error}"))?;
-        let filter = trawl_filter::compile(&text)
-            .map_err(|error| format!("filterTemplate with the values of the event: {error}"))?;
+        let text = self.template.render(&values)?;
+        let filter = trawl_filter::compile(&text)?;
         Ok((text, filter))
     }
 }

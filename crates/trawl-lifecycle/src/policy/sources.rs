@@ -28,14 +28,21 @@ struct LastPoll {
     lost_alerts: u64,
 }
 
+/// The number of gaps, with time and message of the last.
+#[derive(Debug, Default)]
+struct RecentGaps {
+    count: u64,
+    at: Timestamp,
+    message: String,
+}
+
 #[derive(Debug)]
 pub struct Sources {
     /// The nodes whose drops arrive, or why none do.
     pub hubble: Result<BTreeSet<String>, String>,
     /// By tap UID and node.
     sensors: HashMap<(String, String), LastPoll>,
-    /// Number, time and message of the latest ones.
-    gaps: BTreeMap<(Source, GapCause), (u64, Timestamp, String)>,
+    gaps: BTreeMap<(Source, GapCause), RecentGaps>,
 }
 
 impl Default for Sources {
@@ -67,13 +74,17 @@ impl Sources {
 
     pub fn add_gap(&mut self, source: Source, gap: Gap, now: Timestamp) {
         let latest = self.gaps.entry((source, gap.cause)).or_default();
-        *latest = (latest.0 + 1, now, gap.message);
+        *latest = RecentGaps {
+            count: latest.count + 1,
+            at: now,
+            message: gap.message,
+        };
     }
 
     /// Forgets sensors that are disconnected, and gaps that are no longer shown.
     pub fn expire(&mut self, now: Timestamp) {
         self.sensors.retain(|_, poll| poll.at > now - SENSOR_TIMEOUT);
-        self.gaps.retain(|_, (_, at, _)| *at > now - SHOWN_FOR);
+        self.gaps.retain(|_, recent| recent.at > now - SHOWN_FOR);
     }
 
     /// The number of connected sensors.
@@ -142,7 +153,7 @@ impl Sources {
     /// The recent gaps of a source, the gravest first.
     pub(super) fn gaps(&self, source: &Source) -> Vec<String> {
         let own = self.gaps.iter().filter(|((other, _), _)| other == source);
-        let describe = |(count, at, message): &(u64, Timestamp, String)| match count {
+        let describe = |RecentGaps { count, at, message }: &RecentGaps| match count {
             1 => format!("at {at:.0}: {message}"),
             _ => format!("{count} times, last at {at:.0}: {message}"),
         };

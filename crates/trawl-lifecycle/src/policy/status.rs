@@ -1,6 +1,6 @@
 //! The status of a policy, as the worker writes it.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use trawl_api::conditions::ConditionStatus::{False, True, Unknown};
 use trawl_api::conditions::{ObservedCondition, merge};
@@ -58,16 +58,12 @@ pub fn derive(f: &PolicyFacts<'_>) -> CapturePolicyStatus {
         Some(Problem { reason, message }) => (PolicyPhase::Degraded, ready(False, reason, message)),
         None => (
             PolicyPhase::Armed,
-            ready(True, Reason::Accepted, progress(f, &counts)),
+            ready(True, Reason::Accepted, ready_message(f, &counts)),
         ),
     };
 
     let generation = f.policy.metadata.generation.unwrap_or(0);
-    let stored = f
-        .policy
-        .status
-        .as_ref()
-        .map_or(&[][..], |status| &status.conditions);
+    let stored = f.policy.conditions();
     CapturePolicyStatus {
         observed_generation: Some(generation),
         phase: Some(phase),
@@ -99,13 +95,19 @@ pub fn is_urgent(stored: &CapturePolicyStatus, next: &CapturePolicyStatus) -> bo
             s.resolved_tap_uid.clone(),
         )
     };
-    let is_stored = |type_, reason| {
-        stored
-            .conditions
+    fields(stored) != fields(next) || new_reasons(&stored.conditions, next).next().is_some()
+}
+
+/// The conditions of `next` whose reason differs from the stored one.
+pub fn new_reasons<'a>(
+    stored: &'a [Condition],
+    next: &'a CapturePolicyStatus,
+) -> impl Iterator<Item = &'a Condition> {
+    next.conditions.iter().filter(|new| {
+        !stored
             .iter()
-            .any(|c| (&c.type_, &c.reason) == (type_, reason))
-    };
-    fields(stored) != fields(next) || !next.conditions.iter().all(|c| is_stored(&c.type_, &c.reason))
+            .any(|old| old.type_ == new.type_ && old.reason == new.reason)
+    })
 }
 
 fn accepted(policy: &Result<Policy, Problem>) -> ObservedCondition {
@@ -126,14 +128,19 @@ fn accepted(policy: &Result<Policy, Problem>) -> ObservedCondition {
             .flat_map(|drops| &drops.reasons)
             .any(|listed| listed == reason)
     };
-    let message = match categories.filter(|name| known_category(name).is_none()).count() {
-        0 if lists("POLICY_DENIED") && !lists("POLICY_DENY") => {
-            "drops by an explicit deny rule do not match: their reason is POLICY_DENY".into()
-        }
-        0 => String::new(),
-        unknown => format!(
-            "categories that Suricata does not ship with: {unknown}; they match only as the description of a classification"
-        ),
+    let unknown: Vec<_> = categories
+        .map(String::as_str)
+        .filter(|name| known_category(name).is_none())
+        .collect();
+    let message = if !unknown.is_empty() {
+        format!(
+            "unknown categories, which match only a classtype of your own with that description: {}",
+            unknown.join(", ")
+        )
+    } else if lists("POLICY_DENIED") && !lists("POLICY_DENY") {
+        "drops by an explicit deny rule do not match: their reason is POLICY_DENY".into()
+    } else {
+        String::new()
     };
     ObservedCondition::new(ConditionType::Accepted, True, Reason::Accepted, message)
 }
@@ -187,8 +194,8 @@ fn within_rate_limit(f: &PolicyFacts<'_>, policy: &Result<Policy, Problem>) -> O
     ObservedCondition::new(ConditionType::WithinRateLimit, status, reason, message)
 }
 
-/// What an armed policy has to say: its threshold, its last failure, its last drill.
-fn progress(f: &PolicyFacts<'_>, counts: &Counts) -> String {
+/// Describes the threshold, the last failure and the last drill of an armed policy.
+fn ready_message(f: &PolicyFacts<'_>, counts: &Counts) -> String {
     let mut parts = Vec::new();
     let threshold = f
         .policy
@@ -221,6 +228,11 @@ fn progress(f: &PolicyFacts<'_>, counts: &Counts) -> String {
         .filter(|(at, _)| *at > f.now - SHOWN_FOR)
     {
         parts.push(format!("an event at {at:.0} was not captured: {problem}"));
+    }
+    if let Some(job) = &counts.last_capture
+        && let Some(reason) = f.engine.history.failure_of(job)
+    {
+        parts.push(format!("its last capture {job} failed: {reason}"));
     }
     parts.push(drill::describe(f.policy));
     parts.join("; ")

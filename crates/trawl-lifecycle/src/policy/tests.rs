@@ -95,11 +95,10 @@ fn drop_between(millis: u64, source: &str, destination: &str) -> Event {
 
 /// What the first policy makes of an event at its time: the filter of its job, or the reason for none.
 fn result(engine: &mut Engine, event: &Event) -> String {
-    let Some(selected) = engine.evaluate(event, event.time) else {
+    let Some(selected) = engine.evaluate_all(event, event.time) else {
         return "repeated".into();
     };
-    let outcome = selected.into_iter().next().map(|(_, outcome)| outcome);
-    match outcome.or_else(|| engine.decide(event, &engine.policies()[0], event.time)) {
+    match selected.into_iter().next().map(|(_, outcome)| outcome) {
         Some(Outcome::Created(job)) => job.spec.filter.unwrap(),
         Some(Outcome::Duplicate(_)) => "duplicate".into(),
         Some(other) => other.to_string(),

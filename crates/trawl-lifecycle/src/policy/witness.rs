@@ -1,4 +1,4 @@
-//! The one thing that the operator says about a policy: that no worker does.
+//! Marks armed policies as WorkerStale when the worker's Lease is stale or missing.
 
 use std::time::Duration;
 
@@ -16,16 +16,14 @@ pub fn decide(
     renewed: Option<Timestamp>,
     now: Timestamp,
 ) -> Option<CapturePolicyStatus> {
-    let stored = policy
-        .status
-        .as_ref()
-        .map_or(&[][..], |status| &status.conditions);
+    let stored = policy.conditions();
     let is_fresh = renewed.is_some_and(|at| now.duration_since(at).unsigned_abs() < STALE_AFTER);
     if is_fresh || !policy.spec.armed || stored.iter().any(|c| c.reason == Reason::WorkerStale.as_str()) {
         return None;
     }
     let since = renewed.map_or_else(|| "yet".into(), |at| format!("since {at:.0}"));
     let message = format!("the event worker has not reported {since}; check the Deployment trawl-worker");
+    // The conditions are of the current generation, or readers would ignore them as stale. `status.observedGeneration` stays.
     let condition = |type_| {
         let observed = ObservedCondition::new(type_, ConditionStatus::False, Reason::WorkerStale, &message);
         merge(stored, &observed, policy.metadata.generation.unwrap_or(0), now)

@@ -80,7 +80,8 @@ async fn read_back(
         sha256: report.sha256,
         outcome: manifest.outcome,
         late_start: (manifest.covered_from > manifest.requested_from).then_some(manifest.covered_from),
-        lost: manifest.loss_balance.map_or(0, |balance| balance.lost()),
+        lost: manifest.lost().unwrap_or(0),
+        full_at: manifest.full_at(),
     })
 }
 

@@ -9,13 +9,12 @@ use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 use trawl_api::TapPhase;
 use trawl_testbed::cluster::Cluster;
-use trawl_testbed::command::shell;
+use trawl_testbed::command::{KUBECTL, shell};
 use trawl_testbed::objects::NAMESPACE;
 use trawl_testbed::privileges::privileges;
 use trawl_testbed::tap::{ALERT_PORT, Program, TestTap};
 
 const NET_RAW: u64 = 1 << 13;
-const KUBECTL: &str = "$TRAWL_KUBECTL -n trawl-system";
 
 #[tokio::test]
 async fn analyzer_reaches_its_feed_and_its_logs_and_no_more() -> Result<()> {

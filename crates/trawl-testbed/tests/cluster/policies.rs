@@ -12,7 +12,7 @@ use trawl_api::TriggerType::{HubbleDrop, SuricataAlert};
 use trawl_api::{CaptureJob, Decisions, DropPoint, FailureReason};
 use trawl_testbed::capture_files;
 use trawl_testbed::cluster::Cluster;
-use trawl_testbed::command::shell;
+use trawl_testbed::command::{KUBECTL, shell};
 use trawl_testbed::hubble::{DENIED_PORT, TestHubble};
 use trawl_testbed::objects::{self, wait_until};
 use trawl_testbed::policy::{
@@ -22,8 +22,6 @@ use trawl_testbed::tap::{ALERT_PORT, TRUE_WITHIN, TestTap};
 use trawl_testbed::traffic::{Sender, frame};
 
 use crate::support::fetch;
-
-const KUBECTL: &str = "\"$TRAWL_KUBECTL\" -n trawl-system";
 
 /// The samples capture for minutes, so this ends their first job by its size.
 async fn fill(policy: &TestPolicy<'_>) -> Result<CaptureJob> {
@@ -51,6 +49,13 @@ async fn fill(policy: &TestPolicy<'_>) -> Result<CaptureJob> {
     .remove(0))
 }
 
+async fn node_tap(cluster: &Cluster) -> Result<TestTap<'_>> {
+    let on_nodes = |spec: &mut Value| {
+        (spec["type"], spec["nodeInterface"]) = ("NodeInterface".into(), spec["mirrorInterface"].take());
+    };
+    TestTap::create(cluster, "cluster-nodes", on_nodes).await
+}
+
 async fn wait_metric(tap: &TestTap<'_>, name: &str, value: f64) -> Result<f64> {
     wait_until(
         name,
@@ -75,7 +80,7 @@ async fn sample_policy_captures_ten_seconds_before_an_alert() -> Result<()> {
     let job = fill(&policy).await?;
     let file = fetch(&cluster, &job, directory.path()).await?;
     ensure!(begins_before(&file, 100..200).await?[0] == 100);
-    ensure!(trigger_packet(&file).await?.1.contains("that the alert names"));
+    ensure!(trigger_packet(&file).await?.1.contains("matched by the headers"));
     wait_metric(&tap, "holds_claimed_total", 1.0).await?;
     let expected = Decisions {
         matched: 1,
@@ -95,13 +100,19 @@ async fn sample_policy_captures_ten_seconds_before_an_alert() -> Result<()> {
         records.split_whitespace().eq(["allowed", "succeeded"]),
         "{records}"
     );
-    drop(policy);
+    Ok(())
+}
 
+#[tokio::test]
+async fn pre_trigger_of_zero_still_holds_the_trigger_packet() -> Result<()> {
+    let cluster = Cluster::from_env().await?;
+    let tap = TestTap::start(&cluster, "north-south-mirror").await?;
     let policy = TestPolicy::sample(&tap, SuricataAlert, |spec| {
-        spec["capture"]["preTrigger"] = "0s".into()
+        spec["capture"]["preTrigger"] = "0s".into();
     })
     .await?;
     tap.send(0..100, QUIET_PORT).await?;
+    // A window begins half a second before its event.
     sleep(Duration::from_secs(1)).await;
     policy.trigger(1, 100).await?;
     ensure!(begins_before(&completed_file(&fill(&policy).await?)?, 100..100).await?[0] == 100);
@@ -109,12 +120,9 @@ async fn sample_policy_captures_ten_seconds_before_an_alert() -> Result<()> {
 }
 
 #[tokio::test]
-async fn sample_policy_captures_a_denied_flow_or_says_why_not() -> Result<()> {
-    let (cluster, hubble) = (Cluster::from_env().await?, TestHubble::from_env()?);
-    let on_nodes = |spec: &mut Value| {
-        (spec["type"], spec["nodeInterface"]) = ("NodeInterface".into(), spec["mirrorInterface"].take());
-    };
-    let tap = TestTap::create(&cluster, "cluster-nodes", on_nodes).await?;
+async fn sample_policy_captures_all_drops_of_its_threshold() -> Result<()> {
+    let cluster = Cluster::from_env().await?;
+    let tap = node_tap(&cluster).await?;
     let policy = TestPolicy::sample(&tap, HubbleDrop, |_| {}).await?;
     tap.send(0..50, QUIET_PORT).await?;
     for number in 50..55 {
@@ -122,16 +130,14 @@ async fn sample_policy_captures_a_denied_flow_or_says_why_not() -> Result<()> {
     }
     begins_before(&completed_file(&fill(&policy).await?)?, 0..54).await?;
     wait_metric(&tap, "holds_claimed_total", 1.0).await?;
-    drop(policy);
+    Ok(())
+}
 
+#[tokio::test]
+async fn denied_flow_is_captured_inside_an_overlay() -> Result<()> {
+    let cluster = Cluster::from_env().await?;
+    let tap = node_tap(&cluster).await?;
     let policy = TestPolicy::short(&tap, HubbleDrop, "1s").await?;
-    let template =
-        json!({"spec": {"capture": {"filterTemplate": "host {{source.ip}} and port {{source.port}}"}}});
-    policy
-        .api()
-        .patch(&policy.name, &Default::default(), &Patch::Merge(template))
-        .await?;
-    policy.wait_armed().await?;
     let tunnelled = |number| {
         let mut outer = frame(0x0800_0000_0000_0100, 8472, 150);
         outer[26..34].copy_from_slice(&[192, 0, 2, 1, 192, 0, 2, 2]);
@@ -139,33 +145,74 @@ async fn sample_policy_captures_a_denied_flow_or_says_why_not() -> Result<()> {
         outer
     };
     (0..3).try_for_each(|number| Sender::open(&tap.peer())?.send(&tunnelled(number)))?;
-    for (source_port, point) in [
-        (2, DropPoint::Ingress),
-        (3, DropPoint::Egress),
-        (4, DropPoint::WithinNode),
-    ] {
-        hubble.deny(source_port, 1, point).await?;
-    }
-    let jobs = policy.wait_jobs(3).await?;
-    let overlay = completed_file(&jobs[0])?;
+    TestHubble::from_env()?.deny(2, 1, DropPoint::Ingress).await?;
+    let file = completed_file(&policy.wait_jobs(1).await?[0])?;
     ensure!(
-        capture_files::packets(&overlay)? == [0, 1, 2].map(tunnelled)
-            && trigger_packet(&overlay).await?.0 == 2
+        capture_files::packets(&file)? == [0, 1, 2].map(tunnelled) && trigger_packet(&file).await?.0 == 2
     );
-    for (job, words) in jobs[1..]
-        .iter()
-        .zip(["denied at egress", "both pods are on this node"])
-    {
-        let failure = job
-            .status
-            .clone()
-            .and_then(|status| status.failure)
-            .context("an empty success")?;
-        ensure!(
-            failure.reason == FailureReason::FlowNotOnInterface && failure.message.contains(words),
-            "{failure:?}"
-        );
-    }
+    Ok(())
+}
+
+async fn fails_as_not_on_interface(point: DropPoint, words: &str) -> Result<()> {
+    let cluster = Cluster::from_env().await?;
+    let tap = node_tap(&cluster).await?;
+    let policy = TestPolicy::short(&tap, HubbleDrop, "1s").await?;
+    TestHubble::from_env()?.deny(3, 1, point).await?;
+    let failure = policy
+        .wait_jobs(1)
+        .await?
+        .remove(0)
+        .status
+        .and_then(|status| status.failure)
+        .context("an empty success")?;
+    ensure!(
+        failure.reason == FailureReason::FlowNotOnInterface && failure.message.contains(words),
+        "{failure:?}"
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn flow_denied_at_egress_is_no_empty_success() -> Result<()> {
+    fails_as_not_on_interface(DropPoint::Egress, "denied at egress").await
+}
+
+#[tokio::test]
+async fn flow_within_one_node_is_no_empty_success() -> Result<()> {
+    fails_as_not_on_interface(DropPoint::WithinNode, "both pods are on this node").await
+}
+
+#[tokio::test]
+async fn policy_follows_its_hourly_limit_and_a_recreated_tap() -> Result<()> {
+    let (cluster, hubble) = (Cluster::from_env().await?, TestHubble::from_env()?);
+    let tap = node_tap(&cluster).await?;
+    let policy = TestPolicy::short(&tap, HubbleDrop, "1s").await?;
+    let limit = Patch::Merge(json!({"spec": {"rateLimit": {"maxCapturesPerHour": 1}}}));
+    policy
+        .api()
+        .patch(&policy.name, &Default::default(), &limit)
+        .await?;
+    policy.wait_armed().await?;
+    policy.trigger(1, 0).await?;
+    policy.trigger(2, 1).await?;
+    policy.wait_jobs(1).await?;
+    policy.wait_condition("RateLimited", "is reached until").await?;
+
+    let taps = objects::taps(&cluster.client);
+    let again = trawl_api::NetworkTap::new(&tap.name, taps.get(&tap.name).await?.spec);
+    taps.delete(&tap.name, &Default::default()).await?;
+    policy.wait_condition("TapNotFound", "does not exist").await?;
+    hubble.deny(3, 1, DropPoint::Ingress).await?;
+    policy
+        .wait("its counts", |s| {
+            s.decisions
+                .is_some_and(|d| (d.matched, d.rate_limited, d.failed) == (1, 1, 1))
+        })
+        .await?;
+    let uid = taps.create(&Default::default(), &again).await?.uid();
+    policy.wait("the new tap", |s| s.resolved_tap_uid == uid).await?;
+    let log = shell(&format!("{KUBECTL} logs deployment/trawl-worker --tail=100")).await?;
+    ensure!(log.contains("RateLimited (") && !log.contains("10.9.0."), "{log}");
     Ok(())
 }
 
@@ -207,6 +254,28 @@ async fn drills_prove_both_triggers_and_count_nowhere() -> Result<()> {
         tap.observations("signature")?.is_empty(),
         "a drill is no detection"
     );
+    let unschedule = format!(
+        "\"$TRAWLCTL\" -n trawl-system policy drill {} --no-schedule",
+        on_drops.name
+    );
+    shell(&unschedule).await?;
+    ensure!(
+        !on_drops
+            .api()
+            .get(&on_drops.name)
+            .await?
+            .annotations()
+            .contains_key("trawl.cloud/drill-every")
+    );
+    shell(&format!("{KUBECTL} create rolebinding viewer --role trawl-viewer --user viewer --dry-run=client -o json | {KUBECTL} apply -f -")).await?;
+    let kubeconfig = tempfile::NamedTempFile::new()?;
+    let impersonate = "jq '.users[0].user.as = \"viewer\"'";
+    let denied = shell(&format!(
+        "{KUBECTL} config view --raw -o json | {impersonate} >{0}; ! KUBECONFIG={0} {drill}",
+        kubeconfig.path().display()
+    ))
+    .await?;
+    ensure!(denied.contains("cannot update"), "{denied}");
     let worker = trawl_testbed::node::processes_of_pods("trawl-worker", "", &cluster.node_netns)[0].pid;
     let metrics = shell(&format!(
         "nsenter -t {worker} -n curl -sS --noproxy '*' 127.0.0.1:8081/metrics"

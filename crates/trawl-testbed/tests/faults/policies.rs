@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use tokio::time::sleep;
 use trawl_api::{DropPoint, PolicyPhase};
-use trawl_testbed::command::shell;
+use trawl_testbed::command::{KUBECTL, shell};
 use trawl_testbed::hubble::TestHubble;
 use trawl_testbed::interpose::{Action, Side, Verdict};
 use trawl_testbed::node;
@@ -22,7 +22,6 @@ use crate::report::Outcome;
 use crate::table::Component;
 use table::{PolicyFault, PolicyRow};
 
-const KUBECTL: &str = "\"$TRAWL_KUBECTL\" -n trawl-system";
 /// Source port of the flow, and the numbers of the frames before its event.
 const FLOW: u16 = 1;
 const BEFORE: std::ops::Range<u64> = 0..20;
@@ -153,6 +152,19 @@ impl Scene<'_> {
                     .await?;
                 Ok("the connection was closed before the answer".into())
             }
+            PolicyFault::CreationFails => {
+                let _failing = self
+                    .trigger_into(&POLICY_JOB, Action::Refuse(403), u64::MAX)
+                    .await?;
+                self.shows("DependencyUnavailable", "events are waiting").await
+            }
+            PolicyFault::CreationDenied => {
+                self.trigger_into(&POLICY_JOB, Action::Refuse(422), 1).await?;
+                // Until the worker's backoff is over.
+                sleep(Duration::from_secs(1)).await;
+                self.shows("Accepted", "was not captured: cannot create the job")
+                    .await
+            }
             PolicyFault::FlushRefused => {
                 let _refusing = self
                     .trigger_into(&POLICY_STATUS, Action::Refuse(500), u64::MAX)
@@ -168,7 +180,7 @@ impl Scene<'_> {
                 ensure!(self.policy.jobs().await?.is_empty(), "a job without a record");
                 Ok(proof)
             }
-            PolicyFault::ApiServerAway => {
+            PolicyFault::ApiServerKilled => {
                 node::signal(self.installation.processes(Component::ApiServer, "")?[0], "KILL")?;
                 let triggered = self.trigger().await;
                 sleep(Duration::from_secs(30)).await;
@@ -176,7 +188,7 @@ impl Scene<'_> {
                     .repair(Component::ApiServer)
                     .await
                     .and(triggered)?;
-                Ok("away for longer than the Lease".into())
+                Ok("unavailable for longer than the Lease".into())
             }
             PolicyFault::ThreeRestarts => self.three_restarts().await,
             PolicyFault::Race => self.race().await,

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
 use trawl_api::names::{DRILL_ANNOTATION, DRILL_EVERY_ANNOTATION};
-use trawl_api::{CaptureJob, CapturePolicy};
+use trawl_api::{CaptureJob, CapturePolicy, ConditionType, Reason};
 use trawl_lifecycle::policy::drill::{self, DrillResult};
 
 use super::FIELD_MANAGER;
@@ -25,7 +25,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &DrillArgs) -> Result<(), Fai
         return output::line(&format!("policy {name} has no scheduled drills"));
     };
     eprintln!(
-        "drill requested; waiting for a flow on tap {}",
+        "drill requested; waiting for the worker, and for a flow on tap {}",
         policy.spec.tap_ref.name
     );
     let (jobs, job_name) = (
@@ -40,9 +40,26 @@ pub async fn run(cluster_args: &ClusterArgs, args: &DrillArgs) -> Result<(), Fai
         if let Some(phase) = phase.filter(|phase| shown.replace(*phase) != Some(*phase)) {
             eprintln!("capture {job_name}: {phase}");
         }
-        let policy = resource::get(&client, &namespace, name).await?;
+        let policy: CapturePolicy = resource::get(&client, &namespace, name).await?;
         if let Some(result) = drill::last_result(&policy).filter(|result| result.id == id) {
-            return report(args, result);
+            report(args, result)?;
+            // The drill passes a category that no rule has, and an hourly limit that is reached.
+            let types = [ConditionType::Accepted, ConditionType::WithinRateLimit].map(ConditionType::as_str);
+            for caveat in policy
+                .conditions()
+                .iter()
+                .filter(|c| types.contains(&c.type_.as_str()) && !c.message.is_empty())
+            {
+                eprintln!("warning: {}", caveat.message);
+            }
+            return Ok(());
+        }
+        if let Some(stale) = policy
+            .conditions()
+            .iter()
+            .find(|c| c.reason == Reason::WorkerStale.as_str())
+        {
+            return Err(Failure::new(&stale.message).hint("the drill runs when the worker is back"));
         }
     }
     Err(

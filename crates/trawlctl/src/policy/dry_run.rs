@@ -1,12 +1,13 @@
 //! `trawlctl policy test`: what policies would have made of recorded events, by the engine of the worker.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 use jiff::Timestamp;
 use serde_json::json;
+use trawl_events::category::known_category;
 use trawl_events::event::{Event, EventKind};
 use trawl_events::hubble::{self, Message};
 use trawl_events::{Format, Normalized, Normalizer, Observation, Origin, Rejection};
@@ -18,6 +19,7 @@ use crate::{Failure, output};
 const MAX_LINE_BYTES: u64 = 1 << 20;
 /// All events count as those of one tap with this name.
 const TAP: &str = "recorded";
+const OUT_OF_ORDER: &str = "out of order";
 
 struct DryRun<'a> {
     args: &'a DryRunArgs,
@@ -69,6 +71,11 @@ pub fn run(args: &DryRunArgs) -> Result<(), Failure> {
         .map(|(name, count)| format!(", {name} {count}"))
         .collect();
     eprintln!("lines {}{totals}", run.number);
+    if run.totals.contains_key(OUT_OF_ORDER) {
+        eprintln!(
+            "warning: events that are out of order count as arriving late, which changes thresholds and hourly limit; sort them by time"
+        );
+    }
     if Outcome::NAMES.iter().any(|name| run.totals.contains_key(name)) {
         return Ok(());
     }
@@ -86,15 +93,20 @@ fn load(path: &Path) -> Result<Engine, Failure> {
     let invalid = |problem: String| Failure::usage(format!("{}: {problem}", path.display()));
     let documents = crate::lint::manifests::read(path)?.map_err(invalid)?;
     let mut policies = file::policies(documents, &ResolvedTap::on_node(TAP, TAP)).map_err(invalid)?;
-    let disarmed: BTreeSet<_> = policies
-        .iter()
-        .filter(|policy| !policy.spec.armed)
-        .map(|policy| &policy.reference.name)
-        .collect();
-    disarmed
-        .iter()
-        .for_each(|name| eprintln!("policy {name} is not armed; this is what it would do if it were"));
-    policies.iter_mut().for_each(|policy| policy.spec.armed = true);
+    for Policy { reference, spec, .. } in &mut policies {
+        let name = &reference.name;
+        if !std::mem::replace(&mut spec.armed, true) {
+            eprintln!("policy {name} is not armed; this is what it would do if it were");
+        }
+        let categories = spec
+            .trigger
+            .suricata_alert
+            .iter()
+            .flat_map(|alerts| &alerts.categories);
+        for unknown in categories.filter(|category| known_category(category).is_none()) {
+            eprintln!("warning: policy {name}: Suricata ships with no category {unknown:?}");
+        }
+    }
     let mut engine = Engine::default();
     engine.set_policies(policies);
     Ok(engine)
@@ -104,7 +116,7 @@ impl DryRun<'_> {
     fn read(&mut self, line: &[u8]) -> Result<(), Failure> {
         if let Ok(observation) = serde_json::from_slice::<Observation>(line) {
             let tap = self.normalizer.origin.tap.clone();
-            return self.take(Ok(Event::from_observation(Observation { tap, ..observation })));
+            return self.process(Ok(Event::from_observation(Observation { tap, ..observation })));
         }
         let event = match hubble::parse_line(line) {
             Some(Ok(Message::Drop(event))) => Ok(Some(*event)),
@@ -120,13 +132,14 @@ impl DryRun<'_> {
                     _ => None,
                 }),
         };
-        self.take(event)
+        self.process(event)
     }
 
-    fn take(&mut self, event: Result<Option<Event>, Rejection>) -> Result<(), Failure> {
+    fn process(&mut self, event: Result<Option<Event>, Rejection>) -> Result<(), Failure> {
         match event {
             Ok(Some(event)) => self.decide(event),
-            Ok(None) | Err(Rejection::Unsupported) => {
+            // The log of a sensor has its own messages too.
+            Ok(None) | Err(Rejection::Unsupported | Rejection::Field("event_type")) => {
                 *self.totals.entry("neither alert nor drop").or_default() += 1;
                 Ok(())
             }
@@ -135,20 +148,17 @@ impl DryRun<'_> {
     }
 
     fn decide(&mut self, mut event: Event) -> Result<(), Failure> {
+        if self.now.duration_since(event.time).as_mins() > 0 {
+            *self.totals.entry(OUT_OF_ORDER).or_default() += 1;
+        }
         self.now = self.now.max(event.time);
         event.observed_at = self.now;
-        let Some(selected) = self.engine.evaluate(&event, self.now) else {
+        let Some(outcomes) = self.engine.evaluate_all(&event, self.now) else {
             return self.note("Repeated", "the event of an earlier line");
         };
-        let mut selected = selected.into_iter().peekable();
-        for policy in self.engine.policies() {
-            let decided = selected
-                .next_if(|(other, _)| other.reference == policy.reference)
-                .map(|(_, outcome)| outcome);
-            if let Some(outcome) = decided.or_else(|| self.engine.decide(&event, policy, self.now)) {
-                *self.totals.entry(outcome.name()).or_default() += 1;
-                self.print(&event, policy, &outcome)?;
-            }
+        for (policy, outcome) in outcomes {
+            *self.totals.entry(outcome.name()).or_default() += 1;
+            self.print(&event, &policy, &outcome)?;
         }
         Ok(())
     }
@@ -160,7 +170,15 @@ impl DryRun<'_> {
             _ => None,
         };
         let cause = match &event.kind {
-            EventKind::Alert { signature, .. } => format!("rule {}", signature.rule_id),
+            EventKind::Alert { signature, .. } => {
+                let category = signature.category.as_str();
+                let category = known_category(category).map_or(category, |known| known.short_name);
+                format!(
+                    "rule {}, severity {}, {category:?}",
+                    signature.rule_id,
+                    signature.severity.get()
+                )
+            }
             EventKind::Drop(packet) => packet.reason.as_str().into(),
         };
         let (number, name, policy) = (self.number, outcome.name(), &policy.reference.name);

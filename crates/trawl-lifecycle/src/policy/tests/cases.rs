@@ -229,12 +229,12 @@ fn flood_of_hosts_does_not_reset_a_pair_near_its_threshold() {
 }
 
 #[test]
-fn steps_apply_in_their_order() {
+fn event_needs_an_armed_policy_and_its_own_working_tap() {
     let decide = |object: &CapturePolicy, tap, now| {
         decide(
             &alert(0, json!({})),
             &Policy::new(object, tap).unwrap(),
-            &History::default(),
+            &DecisionHistory::default(),
             at(now),
         )
     };
@@ -260,16 +260,41 @@ fn steps_apply_in_their_order() {
     );
     for (tap, now, words) in [
         (gone(), 0, "does not exist"),
-        (on("new", NODE), 0, "earlier NetworkTap"),
+        (on("new", NODE), 0, "re-created"),
         (on(TAP, NODE), 3_600_001, "more than an hour"),
     ] {
         assert!(
-            matches!(decide(&armed, tap, now), Some(Outcome::Failed(why)) if why.contains(words)),
+            matches!(decide(&armed, tap, now), Some(Outcome::Failed(why)) if why.to_string().contains(words)),
             "{words}"
         );
     }
     assert!(
         matches!(decide(&armed, on(TAP, "elsewhere"), 0), Some(Outcome::Created(job)) if job.spec.target_node.is_none())
+    );
+}
+
+#[test]
+fn steps_apply_in_their_order() {
+    let disarmed = |sample, event| result(&mut engine(sample, json!({"armed": false})), &event);
+    assert_eq!(
+        disarmed(ON_ALERTS, alert(0, json!({"alert": {"severity": 4}}))),
+        "not in severities"
+    );
+    assert!(disarmed(ON_DROPS, drop_between(0, "10.0.0.1", "10.0.0.2")).starts_with("drop 1 of 5"));
+
+    let spec = json!({"rateLimit": {"maxCapturesPerHour": 1}, "capture": {"filterTemplate": "port {{source.port}}"}});
+    let mut engine = engine(ON_ALERTS, spec);
+    let events = (0..)
+        .zip(["ICMP", "TCP", "TCP", "ICMP"])
+        .map(|(millis, protocol)| alert(millis, json!({"proto": protocol})));
+    let outcomes: Vec<_> = events
+        .map(|event| engine.evaluate(&event, at(9)).unwrap()[0].1.name())
+        .collect();
+    assert_eq!(outcomes, ["Failed", "Created", "Duplicate", "RateLimited"]);
+    engine.update_counts();
+    assert_eq!(
+        json!(engine.counts("p").decisions),
+        json!({"matched": 1, "notMatched": 0, "duplicate": 1, "rateLimited": 1, "failed": 1})
     );
 }
 

@@ -97,7 +97,7 @@ proptest! {
     }
 
     #[test]
-    fn racing_workers_choose_the_same_names(events in alerts(), skew in 0..600_000_u64) {
+    fn job_names_do_not_depend_on_the_clock(events in alerts(), skew in 0..600_000_u64) {
         let [first, second] = [0, skew].map(|clock| names(&run(&mut started(100, &[]), &events, clock)));
         prop_assert_eq!(first, second);
     }

@@ -145,6 +145,17 @@ fn policy_on_drops_needs_relay_on_every_node_of_its_tap() {
 }
 
 #[test]
+fn failure_of_the_last_capture_is_shown() {
+    let mut scene = Scene::new(ON_ALERTS);
+    scene.policy.spec.rate_limit.max_captures_per_hour = 2;
+    let mut job = jobs(&mut scene.engine, &alert(0, json!({})), at(0)).remove(0);
+    let failure = json!({"reason": "UploadFailed", "message": "", "failedPhase": "Storing", "attempts": 1});
+    job.status = serde_json::from_value(json!({"phase": "Failed", "failure": failure})).unwrap();
+    scene.engine.add_job(&job, at(0));
+    scene.shows("Ready", "Armed True Accepted: its last capture auto-");
+}
+
+#[test]
 fn lost_alerts_are_one_gap_for_a_quarter_of_an_hour() {
     let mut scene = Scene::new(ON_ALERTS);
     let gap = scene.sources.add_poll(TAP, NODE, 3, at(0)).unwrap();
@@ -214,8 +225,10 @@ fn proof_belongs_to_one_policy_and_one_spec() {
         drill::describe(&policy),
         "last proved by a drill at 2027-01-15T08:00:00Z"
     );
+    assert!(drill::is_proved(&policy));
     policy.metadata.generation = Some(2);
-    assert!(drill::describe(&policy).ends_with("before the spec was changed"));
+    assert!(!drill::is_proved(&policy));
+    assert!(drill::describe(&policy).ends_with("before its spec or its tap was changed"));
     policy.metadata.uid = Some("copy".into());
     assert!(drill::is_due(&policy, at(0)) && drill::describe(&policy).starts_with("never"));
 }

@@ -17,12 +17,16 @@ pub enum PolicyFault {
     HistoryRecycled,
     /// Of the request that creates the job.
     AnswerLost,
+    /// As by RBAC or a quota.
+    CreationFails,
+    /// As by admission.
+    CreationDenied,
     FlushRefused,
-    ApiServerAway,
+    ApiServerKilled,
     LedgerRefuses,
     SpoolFull,
     RelayKilled,
-    /// While Relay is away.
+    /// While Relay is unavailable.
     RingOverwritten,
     AgentKilled,
 }
@@ -34,9 +38,12 @@ pub struct PolicyRow {
 }
 
 impl PolicyRow {
-    /// Whether the event cannot be replayed, and a gap must be reported.
+    /// Whether the event is not captured, which must be reported.
     pub fn loses_event(&self) -> bool {
-        matches!(self.fault, SpoolFull | RingOverwritten | AgentKilled)
+        matches!(
+            self.fault,
+            CreationDenied | SpoolFull | RingOverwritten | AgentKilled
+        )
     }
 }
 
@@ -56,13 +63,15 @@ pub const POLICY_ROWS: &[PolicyRow] = &[
     row("policy: worker killed after the status", HubbleDrop, WorkerKilled(Point(POLICY_STATUS, After))),
     row("policy: worker restarted three times", HubbleDrop, ThreeRestarts),
     row("policy: worker silent", SuricataAlert, WorkerSilent),
-    row("policy: history recycled while the worker is away", SuricataAlert, HistoryRecycled),
+    row("policy: history recycled while the worker is unavailable", SuricataAlert, HistoryRecycled),
     row("policy: answer to the creation lost", SuricataAlert, AnswerLost),
+    row("policy: creation fails", HubbleDrop, CreationFails),
+    row("policy: creation denied", SuricataAlert, CreationDenied),
     row("policy: status refused", SuricataAlert, FlushRefused),
     row("policy: ledger refuses", SuricataAlert, LedgerRefuses),
     row("policy: spool full", SuricataAlert, SpoolFull),
     row("policy: Relay killed", HubbleDrop, RelayKilled),
     row("policy: ring of Hubble overwritten", HubbleDrop, RingOverwritten),
     row("policy: agent of Cilium killed", HubbleDrop, AgentKilled),
-    row("policy: API server away", SuricataAlert, ApiServerAway),
+    row("policy: API server killed", SuricataAlert, ApiServerKilled),
 ];
