@@ -230,8 +230,10 @@ async fn recording_says_what_it_has_when_the_daemon_is_killed() {
     let _attachment = attach(&host.client(), mirror(NEAR)).await;
     let recording = Recording::start(&host, &["--duration", "60s", "-o", "f"]);
     recording.wait_for("records into f");
-    wait_until("it has begun", || {
-        host.path("f").metadata().is_ok_and(|file| file.len() > 0)
+    // The header is in the file before the client is told of the start.
+    let _traffic = Traffic::start(&host, 1000);
+    wait_until("it has packets", || {
+        host.path("f").metadata().is_ok_and(|file| file.len() > 20_000)
     });
     drop(daemon);
     let (code, printed) = recording.finish();

@@ -1,5 +1,7 @@
 //! What only AF_XDP does.
 
+use std::time::Duration;
+
 use trawl_control::CaptureMode;
 use trawl_dataplane::clock;
 use trawl_dataplane::ring::RingOptions;
@@ -131,6 +133,8 @@ fn a_frame_without_socket_passes_on_unchanged() {
     let mut opened = mirror(&history(0));
     let mut beside = node(&history(0));
     drop(opened.queues.pop());
+    // A child process of another test has a copy of the socket until its exec.
+    std::thread::sleep(Duration::from_millis(300));
     send_flows(1000).join().unwrap();
     let mut passed = Vec::new();
     let (mut taken, mut places) = (0, vec![Position::default(); beside.queues.len()]);
@@ -338,7 +342,7 @@ fn opening_waits_for_a_ring_that_is_closing() {
     let _network = enter_network();
     let first = mirror(&history(0));
     let closing = std::thread::spawn(move || {
-        std::thread::sleep(std::time::Duration::from_millis(700));
+        std::thread::sleep(Duration::from_millis(700));
         drop(first);
     });
     let second = mirror(&history(0));
