@@ -30,7 +30,7 @@ fn send_like_a_wire(host: &TestHost, time: Duration) -> u64 {
 /// The share of packets that a capture of everything loses when the daemon has requested this much CPU, in thousandths,
 /// on a node whose CPUs are all requested and all busy.
 async fn lost_share(request: u64) -> f64 {
-    let host = TestHost::new();
+    let host = TestHost::alone();
     let cpus = std::thread::available_parallelism().unwrap().get() as u64;
     let node = Cgroup::node();
     let (pod, others) = (

@@ -20,6 +20,8 @@ pub const PROGRAM: &str = env!("CARGO_BIN_EXE_trawl-captured");
 pub struct TestHost {
     pub namespace: NetworkNamespace,
     pub dir: tempfile::TempDir,
+    /// Shared by all hosts; see [`Self::alone`].
+    lock: File,
 }
 
 impl TestHost {
@@ -29,10 +31,20 @@ impl TestHost {
         host
     }
 
+    /// A host beside which no other exists, for a test that takes all CPUs and would stall the others for seconds.
+    pub fn alone() -> Self {
+        let host = Self::new();
+        host.lock.lock().unwrap();
+        host
+    }
+
     fn without_link() -> Self {
+        let lock = File::open(PROGRAM).unwrap();
+        lock.lock_shared().unwrap();
         Self {
             namespace: NetworkNamespace::new(),
             dir: tempfile::tempdir().unwrap(),
+            lock,
         }
     }
 
