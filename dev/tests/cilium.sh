@@ -2,7 +2,7 @@
 # Runs a command on a node with a real Cilium agent, Hubble Relay and trawl-captured, without Kubernetes. The node has
 # namespaces of its own, and all its processes end with the command.
 #
-#   outside 192.0.2.2 ── uplink ─ node ─┬─ pod "locked" 10.244.1.2, which may talk to nobody
+#   outside 192.0.2.2 ── uplink ─ node ─┬─ pod "locked" 10.244.1.2, ingress and egress denied
 #                                       └─ pod "open"   10.244.1.3
 set -euo pipefail
 PROGRAM=cilium
