@@ -22,11 +22,12 @@ use kube::{Api, Client};
 use serde_json::json;
 use trawl_api::CaptureJob;
 use trawl_config::installation::Installation;
+use trawl_kube::lease::Candidate;
 use trawl_kube::{apply, client};
 use trawl_lifecycle::timing::Timing;
 use trawl_operator::context::Context;
 use trawl_operator::controllers::READY_CAPTURES;
-use trawl_operator::leader_election::{Candidate, run_when_leading};
+use trawl_operator::leader_election::run_when_leading;
 use trawl_serve::health::Readiness;
 use trawl_store::Store;
 

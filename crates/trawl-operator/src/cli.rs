@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use trawl_config::installation::Installation;
+use trawl_kube::lease::Candidate;
 use trawl_lifecycle::timing::Timing;
 use trawl_serve::health::{self, Readiness};
 use trawl_serve::logs::LogArgs;
@@ -23,7 +24,7 @@ use crate::certificates::audit_sink::{READY_SINK, Settings};
 use crate::certificates::worker;
 use crate::context::Context;
 use crate::controllers::{READY_CAPTURES, READY_TAPS};
-use crate::leader_election::{Candidate, run_when_leading};
+use crate::leader_election::run_when_leading;
 use crate::metrics as operator;
 use crate::webhook::{self, Certificates};
 

@@ -1,22 +1,20 @@
 //! Leader election: of several replicas one decides and writes.
 
 use std::sync::Arc;
-use std::time::Duration;
 
+use futures::FutureExt;
 use kube::runtime::events::EventType;
 use kube::{Api, Client, Resource};
 use tokio::sync::{mpsc, oneshot};
 use trawl_api::CapturePolicy;
 use trawl_api::names::WORKER_FIELD_MANAGER;
 use trawl_kube::events::Events;
-use trawl_kube::lease::{Fence, Leader, LeaseTiming, fenced};
+use trawl_kube::lease::{Candidate, fenced};
 
 use crate::{Worker, decisions, drills, hubble, status, watches};
 
 /// Name of the Lease of the election.
 pub const LEASE: &str = "trawl-worker";
-/// Time for the last flush after a stop.
-const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reasons of Events, beside those of conditions.
 pub(crate) mod reason {
@@ -75,23 +73,9 @@ impl Term {
 
 /// Works whenever this replica leads, until `stop`. `identity` is unique among the replicas.
 pub async fn run(worker: Arc<Worker>, client: Client, identity: String, stop: impl Future<Output = ()>) {
-    let mut stop = std::pin::pin!(stop);
-    loop {
-        let fence = Fence::closed();
-        let mut leader = Leader::new(
-            client.clone(),
-            client.default_namespace(),
-            LEASE,
-            &identity,
-            LeaseTiming::default(),
-            fence.clone(),
-        );
-        tokio::select! {
-            () = leader.acquire(|| {}) => {}
-            () = &mut stop => return,
-        }
-        tracing::info!(identity, "became the leader");
-        let client = fenced(client.clone(), fence);
+    let stop = stop.shared();
+    let term = |fence| {
+        let (client, stop) = (fenced(client.clone(), fence), stop.clone());
         let term = Term {
             worker: worker.clone(),
             identity: identity.clone(),
@@ -99,22 +83,31 @@ pub async fn run(worker: Arc<Worker>, client: Client, identity: String, stop: im
             client,
         };
         worker.metrics.set_leading(true);
-        let is_lost = tokio::select! {
-            () = term.run() => true,
-            () = leader.renew() => true,
-            () = &mut stop => false,
-        };
-        let has_decided = worker.state.lock().batches.take().is_some();
-        if !is_lost {
-            if has_decided {
-                let _ = tokio::time::timeout(STOP_TIMEOUT, status::flush(&term, status::Changes::All)).await;
+        async move {
+            tokio::select! {
+                () = term.run() => {}
+                () = stop => {}
             }
-            return leader.release().await;
+            let has_decided = term.worker.state.lock().batches.take().is_some();
+            if has_decided {
+                let _ = status::flush(&term, status::Changes::All).await;
+            }
         }
-        tracing::warn!(identity, "lost the leadership");
+    };
+    let following = || {
         worker.metrics.set_leading(false);
         let mut state = worker.state.lock();
-        (state.dependency, state.cursor) = (None, None);
+        (state.batches, state.dependency, state.cursor) = (None, None, None);
         state.drills.clear();
-    }
+    };
+    Candidate::new(identity.clone())
+        .run(
+            &client,
+            client.default_namespace(),
+            LEASE,
+            term,
+            following,
+            stop.clone(),
+        )
+        .await;
 }

@@ -4,8 +4,9 @@ use std::time::Instant;
 
 use k8s_openapi::api::coordination::v1::Lease;
 use tokio_util::sync::CancellationToken;
+use trawl_kube::lease::Candidate;
 use trawl_kube::lease::LeaseTiming;
-use trawl_operator::leader_election::{Candidate, LEASE, run_when_leading};
+use trawl_operator::leader_election::{LEASE, run_when_leading};
 use trawl_serve::health::Readiness;
 
 use crate::support::prelude::*;
