@@ -114,7 +114,7 @@ spec:
               rule: self.deviceRef == oldSelf.deviceRef
           status:
             description: >-
-              What the device reports, read back by the operator. Where it differs from the
+              What the device reports, read back by trawl-mirror. Where it differs from the
               spec, the device has drifted.
             properties:
               conditions:
@@ -171,6 +171,22 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              device:
+                description: "What tells the device from others, so that only one PortMirror configures it. Absent: the Secret was not read yet."
+                properties:
+                  addressDigest:
+                    description: Digest of the host and port in the Secret.
+                    maxLength: 64
+                    minLength: 1
+                    type: string
+                  serialNumber:
+                    description: "Serial number, as the device reports it. Absent: it has none, or was not asked yet."
+                    maxLength: 256
+                    minLength: 1
+                    type: string
+                required:
+                - addressDigest
+                type: object
               deviceIdentity:
                 description: "Model and firmware, as the device reports them. Absent: not read yet."
                 maxLength: 256
@@ -179,6 +195,55 @@ spec:
                 description: "Time of the last successful read-back. Absent: there was none."
                 format: date-time
                 type: string
+              managed:
+                description: "What this PortMirror has set on the device, stored before each write. Absent: it has written nothing."
+                properties:
+                  changes:
+                    description: >-
+                      Number of changes that were begun. The audit records of a change have the
+                      request ID UID/NUMBER.
+                    format: int64
+                    minimum: 0
+                    type: integer
+                  pendingChange:
+                    description: "A series of writes to a device: Configure sets the declared mirror, Revert removes it."
+                    enum:
+                    - Configure
+                    - Revert
+                    type: string
+                  previous:
+                    description: >-
+                      What the device mirrored before the first write, in words. A deletion does not
+                      restore it.
+                    maxLength: 16384
+                    minLength: 1
+                    type: string
+                  sources:
+                    description: >-
+                      Ports whose mirroring a deletion turns off. After an unfinished change, those
+                      of the earlier spec too.
+                    items:
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-type: set
+                  targets:
+                    description: >-
+                      Ports that a deletion unsets as target. After an unfinished change, that of the
+                      earlier spec too.
+                    items:
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-type: set
+                required:
+                - changes
+                - previous
+                type: object
               observedDirections:
                 additionalProperties:
                   description: Which traffic of a port is copied.
@@ -191,7 +256,7 @@ spec:
                 maxProperties: 256
                 type: object
               observedGeneration:
-                description: "Generation of the spec that the operator evaluated last. Lower than metadata.generation: what follows is about an older spec."
+                description: "Generation of the spec that trawl-mirror evaluated last. Lower than metadata.generation: what follows is about an older spec."
                 format: int64
                 minimum: 0
                 type: integer

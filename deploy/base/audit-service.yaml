@@ -25,3 +25,10 @@ kind: Secret
 metadata:
   name: trawl-audit-client-gateway
 type: Opaque
+---
+# The same for trawl-mirror, of the component port-mirror.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: trawl-audit-client-mirror
+type: Opaque

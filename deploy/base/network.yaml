@@ -23,7 +23,7 @@ metadata:
 spec:
   podSelector:
     matchExpressions:
-      - {key: app.kubernetes.io/name, operator: In, values: [trawl-operator, trawl-gateway, trawl-capture, trawl-worker]}
+      - {key: app.kubernetes.io/name, operator: In, values: [trawl-operator, trawl-gateway, trawl-capture, trawl-worker, trawl-mirror]}
   policyTypes: [Egress]
   egress:
     - to:
@@ -48,7 +48,8 @@ spec:
     - ports:
         - {protocol: TCP, port: 8443}
 ---
-# The gateway records a download with the operator before it hands it out. No other client reaches the audit sink.
+# The gateway records a download with the operator before it hands it out, and trawl-mirror a change of a switch. No
+# other client reaches the audit sink.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -60,7 +61,8 @@ spec:
   ingress:
     - from:
         - podSelector:
-            matchLabels: {app.kubernetes.io/name: trawl-gateway}
+            matchExpressions:
+              - {key: app.kubernetes.io/name, operator: In, values: [trawl-gateway, trawl-mirror]}
       ports:
         - {protocol: TCP, port: 9444}
 ---
@@ -70,7 +72,8 @@ metadata:
   name: trawl-audit-client
 spec:
   podSelector:
-    matchLabels: {app.kubernetes.io/name: trawl-gateway}
+    matchExpressions:
+      - {key: app.kubernetes.io/name, operator: In, values: [trawl-gateway, trawl-mirror]}
   policyTypes: [Egress]
   egress:
     - to:
@@ -125,7 +128,7 @@ spec:
     matchExpressions:
       - key: app.kubernetes.io/name
         operator: In
-        values: [trawl-operator, trawl-gateway, trawl-tap, trawl-capture, trawl-worker]
+        values: [trawl-operator, trawl-gateway, trawl-tap, trawl-capture, trawl-worker, trawl-mirror]
   policyTypes: [Egress]
   egress: []
 ---

@@ -65,7 +65,7 @@ rules:
   # there already, empty.
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [trawl-webhook-tls, trawl-audit-tls, trawl-audit-client-gateway, trawl-worker-tls]
+    resourceNames: [trawl-webhook-tls, trawl-audit-tls, trawl-audit-client-gateway, trawl-audit-client-mirror, trawl-worker-tls]
     verbs: [get, list, watch, update]
   # The worker's address, which it passes on to the sensors.
   - apiGroups: [""]

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # A small office: one switch, one desk, two servers, each in a network namespace of its own, with real programs
-# talking. The switch mirrors the desk's port into the cable that leads to the sensor's NIC.
+# talking. The switch can mirror the desk's port into the cable that leads to the sensor's NIC.
 #
 #   desk 192.0.2.11 ──┐
 #   web  192.0.2.21 ──┤ switch ──(mirror of the desk's port)──► MIRROR_PEER ══ sensor's NIC
@@ -9,6 +9,7 @@
 # Callers have set S (a directory for pids and logs) and sourced process.sh.
 
 DESK=192.0.2.11 WEB=192.0.2.21 FILES=192.0.2.22
+SWITCH=198.51.100.2 SWITCH_GATEWAY=198.51.100.1
 OFFICE_HOSTS=(desk web files)
 # A cable keeps the order of the frames in each direction. A virtual one does so only while all that sends and
 # receives runs on the same CPU: each CPU has a queue of its own.
@@ -39,22 +40,43 @@ plug() {
   ip -n "$ns" link set eth0 up
 }
 
-# office_up MIRROR_PEER: builds it and starts the everyday conversations.
+# office_mirror MIRROR_PEER: a mirror that is configured by hand.
+office_mirror() {
+  local direction
+  in_office switch tc qdisc add dev port-desk clsact
+  for direction in ingress egress; do
+    in_office switch tc filter add dev port-desk "$direction" protocol all u32 match u32 0 0 action mirred egress mirror dev "$1"
+  done
+}
+
+# office_routeros MIRROR_PEER NODE_NETNS TRAWL_TESTBED: makes the switch a RouterOS stand-in, which mirrors what it is told.
+# Its management port is connected to the node, and its Secrets are in $S/switch/secrets.json.
+office_routeros() {
+  ip link add switch0 netns "$2" type veth peer name management netns "$(office_ns switch)"
+  ip -n "$2" addr add "$SWITCH_GATEWAY/30" dev switch0
+  ip -n "$2" link set switch0 up
+  in_office switch ip addr add "$SWITCH/30" dev management
+  in_office switch ip link set management up
+  in_office switch ip route add default via "$SWITCH_GATEWAY"
+  office_program routeros switch "$3" routeros --directory "$S/switch" --address "$SWITCH" --rest-port 443 --ssh-port 22 \
+    --link ether1=port-desk --link ether2=port-web --link ether3=port-files --link "ether24=$1"
+  wait_for 20 "the switch of the office" office-routeros test -s "$S/switch/secrets.json"
+}
+
+# office_up MIRROR_PEER: builds it and starts the everyday conversations. Nothing is mirrored yet.
 office_up() {
-  local switch direction
+  local switch
   switch=$(office_ns switch)
   office_down "$1"
   ip netns add "$switch"
+  # The ports of a switch send nothing of their own.
+  in_office switch sysctl -qew net.ipv6.conf.default.disable_ipv6=1
   ip -n "$switch" link add bridge type bridge stp_state 0
   ip -n "$switch" link set bridge up
   plug desk "$DESK"; plug web "$WEB"; plug files "$FILES"
 
   ip link set "$1" netns "$switch"
   ip -n "$switch" link set "$1" up
-  tc -n "$switch" qdisc add dev port-desk clsact
-  for direction in ingress egress; do
-    tc -n "$switch" filter add dev port-desk "$direction" protocol all u32 match u32 0 0 action mirred egress mirror dev "$1"
-  done
 
   mkdir -p "$S/web"
   echo 'The minutes of the last meeting.' >"$S/web/index.html"
@@ -98,7 +120,7 @@ listening() { [ -n "$(in_office "$1" ss -Hltn "sport = :$2")" ]; }
 # office_down MIRROR_PEER: pulls the cable first, so that it outlives the switch.
 office_down() {
   local host program
-  for program in resolver browser files dns web; do stop_process "office-$program"; done
+  for program in resolver browser files dns web routeros; do stop_process "office-$program"; done
   if [ -e "/run/netns/$(office_ns switch)" ] && ip -n "$(office_ns switch)" link show "$1" >/dev/null 2>&1; then
     ip -n "$(office_ns switch)" link set "$1" netns $$
     ip link set "$1" up

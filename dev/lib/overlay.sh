@@ -142,6 +142,11 @@ write_hubble() {
     -e 's|^secretGenerator:|&\n  - {name: trawl-hubble-tls, files: [hubble/ca.crt, hubble/tls.crt, hubble/tls.key]}|' "$1/kustomization.yaml"
 }
 
+# write_port_mirror DIR: adds the component and its roles.
+write_port_mirror() {
+  sed -i 's|^components:|&\n  - ../../components/port-mirror\n  - ../../rbac/port-mirror|' "$1/kustomization.yaml"
+}
+
 image_line() { printf -- '- {name: %s, digest: "%s"}\n' "${1%@*}" "${1#*@}"; }
 
 # append_site DIR AUDIT-ADDRESS [REPLICAS]: the digests, a mark that restarts pods on a new configuration, how many of each
@@ -154,10 +159,10 @@ append_site() {
   - target: {kind: Deployment}
     patch: '[{"op": "add", "path": "/spec/template/metadata/annotations", "value": {"trawl.cloud/configuration": "$mark"}},
       {"op": "replace", "path": "/spec/replicas", "value": ${3:-1}}]'
-  - target: {kind: Deployment, name: trawl-gateway}
+  - target: {kind: Deployment, name: "trawl-(gateway|mirror)"}
     patch: '[{"op": "add", "path": "/spec/template/spec/hostAliases", "value": [{"ip": "$2", "hostnames": ["trawl-audit.$NAMESPACE.svc"]}]}]'
 images:
-$(for image in "$CAPTURED_IMAGE" "$OPERATOR_IMAGE" "$GATEWAY_IMAGE" "$WORKER_IMAGE"; do image_line "$image"; done)
+$(for image in "$CAPTURED_IMAGE" "$OPERATOR_IMAGE" "$GATEWAY_IMAGE" "$WORKER_IMAGE" "$MIRROR_IMAGE"; do image_line "$image"; done)
 YAML
 }
 

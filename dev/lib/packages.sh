@@ -20,6 +20,8 @@ PACKAGES_node=(busybox-static conntrack containerd containernetworking-plugins e
 PACKAGES_analyzers=(libfaketime python3 suricata suricata-update)
 # Where their content comes from.
 PACKAGES_content=(docker-registry minisign umoci)
+# Real clients for the RouterOS stand-in, which makes its keys with ssh-keygen.
+PACKAGES_switch=(openssh-client python3-paramiko python3-pip)
 PACKAGES_lint=(shellcheck)
 
 # packages_of AREA...: the lists that an area needs.
@@ -30,7 +32,8 @@ packages_of() {
       control-plane | s3) printf '%s\n' "${PACKAGES_base[@]}" ;;
       cluster) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_node[@]}" ;;
       unit) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_lint[@]}" ;;
-      api | store | hubble | nix | logging) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" ;;
+      switch | api | test-cluster | all) printf '%s\n' "${PACKAGES_switch[@]}" ;;&
+      switch | api | store | hubble | nix | logging) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" ;;
       # Filters are compared with tcpdump and captures with tshark and capinfos.
       hostile) printf '%s\n' "${PACKAGES_content[@]}" ;;&
       cilium) echo clang-19 ;;&
@@ -40,7 +43,7 @@ packages_of() {
       dev) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_node[@]}" "${PACKAGES_lint[@]}" ;;
       demo) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_office[@]}" suricata ;;
       test-cluster | all)
-        printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_node[@]}" "${PACKAGES_analyzers[@]}" ;;
+        printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_node[@]}" "${PACKAGES_analyzers[@]}" "${PACKAGES_office[@]}" ;;
       *) die "no package area '$area'" ;;
     esac
   done | sort -u

@@ -35,6 +35,7 @@ one_conversation() {
   ip link set "$PEER" up
   ip -n "$NODE" link set mirror0 up
   office_up "$PEER"
+  office_mirror "$PEER"
   record wire "$NODE" mirror0
   record sender "$(office_ns desk)" eth0 "$FILTER"
   head -c 1048576 /dev/urandom >"$S/file"
@@ -77,7 +78,7 @@ after_work() {
 images() {
   local part
   mkdir "$S/bin"
-  for part in captured operator gateway runner reporter sensor worker; do cp /usr/bin/jq "$S/bin/trawl-$part"; done
+  for part in captured operator gateway runner reporter sensor worker mirror; do cp /usr/bin/jq "$S/bin/trawl-$part"; done
   succeeds "programs are packed into images" "${HERE%/tests}/images" --out "$S/a" --binaries "$S/bin"
   touch "$S/bin"/*
   succeeds "programs are packed again" "${HERE%/tests}/images" --out "$S/b" --binaries "$S/bin"

@@ -13,7 +13,7 @@ pub fn verdict(rules: &Rules, request: &Request) -> Verdict {
     let mut findings = Findings::default();
     let action = action::of(rules, request);
     match (request.operation, &request.object, &request.old) {
-        (Operation::Delete, _, old) => deletion(request.kind, old.as_ref(), &mut findings),
+        (Operation::Delete, _, old) => deletion(rules, request.kind, old.as_ref(), &mut findings),
         (_, None, _) => findings.problem("object", "is missing from the admission request"),
         (Operation::Update, _, None) => {
             findings.problem("oldObject", "is missing from the admission request");
@@ -61,7 +61,10 @@ pub fn is_untouched(kind: Kind, object: &Value, old: &Value) -> bool {
     object["spec"] == old["spec"] && !guarded
 }
 
-fn deletion(kind: Kind, old: Option<&Value>, findings: &mut Findings) {
+fn deletion(rules: &Rules, kind: Kind, old: Option<&Value>, findings: &mut Findings) {
+    if let (Kind::PortMirror, Some(old)) = (kind, old) {
+        port_mirror::warn_without_driver(rules, old, findings);
+    }
     let stored = old.is_some_and(action::has_artifact);
     if kind == Kind::CaptureJob && stored {
         findings.warn(

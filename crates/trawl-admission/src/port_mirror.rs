@@ -16,22 +16,30 @@ pub fn validate(rules: &Rules, object: &Value, old: Option<&Value>, findings: &m
         .for_each(|problem| findings.add(problem));
     if let Some(old) = old {
         immutable(object, old, findings);
-    }
-    if rules.providers.contains(&new.provider) {
-        findings.warn(
-            "spec.provider",
-            "no driver of this version of Trawl acts on it yet: the mirror is stored, and no device is configured",
-        );
-    } else {
-        let known: Vec<_> = rules.providers.iter().map(|p| p.as_str()).collect();
-        let known = if known.is_empty() {
-            "none".to_owned()
-        } else {
-            known.join(", ")
+        warn_without_driver(rules, old, findings);
+    } else if !rules.providers.contains(&new.provider) {
+        let known = match &rules.providers[..] {
+            [] => "none".into(),
+            known => Vec::from_iter(known.iter().map(|provider| provider.as_str())).join(", "),
         };
+        let provider = new.provider;
         findings.problem(
             "spec.provider",
-            format!("has no driver in this installation; providers with a driver: {known}"),
+            format!("{provider} has no driver in this installation; drivers come with the kustomize component port-mirror; providers with a driver: {known}"),
+        );
+    }
+}
+
+/// Warns that the change or the deletion of a stored mirror will not reach its device.
+pub fn warn_without_driver(rules: &Rules, old: &Value, findings: &mut Findings) {
+    if !rules
+        .providers
+        .iter()
+        .any(|provider| old["spec"]["provider"] == provider.as_str())
+    {
+        findings.warn(
+            "spec.provider",
+            "has no driver in this installation any more: without the component port-mirror the device is neither changed nor reverted",
         );
     }
 }

@@ -59,6 +59,9 @@ words! {
     Downloadable
     /// The artifact is within its retention, or was deleted after it. CaptureJob.
     RetentionEnforced
+    /// By its own counters, the switch sent the sensor every frame that it had to copy during the capture. CaptureJob, if
+    /// its tap names a PortMirror.
+    MirrorComplete
     /// The device answers with its credential. PortMirror.
     DeviceReachable
     /// A read-back showed the requested mirror. PortMirror.

@@ -87,6 +87,12 @@ pub const MAX_NAME: usize = 253;
 pub const MAX_UID: usize = 128;
 /// Longest name of a switch port.
 pub const MAX_PORT: usize = 64;
+/// Most ports of a switch.
+pub const MAX_SWITCH_PORTS: usize = 256;
+/// Longest identity or serial number of a device, in bytes.
+pub const MAX_DEVICE_TEXT: usize = 256;
+/// Longest description of what a device mirrored before, in bytes.
+pub const MAX_PREVIOUS_MIRROR: usize = 16_384;
 /// Most source ports of a mirror.
 pub const MAX_SOURCES: usize = 48;
 /// Most signature ids of a trigger.

@@ -11,6 +11,8 @@ pub const DEFAULT_NAMESPACE: &str = "trawl-system";
 pub const OPERATOR_FIELD_MANAGER: &str = "trawl-operator";
 /// Server-side-apply field owner of the event worker.
 pub const WORKER_FIELD_MANAGER: &str = "trawl-worker";
+/// Server-side-apply field owner of trawl-mirror, and its name in audit records.
+pub const MIRROR_FIELD_MANAGER: &str = "trawl-mirror";
 /// Server-side-apply field owner of the reporter beside a capture runner.
 pub const REPORTER_FIELD_MANAGER: &str = "trawl-capture-reporter";
 
@@ -33,6 +35,12 @@ pub const DRILL_RESULT_ANNOTATION: &str = "trawl.cloud/drill-result";
 pub const POLICY_UID_LABEL: &str = "trawl.cloud/policy-uid";
 /// Holds a CaptureJob until its Job and its objects are gone.
 pub const CAPTURE_JOB_FINALIZER: &str = "trawl.cloud/capturejob-cleanup";
+/// Holds a PortMirror until its device is reverted.
+pub const PORT_MIRROR_FINALIZER: &str = "trawl.cloud/portmirror-revert";
+/// On a NetworkTap: the name of the PortMirror whose target port it is connected to.
+pub const PORT_MIRROR_ANNOTATION: &str = "trawl.cloud/port-mirror";
+/// ConfigMap with the frame counters of switches, by the name of their PortMirror.
+pub const MIRROR_COUNTERS: &str = "trawl-mirror-counters";
 /// Label on what the operator makes for a NetworkTap, and on the CaptureJob of a policy: the tap's UID.
 pub const TAP_UID_LABEL: &str = "trawl.cloud/tap-uid";
 /// Label on what the operator makes for a CaptureJob: the job's UID.

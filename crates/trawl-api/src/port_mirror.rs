@@ -55,6 +55,16 @@ pub enum MirrorProvider {
 
 trawl_artifact::wire_names!(MirrorProvider: MikroTikRouterOS7 MikroTikRouterOS7SSH);
 
+impl std::str::FromStr for MirrorProvider {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let names = || Vec::from_iter(Self::ALL.iter().map(|provider| provider.as_str())).join(" or ");
+        let found = Self::ALL.iter().find(|provider| provider.as_str() == text.trim());
+        found.copied().ok_or_else(|| format!("must be {}", names()))
+    }
+}
+
 /// Which traffic of a port is copied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum MirrorDirection {
@@ -68,6 +78,18 @@ pub enum MirrorDirection {
 }
 
 trawl_artifact::wire_names!(MirrorDirection: Both Ingress Egress);
+
+impl MirrorDirection {
+    /// Whether what a port receives is copied.
+    pub fn has_ingress(self) -> bool {
+        self != Self::Egress
+    }
+
+    /// Whether what a port sends is copied.
+    pub fn has_egress(self) -> bool {
+        self != Self::Ingress
+    }
+}
 
 /// State of the port mirror. Pending: the device has not been queried yet. Active: a read-back, not only an accepted
 /// write, showed the requested mirror. Degraded: the device has another mirror than requested. Error: the device cannot
@@ -86,11 +108,11 @@ pub enum MirrorPhase {
 
 trawl_artifact::wire_names!(MirrorPhase: Pending Active Degraded Error);
 
-/// What the device reports, read back by the operator. Where it differs from the spec, the device has drifted.
+/// What the device reports, read back by trawl-mirror. Where it differs from the spec, the device has drifted.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PortMirrorStatus {
-    /// Generation of the spec that the operator evaluated last. Lower than metadata.generation: what follows is about an
+    /// Generation of the spec that trawl-mirror evaluated last. Lower than metadata.generation: what follows is about an
     /// older spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
@@ -112,8 +134,55 @@ pub struct PortMirrorStatus {
     /// Time of the last successful read-back. Absent: there was none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_verified_time: Option<Time>,
+    /// What tells the device from others, so that only one PortMirror configures it. Absent: the Secret was not read yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device: Option<MirrorDevice>,
+    /// What this PortMirror has set on the device, stored before each write. Absent: it has written nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub managed: Option<ManagedMirror>,
     /// Conditions: Accepted, DeviceReachable, MirrorConfigured. A condition that is missing or of an older
     /// generation is stale.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
+
+/// What tells a device from others.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MirrorDevice {
+    /// Digest of the host and port in the Secret.
+    pub address_digest: String,
+    /// Serial number, as the device reports it. Absent: it has none, or was not asked yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serial_number: Option<String>,
+}
+
+/// What a PortMirror has set on its device.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ManagedMirror {
+    /// What the device mirrored before the first write, in words. A deletion does not restore it.
+    pub previous: String,
+    /// Ports whose mirroring a deletion turns off. After an unfinished change, those of the earlier spec too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sources: Vec<String>,
+    /// Ports that a deletion unsets as target. After an unfinished change, that of the earlier spec too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub targets: Vec<String>,
+    /// Number of changes that were begun. The audit records of a change have the request ID UID/NUMBER.
+    pub changes: i64,
+    /// The last change, while its outcome is not in the audit ledger: Configure or Revert.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_change: Option<MirrorChange>,
+}
+
+/// A series of writes to a device: Configure sets the declared mirror, Revert removes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub enum MirrorChange {
+    /// Sets the declared mirror.
+    Configure,
+    /// Removes it.
+    Revert,
+}
+
+trawl_artifact::wire_names!(MirrorChange: Configure Revert);

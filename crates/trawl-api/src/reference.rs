@@ -41,7 +41,7 @@ fn collect(directory: &Path, below: &str, samples: &mut Vec<Sample>) -> io::Resu
         let file = format!("{below}{name}");
         if path.is_dir() {
             collect(&path, &format!("{file}/"), samples)?;
-        } else if path.extension().is_some_and(|e| e == "yaml") {
+        } else if path.extension().is_some_and(|e| e == "yaml") && !name.contains(".example.") {
             let text = fs::read_to_string(&path)?;
             samples.push(Sample { file, text });
         }

@@ -14,6 +14,7 @@ fn enum_values_are_named_as_they_are_serialized() {
         ($($type:ident)*) => { $(assert_serialized_as_named($type::ALL, |value| value.as_str());)* };
     }
     check!(AnalyzerName AnalyzerState);
+    check!(MirrorChange);
     check!(Duplication FailedPhase FailureReason JobPhase MirrorDirection MirrorPhase MirrorProvider);
     check!(Outcome PolicyPhase RequestType StopReason TapMode TapPhase TapType TriggerSource TriggerType);
 }

@@ -233,6 +233,15 @@ fn standalone_contains_no_network_client() {
 }
 
 #[test]
+fn only_trawl_mirror_and_the_command_line_can_touch_a_switch() {
+    for graph in graphs() {
+        let crates = graph.packages.iter().filter(|name| name.starts_with("trawl"));
+        let reaching = crates.filter(|from| graph.path(from, |name| name == "trawl-routeros").is_some());
+        assert_eq!(Vec::from_iter(reaching), ["trawl-mirror", "trawlctl"]);
+    }
+}
+
+#[test]
 fn no_program_ships_a_test_crate() {
     for graph in graphs() {
         let crates = graph.packages.iter().filter(|name| name.starts_with("trawl"));

@@ -9,3 +9,13 @@ pub fn capture_key(namespace: &str, uid: &str) -> String {
 pub fn manifest_key(namespace: &str, uid: &str) -> String {
     format!("captures/{namespace}/{uid}/manifest.json")
 }
+
+/// Key of the annex of a job.
+pub fn annex_key(namespace: &str, uid: &str) -> String {
+    format!("captures/{namespace}/{uid}/annex.json")
+}
+
+/// Keys of all objects that a job can have.
+pub fn all_keys(namespace: &str, uid: &str) -> [String; 3] {
+    [capture_key, manifest_key, annex_key].map(|key| key(namespace, uid))
+}

@@ -1,6 +1,7 @@
-//! Formats of a capture: manifest, progress records, object keys; verification of the capture file.
+//! Formats of a capture: manifest, annex, progress records, object keys; verification of the capture file.
 #![forbid(unsafe_code)]
 
+pub mod annex;
 pub mod keys;
 pub mod manifest;
 pub mod outcome;

@@ -22,6 +22,11 @@ pub const MAX_ENTRY_BYTES: usize = 64 << 10;
 /// Largest record: the entry and the fields that the ledger adds.
 const MAX_RECORD_BYTES: usize = MAX_ENTRY_BYTES + (4 << 10);
 
+/// URL of the sink of the installation in `namespace`.
+pub fn service_url(namespace: &str) -> String {
+    format!("https://trawl-audit.{namespace}.svc:9444")
+}
+
 /// A program that may commit through the sink.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Caller {
@@ -32,7 +37,7 @@ pub struct Caller {
 }
 
 /// All programs that may commit through the sink.
-pub const CALLERS: [Caller; 2] = [
+pub const CALLERS: [Caller; 3] = [
     Caller {
         name: "trawl-gateway",
         actions: &[Action::ArtifactDownload],
@@ -40,5 +45,9 @@ pub const CALLERS: [Caller; 2] = [
     Caller {
         name: "trawl-worker",
         actions: &[Action::CaptureJobPolicyCreate],
+    },
+    Caller {
+        name: "trawl-mirror",
+        actions: &[Action::PortMirrorConfigure, Action::PortMirrorRevert],
     },
 ];

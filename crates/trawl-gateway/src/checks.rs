@@ -68,6 +68,8 @@ pub struct Artifact {
     /// SHA-256 in lower-case hex. Absent for a manifest, whose hash is not in the status.
     pub sha256: Option<String>,
     pub deadline: Timestamp,
+    /// Whether the operator has measured the loss at the switch.
+    pub has_annex: bool,
 }
 
 /// The artifact of a job, which must be verified, downloadable and not expired.
@@ -113,21 +115,22 @@ pub fn artifact(job: &CaptureJob, profile: &str, part: Part, now: Timestamp) -> 
     if !is_sha256(&sha256) {
         return Err(not_downloadable("the status has no SHA-256 in lower-case hex"));
     }
-    Ok(match part {
-        Part::Capture => Artifact {
-            job_uid,
-            key,
-            version: reference.version_id,
-            sha256: Some(sha256),
-            deadline,
-        },
-        Part::Manifest => Artifact {
-            key: keys::manifest_key(&namespace, &job_uid),
-            job_uid,
-            version: None,
-            sha256: None,
-            deadline,
-        },
+    let (key, version, sha256) = match part {
+        Part::Capture => (key, reference.version_id, Some(sha256)),
+        Part::Manifest => (keys::manifest_key(&namespace, &job_uid), None, None),
+        Part::Annex => (keys::annex_key(&namespace, &job_uid), None, None),
+    };
+    let has_annex = status
+        .conditions
+        .iter()
+        .any(|c| c.type_ == ConditionType::MirrorComplete.as_str());
+    Ok(Artifact {
+        job_uid,
+        key,
+        version,
+        sha256,
+        deadline,
+        has_annex,
     })
 }
 

@@ -26,6 +26,8 @@ use crate::{decision_log, request_id};
 
 pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 pub const SHA256: HeaderName = HeaderName::from_static("x-trawl-sha256");
+/// Spares clients a request, which counts against their rate limit, for an annex that does not exist.
+const ANNEX: HeaderName = HeaderName::from_static("x-trawl-annex");
 
 /// How an artifact reaches the caller. An `Err` is an outage, described for the log.
 pub trait Delivery: Backend {
@@ -75,15 +77,22 @@ impl<B: Delivery> App<B> {
     }
 
     pub fn router(self) -> Router {
-        Router::new()
-            .route(
-                "/api/v1/namespaces/{namespace}/capturejobs/{name}/download",
-                get(download::<B>),
-            )
-            .route(
-                "/api/v1/namespaces/{namespace}/capturejobs/{name}/manifest",
-                get(manifest::<B>),
-            )
+        let route = |router: Router<Arc<Self>>, part: Part| {
+            let path = format!(
+                "/api/v1/namespaces/{{namespace}}/capturejobs/{{name}}/{}",
+                part.as_str()
+            );
+            let handler = move |State(app): State<Arc<Self>>,
+                                names: Names,
+                                method: Method,
+                                headers: HeaderMap| async move {
+                answer(&app, names, part, &method, &headers).await
+            };
+            router.route(&path, get(handler))
+        };
+        Part::ALL
+            .into_iter()
+            .fold(Router::new(), route)
             .fallback(async || {
                 finish(
                     &request_id::next(),
@@ -96,24 +105,6 @@ impl<B: Delivery> App<B> {
 }
 
 type Names = Result<Path<(String, String)>, PathRejection>;
-
-async fn download<B: Delivery>(
-    State(app): State<Arc<App<B>>>,
-    names: Names,
-    method: Method,
-    headers: HeaderMap,
-) -> Response {
-    answer(&app, names, Part::Capture, &method, &headers).await
-}
-
-async fn manifest<B: Delivery>(
-    State(app): State<Arc<App<B>>>,
-    names: Names,
-    method: Method,
-    headers: HeaderMap,
-) -> Response {
-    answer(&app, names, Part::Manifest, &method, &headers).await
-}
 
 async fn method_not_allowed() -> Response {
     let id = request_id::next();
@@ -206,7 +197,7 @@ async fn respond<B: Delivery>(
         let location = HeaderValue::from_str(&url)
             .map_err(|_| outage("the presigned URL is not a valid header value".into()))?;
         let response = (StatusCode::SEE_OTHER, [(header::LOCATION, location)]).into_response();
-        return Ok(("redirect", with_hash(response, grant)?));
+        return Ok(("redirect", with_artifact_headers(response, grant)?));
     }
     let etag = grant.artifact.sha256.as_ref().map(|hash| format!("\"{hash}\""));
     let (status, range) = match requested(headers, grant.size, etag.as_deref()) {
@@ -214,7 +205,7 @@ async fn respond<B: Delivery>(
         Selection::Part(range) => (StatusCode::PARTIAL_CONTENT, range),
         // With the hash, so that a client that has all bytes can verify them.
         Selection::Unsatisfiable => {
-            let response = with_hash(unsatisfiable(request_id, grant.size), grant)?;
+            let response = with_artifact_headers(unsatisfiable(request_id, grant.size), grant)?;
             return Ok(("range not satisfiable", response));
         }
     };
@@ -229,6 +220,7 @@ async fn respond<B: Delivery>(
     let (kind, suffix) = match target.part() {
         Part::Capture => ("application/x-pcapng", "pcapng"),
         Part::Manifest => ("application/json", "manifest.json"),
+        Part::Annex => ("application/json", "annex.json"),
     };
     out.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
     out.insert(header::CONTENT_LENGTH, HeaderValue::from(range.end - range.start));
@@ -250,7 +242,7 @@ async fn respond<B: Delivery>(
     if let Some(etag) = etag {
         out.insert(header::ETAG, text(&etag)?);
     }
-    Ok(("stream", with_hash(response, grant)?))
+    Ok(("stream", with_artifact_headers(response, grant)?))
 }
 
 fn unsatisfiable(request_id: &str, size: u64) -> Response {
@@ -266,9 +258,14 @@ fn unsatisfiable(request_id: &str, size: u64) -> Response {
     response
 }
 
-fn with_hash(mut response: Response, grant: &Grant) -> Result<Response, ApiError> {
+fn with_artifact_headers(mut response: Response, grant: &Grant) -> Result<Response, ApiError> {
     if let Some(hash) = &grant.artifact.sha256 {
         response.headers_mut().insert(SHA256, text(hash)?);
+    }
+    if grant.artifact.has_annex {
+        response
+            .headers_mut()
+            .insert(ANNEX, HeaderValue::from_static("true"));
     }
     Ok(response)
 }

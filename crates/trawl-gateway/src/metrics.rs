@@ -45,7 +45,7 @@ impl GatewayMetrics {
             streamed_bytes: Counter::default(),
             connections_refused: Counter::default(),
         };
-        for part in [Part::Capture, Part::Manifest].map(Part::as_str) {
+        for part in Part::ALL.map(Part::as_str) {
             for code in ErrorCode::ALL
                 .map(ErrorCode::as_str)
                 .into_iter()

@@ -10,13 +10,18 @@ use crate::error::{ApiError, ErrorCode};
 pub enum Part {
     Capture,
     Manifest,
+    Annex,
 }
 
 impl Part {
+    pub const ALL: [Self; 3] = [Self::Capture, Self::Manifest, Self::Annex];
+
+    /// The last segment of its path.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Capture => "download",
             Self::Manifest => "manifest",
+            Self::Annex => "annex",
         }
     }
 }

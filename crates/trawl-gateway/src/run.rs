@@ -73,7 +73,7 @@ const READINESS_INTERVAL: Duration = Duration::from_secs(10);
 pub async fn run(options: Options) -> Result<(), RunError> {
     let installation = Installation::load(&options.config)?;
     let store = Store::open(&installation.store, &options.credentials_dir)?;
-    let sink = format!("https://trawl-audit.{}.svc:9444", installation.namespace);
+    let sink = trawl_audit::sink::service_url(&installation.namespace);
     let ledger = SinkClient::new(
         options.audit_url.as_deref().unwrap_or(&sink),
         &options.audit_tls_dir,

@@ -6,12 +6,13 @@ use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, R
 use trawl_api::{CaptureJobSpec, CaptureJobStatus, JobPhase};
 
 /// The condition types that the operator writes. The reporter writes the other two.
-const OPERATOR_CONDITIONS: [ConditionType; 5] = [
+const OPERATOR_CONDITIONS: [ConditionType; 6] = [
     ConditionType::Accepted,
     ConditionType::TargetReady,
     ConditionType::ArtifactVerified,
     ConditionType::Downloadable,
     ConditionType::RetentionEnforced,
+    ConditionType::MirrorComplete,
 ];
 
 /// `completedAt + retention`; the default retention is 30 days.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
+use trawl_api::MirrorProvider;
 use trawl_config::installation::Installation;
 use trawl_kube::lease::Candidate;
 use trawl_lifecycle::timing::Timing;
@@ -62,6 +63,9 @@ pub struct Cli {
     /// rotates its own certificate, and puts its authority into the webhook configurations.
     #[arg(long)]
     webhook_tls_dir: Option<PathBuf>,
+    /// Providers that a new PortMirror may name, separated by commas. The component port-mirror sets them.
+    #[arg(long, env = "MIRROR_PROVIDERS", value_delimiter = ',')]
+    mirror_providers: Vec<MirrorProvider>,
     /// Name of this replica among those that want to lead; without it the host's, which is the pod's.
     #[arg(long)]
     identity: Option<String>,
@@ -147,8 +151,7 @@ pub fn main(cli: Cli) -> anyhow::Result<()> {
         .worker_threads(2)
         .enable_all()
         .build()?;
-    let certificates = Certificates::from_flags(cli.webhook_tls_dir, &config.namespace);
-    let identity = match cli.identity {
+    let identity = match cli.identity.clone() {
         Some(identity) => identity,
         None => {
             std::fs::read_to_string(HOSTNAME).with_context(|| format!("--identity, or else {HOSTNAME}"))?
@@ -163,8 +166,7 @@ pub fn main(cli: Cli) -> anyhow::Result<()> {
         store,
         ledger.context("audit.s3")?,
         metrics,
-        [cli.health_listen, cli.webhook_listen, cli.audit_listen],
-        certificates,
+        cli,
         candidate,
     ))
 }
@@ -191,15 +193,14 @@ async fn serve(
     store: Store,
     ledger: ConfiguredLedger,
     metrics: Metrics,
-    [listen, webhook_listen, audit_listen]: [SocketAddr; 3],
-    certificates: Certificates,
+    cli: Cli,
     candidate: Candidate,
 ) -> anyhow::Result<()> {
     let client = trawl_kube::client::infer().await?;
     let components = [READY_STORE, READY_CAPTURES, READY_TAPS, READY_SINK];
     let readiness = Readiness::waiting_for(&[&components[..], &webhook::READY[..]].concat());
     let measured = operator::Metrics::new(&metrics);
-    health::start(listen, readiness.clone(), metrics).await?;
+    health::start(cli.health_listen, readiness.clone(), metrics).await?;
     tokio::spawn(watch_store(
         store.clone(),
         config.namespace.clone(),
@@ -216,8 +217,9 @@ async fn serve(
         client: client.clone(),
         config: config.clone(),
         ledger: ledger.ledger.clone(),
-        certificates,
-        listen: webhook_listen,
+        mirror_providers: cli.mirror_providers,
+        certificates: Certificates::from_flags(cli.webhook_tls_dir, &config.namespace),
+        listen: cli.webhook_listen,
         readiness: readiness.clone(),
     };
     tasks.spawn("webhooks", webhook::serve(hooks, drop, tasks.shutdown()));
@@ -225,7 +227,7 @@ async fn serve(
         client: client.clone(),
         ledger: ledger.ledger.clone(),
         settings: Settings::new(&config.namespace),
-        listen: audit_listen,
+        listen: cli.audit_listen,
         readiness: readiness.clone(),
     };
     tasks.spawn("audit sink", sink::serve(sink, drop, tasks.shutdown()));

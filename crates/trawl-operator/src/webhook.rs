@@ -68,13 +68,13 @@ impl Certificates {
 }
 
 /// The admission rules of an installation.
-pub fn rules(config: &Installation) -> Rules {
+pub fn rules(config: &Installation, providers: Vec<MirrorProvider>) -> Rules {
     Rules {
         namespace: config.namespace.clone(),
         worker: config.worker_username(),
         retention_administrators: config.retention.administrators.clone(),
         retention_ceiling: config.retention.ceiling(),
-        providers: MirrorProvider::ALL.into(),
+        providers,
         filter: trawl_filter::Options {
             tunnels: config.capture.filter_tunnels,
             ..trawl_filter::Options::default()
@@ -98,6 +98,8 @@ pub enum WebhookError {
 pub struct Setup {
     pub client: Client,
     pub config: Installation,
+    /// Those that a new PortMirror may name.
+    pub mirror_providers: Vec<MirrorProvider>,
     /// Records the decisions.
     pub ledger: Arc<dyn Ledger>,
     pub certificates: Certificates,
@@ -117,13 +119,19 @@ pub async fn serve(
     let Setup {
         client,
         config,
+        mirror_providers,
         ledger,
         certificates,
         listen,
         readiness,
     } = setup;
     let taps = Taps::new(Api::namespaced(client.clone(), &config.namespace));
-    let webhooks = Webhooks::new(rules(&config), ledger.clone(), taps, jiff::Timestamp::now);
+    let webhooks = Webhooks::new(
+        rules(&config, mirror_providers),
+        ledger.clone(),
+        taps,
+        jiff::Timestamp::now,
+    );
     let stop = stop.shared();
     let (tls, certificate) = match certificates {
         Certificates::Files(directory) => {

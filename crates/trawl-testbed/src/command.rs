@@ -39,6 +39,21 @@ pub async fn shell(script: &str) -> anyhow::Result<String> {
     Ok(String::from_utf8(output.stdout)?.trim().into())
 }
 
+/// Runs a program, which must succeed, and returns its output. Blocks.
+pub fn output(program: &str, arguments: &[&str]) -> anyhow::Result<String> {
+    let output = isolated(program)
+        .args(arguments)
+        .output()
+        .map_err(|error| anyhow::anyhow!("cannot run {program}: {error}"))?;
+    anyhow::ensure!(
+        output.status.success(),
+        "{program} {}: {}",
+        arguments.join(" "),
+        String::from_utf8_lossy(&output.stderr).trim()
+    );
+    Ok(String::from_utf8(output.stdout)?)
+}
+
 pub async fn run(command: Command) -> Finished {
     finish(command, None).await
 }

@@ -76,22 +76,7 @@ impl Site {
         credentials: &Path,
         server: Option<&str>,
     ) -> Self {
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let kubeconfig = Kubeconfig::read_from(kubeconfig_path()).expect("TRAWL_TEST_KUBECONFIG");
-        let options = KubeConfigOptions::default();
-        let config = Config::from_custom_kubeconfig(kubeconfig.clone(), &options).await;
-        let admin = Client::try_from(config.expect("TRAWL_TEST_KUBECONFIG")).expect("client");
-        apply_crds(&admin).await;
-        let namespace = format!(
-            "gw-{}-{}",
-            std::process::id(),
-            NEXT.fetch_add(1, Ordering::Relaxed)
-        );
-        let wanted = serde_json::from_value(json!({"metadata": {"name": namespace}})).expect("namespace");
-        Api::<Namespace>::all(admin.clone())
-            .create(&PostParams::default(), &wanted)
-            .await
-            .expect("namespace");
+        let (kubeconfig, admin, namespace) = new_namespace().await;
         let certificates = Certificates::create(dir.path());
         let identity = accounts::gateway_kubeconfig(&admin, &namespace, kubeconfig, server).await;
         let gateway = Gateway::start(
@@ -160,6 +145,27 @@ impl Site {
             .expect("delete namespace");
         log
     }
+}
+
+/// Applies the CRDs and creates a namespace. Returns it with the kubeconfig and the client of an administrator.
+pub async fn new_namespace() -> (Kubeconfig, Client, String) {
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let kubeconfig = Kubeconfig::read_from(kubeconfig_path()).expect("TRAWL_TEST_KUBECONFIG");
+    let options = KubeConfigOptions::default();
+    let config = Config::from_custom_kubeconfig(kubeconfig.clone(), &options).await;
+    let admin = Client::try_from(config.expect("TRAWL_TEST_KUBECONFIG")).expect("client");
+    apply_crds(&admin).await;
+    let namespace = format!(
+        "site-{}-{}",
+        std::process::id(),
+        NEXT.fetch_add(1, Ordering::Relaxed)
+    );
+    let wanted = serde_json::from_value(json!({"metadata": {"name": namespace}})).expect("namespace");
+    Api::<Namespace>::all(admin.clone())
+        .create(&PostParams::default(), &wanted)
+        .await
+        .expect("namespace");
+    (kubeconfig, admin, namespace)
 }
 
 async fn apply_crds(admin: &Client) {

@@ -1,5 +1,5 @@
 //! Servers, clients and faults for tests: an installation on a cluster and its traffic, a gateway in front of an API
-//! server, proxies that break or change what passes.
+//! server, a RouterOS device, proxies that break or change what passes.
 #![forbid(unsafe_code)]
 
 pub mod analyst;
@@ -14,6 +14,7 @@ pub mod objects;
 pub mod policy;
 pub mod privileges;
 pub mod recorder;
+pub mod routeros;
 pub mod tap;
 pub mod tcp_proxy;
 pub mod traffic;

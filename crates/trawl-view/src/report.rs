@@ -37,6 +37,7 @@ pub fn report(view: &View, most: usize) -> Value {
         "sha256": view.measured.sha256,
         "manifest": view.claim.as_ref().map(|claim| &claim.manifest),
         "signature": view.claim.as_ref().map(|claim| claim.signature),
+        "annex": view.annex,
         "problems": view.problems,
         "comments": file.comments,
         "packetComments": view.tally.comments.iter()

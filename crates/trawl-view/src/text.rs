@@ -27,6 +27,17 @@ pub fn text(view: &View, most: usize, ascii: bool) -> String {
     }
     file(&mut lines, view);
     losses(&mut lines, view);
+    if let Some(annex) = &view.annex {
+        field(&mut lines, "Switch", annex.mirror_loss.to_string());
+        field(
+            &mut lines,
+            "",
+            format!(
+                "from the annex, which is not signed; PortMirror {}",
+                annex.port_mirror
+            ),
+        );
+    }
     protocols(&mut lines, view);
     timeline(&mut lines, view, ascii);
     flows(&mut lines, view, most);

@@ -3,6 +3,7 @@
 use std::io::{self, BufReader, Read};
 use std::path::PathBuf;
 
+use trawl_artifact::annex::{Annex, AnnexError};
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::verify::compare;
 use trawl_artifact::{Measured, Verifier};
@@ -27,6 +28,7 @@ pub struct LoadedManifest {
 pub struct View {
     pub(crate) file: String,
     pub(crate) claim: Option<LoadedManifest>,
+    pub(crate) annex: Option<Annex>,
     pub(crate) measured: Measured,
     pub(crate) tally: Tally,
     /// Comments of the interface statistics in the file.
@@ -94,11 +96,21 @@ impl View {
         Ok(Self {
             file,
             claim,
+            annex: None,
             measured,
             tally,
             statistics,
             problems,
         })
+    }
+
+    /// Also shows what the switch lost.
+    ///
+    /// # Errors
+    /// `json` is not the annex of this file.
+    pub fn add_annex(&mut self, json: &[u8]) -> Result<(), AnnexError> {
+        self.annex = Some(Annex::from_json(json, &self.measured.sha256)?);
+        Ok(())
     }
 
     /// One screen for people, with the `flows` largest flows. `ascii` is for pipes.

@@ -6,8 +6,10 @@ use clap::{Args, Parser, Subcommand, ValueEnum, ValueHint};
 use trawl_api::{ByteSize, GoDuration};
 
 mod capture;
+mod mirror;
 
 pub use capture::*;
+pub use mirror::*;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -63,13 +65,13 @@ pub enum Command {
     Capture(CaptureCommand),
     /// Taps: where captures can be made
     #[command(subcommand, visible_aliases = ["taps"])]
-    Tap(InspectCommand),
+    Tap(TapCommand),
     /// Policies: which events start captures
     #[command(subcommand, visible_aliases = ["policies"])]
     Policy(PolicyCommand),
     /// Mirrors: which switch ports are copied to a tap
     #[command(subcommand, visible_aliases = ["mirrors"])]
-    Mirror(InspectCommand),
+    Mirror(MirrorCommand),
     /// Check the installation: what is wrong, and what to do about it
     #[command(after_help = "\
 One line for each check: ok, warn, fail, or skip where your permissions do not suffice; below it
@@ -121,10 +123,9 @@ Examples:
     },
 }
 
-/// Commands for kinds that trawlctl only reads.
 #[derive(Debug, Subcommand)]
-pub enum InspectCommand {
-    /// List them
+pub enum TapCommand {
+    /// List taps
     #[command(visible_alias = "ls")]
     List(ListArgs),
     /// Show one in full: spec, status, conditions

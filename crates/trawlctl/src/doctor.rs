@@ -3,6 +3,7 @@
 mod check;
 mod cluster;
 mod gateway;
+mod mirrors;
 mod objects;
 mod rights;
 mod workloads;
@@ -41,6 +42,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &DoctorArgs) -> Result<(), Fa
         checks.extend(cluster::check_configuration(&context).await);
         checks.extend(gateway::check_all(&context).await);
         checks.extend(objects::check_all(&context).await);
+        checks.push(mirrors::check(&context).await);
     }
     let count = |outcome: Outcome| checks.iter().filter(|check| check.outcome == outcome).count();
     let failed = count(Outcome::Fail);

@@ -9,6 +9,7 @@ mod transfer;
 
 use std::path::{Path, PathBuf};
 
+use trawl_artifact::annex::Annex;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::signature::TrustedKeys;
 
@@ -20,6 +21,7 @@ use trawl_view::table::bytes;
 
 use part::PartFile;
 use token::TokenSource;
+use transfer::Document;
 
 /// Downloads a capture with its manifest. Both files get their names after the verification.
 pub async fn run(cluster_args: &ClusterArgs, args: DownloadArgs) -> Result<(), Failure> {
@@ -48,7 +50,8 @@ pub async fn run(cluster_args: &ClusterArgs, args: DownloadArgs) -> Result<(), F
     let source = TokenSource::choose(&args, cluster.as_ref())?;
 
     let progress = Progress::bytes("downloading");
-    let text = transfer::manifest(&endpoint, &source, &progress).await?;
+    let Document { text, has_annex } =
+        transfer::document("manifest", &endpoint.manifest, &endpoint, &source, &progress).await?;
     let manifest = check_manifest(&text, keys.as_ref(), &namespace, &args.name)?;
     refuse_other(&manifest_file, &text)?;
     let part = transfer::capture(&endpoint, &source, &args.output, &manifest, &progress).await?;
@@ -64,7 +67,32 @@ pub async fn run(cluster_args: &ClusterArgs, args: DownloadArgs) -> Result<(), F
         bytes(manifest.size_bytes),
         manifest.sha256
     ))?;
-    output::line(&format!("{}: its manifest", manifest_file.display()))
+    output::line(&format!("{}: its manifest", manifest_file.display()))?;
+    if has_annex {
+        let annex = transfer::document("annex", &endpoint.annex, &endpoint, &source, &progress).await;
+        if let Err(failure) =
+            annex.and_then(|annex| save_annex(&annex.text, &manifest, &annex_path(&args.output)))
+        {
+            eprintln!("warning: the annex was not saved: {failure}");
+            eprintln!(
+                "  what the switch lost is also in: trawlctl capture describe {}",
+                args.name
+            );
+        }
+    }
+    Ok(())
+}
+
+fn save_annex(text: &[u8], manifest: &Manifest, path: &Path) -> Result<(), Failure> {
+    let annex = Annex::from_json(text, &manifest.sha256).map_err(|error| Failure::new(error.to_string()))?;
+    if !has_content(path, text) {
+        write_new(path, text)?;
+    }
+    output::line(&format!(
+        "{}: {}",
+        path.display(),
+        trawl_api::sanitize(&annex.mirror_loss.to_string())
+    ))
 }
 
 /// URL of the gateway, and a client with the authorities that the installation publishes.
@@ -78,9 +106,12 @@ pub async fn connect_gateway(
 
 /// Path of the manifest of a capture file: `<file>.manifest.json`.
 pub fn manifest_path(file: &Path) -> PathBuf {
-    let mut name = file.as_os_str().to_owned();
-    name.push(".manifest.json");
-    name.into()
+    file.with_added_extension("manifest.json")
+}
+
+/// Path of the annex of a capture file: `<file>.annex.json`.
+pub fn annex_path(file: &Path) -> PathBuf {
+    file.with_added_extension("annex.json")
 }
 
 /// Parses the manifest; checks its signature, and that it belongs to this capture.
@@ -107,20 +138,21 @@ fn publish(part: PartFile, text: &[u8], manifest_file: &Path) -> Result<(), Fail
     if has_content(manifest_file, text) {
         return part.publish();
     }
-    let mut manifest = PartFile::open(manifest_file)?;
-    let written = manifest.restart().and_then(|()| manifest.append(text));
-    if let Err(error) = written {
-        manifest.discard();
-        return Err(Failure::new(format!(
-            "cannot write {}: {error}",
-            manifest_file.display()
-        )));
-    }
-    manifest.publish()?;
+    write_new(manifest_file, text)?;
     part.publish().inspect_err(|_| {
         // Without its capture the manifest is useless.
         let _ = std::fs::remove_file(manifest_file);
     })
+}
+
+/// Writes a file that does not exist, whole or not at all.
+fn write_new(path: &Path, text: &[u8]) -> Result<(), Failure> {
+    let mut file = PartFile::open(path)?;
+    if let Err(error) = file.restart().and_then(|()| file.append(text)) {
+        file.discard();
+        return Err(Failure::new(format!("cannot write {}: {error}", path.display())));
+    }
+    file.publish()
 }
 
 /// Whether the file at `path` contains exactly `text`.

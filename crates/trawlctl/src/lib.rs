@@ -32,9 +32,8 @@ pub use failure::Failure;
 
 use audit::args::AuditCommand;
 use cli::{
-    CaptureCommand, Cli, ClusterArgs, Command, FilterCommand, InspectCommand, KeysCommand, PolicyCommand,
+    CaptureCommand, Cli, Command, FilterCommand, KeysCommand, MirrorCommand, PolicyCommand, TapCommand,
 };
-use resource::Printable;
 use trawl_api::{CaptureJob, CapturePolicy, NetworkTap, PortMirror};
 
 /// Parses the arguments, runs the command and reports its failure. Exit codes: 0 done, 1 failed, 2 wrong usage.
@@ -69,7 +68,10 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             CaptureCommand::View(args) => view::run(&args),
             CaptureCommand::Delete(args) => capture::delete(cluster_args, &args).await,
         },
-        Command::Tap(command) => inspect::<NetworkTap>(cluster_args, command).await,
+        Command::Tap(command) => match command {
+            TapCommand::List(args) => resource::list::<NetworkTap>(cluster_args, &args).await,
+            TapCommand::Describe(args) => resource::describe::<NetworkTap>(cluster_args, &args).await,
+        },
         Command::Policy(command) => match command {
             PolicyCommand::List(args) => resource::list::<CapturePolicy>(cluster_args, &args).await,
             PolicyCommand::Describe(args) => resource::describe::<CapturePolicy>(cluster_args, &args).await,
@@ -78,7 +80,12 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             PolicyCommand::Drill(args) => policy::drill::run(cluster_args, &args).await,
             PolicyCommand::Test(args) => policy::dry_run::run(&args),
         },
-        Command::Mirror(command) => inspect::<PortMirror>(cluster_args, command).await,
+        Command::Mirror(command) => match command {
+            MirrorCommand::List(args) => resource::list::<PortMirror>(cluster_args, &args).await,
+            MirrorCommand::Describe(args) => resource::describe::<PortMirror>(cluster_args, &args).await,
+            MirrorCommand::Diff { name } => mirror::diff::run(cluster_args, &name).await,
+            MirrorCommand::Check { files } => mirror::check::run(cluster_args, &files).await,
+        },
         Command::Doctor(args) => doctor::run(cluster_args, &args).await,
         Command::Lint(args) => lint::run(cluster_args, args),
         Command::Filter(FilterCommand::Explain(args)) => filter::explain(&args),
@@ -90,12 +97,5 @@ async fn run(cli: Cli) -> Result<(), Failure> {
         }
         Command::Completion { shell } => generate::completion(shell),
         Command::Man { directory } => generate::man(directory.as_deref()),
-    }
-}
-
-async fn inspect<K: Printable>(cluster_args: &ClusterArgs, command: InspectCommand) -> Result<(), Failure> {
-    match command {
-        InspectCommand::List(args) => resource::list::<K>(cluster_args, &args).await,
-        InspectCommand::Describe(args) => resource::describe::<K>(cluster_args, &args).await,
     }
 }

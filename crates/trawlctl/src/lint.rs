@@ -3,6 +3,7 @@
 pub(crate) mod manifests;
 
 use std::path::Path;
+use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::Value;
@@ -34,7 +35,7 @@ struct Problem {
 
 /// Validates every file, prints the problems, and fails if there are any.
 pub fn run(cluster_args: &ClusterArgs, args: LintArgs) -> Result<(), Failure> {
-    let rules = rules(cluster_args, &args);
+    let rules = rules(cluster_args, args.retention_ceiling.get());
     let mut found = Vec::new();
     let mut passed_over = 0;
     for path in manifests::files(&args.files)? {
@@ -84,7 +85,7 @@ pub fn run(cluster_args: &ClusterArgs, args: LintArgs) -> Result<(), Failure> {
     }
 }
 
-fn rules(cluster_args: &ClusterArgs, args: &LintArgs) -> Rules {
+pub(crate) fn rules(cluster_args: &ClusterArgs, retention_ceiling: Duration) -> Rules {
     let namespace = cluster_args
         .namespace
         .clone()
@@ -93,14 +94,14 @@ fn rules(cluster_args: &ClusterArgs, args: &LintArgs) -> Rules {
         worker: trawl_config::admission::Worker::default().username(&namespace),
         namespace,
         retention_administrators: Vec::new(),
-        retention_ceiling: args.retention_ceiling.get(),
+        retention_ceiling,
         providers: MirrorProvider::ALL.into(),
         filter: trawl_filter::Options::default(),
     }
 }
 
 /// The objects of a document: itself, or the items of a list.
-fn objects(document: &Value) -> Vec<&Value> {
+pub(crate) fn objects(document: &Value) -> Vec<&Value> {
     match document["items"].as_array() {
         Some(items) if document["apiVersion"] == "v1" && document["kind"] == "List" => items.iter().collect(),
         _ => vec![document],

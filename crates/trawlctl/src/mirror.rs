@@ -1,11 +1,39 @@
 //! `trawlctl mirror`: which switch ports are mirrored, as read back from the device.
 
-use k8s_openapi::jiff::Timestamp;
+pub mod check;
+pub mod diff;
+
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
-use trawl_api::PortMirror;
+use trawl_api::{ConditionType, MirrorPhase, PortMirror};
 
 use crate::resource::{Description, Printable};
 use trawl_view::table::{age, or_dash};
+
+/// Longer than the longest resync of trawl-mirror.
+const STALE_AFTER: SignedDuration = SignedDuration::from_mins(12);
+
+/// Why the switch cannot be relied on to mirror what is declared; `None` if it can.
+pub fn problem(mirror: &PortMirror, now: Timestamp) -> Option<String> {
+    let Some(status) = mirror
+        .status
+        .as_ref()
+        .filter(|status| status.observed_generation == mirror.metadata.generation)
+    else {
+        return Some("trawl-mirror has not acted on the last change".into());
+    };
+    let configured = status
+        .conditions
+        .iter()
+        .find(|c| c.type_ == ConditionType::MirrorConfigured.as_str());
+    match (status.phase, &status.last_verified_time) {
+        (Some(MirrorPhase::Active), Some(time)) if now.duration_since(time.0) < STALE_AFTER => None,
+        (Some(MirrorPhase::Active), _) => {
+            Some("the last read-back is stale; check that trawl-mirror runs".into())
+        }
+        _ => Some(configured.map_or("not verified".into(), |c| format!("{}: {}", c.reason, c.message))),
+    }
+}
 
 impl Printable for PortMirror {
     const SINGULAR: &'static str = "mirror";
@@ -57,11 +85,20 @@ impl Printable for PortMirror {
         description
             .section("Read back")
             .optional("Device", status.device_identity.clone())
+            .optional(
+                "Serial number",
+                status.device.and_then(|device| device.serial_number),
+            )
             .optional("Target", status.observed_target.clone())
             .time("Verified", &status.last_verified_time);
         for source in &status.observed_sources {
             let direction = status.observed_directions.get(source);
             description.field(source, or_dash(direction));
+        }
+        if let Some(managed) = status.managed {
+            description
+                .section("Before this PortMirror")
+                .field("Mirrored", managed.previous);
         }
         description.conditions(&status.conditions, self.metadata.generation);
         description

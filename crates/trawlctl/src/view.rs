@@ -8,7 +8,7 @@ use trawl_artifact::signature::TrustedKeys;
 use trawl_view::{Error, LoadedManifest, View};
 
 use crate::cli::ViewArgs;
-use crate::download::manifest_path;
+use crate::download::{annex_path, manifest_path};
 use crate::progress::Progress;
 use crate::{Failure, output, trust};
 
@@ -16,7 +16,8 @@ use crate::{Failure, output, trust};
 pub fn run(args: &ViewArgs) -> Result<(), Failure> {
     let manifest = load_manifest(args)?;
     let has_manifest = manifest.is_some();
-    let view = read_capture(args, manifest)?;
+    let mut view = read_capture(args, manifest)?;
+    add_annex(&mut view, &annex_path(&args.file));
     match args.output {
         Some(_) => output::json(&view.json(args.flows))?,
         None => output::line(&view.text(args.flows, !io::stdout().is_terminal()))?,
@@ -58,6 +59,17 @@ fn load_manifest(args: &ViewArgs) -> Result<Option<LoadedManifest>, Failure> {
         path,
         signature,
     }))
+}
+
+/// A bad annex says nothing against the capture, so it is only a warning.
+fn add_annex(view: &mut View, path: &Path) {
+    if !path.is_file() {
+        return;
+    }
+    let json = trust::read_file(path).map_err(|error| error.to_string());
+    if let Err(problem) = json.and_then(|json| view.add_annex(&json).map_err(|error| error.to_string())) {
+        eprintln!("warning: {} is ignored: {problem}", path.display());
+    }
 }
 
 fn file_name(args: &ViewArgs) -> String {

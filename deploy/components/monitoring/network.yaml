@@ -7,7 +7,7 @@ metadata:
 spec:
   podSelector:
     matchExpressions:
-      - {key: app.kubernetes.io/name, operator: In, values: [trawl-operator, trawl-gateway, trawl-tap, trawl-worker]}
+      - {key: app.kubernetes.io/name, operator: In, values: [trawl-operator, trawl-gateway, trawl-tap, trawl-worker, trawl-mirror]}
   policyTypes: [Ingress]
   ingress:
     - from:

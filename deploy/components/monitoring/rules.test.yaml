@@ -126,3 +126,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations: {summary: "no event worker leads, so no policy starts captures"}
+  - interval: 1m
+    input_series:
+      - {series: 'trawl_mirror_leader{pod="a"}', values: '1x10 stale'}
+      - {series: 'trawl_mirror_portmirrors{pod="a",phase="Active"}', values: '1x10 stale'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: TrawlNoMirrorLeader, exp_alerts: []}
+      - {eval_time: 10m, alertname: TrawlMirrorNotActive, exp_alerts: []}
+      - eval_time: 18m
+        alertname: TrawlNoMirrorLeader
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "no trawl-mirror leads, so no switch is verified or reverted"}

@@ -266,3 +266,23 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "the drill of a policy failed"
+    - name: trawl-mirrors
+      rules:
+        - alert: TrawlNoMirrorLeader
+          expr: max(max_over_time(trawl_mirror_portmirrors[1h])) > 0 unless max(trawl_mirror_leader) == 1
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "no trawl-mirror leads, so no switch is verified or reverted"
+        - alert: TrawlMirrorNotActive
+          expr: sum(trawl_mirror_portmirrors{phase!="Active"}) > 0
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: "a switch may not mirror what is declared"
+        - alert: TrawlMirrorDrifted
+          expr: increase(trawl_mirror_drift_repairs_total[15m]) > 0
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            summary: "the mirror of a switch was changed outside Trawl"

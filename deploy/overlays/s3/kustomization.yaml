@@ -48,3 +48,4 @@ patches:
 #   - {name: localhost/trawl/operator, newName: registry.example/trawl/operator, digest: "sha256:..."}
 #   - {name: localhost/trawl/gateway, newName: registry.example/trawl/gateway, digest: "sha256:..."}
 #   - {name: localhost/trawl/worker, newName: registry.example/trawl/worker, digest: "sha256:..."}
+#   - {name: localhost/trawl/mirror, newName: registry.example/trawl/mirror, digest: "sha256:..."} # with components/port-mirror

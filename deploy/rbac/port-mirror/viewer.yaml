@@ -2,7 +2,7 @@
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: trawl-port-mirror-viewer
+  name: port-mirror-viewer
 rules:
   - apiGroups: [trawl.cloud]
     resources: [networktaps, portmirrors]

@@ -10,10 +10,10 @@ fn mirror(patch: Value) -> Value {
 }
 
 #[test]
-fn the_sample_is_admitted_recorded_and_said_to_do_nothing_yet() {
+fn the_sample_is_admitted_and_recorded() {
     let verdict = must_admit(&rules(), &create(mirror(json!({}))));
     assert_eq!(verdict.action, Some(Action::PortMirrorCreate));
-    must_warn(&verdict, "spec.provider", "no device is configured");
+    assert_eq!(verdict.warnings, [""; 0]);
     assert_eq!(
         must_admit(&rules(), &delete(mirror(json!({})))).action,
         Some(Action::PortMirrorDelete)
@@ -38,8 +38,33 @@ fn a_provider_without_driver_is_refused() {
         providers: vec![],
         ..rules()
     };
-    let verdict = must_refuse(&none, &request, "spec.provider", "none");
+    let verdict = must_refuse(
+        &none,
+        &request,
+        "spec.provider",
+        "component port-mirror; providers with a driver: none",
+    );
     assert_eq!(verdict.action, Some(Action::PortMirrorCreate));
+}
+
+#[test]
+fn mirror_without_driver_can_be_deleted_with_a_warning() {
+    let none = Rules {
+        providers: vec![],
+        ..rules()
+    };
+    let old = || mirror(json!({}));
+    for request in [delete(old()), update(old(), mirror(json!({"target": "ether5"})))] {
+        must_warn(
+            &must_admit(&none, &request),
+            "spec.provider",
+            "neither changed nor reverted",
+        );
+    }
+    must_admit(
+        &none,
+        &update(with(old(), json!({"metadata": {"finalizers": ["a/b"]}})), old()),
+    );
 }
 
 #[test]

@@ -140,18 +140,26 @@ words! {
     /// The state has not been observed yet. Look: whether an operator leads: `kubectl get lease trawl-operator`.
     /// Do: if it lasts, continue as for the alert `TrawlNoLeader`.
     Pending
+    /// The target port sent as many frames as the source ports counted. Do: nothing.
+    MirrorComplete
+    /// The target port sent fewer frames than the source ports counted, so the capture may lack packets.
+    /// Look: the message has the share. Do: mirror fewer ports or one direction, or use a faster target port.
+    MirrorOversubscribed
+    /// The counters of the switch do not show whether it lost frames. Look: the message says why; docs/port-mirror.md.
+    /// Do: do not take the capture for complete.
+    NotMeasured
     /// The device answers. Do: nothing.
     DeviceReachable
     /// The device is unreachable. Its mirror stays as it was. Look: address, port and firewall; `/ip/service` on it.
     /// Do: restore the connection.
     DeviceUnreachable
-    /// The driver does not support this device. Look: the message has chip and version.
-    /// Do: configure the mirror on the device by hand.
+    /// The device cannot mirror what is declared; nothing was written. Look: the message has chip, version or ports.
+    /// Do: correct the ports, upgrade RouterOS, or configure the mirror on the device by hand.
     DeviceUnsupported
-    /// The certificate or host key of the device is not the pinned one. Look: whether the device was replaced.
-    /// Do: if it was, change the pin; otherwise treat it as a security incident.
+    /// The certificate or host key of the device is not the pinned one, or another device answers than was configured.
+    /// Look: the message; whether the device was replaced. Do: if it was, see docs/port-mirror.md; otherwise treat it as a security incident.
     DeviceUntrusted
-    /// The device refused a command. Look: the message quotes the device.
+    /// The device refused the login or a command. Look: the message quotes the device.
     /// Do: check the rights of the account and the limits of the switch chip.
     DeviceRefused
     /// A read-back showed the requested mirror. Do: nothing.
@@ -159,8 +167,9 @@ words! {
     /// The device has another mirror than requested. Look: `status.observedSources`, `status.observedTarget`.
     /// Do: find out what else configures the device.
     MirrorDrifted
-    /// An older PortMirror uses this device. Look: `kubectl get portmirrors`. Do: delete one of the two.
+    /// Another PortMirror uses this device. Look: `kubectl get portmirrors`. Do: delete one of the two.
     DeviceConflict
-    /// The Secret or one of its keys is missing. Look: the message names the keys. Do: create them.
+    /// The Secret or one of its keys is missing, malformed or not readable. Look: the message names the keys.
+    /// Do: correct the Secret, or add its name to the Role `trawl-mirror-devices`.
     CredentialMissing
 }

@@ -51,7 +51,7 @@ const CAPTURE_JOB: &str = "\
 ";
 
 const PORT_MIRROR: &str = "\
-This version checks, records and stores port mirrors; it configures no device yet.
+The optional component `port-mirror` configures the device: [port-mirror.md](port-mirror.md).
 
 | provider | keys of the Secret `deviceRef` |
 |---|---|
@@ -59,7 +59,8 @@ This version checks, records and stores port mirrors; it configures no device ye
 | `MikroTikRouterOS7SSH` | `address`, `username`, `sshHostKey` (one OpenSSH public key), and either `sshPrivateKey` (unencrypted) or `password` |
 
 - SSH host keys are always verified. Commands are part of the driver; neither the resource nor the Secret can supply any.
-- The network policies of `deploy/` allow no connection to devices; add an egress rule for the address of each device.
+- Its network policy allows HTTPS to devices. SSH needs an egress rule for the address of each device.
+- The object declares all that the switch mirrors: ports that it does not list are turned off.
 - A provider without a driver in the installation is refused by admission.
 - `sources`, `target` and `direction` can be changed; the same device is then reconfigured.
 - `Active` follows a successful read-back, never an accepted write: a mirror of several ports is several writes without a

@@ -30,11 +30,28 @@ pub fn overlay(root: &mut SchemaNode<'_>) {
 
     let mut status = root.at("status");
     status.at("observedGeneration").counter();
-    status.at("observedSources").items(0, 256).is_set();
+    status
+        .at("observedSources")
+        .items(0, limits::MAX_SWITCH_PORTS)
+        .is_set();
     status.at("observedSources.[]").length(1, limits::MAX_PORT);
     status.at("observedTarget").length(0, limits::MAX_PORT);
-    status.at("observedDirections").set("maxProperties", 256);
-    status.at("deviceIdentity").length(0, 256);
+    status
+        .at("observedDirections")
+        .set("maxProperties", limits::MAX_SWITCH_PORTS);
+    status.at("deviceIdentity").length(0, limits::MAX_DEVICE_TEXT);
+    status.at("device.addressDigest").length(1, 64);
+    status
+        .at("device.serialNumber")
+        .length(1, limits::MAX_DEVICE_TEXT);
+    status
+        .at("managed.previous")
+        .length(1, limits::MAX_PREVIOUS_MIRROR);
+    status.at("managed.changes").counter();
+    for ports in ["managed.sources", "managed.targets"] {
+        status.at(ports).items(0, limits::MAX_SWITCH_PORTS).is_set();
+        status.at(&format!("{ports}.[]")).length(1, limits::MAX_PORT);
+    }
 }
 
 fn port(node: &mut SchemaNode<'_>) {

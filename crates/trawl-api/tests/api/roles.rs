@@ -33,12 +33,12 @@ const ROLES: [(&str, &str, [&str; 5]); 6] = [
     ("admin", "trawl-admin", [ALL, ALL, ALL, "get", NONE]),
     (
         "port-mirror/viewer",
-        "trawl-port-mirror-viewer",
+        "port-mirror-viewer",
         [READ, NONE, NONE, NONE, READ],
     ),
     (
         "port-mirror/admin",
-        "trawl-port-mirror-admin",
+        "port-mirror-admin",
         [READ, NONE, NONE, NONE, ALL],
     ),
 ];

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use std::ops::Range;
+
 use k8s_openapi::jiff::Timestamp;
+use trawl_api::conditions::ObservedCondition;
 use trawl_api::{CaptureJobSpec, CaptureJobStatus, NetworkTapStatus, TapType};
 use trawl_artifact::outcome::Outcome;
 
@@ -103,7 +106,7 @@ pub enum ArtifactFact {
     /// The store is unavailable, or its answer must be confirmed: nothing is known about what it holds.
     Inconclusive(String),
     /// Read back, re-hashed and recounted; it agrees with its manifest and the runner's result.
-    Verified(VerifiedArtifact),
+    Verified(Box<VerifiedArtifact>),
     /// Only one of capture and manifest is stored: the upload was interrupted.
     Incomplete(String),
     /// The stored bytes are not those that were announced.
@@ -128,6 +131,10 @@ pub struct VerifiedArtifact {
     pub lost: u64,
     /// From the manifest: when the file reached its size.
     pub full_at: Option<Timestamp>,
+    /// From the manifest: the time whose packets the file holds.
+    pub window: Range<Timestamp>,
+    /// What the switch lost in the window, if the tap names its PortMirror.
+    pub mirror_condition: Option<ObservedCondition>,
 }
 
 /// What remains of a CaptureJob that is being deleted.

@@ -61,6 +61,8 @@ pub(crate) fn verified(outcome: Outcome) -> VerifiedArtifact {
         late_start: None,
         lost: 0,
         full_at: None,
+        window: Timestamp::UNIX_EPOCH..Timestamp::UNIX_EPOCH,
+        mirror_condition: None,
     }
 }
 

@@ -45,8 +45,8 @@ fn artifact() -> impl Strategy<Value = ArtifactFact> {
         1 => Just(ArtifactFact::Incomplete("half".into())),
         1 => Just(ArtifactFact::Inconclusive("unavailable".into())),
         1 => Just(ArtifactFact::Mismatch("wrong".into())),
-        1 => Just(ArtifactFact::Verified(verified(Outcome::Succeeded))),
-        1 => Just(ArtifactFact::Verified(verified(Outcome::Failed))),
+        1 => Just(ArtifactFact::Verified(verified(Outcome::Succeeded).into())),
+        1 => Just(ArtifactFact::Verified(verified(Outcome::Failed).into())),
     ]
 }
 

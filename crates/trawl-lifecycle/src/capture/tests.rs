@@ -273,7 +273,7 @@ fn verified_artifact_completes_the_capture_whatever_its_job_says() {
     ] {
         let mut fixture = Fixture::running();
         fixture.job = job.clone();
-        fixture.artifact = ArtifactFact::Verified(verified(Outcome::Succeeded));
+        fixture.artifact = ArtifactFact::Verified(verified(Outcome::Succeeded).into());
         let d = fixture.decide();
         assert_eq!(
             (phase(&d), actions(&d)),
@@ -318,7 +318,7 @@ fn interrupted_capture_failed_while_capturing_although_storing_was_shown() {
 fn partial_artifact_fails_with_the_runners_reason_and_stays_referenced() {
     let mut fixture = Fixture::running();
     fixture.result(Outcome::Failed, Some(FailureReason::InterfaceUnavailable), 11);
-    fixture.artifact = ArtifactFact::Verified(verified(Outcome::Failed));
+    fixture.artifact = ArtifactFact::Verified(verified(Outcome::Failed).into());
     let d = fixture.decide();
     assert_eq!(
         failure(&d),
@@ -510,7 +510,7 @@ fn deleted_job_is_an_internal_error_and_not_created_again() {
 fn terminal_phase_stays_and_changed_retention_moves_the_deadline() {
     for phase_ in [JobPhase::Completed, JobPhase::Failed, JobPhase::Expired] {
         let mut fixture = Fixture::running();
-        fixture.artifact = ArtifactFact::Verified(verified(Outcome::Succeeded));
+        fixture.artifact = ArtifactFact::Verified(verified(Outcome::Succeeded).into());
         fixture.status = fixture.decide().status.unwrap();
         fixture.status.phase = Some(phase_);
         fixture.artifact = ArtifactFact::Mismatch("later".into());

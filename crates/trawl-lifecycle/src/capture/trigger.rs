@@ -196,11 +196,14 @@ mod tests {
         let mut fixture = Fixture::policy();
         let end = fixture.spec.trigger.as_ref().unwrap().event_time.0 + fixture.spec.duration.get();
         for (late_start, phase) in [(None, JobPhase::Completed), (Some(end), JobPhase::Failed)] {
-            fixture.artifact = ArtifactFact::Verified(VerifiedArtifact {
-                packet_count: 0,
-                late_start,
-                ..verified(Outcome::Succeeded)
-            });
+            fixture.artifact = ArtifactFact::Verified(
+                VerifiedArtifact {
+                    packet_count: 0,
+                    late_start,
+                    ..verified(Outcome::Succeeded)
+                }
+                .into(),
+            );
             assert_eq!(fixture.decide().status.unwrap().phase, Some(phase));
         }
     }

@@ -107,14 +107,14 @@ fn unavailable_ledger_changes_only_the_condition_accepted() {
 #[test]
 fn every_ended_capture_has_the_condition_retention_enforced() {
     let mut fixture = Fixture::running();
-    fixture.artifact = ArtifactFact::Verified(verified(Outcome::Succeeded));
+    fixture.artifact = ArtifactFact::Verified(verified(Outcome::Succeeded).into());
     assert_condition(
         &fixture.decide(),
         ConditionType::RetentionEnforced,
         "True",
         Reason::RetentionEnforced,
     );
-    fixture.artifact = ArtifactFact::Verified(verified(Outcome::Failed));
+    fixture.artifact = ArtifactFact::Verified(verified(Outcome::Failed).into());
     assert_condition(
         &fixture.decide(),
         ConditionType::RetentionEnforced,

@@ -12,7 +12,7 @@ const HOUR: i64 = 3600;
 /// A capture that completed at `at(0)` and is kept for an hour.
 fn completed(outcome: Outcome) -> Fixture {
     let mut fixture = Fixture::running();
-    fixture.artifact = ArtifactFact::Verified(verified(outcome));
+    fixture.artifact = ArtifactFact::Verified(verified(outcome).into());
     fixture.status = fixture.decide().status.expect("it ends");
     fixture
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 use trawl_api::conditions::Reason;
-use trawl_artifact::keys::{capture_key, manifest_key};
+use trawl_artifact::keys::all_keys;
 use trawl_audit::{Decision, LedgerError};
 use trawl_lifecycle::retention::Deletion;
 use trawl_store::{Store, StoreError};
@@ -85,9 +85,9 @@ pub async fn delete_or_fail(
     }
 }
 
-/// Deletes capture and manifest where they exist, and confirms that they are gone.
+/// Deletes capture, manifest and annex where they exist, and confirms that they are gone.
 async fn delete_objects(store: &Store, namespace: &str, uid: &str) -> Result<(), StoreError> {
-    for key in [capture_key(namespace, uid), manifest_key(namespace, uid)] {
+    for key in all_keys(namespace, uid) {
         // Even if HEAD finds nothing: a delete marker hides versions that are still stored.
         store.delete(&key).await?;
         if exists(store, &key).await? {
@@ -98,12 +98,12 @@ async fn delete_objects(store: &Store, namespace: &str, uid: &str) -> Result<(),
     Ok(())
 }
 
-/// Whether neither capture nor manifest is stored.
+/// Whether no object of the capture is stored.
 ///
 /// # Errors
 /// The store is unavailable.
 pub async fn is_empty(store: &Store, namespace: &str, uid: &str) -> Result<bool, StoreError> {
-    for key in [capture_key(namespace, uid), manifest_key(namespace, uid)] {
+    for key in all_keys(namespace, uid) {
         if exists(store, &key).await? {
             return Ok(false);
         }

@@ -49,7 +49,7 @@ impl From<StoreError> for Unverified {
 /// result and the bounds. Unfinished uploads are deleted first: the runner has ended when this is called.
 pub async fn verify(store: &Store, config: &Installation, expected: &ExpectedArtifact<'_>) -> ArtifactFact {
     match read_back(store, config, expected).await {
-        Ok(artifact) => ArtifactFact::Verified(artifact),
+        Ok(artifact) => ArtifactFact::Verified(artifact.into()),
         Err(Unverified::Absent) => ArtifactFact::Absent,
         Err(Unverified::Incomplete(what)) => ArtifactFact::Incomplete(what.into()),
         Err(Unverified::Mismatch(what)) => ArtifactFact::Mismatch(what),
@@ -82,6 +82,12 @@ async fn read_back(
         late_start: (manifest.covered_from > manifest.requested_from).then_some(manifest.covered_from),
         lost: manifest.lost().unwrap_or(0),
         full_at: manifest.full_at(),
+        window: manifest.covered_from
+            ..manifest
+                .full_at()
+                .unwrap_or(manifest.ended_at)
+                .min(manifest.requested_until()),
+        mirror_condition: None,
     })
 }
 

@@ -8,13 +8,15 @@ use kube::api::DeleteParams;
 use kube::runtime::controller::Action;
 use trawl_api::conditions::Reason;
 use trawl_kube::apply::is_not_found;
-use trawl_lifecycle::capture::{After, Before, Decision, ObjectsFact, audit_unavailable, job_not_created};
+use trawl_lifecycle::capture::{
+    After, ArtifactFact, Before, Decision, ObjectsFact, audit_unavailable, job_not_created,
+};
 
 use super::create::create;
 use super::facts::EarlierFacts;
 use super::finalizer::remove_finalizer;
 use super::gather::ObservedCapture;
-use crate::artifact::{ExpectedArtifact, VerificationQueue, delete_or_fail, is_empty};
+use crate::artifact::{ExpectedArtifact, VerificationQueue, delete_or_fail, is_empty, write_annex};
 use crate::audit::record::Act;
 use crate::capture_status::{announce, write};
 use crate::context::Context;
@@ -138,9 +140,12 @@ async fn apply_after(
                 status: &capture.status,
             };
             let upload_expected = capture.upload_expected(ctx);
-            let Some(found) = verifications.verify(ctx, &expected, upload_expected).await else {
+            let Some(mut found) = verifications.verify(ctx, &expected, upload_expected).await else {
                 return Ok(ControlFlow::Break(Action::requeue(VERIFICATION_RETRY)));
             };
+            if let (ArtifactFact::Verified(artifact), Some(mirror)) = (&mut found, capture.port_mirror()) {
+                artifact.mirror_condition = Some(write_annex(ctx, &capture.uid, mirror, artifact).await);
+            }
             earlier.artifact = found;
             earlier.compared_with.clone_from(&capture.status.runner_result);
             return Ok(ControlFlow::Continue(()));

@@ -4,7 +4,7 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;
 use kube::api::ListParams;
-use trawl_api::names::CAPTURE_JOB_UID_LABEL;
+use trawl_api::names::{CAPTURE_JOB_UID_LABEL, PORT_MIRROR_ANNOTATION};
 use trawl_api::{CaptureJob, CaptureJobStatus, JobPhase, NetworkTap, NetworkTapStatus};
 use trawl_config::pods::capture_objects_name;
 
@@ -108,6 +108,11 @@ impl ObservedCapture {
             name: &self.name,
             uid: &self.uid,
         }
+    }
+
+    /// The PortMirror that the tap of the capture names.
+    pub fn port_mirror(&self) -> Option<&String> {
+        self.tap.as_ref()?.annotations().get(PORT_MIRROR_ANNOTATION)
     }
 
     pub fn generation(&self) -> i64 {

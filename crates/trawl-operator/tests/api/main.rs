@@ -1,6 +1,7 @@
 //! The operator against a real API server, controller manager and scheduler. Kubelet, sensor, reporter and runner are
 //! played by the test; `TRAWL_TEST_KUBECONFIG` names the server.
 
+mod annex;
 mod captures;
 mod crashes;
 mod faults;

@@ -48,7 +48,11 @@ async fn mount(secrets: &Api<Secret>, directory: &std::path::Path) -> Option<Str
 async fn clients_commit_through_every_replica_while_certificates_rotate() {
     let cluster = TestCluster::new().await;
     let secrets: Api<Secret> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
-    for name in ["trawl-audit-tls", "trawl-audit-client-gateway"] {
+    for name in [
+        "trawl-audit-tls",
+        "trawl-audit-client-gateway",
+        "trawl-audit-client-mirror",
+    ] {
         let secret = serde_json::from_value(json!({"metadata": {"name": name}})).expect("a Secret");
         // The installation made it already where the roles of the operator come with it.
         let _ = secrets.create(&PostParams::default(), &secret).await;

@@ -185,3 +185,18 @@ async fn missing_bucket_is_not_a_missing_object() {
         assert!(matches!(answer, Err(StoreError::Invalid { .. })), "{answer:?}");
     }
 }
+
+#[tokio::test]
+async fn operator_creates_annexes_and_no_evidence() {
+    let (store, prefix) = (s3_store(s3_config(), credentials_of("operator")), prefix());
+    for (name, is_allowed) in [
+        ("annex.json", true),
+        ("manifest.json", false),
+        ("capture.pcapng", false),
+    ] {
+        let answer = store
+            .put_if_absent(&format!("{prefix}/{name}"), Bytes::from_static(b"x"))
+            .await;
+        assert_eq!(answer.is_ok(), is_allowed, "{name}: {answer:?}");
+    }
+}

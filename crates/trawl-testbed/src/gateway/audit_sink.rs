@@ -10,15 +10,15 @@ use trawl_audit::{LocalLedger, Record, sink};
 /// A running sink.
 pub struct Sink {
     pub url: String,
-    /// Directory of the gateway's certificate for it.
+    /// Directory of the client's certificate for it.
     pub tls: PathBuf,
     file: PathBuf,
     stop: Option<oneshot::Sender<()>>,
 }
 
 impl Sink {
-    /// Everything it needs lies below `dir`.
-    pub async fn start(dir: &Path) -> Self {
+    /// With a client certificate for `program`. Everything it needs lies below `dir`.
+    pub async fn start(dir: &Path, program: &str) -> Self {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let (tls, ledger) = (dir.join("audit-tls"), dir.join("ledger"));
         for directory in [&tls, &ledger] {
@@ -37,7 +37,7 @@ impl Sink {
             let certificate = params.signed_by(&key, &issuer).expect("certificate");
             (certificate.pem(), key.serialize_pem())
         };
-        let (certificate, key) = sign("trawl-gateway", ExtendedKeyUsagePurpose::ClientAuth);
+        let (certificate, key) = sign(program, ExtendedKeyUsagePurpose::ClientAuth);
         for (name, text) in [("ca.crt", &ca), ("tls.crt", &certificate), ("tls.key", &key)] {
             std::fs::write(tls.join(name), text).expect("certificate");
         }

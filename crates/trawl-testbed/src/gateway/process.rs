@@ -54,7 +54,7 @@ impl Gateway {
     ) -> Self {
         let kubeconfig = dir.join(KUBECONFIG);
         std::fs::write(&kubeconfig, &identity.kubeconfig).expect("kubeconfig");
-        let sink = Sink::start(dir).await;
+        let sink = Sink::start(dir, "trawl-gateway").await;
         match run {
             Run::Program(program) => {
                 let config = configuration(namespace, store);

@@ -10,6 +10,7 @@ mod isolation;
 mod metrics;
 mod network;
 mod policies;
+mod port_mirror;
 mod privileges;
 mod refusals;
 mod support;

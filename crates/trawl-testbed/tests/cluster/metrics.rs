@@ -66,7 +66,7 @@ async fn every_program_measures_what_the_documentation_says_and_nothing_else() -
     Sender::open(&cluster.mirror_peer)?.send(&frame(0, ALERT_PORT, 100))?;
     // The sensor looks once a second.
     tokio::time::sleep(std::time::Duration::from_secs(3)).await;
-    for program in ["operator", "gateway", "sensor", "worker"] {
+    for program in ["operator", "gateway", "sensor", "worker", "mirror"] {
         let network = format!("--net=/proc/{}/ns/net", running[program]);
         let curl = ["curl", "-sS", "--noproxy", "*", "http://127.0.0.1:8081/metrics"];
         let answer = Command::new("nsenter").arg(network).args(curl).output()?;

@@ -134,6 +134,7 @@ async fn attempts(cluster: &Cluster) -> Result<Vec<Attempt>> {
     let (gateway, gateway_pid) = find(cluster, NAMESPACE, "app.kubernetes.io/name=trawl-gateway").await?;
     let (sensor, sensor_pid) = find(cluster, NAMESPACE, &format!("trawl.cloud/tap-uid={tap}")).await?;
     let (worker, worker_pid) = find(cluster, NAMESPACE, "app.kubernetes.io/name=trawl-worker").await?;
+    let (_, mirror_pid) = find(cluster, NAMESPACE, "app.kubernetes.io/name=trawl-mirror").await?;
     let (_, capture_pid) = find(cluster, NAMESPACE, "app.kubernetes.io/name=trawl-capture").await?;
     let (_, inside) = stranger(cluster, NAMESPACE).await?;
     let (_, outside) = stranger(cluster, "default").await?;
@@ -153,7 +154,8 @@ async fn attempts(cluster: &Cluster) -> Result<Vec<Attempt>> {
     let alerts = ("worker", at(worker, 8443));
     let own = std::process::id();
     type Peers<'a> = &'a [(&'static str, SocketAddrV4)];
-    let table: [(&str, u32, Peers<'_>, Peers<'_>); 8] = [
+    let table: [(&str, u32, Peers<'_>, Peers<'_>); 9] = [
+        ("mirror", mirror_pid, &[api, sink], &[store, kubelet, alerts]),
         ("worker", worker_pid, &[api], &[store, kubelet, sink, sensors]),
         (
             "operator",

@@ -18,8 +18,8 @@ use crate::support::*;
 
 /// NET_ADMIN, NET_RAW, IPC_LOCK, BPF.
 const CAPTURED: u64 = 1 << 12 | 1 << 13 | 1 << 14 | 1 << 39;
-const PROGRAMS: [&str; 7] = [
-    "captured", "runner", "reporter", "sensor", "operator", "gateway", "worker",
+const PROGRAMS: [&str; 8] = [
+    "captured", "runner", "reporter", "sensor", "operator", "gateway", "worker", "mirror",
 ];
 
 /// One process of each program, all of this cluster.
@@ -186,6 +186,7 @@ async fn each_credential_is_readable_by_one_program_only() -> Result<()> {
         ("token of trawl-gateway".to_owned(), vec!["gateway"]),
         (format!("token of trawl-tap-{tap}"), vec!["sensor"]),
         ("token of trawl-worker".to_owned(), vec!["worker"]),
+        ("token of trawl-mirror".to_owned(), vec!["mirror"]),
         (capture, vec!["reporter"]),
     ]
     .into();

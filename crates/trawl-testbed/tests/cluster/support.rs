@@ -112,8 +112,7 @@ pub fn stored_file(job: &CaptureJob) -> Result<PathBuf> {
 /// Fails when the store still holds anything of a job.
 pub fn store_holds_nothing_of(job: &CaptureJob) -> Result<()> {
     let file = stored_file(job)?;
-    let manifest = file.with_file_name("manifest.json");
-    for f in [file, manifest] {
+    for f in ["capture.pcapng", "manifest.json", "annex.json"].map(|name| file.with_file_name(name)) {
         if f.exists() {
             bail!("{} is still there", f.display());
         }

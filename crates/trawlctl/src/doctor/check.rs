@@ -53,7 +53,7 @@ impl Check {
         Self::new(name, Outcome::Skip, found).advise(advice)
     }
 
-    fn advise(self, advice: impl Into<String>) -> Self {
+    pub fn advise(self, advice: impl Into<String>) -> Self {
         Self {
             advice: Some(advice.into()),
             ..self

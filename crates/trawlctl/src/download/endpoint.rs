@@ -19,6 +19,7 @@ const DISCOVERY: &str = "trawl-gateway";
 pub struct Endpoint {
     pub capture: Url,
     pub manifest: Url,
+    pub annex: Url,
     /// `None`: those of this machine.
     pub authorities: Option<Vec<Certificate>>,
 }
@@ -47,6 +48,7 @@ pub async fn find(
     Ok(Endpoint {
         capture: capture_url(&base, namespace, name, "download")?,
         manifest: capture_url(&base, namespace, name, "manifest")?,
+        annex: capture_url(&base, namespace, name, "annex")?,
         authorities,
     })
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use reqwest::{Client, Response, StatusCode, header};
+use reqwest::{Client, Response, StatusCode, Url, header};
 use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
 use trawl_artifact::range::{content_range, unsatisfied_range};
 
@@ -292,31 +292,42 @@ fn range_header(response: &Response) -> Option<&str> {
     response.headers().get(header::CONTENT_RANGE)?.to_str().ok()
 }
 
-/// Downloads the manifest.
-pub async fn manifest(
+/// A manifest or an annex.
+pub struct Document {
+    pub text: Vec<u8>,
+    /// Whether the gateway says that the capture has an annex.
+    pub has_annex: bool,
+}
+
+/// Downloads a document into memory. `what` names it in errors.
+pub async fn document(
+    what: &str,
+    url: &Url,
     endpoint: &Endpoint,
     source: &TokenSource,
     progress: &Progress,
-) -> Result<Vec<u8>, Failure> {
+) -> Result<Document, Failure> {
     let client = https::client(endpoint)?;
     let mut retries = Retries::new();
     loop {
-        match manifest_once(&client, endpoint, source).await {
-            Ok(text) => return Ok(text),
+        match document_once(&client, what, url, source).await {
+            Ok(document) => return Ok(document),
             Err(error) => retries.wait(error, false, progress).await?,
         }
     }
 }
 
-async fn manifest_once(
+async fn document_once(
     client: &Client,
-    endpoint: &Endpoint,
+    what: &str,
+    url: &Url,
     source: &TokenSource,
-) -> Result<Vec<u8>, TransferError> {
+) -> Result<Document, TransferError> {
     let token = source.token().await?;
-    let request = client.get(endpoint.manifest.clone()).bearer_auth(token.expose());
+    let request = client.get(url.clone()).bearer_auth(token.expose());
     let response = request.send().await.map_err(unreachable_gateway)?;
-    let mut response = match response::read(response, &endpoint.manifest).await? {
+    let has_annex = response.headers().contains_key("x-trawl-annex");
+    let mut response = match response::read(response, url).await? {
         GatewayResponse::Body { response, .. } => response,
         GatewayResponse::Redirect { url, .. } => client.get(url).send().await.map_err(|error| {
             TransferError::retryable(format!("the store cannot be reached: {}", describe_error(error)))
@@ -326,12 +337,12 @@ async fn manifest_once(
         StatusCode::OK => {}
         status if status.is_server_error() => {
             return Err(TransferError::retryable(format!(
-                "the store answered {status} for the manifest"
+                "the store answered {status} for the {what}"
             )));
         }
         status => {
             return Err(
-                Failure::new(format!("the store answered {status} for the manifest"))
+                Failure::new(format!("the store answered {status} for the {what}"))
                     .hint("try again; if it stays, tell the administrator")
                     .into(),
             );
@@ -340,14 +351,14 @@ async fn manifest_once(
     let mut text = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(|error| {
         TransferError::retryable(format!(
-            "the download of the manifest was interrupted: {}",
+            "the download of the {what} was interrupted: {}",
             describe_error(error)
         ))
     })? {
         if (text.len() + chunk.len()) as u64 > MAX_MANIFEST_BYTES {
-            return Err(Failure::new("the manifest is larger than a manifest can be").into());
+            return Err(Failure::new(format!("the {what} is larger than a manifest can be")).into());
         }
         text.extend_from_slice(&chunk);
     }
-    Ok(text)
+    Ok(Document { text, has_annex })
 }

@@ -365,3 +365,44 @@ async fn doctor_reports_an_unreachable_cluster_once() {
         "{done:?}"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mirror_diff_fails_unless_a_fresh_read_back_is_equal() {
+    let site = Site::new(Run::Library).await;
+    create::<PortMirror>(&site, mirror()).await;
+    let api: Api<PortMirror> = Api::namespaced(site.admin.clone(), &site.namespace);
+    let status = |phase: &str, port: &str, time: jiff::Timestamp| {
+        json!({
+            "observedGeneration": 1, "phase": phase, "lastVerifiedTime": time,
+            "observedSources": [port], "observedDirections": {"ether1": null, port: "Both"}, "observedTarget": "ether9",
+        })
+    };
+    let now = jiff::Timestamp::now();
+    for (status, code, words) in [
+        (json!({}), 1, "has not acted"),
+        (
+            status("Active", "ether1", now),
+            0,
+            "ether1 Both Both equal (target) ether9 ether9 equal",
+        ),
+        (
+            status("Active", "ether1", jiff::Timestamp::UNIX_EPOCH),
+            1,
+            "stale",
+        ),
+        (
+            status("Degraded", "ether5", now),
+            1,
+            "ether1 Both - differs ether5 - Both differs",
+        ),
+    ] {
+        let patch = Patch::Merge(json!({"status": status}));
+        api.patch_status("uplink", &Default::default(), &patch)
+            .await
+            .expect("status");
+        let done = ask(&site, &["mirror", "diff", "uplink"]).await;
+        let text = Vec::from_iter(done.out.split_whitespace()).join(" ") + &done.err;
+        assert!(done.code == code && text.contains(words), "{words}: {done:?}");
+    }
+    site.end().await;
+}

@@ -18,7 +18,7 @@ use crate::capture_status::{kept_until, retention_deadline};
 pub(in crate::capture) struct StatusBuilder<'f, 'a> {
     facts: &'f CaptureFacts<'a>,
     status: CaptureJobStatus,
-    conditions: [ObservedCondition; 5],
+    conditions: Vec<ObservedCondition>,
 }
 
 impl<'f, 'a> StatusBuilder<'f, 'a> {
@@ -45,7 +45,7 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
         Self {
             facts,
             status,
-            conditions: initial_conditions(),
+            conditions: initial_conditions().into(),
         }
     }
 
@@ -173,6 +173,7 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
             Reason::ArtifactVerified,
             parts.join("; "),
         );
+        self.conditions.extend(artifact.mirror_condition.clone());
     }
 
     /// Sets the deadline of a stored artifact, counted from the completion.

@@ -24,11 +24,18 @@ pub struct Client {
 }
 
 /// All clients.
-pub const CLIENTS: [Client; 1] = [Client {
-    name: "trawl-gateway",
-    secret: "trawl-audit-client-gateway",
-    prefix: "gateway-",
-}];
+pub const CLIENTS: [Client; 2] = [
+    Client {
+        name: "trawl-gateway",
+        secret: "trawl-audit-client-gateway",
+        prefix: "gateway-",
+    },
+    Client {
+        name: "trawl-mirror",
+        secret: "trawl-audit-client-mirror",
+        prefix: "mirror-",
+    },
+];
 
 type Data = BTreeMap<String, ByteString>;
 
@@ -193,10 +200,10 @@ mod tests {
     fn both_sides_trust_each_other_during_a_year_of_rotations() {
         let mut cluster = Cluster {
             stored: Data::new(),
-            published: vec![Data::new()],
+            published: vec![Data::new(); CLIENTS.len()],
             now: "2026-01-01T00:00:00Z".parse().unwrap(),
         };
-        assert_eq!(cluster.settle(), 3);
+        assert_eq!(cluster.settle(), 1 + 2 * CLIENTS.len());
         let (mut served, mut shown) = (vec![], vec![]);
         // The CA bundles of both sides an hour ago, which is longer than the propagation time.
         let (mut clients_knew, mut servers_knew) = (String::new(), String::new());
@@ -235,7 +242,7 @@ mod tests {
         let now = "2026-01-01T00:00:00Z".parse().unwrap();
         let mut cluster = Cluster {
             stored: Data::new(),
-            published: vec![Data::new()],
+            published: vec![Data::new(); CLIENTS.len()],
             now,
         };
         cluster.settle();
@@ -245,7 +252,7 @@ mod tests {
         assert_eq!(cluster.settle(), 1);
         assert_eq!(cluster.published, before);
         cluster.stored.clear();
-        assert_eq!(cluster.settle(), 3);
+        assert_eq!(cluster.settle(), 1 + 2 * CLIENTS.len());
         assert_ne!(cluster.published, before);
     }
 }

@@ -270,6 +270,7 @@ impl Hooks {
             let stopped = async move { stopped.cancelled().await };
             let ledger = trawl_operator::audit::ledger::open_local(&config);
             let setup = Setup {
+                mirror_providers: trawl_api::MirrorProvider::ALL.into(),
                 client,
                 config,
                 ledger,

@@ -1,0 +1,84 @@
+//! Several PortMirrors for one device.
+
+use trawl_api::PortMirror;
+use trawl_testbed::objects::wait_until;
+
+use crate::support::*;
+
+#[tokio::test]
+async fn losers_make_no_device_call_and_take_over_in_turn() -> Result<()> {
+    let site = Site::new(&[], &[]).await?;
+    site.put_secret(site.switch.secret("core-switch", REST)).await?;
+    site.activate(REST).await?;
+    let connections = site.switch.device().connections;
+    for (name, secret) in [("same-secret", "lab-switch"), ("same-address", "core-switch")] {
+        site.apply(
+            name,
+            REST,
+            json!({"sources": ["ether5"], "deviceRef": {"name": secret}}),
+        )
+        .await?;
+        site.wait(name, Error, "DeviceConflict: the PortMirror span uses")
+            .await?;
+        assert_eq!(
+            site.api::<PortMirror>().get(name).await?.metadata.finalizers,
+            None
+        );
+    }
+    site.delete("same-secret").await?;
+    assert_eq!(site.switch.device().connections, connections);
+    site.delete("span").await?;
+    assert_eq!(
+        site.wait("same-address", Active, "it mirrored nothing")
+            .await?
+            .observed_sources,
+        ["ether5"]
+    );
+    site.end().await
+}
+
+#[tokio::test]
+async fn one_of_two_interleaved_mirrors_writes() -> Result<()> {
+    let site = Site::new(&[], &[]).await?;
+    let mut other_address = site.switch.secret("core-switch", REST);
+    other_address
+        .string_data
+        .get_or_insert_default()
+        .insert("address".into(), format!("localhost:{}", site.switch.rest.port()));
+    site.put_secret(other_address).await?;
+    for _ in 0..5 {
+        let other = json!({"sources": ["ether5", "ether6"], "deviceRef": {"name": "core-switch"}});
+        tokio::try_join!(site.apply("a", REST, json!({})), site.apply("b", REST, other))?;
+        let phases = async || {
+            site.kubectl("get portmirrors -o jsonpath='{.items[*].status.phase}'")
+                .await
+        };
+        let phases = wait_until("a winner", SOON, phases, |phases| {
+            phases == "Active Error" || phases == "Error Active"
+        })
+        .await?;
+        assert_eq!(site.switch.device().writes.len(), 3);
+        site.delete(if phases == "Error Active" { "a b" } else { "b a" })
+            .await?;
+        site.switch.device().writes.clear();
+    }
+    site.end().await
+}
+
+#[tokio::test]
+async fn secret_that_leads_to_another_device_changes_neither() -> Result<()> {
+    let site = Site::new(&[], &[]).await?;
+    site.activate(REST).await?;
+    let other = StandIn::start(
+        &Options::new(Profile::Crs328, &[]),
+        &site.directory.path().join("other"),
+    )
+    .await?;
+    site.put_secret(other.secret("lab-switch", REST)).await?;
+    site.wait("span", Error, "leads to another device").await?;
+    site.kubectl("delete portmirror span --wait=false").await?;
+    site.wait("span", Error, "the deletion waits").await?;
+    assert_eq!(other.device().writes, [""; 0]);
+    site.put_secret(site.secret(REST)).await?;
+    site.end().await
+}

@@ -1,0 +1,265 @@
+use std::fs::{self, File};
+use std::process::{Child, Command};
+use std::time::Duration;
+
+pub use anyhow::Result;
+use k8s_openapi::api::core::v1::Secret;
+use kube::{Api, Client, Resource};
+pub use serde_json::{Value, json};
+use tempfile::TempDir;
+pub use trawl_api::MirrorPhase::{Active, Degraded, Error};
+pub use trawl_api::MirrorProvider::{MikroTikRouterOS7 as REST, MikroTikRouterOS7SSH as SSH};
+use trawl_api::{MirrorPhase, MirrorProvider, PortMirror, PortMirrorStatus};
+use trawl_testbed::command::shell;
+use trawl_testbed::gateway::audit_sink::Sink;
+use trawl_testbed::gateway::new_namespace;
+use trawl_testbed::objects::wait_until;
+pub use trawl_testbed::routeros::*;
+
+pub const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy");
+/// Far below the resync, so that what happens in this time was caused by a watch or a retry.
+pub const SOON: Duration = Duration::from_secs(60);
+
+/// A namespace with a running trawl-mirror, and a switch whose Secrets are those of the samples.
+pub struct Site {
+    admin: Client,
+    namespace: String,
+    pub switch: StandIn,
+    pub sink: Sink,
+    pub replicas: Vec<Child>,
+    pub directory: TempDir,
+}
+
+impl Site {
+    pub async fn new(quirks: &[Quirk], flags: &[&str]) -> Result<Self> {
+        let (mut kubeconfig, admin, namespace) = new_namespace().await;
+        let directory = TempDir::new()?;
+        kubeconfig.contexts[0].context.get_or_insert_default().namespace = Some(namespace.clone());
+        kubeconfig.auth_infos[0]
+            .auth_info
+            .get_or_insert_default()
+            .impersonate = Some(format!("system:serviceaccount:{namespace}:trawl-mirror"));
+        fs::write(
+            directory.path().join("kubeconfig"),
+            serde_json::to_vec(&kubeconfig)?,
+        )?;
+        let switch = StandIn::start(&Options::new(Profile::Crs328, quirks), directory.path()).await?;
+        let sink = Sink::start(directory.path(), "trawl-mirror").await;
+        let mut site = Self {
+            admin,
+            namespace,
+            switch,
+            sink,
+            replicas: Vec::new(),
+            directory,
+        };
+        site.kubectl(&format!(
+            "create --filename={DEPLOY}/components/port-mirror/{{rbac,devices}}.yaml"
+        ))
+        .await?;
+        for provider in [REST, SSH] {
+            site.put_secret(site.secret(provider)).await?;
+        }
+        site.start("first", flags)?;
+        Ok(site)
+    }
+
+    pub fn start(&mut self, identity: &str, flags: &[&str]) -> Result<()> {
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(self.directory.path().join("log"))?;
+        let replica = Command::new(env!("CARGO_BIN_EXE_trawl-mirror"))
+            .args([
+                "--identity",
+                identity,
+                "--health-listen=127.0.0.1:0",
+                "--log-level=trace",
+                "--audit-url",
+                &self.sink.url,
+                "--audit-tls-dir",
+            ])
+            .arg(&self.sink.tls)
+            .args(flags)
+            .env("KUBECONFIG", self.directory.path().join("kubeconfig"))
+            .stdout(log.try_clone()?)
+            .stderr(log)
+            .spawn()?;
+        self.replicas.push(replica);
+        Ok(())
+    }
+
+    /// With SIGKILL.
+    pub fn kill(&mut self) {
+        for mut replica in self.replicas.drain(..) {
+            let _ = replica.kill().and_then(|()| replica.wait());
+        }
+    }
+
+    pub fn api<K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>>(&self) -> Api<K> {
+        Api::namespaced(self.admin.clone(), &self.namespace)
+    }
+
+    pub async fn kubectl(&self, arguments: &str) -> Result<String> {
+        shell(&format!(
+            r#""$TRAWL_KUBECTL" --kubeconfig "$TRAWL_TEST_KUBECONFIG" -n {} {arguments}"#,
+            self.namespace
+        ))
+        .await
+    }
+
+    pub fn secret(&self, provider: MirrorProvider) -> Secret {
+        self.switch.secret(secret_name(provider), provider)
+    }
+
+    pub async fn put_secret(&self, secret: Secret) -> Result<()> {
+        trawl_kube::apply::apply::<Secret>(
+            &self.api(),
+            "test",
+            secret.metadata.name.as_deref().unwrap_or_default(),
+            &secret,
+        )
+        .await?;
+        Ok(())
+    }
+
+    /// Applies a mirror of ether1 and ether2 to ether24, with these other fields.
+    pub async fn apply(&self, name: &str, provider: MirrorProvider, fields: Value) -> Result<()> {
+        let mut spec = json!({"provider": provider, "deviceRef": {"name": secret_name(provider)}, "sources": ["ether1", "ether2"], "target": "ether24"});
+        fields
+            .as_object()
+            .into_iter()
+            .flatten()
+            .for_each(|(field, value)| spec[field] = value.clone());
+        trawl_kube::apply::apply::<PortMirror>(
+            &self.api(),
+            "test",
+            name,
+            &PortMirror::new(name, serde_json::from_value(spec)?),
+        )
+        .await?;
+        Ok(())
+    }
+
+    /// Applies the mirror `span`, and waits until it is Active.
+    pub async fn activate(&self, provider: MirrorProvider) -> Result<PortMirrorStatus> {
+        self.apply("span", provider, json!({})).await?;
+        self.wait("span", Active, "").await
+    }
+
+    /// Waits for a current status with this phase, whose [`conditions`] have these words.
+    pub async fn wait(&self, name: &str, phase: MirrorPhase, words: &str) -> Result<PortMirrorStatus> {
+        let read = async || {
+            let mirror: PortMirror = self.api().get(name).await?;
+            self.switch
+                .device()
+                .keys
+                .assert_not_in(&json!(mirror).to_string());
+            let status = mirror
+                .status
+                .filter(|status| status.observed_generation == mirror.metadata.generation)
+                .unwrap_or_default();
+            Ok((conditions(&status), status))
+        };
+        let is_wanted =
+            |(text, status): &(String, PortMirrorStatus)| status.phase == Some(phase) && text.contains(words);
+        Ok(
+            wait_until(&format!("{name} is {phase}: {words}"), SOON, read, is_wanted)
+                .await?
+                .1,
+        )
+    }
+
+    pub async fn wait_for_device(&self, what: &str, is_done: impl Fn(&Device) -> bool) -> Result<()> {
+        wait_until(
+            what,
+            SOON,
+            async || Ok(is_done(&self.switch.device())),
+            |done| *done,
+        )
+        .await
+        .map(drop)
+    }
+
+    /// Waits for an Event whose `type reason note` has these words.
+    pub async fn wait_for_event(&self, words: &str) -> Result<()> {
+        let read = async || {
+            self.kubectl(
+                r#"get events -o jsonpath='{range .items[*]}{.type} {.reason} {.message}{"\n"}{end}'"#,
+            )
+            .await
+        };
+        wait_until(words, SOON, read, |events| events.contains(words))
+            .await
+            .map(drop)
+    }
+
+    /// Waits until the finalizer is released.
+    pub async fn delete(&self, name: &str) -> Result<()> {
+        self.kubectl(&format!(
+            "delete portmirror {name} --ignore-not-found --timeout=60s"
+        ))
+        .await
+        .map(drop)
+    }
+
+    /// Number of the change, action and decision of each record.
+    pub fn ledger(&self) -> Vec<String> {
+        let entries = self.sink.records().into_iter().map(|record| record.entry);
+        entries
+            .map(|entry| {
+                format!(
+                    "{} {} {}",
+                    &entry.request_id[entry.resource.uid.len() + 1..],
+                    entry.action,
+                    entry.decision
+                )
+                .replace("portmirror.", "")
+            })
+            .collect()
+    }
+
+    /// Deletes all mirrors, which must leave the switch clean, and searches all output for secrets.
+    pub async fn end(self) -> Result<()> {
+        self.delete("--all").await?;
+        assert_eq!(self.switch.device().export(), [""; 0]);
+        let objects = self.kubectl("get events,configmaps -o json").await?;
+        assert!(self.log().contains("became the leader"));
+        self.switch.device().keys.assert_not_in(&format!(
+            "{objects} {} {:?}",
+            self.log(),
+            self.sink.records()
+        ));
+        self.kubectl(&format!("delete namespace {} --wait=false", self.namespace))
+            .await
+            .map(drop)
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(self.directory.path().join("log")).unwrap_or_default()
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        self.kill();
+        println!("{}", self.log());
+    }
+}
+
+fn secret_name(provider: MirrorProvider) -> &'static str {
+    if provider == REST {
+        "lab-switch"
+    } else {
+        "core-switch"
+    }
+}
+
+/// `Type=Status Reason: message` of each condition.
+pub fn conditions(status: &PortMirrorStatus) -> String {
+    status
+        .conditions
+        .iter()
+        .map(|c| format!("{}={} {}: {}\n", c.type_, c.status, c.reason, c.message))
+        .collect()
+}
