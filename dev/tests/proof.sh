@@ -83,7 +83,7 @@ images() {
   touch "$S/bin"/*
   succeeds "programs are packed again" "${HERE%/tests}/images" --out "$S/b" --binaries "$S/bin"
   equal "the same programs give the same digests" "$(cat "$S/a/images.env")" "$(cat "$S/b/images.env")"
-  equal "every image is named by digest" "$(grep -cE '^[A-Z]+_IMAGE=localhost/trawl/[a-z]+@sha256:[0-9a-f]{64}$' "$S/a/images.env")" 7
+  equal "every image is named by digest" "$(grep -cE '^[A-Z]+_IMAGE=localhost/trawl/[a-z]+@sha256:[0-9a-f]{64}$' "$S/a/images.env")" 8
   rm "$S/bin/trawl-runner"
   refuses "a missing program is named, not skipped" "${HERE%/tests}/images" --out "$S/c" --binaries "$S/bin"
 }

@@ -107,7 +107,7 @@ impl Console<'_> {
             match (word.key.as_deref(), word.text.as_str()) {
                 (Some("to"), "json") => {}
                 (Some("options"), "json.no-string-conversion") if self.device.model.is_at_least(7, 16) => {
-                    converts_strings = false
+                    converts_strings = false;
                 }
                 (None | Some("value"), _) => value = self.value("", word)?,
                 _ => return Err(unexpected()),

@@ -133,7 +133,7 @@ async fn tap_sees_the_office_exactly_while_a_port_mirror_exists() -> Result<()> 
     ensure!(office.capture(&tap).await?.0 > 0);
 
     let records = office
-        .run(r#"grep -rhE 'portmirror\.(configure|revert)' "$TRAWL_STORE_ROOT/../$S3_LEDGER_BUCKET""#)
+        .run(r#"grep -rhE 'portmirror\.(configure|revert)' "$TRAWL_STORE_ROOT/../$S3_LEDGER_BUCKET/audit/v1/records""#)
         .await?;
     assert_eq!(
         [r#""allowed""#, r#""succeeded""#].map(|decision| records.matches(decision).count()),
