@@ -172,7 +172,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               device:
-                description: "What tells the device from others, so that only one PortMirror configures it. Absent: the Secret was not read yet."
+                description: "Identifies the device, so that only one PortMirror configures it. Absent: the Secret was not read yet."
                 properties:
                   addressDigest:
                     description: Digest of the host and port in the Secret.
@@ -196,7 +196,7 @@ spec:
                 format: date-time
                 type: string
               managed:
-                description: "What this PortMirror has set on the device, stored before each write. Absent: it has written nothing."
+                description: "What this PortMirror has set or adopted on the device, stored before each write. Absent: nothing."
                 properties:
                   changes:
                     description: >-
@@ -274,7 +274,7 @@ spec:
                 maxLength: 64
                 type: string
               phase:
-                description: "State of the port mirror. Pending: the device has not been queried yet. Active: a read-back, not only an accepted write, showed the requested mirror. Degraded: the device has another mirror than requested. Error: the device cannot be used or refused the change."
+                description: "State of the port mirror. Pending: a change is being written. Active: a read-back, not only an accepted write, showed the requested mirror. Degraded: the device has another mirror than requested. Error: the device cannot be used or refused the change."
                 enum:
                 - Pending
                 - Active

@@ -144,6 +144,11 @@ pub fn merge(
     }
 }
 
+/// The condition of this type, whichever generation it was observed at.
+pub fn find(conditions: &[Condition], type_: ConditionType) -> Option<&Condition> {
+    conditions.iter().find(|c| c.type_ == type_.as_str())
+}
+
 /// Whether a condition is `True` and was observed at `generation`; older or missing is not.
 pub fn is_true(conditions: &[Condition], type_: ConditionType, generation: i64) -> bool {
     conditions

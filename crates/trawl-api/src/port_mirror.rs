@@ -91,12 +91,12 @@ impl MirrorDirection {
     }
 }
 
-/// State of the port mirror. Pending: the device has not been queried yet. Active: a read-back, not only an accepted
+/// State of the port mirror. Pending: a change is being written. Active: a read-back, not only an accepted
 /// write, showed the requested mirror. Degraded: the device has another mirror than requested. Error: the device cannot
 /// be used or refused the change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum MirrorPhase {
-    /// The device has not been queried yet.
+    /// A change is being written.
     Pending,
     /// A read-back showed the requested mirror.
     Active,
@@ -116,7 +116,7 @@ pub struct PortMirrorStatus {
     /// older spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// State of the port mirror.
+    /// State of the port mirror. Absent: trawl-mirror has not reconciled it yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<MirrorPhase>,
     /// Names of the mirrored ports, as the device reports them. Absent: none, or not read yet.
@@ -134,10 +134,10 @@ pub struct PortMirrorStatus {
     /// Time of the last successful read-back. Absent: there was none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_verified_time: Option<Time>,
-    /// What tells the device from others, so that only one PortMirror configures it. Absent: the Secret was not read yet.
+    /// Identifies the device, so that only one PortMirror configures it. Absent: the Secret was not read yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<MirrorDevice>,
-    /// What this PortMirror has set on the device, stored before each write. Absent: it has written nothing.
+    /// What this PortMirror has set or adopted on the device, stored before each write. Absent: nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub managed: Option<ManagedMirror>,
     /// Conditions: Accepted, DeviceReachable, MirrorConfigured. A condition that is missing or of an older
@@ -146,7 +146,7 @@ pub struct PortMirrorStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// What tells a device from others.
+/// Identifies a device.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MirrorDevice {

@@ -1,8 +1,6 @@
 //! How the packet that caused an event is recognised, and marked in a capture file.
 
-use sha2::{Digest, Sha256};
-
-use crate::verify::hex;
+use crate::verify::short_digest;
 
 /// Beginning of the packet's comment.
 pub const COMMENT: &str = "trawl trigger packet";
@@ -18,5 +16,5 @@ pub fn digest(frame: &[u8]) -> String {
     while packet.len() > 4 && VLAN_TYPES.iter().any(|tag| packet.starts_with(tag)) {
         packet = &packet[4..];
     }
-    hex(&Sha256::digest(&packet[..packet.len().min(DIGEST_BYTES)])[..8])
+    short_digest(&packet[..packet.len().min(DIGEST_BYTES)])
 }

@@ -223,6 +223,11 @@ pub fn timestamp(ns: u64) -> Option<Timestamp> {
     Timestamp::from_nanosecond(i128::from(ns)).ok()
 }
 
+/// The first 16 hex digits of the SHA-256 of `bytes`.
+pub fn short_digest(bytes: impl AsRef<[u8]>) -> String {
+    hex(&Sha256::digest(bytes)[..8])
+}
+
 /// Lower-case hex of `bytes`.
 pub fn hex(bytes: &[u8]) -> String {
     use std::fmt::Write;

@@ -4,6 +4,7 @@
 pub mod apply;
 pub mod client;
 pub mod events;
+pub mod finalizer;
 pub mod lease;
 pub mod status;
 pub mod watch;

@@ -61,7 +61,7 @@ pub(crate) fn set_condition(
 
 /// Status and reason of the stored condition.
 pub(crate) fn condition(status: &CaptureJobStatus, type_: ConditionType) -> Option<(&str, &str)> {
-    let found = status.conditions.iter().find(|c| c.type_ == type_.as_str())?;
+    let found = trawl_api::conditions::find(&status.conditions, type_)?;
     Some((&found.status, &found.reason))
 }
 

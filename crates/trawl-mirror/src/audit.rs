@@ -2,9 +2,9 @@
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-use sha2::{Digest, Sha256};
 use trawl_api::names::{GROUP, MIRROR_FIELD_MANAGER};
 use trawl_api::{Kind, MAX_MESSAGE_BYTES, MirrorChange, PortMirror};
+use trawl_artifact::verify::short_digest;
 use trawl_audit::{Action, Actor, Decision, Entry, Ledger, LedgerError, Resource};
 use trawl_lifecycle::mirror::{ChangeRecord, Stage};
 
@@ -26,7 +26,7 @@ pub async fn commit(
         // An intent that was not acted on is followed by another with the same number.
         Stage::Intent => (
             Decision::Allowed,
-            format!("intent-{}", digest(&format!("{record:?}"))),
+            format!("intent-{}", short_digest(format!("{record:?}"))),
         ),
         Stage::Unverified => (Decision::Failed, "unverified".into()),
         Stage::Succeeded => (Decision::Succeeded, "outcome".into()),
@@ -64,10 +64,6 @@ pub async fn commit(
         };
     }
     Ok(())
-}
-
-pub fn digest(text: &str) -> String {
-    trawl_artifact::verify::hex(&Sha256::digest(text)[..8])
 }
 
 /// Splits at spaces what the ledger would cut off: the former mirror of a large switch must be recorded whole.

@@ -27,6 +27,7 @@ use kube::{Api, Client, Resource};
 use tokio::sync::Mutex;
 use trawl_api::names::MIRROR_FIELD_MANAGER;
 use trawl_api::{NetworkTap, PortMirror};
+use trawl_artifact::verify::short_digest;
 use trawl_audit::Ledger;
 use trawl_kube::events::Events;
 use trawl_kube::lease::{Candidate, Fence, fenced};
@@ -71,7 +72,7 @@ impl Term {
         let note = trawl_api::sanitize(note);
         tracing::info!(portmirror = mirror.metadata.name, reason, "{note}");
         // Events with the same action are merged into a series that shows the first note only.
-        let action = format!("Mirror-{}", audit::digest(&note));
+        let action = format!("Mirror-{}", short_digest(&note));
         self.events
             .publish(mirror, is_warning, reason, &action, &note)
             .await;

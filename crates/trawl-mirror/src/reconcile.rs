@@ -3,12 +3,12 @@
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
-use kube::api::{ListParams, Patch, PatchParams};
-use serde_json::json;
+use kube::api::ListParams;
 use tokio::sync::MutexGuard;
 use trawl_api::names::{MIRROR_FIELD_MANAGER, PORT_MIRROR_FINALIZER};
-use trawl_api::{ConditionType, MirrorChange, MirrorPhase, PortMirror, PortMirrorStatus, Reason};
+use trawl_api::{ConditionType, MirrorChange, MirrorPhase, PortMirror, PortMirrorStatus, Reason, conditions};
 use trawl_kube::apply::{apply_status, apply_status_at};
+use trawl_kube::finalizer;
 use trawl_lifecycle::mirror::{
     Attempt, ChangeRecord, MirrorFacts, Problem, Stage, Step, decide, holds_device,
 };
@@ -36,7 +36,7 @@ pub async fn reconcile<'a>(term: &'a Term, uid: &str) -> kube::Result<Option<Rec
     else {
         return Ok(None);
     };
-    let before = summary(&mirror);
+    let before = configured_condition(&mirror);
     let mut run = Reconciliation {
         term,
         facts: MirrorFacts::new(mirror, all),
@@ -46,12 +46,12 @@ pub async fn reconcile<'a>(term: &'a Term, uid: &str) -> kube::Result<Option<Rec
     loop {
         match decide(&run.facts, Timestamp::now()) {
             Step::ReadSecret => run.read_secret().await?,
-            Step::AddFinalizer => run.set_finalizer(true).await?,
+            Step::AddFinalizer => run.add_finalizer().await?,
             Step::Identify => run.facts.identity = Some(run.driver().identify().await),
             Step::Observe => run.observe().await?,
             Step::Change(intent, status) => run.change(&intent, &status).await?,
             Step::RecordOutcome(outcome, status) => run.record_outcome(&outcome, status).await?,
-            Step::RemoveFinalizer => return run.set_finalizer(false).await.map(|()| None),
+            Step::RemoveFinalizer => return run.remove_finalizer().await.map(|()| None),
             Step::Report(status) => {
                 run.claim = None;
                 run.store(status).await?;
@@ -68,17 +68,18 @@ async fn list(term: &Term) -> kube::Result<Vec<PortMirror>> {
 }
 
 /// Reason and message of `MirrorConfigured`.
-fn summary(mirror: &PortMirror) -> Option<(Reason, String)> {
-    let mut conditions = mirror.status.as_ref()?.conditions.iter();
-    let condition =
-        conditions.find(|condition| condition.type_ == ConditionType::MirrorConfigured.as_str())?;
+fn configured_condition(mirror: &PortMirror) -> Option<(Reason, String)> {
+    let condition = conditions::find(
+        &mirror.status.as_ref()?.conditions,
+        ConditionType::MirrorConfigured,
+    )?;
     Some((Reason::from_wire(&condition.reason)?, condition.message.clone()))
 }
 
 impl Reconciliation<'_> {
     /// The reason of `MirrorConfigured`.
     pub fn reason(&self) -> Reason {
-        summary(&self.facts.mirror).map_or(Reason::Pending, |(reason, _)| reason)
+        configured_condition(&self.facts.mirror).map_or(Reason::Pending, |(reason, _)| reason)
     }
 
     fn driver(&mut self) -> &mut dyn Driver {
@@ -112,7 +113,7 @@ impl Reconciliation<'_> {
             }
             Err(error) => return Err(error),
         };
-        self.facts.address = Some(
+        self.facts.address_digest = Some(
             credential
                 .as_ref()
                 .map(Credential::address_digest)
@@ -135,7 +136,7 @@ impl Reconciliation<'_> {
         // Another PortMirror may have reached the same device at another address meanwhile.
         if !holds_device(&self.facts.mirror) {
             self.claim = Some(self.term.claim_lock.lock().await);
-            self.facts.all = list(self.term).await?;
+            self.facts.all_mirrors = list(self.term).await?;
         }
         Ok(())
     }
@@ -221,26 +222,15 @@ impl Reconciliation<'_> {
         Ok(())
     }
 
-    async fn set_finalizer(&mut self, is_wanted: bool) -> kube::Result<()> {
-        let mirror = &mut self.facts.mirror;
-        let others = mirror
-            .finalizers()
-            .iter()
-            .map(String::as_str)
-            .filter(|name| *name != PORT_MIRROR_FINALIZER);
-        let finalizers = Vec::from_iter(others.chain(is_wanted.then_some(PORT_MIRROR_FINALIZER)));
-        let patch =
-            json!({"metadata": {"resourceVersion": mirror.resource_version(), "finalizers": finalizers}});
-        let params = PatchParams {
-            field_manager: Some(MIRROR_FIELD_MANAGER.into()),
-            ..PatchParams::default()
-        };
-        *mirror = self
-            .term
-            .api()
-            .patch(&mirror.name_any(), &params, &Patch::Merge(patch))
-            .await?;
+    async fn add_finalizer(&mut self) -> kube::Result<()> {
+        let (api, mirror) = (self.term.api(), &mut self.facts.mirror);
+        *mirror = finalizer::add(&api, MIRROR_FIELD_MANAGER, mirror, PORT_MIRROR_FINALIZER).await?;
         Ok(())
+    }
+
+    async fn remove_finalizer(&self) -> kube::Result<()> {
+        let (api, mirror) = (self.term.api(), &self.facts.mirror);
+        finalizer::remove(&api, MIRROR_FIELD_MANAGER, mirror, PORT_MIRROR_FINALIZER).await
     }
 
     async fn announce(&self, record: &ChangeRecord) {
@@ -258,7 +248,8 @@ impl Reconciliation<'_> {
     /// Publishes what is wrong, unless the status said so `before`.
     async fn announce_problems(&self, before: Option<(Reason, String)>) {
         let mirror = &self.facts.mirror;
-        let Some((reason, message)) = summary(mirror).filter(|now| Some(now) != before.as_ref()) else {
+        let Some((reason, message)) = configured_condition(mirror).filter(|now| Some(now) != before.as_ref())
+        else {
             return;
         };
         if mirror.status.as_ref().and_then(|status| status.phase) != Some(MirrorPhase::Active) {

@@ -51,7 +51,7 @@ struct Device {
 impl<'a> Sampler<'a> {
     pub fn new(term: &'a Term, name: &'a str) -> Self {
         let mut series = Series::default();
-        series.interrupt("trawl-mirror was started later");
+        series.interrupt("trawl-mirror was started after it began");
         Self {
             term,
             name,
@@ -77,7 +77,7 @@ impl<'a> Sampler<'a> {
             self.series
                 .interrupt(format!("the PortMirror was not Active ({reason})"));
         } else if is_changed {
-            self.series.interrupt("the device was configured later");
+            self.series.interrupt("the device was configured after it began");
         }
         let connected = done.driver.zip(facts.identified().cloned()).filter(|_| is_active);
         self.device = connected.map(|(driver, identity)| Device {

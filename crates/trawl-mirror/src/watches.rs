@@ -18,19 +18,19 @@ use crate::Term;
 use crate::task::{self, Signals};
 
 /// The PortMirrors as their tasks were last told of them, by UID.
-type Known = HashMap<String, (Arc<PortMirror>, Arc<Signals>)>;
+type TasksByUid = HashMap<String, (Arc<PortMirror>, Arc<Signals>)>;
 
 /// Returns only if a task panics. Cancelling it cancels all tasks.
 pub async fn run(term: Arc<Term>, mut tap_changes: BoxStream<'static, ()>) {
     let (mirrors, mut mirror_changes) = cache(term.api::<PortMirror>(), Config::default());
     let mut jobs = events(term.api::<CaptureJob>(), Config::default());
-    let (mut known, mut tasks) = (Known::new(), JoinSet::new());
+    let (mut running, mut tasks) = (TasksByUid::new(), JoinSet::new());
     loop {
         tokio::select! {
-            _ = mirror_changes.next() => known = update(&term, mirrors.state(), known, &mut tasks),
+            _ = mirror_changes.next() => running = update(&term, mirrors.state(), running, &mut tasks),
             _ = tap_changes.next() => {}
             Some(event) = jobs.next() => if let Event::Apply(job) | Event::InitApply(job) = event {
-                notify_of_capture(&term, &job, &known);
+                notify_of_capture(&term, &job, &running);
             },
             Some(ended) = tasks.join_next() => if ended.is_err() {
                 return;
@@ -42,9 +42,9 @@ pub async fn run(term: Arc<Term>, mut tap_changes: BoxStream<'static, ()>) {
 fn update(
     term: &Arc<Term>,
     mirrors: Vec<Arc<PortMirror>>,
-    mut before: Known,
+    mut before: TasksByUid,
     tasks: &mut JoinSet<()>,
-) -> Known {
+) -> TasksByUid {
     let phase = |mirror: &Arc<PortMirror>| {
         mirror
             .status
@@ -55,7 +55,7 @@ fn update(
     term.settings
         .metrics
         .set_phases(&Vec::from_iter(mirrors.iter().map(phase)));
-    let mut known = Known::new();
+    let mut running = TasksByUid::new();
     for mirror in mirrors {
         let uid = mirror.uid().unwrap_or_default();
         let (old, signals) = before.remove(&uid).unwrap_or_else(|| {
@@ -66,17 +66,17 @@ fn update(
         if needs_reconciliation(&old, &mirror) {
             signals.changed.notify_one();
         }
-        known.insert(uid, (mirror, signals));
+        running.insert(uid, (mirror, signals));
     }
     // The task of a deleted PortMirror ends, and another may get its device.
     if !before.is_empty() {
-        let waiting = known.values().filter(|(mirror, _)| !holds_device(mirror));
+        let waiting = running.values().filter(|(mirror, _)| !holds_device(mirror));
         before
             .values()
             .chain(waiting)
             .for_each(|(_, signals)| signals.changed.notify_one());
     }
-    known
+    running
 }
 
 /// Not after a write of the task itself. A deletion raises the generation.
@@ -90,7 +90,7 @@ fn needs_reconciliation(old: &PortMirror, new: &PortMirror) -> bool {
 }
 
 /// An unfinished job changes when it is created, and when its capture begins and ends.
-fn notify_of_capture(term: &Term, job: &CaptureJob, known: &Known) {
+fn notify_of_capture(term: &Term, job: &CaptureJob, running: &TasksByUid) {
     let is_finished = job
         .status
         .as_ref()
@@ -102,7 +102,7 @@ fn notify_of_capture(term: &Term, job: &CaptureJob, known: &Known) {
         return;
     };
     let named = tap.annotations().get(PORT_MIRROR_ANNOTATION);
-    if let Some((_, signals)) = known
+    if let Some((_, signals)) = running
         .values()
         .find(|(mirror, _)| mirror.metadata.name.as_ref() == named)
     {

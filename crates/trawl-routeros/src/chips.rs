@@ -27,6 +27,7 @@ pub const FAMILIES: &[Family] = &[
         target: "mirror-target",
         ingress_target: None,
     },
+    // Its first version with these properties is not known; 7.15 is a cautious guess.
     Family {
         name: "Marvell 88E6393X",
         type_contains: "88E6393X",

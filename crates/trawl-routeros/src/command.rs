@@ -119,17 +119,24 @@ pub enum CommandError {
 }
 
 impl CommandError {
-    /// Whether this model or version lacks the menu, command or property.
+    /// Whether the device says that it lacks the menu.
+    pub fn is_unknown_menu(&self) -> bool {
+        self.begins_with(&["no such command", "bad command name"])
+    }
+
+    /// Whether this model or version may lack the menu, command or property.
     pub fn is_unknown_name(&self) -> bool {
-        const TEXTS: [&str; 6] = [
-            "no such command",
-            "bad command name",
-            "syntax error",
-            "expected end of command",
-            "bad parameter",
-            "input does not match",
-        ];
-        matches!(self, Self::Rejected(text) if TEXTS.iter().any(|start| text.starts_with(start)))
+        self.is_unknown_menu()
+            || self.begins_with(&[
+                "syntax error",
+                "expected end of command",
+                "bad parameter",
+                "input does not match",
+            ])
+    }
+
+    fn begins_with(&self, texts: &[&str]) -> bool {
+        matches!(self, Self::Rejected(text) if texts.iter().any(|start| text.starts_with(start)))
     }
 }
 
@@ -184,6 +191,6 @@ fn as_text(value: &Json) -> String {
 pub fn malformed(how: &str) -> Problem {
     Problem::new(
         Reason::DeviceUnreachable,
-        format!("the answer of the device {how}; check that address leads to RouterOS 7"),
+        format!("the answer of the device {how}; check that the address in the Secret leads to RouterOS 7"),
     )
 }

@@ -7,7 +7,6 @@ use russh::keys::{Algorithm, PrivateKey, PublicKey};
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use sha2::{Digest, Sha256};
 use trawl_api::{MirrorProvider, Reason};
 use trawl_lifecycle::mirror::Problem;
 
@@ -46,31 +45,31 @@ impl Credential {
         name: &str,
         data: impl IntoIterator<Item = (String, Vec<u8>)>,
     ) -> Result<Self, Problem> {
-        let mut keys = Keys {
+        let mut parser = SecretParser {
             data: data.into_iter().collect(),
             problems: Vec::new(),
         };
-        let (scheme, port, access): (_, _, fn(&mut Keys) -> _) = match provider {
-            MirrorProvider::MikroTikRouterOS7 => ("https", 443, Keys::rest),
-            MirrorProvider::MikroTikRouterOS7SSH => ("ssh", 22, Keys::ssh),
+        let (scheme, port, access): (_, _, fn(&mut SecretParser) -> _) = match provider {
+            MirrorProvider::MikroTikRouterOS7 => ("https", 443, SecretParser::rest),
+            MirrorProvider::MikroTikRouterOS7SSH => ("ssh", 22, SecretParser::ssh),
         };
-        let address = keys.parse("address", |text| address::parse(text.trim(), scheme, port));
-        match (address, keys.parse("username", username), access(&mut keys)) {
-            (Some(address), Some(username), Some(access)) if keys.problems.is_empty() => Ok(Self {
+        let address = parser.parse("address", |text| address::parse(text.trim(), scheme, port));
+        match (address, parser.parse("username", username), access(&mut parser)) {
+            (Some(address), Some(username), Some(access)) if parser.problems.is_empty() => Ok(Self {
                 address,
                 username,
                 access,
             }),
             _ => Err(Problem::new(
                 Reason::CredentialMissing,
-                format!("in the Secret {name}, {}", keys.problems.join("; ")),
+                format!("in the Secret {name}, {}", parser.problems.join("; ")),
             )),
         }
     }
 
     /// Equal for all Secrets with the same host and port.
     pub fn address_digest(&self) -> String {
-        trawl_artifact::verify::hex(&Sha256::digest(&self.address)[..8])
+        trawl_artifact::verify::short_digest(&self.address)
     }
 
     pub(crate) fn password(&self) -> Option<&str> {
@@ -85,19 +84,20 @@ impl Credential {
     }
 }
 
-struct Keys {
+struct SecretParser {
     data: BTreeMap<String, Vec<u8>>,
     problems: Vec<String>,
 }
 
-impl Keys {
+impl SecretParser {
     fn rest(&mut self) -> Option<Access> {
         let password = self.parse("password", password);
-        let trust = match (self.has("ca.crt"), self.skips_verification()?) {
-            (true, false) => self.parse("ca.crt", authorities).map(Trust::Authorities),
-            (false, true) => Some(Trust::InsecureSkipVerify),
-            (true, true) => self.fail("ca.crt and insecureSkipVerify exclude each other, remove one"),
-            (false, false) => self.fail("ca.crt is missing, add it or set insecureSkipVerify to \"true\""),
+        let pinned = self.has("ca.crt").then(|| self.parse("ca.crt", authorities));
+        let trust = match (pinned, self.skips_verification()?) {
+            (Some(pinned), false) => pinned.map(Trust::Authorities),
+            (None, true) => Some(Trust::InsecureSkipVerify),
+            (Some(_), true) => self.fail("ca.crt and insecureSkipVerify exclude each other, remove one"),
+            (None, false) => self.fail("ca.crt is missing, add it or set insecureSkipVerify to \"true\""),
         };
         Some(Access::Rest {
             password: password?,

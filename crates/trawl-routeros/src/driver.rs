@@ -56,11 +56,9 @@ impl Driver for RouterOs {
             ports: self
                 .read(Command::Print(Menu::SwitchPort, &tables::port_properties()))
                 .await?,
-            rules: self
-                .read_optional(Command::Print(Menu::SwitchRule, tables::RULE_PROPERTIES))
-                .await?,
+            rules: self.read_table(Menu::SwitchRule, tables::RULE_PROPERTIES).await?,
             bridge_ports: self
-                .read_optional(Command::Print(Menu::BridgePort, tables::BRIDGE_PROPERTIES))
+                .read_table(Menu::BridgePort, tables::BRIDGE_PROPERTIES)
                 .await?,
         };
         tables.switch(identity)
@@ -166,7 +164,7 @@ impl RouterOs {
             .map_err(|error| self.problem("be read", error))
     }
 
-    /// No rows if the device lacks the menu.
+    /// No rows if the device lacks the menu or a property, in the words of any model and version.
     async fn read_optional(&mut self, command: Command<'_>) -> Result<Vec<Row>, Problem> {
         match self.send(command).await {
             Err(error) if error.is_unknown_name() => Ok(Vec::new()),
@@ -174,9 +172,17 @@ impl RouterOs {
         }
     }
 
+    /// No rows if the device says that it lacks the menu. Any other error could hide rows that are there.
+    async fn read_table(&mut self, menu: Menu, properties: &[&'static str]) -> Result<Vec<Row>, Problem> {
+        match self.send(Command::Print(menu, properties)).await {
+            Err(error) if error.is_unknown_menu() => Ok(Vec::new()),
+            result => result.map_err(|error| self.problem("be read", error)),
+        }
+    }
+
     async fn send(&mut self, command: Command<'_>) -> Result<Vec<Row>, CommandError> {
         tokio::time::timeout(self.timeout, self.carrier.send(command)).await.map_err(|_| {
-            let message = format!("timed out after {:?}; check address, the device, and the NetworkPolicies of trawl-mirror", self.timeout);
+            let message = format!("timed out after {:?}; check the address in the Secret, the device, and firewalls or NetworkPolicies on the way", self.timeout);
             Problem::new(Reason::DeviceUnreachable, message)
         })?
     }
@@ -186,14 +192,16 @@ impl RouterOs {
             CommandError::Failed(problem) => return problem,
             CommandError::Rejected(text) => text,
         };
-        let (reason, advice) = match text.as_str() {
-            // RouterOS ends a command after 60 s, with an unknown result.
-            "Session closed" => (Reason::DeviceUnreachable, "check the load of the device"),
-            _ if text.starts_with("not enough permissions") => (
-                Reason::DeviceRefused,
-                "give the group of the user the policies read and write",
-            ),
-            _ => (Reason::DeviceRefused, "see /log on the device"),
+        // RouterOS ends a command after 60 s.
+        if text == "Session closed" {
+            let message = format!(
+                "the device timed out when asked to {action} ({text}), with an unknown result; check its load"
+            );
+            return Problem::new(Reason::DeviceUnreachable, message);
+        }
+        let advice = match text.starts_with("not enough permissions") {
+            true => "give the group of the user the policies read and write",
+            false => "see /log on the device",
         };
         let text = self
             .password
@@ -201,7 +209,7 @@ impl RouterOs {
             .fold(text, |text, password| text.replace(password, REDACTED));
         let quote = sanitize(&clean(&text, MAX_QUOTE_BYTES));
         Problem::new(
-            reason,
+            Reason::DeviceRefused,
             format!("the device refused to {action} ({quote}); {advice}"),
         )
     }

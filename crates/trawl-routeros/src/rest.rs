@@ -115,7 +115,7 @@ fn connection_problem(error: reqwest::Error) -> Problem {
             "TLS failed ({cause}); check that /ip/service www-ssl has a certificate and this port"
         )),
         None => unreachable(format!(
-            "the connection failed ({cause}); check address, /ip/service www-ssl, and the NetworkPolicies of trawl-mirror"
+            "the connection failed ({cause}); check the address in the Secret, /ip/service www-ssl, and firewalls or NetworkPolicies on the way"
         )),
     }
 }
@@ -136,7 +136,7 @@ fn certificate_problem(error: &CertificateError) -> &'static str {
             "is not valid yet; set the clock of the device and issue a new one"
         }
         NotValidForName | NotValidForNameContext { .. } => {
-            "has no subject-alt-name for the host in address; issue one that has"
+            "has no subject-alt-name for the address in the Secret; issue one that has"
         }
         UnknownIssuer | BadSignature => {
             "is not signed by ca.crt; if it was replaced on purpose, put its authority there"

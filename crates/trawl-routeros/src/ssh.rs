@@ -82,7 +82,7 @@ impl Ssh {
         while let Some(message) = channel.wait().await {
             match message {
                 ChannelMsg::Data { data } | ChannelMsg::ExtendedData { data, .. } => {
-                    append(&mut output, &data)?
+                    append(&mut output, &data)?;
                 }
                 ChannelMsg::Eof | ChannelMsg::ExitStatus { .. } => is_complete = true,
                 ChannelMsg::Failure => return Err(russh::Error::RequestDenied.into()),
@@ -177,7 +177,7 @@ impl From<russh::Error> for CommandError {
             other => other.to_string(),
         };
         let message = format!(
-            "the connection failed ({cause}); check address, /ip/service ssh, and that a NetworkPolicy allows trawl-mirror this address and port"
+            "the connection failed ({cause}); check the address in the Secret, /ip/service ssh, and firewalls on the way; trawl-mirror needs a NetworkPolicy for each SSH address"
         );
         Problem::new(Reason::DeviceUnreachable, message).into()
     }

@@ -22,10 +22,7 @@ pub fn problem(mirror: &PortMirror, now: Timestamp) -> Option<String> {
     else {
         return Some("trawl-mirror has not acted on the last change".into());
     };
-    let configured = status
-        .conditions
-        .iter()
-        .find(|c| c.type_ == ConditionType::MirrorConfigured.as_str());
+    let configured = trawl_api::conditions::find(&status.conditions, ConditionType::MirrorConfigured);
     match (status.phase, &status.last_verified_time) {
         (Some(MirrorPhase::Active), Some(time)) if now.duration_since(time.0) < STALE_AFTER => None,
         (Some(MirrorPhase::Active), _) => {

@@ -138,3 +138,20 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations: {summary: "no trawl-mirror leads, so no switch is verified or reverted"}
+  - name: a mirror that is not Active and a repair fire
+    interval: 1m
+    input_series:
+      - {series: 'trawl_mirror_portmirrors{phase="Error"}', values: '1x12'}
+      - {series: 'trawl_mirror_drift_repairs_total', values: '0x5 1x7'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: TrawlMirrorDrifted, exp_alerts: []}
+      - eval_time: 11m
+        alertname: TrawlMirrorNotActive
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "a switch may not mirror what is declared"}
+      - eval_time: 11m
+        alertname: TrawlMirrorDrifted
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "the mirror of a switch was changed outside Trawl"}

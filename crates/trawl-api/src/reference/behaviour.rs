@@ -14,6 +14,8 @@ pub fn of(kind: Kind) -> &'static str {
 
 const NETWORK_TAP: &str = "\
 - Admission sets `mode: Passive`, and `promiscuous: true` for a mirror interface.
+- The annotation `trawl.cloud/port-mirror` names the PortMirror that feeds the tap. Its captures then say
+  [what the switch lost](port-mirror.md#loss-at-the-switch).
 - A tap with a mirror interface becomes active when exactly one node with the label `trawl.cloud/sensor=true` matches its
   selector. Where two such taps name the same interface of a node, the older one keeps it; the other one reports
   `InterfaceConflict`.

@@ -41,7 +41,7 @@ pub(super) fn winner(f: &MirrorFacts) -> Option<&PortMirror> {
         )
     };
     let own = device(f);
-    f.all
+    f.all_mirrors
         .iter()
         .filter(|other| other.metadata.uid != f.mirror.metadata.uid)
         .filter(|other| holds_device(other) || other.metadata.deletion_timestamp.is_none())
@@ -61,7 +61,7 @@ fn stored(mirror: &PortMirror) -> Option<&MirrorDevice> {
 }
 
 fn in_secret(f: &MirrorFacts) -> Option<MirrorDevice> {
-    let address_digest = f.address.clone()?.ok()?;
+    let address_digest = f.address_digest.clone()?.ok()?;
     let reported = f
         .identified()
         .and_then(|identity| identity.serial_number.as_ref());

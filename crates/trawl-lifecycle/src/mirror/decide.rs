@@ -32,7 +32,7 @@ fn next_step(f: &MirrorFacts, now: Timestamp) -> Result<Step, Problem> {
     if f.is_deleting() && (!holds_device(&f.mirror) || winner.is_some()) {
         return Ok(Step::RemoveFinalizer);
     }
-    let Some(address) = &f.address else {
+    let Some(address) = &f.address_digest else {
         return Ok(Step::ReadSecret);
     };
     if let Some(name) = winner.and_then(|winner| winner.metadata.name.as_ref()) {

@@ -26,9 +26,9 @@ impl Problem {
 pub struct MirrorFacts {
     pub mirror: PortMirror,
     /// All PortMirrors of the namespace.
-    pub all: Vec<PortMirror>,
-    /// Digest of the address in the Secret.
-    pub address: Option<Result<String, Problem>>,
+    pub all_mirrors: Vec<PortMirror>,
+    /// Of the address in the Secret.
+    pub address_digest: Option<Result<String, Problem>>,
     pub identity: Option<Result<Identity, Problem>>,
     /// `None` again after writes.
     pub switch: Option<Result<Switch, Problem>>,
@@ -47,11 +47,11 @@ pub struct Attempt {
 }
 
 impl MirrorFacts {
-    pub fn new(mirror: PortMirror, all: Vec<PortMirror>) -> Self {
+    pub fn new(mirror: PortMirror, all_mirrors: Vec<PortMirror>) -> Self {
         Self {
             mirror,
-            all,
-            address: None,
+            all_mirrors,
+            address_digest: None,
             identity: None,
             switch: None,
             attempt: None,

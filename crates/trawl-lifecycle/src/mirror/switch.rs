@@ -170,7 +170,7 @@ impl fmt::Display for Switch {
             parts.push(
                 self.target
                     .as_ref()
-                    .map_or("nothing".into(), |target| format!("no port to {target}")),
+                    .map_or("nothing".into(), |target| format!("nothing (target {target})")),
             );
         }
         parts.extend(self.foreign_settings());

@@ -38,6 +38,30 @@ async fn losers_make_no_device_call_and_take_over_in_turn() -> Result<()> {
 }
 
 #[tokio::test]
+async fn interleaved_loser_with_the_same_secret_makes_no_device_call() -> Result<()> {
+    let site = Site::new(&[], &[]).await?;
+    // SSH logs in once for each reconciliation that reaches the device.
+    site.switch.device().fault = Some((Trigger::Read(0), Fault::Hang));
+    site.apply("first", SSH, json!({})).await?;
+    site.wait_for_device("the first read", |device| device.fault.is_none())
+        .await?;
+    // Within one second the UID would decide.
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    site.apply("second", SSH, json!({"sources": ["ether5"]})).await?;
+    site.wait("second", Error, "DeviceReachable=Unknown DeviceConflict")
+        .await?;
+    assert_eq!(
+        site.api::<PortMirror>().get("second").await?.metadata.finalizers,
+        None
+    );
+    site.wait("first", Active, "").await?;
+    // The login that stalled, and its retry.
+    assert_eq!(site.switch.device().logins, 2);
+    site.delete("second").await?;
+    site.end().await
+}
+
+#[tokio::test]
 async fn one_of_two_interleaved_mirrors_writes() -> Result<()> {
     let site = Site::new(&[], &[]).await?;
     let mut other_address = site.switch.secret("core-switch", REST);

@@ -140,6 +140,11 @@ async fn bad_certificates_pass_only_with_insecure_skip_verify() {
         bench
             .fails_before_any_login(CredentialMissing, "insecureSkipVerify must be")
             .await;
+        let ca = bench.secret.insert("ca.crt".into(), "no PEM".into());
+        bench
+            .fails(CredentialMissing, "PEM format; insecureSkipVerify must be")
+            .await;
+        bench.set("ca.crt", ca.unwrap_or_default());
         bench.set("insecureSkipVerify", "true");
         bench
             .fails_before_any_login(CredentialMissing, "exclude each other")

@@ -36,6 +36,7 @@ for_both_drivers!(
     silent_handshake_times_out,
     oversized_answer_is_refused,
     malformed_port_table_is_not_taken_for_no_mirror,
+    unreadable_rules_are_not_taken_for_none,
     injected_id_is_not_sent_back,
     echoed_password_is_redacted
 );
@@ -80,7 +81,7 @@ async fn closed_session_is_no_refusal(bench: Bench) {
 async fn read_back_shows_a_write_that_was_applied_despite_its_error(bench: Bench) {
     let bench = bench.with_quirks(&[Quirk::AppliedDespiteError]).await;
     bench.fails(DeviceRefused, "failure").await;
-    assert_eq!(bench.observe().await.to_string(), "no port to ether8");
+    assert_eq!(bench.observe().await.to_string(), "nothing (target ether8)");
 }
 
 async fn read_back_shows_that_accepted_writes_had_no_effect(bench: Bench) {
@@ -185,6 +186,16 @@ async fn malformed_port_table_is_not_taken_for_no_mirror(bench: Bench) {
             DeviceUnreachable
         );
     }
+}
+
+async fn unreadable_rules_are_not_taken_for_none(bench: Bench) {
+    // Before 7.16 SSH sends each print once only, as REST does.
+    let bench = bench.with_version("7.15", &[Quirk::MirrorRule]).await;
+    let mut driver = bench.connect().await.expect("observe").0;
+    let identity = driver.identify().await.expect("identity");
+    bench.schedule(Trigger::Read(2), Fault::error("bad parameter disabled"));
+    let problem = driver.observe(&identity).await.expect_err("unknown rules");
+    assert_eq!(problem.reason, DeviceRefused);
 }
 
 async fn injected_id_is_not_sent_back(bench: Bench) {

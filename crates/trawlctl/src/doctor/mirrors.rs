@@ -21,10 +21,10 @@ pub async fn check(context: &CheckContext) -> Check {
     let deployment = deployments.get_opt("trawl-mirror").await;
     let is_down =
         deployment.is_ok_and(|found| found.and_then(|found| found.status?.ready_replicas).unwrap_or(0) == 0);
-    judge(&mirrors, is_down, Timestamp::now())
+    evaluate(&mirrors, is_down, Timestamp::now())
 }
 
-fn judge(mirrors: &[PortMirror], is_down: bool, now: Timestamp) -> Check {
+fn evaluate(mirrors: &[PortMirror], is_down: bool, now: Timestamp) -> Check {
     if mirrors.is_empty() {
         return Check::ok(MIRRORS, "none");
     }
@@ -82,7 +82,7 @@ mod tests {
             (false, 900, Outcome::Warn),
             (true, 0, Outcome::Fail),
         ] {
-            let check = judge(&mirrors, is_down, now + Duration::from_secs(age));
+            let check = evaluate(&mirrors, is_down, now + Duration::from_secs(age));
             assert_eq!(check.outcome, outcome);
             assert!(
                 mirrors
@@ -90,6 +90,6 @@ mod tests {
                     .all(|mirror| check.text().contains(&mirror.name_any()))
             );
         }
-        assert_eq!(judge(&[], true, now).outcome, Outcome::Ok);
+        assert_eq!(evaluate(&[], true, now).outcome, Outcome::Ok);
     }
 }

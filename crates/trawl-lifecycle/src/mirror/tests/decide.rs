@@ -49,15 +49,15 @@ impl Simulation {
                 self.mirrors[index].status = Some(status);
             }
             match &step {
-                Step::ReadSecret => f.address = Some(Ok(f.mirror.spec.device_ref.name.clone())),
+                Step::ReadSecret => f.address_digest = Some(Ok(f.mirror.spec.device_ref.name.clone())),
                 Step::AddFinalizer => {
-                    self.mirrors[index].metadata.finalizers = Some(vec![PORT_MIRROR_FINALIZER.into()])
+                    self.mirrors[index].metadata.finalizers = Some(vec![PORT_MIRROR_FINALIZER.into()]);
                 }
                 Step::Identify => {
                     f.identity = Some(Ok(Identity {
                         serial_number: Some("H1".into()),
                         ..Identity::default()
-                    }))
+                    }));
                 }
                 Step::Observe => f.switch = Some(Ok(self.switch.clone())),
                 Step::Change(record, _) => {
