@@ -34,9 +34,12 @@ start_hubble() {
   export_settings "$DEV_DIR/hubble" env --name "h${CLUSTER_NAME}"
 }
 
-# build_programs: all of them, without the many minutes that the optimizations of a release take; prints their directory.
+# All programs, without the many minutes that the optimizations of a release take.
+BUILD_PROGRAMS=(--profile demo --workspace --bins --locked)
+
+# build_programs: prints their directory.
 build_programs() {
-  (cd "$DEV_DIR/.." && cargo build --profile demo --workspace --bins --locked) || return
+  (cd "$DEV_DIR/.." && cargo build "${BUILD_PROGRAMS[@]}") || return
   echo "$(target_directory)/demo"
 }
 
