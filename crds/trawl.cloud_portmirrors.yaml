@@ -211,6 +211,13 @@ spec:
                     - Configure
                     - Revert
                     type: string
+                  pendingDigest:
+                    description: >-
+                      Digest of the mirror that a pending Configure sets. The spec may have changed
+                      since.
+                    maxLength: 64
+                    minLength: 1
+                    type: string
                   previous:
                     description: >-
                       What the device mirrored before the first write, in words. A deletion does not

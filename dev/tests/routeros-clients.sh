@@ -61,6 +61,8 @@ check "HEAD is a 501" ' 501$' status $SWITCH --head
 check "a failed script is a 200" '"ret":"bad command name.* 200$' status /execute --json '{"script": "/nothing"}'
 equal "a query is a stack" "$(rest $SWITCH/port/print --json '{".query": ["name=ether1", "name=ether2", "#|"]}' | jq length)" 2
 equal "an error of the console ends with CRLF and status 0" "$(console "$SWITCH set x rspan=yes"; echo $?)" $'no such item\r\n0'
+equal "a port leaves the bridge as the guide says" \
+  "$(console '/interface/bridge/port disable [find interface=ether1]; :put [/interface/bridge/port get [find interface=ether1] disabled]')" $'true\r'
 
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

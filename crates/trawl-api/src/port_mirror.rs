@@ -174,6 +174,9 @@ pub struct ManagedMirror {
     /// The last change, while its outcome is not in the audit ledger: Configure or Revert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pending_change: Option<MirrorChange>,
+    /// Digest of the mirror that a pending Configure sets. The spec may have changed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_digest: Option<String>,
 }
 
 /// A series of writes to a device: Configure sets the declared mirror, Revert removes it.

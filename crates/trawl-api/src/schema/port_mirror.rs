@@ -41,6 +41,7 @@ pub fn overlay(root: &mut SchemaNode<'_>) {
         .set("maxProperties", limits::MAX_SWITCH_PORTS);
     status.at("deviceIdentity").length(0, limits::MAX_DEVICE_TEXT);
     status.at("device.addressDigest").length(1, 64);
+    status.at("managed.pendingDigest").length(1, 64);
     status
         .at("device.serialNumber")
         .length(1, limits::MAX_DEVICE_TEXT);

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
-use trawl_api::{ManagedMirror, MirrorChange, PortMirrorSpec, Reason, clean, limits};
+use trawl_api::{ManagedMirror, MirrorChange, MirrorDirection, PortMirrorSpec, Reason, clean, limits};
+use trawl_artifact::verify::short_digest;
 
 use super::plan::{self, Write};
 use super::{MirrorFacts, Problem, Step, Switch, holds_device, status};
@@ -48,6 +49,7 @@ pub(super) fn intent(f: &MirrorFacts, change: MirrorChange, switch: &Switch, now
     if change == MirrorChange::Configure {
         managed.sources = union(&managed.sources, &spec.sources);
         managed.targets = union(&managed.targets, std::slice::from_ref(&spec.target));
+        managed.pending_digest = Some(spec_digest(spec));
     }
     managed.changes += 1;
     managed.pending_change = Some(change);
@@ -74,8 +76,20 @@ pub(super) fn intent(f: &MirrorFacts, change: MirrorChange, switch: &Switch, now
 pub(super) fn outcome(f: &MirrorFacts, change: MirrorChange, switch: &Switch, now: Timestamp) -> Step {
     let (spec, mut managed) = (&f.mirror.spec, f.managed());
     managed.pending_change = None;
-    let is_done = writes(f, change, switch).is_empty()
-        && (change == MirrorChange::Revert || switch.check_ports(spec).is_ok());
+    let earlier_spec = managed
+        .pending_digest
+        .take()
+        .filter(|digest| *digest != spec_digest(spec));
+    let is_done = match (&earlier_spec, change) {
+        (Some(digest), _) => {
+            let sources = switch.sources().map(|(port, direction)| (&*port.name, direction));
+            *digest == mirror_digest(sources, switch.effective_target())
+        }
+        (None, MirrorChange::Configure) => {
+            writes(f, change, switch).is_empty() && switch.check_ports(spec).is_ok()
+        }
+        (None, MirrorChange::Revert) => writes(f, change, switch).is_empty(),
+    };
     let error = f
         .attempt
         .as_ref()
@@ -83,7 +97,9 @@ pub(super) fn outcome(f: &MirrorFacts, change: MirrorChange, switch: &Switch, no
         .filter(|_| !is_done);
     let (reason, result) = match (&f.attempt, &error) {
         _ if is_done && change == MirrorChange::Configure => {
-            (managed.sources, managed.targets) = (spec.sources.clone(), vec![spec.target.clone()]);
+            if earlier_spec.is_none() {
+                (managed.sources, managed.targets) = (spec.sources.clone(), vec![spec.target.clone()]);
+            }
             (Reason::MirrorConfigured, "configured")
         }
         _ if is_done => {
@@ -140,6 +156,21 @@ fn writes(f: &MirrorFacts, change: MirrorChange, switch: &Switch) -> Vec<Write> 
         MirrorChange::Configure => plan::configure(switch, &f.mirror.spec),
         MirrorChange::Revert => plan::revert(switch, &f.managed()),
     }
+}
+
+fn spec_digest(spec: &PortMirrorSpec) -> String {
+    mirror_digest(
+        spec.sources.iter().map(|name| (&**name, spec.direction)),
+        Some(&spec.target),
+    )
+}
+
+fn mirror_digest<'a>(
+    sources: impl Iterator<Item = (&'a str, MirrorDirection)>,
+    target: Option<&str>,
+) -> String {
+    let sources = BTreeSet::from_iter(sources.map(|(name, direction)| format!("{name} {direction}\n")));
+    short_digest(String::from_iter(sources) + target.unwrap_or_default())
 }
 
 fn union(a: &[String], b: &[String]) -> Vec<String> {

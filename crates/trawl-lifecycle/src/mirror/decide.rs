@@ -65,7 +65,7 @@ fn next_step(f: &MirrorFacts, now: Timestamp) -> Result<Step, Problem> {
     if let Some(error) = &f.ledger_error {
         return Err(Problem::new(
             Reason::AuditUnavailable,
-            format!("{error}; nothing is written without a record"),
+            format!("{error}; no further write is sent without a record"),
         ));
     }
     let is_unrecorded = f.attempt.as_ref().is_some_and(|attempt| !attempt.is_recorded);

@@ -48,6 +48,10 @@ pub(super) fn derive(
                 .message
                 .insert_str(0, "the deletion waits until the device is reverted: ");
         }
+        if problem.is_some() && managed.pending_change.is_some() {
+            configured.message +=
+                "; the last change may have been written, and its outcome is not recorded yet";
+        }
         configured.message += &format!("; before this PortMirror it mirrored {}", managed.previous);
     }
     let conditions = [
@@ -86,7 +90,7 @@ fn reachable(f: &MirrorFacts, problem: Option<&Problem>) -> ObservedCondition {
         (None, ..) => condition(
             Unknown,
             problem.map_or(Reason::Pending, |problem| problem.reason),
-            "the device was not contacted",
+            "the device was not contacted this time",
         ),
         (Some(Err(error)), ..) | (_, Some(Err(error)), _) | (.., Err(error))
             if error.reason != Reason::DeviceUnsupported =>

@@ -101,8 +101,10 @@ async fn failed_read_back_is_recorded_as_unknown_and_then_resolved() -> Result<(
     site.wait_for_device("the last write", |device| device.fault.is_none())
         .await?;
     site.switch.device().quirks = vec![Quirk::Offline];
-    site.wait("span", Error, "MirrorConfigured=Unknown DeviceUnreachable")
+    let status = site
+        .wait("span", Error, "MirrorConfigured=Unknown DeviceUnreachable")
         .await?;
+    assert!(conditions(&status).contains("the last change may have been written"));
     site.switch.device().quirks.clear();
     site.wait("span", Active, "").await?;
     assert_eq!(

@@ -176,6 +176,12 @@ impl Console<'_> {
             ("set", [items]) => items
                 .split_terminator(',')
                 .try_for_each(|item| self.device.set(menu, item, &named))?,
+            ("disable" | "enable", [items]) => {
+                let flag = Row::from([("disabled".into(), (verb == "disable").to_string())]);
+                items
+                    .split_terminator(',')
+                    .try_for_each(|item| self.device.set(menu, item, &flag))?;
+            }
             ("add", []) if menu == RULE => drop(self.device.add_rule(&named)?),
             ("remove", [items]) if [RULE, BRIDGE_PORT].contains(&menu) => items
                 .split_terminator(',')

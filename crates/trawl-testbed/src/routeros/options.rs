@@ -12,7 +12,7 @@ pub struct Options {
     #[arg(long, value_enum, default_value_t = Profile::Crs328)]
     pub profile: Profile,
     /// Another RouterOS version than that of the profile, such as 7.15rc2; menus and commands follow it
-    #[arg(long, value_name = "VERSION")]
+    #[arg(long, value_name = "VERSION", value_parser = version)]
     pub routeros: Option<String>,
     /// A trait that some real devices have; may be repeated
     #[arg(long = "quirk", value_enum, value_name = "QUIRK", value_delimiter = ',')]
@@ -44,6 +44,13 @@ impl Options {
             links: Vec::new(),
         }
     }
+}
+
+fn version(text: &str) -> Result<String, &'static str> {
+    let is_version = matches!(text.as_bytes(), [b'6' | b'7', b'.', b'0'..=b'9', ..]);
+    is_version
+        .then(|| text.into())
+        .ok_or("must be a version 6 or 7, such as 7.15 or 7.15rc2")
 }
 
 fn link(text: &str) -> Result<(String, String), &'static str> {

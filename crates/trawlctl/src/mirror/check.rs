@@ -76,10 +76,15 @@ async fn secret(
     objects: &[Value],
 ) -> Result<Secret, Failure> {
     let name = &mirror.spec.device_ref.name;
-    if let Some(object) = objects
-        .iter()
-        .rfind(|object| object["kind"] == "Secret" && object["metadata"]["name"] == *name)
-    {
+    let is_elsewhere = |object: &Value| {
+        let namespaces = object["metadata"]["namespace"]
+            .as_str()
+            .zip(mirror.metadata.namespace.as_deref());
+        namespaces.is_some_and(|(of_secret, of_mirror)| of_secret != of_mirror)
+    };
+    if let Some(object) = objects.iter().rfind(|object| {
+        object["kind"] == "Secret" && object["metadata"]["name"] == *name && !is_elsewhere(object)
+    }) {
         // The error of the decoder would quote the value.
         return Secret::deserialize(object).map_err(|_| {
             Failure::usage(format!("the Secret {name} is malformed")).hint(
@@ -96,8 +101,10 @@ async fn secret(
             .map_err(|error| api_failure("cannot read it", &namespace, &error))
     };
     read.await.map_err(|failure| {
-        Failure::new(format!("the Secret {name} is not in the files; {failure}"))
-            .hint("add its manifest with another -f")
+        Failure::new(format!(
+            "the Secret {name} is not in the files, in the namespace of the PortMirror; {failure}"
+        ))
+        .hint("add its manifest with another -f")
     })
 }
 

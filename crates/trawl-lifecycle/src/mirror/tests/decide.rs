@@ -185,3 +185,19 @@ fn invalid_stored_spec_reaches_no_device() {
         (Reason::InvalidSpec, 0)
     );
 }
+
+#[test]
+fn outcome_is_that_of_the_intent_although_the_spec_has_changed() {
+    let mut simulation = Simulation::new(1);
+    let mut crash_then_edit = |effects, sources: &[&str]| {
+        let first = simulation.ledger.len();
+        simulation.reconcile(0, effects);
+        simulation.mirrors[0].spec = spec(sources, "e", MirrorDirection::Both);
+        assert_eq!(simulation.reason(0), Reason::MirrorConfigured);
+        simulation.mirrors[0].spec = spec(&["d"], "e", MirrorDirection::Both);
+        simulation.ledger[first + 1].stage
+    };
+    // After intent, status and all three writes; then before the first write, with the edit undone.
+    assert_eq!(crash_then_edit(5, &["c"]), Stage::Succeeded);
+    assert_eq!(crash_then_edit(2, &["c"]), Stage::Failed);
+}
