@@ -13,7 +13,7 @@ export no_proxy=$NO_PROXY
 
 say() { printf '%s: %s\n' "${PROGRAM:-dev}" "$*" >&2; }
 die() { say "$*"; exit 1; }
-usage_error() { say "$*"; say "see 'dev/$PROGRAM_NAME --help'"; exit 2; }
+usage_error() { say "$*"; say "see '$PROGRAM --help'"; exit 2; }
 need_root() { [ "$(id -u)" = 0 ] || die "must run as root: it makes network namespaces, mounts and cgroups (try 'sudo $0')"; }
 
 # Milliseconds since the epoch.

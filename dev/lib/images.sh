@@ -25,7 +25,7 @@ load_image() {
   report=$(ctr_node images import "$1" 2>&1) || die "import of $1 failed: $(tail -1 <<<"$report")"
   while read -r name digest; do
     # Pods name their image by digest; the kubelet finds it only under a name that ends so.
-    ctr_node images tag --force "$name" "${name%:*}@$digest" >/dev/null
-    echo "${name%:*}@$digest"
+    [[ $name == *@* ]] || name=$(ctr_node images tag --force "$name" "${name%:*}@$digest")
+    echo "$name"
   done < <(sed -nE 's/^unpacking ([^ ]+) \((sha256:[0-9a-f]{64})\).*/\1 \2/p' <<<"$report")
 }

@@ -78,7 +78,7 @@ images:
   sensor: $SENSOR_IMAGE
 analyzers:
   suricata:
-    image: ${SURICATA_IMAGE:?is not packed: run dev/images with --analyzers}
+    image: ${SURICATA_IMAGE:?is not packed: run images/pack with --analyzers}
     upstream: {directory: {path: /var/lib/trawl/rules}}
   zeek:
     image: $ZEEK_IMAGE

@@ -41,7 +41,7 @@ explain_failure() {
   done
   kube get events --sort-by=.lastTimestamp -o 'custom-columns=TIME:.lastTimestamp,ABOUT:.involvedObject.name,REASON:.reason,MESSAGE:.message' 2>/dev/null |
     tail -n 8 | cut -c1-300 >&2
-  say "to look around in the broken state, run the steps by hand: dev/cluster up, dev/images, dev/manifests (see their --help)"
+  say "to look around in the broken state, run the steps by hand: dev/cluster up, images/pack, dev/manifests (see their --help)"
 }
 
 print_usage() {

@@ -5,8 +5,6 @@ VM_CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/trawl/vm
 # What is known to work; the newest of its suite takes over when the archive has it no more.
 VM_KERNEL=7.3.4+deb13-amd64
 VM_KERNEL_LEAST=7.3
-VM_MODULES=(net/core/failover drivers/net/net_failover drivers/net/virtio_net
-  drivers/dca/dca drivers/i2c/algos/i2c-algo-bit drivers/net/ethernet/intel/igb/igb)
 
 # use_suite SUITE: sets APT to options that read this Debian suite alone, from lists of our own.
 use_suite() {
@@ -41,25 +39,26 @@ kernel_version() {
   echo "$all"
 }
 
-# need_kernel: sets KERNEL_DIR, which has vmlinuz and the modules.
+# need_kernel: sets KERNEL_DIR, which has vmlinuz and lib/modules.
 need_kernel() {
-  local version work module kept
-  KERNEL_DIR=$VM_CACHE/linux-$VM_KERNEL
+  local version work modules
+  KERNEL_DIR=$VM_CACHE/kernel-$VM_KERNEL
   if [ ! -d "$KERNEL_DIR" ]; then
     use_suite trixie-backports
     version=$(kernel_version) || exit
-    KERNEL_DIR=$VM_CACHE/linux-$version
+    KERNEL_DIR=$VM_CACHE/kernel-$version
   fi
   [ ! -d "$KERNEL_DIR" ] || return 0
   say "downloading Linux $version (121 MB); what is needed of it stays in $KERNEL_DIR"
-  work=$(mktemp -d "$VM_CACHE/.kernel.XXXXXX") kept=$(mktemp -d "$VM_CACHE/.kept.XXXXXX")
-  unpack "$work/root" "linux-binary-$version" "linux-modules-$version"
-  cp "$work/root/usr/lib/modules/$version/vmlinuz" "$kept/" || die "linux-binary-$version has no vmlinuz where it used to be"
-  for module in "${VM_MODULES[@]}"; do
-    xz -dc "$work/root/usr/lib/modules/$version/kernel/$module.ko.xz" >"$kept/${module##*/}.ko" || die "linux-modules-$version has no module $module"
-  done
+  work=$(mktemp -d "$VM_CACHE/.kernel.XXXXXX")
+  unpack "$work/root" "linux-"{base,binary,modules}"-$version"
+  modules=$work/root/usr/lib/modules/$version
+  mv "$modules/vmlinuz" "$work/root/usr/" || die "linux-binary-$version has no vmlinuz where it used to be"
+  # Most of the time of depmod.
+  rm -rf "$modules"/kernel/{sound,drivers/{gpu,hwmon,iio,infiniband,media,net/wireless,platform,staging}}
+  depmod --basedir "$work/root/usr" "$version"
+  mv -T "$work/root/usr" "$KERNEL_DIR" 2>/dev/null || true
   rm -rf "$work"
-  mv -T "$kept" "$KERNEL_DIR" 2>/dev/null || rm -rf "$kept"
 }
 
 has_igb() { "$@" -M none -device igb,help 2>/dev/null | grep -q '^igb options'; }
@@ -83,44 +82,4 @@ need_qemu() {
   QEMU=(env "QEMU_MODULE_DIR=$d/usr/lib/$(uname -m)-linux-gnu/qemu" "$d/usr/bin/qemu-system-x86_64"
     -L "$d/usr/share/qemu" -L "$d/usr/share/seabios")
   has_igb "${QEMU[@]}" || die "the QEMU in $d has no igb or does not start: $("${QEMU[@]}" -M none -device igb,help 2>&1 | head -n 2)"
-}
-
-# libpcap_alone DIR: Debian's static libpcap without its D-Bus part, for libdbus has no static form. We compile filters.
-libpcap_alone() {
-  rm -rf "$1"; mkdir -p "$1"
-  cp "$(gcc -print-file-name=libpcap.a)" "$1/libpcap.a"
-  gcc -O1 -fPIE -x c -c -o "$1/none.o" - <<'C' || return
-int dbus_findalldevs(void *devices, char *error) { (void)devices; (void)error; return 0; }
-void *dbus_create(const char *device, char *error, int *ours) { (void)device; (void)error; *ours = 0; return 0; }
-C
-  ar d "$1/libpcap.a" pcap-dbus.o && ar r "$1/libpcap.a" "$1/none.o" 2>/dev/null
-}
-
-# static_programs: builds both programs so that they run where there is no C library; prints their directory.
-static_programs() {
-  local target=x86_64-unknown-linux-gnu directory
-  directory=$(cargo metadata --format-version 1 --no-deps --locked | jq -r .target_directory)/$target
-  libpcap_alone "$directory/libpcap" >&2 || die "Debian's libpcap.a is not as expected"
-  LIBPCAP_LIBDIR=$directory/libpcap RUSTFLAGS='-C target-feature=+crt-static' cargo build --release --locked --target $target \
-    -p trawl-captured --bin trawl-captured -p trawl-traffic --bin trawl-traffic >&2 || die "the static programs were not built; cargo's message is above"
-  echo "$directory/release"
-}
-
-# make_initramfs FILE PROGRAMS: everything the machine will have.
-make_initramfs() {
-  local root program
-  root=$(mktemp -d)
-  mkdir -p "$root"/{bin,dev,lib,out,proc,sys,tmp}
-  cp /bin/busybox "$root/bin/"
-  for program in trawl-captured trawl-traffic; do
-    strip -o "$root/bin/$program" "$2/$program" || die "no program $2/$program"
-  done
-  # Not static, so it needs its libraries.
-  install "$(type -P ethtool)" "$root/bin/"
-  ldd "$root/bin/ethtool" | grep -o '/[^ ]*' | xargs cp -L --parents -t "$root" || die "ethtool's libraries were not copied"
-  cp "$KERNEL_DIR"/*.ko "$root/lib/"
-  printf '%s\n' "${VM_MODULES[@]##*/}" >"$root/lib/order"
-  install -m 755 "$DEV_DIR/lib/vm-init" "$root/init"
-  (cd "$root" && find . | cpio --quiet -o -H newc -R 0:0 | gzip -1) >"$1" || die "the initramfs was not made"
-  rm -rf "$root"
 }

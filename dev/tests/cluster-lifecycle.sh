@@ -14,7 +14,7 @@ PROGRAM=dev/tests
 . "$DEV/lib/process.sh"
 . "$DEV/lib/packages.sh"
 . "$DEV/lib/tools.sh"
-. "$DEV/lib/oci.sh"
+. "$DEV/../images/oci.sh"
 . "$DEV/lib/images.sh"
 need_root
 install_packages dev

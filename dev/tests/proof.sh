@@ -79,13 +79,13 @@ images() {
   local part
   mkdir "$S/bin"
   for part in captured operator gateway runner reporter sensor worker mirror; do cp /usr/bin/jq "$S/bin/trawl-$part"; done
-  succeeds "programs are packed into images" "${HERE%/tests}/images" --out "$S/a" --binaries "$S/bin"
+  succeeds "programs are packed into images" "$DEV_DIR/../images/pack" --out "$S/a" --binaries "$S/bin"
   touch "$S/bin"/*
-  succeeds "programs are packed again" "${HERE%/tests}/images" --out "$S/b" --binaries "$S/bin"
+  succeeds "programs are packed again" "$DEV_DIR/../images/pack" --out "$S/b" --binaries "$S/bin"
   equal "the same programs give the same digests" "$(cat "$S/a/images.env")" "$(cat "$S/b/images.env")"
   equal "every image is named by digest" "$(grep -cE '^[A-Z]+_IMAGE=localhost/trawl/[a-z]+@sha256:[0-9a-f]{64}$' "$S/a/images.env")" 8
   rm "$S/bin/trawl-runner"
-  refuses "a missing program is named, not skipped" "${HERE%/tests}/images" --out "$S/c" --binaries "$S/bin"
+  refuses "a missing program is named, not skipped" "$DEV_DIR/../images/pack" --out "$S/c" --binaries "$S/bin"
 }
 
 one_conversation

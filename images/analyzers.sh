@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# File systems of the analyzers' images for tests and demos. Callers have loaded oci.sh.
+# File systems of the analyzers' images for tests and demos without Nix. Callers have loaded oci.sh.
 
 # add_python ROOT: Debian's interpreter with its standard library.
 add_python() {
