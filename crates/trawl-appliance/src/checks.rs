@@ -1,0 +1,268 @@
+//! What the facts mean: what happened, then what to do. The texts have no counters, so they change only with the state.
+
+use trawl_control::AttachmentStatus;
+
+use crate::boot_entries::State;
+use crate::cluster::Server;
+use crate::configuration::Configuration;
+use crate::facts::{self, Facts, Link};
+use crate::settings::{Image, Settings};
+
+pub const CAPTURED: &str = "captured";
+pub const DISK: &str = "disk";
+pub const VERSION: &str = "version";
+
+const MIN_FREE_BYTES: u64 = 1 << 30;
+
+#[derive(Debug)]
+pub struct Check {
+    pub name: &'static str,
+    pub is_ok: bool,
+    pub text: String,
+}
+
+/// The text of a check that passes, or that of its problem.
+type Outcome = Result<String, String>;
+
+pub async fn run(settings: &Settings) -> Vec<Check> {
+    evaluate(settings, &facts::gather(settings).await)
+}
+
+fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
+    let (valid, image) = (
+        facts
+            .configuration
+            .as_ref()
+            .and_then(|parsed| parsed.as_ref().ok()),
+        settings.image.as_ref(),
+    );
+    let outcomes = [
+        (VERSION, image.map(|image| version(image, facts))),
+        (DISK, image.map(|image| disk(image, facts))),
+        (
+            "space",
+            image.filter(|_| facts.is_state_mounted).map(|_| space(facts)),
+        ),
+        ("trawl.json", Some(configuration(settings, facts))),
+        ("management", valid.map(|valid| management(valid, facts))),
+        (
+            "mirrors",
+            (!settings.mirror_interfaces.is_empty()).then(|| mirrors(settings, valid, facts)),
+        ),
+        (CAPTURED, Some(captured(facts))),
+        ("taps", facts.attachments.as_deref().ok().map(taps)),
+        (
+            "cluster",
+            settings
+                .mode
+                .map(|_| cluster(valid, image.is_none() || facts.is_state_mounted, facts)),
+        ),
+        ("trawl", settings.kubectl.as_ref().map(|_| installation(facts))),
+    ];
+    let check = |(name, outcome): (_, Option<Outcome>)| {
+        outcome.map(|outcome| Check {
+            name,
+            is_ok: outcome.is_ok(),
+            text: outcome.unwrap_or_else(|problem| problem),
+        })
+    };
+    outcomes.into_iter().filter_map(check).collect()
+}
+
+fn version(image: &Image, facts: &Facts) -> Outcome {
+    let running = format!("{} {}", image.id, image.version);
+    if !image.has_updates {
+        return Ok(format!("{running}, without updates"));
+    }
+    let entries = facts
+        .boot_entries
+        .as_ref()
+        .map_err(|error| format!("{running}; cannot read /boot ({error}), so updates fail"))?;
+    if facts.has_update_failed {
+        return Err(format!(
+            "{running}; the last update failed and is retried at the next scheduled time; see journalctl -u trawl-update"
+        ));
+    }
+    let is_on_trial = entries
+        .iter()
+        .any(|entry| entry.version == image.version && entry.state != State::Good);
+    match entries
+        .iter()
+        .find(|entry| entry.version != image.version)
+        .map(|other| (&other.version, other.state))
+    {
+        _ if is_on_trial => Ok(format!("{running}, on trial")),
+        Some((other, State::Bad)) => Err(format!(
+            "{running}; {other} was rolled back; see journalctl -u trawl-verify-boot, and publish a higher version"
+        )),
+        Some((other, State::New)) => Ok(format!("{running}; {other} starts with the next boot")),
+        _ => Ok(running),
+    }
+}
+
+fn disk(image: &Image, facts: &Facts) -> Outcome {
+    let needed = image.min_disk_gib;
+    match facts.disk_bytes.map(|bytes| bytes >> 30) {
+        _ if facts.is_state_mounted => Ok("the state partition is mounted".into()),
+        Some(gib) if gib < needed => Err(format!("too small: it has {gib} GiB and needs {needed} GiB, so nothing is stored; flash a larger disk")),
+        _ => Err("the state partition cannot be mounted, so nothing is stored; see journalctl -u trawl-state, or flash the disk again".into()),
+    }
+}
+
+fn space(facts: &Facts) -> Outcome {
+    match facts.free_bytes >= MIN_FREE_BYTES {
+        true => Ok("1 GiB or more is free".into()),
+        false => Err(
+            "/var is nearly full or read-only; delete captures, or see journalctl -k for errors of the disk"
+                .into(),
+        ),
+    }
+}
+
+fn configuration(settings: &Settings, facts: &Facts) -> Outcome {
+    let place = match settings.image {
+        Some(_) => "trawl.json on the partition TRAWL-CONF".into(),
+        None => settings.file.display().to_string(),
+    };
+    match &facts.configuration {
+        None => Err(format!("not found; create {place}, and restart")),
+        Some(Err(problems)) => Err(format!(
+            "invalid; correct {place}, and restart\n{}",
+            problems.join("\n")
+        )),
+        Some(Ok(valid)) => Ok(format!("this is {}", valid.name)),
+    }
+}
+
+fn management(configuration: &Configuration, facts: &Facts) -> Outcome {
+    let (links, wanted) = (links(facts)?, &configuration.management.interface);
+    let link = links.iter().find(|link| is_named(link, wanted)).ok_or_else(|| {
+        format!(
+            "there is no interface {wanted}; put one of these into management.interface, and restart{}",
+            list(links)
+        )
+    })?;
+    match (&link.ifname, link.has_carrier(), link.global_addresses()) {
+        (name, false, _) => Err(format!("{name} has no link; check its cable")),
+        (name, _, addresses) if addresses.is_empty() => Err(format!(
+            "{name} has no address yet; check the DHCP server, or set management.address"
+        )),
+        (name, _, addresses) => Ok(format!("{name} has {}", addresses.join(", "))),
+    }
+}
+
+fn mirrors(settings: &Settings, configuration: Option<&Configuration>, facts: &Facts) -> Outcome {
+    let (links, patterns) = (links(facts)?, &settings.mirror_interfaces);
+    let is_management =
+        |link: &Link| configuration.is_some_and(|valid| is_named(link, &valid.management.interface));
+    let is_mirror = |link: &&Link| {
+        let matches = |pattern: &String| {
+            pattern
+                .strip_suffix('*')
+                .map_or(link.ifname == *pattern, |start| link.ifname.starts_with(start))
+        };
+        !is_management(link) && patterns.iter().any(matches)
+    };
+    let is_missing = |name: &&String| !name.ends_with('*') && !links.iter().any(|link| link.ifname == **name);
+    match (
+        patterns.iter().find(is_missing),
+        list(links.iter().filter(is_mirror)),
+    ) {
+        (Some(name), _) => Err(format!(
+            "there is no interface {name}; put one of these into captured.mirrorInterfaces{}",
+            list(links)
+        )),
+        (_, found) if found.is_empty() => {
+            Err("there is no interface besides that for management; add a NIC for the mirror".into())
+        }
+        (_, found) => Ok(format!("for a NetworkTap:{found}")),
+    }
+}
+
+fn captured(facts: &Facts) -> Outcome {
+    match &facts.attachments {
+        Ok(_) => Ok("running".into()),
+        Err(error) => Err(format!("unavailable ({error}); see journalctl -u trawl-captured")),
+    }
+}
+
+fn taps(attachments: &[AttachmentStatus]) -> Outcome {
+    let modes = attachments
+        .iter()
+        .map(|found| format!("{}: {}", found.tap.name, found.mode.as_str()));
+    match attachments.iter().find(|found| found.problem.is_some()) {
+        Some(found) => Err(format!(
+            "{0} does not receive; see trawlctl tap describe {0}",
+            found.tap.name
+        )),
+        None if attachments.is_empty() => Ok("none yet".into()),
+        None => Ok(Vec::from_iter(modes).join("\n")),
+    }
+}
+
+fn installation(facts: &Facts) -> Outcome {
+    match (facts.has_install_failed, facts.are_deployments_available) {
+        (true, _) => Err("its manifests cannot be made; see journalctl -u trawl-install".into()),
+        (_, false) => Err("not available yet; if this lasts, see kubectl -n trawl-system get pods".into()),
+        (_, true) => Ok("operator, gateway and worker are available".into()),
+    }
+}
+
+fn cluster(configuration: Option<&Configuration>, has_state: bool, facts: &Facts) -> Outcome {
+    let configuration = configuration
+        .filter(|_| has_state)
+        .ok_or("not started; it needs the disk and trawl.json")?;
+    let (name, url) = (
+        &configuration.name,
+        configuration.server.as_deref().unwrap_or_default(),
+    );
+    let new_token = "run `k3s token create` there, put the result into the field token, and restart";
+    match (&facts.server, facts.is_kubelet_healthy) {
+        (Some(Server::Unreachable(why)), _) => Err(format!(
+            "{url} is unreachable ({why}); check the field server, DNS, firewalls and the clock; retrying"
+        )),
+        (Some(Server::NotK3s), _) => Err(format!(
+            "{url} is not a k3s server; correct the field server, and restart"
+        )),
+        (Some(Server::OtherCluster), _) => Err(format!(
+            "the token is for another cluster than {url}; {new_token}"
+        )),
+        (Some(Server::TokenRefused), _) => Err(format!("{url} refuses the token; {new_token}")),
+        (Some(Server::Reachable), false) => Err(format!(
+            "{url} is reachable, and k3s is starting; if this lasts, see journalctl -u k3s. After flashing a sensor again: kubectl delete node {name}"
+        )),
+        (Some(Server::Reachable), true) => Ok(format!("the kubelet runs, and {url} is reachable")),
+        (None, false) => Err("k3s is starting; if this lasts, see journalctl -u k3s".into()),
+        (None, true) => Ok(format!(
+            "the kubelet runs; for the kubeconfig: ssh root@{} k3s kubectl config view --raw",
+            configuration.public_name()
+        )),
+    }
+}
+
+fn links(facts: &Facts) -> Result<&[Link], String> {
+    facts
+        .links
+        .as_deref()
+        .map_err(|error| format!("cannot list the interfaces ({error})"))
+}
+
+fn is_named(link: &Link, name: &str) -> bool {
+    link.ifname == name || link.address == name
+}
+
+/// A line for each.
+fn list<'a>(links: impl IntoIterator<Item = &'a Link>) -> String {
+    let line = |link: &Link| {
+        format!(
+            "\n{:<15} {} {}",
+            link.ifname,
+            link.address,
+            if link.has_carrier() { "link" } else { "no link" }
+        )
+    };
+    links.into_iter().map(line).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,142 @@
+use std::path::Path;
+
+use serde_json::json;
+
+use super::*;
+use crate::boot_entries;
+use crate::configuration::tests::joining;
+
+fn settings() -> Settings {
+    let image = json!({"id": "trawl", "version": "2", "minDiskGib": 21, "hasUpdates": true});
+    serde_json::from_value(
+        json!({"file": "/a", "mirrorInterfaces": ["en*"], "mode": "join", "kubectl": "/k", "image": image}),
+    )
+    .expect("settings")
+}
+
+fn link(name: &str, flag: &str, scope: &str) -> Link {
+    let link = json!({"ifname": name, "address": "02:00:00:00:00:01", "flags": [flag], "addr_info": [{"local": "192.0.2.5", "scope": scope}]});
+    serde_json::from_value(link).expect("link")
+}
+
+fn set_entries(facts: &mut Facts, versions: [&str; 2]) {
+    let entry =
+        |version| boot_entries::parse("trawl", Path::new(&format!("trawl_{version}.efi"))).expect("entry");
+    facts.boot_entries = Ok(versions.map(entry).into());
+}
+
+fn healthy() -> Facts {
+    Facts {
+        configuration: Some(Ok(joining(&json!({})))),
+        links: Ok(vec![
+            link("enp1s0", "LOWER_UP", "global"),
+            link("enp2s0", "UP", ""),
+        ]),
+        is_state_mounted: true,
+        disk_bytes: Some(32 << 30),
+        attachments: Ok(Vec::new()),
+        is_kubelet_healthy: true,
+        server: Some(Server::Reachable),
+        boot_entries: Ok(Vec::new()),
+        has_update_failed: false,
+        free_bytes: 8 << 30,
+        has_install_failed: false,
+        are_deployments_available: true,
+    }
+}
+
+fn problems(settings: &Settings, facts: &Facts) -> Vec<String> {
+    let failed = evaluate(settings, facts).into_iter().filter(|check| !check.is_ok);
+    failed
+        .map(|check| format!("{}: {}", check.name, check.text))
+        .collect()
+}
+
+#[test]
+fn healthy_sensor_lists_its_mirrors_without_the_management_interface() {
+    assert_eq!(problems(&settings(), &healthy()), [""; 0]);
+    let mirrors = &evaluate(&settings(), &healthy())[5].text;
+    assert!(
+        mirrors.contains("enp2s0") && !mirrors.contains("enp1s0"),
+        "{mirrors}"
+    );
+}
+
+#[test]
+fn each_fault_is_the_first_problem_and_says_what_to_do() {
+    type Fault = fn(&mut Facts);
+    let faults: [(Fault, &str); 19] = [
+        (|f| f.configuration = None, "trawl.json: not found; create"),
+        (
+            |f| f.configuration = Some(Err(vec!["name: a".into()])),
+            "restart\nname: a",
+        ),
+        (
+            |f| (f.is_state_mounted, f.disk_bytes) = (false, Some(16 << 30)),
+            "disk: too small: it has 16 GiB and needs 21",
+        ),
+        (
+            |f| f.is_state_mounted = false,
+            "disk: the state partition cannot be mounted",
+        ),
+        (
+            |f| f.links = Ok(vec![link("eno1", "UP", "")]),
+            "no interface enp1s0; put one of these into management.interface, and restart\neno1",
+        ),
+        (
+            |f| f.links = Ok(vec![link("enp1s0", "UP", "global")]),
+            "enp1s0 has no link",
+        ),
+        (
+            |f| f.links = Ok(vec![link("enp1s0", "LOWER_UP", "link")]),
+            "enp1s0 has no address",
+        ),
+        (
+            |f| f.links = Ok(vec![link("enp1s0", "LOWER_UP", "global")]),
+            "mirrors: there is no interface besides",
+        ),
+        (|f| f.links = Err("no ip".into()), "cannot list the interfaces"),
+        (|f| f.attachments = Err("refused".into()), "captured: unavailable"),
+        (
+            |f| f.server = Some(Server::Unreachable("timed out".into())),
+            "6443 is unreachable (timed out)",
+        ),
+        (
+            |f| f.server = Some(Server::TokenRefused),
+            "refuses the token; run",
+        ),
+        (|f| f.is_kubelet_healthy = false, "kubectl delete node sensor-1"),
+        (|f| f.free_bytes = 0, "space: /var is nearly full"),
+        (|f| f.has_install_failed = true, "trawl: its manifests"),
+        (|f| f.are_deployments_available = false, "trawl: not available"),
+        (|f| f.has_update_failed = true, "the last update failed"),
+        (|f| f.boot_entries = Err("gone".into()), "cannot read /boot"),
+        (
+            |f| set_entries(f, ["2", "3+0-3"]),
+            "version: trawl 2; 3 was rolled back",
+        ),
+    ];
+    for (fault, words) in faults {
+        let mut facts = healthy();
+        fault(&mut facts);
+        let found = problems(&settings(), &facts);
+        assert!(
+            found.first().is_some_and(|first| first.contains(words)),
+            "{words}: {found:?}"
+        );
+    }
+}
+
+#[test]
+fn mirror_interface_that_is_named_must_exist() {
+    let mut settings = settings();
+    settings.mirror_interfaces.push("ens9".into());
+    assert!(problems(&settings, &healthy())[0].starts_with("mirrors: there is no interface ens9"));
+}
+
+#[test]
+fn last_try_of_the_running_version_is_no_rollback() {
+    let mut facts = healthy();
+    set_entries(&mut facts, ["1", "2+0-3"]);
+    assert_eq!(evaluate(&settings(), &facts)[0].text, "trawl 2, on trial");
+}

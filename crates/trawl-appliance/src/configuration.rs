@@ -1,0 +1,260 @@
+//! `trawl.json`: what differs from sensor to sensor. Problems name fields and never quote values, because a console shows them.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::net::IpAddr;
+use std::path::Path;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use reqwest::Url;
+use serde::Deserialize;
+
+use crate::token::Token;
+
+const MAX_BYTES: usize = 65_536;
+
+/// The part of a machine in its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum Mode {
+    /// A node of another cluster
+    Join,
+    /// With a control plane of its own
+    Embedded,
+}
+
+/// A valid file. It has no `Debug`, because of the token.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Configuration {
+    pub(crate) name: String,
+    pub(crate) management: Management,
+    pub(crate) server: Option<String>,
+    pub(crate) token: Option<String>,
+    public_name: Option<String>,
+    #[serde(default)]
+    pub(crate) ssh_keys: Vec<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Management {
+    /// A name or a MAC address.
+    pub interface: String,
+    /// With a prefix length; `None` for DHCP.
+    pub address: Option<String>,
+    pub gateway: Option<IpAddr>,
+    #[serde(default)]
+    pub dns: Vec<IpAddr>,
+    #[serde(default)]
+    pub ntp: Vec<String>,
+}
+
+/// Reads enough of a file to parse it, or to find it too large.
+pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?
+        .take(MAX_BYTES as u64 + 1)
+        .read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+impl Configuration {
+    /// Parses the file for a machine with this part in a cluster.
+    ///
+    /// # Errors
+    /// The first mistake in its structure, or else all mistakes in its values.
+    pub fn parse(bytes: &[u8], mode: Option<Mode>) -> Result<Self, Vec<String>> {
+        let mut configuration = Self::decode(bytes).map_err(|problem| vec![problem])?;
+        let interface = &mut configuration.management.interface;
+        if is_mac_address(interface) {
+            *interface = interface.to_ascii_lowercase().replace('-', ":");
+        }
+        match configuration.problems(mode) {
+            problems if problems.is_empty() => Ok(configuration),
+            problems => Err(problems),
+        }
+    }
+
+    /// The name or address by which users reach an embedded control plane.
+    pub(crate) fn public_name(&self) -> &str {
+        let address = self
+            .management
+            .address
+            .as_deref()
+            .and_then(|address| address.split('/').next());
+        self.public_name.as_deref().or(address).unwrap_or(&self.name)
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, String> {
+        if bytes.len() > MAX_BYTES {
+            return Err(format!("the file has more than {MAX_BYTES} bytes"));
+        }
+        let text = str::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
+        let text = text.ok_or("the file is not plain text; save it as UTF-8")?;
+        // Editors on Windows write a byte order mark.
+        let text = text.trim_start_matches('\u{feff}');
+        serde_json::from_str::<serde_json::Map<_, _>>(text).map_err(|error| {
+            format!(
+                "the file is not a JSON object; see line {}, column {}",
+                error.line(),
+                error.column()
+            )
+        })?;
+        serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(text)).map_err(|error| {
+            let message = error.inner().to_string();
+            match (
+                message.starts_with("invalid type"),
+                message.rsplit_once(", expected "),
+                error.path().iter().len(),
+            ) {
+                (true, Some((_, expected)), _) => format!("{}: expected {expected}", error.path()),
+                (.., 0) => message,
+                _ => format!("{}: {message}", error.path()),
+            }
+        })
+    }
+
+    fn problems(&self, mode: Option<Mode>) -> Vec<String> {
+        let Management {
+            interface,
+            address,
+            gateway,
+            ntp,
+            ..
+        } = &self.management;
+        let (joins, is_embedded) = (mode == Some(Mode::Join), mode == Some(Mode::Embedded));
+        let rules = [
+            (
+                is_label(&self.name),
+                "name: must be 1 to 63 lower-case letters, digits and inner dashes",
+            ),
+            (
+                is_mac_address(interface) || is_interface_name(interface),
+                "management.interface: must be a MAC address, or a name of 1 to 15 letters, digits, dots, dashes and underscores",
+            ),
+            (
+                address.as_deref().is_none_or(is_address_with_prefix),
+                "management.address: must be an address with its prefix length, such as 192.0.2.5/24",
+            ),
+            (
+                address.is_some() == gateway.is_some(),
+                "management.gateway: set both it and management.address, or neither for DHCP",
+            ),
+            (
+                ntp.iter().all(|server| is_host(server)),
+                "management.ntp: must be names or addresses",
+            ),
+            (
+                !joins || self.server.is_some(),
+                "server: is missing; name the k3s server to join",
+            ),
+            (
+                joins || self.server.is_none(),
+                "server: this image joins no cluster; leave it out, or flash sensor-image",
+            ),
+            (
+                self.server.as_deref().is_none_or(is_server),
+                "server: must be https://HOST:PORT without a path, such as https://192.0.2.1:6443",
+            ),
+            (
+                !joins || self.token.is_some(),
+                "token: is missing; make one on the server with `k3s token create`",
+            ),
+            (
+                self.token
+                    .as_deref()
+                    .is_none_or(|token| Token::parse(token).is_some()),
+                "token: is not a token of k3s; copy all of it, without spaces and line breaks",
+            ),
+            (
+                is_embedded || self.public_name.is_none(),
+                "publicName: only an embedded control plane has one; leave it out",
+            ),
+            (
+                !is_embedded || self.public_name.is_some() || address.is_some(),
+                "publicName: is missing; with DHCP, give the name or reserved address by which you will reach this sensor",
+            ),
+            (
+                self.public_name.as_deref().is_none_or(is_host),
+                "publicName: must be a name in lower case, or an address",
+            ),
+            (
+                self.ssh_keys.iter().all(|key| is_ssh_key(key)),
+                "sshKeys: each must be the whole line of a .pub file, such as \"ssh-ed25519 AAAA...\"",
+            ),
+            (
+                !is_embedded || !self.ssh_keys.is_empty(),
+                "sshKeys: is empty; an embedded control plane hands out its kubeconfig by SSH only",
+            ),
+        ];
+        rules
+            .iter()
+            .filter(|(holds, _)| !holds)
+            .map(|(_, problem)| (*problem).into())
+            .collect()
+    }
+}
+
+pub(crate) fn is_mac_address(text: &str) -> bool {
+    let is_byte = |part: &str| part.len() == 2 && part.bytes().all(|digit| digit.is_ascii_hexdigit());
+    text.len() == 17 && text.split([':', '-']).all(is_byte)
+}
+
+fn is_interface_name(text: &str) -> bool {
+    (1..=15).contains(&text.len())
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+}
+
+fn is_label(text: &str) -> bool {
+    (1..=63).contains(&text.len())
+        && text.trim_matches('-') == text
+        && text
+            .bytes()
+            .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+}
+
+fn is_host(text: &str) -> bool {
+    let is_name = text.len() <= 253 && text.split('.').all(is_label) && text.contains(char::is_alphabetic);
+    is_name || text.parse::<IpAddr>().is_ok()
+}
+
+fn is_address_with_prefix(text: &str) -> bool {
+    text.split_once('/').is_some_and(|(address, prefix)| {
+        !prefix.starts_with('+')
+            && matches!(
+                (address.parse(), prefix.parse::<u8>()),
+                (Ok(IpAddr::V4(_)), Ok(1..=32)) | (Ok(IpAddr::V6(_)), Ok(1..=128))
+            )
+    })
+}
+
+fn is_server(text: &str) -> bool {
+    let authority = text.strip_prefix("https://").unwrap_or("/");
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte);
+    authority.trim_end_matches('/').bytes().all(is_plain) && Url::parse(text).is_ok()
+}
+
+/// Options before the key are refused, and so is a key that was cut off.
+fn is_ssh_key(text: &str) -> bool {
+    let mut words = text.split(' ');
+    let algorithm = words.next().unwrap_or_default().as_bytes();
+    let key = STANDARD
+        .decode(words.next().unwrap_or_default())
+        .unwrap_or_default();
+    // RFC 4253, section 6.6: fields that begin with their length; the first is the algorithm.
+    let (mut rest, mut fields) = (&key[..], Vec::new());
+    while let Some((length, after)) = rest.split_first_chunk()
+        && let Some((field, after)) = after.split_at_checked(u32::from_be_bytes(*length) as usize)
+    {
+        fields.push(field);
+        rest = after;
+    }
+    rest.is_empty() && fields.len() > 1 && fields[0] == algorithm && !text.contains(char::is_control)
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

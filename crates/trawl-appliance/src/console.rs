@@ -1,0 +1,81 @@
+//! Prints the status on every console of the kernel. `/dev/console` is only one of them.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::time::{Duration, Instant};
+
+use rustix::fs::OFlags;
+
+use crate::checks::{self, Check};
+use crate::settings::Settings;
+
+const INTERVAL: Duration = Duration::from_secs(10);
+/// A problem is repeated for a terminal that was connected later.
+const REPEAT: Duration = Duration::from_secs(60);
+
+/// Never returns.
+pub async fn run(settings: &Settings) {
+    let (mut printed, mut printed_at) = (String::new(), Instant::now());
+    loop {
+        let checks = checks::run(settings).await;
+        let status = render(&checks);
+        if status != printed {
+            print!("{status}");
+        }
+        if status != printed || printed_at.elapsed() > REPEAT && checks.iter().any(|check| !check.is_ok) {
+            print_on_consoles(&format!("\nTrawl sensor\n{status}"));
+            (printed, printed_at) = (status, Instant::now());
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// Texts can quote a server or a file, so control characters are left out.
+pub fn render(checks: &[Check]) -> String {
+    let render = |check: &Check| {
+        let text = check
+            .text
+            .replace(|c: char| c.is_control() && c != '\n', "")
+            .replace('\n', &format!("\n{:20}", ""));
+        format!(
+            "{:<8}{:<12}{text}\n",
+            if check.is_ok { "ok" } else { "PROBLEM" },
+            check.name
+        )
+    };
+    checks.iter().map(render).collect()
+}
+
+/// A console that is missing or blocked must not keep the status from the others.
+fn print_on_consoles(text: &str) {
+    let flags = (OFlags::NOCTTY | OFlags::NONBLOCK).bits().cast_signed();
+    for name in fs::read_to_string("/sys/class/tty/console/active")
+        .unwrap_or_default()
+        .split_whitespace()
+    {
+        let console = File::options()
+            .write(true)
+            .custom_flags(flags)
+            .open(format!("/dev/{name}"));
+        let _ = console.and_then(|mut console| console.write_all(text.as_bytes()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn further_lines_are_indented_and_escape_sequences_removed() {
+        let check = Check {
+            name: "disk",
+            is_ok: false,
+            text: "a\x1b[2J\nb".into(),
+        };
+        assert_eq!(
+            render(&[check]),
+            "PROBLEM disk        a[2J\n                    b\n"
+        );
+    }
+}

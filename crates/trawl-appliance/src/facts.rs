@@ -1,0 +1,161 @@
+//! Observes the machine. What cannot be read is an error in its fact, so that the rest is still reported.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::process::Command;
+
+use rustix::fs::{StatVfsMountFlags, statvfs};
+use serde::Deserialize;
+use trawl_control::{AttachmentStatus, Client, DEFAULT_SOCKET};
+
+use crate::boot_entries::{self, BootEntry};
+use crate::cluster::{self, Server};
+use crate::configuration::Configuration;
+use crate::configure;
+use crate::settings::Settings;
+use crate::token::Token;
+
+pub struct Facts {
+    /// `None` without a file.
+    pub configuration: Option<Result<Configuration, Vec<String>>>,
+    /// The Ethernet NICs.
+    pub links: Result<Vec<Link>, String>,
+    pub is_state_mounted: bool,
+    pub disk_bytes: Option<u64>,
+    /// 0 for a state that is read-only.
+    pub free_bytes: u64,
+    pub attachments: Result<Vec<AttachmentStatus>, String>,
+    pub is_kubelet_healthy: bool,
+    /// `None` when there is none to ask.
+    pub server: Option<Server>,
+    pub boot_entries: Result<Vec<BootEntry>, String>,
+    pub has_update_failed: bool,
+    pub has_install_failed: bool,
+    /// Of an embedded installation.
+    pub are_deployments_available: bool,
+}
+
+/// An interface, as `ip -json -details address` prints it.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Link {
+    pub ifname: String,
+    pub address: String,
+    flags: Vec<String>,
+    link_type: String,
+    /// Only virtual interfaces have it.
+    linkinfo: Option<serde_json::Value>,
+    addr_info: Vec<Address>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Address {
+    local: String,
+    scope: String,
+}
+
+impl Link {
+    pub fn has_carrier(&self) -> bool {
+        self.flags.iter().any(|flag| flag == "LOWER_UP")
+    }
+
+    pub fn global_addresses(&self) -> Vec<&str> {
+        self.addr_info
+            .iter()
+            .filter(|address| address.scope == "global")
+            .map(|address| &*address.local)
+            .collect()
+    }
+}
+
+pub async fn gather(settings: &Settings) -> Facts {
+    let configuration = configure::applied(settings);
+    let is_kubelet_healthy = cluster::is_kubelet_healthy().await;
+    let server = match &configuration {
+        Some(Ok(Configuration {
+            server: Some(server),
+            token: Some(token),
+            ..
+        })) => {
+            // A node that has joined has certificates, and its token may expire.
+            Some(cluster::probe(server, Token::parse(token).filter(|_| !is_kubelet_healthy)).await)
+        }
+        _ => None,
+    };
+    let id = settings.image.as_ref().map_or("", |image| &image.id);
+    Facts {
+        configuration,
+        links: links().map_err(|error| format!("{error:#}")),
+        is_state_mounted: is_state_mounted(),
+        disk_bytes: disk_bytes(),
+        free_bytes: free_bytes(),
+        attachments: attachments().await,
+        is_kubelet_healthy,
+        server,
+        boot_entries: boot_entries::list(id).map_err(|error| error.to_string()),
+        has_update_failed: has_failed("trawl-update"),
+        has_install_failed: settings.kubectl.is_some() && has_failed("trawl-install"),
+        are_deployments_available: is_kubelet_healthy
+            && settings.kubectl.as_deref().is_some_and(are_deployments_available),
+    }
+}
+
+pub async fn attachments() -> Result<Vec<AttachmentStatus>, String> {
+    let status = Client::new(DEFAULT_SOCKET).status().await;
+    status
+        .map(|status| status.attachments)
+        .map_err(|error| error.to_string())
+}
+
+fn links() -> anyhow::Result<Vec<Link>> {
+    let output = Command::new("ip")
+        .args(["-json", "-details", "address"])
+        .output()?;
+    let mut links: Vec<Link> = serde_json::from_slice(&output.stdout)?;
+    links.retain(|link| link.link_type == "ether" && link.linkinfo.is_none());
+    Ok(links)
+}
+
+fn has_failed(unit: &str) -> bool {
+    succeeds(Command::new("systemctl").args(["is-failed", unit]))
+}
+
+fn are_deployments_available(kubectl: &Path) -> bool {
+    let flags =
+        "--request-timeout=5s --namespace=trawl-system wait --for=condition=Available --timeout=0 deployment";
+    succeeds(Command::new(kubectl).args(flags.split(' ')).args([
+        "trawl-operator",
+        "trawl-gateway",
+        "trawl-worker",
+    ]))
+}
+
+fn succeeds(command: &mut Command) -> bool {
+    command.output().is_ok_and(|output| output.status.success())
+}
+
+fn free_bytes() -> u64 {
+    let writable = statvfs("/var")
+        .ok()
+        .filter(|found| !found.f_flag.contains(StatVfsMountFlags::RDONLY));
+    writable.map_or(0, |found| found.f_bavail * found.f_frsize)
+}
+
+fn is_state_mounted() -> bool {
+    let device = |path| fs::metadata(path).map(|found| found.dev()).ok();
+    device("/var") != device("/")
+}
+
+/// Of the disk with the ESP. sysfs counts in 512 bytes, whatever the sector size.
+fn disk_bytes() -> Option<u64> {
+    let esp = fs::canonicalize("/dev/disk/by-partlabel/trawl-esp").ok()?;
+    let size = fs::read_to_string(
+        Path::new("/sys/class/block")
+            .join(esp.file_name()?)
+            .join("../size"),
+    )
+    .ok()?;
+    size.trim().parse::<u64>().ok()?.checked_mul(512)
+}

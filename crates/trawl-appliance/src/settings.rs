@@ -1,0 +1,48 @@
+//! What `nixos-modules/first-boot.nix` says about the system.
+
+use std::path::PathBuf;
+
+use anyhow::Context;
+use serde::Deserialize;
+
+use crate::configuration::Mode;
+
+const PATH: &str = "/etc/trawl/appliance.json";
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Settings {
+    /// Where `trawl.json` is.
+    pub file: PathBuf,
+    /// Names, which may end in `*`.
+    pub mirror_interfaces: Vec<String>,
+    /// `None` without k3s.
+    pub mode: Option<Mode>,
+    /// Only with an embedded control plane.
+    pub kubectl: Option<PathBuf>,
+    /// `None` on a machine that was not flashed.
+    pub image: Option<Image>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Image {
+    pub id: String,
+    pub version: String,
+    pub min_disk_gib: u64,
+    pub has_updates: bool,
+}
+
+impl Settings {
+    pub fn load() -> anyhow::Result<Self> {
+        let bytes =
+            std::fs::read(PATH).with_context(|| format!("this command runs on an appliance only: {PATH}"))?;
+        serde_json::from_slice(&bytes).context(PATH)
+    }
+
+    pub fn image(&self) -> anyhow::Result<&Image> {
+        self.image
+            .as_ref()
+            .context("this machine does not run from an image, so it has no slots")
+    }
+}

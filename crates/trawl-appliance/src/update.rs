@@ -1,0 +1,160 @@
+//! The life of a version after systemd-sysupdate has installed it.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::boot_entries::{self, State};
+use crate::checks::{self, CAPTURED, Check, DISK, VERSION};
+use crate::settings::Settings;
+use crate::{console, facts};
+
+const DIRECTORY: &str = "/var/lib/trawl-appliance";
+/// The names of the checks that passed before the last update, a line each. Later versions read it.
+const BASELINE: &str = "baseline";
+/// The last version that caused a restart.
+const RESTARTED_FOR: &str = "restarted-for";
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// No capture is longer, but a busy sensor may never be without one.
+const MAX_CAPTURE_WAIT: Duration = Duration::from_secs(3600);
+/// A capture ends before its file is stored.
+const UPLOAD_TIME: Duration = Duration::from_secs(120);
+
+pub async fn save_baseline(settings: &Settings) -> Result<()> {
+    let passing = checks::run(settings)
+        .await
+        .into_iter()
+        .filter(|check| check.is_ok);
+    save(
+        BASELINE,
+        &String::from_iter(passing.map(|check| format!("{}\n", check.name))),
+    )
+}
+
+pub async fn restart(settings: &Settings) -> Result<()> {
+    let entries = boot_entries::list(&settings.image()?.id).context("cannot list the kernel images")?;
+    // Once only, in case the boot loader does not choose it.
+    let Some(new) = entries
+        .iter()
+        .find(|entry| entry.state == State::New && entry.version != load(RESTARTED_FOR))
+    else {
+        return Ok(());
+    };
+    println!("version {} waits for the captures that run", new.version);
+    let _ = timeout(MAX_CAPTURE_WAIT, wait_for_captures()).await;
+    save(RESTARTED_FOR, &new.version)?;
+    println!("restarting into version {}", new.version);
+    reboot()
+}
+
+/// Returns when there is no tap, or when no capture has run for [`UPLOAD_TIME`].
+async fn wait_for_captures() {
+    let mut last_active = Instant::now();
+    while last_active.elapsed() < UPLOAD_TIME {
+        match &facts::attachments().await.unwrap_or_default()[..] {
+            [] => return,
+            all if all.iter().any(|found| found.active_captures > 0) => last_active = Instant::now(),
+            _ => {}
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+pub async fn verify_boot(settings: &Settings, limit: Duration) -> Result<()> {
+    let (deadline, baseline) = (Instant::now() + limit, load(BASELINE));
+    loop {
+        match regressions(checks::run(settings).await, &baseline) {
+            failed if failed.is_empty() => return Ok(()),
+            failed if Instant::now() > deadline => {
+                bail!("this version fails its checks:\n{}", console::render(&failed))
+            }
+            _ => sleep(POLL_INTERVAL).await,
+        }
+    }
+}
+
+/// A cluster that was unreachable before the update says nothing against the new version.
+fn regressions(mut checks: Vec<Check>, baseline: &str) -> Vec<Check> {
+    let is_required = |name| {
+        [CAPTURED, DISK].contains(&name) || name != VERSION && baseline.lines().any(|line| line == name)
+    };
+    checks.retain(|check| !check.is_ok && is_required(check.name));
+    checks
+}
+
+/// Marks the version `from` as bad, by default the running one.
+pub fn roll_back(settings: &Settings, from: Option<&str>) -> Result<()> {
+    let image = settings.image()?;
+    let from = from.unwrap_or(&image.version);
+    let entries = boot_entries::list(&image.id).context("cannot list the kernel images")?;
+    let bad = entries.iter().find(|entry| entry.version == from);
+    let bad = bad.with_context(|| format!("version {from} is not installed; see ls /boot/EFI/Linux"))?;
+    let good = entries
+        .iter()
+        .find(|entry| entry.version != from && entry.state == State::Good);
+    let good = good.context(
+        "the other slot has no version that has passed its checks; publish a new one, or flash the disk",
+    )?;
+    fs::rename(
+        &bad.path,
+        bad.path.with_file_name(format!("{}_{from}+0-1.efi", image.id)),
+    )?;
+    println!("from now on version {} boots", good.version);
+    if from == image.version { reboot() } else { Ok(()) }
+}
+
+fn reboot() -> Result<()> {
+    let status = Command::new("systemctl")
+        .args(["--no-block", "reboot"])
+        .status()?;
+    ensure!(status.success(), "systemctl reboot failed");
+    Ok(())
+}
+
+/// Empty when there is no such file.
+fn load(name: &str) -> String {
+    fs::read_to_string(Path::new(DIRECTORY).join(name)).unwrap_or_default()
+}
+
+fn save(name: &str, text: &str) -> Result<()> {
+    let path = Path::new(DIRECTORY).join(name);
+    let save = || {
+        fs::create_dir_all(DIRECTORY)?;
+        let new = path.with_extension("new");
+        fs::write(&new, text)?;
+        fs::File::open(&new)?.sync_all()?;
+        fs::rename(new, &path)?;
+        fs::File::open(DIRECTORY)?.sync_all()
+    };
+    save().with_context(|| format!("cannot write {}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_version_must_pass_what_passed_before() {
+        let required = |baseline| {
+            let failed = [VERSION, DISK, "management", CAPTURED, "cluster"].map(|name| Check {
+                name,
+                is_ok: false,
+                text: String::new(),
+            });
+            Vec::from_iter(
+                regressions(failed.into(), baseline)
+                    .iter()
+                    .map(|check| check.name),
+            )
+        };
+        assert_eq!(required(""), [DISK, CAPTURED]);
+        assert_eq!(
+            required("version\ncluster\nremoved\n"),
+            [DISK, CAPTURED, "cluster"]
+        );
+    }
+}
