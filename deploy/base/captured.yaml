@@ -32,6 +32,12 @@ spec:
       nodeSelector:
         kubernetes.io/os: linux
         trawl.cloud/sensor: "true"
+      # An appliance runs captured as a service of its own.
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+              - matchExpressions: [{key: trawl.cloud/appliance, operator: NotIn, values: ["true"]}]
       tolerations:
         - {key: trawl.cloud/sensor, operator: Exists}
       securityContext:

@@ -45,6 +45,8 @@ pub const MIRROR_COUNTERS: &str = "trawl-mirror-counters";
 pub const TAP_UID_LABEL: &str = "trawl.cloud/tap-uid";
 /// Label on what the operator makes for a CaptureJob: the job's UID.
 pub const CAPTURE_JOB_UID_LABEL: &str = "trawl.cloud/capturejob-uid";
+/// Label, with the value `true`, of nodes that run captured as a service of their own.
+pub const APPLIANCE_LABEL: &str = "trawl.cloud/appliance";
 /// Audience of tokens that the artifact gateway accepts.
 pub const GATEWAY_AUDIENCE: &str = "trawl-artifact-gateway";
 /// Audience of tokens that the worker accepts, and the name in its certificate.

@@ -4,7 +4,10 @@ use k8s_openapi::api::admissionregistration::v1::{
     MutatingWebhookConfiguration, ValidatingWebhookConfiguration, WebhookClientConfig,
 };
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
+use k8s_openapi::api::core::v1::Node;
 use kube::Api;
+use kube::api::ListParams;
+use trawl_api::names::APPLIANCE_LABEL;
 
 use super::CheckContext;
 use super::check::Check;
@@ -61,15 +64,34 @@ async fn check_captured(context: &CheckContext) -> Check {
         Err(error) => return Check::of_error(name, &format!("the DaemonSet {object}"), &error),
     };
     if status.desired_number_scheduled == 0 {
-        return Check::fail(
-            name,
-            "scheduled on no node",
-            "label the sensors: kubectl label node NODE trawl.cloud/sensor=true",
-        );
+        return check_appliances(context, name).await;
     }
     let meaning = "nothing is captured on a node without it";
     let wanted = status.desired_number_scheduled;
     check_replicas(context, name, object, status.number_ready, wanted, meaning)
+}
+
+/// For a DaemonSet that is scheduled on no node.
+async fn check_appliances(context: &CheckContext, name: &'static str) -> Check {
+    let appliances = ListParams::default()
+        .labels(&format!("{APPLIANCE_LABEL}=true"))
+        .limit(1);
+    match Api::<Node>::all(context.client.clone())
+        .list_metadata(&appliances)
+        .await
+    {
+        Ok(found) if found.items.is_empty() => Check::fail(
+            name,
+            "scheduled on no node",
+            "label the sensors: kubectl label node NODE trawl.cloud/sensor=true",
+        ),
+        Ok(_) => Check::skip(
+            name,
+            "runs as a service of the appliances",
+            "the check of the taps shows whether it answers",
+        ),
+        Err(error) => Check::of_error(name, "the nodes, none of which has its DaemonSet", &error),
+    }
 }
 
 fn missing_deployment(name: &'static str, object: &str, namespace: &str) -> Check {

@@ -1,7 +1,7 @@
 //! Looking at objects, changing what may be changed, and the doctor, against a real API server.
 
-use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
+use k8s_openapi::api::core::v1::{ConfigMap, Node};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Resource};
 use serde::Serialize;
@@ -225,6 +225,35 @@ fn check<'a>(report: &'a Value, name: &str) -> &'a Value {
     let checks = report["checks"].as_array().expect("checks");
     let found = checks.iter().find(|check| check["name"] == name);
     found.unwrap_or_else(|| panic!("{name}: {report}"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_needs_no_pod_of_captured_on_appliances() {
+    let site = Site::new(Run::Library).await;
+    let labels = json!({"a": "b"});
+    let pod = json!({"metadata": {"labels": labels}, "spec": {"nodeSelector": labels, "containers": [{"name": "c", "image": "i"}]}});
+    let spec = json!({"selector": {"matchLabels": labels}, "template": pod});
+    create::<DaemonSet>(
+        &site,
+        json!({"metadata": {"name": "trawl-captured"}, "spec": spec}),
+    )
+    .await;
+    let outcome = async || {
+        let report = serde_json::from_str(&ask(&site, &["doctor", "-o", "json"]).await.out).expect("report");
+        check(&report, "captured")["outcome"].clone()
+    };
+    assert_eq!(outcome().await, "fail");
+
+    let nodes = Api::<Node>::all(site.admin.clone());
+    let node = json!({"metadata": {"name": site.namespace, "labels": {"trawl.cloud/appliance": "true"}}});
+    let node = serde_json::from_value(node).expect("node");
+    nodes.create(&PostParams::default(), &node).await.expect("create");
+    let found = outcome().await;
+    nodes
+        .delete(&site.namespace, &Default::default())
+        .await
+        .expect("delete");
+    assert_eq!(found, "skip");
 }
 
 #[tokio::test(flavor = "multi_thread")]
