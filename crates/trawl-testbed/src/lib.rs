@@ -15,6 +15,7 @@ pub mod policy;
 pub mod privileges;
 pub mod recorder;
 pub mod routeros;
+pub mod scenario;
 pub mod tap;
 pub mod tcp_proxy;
 pub mod traffic;

@@ -1,12 +1,12 @@
 //! Stand-ins for what a test cannot have, as a program.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::Parser;
-use trawl_api::MirrorProvider;
 use trawl_serve::signals::ShutdownSignals;
 use trawl_testbed::routeros::{Options, StandIn};
+use trawl_testbed::scenario::Scenario;
 
 /// Stand-ins for the world around Trawl, for tests and demos.
 #[derive(Parser)]
@@ -26,18 +26,23 @@ More: docs/routeros-stand-in.md")]
         #[command(flatten)]
         options: Options,
     },
+    /// One step of a test on virtual machines; prints each check, and fails at the first that does not hold
+    #[command(subcommand)]
+    Scenario(Scenario),
 }
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
-    let Cli::Routeros { directory, options } = Cli::parse();
+    match Cli::parse() {
+        Cli::Routeros { directory, options } => routeros(&directory, &options).await,
+        Cli::Scenario(scenario) => scenario.run().await,
+    }
+}
+
+async fn routeros(directory: &Path, options: &Options) -> anyhow::Result<()> {
     let mut signals = ShutdownSignals::new()?;
-    let switch = StandIn::start(&options, &directory).await?;
-    let secrets = [
-        ("lab-switch", MirrorProvider::MikroTikRouterOS7),
-        ("core-switch", MirrorProvider::MikroTikRouterOS7SSH),
-    ];
-    let list = serde_json::json!({"apiVersion": "v1", "kind": "List", "items": secrets.map(|(name, provider)| switch.secret(name, provider))});
+    let switch = StandIn::start(options, directory).await?;
+    let list = switch.sample_secrets();
     let path = directory.join("secrets.json");
     std::fs::write(&path, format!("{list:#}\n")).context("--directory")?;
     println!(

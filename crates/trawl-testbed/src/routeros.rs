@@ -102,6 +102,15 @@ impl StandIn {
         .into()
     }
 
+    /// A `List` with the Secrets that the two samples name.
+    pub fn sample_secrets(&self) -> serde_json::Value {
+        let secrets = [
+            self.secret("lab-switch", MirrorProvider::MikroTikRouterOS7),
+            self.secret("core-switch", MirrorProvider::MikroTikRouterOS7SSH),
+        ];
+        serde_json::json!({"apiVersion": "v1", "kind": "List", "items": secrets})
+    }
+
     pub fn secret(&self, name: &str, provider: MirrorProvider) -> Secret {
         let metadata = ObjectMeta {
             name: Some(name.into()),
