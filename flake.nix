@@ -8,78 +8,62 @@
 
   outputs =
     {
+      self,
       nixpkgs,
       crane,
-      ...
     }:
     let
-      systems = [
-        "x86_64-linux"
-        "aarch64-linux"
-      ];
-      # One attribute set per system, each made from the same workspace.
-      perSystem =
-        select:
-        nixpkgs.lib.genAttrs systems (
-          system:
-          let
-            pkgs = nixpkgs.legacyPackages.${system};
-          in
-          select {
-            inherit pkgs;
-            workspace = import ./dev/nix/workspace.nix {
-              inherit pkgs;
-              inherit (pkgs) lib;
-              craneLib = crane.mkLib pkgs;
-            };
-          }
-        );
-    in
-    {
-      packages = perSystem (
-        { workspace, ... }:
-        {
-          inherit (workspace) trawl trawlctl;
-          default = workspace.trawl;
-        }
-      );
+      inherit (nixpkgs) lib;
+      inherit (lib) nixosSystem;
 
-      checks = perSystem ({ workspace, ... }: workspace.checks);
-
-      apps = perSystem (
-        { workspace, ... }:
-        {
-          trawlctl = {
+      outputsFor =
+        system:
+        let
+          pkgs = nixpkgs.legacyPackages.${system};
+          workspace = import ./dev/nix/workspace.nix {
+            inherit pkgs lib;
+            craneLib = crane.mkLib pkgs;
+          };
+          inherit (workspace.packages) trawl trawlctl;
+          app = description: program: {
             type = "app";
-            program = "${workspace.trawlctl}/bin/trawlctl";
+            inherit program;
+            meta = { inherit description; };
           };
-        }
-      );
-
-      devShells = perSystem (
-        { pkgs, workspace }:
+        in
         {
-          default = workspace.craneLib.devShell {
-            inherit (workspace) checks;
-            packages = with pkgs; [
-              cargo-deny
-              cargo-nextest
-              deadnix
-              etcd
-              ethtool
-              iproute2
-              jq
-              kubectl
-              kubernetes
-              nixfmt
-              shellcheck
-              tcpdump
-              wireshark-cli
-            ];
+          packages =
+            workspace.packages
+            // import ./images {
+              inherit
+                self
+                pkgs
+                nixosSystem
+                trawl
+                ;
+            };
+          checks =
+            workspace.checks
+            // import ./vm-tests { inherit self pkgs; }
+            // {
+              module-eval = import ./dev/nix/module-eval.nix { inherit self pkgs nixosSystem; };
+            };
+          apps = {
+            demo = app "An alert becomes a capture on this machine; needs root" "${import ./dev/nix/demo.nix {
+              inherit pkgs trawl;
+            }}";
+            trawlctl = app "The command line of Trawl" "${trawlctl}/bin/trawlctl";
           };
-        }
-      );
+          devShells.default = workspace.shell;
+          formatter = pkgs.nixfmt;
+        };
 
-      formatter = perSystem ({ pkgs, ... }: pkgs.nixfmt);
+      bySystem = lib.genAttrs [ "aarch64-linux" "x86_64-linux" ] outputsFor;
+    in
+    lib.genAttrs [ "apps" "checks" "devShells" "formatter" "packages" ] (
+      output: lib.mapAttrs (_: outputs: outputs.${output}) bySystem
+    )
+    // {
+      nixosModules = import ./nixos-modules self;
     };
 }

@@ -34,6 +34,7 @@ generate:
     cargo run -p trawl-api --bin crdgen -- crds --webhooks deploy/base/webhooks.yaml --reference docs/api.md --conditions docs/conditions.md
     cargo run -p trawl-operator -- config reference >docs/configuration.md
     cargo run -p trawl-events --example schema >docs/observation.schema.json
+    dev/nix-check --write
 
 # The programs, optimized
 build:

@@ -22,6 +22,10 @@ PACKAGES_analyzers=(libfaketime python3 suricata suricata-update)
 PACKAGES_content=(docker-registry minisign umoci)
 # Real clients for the RouterOS stand-in, which makes its keys with ssh-keygen.
 PACKAGES_switch=(openssh-client python3-paramiko python3-pip)
+# Nix itself, and what its stand-in for nixpkgs is downloaded with.
+PACKAGES_nix=(debian-archive-keyring git nix-bin perl)
+# UEFI firmware, and what signs an image and copies files to it.
+PACKAGES_appliance=(fdisk kmod mtools ovmf python3 sbsigntool)
 PACKAGES_lint=(shellcheck)
 
 # packages_of AREA...: the lists that an area needs.
@@ -32,6 +36,8 @@ packages_of() {
       control-plane | s3) printf '%s\n' "${PACKAGES_base[@]}" ;;
       cluster) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_node[@]}" ;;
       unit) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_lint[@]}" ;;
+      nix | appliance) printf '%s\n' "${PACKAGES_nix[@]}" ;;&
+      appliance) printf '%s\n' "${PACKAGES_appliance[@]}" "${PACKAGES_vm[@]}"; packages_of test-cluster ;;
       switch | api | test-cluster | all) printf '%s\n' "${PACKAGES_switch[@]}" ;;&
       switch | api | store | hubble | nix | logging) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" ;;
       # Filters are compared with tcpdump and captures with tshark and capinfos.
@@ -70,6 +76,8 @@ add_backports() {
 # install_packages AREA...: touches the network only when something is missing.
 install_packages() {
   local list package missing=()
+  # Set by the flake.
+  [ "${TRAWL_PACKAGES:-}" != provided ] || return 0
   list=$(packages_of "$@") || exit
   for package in $list; do package_installed "$package" || missing+=("$package"); done
   [ ${#missing[@]} -gt 0 ] || return 0

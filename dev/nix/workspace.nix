@@ -5,54 +5,53 @@
   craneLib,
 }:
 let
-  # Besides Rust sources, the files that unit tests read. Tests of the whole tree (`--test docs`) need a checkout.
+  # The crates, and the files that they or their unit tests read. Tests of the whole tree (`--test docs`) need a checkout.
   src = lib.fileset.toSource {
     root = ../../.;
     fileset = lib.fileset.unions [
-      (craneLib.fileset.commonCargoSources ../../.)
+      ../../Cargo.lock
+      ../../Cargo.toml
       ../../clippy.toml
-      ../../crates/trawl-api/tests/fixtures
-      ../../crates/trawl-api/tests/golden
-      ../../crates/trawl-events/tests/data
-      ../../crates/trawl-filter/tests/data
-      ../../crates/trawl-hubble/proto
-      ../../crates/trawl-sensor/config
+      ../../crates
       ../../crds
       ../../deny.toml
-      ../../deploy/base/webhooks.yaml
-      ../../deploy/samples
-      ../../deploy/systemd
-      ../../docs/api.md
-      ../../docs/conditions.md
-      ../../docs/configuration.md
-      ../../docs/observation.schema.json
-      ../../docs/refusals
+      ../../deploy
+      ../../dev/analyzers
+      ../../docs
+      ../../images/examples
       ../../rustfmt.toml
     ];
   };
 
   commonArgs = {
     pname = "trawl";
-    version = (lib.importTOML ../../Cargo.toml).workspace.package.version;
+    inherit ((lib.importTOML ../../Cargo.toml).workspace.package) version;
     inherit src;
     strictDeps = true;
 
     # clang makes the bindings of libxdp and libbpf, and the BPF objects inside xsk-rs.
-    nativeBuildInputs = with pkgs; [
-      gnum4
-      llvmPackages.clang-unwrapped
-      pkg-config
-      rustPlatform.bindgenHook
+    nativeBuildInputs = [
+      pkgs.gnum4
+      pkgs.pkg-config
+      pkgs.rustPlatform.bindgenHook
     ];
-    buildInputs = with pkgs; [
-      elfutils
-      libpcap
-      zlib
+    buildInputs = [
+      pkgs.elfutils
+      pkgs.libpcap
+      pkgs.zlib
     ];
+    env = {
+      # The wrapper of nixpkgs adds flags that the BPF target refuses.
+      CLANG = "${pkgs.llvmPackages.clang-unwrapped}/bin/clang";
+      # libxdp-sys looks for the headers of the kernel in /usr/include.
+      C_INCLUDE_PATH = "${pkgs.linuxHeaders}/include";
+    };
   };
 
   cargoArtifacts = craneLib.buildDepsOnly commonArgs;
-  withDependencies = args: commonArgs // { inherit cargoArtifacts; } // args;
+  withDependencies =
+    args:
+    commonArgs // { inherit cargoArtifacts; } // args // { env = commonArgs.env // args.env or { }; };
 
   trawl = craneLib.buildPackage (withDependencies {
     # The tests have a check of their own, below.
@@ -63,29 +62,76 @@ let
       platforms = lib.platforms.linux;
     };
   });
+
+  # Each crate with a main.rs, as a package that has this program only.
+  programs =
+    lib.genAttrs
+      (builtins.filter (name: builtins.pathExists (../../crates + "/${name}/src/main.rs")) (
+        builtins.attrNames (builtins.readDir ../../crates)
+      ))
+      (
+        name:
+        pkgs.runCommand name { meta.mainProgram = name; } "install -D -t $out/bin ${trawl}/bin/${name}"
+      );
 in
 {
-  inherit craneLib trawl;
-
-  # The command line alone, for people's own machines: it needs none of the data plane's libraries.
-  trawlctl = craneLib.buildPackage (withDependencies {
-    pname = "trawlctl";
-    cargoExtraArgs = "--locked --package trawlctl";
-    doCheck = false;
-    meta.mainProgram = "trawlctl";
-  });
+  packages = programs // {
+    inherit trawl;
+    default = trawl;
+    sbom = craneLib.mkCargoDerivation (
+      commonArgs
+      // {
+        pnameSuffix = "-sbom";
+        cargoArtifacts = null;
+        doInstallCargoArtifacts = false;
+        nativeBuildInputs = [ pkgs.jq ];
+        buildPhaseCargoCommand = "bash ${../sbom} >trawl.cdx.json";
+        installPhaseCommand = "install -D -m 0644 -t $out trawl.cdx.json";
+      }
+    );
+  };
 
   checks = {
-    inherit trawl;
     clippy = craneLib.cargoClippy (withDependencies {
       cargoClippyExtraArgs = "--all-targets -- --deny warnings";
+    });
+    crds-drift = pkgs.runCommand "crds-drift" { } ''
+      ${trawl}/bin/crdgen $out
+      diff -r --exclude=kustomization.yaml ${../../crds} $out
+    '';
+    deny = craneLib.cargoDeny { inherit (commonArgs) pname version src; };
+    doc = craneLib.cargoDoc (withDependencies {
+      env.RUSTDOCFLAGS = "--deny warnings";
     });
     fmt = craneLib.cargoFmt { inherit (commonArgs) pname version src; };
     # Unit tests only: packets, clusters and stores need privileges that a build sandbox does not give.
     nextest = craneLib.cargoNextest (withDependencies {
       cargoNextestExtraArgs = "--lib --bins";
+      # The HTTPS client refuses to start without any authority.
+      env.SSL_CERT_FILE = "${pkgs.cacert}/etc/ssl/certs/ca-bundle.crt";
     });
-    doc = craneLib.cargoDoc (withDependencies { env.RUSTDOCFLAGS = "--deny warnings"; });
-    deny = craneLib.cargoDeny { inherit (commonArgs) pname version src; };
+  };
+
+  # Not `checks`: the shell would take over their variables, and not all of them are made by crane.
+  shell = craneLib.devShell {
+    inputsFrom = [ trawl ];
+    inherit (commonArgs) env;
+    TRAWL_PACKAGES = "provided";
+    packages = [
+      pkgs.cargo-deny
+      pkgs.cargo-nextest
+      pkgs.deadnix
+      pkgs.etcd
+      pkgs.ethtool
+      pkgs.iproute2
+      pkgs.jq
+      pkgs.kubectl
+      pkgs.kubernetes
+      pkgs.nixfmt
+      pkgs.openssh
+      pkgs.shellcheck
+      pkgs.tcpdump
+      pkgs.wireshark-cli
+    ];
   };
 }

@@ -1,0 +1,30 @@
+# The installation of an appliance with its own control plane. nixos-modules/install.sh fills ../directory at every boot, and
+# renders this.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+namespace: trawl-system
+resources:
+  - ../directory
+components:
+  - ../../components/port-mirror
+  - ../../rbac/port-mirror
+patches:
+  - patch: |
+      apiVersion: apps/v1
+      kind: Deployment
+      metadata: {name: trawl-operator}
+      spec:
+        template:
+          spec:
+            volumes:
+              - {name: audit, emptyDir: null, hostPath: {path: /var/lib/trawl/audit, type: Directory}}
+  - patch: |
+      apiVersion: v1
+      kind: Service
+      metadata: {name: trawl-gateway}
+      spec:
+        type: NodePort
+        ports: [{port: 443, nodePort: 30443}]
+  # They read trawl.yaml when they start.
+  - target: {kind: Deployment, name: trawl-(operator|gateway)}
+    patch: '[{"op": "add", "path": "/spec/template/metadata/annotations", "value": {"trawl.cloud/configuration": "CONFIGURATION_HASH"}}]'

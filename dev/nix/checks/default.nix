@@ -1,0 +1,112 @@
+# The checks of dev/nix-check that are evaluated or built with the stand-in for nixpkgs.
+let
+  flake = import ../stand-in { };
+  pkgs = flake.inputs.nixpkgs.legacyPackages.x86_64-linux;
+  inherit (pkgs) lib;
+  checks = flake.checks.x86_64-linux;
+  packages = flake.packages.x86_64-linux;
+  inherit (checks.module-eval) configurations;
+  updated = checks.vm-test-update.nodes.sensor;
+
+  check = name: inputs: pkgs.withAllPrograms name inputs ". ${./. + "/${name}.sh"}; touch $out";
+  systems = map (config: config.system.build.toplevel) (builtins.attrValues configurations);
+  vmTests = map (name: checks."vm-test-${name}") [
+    "capture"
+    "end-to-end"
+    "mirror"
+    "policy"
+    "update"
+  ];
+
+  promised = {
+    apps = [
+      "demo"
+      "trawlctl"
+    ];
+    checks = [
+      "clippy"
+      "crds-drift"
+      "deny"
+      "doc"
+      "fmt"
+      "module-eval"
+      "nextest"
+    ];
+    devShells = [ "default" ];
+    packages = [
+      "crds"
+      "default"
+      "manifests"
+      "oci-suricata"
+      "oci-trawl"
+      "oci-zeek"
+      "sbom"
+      "sensor-embedded-image"
+      "sensor-embedded-update"
+      "sensor-image"
+      "sensor-update"
+      "trawl"
+      "trawl-appliance"
+      "trawl-captured"
+      "trawlctl"
+    ];
+  };
+  # Laziness hides errors, so every value that we define is forced.
+  force =
+    value:
+    if value ? drvPath then
+      value.drvPath
+    else if builtins.isAttrs value then
+      builtins.mapAttrs (_: force) (removeAttrs value [ "nixpkgs" ])
+    else if builtins.isList value then
+      map force value
+    else
+      value;
+  evaluated = name: value: builtins.deepSeq (force value) (pkgs.writeText name "");
+in
+{
+  outputs = evaluated "outputs" (
+    lib.genAttrs [ "aarch64-linux" "x86_64-linux" ] (
+      system:
+      lib.mapAttrs (output: map (name: flake.${output}.${system}.${name})) promised
+      // {
+        formatter = flake.formatter.${system};
+      }
+    )
+  );
+  modules = checks.module-eval;
+  options = evaluated "options" [
+    configurations
+    (map (test: test.nodes) vmTests)
+  ];
+  reference = pkgs.writeText "nixos-options.md" (import ./reference.nix lib);
+  packages = pkgs.writeText "packages" (toString [
+    checks.crds-drift
+    packages.crds
+    packages.manifests
+    packages.trawlctl
+  ]);
+  inherit (packages) oci-trawl;
+
+  units = check "units" {
+    inherit systems;
+    inherit (updated.system.build) initrdFiles;
+  };
+  flags = check "flags" {
+    inherit systems vmTests;
+    inherit (packages) trawl;
+  };
+  partitions = check "partitions" {
+    inherit (updated.system.build) disk initrdFiles;
+    inherit (updated.services.trawl.firstBoot) minDiskGiB;
+  };
+  updates = check "updates" {
+    inherit (updated.system.build) disk initrdFiles toplevel;
+    inherit (updated.system.build.published) broken good;
+  };
+  embedded = check "embedded" { inherit (configurations.embedded.system.build) toplevel; };
+
+  # For the checks that run outside the sandbox.
+  sources = pkgs.writeText "sources" (lib.concatStringsSep "\n" checks.nextest.arguments.src);
+  headers = pkgs.writeText "headers" (toString checks.doc.arguments.env.C_INCLUDE_PATH or "");
+}

@@ -1,0 +1,35 @@
+# shellcheck shell=bash
+# The published versions, through the real systemd-sysupdate. Only the places of server, disk and ESP are changed.
+
+cp --sparse=always --no-preserve=mode "$disk"/*_1.raw disk
+truncate --size=32G disk
+unshare --map-root-user systemd-repart --definitions="$initrdFiles/repart.d" --offline=yes --dry-run=no disk
+mkdir -p esp/EFI/Linux transfers /etc/systemd /run /var/tmp
+cp "$disk"/*.efi esp/EFI/Linux/
+cp "$toplevel/os-release" "$toplevel/systemd/import-pubring.pgp" /etc/systemd/
+mv /etc/systemd/os-release /etc/
+for transfer in "$toplevel"/sysupdate.d/*; do
+  sed -e 's|//192.168.1.3/|//127.0.0.1:8000/|; /^PathRelativeTo=esp/d' -e "s|=auto|=$PWD/disk|; s|=/EFI|=$PWD/esp/EFI|" "$transfer" >"transfers/${transfer##*/}"
+done
+python3 -m http.server --bind 127.0.0.1 2>/dev/null &
+trap 'kill $!' EXIT
+curl --silent --retry 20 --retry-connrefused --retry-delay 1 127.0.0.1:8000 >/dev/null
+
+update() { ln -sfn "$1" updates; /usr/lib/systemd/systemd-sysupdate --definitions=transfers update; }
+# installed VERSION: it is in the second slot, which its kernel image names, and the running version is untouched.
+installed() {
+  local uuids
+  uuids=$(systemd-repart --definitions="$initrdFiles/repart.d" --json=short disk |
+    jq -er --arg version "$1" 'sort_by(.offset) | select([.[2:6][]["label"]] == ["hash_1", "store_1", "hash_\($version)", "store_\($version)"]) | .[5].uuid + .[4].uuid')
+  grep -F "usrhash=${uuids//-/}" esp/EFI/Linux/*"_$1+2-0.efi"
+  ls esp/EFI/Linux/*_1.efi
+}
+
+cp -r --no-preserve=mode "$good" forged
+sed -i 1d forged/SHA256SUMS
+sed -n 1p "$good/SHA256SUMS" >>forged/SHA256SUMS
+if update forged; then echo "a list with a wrong signature was accepted"; exit 1; fi
+update "$good"
+installed 2
+update "$broken"
+installed 3

@@ -1,0 +1,33 @@
+# `dev/demo` with the programs of the flake, and without apt.
+{ pkgs, trawl }:
+let
+  view = pkgs.writeShellScript "view" ''exec ${trawl}/bin/trawlctl capture view "$1" --manifest-key "$2"'';
+  binaries = pkgs.runCommand "trawl-demo-binaries" { } ''
+    install -D ${view} $out/examples/view
+    ln -s ${trawl}/bin/* $out/
+  '';
+  # busybox comes last, because it has programs of the same names as the others.
+  tools = [
+    pkgs.bash
+    pkgs.coreutils
+    pkgs.curl
+    pkgs.dnsmasq
+    pkgs.ethtool
+    pkgs.findutils
+    pkgs.gawk
+    pkgs.gnugrep
+    pkgs.gnused
+    pkgs.iproute2
+    pkgs.jq
+    pkgs.procps
+    pkgs.socat
+    pkgs.suricata
+    pkgs.tcpdump
+    pkgs.util-linux
+    pkgs.busybox
+  ];
+in
+pkgs.writeShellScript "trawl-demo" ''
+  export PATH=${pkgs.lib.makeBinPath tools} TRAWL_PACKAGES=provided
+  exec bash ${../.}/demo --binaries ${binaries} "$@"
+''

@@ -1,0 +1,94 @@
+# The outputs of the flake, with stand-ins for its inputs. dev/lib/stand-in.sh provides the sandbox that they build in.
+{
+  # Otherwise an image has the partitions and little in them, and builds in seconds.
+  isBootable ? false,
+  # The real library of nixpkgs can take its place, to compare the two.
+  lib ? import ./lib.nix,
+}:
+let
+  systems = [
+    "aarch64-linux"
+    "x86_64-linux"
+  ];
+  declarations = import ./declarations.nix lib;
+
+  nixosSystem =
+    { modules }:
+    lib.evalModules {
+      modules = [
+        declarations
+        ./nixos.nix
+      ]
+      ++ modules;
+      specialArgs.modulesPath = toString ./modules;
+    };
+
+  # Evaluates the machines of a test, and runs none.
+  runNixOSTest =
+    pkgs: test:
+    let
+      nodes = builtins.mapAttrs (
+        _: node:
+        (nixosSystem {
+          modules = [
+            { nixpkgs.pkgs = pkgs; }
+            test.defaults
+            node
+          ];
+        }).config
+      ) test.nodes;
+      script =
+        if builtins.isFunction test.testScript then test.testScript { inherit nodes; } else test.testScript;
+    in
+    pkgs.writeText test.name (builtins.unsafeDiscardStringContext script) // { inherit nodes; };
+
+  nixpkgs = {
+    lib = lib // {
+      inherit nixosSystem;
+    };
+    legacyPackages = lib.genAttrs systems (
+      system:
+      let
+        pkgs = import ./packages.nix { inherit isBootable lib system; } // {
+          testers.runNixOSTest = runNixOSTest pkgs;
+        };
+      in
+      pkgs
+    );
+  };
+
+  # Nothing is compiled: a package has the programs that cargo has built outside.
+  crane.mkLib =
+    pkgs:
+    let
+      build =
+        arguments:
+        pkgs.runCommand arguments.pname
+          {
+            nativeBuildInputs = [ pkgs.binutils ];
+            passthru = { inherit arguments; };
+          }
+          ''
+            mkdir -p $out/bin
+            for program in /programs/{trawl*,crdgen}; do strip -o $out/bin/''${program##*/} $program; done
+          '';
+    in
+    lib.genAttrs [
+      "buildDepsOnly"
+      "buildPackage"
+      "cargoClippy"
+      "cargoDeny"
+      "cargoDoc"
+      "cargoFmt"
+      "cargoNextest"
+      "mkCargoDerivation"
+    ] (_: build)
+    // {
+      devShell = arguments: pkgs.writeText "shell" (toString arguments.packages);
+    };
+
+  self = (import ../../../flake.nix).outputs { inherit self nixpkgs crane; } // {
+    inputs = { inherit nixpkgs; };
+  };
+in
+self

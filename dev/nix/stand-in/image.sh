@@ -1,0 +1,56 @@
+# shellcheck shell=bash
+# The disk image in the two passes of NixOS: first the store and its hash, then the kernel image that names that hash.
+export SOURCE_DATE_EPOCH=315532800
+
+# The tools of builds, and what the package k3s brings.
+UNNEEDED=(bin/{'containerd*',ctr,'python3*',umoci,'x86_64-linux-gnu-*'} include lib/{cni,'python3*',x86_64-linux-gnu/gconv} sbin/runc 'share/perl*')
+
+# make_etc: what activation does on NixOS. It makes /etc, which the initrd copies to the root.
+make_etc() (
+  cp -r --no-preserve=mode /userland-etc usr/share/etc
+  cd usr/share/etc || exit
+  rm -rf machine-id hostname os-release systemd/system
+  cp -rT --remove-destination --no-preserve=mode "$toplevel" .
+  # On NixOS only the configuration enables a unit.
+  install -D /dev/stdin systemd/system-preset/00-nixos.preset <<<'ignore *'
+  cd systemd/system || exit
+  for unit in ldconfig systemd-{binfmt,boot-update,firstboot,hwdb-update,journal-catalog-update,machine-id-commit,update-done}; do ln -s /dev/null "$unit.service"; done
+  rm -rf sshd.service.d
+  mkdir -p network-online.target.wants
+  ln -s /usr/lib/systemd/system/dbus-broker.service dbus.service
+  ln -s /usr/lib/systemd/system/systemd-networkd.service multi-user.target.wants/
+  ln -s /usr/lib/systemd/system/systemd-networkd-wait-online.service network-online.target.wants/
+)
+
+# make_usr: the content of the store partition.
+make_usr() {
+  mkdir -p usr/nix/store
+  [ -n "$initrd" ] || { cp -r "$toplevel" usr/nix/store/; return; }
+  tar -c -C / "${UNNEEDED[@]/#/--exclude=usr/}" usr | tar -x
+  xargs cp -r -t usr/nix/store <"$closure/store-paths"
+  make_etc
+  copy_modules usr autofs4 cls_bpf efivarfs nls_ascii nls_cp437 nls_utf8 overlay sch_ingress veth vfat virtio_console virtio_net
+}
+
+# kernel_image COMMAND-LINE
+kernel_image() {
+  [ -n "$initrd" ] || { echo "$1" >"$out/$name.efi"; return; }
+  ukify build --linux=/kernel/vmlinuz --initrd="$initrd" --uname="$(ls /kernel/lib/modules)" --os-release="@$toplevel/os-release" \
+    --cmdline="$1" --output="$out/$name.efi"
+}
+
+repart() {
+  systemd-repart --definitions=repart.d --offline=yes --dry-run=no --sector-size=512 --json=short \
+    --seed=1ba5eba1-1000-4000-8000-000000000001 "$@" "$out/$name.raw"
+}
+
+mkdir "$out"
+cp -r --no-preserve=mode "$definitions" repart.d
+make_usr
+chmod -R u+w usr
+echo "CopyFiles=$PWD/usr:/" >>repart.d/20-store.conf
+hash=$(repart --empty=create --size=auto --defer-partitions=esp | jq -er 'map(.roothash // empty)[0]')
+# The emulator translates the code of each program once, unless its addresses change.
+kernel_image "root=fstab loglevel=4 mitigations=off norandmaps $kernelParams usrhash=$hash"
+echo "CopyFiles=$out/$name.efi:/EFI/Linux/$name.efi" >>repart.d/00-esp.conf
+repart --split=yes >"$out/repart-output.json"

@@ -1,0 +1,77 @@
+# Container images, packed by the same functions as those of `images/pack`. Each package is a directory with OCI archives and
+# images.env; its `archives` are the same files as packages of their own, as k3s wants them.
+{ pkgs, trawl }:
+let
+  pack =
+    name: images: fillRoot:
+    let
+      directory =
+        pkgs.runCommand "oci-${name}"
+          {
+            nativeBuildInputs = [
+              pkgs.binutils
+              pkgs.glibc.bin
+              pkgs.jq
+              pkgs.umoci
+            ];
+            CA_BUNDLE = "${pkgs.cacert}/etc/ssl/certs/ca-bundle.crt";
+            passthru.archives = map (
+              image: pkgs.runCommand "trawl-${image}.tar" { } "ln -s ${directory}/${image}.tar $out"
+            ) images;
+          }
+          ''
+            . ${./oci.sh}
+            mkdir $out
+            for image in ${toString images}; do
+              ${fillRoot}
+              reference=$(pack_image root localhost/trawl/$image 65532:65532 $out/$image.tar /usr/bin/$program)
+              echo "''${image^^}_IMAGE=$reference" >>$out/images.env
+            done
+          '';
+    in
+    directory;
+
+  # An analyzer needs its whole closure.
+  analyzer =
+    name: packages:
+    pack name [ name ] ''
+      program=${name}
+      make_root root
+      xargs cp -a --parents -t root <${pkgs.closureInfo { rootPaths = packages; }}/store-paths
+      for package in ${toString packages}; do ln -sf $package/bin/* root/usr/bin/; done
+    '';
+
+  # nixpkgs does not give it the modules that it imports.
+  suricata-update = pkgs.writeShellScriptBin "suricata-update" ''
+    exec ${
+      pkgs.python3.withPackages (modules: [ modules.pyyaml ])
+    }/bin/python3 ${pkgs.suricata}/bin/suricata-update "$@"
+  '';
+in
+{
+  # One image for each program, so that an installation has no code that it does not run.
+  oci-trawl =
+    pack "trawl"
+      [
+        "captured"
+        "gateway"
+        "mirror"
+        "operator"
+        "reporter"
+        "runner"
+        "sensor"
+        "worker"
+      ]
+      ''
+        program=trawl-$image
+        make_root root ${trawl}/bin/$program
+      '';
+  oci-suricata = analyzer "suricata" [
+    pkgs.suricata
+    suricata-update
+  ];
+  oci-zeek =
+    pkgs.lib.warnIf (builtins.compareVersions pkgs.zeek.version "8" < 0)
+      "Trawl is written for Zeek 8, and this nixpkgs has ${pkgs.zeek.version}; try 'nix flake update nixpkgs'"
+      (analyzer "zeek" [ pkgs.zeek ]);
+}

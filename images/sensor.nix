@@ -1,0 +1,75 @@
+# The system of a sensor that is flashed: no package manager, no password, and nothing to write to but /var.
+{
+  config,
+  lib,
+  modulesPath,
+  ...
+}:
+let
+  isEmbedded = config.services.trawl.cluster.mode == "embedded";
+in
+{
+  imports = [
+    "${modulesPath}/profiles/image-based-appliance.nix"
+    ./disk.nix
+  ];
+
+  system.stateVersion = "26.05";
+  system.image = {
+    id = if isEmbedded then "trawl-sensor-embedded" else "trawl-sensor";
+    version = lib.mkDefault (lib.importTOML ../Cargo.toml).workspace.package.version;
+  };
+
+  services.trawl = {
+    captured.enable = true;
+    captured.mirrorInterfaces = lib.mkDefault [
+      "en*"
+      "eth*"
+    ];
+    cluster.enable = lib.mkDefault true;
+    firstBoot.enable = true;
+  };
+
+  hardware.enableRedistributableFirmware = lib.mkDefault true;
+  boot.initrd.availableKernelModules = [
+    "sdhci_pci"
+    "uas"
+    "usb_storage"
+    "virtio_blk"
+    "virtio_pci"
+    "virtio_scsi"
+  ];
+  boot.kernelParams = [
+    "console=tty0"
+    "console=ttyS0,115200"
+    # /etc is new at every boot.
+    "systemd.machine_id=firmware"
+    # A version that cannot boot must restart, or it is never rolled back.
+    "boot.panic_on_fail"
+    "panic=10"
+  ];
+  systemd.enableEmergencyMode = false;
+  systemd.settings.Manager.RuntimeWatchdogSec = "2min";
+
+  # There is no password to log in with, and a login prompt would clear the status.
+  systemd.targets.getty.enable = false;
+  users.allowNoPasswordLogin = true;
+  services.openssh = {
+    enable = true;
+    authorizedKeysFiles = [ "/run/trawl-node/authorized_keys" ];
+    hostKeys = [
+      {
+        type = "ed25519";
+        path = "/var/lib/ssh/ssh_host_ed25519_key";
+      }
+    ];
+    settings = {
+      KbdInteractiveAuthentication = false;
+      PasswordAuthentication = false;
+    };
+  };
+  systemd.services.sshd = {
+    after = [ "trawl-first-boot.service" ];
+    unitConfig.ConditionFileNotEmpty = "/run/trawl-node/authorized_keys";
+  };
+}

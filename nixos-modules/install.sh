@@ -1,0 +1,54 @@
+# shellcheck shell=bash
+# Fills deploy/overlays/embedded for this machine, and renders it into the file $2. The file $1 has the name by which users
+# reach the machine. Keys are made once, and kept in $STATE_DIRECTORY.
+set -euo pipefail
+umask 077
+name=$(<"$1") manifest=$2 keys=$STATE_DIRECTORY/keys
+# Fixed dates, because the clock may not be set yet.
+new_key=(-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -not_before 20250101000000Z -not_after 20991231000000Z)
+
+if [ ! -d "$keys" ]; then
+  mkdir -p "$keys.new"
+  openssl genpkey -algorithm ed25519 -out "$keys.new/private-key.pem"
+  openssl req -x509 "${new_key[@]}" -subj /CN=trawl-gateway-ca -addext keyUsage=critical,keyCertSign \
+    -keyout "$keys.new/ca.key" -out "$keys.new/ca.crt"
+  sync "$keys.new"/*
+  mv "$keys.new" "$keys"
+  sync "$STATE_DIRECTORY"
+fi
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+cp -r --no-preserve=mode "$DEPLOYMENT/deploy" "$DEPLOYMENT/crds" "$work/"
+cd "$work/deploy/overlays/directory"
+cp "$keys/ca.crt" "$keys/private-key.pem" ../embedded/network.yaml .
+
+case $name in
+  *:*) subject=IP:$name host="[$name]" ;;
+  *[!0-9.]*) subject=DNS:$name host=$name ;;
+  *) subject=IP:$name host=$name ;;
+esac
+printf 'https://%s:30443' "$host" >url
+openssl req -x509 "${new_key[@]}" -CA ca.crt -CAkey "$keys/ca.key" -subj /CN=trawl-gateway -keyout tls.key -out tls.crt \
+  -addext basicConstraints=critical,CA:FALSE -addext extendedKeyUsage=serverAuth -addext "subjectAltName=$subject"
+
+set -a
+# shellcheck source=/dev/null
+. "$DEPLOYMENT/images.env"
+PUBLIC_KEY=$(openssl pkey -in private-key.pem -pubout -outform DER | tail -c 32 | base64)
+set +a
+jq '{
+  apiVersion: "config.trawl.cloud/v1",
+  images: {runner: env.RUNNER_IMAGE, reporter: env.REPORTER_IMAGE, sensor: env.SENSOR_IMAGE},
+  analyzers: {suricata: {image: env.SURICATA_IMAGE}, zeek: {image: env.ZEEK_IMAGE}},
+  store: {profile: "node-directory", backend: {directory: {path: "/var/lib/trawl/captures"}}},
+  secrets: {runner: "trawl-store-runner"},
+  sensor: {stateDirectory: "/var/lib/trawl/sensor"},
+  signing: {publicKeys: [env.PUBLIC_KEY]}
+} * . | .analyzers.suricata.upstream //= {suricataUpdate: {}}' "$CONFIGURATION" >trawl.yaml
+trawl-operator config check trawl.yaml
+sed -i "s/CONFIGURATION_HASH/sha256-$(sha256sum trawl.yaml | cut -c1-16)/" ../embedded/kustomization.yaml
+
+mkdir -p "${manifest%/*}"
+kubectl kustomize ../embedded >"$manifest.new"
+mv "$manifest.new" "$manifest"

@@ -1,0 +1,187 @@
+# docs/nixos-options.md is generated from this file by `dev/nix-check --write`.
+{ lib, ... }:
+let
+  inherit (lib)
+    literalExpression
+    mkEnableOption
+    mkOption
+    types
+    ;
+  cpuList = types.listOf (types.ints.between 0 8191);
+in
+{
+  options.services.trawl = {
+    package = mkOption {
+      type = types.package;
+      defaultText = literalExpression "the package trawl of the flake";
+      example = literalExpression "trawl.packages.x86_64-linux.trawl";
+      description = "The programs of Trawl.";
+    };
+
+    captured = {
+      enable = mkEnableOption "trawl-captured as a service of the machine, in place of its DaemonSet";
+      mirrorInterfaces = mkOption {
+        type = types.listOf (types.strMatching "[A-Za-z0-9_.-]{1,15}[*]?");
+        default = [ ];
+        example = [
+          "enp3s0f1"
+          "enp5s*"
+        ];
+        description = "Interfaces that receive mirrored traffic; a name may end in `*`. They get no address, send nothing, and have offloads and pause frames off and their largest receive ring. The management interface of `trawl.json` is left out.";
+      };
+      historyMiB = mkOption {
+        type = types.ints.between 0 4096;
+        default = 256;
+        example = 1024;
+        description = "Memory for the last packets of each tap, so that a capture can begin in the past.";
+      };
+      memoryMaxMiB = mkOption {
+        type = types.ints.between 128 1048576;
+        default = 1536;
+        example = 8192;
+        description = "Memory limit of the daemon, which the kubelet reserves too. Each tap needs its history and 64 MiB, and the daemon 64 MiB more.";
+      };
+      hugePages = mkOption {
+        type = types.ints.between 0 524288;
+        default = 0;
+        example = 288;
+        description = "Huge pages of 2 MiB to reserve. A tap uses them when they hold its history and 32 MiB.";
+      };
+      cpus = mkOption {
+        type = cpuList;
+        default = [ ];
+        example = [
+          2
+          3
+        ];
+        description = "CPUs for the receive threads, one for each. Name only CPUs that nothing else uses, for example by `isolcpus=`. Without any the kernel chooses.";
+      };
+      irqCpus = mkOption {
+        type = cpuList;
+        default = [ ];
+        example = [
+          0
+          1
+        ];
+        description = "CPUs that get the interrupts of the mirror interfaces in turn. Without any the kernel chooses.";
+      };
+      queues = mkOption {
+        type = types.nullOr (types.ints.between 1 64);
+        default = null;
+        example = 2;
+        description = "Receive queues of each mirror interface, which share its history. With `null` the driver chooses.";
+      };
+      mtu = mkOption {
+        type = types.ints.between 1500 9702;
+        default = 1500;
+        example = 9216;
+        description = "MTU of the mirror interfaces. Most NICs drop longer frames; a large MTU halves the packets in the history.";
+      };
+    };
+
+    cluster = {
+      enable = mkEnableOption "k3s, which makes this machine a sensor node";
+      mode = mkOption {
+        type = types.enum [
+          "join"
+          "embedded"
+        ];
+        default = "join";
+        example = "embedded";
+        description = "Whether the machine joins the k3s cluster that `trawl.json` names, or runs a control plane with a whole installation of Trawl itself.";
+      };
+      images = mkOption {
+        type = types.listOf types.package;
+        default = [ ];
+        example = literalExpression "[ (pkgs.dockerTools.pullImage { /* ... */ }) ]";
+        description = "Archives of container images to preload, besides those of Trawl, Suricata, Zeek and k3s. Their names must end in `.tar`, `.tar.gz` or `.tar.zst`.";
+      };
+      manifests = mkOption {
+        type = types.attrsOf types.path;
+        default = { };
+        example = literalExpression "{ tap = ./tap.yaml; }";
+        description = "Further manifests that an embedded control plane applies. Every user of the machine can read them, so they must hold no Secret.";
+      };
+      configuration = mkOption {
+        type = types.attrsOf types.anything;
+        default = { };
+        example = {
+          retention.ceiling = "7d";
+        };
+        description = "Fields of [`trawl.yaml`](configuration.md) for an embedded installation. Images, store and keys are filled in.";
+      };
+      deployment = mkOption {
+        type = types.package;
+        defaultText = literalExpression "the package manifests of the flake";
+        example = literalExpression "trawl.packages.x86_64-linux.manifests";
+        description = "What an embedded control plane installs: `deploy/`, `crds/`, and `images.env` with the digests of the preloaded images.";
+      };
+    };
+
+    firstBoot = {
+      enable = mkEnableOption "name, network and cluster of this machine from `trawl.json`, read at every boot, and its status on the consoles";
+      file = mkOption {
+        type = types.strMatching "(/[A-Za-z0-9_.-]+)+";
+        default = "/etc/trawl/trawl.json";
+        example = "/config/trawl.json";
+        description = "Where [`trawl.json`](appliance.md#trawljson) is. The systemd credential `trawl.config` takes precedence.";
+      };
+      minDiskGiB = mkOption {
+        type = types.nullOr (types.ints.between 1 65536);
+        default = null;
+        example = 21;
+        description = "The smallest disk with room for a state partition, for the status on the consoles. The image sets it; `null` means that there is no such partition.";
+      };
+    };
+
+    update = {
+      enable = mkEnableOption "signed updates of the image, with rollback";
+      url = mkOption {
+        type = types.nullOr (types.strMatching "https?://[^[:space:]%@]+/");
+        default = null;
+        example = "https://updates.example/trawl/";
+        description = "The directory that `images/publish` fills.";
+      };
+      keyring = mkOption {
+        type = types.nullOr types.path;
+        default = null;
+        example = literalExpression "./update-key.pgp";
+        description = "The OpenPGP public keys that may sign a version, as `gpg --export` writes them.";
+      };
+      schedule = mkOption {
+        type = types.strMatching "[A-Za-z0-9*][A-Za-z0-9*:,./~ _-]*";
+        default = "03:00";
+        example = "Sun 02:00";
+        description = "When to check for a new version, as `OnCalendar=` of systemd, in UTC. Each machine waits up to an hour longer.";
+      };
+      restart = mkOption {
+        type = types.bool;
+        default = true;
+        example = false;
+        description = "Whether to restart into a new version as soon as no capture runs. Otherwise it starts with the next boot.";
+      };
+      tries = mkOption {
+        type = types.ints.between 1 9;
+        default = 3;
+        example = 2;
+        description = "Boots that a new version has to pass its checks, before the previous one starts again.";
+      };
+      verifySeconds = mkOption {
+        type = types.ints.between 10 3600;
+        default = 600;
+        example = 300;
+        description = "Time for the checks in each of these boots.";
+      };
+    };
+
+    testbed = {
+      enable = mkEnableOption "the programs that `trawl-testbed scenario` needs";
+      trafficInterface = mkOption {
+        type = types.nullOr (types.strMatching "[A-Za-z0-9_.-]{1,15}");
+        default = null;
+        example = "eth1";
+        description = "An interface to send 200 numbered packets a second on, for as long as the machine runs.";
+      };
+    };
+  };
+}

@@ -1,0 +1,128 @@
+# Updates of images/sensor.nix. systemd-sysupdate writes a new version into the other slot, systemd-boot counts its boots,
+# and trawl-appliance decides whether it is good.
+{
+  config,
+  lib,
+  pkgs,
+  ...
+}:
+let
+  cfg = config.services.trawl.update;
+  inherit (config.system.image) id;
+  appliance = "${config.services.trawl.package}/bin/trawl-appliance";
+  sysupdate = "${config.systemd.package}/lib/systemd/systemd-sysupdate";
+
+  transfer = pattern: target: {
+    Transfer.ProtectVersion = "%A";
+    Source = {
+      Type = "url-file";
+      Path = cfg.url;
+      MatchPattern = pattern;
+    };
+    Target = target;
+  };
+  # The kernel image finds its slot by partition UUIDs, which the names of the files carry.
+  partition =
+    part: type:
+    transfer "${id}_@v_@u.${part}" {
+      Type = "partition";
+      Path = "auto";
+      MatchPartitionType = type;
+      MatchPattern = "${part}_@v";
+      ReadOnly = 1;
+    };
+in
+{
+  config = lib.mkIf cfg.enable {
+    environment.etc."systemd/import-pubring.pgp".source = cfg.keyring;
+
+    systemd.sysupdate.enable = true;
+    systemd.sysupdate.transfers = {
+      "10-hash" = partition "hash" "usr-verity";
+      "20-store" = partition "store" "usr";
+      # Last, because it makes the new slot boot.
+      "30-kernel" = transfer "${id}_@v.efi" {
+        Type = "regular-file";
+        Path = "/EFI/Linux";
+        PathRelativeTo = "esp";
+        MatchPattern = [
+          "${id}_@v+@l-@d.efi"
+          "${id}_@v+@l.efi"
+          "${id}_@v.efi"
+        ];
+        Mode = "0444";
+        TriesLeft = cfg.tries;
+        TriesDone = 0;
+        InstancesMax = 2;
+      };
+    };
+
+    systemd.timers.systemd-sysupdate.wantedBy = lib.mkForce [ ];
+    systemd.timers.trawl-update = {
+      description = "Check for a new version of this sensor";
+      wantedBy = [ "timers.target" ];
+      timerConfig = {
+        OnCalendar = cfg.schedule;
+        RandomizedDelaySec = "1h";
+      };
+    };
+
+    systemd.services.trawl-update = {
+      description = "Update of this sensor";
+      wants = [ "network-online.target" ];
+      # An update overwrites the other slot, which a version on trial needs for its rollback.
+      after = [
+        "network-online.target"
+        "trawl-verify-boot.service"
+      ];
+      onSuccess = lib.optional cfg.restart "trawl-restart.service";
+      path = [
+        pkgs.gnupg
+        pkgs.iproute2
+      ];
+      unitConfig.RequiresMountsFor = "/boot";
+      serviceConfig = {
+        Type = "oneshot";
+        # What an interrupted update has left blocks later ones until it is removed.
+        ExecStart = [
+          "-${appliance} save-baseline"
+          "${pkgs.findutils}/bin/find /boot/EFI/Linux -type f -empty -delete"
+          "${sysupdate} vacuum"
+          "${sysupdate} update"
+        ];
+        TimeoutStartSec = "6h";
+        Nice = 10;
+      };
+    };
+
+    # In place of systemd-sysupdate-reboot, which after a rollback would restart the machine at every timer.
+    systemd.services.trawl-restart = {
+      description = "Restart into a new version";
+      unitConfig.RequiresMountsFor = "/boot";
+      serviceConfig = {
+        Type = "oneshot";
+        ExecStart = "${appliance} restart";
+      };
+    };
+
+    # boot-complete.target is started only while boots are counted, so a version that has passed never restarts by this.
+    systemd.services.trawl-verify-boot = {
+      description = "Checks of a new version";
+      requiredBy = [ "boot-complete.target" ];
+      before = [ "boot-complete.target" ];
+      # Not `requires`: a failed dependency would end the trial without a restart.
+      unitConfig = {
+        WantsMountsFor = "/boot";
+        FailureAction = "reboot";
+        JobTimeoutSec = cfg.verifySeconds + 600;
+        JobTimeoutAction = "reboot-force";
+      };
+      path = [ pkgs.iproute2 ];
+      serviceConfig = {
+        Type = "oneshot";
+        RemainAfterExit = true;
+        ExecStart = "${appliance} verify-boot --seconds=${toString cfg.verifySeconds}";
+      };
+    };
+  };
+}

@@ -1,0 +1,136 @@
+"""A virtual machine with UEFI firmware that boots an unchanged disk image.
+
+Its NICs are enp0s3, connected to the tap device `lan`, and enp0s4, connected to the tap device `cable` and to its own enp0s5.
+"""
+
+import base64
+import json
+import os
+import shlex
+import shutil
+import socket
+import subprocess
+import time
+from pathlib import Path
+
+FIRMWARE = Path("/usr/share/OVMF")
+TIMEOUT = 600
+
+# The image has no login, so a unit that comes as an SMBIOS credential runs the commands of the test.
+SHELL = """
+until [ -e /dev/virtio-ports/shell ]; do sleep 0.2; done
+exec <>/dev/virtio-ports/shell
+echo ready >&0
+export PATH=$(cat /etc/search-path):/usr/bin:/usr/sbin
+while read -r command; do
+  output=$(bash -ec "$(base64 -d <<<$command)" 2>&1 </dev/null)
+  echo "$? $(base64 -w0 <<<$output)" >&0
+done
+"""
+CREDENTIALS = {
+    "test-shell": SHELL,
+    "systemd.extra-unit.test-shell.service": "[Service]\nImportCredential=test-shell\nExecStart=/bin/bash %d/test-shell\n",
+    "systemd.unit-dropin.multi-user.target": "[Unit]\nWants=test-shell.service\n",
+}
+STARTED = time.monotonic()
+
+
+def say(text):
+    print(f"{time.monotonic() - STARTED:4.0f} s  {text}", flush=True)
+
+
+def run(*command, **options):
+    return subprocess.run([str(word) for word in command], check=True, **options)
+
+
+class Machine:
+    """Stops at the end of a `with`, and shows its console after a failure. A reboot ends QEMU, and `start` continues it."""
+
+    def __init__(self, directory, image, gib, secure_boot=False, configuration=None):
+        shutil.rmtree(directory, ignore_errors=True)
+        directory.mkdir()
+        self.directory, self.disk, self.secure_boot = directory, directory / "disk", secure_boot
+        self.process = self.shell = None
+        run("cp", "--sparse=always", "--no-preserve=mode", image, self.disk)
+        run("truncate", f"--size={gib}G", self.disk)
+        self.firmware = ".snakeoil" if secure_boot else ""
+        shutil.copy(FIRMWARE / f"OVMF_VARS_4M{self.firmware}.fd", directory / "vars")
+        self.credentials = CREDENTIALS | ({"trawl.config": json.dumps(configuration)} if configuration else {})
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, error, *_):
+        if error and self.process:
+            print(*self.console().splitlines()[-60:], sep="\n")
+        self.crash()
+
+    def partition(self, label):
+        """For mtools."""
+        table = json.loads(run("sfdisk", "--json", self.disk, capture_output=True).stdout)["partitiontable"]
+        start = next(part["start"] for part in table["partitions"] if part["name"] == label)
+        return f"{self.disk}@@{start * 512}"
+
+    def configure(self, configuration):
+        """Copies trawl.json to the flashed disk, as a user does."""
+        run("mcopy", "-o", "-i", self.partition("TRAWL-CONF"), "-", "::trawl.json", input=json.dumps(configuration).encode())
+
+    def start(self):
+        flags = [
+            "-machine q35 -accel tcg,thread=multi -cpu max,la57=off -smp 2 -m 3072 -nodefaults -display none -no-reboot -serial file:console",
+            "-uuid 7a1b2c3d-0001-4000-8000-000000000001 -device virtio-rng-pci,addr=7",
+            f"-drive if=pflash,format=raw,readonly=on,file={FIRMWARE}/OVMF_CODE_4M{self.firmware}.fd -drive if=pflash,format=raw,file=vars",
+            "-global driver=cfi.pflash01,property=secure,value=on" if self.secure_boot else "",
+            "-drive if=none,id=disk,format=raw,cache=unsafe,discard=unmap,file=disk -device virtio-blk-pci,drive=disk,bootindex=1,addr=2",
+            "-device virtio-serial-pci,addr=6 -chardev socket,id=shell,path=shell -device virtserialport,chardev=shell,name=shell",
+            "-netdev tap,id=lan,ifname=lan,script=no,downscript=no -device virtio-net-pci,netdev=lan,addr=3,romfile=",
+            "-netdev tap,id=cable,ifname=cable,script=no,downscript=no,vnet_hdr=off -netdev hubport,id=outside,hubid=0,netdev=cable",
+            # Zero-copy needs the DMA interface of the kernel, which virtio uses only behind an IOMMU.
+            "-netdev hubport,id=mirror,hubid=0 -device virtio-net-pci,netdev=mirror,addr=4,romfile=,disable-legacy=on,iommu_platform=on",
+            "-netdev hubport,id=loop,hubid=0 -device virtio-net-pci,netdev=loop,addr=5,romfile=",
+        ]
+        for name, text in self.credentials.items():
+            (self.directory / name).write_text(f"io.systemd.credential.binary:{name}={base64.b64encode(text.encode()).decode()}")
+            flags.append(f"-smbios type=11,path={name}")
+        for name in ("console", "shell"):
+            (self.directory / name).unlink(missing_ok=True)
+        with socket.create_server(str(self.directory / "shell"), family=socket.AF_UNIX) as listener:
+            listener.settimeout(30)
+            command = ["setpriv", "--pdeathsig=KILL", *shlex.split(os.environ["QEMU"]), *" ".join(flags).split()]
+            self.process = subprocess.Popen(command, cwd=self.directory, stdin=subprocess.DEVNULL)
+            connection, _ = listener.accept()
+        connection.settimeout(TIMEOUT)
+        self.shell, self.is_ready = connection.makefile("rw"), False
+
+    def succeed(self, command):
+        self.is_ready = self.is_ready or self.shell.readline() == "ready\n"
+        assert self.is_ready, "the machine ended during its boot"
+        print(base64.b64encode(command.encode()).decode(), file=self.shell, flush=True)
+        status, output = self.shell.readline().split(" ")
+        output = base64.b64decode(output).decode().strip()
+        assert status == "0", f"{command}: exit {status}\n{output}"
+        return output
+
+    def scenario(self, arguments):
+        say(f"scenario {arguments}\n{self.succeed(f'trawl-testbed scenario {arguments}')}")
+
+    def console(self):
+        path = self.directory / "console"
+        return path.read_text(errors="replace") if path.exists() else ""
+
+    def wait_for_console(self, *texts):
+        deadline = time.monotonic() + TIMEOUT
+        for text in texts:
+            while text not in self.console():
+                assert self.process.poll() is None and time.monotonic() < deadline, f"the console does not say: {text}"
+                time.sleep(0.05)
+            say(f"the console says: {text}")
+
+    def wait_for_shutdown(self):
+        self.process.wait(TIMEOUT)
+
+    def crash(self):
+        """A power cut. All writes that the machine has completed are on its disk."""
+        if self.process:
+            self.process.kill()
+            self.process.wait()

@@ -1,0 +1,75 @@
+"""The servers that an appliance talks to."""
+
+import base64
+import hashlib
+import json
+import ssl
+import threading
+from http.server import BaseHTTPRequestHandler, SimpleHTTPRequestHandler, ThreadingHTTPServer
+
+from machine import run
+
+
+class Server(ThreadingHTTPServer):
+    def start(self):
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def handle_error(self, *_):
+        """Clients lose their power."""
+
+
+class Updates(Server):
+    """Serves `directory` as /updates/. With `stall` a download of a store stops after 50 MiB, and sets that event."""
+
+    directory = stall = None
+
+    def __init__(self, address):
+        super().__init__((address, 80), self.Handler)
+
+    class Handler(SimpleHTTPRequestHandler):
+        def translate_path(self, path):
+            return str(self.server.directory / path.removeprefix("/updates/"))
+
+        def copyfile(self, source, output):
+            if not (self.server.stall and self.path.endswith(".store")):
+                return super().copyfile(source, output)
+            output.write(source.read(50 << 20))
+            self.server.stall.set()
+            threading.Event().wait()
+
+        def log_message(self, *_):
+            pass
+
+
+class K3s(Server):
+    """Checks a token as a k3s server does, and gives `node` to dev/nix/stand-in/k3s for it."""
+
+    def __init__(self, address, directory, node=None):
+        super().__init__((address, 6443), self.Handler)
+        key, ca, certificate = directory / "k3s.key", directory / "ca.crt", directory / "k3s.crt"
+        request = ["openssl", "req", "-x509", "-key", key, "-subj"]
+        run("openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", key)
+        run(*request, "/CN=ca", "-out", ca)
+        extensions = ["-addext", "basicConstraints=CA:FALSE", "-addext", f"subjectAltName=IP:{address}"]
+        run(*request, "/CN=k3s", "-CA", ca, "-CAkey", key, *extensions, "-out", certificate)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(certificate, key)
+        self.socket = context.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
+        self.ca, self.node = ca.read_bytes(), node
+        self.token = f"K10{hashlib.sha256(self.ca).hexdigest()}::node:right"
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self):
+            if self.path == "/cacerts":
+                status, body = 200, self.server.ca
+            elif self.headers["Authorization"] == f"Basic {base64.b64encode(b'node:right').decode()}":
+                status, body = 200, json.dumps(self.server.node).encode()
+            else:
+                status, body = 401, b""
+            self.send_response(status)
+            self.send_header("Content-Length", len(body))
+            self.end_headers()
+            self.wfile.write(body)
+
+        def log_message(self, *_):
+            pass

@@ -1,0 +1,141 @@
+"""The tests of vm-tests/appliance: tests.py DIRECTORY TEST ARGUMENT..., in a network namespace that it may change."""
+
+import json
+import shlex
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+from machine import TIMEOUT, Machine, run, say
+from servers import K3s, Updates
+
+DIRECTORY = Path(sys.argv[1])
+REPOSITORY = Path(__file__).resolve().parents[2]
+CAPTURE = "capture --interface enp0s4 --cable enp0s5 --mode zero-copy"
+
+
+def connect(gateway, address, prefix):
+    """Makes the tap devices, and returns a trawl.json for the far end of `lan`."""
+    for tap in ("lan", "cable"):
+        run("ip", "tuntap", "add", tap, "mode", "tap")
+        run("ip", "link", "set", tap, "addrgenmode", "none", "up")
+    run("ip", "address", "add", f"{gateway}/{prefix}", "dev", "lan")
+    return {"name": "sensor-1", "management": {"interface": "enp0s3", "address": f"{address}/{prefix}", "gateway": gateway}}
+
+
+def disk(image):
+    return next(path for path in Path(image).glob("*.raw") if not path.name.endswith((".hash.raw", ".store.raw")))
+
+
+def bad_input(image):
+    configuration = connect("192.0.2.1", "192.0.2.5", 24) | {"server": "https://192.0.2.1:6443", "token": "wrong"}
+    with Machine(DIRECTORY, disk(image), 4, secure_boot=True) as sensor:
+        sensor.start()
+        sensor.wait_for_console("Access Denied")
+
+    signed, key = DIRECTORY.with_name("signed.raw"), DIRECTORY.with_name("db.key")
+    run("openssl", "pkey", "-in", "/usr/share/ovmf/PkKek-1-snakeoil.key", "-passin", "pass:snakeoil", "-out", key)
+    run(REPOSITORY / "images/sign", key, "/usr/share/ovmf/PkKek-1-snakeoil.pem", disk(image), signed)
+    with Machine(DIRECTORY, signed, 4, secure_boot=True) as sensor:
+        sensor.start()
+        sensor.wait_for_console("too small: it has 4 GiB and needs 21 GiB", "not found; create trawl.json", "enp0s4 ")
+        sensor.succeed("journalctl -k | grep 'Secure boot enabled'")
+        sensor.scenario(CAPTURE)
+
+    with Machine(DIRECTORY, disk(image), 32) as sensor:
+        sensor.configure(configuration | {"management": {"interface": "enp9s0"}})
+        sensor.start()
+        sensor.wait_for_console("there is no interface enp9s0; put one of these")
+        sensor.succeed(f"mount -o remount,rw /config; echo {shlex.quote(json.dumps(configuration))} >/config/trawl.json")
+        sensor.succeed("systemctl --no-block reboot")
+        sensor.wait_for_shutdown()
+        sensor.start()
+        sensor.wait_for_console("enp0s3 has 192.0.2.5", "https://192.0.2.1:6443 is unreachable")
+        K3s("192.0.2.1", DIRECTORY).start()
+        sensor.wait_for_console("refuses the token; run")
+        sensor.scenario(CAPTURE)
+        settings = sensor.succeed("journalctl -b -u 'trawl-mirror-interface@*' -o cat; ethtool -k enp0s4")
+        assert "enp0s3 is the management interface" in settings and "generic-receive-offload: off" in settings, settings
+        say(sensor.succeed("trawl-appliance status || true"))
+
+
+def update(image, good, broken):
+    configuration = connect("192.168.1.3", "192.168.1.2", 24)
+    server = Updates("192.168.1.3")
+    server.start()
+    with Machine(DIRECTORY, disk(image), 32, configuration=configuration) as sensor:
+
+        def cut_power(when):
+            say(f"power cut {when}")
+            sensor.crash()
+            run("mdir", "-a", "-i", sensor.partition("trawl-esp"), "::EFI/Linux")
+            sensor.start()
+
+        sensor.start()
+        sensor.wait_for_console("Repartition Root Disk")
+        cut_power("while the first boot makes the partitions")
+        sensor.scenario("booted --version 1")
+        sensor.succeed("echo kept >/var/lib/test; sync")
+
+        server.directory, server.stall = Path(good), threading.Event()
+        sensor.succeed("systemctl start --no-block trawl-update")
+        assert server.stall.wait(TIMEOUT), sensor.succeed("journalctl -u trawl-update")
+        server.stall = None
+        cut_power("in the middle of a download")
+        sensor.scenario("booted --version 1")
+        sensor.scenario("update --to 2")
+        cut_power("after the update")
+        sensor.wait_for_console("Booting initrd")
+        cut_power("in the first of two tries")
+        sensor.scenario("booted --version 2")
+
+        server.directory = Path(broken)
+        sensor.succeed("trawl-appliance roll-back --from 1; ls /boot/EFI/Linux/*_1+0-1.efi")
+        sensor.succeed("systemctl start --no-block trawl-update")
+        for _ in range(2):
+            sensor.wait_for_shutdown()
+            sensor.start()
+            sensor.wait_for_console("trawl-sensor 3, on trial", "unavailable")
+        sensor.wait_for_shutdown()
+        sensor.start()
+        sensor.scenario("booted --version 2 --rolled-back 3")
+        assert sensor.succeed("cat /var/lib/test") == "kept"
+        assert "no version that has passed" in sensor.succeed("! trawl-appliance roll-back")
+
+
+def node(image, kubeconfig, pod_cidr):
+    # The last quarter of the pod network of the first node, to which the host has a route.
+    network = pod_cidr.removesuffix("0/24")
+    gateway, address, pods = f"{network}193", f"{network}194", f"{network}224/27"
+    configuration = connect(gateway, address, 30)
+    run("ip", "route", "add", pods, "via", address)
+    run("ip", "link", "add", "source", "up", "type", "veth", "peer", "name", "traffic")
+    run("ip", "link", "set", "traffic", "up")
+    kubeconfig = json.loads(run("kubectl", "--kubeconfig", kubeconfig, "config", "view", "--raw", "-o", "json", capture_output=True).stdout)
+
+    def scenario(arguments):
+        say(f"scenario {arguments}")
+        run("trawl-testbed", "scenario", *arguments.split())
+
+    with Machine(DIRECTORY, disk(image), 32) as sensor:
+        server = K3s(gateway, DIRECTORY, {"kubeconfig": kubeconfig, "podCIDR": pods})
+        server.start()
+        sensor.configure(configuration | {"server": f"https://{gateway}:6443", "token": server.token})
+        sensor.start()
+        rules = shlex.quote((REPOSITORY / "dev/analyzers/local.rules").read_text())
+        sensor.succeed(f"mkdir -p /var/lib/trawl/{{overlays,rules,scripts}}; echo {rules} >/var/lib/trawl/rules/local.rules")
+        sensor.scenario(f"booted --version {disk(image).stem.rpartition('_')[2]}")
+        scenario(f"mirror --address {gateway}")
+        sensor.wait_for_console("the kubelet runs")
+
+        tap = "--node sensor-1 --interface enp0s4 --cable cable"
+        traffic = subprocess.Popen("setpriv --pdeathsig=KILL trawl-traffic send -i traffic --sender packet --rate 200 --duration 60m".split())
+        scenario(f"end-to-end {tap} --source source --address {gateway}")
+        traffic.kill()
+        scenario(f"policy {tap}")
+        sensor.wait_for_console("appliance: zero-copy")
+        say(sensor.succeed("trawl-appliance status"))
+
+
+{"bad-input": bad_input, "update": update, "node": node}[sys.argv[2]](*sys.argv[3:])

@@ -1,0 +1,56 @@
+# Makes an image version 1, and publishes a good version 2, which restarts by itself, and a version 3 whose captured cannot start.
+{
+  extendModules,
+  lib,
+  pkgs,
+  ...
+}:
+let
+  keys = pkgs.runCommand "test-keys" { nativeBuildInputs = [ pkgs.gnupg ]; } ''
+    export GNUPGHOME=$(mktemp -d)
+    gpg --batch --passphrase "" --quick-generate-key "Trawl test" ed25519 sign never
+    mkdir $out
+    gpg --export >$out/public.pgp
+    gpg --export-secret-keys >$out/secret.pgp
+  '';
+
+  publish =
+    version: module:
+    let
+      next = extendModules {
+        modules = [
+          module
+          { system.image.version = lib.mkForce version; }
+        ];
+      };
+    in
+    pkgs.runCommand "published-${version}" { nativeBuildInputs = [ pkgs.gnupg ]; } ''
+      export GNUPGHOME=$(mktemp -d)
+      gpg --batch --import ${keys}/secret.pgp
+      bash ${../images/publish} $out ${next.config.system.build.update}
+    '';
+in
+{
+  system.image.version = "1";
+  hardware.enableRedistributableFirmware = false;
+  services.trawl = {
+    cluster.enable = false;
+    update = {
+      enable = true;
+      url = "http://192.168.1.3/updates/";
+      keyring = "${keys}/public.pgp";
+      restart = false;
+      tries = 2;
+    };
+  };
+  # The tests start the updates.
+  systemd.timers.trawl-update.wantedBy = lib.mkForce [ ];
+
+  system.build.published = {
+    good = publish "2" { services.trawl.update.restart = lib.mkForce true; };
+    broken = publish "3" {
+      services.trawl.update.verifySeconds = 20;
+      systemd.services.trawl-captured.serviceConfig.ExecStart = lib.mkForce "${pkgs.coreutils}/bin/false";
+    };
+  };
+}
