@@ -233,9 +233,10 @@ fn is_address_with_prefix(text: &str) -> bool {
 }
 
 fn is_server(text: &str) -> bool {
-    let authority = text.strip_prefix("https://").unwrap_or("/");
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte);
-    authority.trim_end_matches('/').bytes().all(is_plain) && Url::parse(text).is_ok()
+    text.strip_prefix("https://").is_some_and(|authority| {
+        authority.trim_end_matches('/').bytes().all(is_plain) && Url::parse(text).is_ok()
+    })
 }
 
 /// Options before the key are refused, and so is a key that was cut off.
