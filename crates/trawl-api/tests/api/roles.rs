@@ -252,6 +252,11 @@ fn only_the_component_ships_port_mirror_roles() {
     for overlay in fs::read_dir(directory().join("overlays")).expect("overlays") {
         let name = overlay.expect("an overlay").file_name();
         let name = format!("overlays/{}", name.to_string_lossy());
+        // The appliance's own installation is `directory` with the component, as docs/appliance.md says.
+        if name == "overlays/embedded" {
+            assert_eq!(listed(&name, "resources"), set(&["../directory"]));
+            continue;
+        }
         let mut parts = listed(&name, "components");
         assert!(parts.contains("../../rbac"), "{name} ships no roles for people");
         parts.extend(listed(&name, "resources"));
