@@ -34,13 +34,16 @@ start_hubble() {
   export_settings "$DEV_DIR/hubble" env --name "h${CLUSTER_NAME}"
 }
 
-# All programs, without the many minutes that the optimizations of a release take.
-BUILD_PROGRAMS=(--profile demo --workspace --bins --locked)
-
-# build_programs: prints their directory.
+# build_programs: all of them, without the many minutes that the optimizations of a release take; prints their directory.
 build_programs() {
-  (cd "$DEV_DIR/.." && cargo build "${BUILD_PROGRAMS[@]}") || return
+  (cd "$DEV_DIR/.." && cargo build --profile demo --workspace --bins --locked) || return
   echo "$(target_directory)/demo"
+}
+
+# test_programs: the same without any optimization. Naming a test makes cargo choose the features that all tests have.
+test_programs() {
+  (cd "$DEV_DIR/.." && cargo build --workspace --bins --test cluster --locked) || return
+  echo "$(target_directory)/debug"
 }
 
 # load_images DIR BINARIES: packs the programs of a directory.

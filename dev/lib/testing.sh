@@ -1,19 +1,36 @@
 # shellcheck shell=bash
-# Runs the steps of the test areas one after another, keeps the logs of those that failed, and reports on all of them.
+# Runs the steps of the test areas, keeps the logs of those that failed, and reports on all of them in the file $REPORT.
 
-PASSED=0 FAILED=0 REPORT=()
+FAILED=0 BESIDE=''
 
 # run_step LABEL COMMAND...: shows the output as it comes; a failed step does not end the run.
 run_step() {
-  local label=$1 start result; shift; start=$(now_ms)
+  local label=$1 start result=passed; shift; start=$(now_ms)
   say "$label: $*"
-  if (cd "$TRAWL_REPO" && "$@"); then
-    result=passed PASSED=$((PASSED + 1))
-  else
-    result=FAILED FAILED=$((FAILED + 1))
-  fi
-  REPORT+=("$(printf '%-30s %-7s %9s' "$label" $result "$(seconds_since "$start")")")
+  (cd "$TRAWL_REPO" && "$@") || result=FAILED FAILED=$((FAILED + 1))
+  printf '%-34s %-7s %9s\n' "$label" $result "$(seconds_since "$start")" >>"$REPORT"
 }
+
+# start_beside [--idle] AREA...: in a dev/test of their own. With --idle they get only the time that nothing else wants.
+start_beside() {
+  local priority=()
+  # A session is a group for the scheduler, with a priority of its own.
+  [ "$1" != --idle ] || { shift; priority=(chrt --idle 0 sh -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec "$@"' -); }
+  say "meanwhile, with their output at the end: $*"
+  TRAWL_TEST_REPORT=$REPORT setsid "${priority[@]}" "$DEV_DIR/test" "$@" >"$WORK/beside" 2>&1 &
+  BESIDE=$!
+}
+
+# wait_for_beside: ends this run too if that one has stopped early.
+wait_for_beside() {
+  local rc=0
+  wait "$BESIDE" || rc=$?
+  BESIDE=''
+  cat "$WORK/beside"
+  return $rc
+}
+
+stop_beside() { [ -z "$BESIDE" ] || { kill -- "-$BESIDE"; wait_for_beside; } || true; }
 
 # save_logs: before 'down' deletes them.
 save_logs() {
