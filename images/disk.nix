@@ -124,6 +124,8 @@ in
       after = lib.mkForce [ "initrd-usr-fs.target" ];
       # At the first boot only. It would take the slot of an interrupted update for a missing one.
       unitConfig.ConditionPathExists = "!${state}";
+      # Room for root, so that k3s goes on, and captures can be deleted, when they have filled the disk.
+      serviceConfig.Environment = "SYSTEMD_REPART_MKFS_OPTIONS_EXT4=-m5";
     };
 
     # Not in `fileSystems`, where a missing /var ends the boot. Without it captured still works, and the console says why
@@ -146,6 +148,8 @@ in
         udevadm wait --timeout=15 ${state}
         fsck.ext4 -y ${state} || [ $? -lt 4 ]
         mount --mkdir -t ext4 -o noatime ${state} /sysroot/var
+        # NixOS makes no users if it cannot read or write its files there, as after a power cut or on a full disk.
+        mount --mkdir -t tmpfs -o mode=0755 tmpfs /sysroot/var/lib/nixos
       '';
     };
   };

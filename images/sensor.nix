@@ -3,6 +3,7 @@
   config,
   lib,
   modulesPath,
+  pkgs,
   ...
 }:
 let
@@ -32,12 +33,21 @@ in
 
   hardware.enableRedistributableFirmware = lib.mkDefault true;
   boot.initrd.availableKernelModules = [
+    "megaraid_sas"
+    "mpt3sas"
     "sdhci_pci"
     "uas"
     "usb_storage"
     "virtio_blk"
     "virtio_pci"
     "virtio_scsi"
+  ]
+  ++ lib.optionals (pkgs.stdenv.hostPlatform.efiArch == "x64") [
+    "hpsa"
+    "hv_storvsc"
+    "smartpqi"
+    "vmd"
+    "vmw_pvscsi"
   ];
   boot.kernelParams = [
     "console=tty0"

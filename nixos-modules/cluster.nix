@@ -20,7 +20,11 @@ let
         "trawl.cloud/sensor=true"
         "trawl.cloud/appliance=true"
       ];
-      extraFlags = [ "--kubelet-arg=system-reserved=memory=${toString reservedMiB}Mi" ];
+      extraFlags = [
+        "--kubelet-arg=system-reserved=memory=${toString reservedMiB}Mi"
+        # Not for a full disk: that would evict the operator, which deletes captures.
+        "--kubelet-arg=eviction-hard=memory.available<100Mi"
+      ];
     };
     systemd.services.k3s = {
       requires = [ "trawl-first-boot.service" ];

@@ -42,10 +42,10 @@ rec {
       node
       (managed 1 {
         name = "control";
-        token = "test";
         sshKeys = [ "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA" ];
       })
     ];
+    services.k3s.extraFlags = [ "--token=test" ];
     services.trawl.cluster = {
       mode = "embedded";
       configuration.analyzers.suricata.upstream.directory.path = "/var/lib/trawl/rules";

@@ -57,6 +57,10 @@ def bad_input(image):
         sensor.scenario(CAPTURE)
         settings = sensor.succeed("journalctl -b -u 'trawl-mirror-interface@*' -o cat; ethtool -k enp0s4")
         assert "enp0s3 is the management interface" in settings and "generic-receive-offload: off" in settings, settings
+        assert "NOARP" in sensor.succeed("ip link show enp0s4")
+        free, for_users = map(int, sensor.succeed("stat -f -c '%f %a' /var").split())
+        assert free - for_users > free / 25, (free, for_users)
+        assert sensor.succeed("stat -f -c %T /var/lib/nixos") == "tmpfs"
         say(sensor.succeed("trawl-appliance status || true"))
 
 

@@ -3,7 +3,7 @@
 use trawl_control::AttachmentStatus;
 
 use crate::boot_entries::State;
-use crate::cluster::Server;
+use crate::cluster::Answer;
 use crate::configuration::Configuration;
 use crate::facts::{self, Facts, Link};
 use crate::settings::{Image, Settings};
@@ -12,6 +12,7 @@ pub const CAPTURED: &str = "captured";
 pub const DISK: &str = "disk";
 pub const VERSION: &str = "version";
 
+const NO_TAPS: &str = "none yet";
 const MIN_FREE_BYTES: u64 = 1 << 30;
 
 #[derive(Debug)]
@@ -19,6 +20,13 @@ pub struct Check {
     pub name: &'static str,
     pub is_ok: bool,
     pub text: String,
+}
+
+impl Check {
+    /// A sensor without taps has no problem, but does not show that they work.
+    pub fn is_proof(&self) -> bool {
+        self.is_ok && self.text != NO_TAPS
+    }
 }
 
 /// The text of a check that passes, or that of its problem.
@@ -136,10 +144,10 @@ fn configuration(settings: &Settings, facts: &Facts) -> Outcome {
 
 fn management(configuration: &Configuration, facts: &Facts) -> Outcome {
     let (links, wanted) = (links(facts)?, &configuration.management.interface);
-    let link = links.iter().find(|link| is_named(link, wanted)).ok_or_else(|| {
+    let link = links.iter().find(|link| link.is_called(wanted)).ok_or_else(|| {
         format!(
             "there is no interface {wanted}; put one of these into management.interface, and restart{}",
-            list(links)
+            lines_of(links)
         )
     })?;
     match (&link.ifname, link.has_carrier(), link.global_addresses()) {
@@ -154,7 +162,7 @@ fn management(configuration: &Configuration, facts: &Facts) -> Outcome {
 fn mirrors(settings: &Settings, configuration: Option<&Configuration>, facts: &Facts) -> Outcome {
     let (links, patterns) = (links(facts)?, &settings.mirror_interfaces);
     let is_management =
-        |link: &Link| configuration.is_some_and(|valid| is_named(link, &valid.management.interface));
+        |link: &Link| configuration.is_some_and(|valid| link.is_called(&valid.management.interface));
     let is_mirror = |link: &&Link| {
         let matches = |pattern: &String| {
             pattern
@@ -166,11 +174,11 @@ fn mirrors(settings: &Settings, configuration: Option<&Configuration>, facts: &F
     let is_missing = |name: &&String| !name.ends_with('*') && !links.iter().any(|link| link.ifname == **name);
     match (
         patterns.iter().find(is_missing),
-        list(links.iter().filter(is_mirror)),
+        lines_of(links.iter().filter(is_mirror)),
     ) {
         (Some(name), _) => Err(format!(
             "there is no interface {name}; put one of these into captured.mirrorInterfaces{}",
-            list(links)
+            lines_of(links)
         )),
         (_, found) if found.is_empty() => {
             Err("there is no interface besides that for management; add a NIC for the mirror".into())
@@ -195,7 +203,7 @@ fn taps(attachments: &[AttachmentStatus]) -> Outcome {
             "{0} does not receive; see trawlctl tap describe {0}",
             found.tap.name
         )),
-        None if attachments.is_empty() => Ok("none yet".into()),
+        None if attachments.is_empty() => Ok(NO_TAPS.into()),
         None => Ok(Vec::from_iter(modes).join("\n")),
     }
 }
@@ -217,21 +225,21 @@ fn cluster(configuration: Option<&Configuration>, has_state: bool, facts: &Facts
         configuration.server.as_deref().unwrap_or_default(),
     );
     let new_token = "run `k3s token create` there, put the result into the field token, and restart";
-    match (&facts.server, facts.is_kubelet_healthy) {
-        (Some(Server::Unreachable(why)), _) => Err(format!(
+    match (&facts.answer, facts.is_kubelet_healthy) {
+        (Some(Answer::Unreachable(why)), _) => Err(format!(
             "{url} is unreachable ({why}); check the field server, DNS, firewalls and the clock; retrying"
         )),
-        (Some(Server::NotK3s), _) => Err(format!(
+        (Some(Answer::NotK3s), _) => Err(format!(
             "{url} is not a k3s server; correct the field server, and restart"
         )),
-        (Some(Server::OtherCluster), _) => Err(format!(
+        (Some(Answer::OtherCluster), _) => Err(format!(
             "the token is for another cluster than {url}; {new_token}"
         )),
-        (Some(Server::TokenRefused), _) => Err(format!("{url} refuses the token; {new_token}")),
-        (Some(Server::Reachable), false) => Err(format!(
+        (Some(Answer::TokenRefused), _) => Err(format!("{url} refuses the token; {new_token}")),
+        (Some(Answer::Reachable), false) => Err(format!(
             "{url} is reachable, and k3s is starting; if this lasts, see journalctl -u k3s. After flashing a sensor again: kubectl delete node {name}"
         )),
-        (Some(Server::Reachable), true) => Ok(format!("the kubelet runs, and {url} is reachable")),
+        (Some(Answer::Reachable), true) => Ok(format!("the kubelet runs, and {url} is reachable")),
         (None, false) => Err("k3s is starting; if this lasts, see journalctl -u k3s".into()),
         (None, true) => Ok(format!(
             "the kubelet runs; for the kubeconfig: ssh root@{} k3s kubectl config view --raw",
@@ -247,12 +255,7 @@ fn links(facts: &Facts) -> Result<&[Link], String> {
         .map_err(|error| format!("cannot list the interfaces ({error})"))
 }
 
-fn is_named(link: &Link, name: &str) -> bool {
-    link.ifname == name || link.address == name
-}
-
-/// A line for each.
-fn list<'a>(links: impl IntoIterator<Item = &'a Link>) -> String {
+fn lines_of<'a>(links: impl IntoIterator<Item = &'a Link>) -> String {
     let line = |link: &Link| {
         format!(
             "\n{:<15} {} {}",

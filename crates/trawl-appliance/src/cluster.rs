@@ -16,7 +16,7 @@ const MAX_BUNDLE_BYTES: usize = 65_536;
 
 /// What a k3s server has answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Server {
+pub enum Answer {
     Unreachable(String),
     /// It has no `/cacerts`.
     NotK3s,
@@ -27,7 +27,7 @@ pub enum Server {
     Reachable,
 }
 
-/// k3s starts it only after the server has accepted the node.
+/// Whether the kubelet answers. k3s starts it only after the server has accepted the node.
 pub async fn is_kubelet_healthy() -> bool {
     let request = async {
         client()
@@ -39,20 +39,20 @@ pub async fn is_kubelet_healthy() -> bool {
     request.await.is_ok_and(|response| response.status().is_success())
 }
 
-/// Sends `token` only to a server that k3s would send it to.
-pub async fn probe(server: &str, token: Option<Token<'_>>) -> Server {
-    request(server.trim_end_matches('/'), token)
+/// Sends `token` only to a server that k3s would send it to. A node that has joined has certificates, and its token may expire.
+pub async fn probe(server: &str, token: Token<'_>, has_joined: bool) -> Answer {
+    ask(server.trim_end_matches('/'), token, has_joined)
         .await
         .unwrap_or_else(|error| {
             let causes = std::iter::successors(Some(&error as &dyn Error), |&error| error.source());
             match (error.is_timeout(), causes.last()) {
-                (false, Some(cause)) => Server::Unreachable(cause.to_string()),
-                _ => Server::Unreachable("timed out".into()),
+                (false, Some(cause)) => Answer::Unreachable(cause.to_string()),
+                _ => Answer::Unreachable("timed out".into()),
             }
         })
 }
 
-async fn request(server: &str, token: Option<Token<'_>>) -> reqwest::Result<Server> {
+async fn ask(server: &str, token: Token<'_>, has_joined: bool) -> reqwest::Result<Answer> {
     let anonymous = client().tls_danger_accept_invalid_certs(true).build()?;
     let mut response = anonymous.get(format!("{server}/cacerts")).send().await?;
     let mut bundle = Vec::new();
@@ -63,20 +63,20 @@ async fn request(server: &str, token: Option<Token<'_>>) -> reqwest::Result<Serv
     }
     let mut authorities = Vec::from_iter(CertificateDer::pem_slice_iter(&bundle).flatten());
     if authorities.is_empty() {
-        return Ok(Server::NotK3s);
+        return Ok(Answer::NotK3s);
     }
-    let Some(token) = token else {
-        return Ok(Server::Reachable);
-    };
     // The hash is that of the file, or with several certificates that of the root.
-    let is_named = |bytes: &[u8]| {
+    let has_hash = |bytes: &[u8]| {
         token
             .ca_hash
             .is_none_or(|hash| hash == hex(&Sha256::digest(bytes)))
     };
-    authorities.retain(|certificate| is_named(&bundle) || is_named(certificate));
+    authorities.retain(|certificate| has_hash(&bundle) || has_hash(certificate));
     if authorities.is_empty() {
-        return Ok(Server::OtherCluster);
+        return Ok(Answer::OtherCluster);
+    }
+    if has_joined {
+        return Ok(Answer::Reachable);
     }
     let trusted: Vec<_> = authorities
         .iter()
@@ -91,8 +91,8 @@ async fn request(server: &str, token: Option<Token<'_>>) -> reqwest::Result<Serv
         Credential::Password(password) => request.basic_auth("node", Some(password)),
     };
     Ok(match request.send().await?.status() {
-        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Server::TokenRefused,
-        _ => Server::Reachable,
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Answer::TokenRefused,
+        _ => Answer::Reachable,
     })
 }
 
@@ -141,20 +141,36 @@ mod tests {
         format!("K10{}::server:{password}", hex(&Sha256::digest(hashed)))
     }
 
+    async fn join(server: &str, token: &str) -> Answer {
+        probe(server, Token::parse(token).expect("token"), false).await
+    }
+
+    #[tokio::test]
+    async fn joined_node_needs_no_valid_token_but_the_same_cluster() {
+        let (url, bundle) = serve("OWN").await;
+        for (hashed, wanted) in [(&*bundle, Answer::Reachable), ("other", Answer::OtherCluster)] {
+            let expired = token(hashed, "expired");
+            assert_eq!(
+                probe(&url, Token::parse(&expired).expect("token"), true).await,
+                wanted
+            );
+        }
+    }
+
     #[tokio::test]
     async fn tells_a_wrong_token_from_another_cluster_and_no_cluster() {
         let (url, bundle) = serve("OWN").await;
         for (text, wanted) in [
-            (token(&bundle, "right"), Server::Reachable),
-            ("right".into(), Server::Reachable),
-            (token(&bundle, "wrong"), Server::TokenRefused),
-            (token("other", "right"), Server::OtherCluster),
+            (token(&bundle, "right"), Answer::Reachable),
+            ("right".into(), Answer::Reachable),
+            (token(&bundle, "wrong"), Answer::TokenRefused),
+            (token("other", "right"), Answer::OtherCluster),
         ] {
-            assert_eq!(probe(&url, Token::parse(&text)).await, wanted, "{text}");
+            assert_eq!(join(&url, &text).await, wanted, "{text}");
         }
-        assert_eq!(probe(&serve("<html>").await.0, None).await, Server::NotK3s);
+        assert_eq!(join(&serve("<html>").await.0, "a").await, Answer::NotK3s);
         assert!(
-            matches!(probe("https://127.0.0.1:1", None).await, Server::Unreachable(why) if why.contains("refused"))
+            matches!(join("https://127.0.0.1:1", "a").await, Answer::Unreachable(why) if why.contains("refused"))
         );
     }
 
@@ -166,9 +182,9 @@ mod tests {
             (real.clone(), token(&real, "right")),
             (format!("OWN{real}"), token(&root, "right")),
         ] {
-            let found = probe(&serve(&bundle).await.0, Token::parse(&text)).await;
+            let found = join(&serve(&bundle).await.0, &text).await;
             assert!(
-                matches!(&found, Server::Unreachable(why) if why.contains("certificate")),
+                matches!(&found, Answer::Unreachable(why) if why.contains("certificate")),
                 "{found:?}"
             );
         }

@@ -125,6 +125,8 @@ impl Configuration {
             ..
         } = &self.management;
         let (joins, is_embedded) = (mode == Some(Mode::Join), mode == Some(Mode::Embedded));
+        let network = address.as_deref().and_then(address_with_prefix);
+        let token = self.token.as_deref();
         let rules = [
             (
                 is_label(&self.name),
@@ -135,12 +137,18 @@ impl Configuration {
                 "management.interface: must be a MAC address, or a name of 1 to 15 letters, digits, dots, dashes and underscores",
             ),
             (
-                address.as_deref().is_none_or(is_address_with_prefix),
+                address.is_none() || network.is_some(),
                 "management.address: must be an address with its prefix length, such as 192.0.2.5/24",
             ),
             (
                 address.is_some() == gateway.is_some(),
                 "management.gateway: set both it and management.address, or neither for DHCP",
+            ),
+            (
+                network
+                    .zip(*gateway)
+                    .is_none_or(|(network, gateway)| is_neighbour(network, gateway)),
+                "management.gateway: must be another address in the network of management.address",
             ),
             (
                 ntp.iter().all(|server| is_host(server)),
@@ -159,13 +167,19 @@ impl Configuration {
                 "server: must be https://HOST:PORT without a path, such as https://192.0.2.1:6443",
             ),
             (
-                !joins || self.token.is_some(),
+                !joins || token.is_some(),
                 "token: is missing; make one on the server with `k3s token create`",
             ),
             (
-                self.token
-                    .as_deref()
-                    .is_none_or(|token| Token::parse(token).is_some()),
+                joins || token.is_none(),
+                "token: this image joins no cluster; leave it out",
+            ),
+            (
+                token.is_none_or(|token| !token.contains("::server:")),
+                "token: is that of the server, which makes its holder an administrator; make one with `k3s token create`",
+            ),
+            (
+                token.is_none_or(|token| Token::parse(token).is_some()),
                 "token: is not a token of k3s; copy all of it, without spaces and line breaks",
             ),
             (
@@ -222,14 +236,23 @@ fn is_host(text: &str) -> bool {
     is_name || text.parse::<IpAddr>().is_ok()
 }
 
-fn is_address_with_prefix(text: &str) -> bool {
-    text.split_once('/').is_some_and(|(address, prefix)| {
-        !prefix.starts_with('+')
-            && matches!(
-                (address.parse(), prefix.parse::<u8>()),
-                (Ok(IpAddr::V4(_)), Ok(1..=32)) | (Ok(IpAddr::V6(_)), Ok(1..=128))
-            )
-    })
+fn address_with_prefix(text: &str) -> Option<(IpAddr, u32)> {
+    let (address, prefix) = text.split_once('/').filter(|_| !text.contains('+'))?;
+    match (address.parse().ok()?, prefix.parse().ok()?) {
+        found @ ((IpAddr::V4(_), 1..=32) | (IpAddr::V6(_), 1..=128)) => Some(found),
+        _ => None,
+    }
+}
+
+fn is_neighbour((address, prefix): (IpAddr, u32), other: IpAddr) -> bool {
+    address != other
+        && match (address, other) {
+            (IpAddr::V4(a), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros() >= prefix,
+            (IpAddr::V6(a), IpAddr::V6(b)) => {
+                (a.to_bits() ^ b.to_bits()).leading_zeros() >= prefix || b.is_unicast_link_local()
+            }
+            _ => false,
+        }
 }
 
 fn is_server(text: &str) -> bool {

@@ -10,11 +10,13 @@ use serde::Deserialize;
 use trawl_control::{AttachmentStatus, Client, DEFAULT_SOCKET};
 
 use crate::boot_entries::{self, BootEntry};
-use crate::cluster::{self, Server};
+use crate::cluster::{self, Answer};
 use crate::configuration::Configuration;
-use crate::configure;
 use crate::settings::Settings;
 use crate::token::Token;
+use crate::{configure, deployments};
+
+const KUBELET_CERTIFICATE: &str = "/var/lib/rancher/k3s/agent/client-kubelet.crt";
 
 pub struct Facts {
     /// `None` without a file.
@@ -27,12 +29,12 @@ pub struct Facts {
     pub free_bytes: u64,
     pub attachments: Result<Vec<AttachmentStatus>, String>,
     pub is_kubelet_healthy: bool,
-    /// `None` when there is none to ask.
-    pub server: Option<Server>,
+    /// `None` when there is no server to ask.
+    pub answer: Option<Answer>,
     pub boot_entries: Result<Vec<BootEntry>, String>,
     pub has_update_failed: bool,
     pub has_install_failed: bool,
-    /// Of an embedded installation.
+    /// Those of an embedded installation, in this version.
     pub are_deployments_available: bool,
 }
 
@@ -57,6 +59,11 @@ struct Address {
 }
 
 impl Link {
+    /// By name or MAC address.
+    pub fn is_called(&self, name: &str) -> bool {
+        self.ifname == name || self.address == name
+    }
+
     pub fn has_carrier(&self) -> bool {
         self.flags.iter().any(|flag| flag == "LOWER_UP")
     }
@@ -73,16 +80,14 @@ impl Link {
 pub async fn gather(settings: &Settings) -> Facts {
     let configuration = configure::applied(settings);
     let is_kubelet_healthy = cluster::is_kubelet_healthy().await;
-    let server = match &configuration {
-        Some(Ok(Configuration {
-            server: Some(server),
-            token: Some(token),
-            ..
-        })) => {
-            // A node that has joined has certificates, and its token may expire.
-            Some(cluster::probe(server, Token::parse(token).filter(|_| !is_kubelet_healthy)).await)
+    let valid = configuration.as_ref().and_then(|parsed| parsed.as_ref().ok());
+    let answer = match valid.and_then(|valid| valid.server.as_ref().zip(Token::parse(valid.token.as_ref()?)))
+    {
+        Some((server, token)) => {
+            let has_joined = is_kubelet_healthy || Path::new(KUBELET_CERTIFICATE).exists();
+            Some(cluster::probe(server, token, has_joined).await)
         }
-        _ => None,
+        None => None,
     };
     let id = settings.image.as_ref().map_or("", |image| &image.id);
     Facts {
@@ -93,12 +98,15 @@ pub async fn gather(settings: &Settings) -> Facts {
         free_bytes: free_bytes(),
         attachments: attachments().await,
         is_kubelet_healthy,
-        server,
+        answer,
         boot_entries: boot_entries::list(id).map_err(|error| error.to_string()),
         has_update_failed: has_failed("trawl-update"),
         has_install_failed: settings.kubectl.is_some() && has_failed("trawl-install"),
         are_deployments_available: is_kubelet_healthy
-            && settings.kubectl.as_deref().is_some_and(are_deployments_available),
+            && settings
+                .kubectl
+                .as_deref()
+                .is_some_and(deployments::are_available),
     }
 }
 
@@ -119,21 +127,8 @@ fn links() -> anyhow::Result<Vec<Link>> {
 }
 
 fn has_failed(unit: &str) -> bool {
-    succeeds(Command::new("systemctl").args(["is-failed", unit]))
-}
-
-fn are_deployments_available(kubectl: &Path) -> bool {
-    let flags =
-        "--request-timeout=5s --namespace=trawl-system wait --for=condition=Available --timeout=0 deployment";
-    succeeds(Command::new(kubectl).args(flags.split(' ')).args([
-        "trawl-operator",
-        "trawl-gateway",
-        "trawl-worker",
-    ]))
-}
-
-fn succeeds(command: &mut Command) -> bool {
-    command.output().is_ok_and(|output| output.status.success())
+    let output = Command::new("systemctl").args(["is-failed", unit]).output();
+    output.is_ok_and(|output| output.status.success())
 }
 
 fn free_bytes() -> u64 {

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `configuration`, `token` | parse `trawl.json` |
 //! | `configure` | writes the files of networkd, k3s and sshd from it |
-//! | `facts`, `cluster`, `boot_entries` | observe the machine, its cluster and its versions |
+//! | `facts`, `cluster`, `deployments`, `boot_entries` | observe the machine, its cluster and its versions |
 //! | `checks` | says what these facts mean, and what to do |
 //! | `console` | prints that whenever it changes |
 //! | `update` | restarts into a new version, verifies it, and rolls back |
@@ -16,6 +16,7 @@ mod cluster;
 pub mod configuration;
 mod configure;
 mod console;
+mod deployments;
 mod facts;
 mod settings;
 mod token;
@@ -41,7 +42,7 @@ pub enum Cli {
         /// The file
         file: PathBuf,
         /// The kind of image that it is for
-        #[arg(long, value_enum, default_value_t = Mode::Join)]
+        #[arg(long, value_enum)]
         mode: Mode,
     },
     /// Print what works on this sensor, and what to do about the rest; exits with 1 if there is a problem

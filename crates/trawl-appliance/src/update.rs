@@ -19,16 +19,15 @@ const BASELINE: &str = "baseline";
 /// The last version that caused a restart.
 const RESTARTED_FOR: &str = "restarted-for";
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a new version must pass without a break, so that one that crashes under traffic fails.
+const STEADY_TIME: Duration = Duration::from_secs(30);
 /// No capture is longer, but a busy sensor may never be without one.
 const MAX_CAPTURE_WAIT: Duration = Duration::from_secs(3600);
 /// A capture ends before its file is stored.
 const UPLOAD_TIME: Duration = Duration::from_secs(120);
 
 pub async fn save_baseline(settings: &Settings) -> Result<()> {
-    let passing = checks::run(settings)
-        .await
-        .into_iter()
-        .filter(|check| check.is_ok);
+    let passing = checks::run(settings).await.into_iter().filter(Check::is_proof);
     save(
         BASELINE,
         &String::from_iter(passing.map(|check| format!("{}\n", check.name))),
@@ -65,14 +64,29 @@ async fn wait_for_captures() {
 }
 
 pub async fn verify_boot(settings: &Settings, limit: Duration) -> Result<()> {
-    let (deadline, baseline) = (Instant::now() + limit, load(BASELINE));
+    let (start, baseline, mut trial) = (Instant::now(), load(BASELINE), Trial::default());
     loop {
-        match regressions(checks::run(settings).await, &baseline) {
-            failed if failed.is_empty() => return Ok(()),
-            failed if Instant::now() > deadline => {
-                bail!("this version fails its checks:\n{}", console::render(&failed))
-            }
-            _ => sleep(POLL_INTERVAL).await,
+        let failed = regressions(checks::run(settings).await, &baseline);
+        match trial.verdict(start.elapsed(), limit, failed.is_empty()) {
+            Some(true) => return Ok(()),
+            Some(false) => bail!("this version fails its checks:\n{}", console::render(&failed)),
+            None => sleep(POLL_INTERVAL).await,
+        }
+    }
+}
+
+#[derive(Default)]
+struct Trial {
+    passing_since: Option<Duration>,
+}
+
+impl Trial {
+    /// Whether the version is good; `None` while that is open.
+    fn verdict(&mut self, now: Duration, limit: Duration, passes: bool) -> Option<bool> {
+        self.passing_since = passes.then(|| self.passing_since.unwrap_or(now));
+        match self.passing_since {
+            Some(since) => (now >= since + STEADY_TIME).then_some(true),
+            None => (now > limit).then_some(false),
         }
     }
 }
@@ -82,7 +96,7 @@ fn regressions(mut checks: Vec<Check>, baseline: &str) -> Vec<Check> {
     let is_required = |name| {
         [CAPTURED, DISK].contains(&name) || name != VERSION && baseline.lines().any(|line| line == name)
     };
-    checks.retain(|check| !check.is_ok && is_required(check.name));
+    checks.retain(|check| !check.is_proof() && is_required(check.name));
     checks
 }
 
@@ -136,6 +150,16 @@ fn save(name: &str, text: &str) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn version_that_keeps_crashing_fails_and_a_slow_one_passes() {
+        let verdict = |passes: fn(u64) -> bool| {
+            let (mut trial, time) = (Trial::default(), Duration::from_secs);
+            (0..1000).find_map(|second| trial.verdict(time(second), time(600), passes(second)))
+        };
+        assert_eq!(verdict(|second| second > 590), Some(true));
+        assert_eq!(verdict(|second| second % 25 != 24), Some(false));
+    }
 
     #[test]
     fn new_version_must_pass_what_passed_before() {

@@ -6,6 +6,8 @@ spec:
   template:
     spec:
       nodeSelector: {trawl.cloud/sensor: "true"}
+      tolerations:
+        - {key: trawl.cloud/sensor, operator: Exists}
       containers:
         - name: operator
           volumeMounts:

@@ -103,6 +103,7 @@ in
   updates = check "updates" {
     inherit (updated.system.build) disk initrdFiles toplevel;
     inherit (updated.system.build.published) broken good;
+    publish = ../../../images/publish;
   };
   embedded = check "embedded" { inherit (configurations.embedded.system.build) toplevel; };
 

@@ -16,7 +16,9 @@ render() {
 
 render sensor-1.example -verify_hostname
 keys=$(cat state/keys/*)
+ln -s gone manifests/old.yaml
 render 192.0.2.5 -verify_ip
+[ ! -L manifests/old.yaml ]
 render 2001:db8::5 -verify_ip
 [ "$(cat state/keys/*)" = "$keys" ]
 [ "$(stat -c %a manifests/trawl.yaml)" = 600 ]

@@ -33,3 +33,21 @@ update "$good"
 installed 2
 update "$broken"
 installed 3
+
+# images/publish signs nothing that somebody else has put there, and can withdraw the last version.
+export GNUPGHOME=keys
+mkdir -m 0700 keys new
+gpg --batch --passphrase '' --quick-generate-key Test ed25519 sign never
+touch new/a_1.{efi,hash,store}
+bash "$publish" site new
+touch site/a_9.efi
+bash "$publish" site new
+[ "$(cut -c67- site/SHA256SUMS | xargs)" = 'a_1.efi a_1.hash a_1.store' ]
+echo other >new/a_1.efi
+if bash "$publish" site new; then echo "a version was replaced"; exit 1; fi
+rm site/a_1.*
+bash "$publish" site
+bash "$publish" site
+[ ! -s site/SHA256SUMS ]
+(cd site && sha256sum a_9.efi >SHA256SUMS)
+if bash "$publish" site; then echo "a forged list was signed"; exit 1; fi

@@ -26,6 +26,7 @@ let
     mapAttrsToList = f: set: map (name: f name set.${name}) (attrNames set);
     nameValuePair = name: value: { inherit name value; };
     optional = condition: item: if condition then [ item ] else [ ];
+    optionals = condition: list: if condition then list else [ ];
     optionalAttrs = condition: set: if condition then set else { };
     optionalString = condition: text: if condition then text else "";
     toList = value: if builtins.isList value then value else [ value ];

@@ -30,7 +30,16 @@ fn problems(bytes: &[u8], mode: Mode) -> String {
 #[test]
 fn each_mistake_is_named_by_field_without_its_value() {
     let management = |field: &str, value: Value| json!({"management": {"interface": "a", field: value}});
+    let gateway =
+        |gateway| json!({"management": {"interface": "a", "address": "192.0.2.5/24", "gateway": gateway}});
     for (fields, words) in [
+        (gateway("192.0.3.1"), "management.gateway: must be"),
+        (gateway("192.0.2.5"), "management.gateway: must be"),
+        (gateway("fe80::1"), "management.gateway: must be"),
+        (
+            json!({"token": format!("K10{}::server:hunter2", "a".repeat(64))}),
+            "token: is that of the server",
+        ),
         (json!({"name": null}), "missing field `name`"),
         (json!({"name": "Sensor_1"}), "name: must be"),
         (json!({"name": "a".repeat(64)}), "name: must be 1 to 63"),
@@ -90,7 +99,7 @@ fn all_wrong_values_are_reported_at_once() {
         Mode::Embedded,
     );
     let fields = Vec::from_iter(found.lines().filter_map(|line| line.split(':').next()));
-    assert_eq!(fields, ["name", "server", "publicName", "sshKeys"]);
+    assert_eq!(fields, ["name", "server", "token", "publicName", "sshKeys"]);
 }
 
 #[test]
@@ -126,7 +135,7 @@ fn examples_of_the_images_lack_only_their_placeholders() {
 
 #[test]
 fn control_plane_with_dhcp_needs_a_public_name() {
-    let file = file(&json!({"server": null, "sshKeys": [KEY]}));
+    let file = file(&json!({"server": null, "token": null, "sshKeys": [KEY]}));
     assert!(problems(&file, Mode::Embedded).starts_with("publicName: is missing"));
 }
 
