@@ -32,7 +32,7 @@ impl Instruction {
     }
 }
 
-const SCRATCH: usize = 16;
+pub(crate) const SCRATCH: usize = 16;
 
 /// Checked code: known operations, jumps and scratch cells within bounds, a return at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -184,7 +184,7 @@ fn value(operand: Operand, x: u32) -> u32 {
 }
 
 #[inline]
-fn holds(test: Comparison, a: u32, b: u32) -> bool {
+pub(crate) fn holds(test: Comparison, a: u32, b: u32) -> bool {
     match test {
         Comparison::Equal => a == b,
         Comparison::Greater => a > b,

@@ -1,17 +1,18 @@
 //! Filter text to a checked BPF program, without name resolution.
 //!
 //! The [`lexer`] refuses every name that libpcap would have to look up (hosts, services) and every number that it would
-//! silently read as something wider. libpcap generates the code, for an Ethernet file, on a thread with a deadline. The
-//! parser reads the same text into a syntax tree, from which the analysis finds the headers that the filter tests
-//! itself, the positions of errors, and warnings. A [`Program`] interprets the checked code without `unsafe`, on frames
-//! without their VLAN tags, IPv6 extension headers and ERSPAN, and on request on the packets inside tunnels. Errors name a
-//! position and what to do, and never repeat the text.
+//! silently read as something wider. libpcap generates the code, for an Ethernet file, on a thread with a deadline; what
+//! its optimizer makes is used only if it is equivalent. The parser reads the same text into a syntax tree, from which the
+//! analysis finds the headers that the filter tests itself, the positions of errors, and warnings. A [`Program`]
+//! interprets the checked code without `unsafe`, on frames without their VLAN tags, IPv6 extension headers and ERSPAN, and on
+//! request on the packets inside tunnels. Errors name a position and what to do, and never repeat the text.
 #![forbid(unsafe_code)]
 
 mod analysis;
 mod compile;
 mod deadline;
 mod disassembly;
+mod equivalence;
 mod error;
 mod erspan;
 mod expansion;

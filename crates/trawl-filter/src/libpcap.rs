@@ -1,13 +1,39 @@
 //! Code generation by libpcap, from checked tokens only.
 
 use crate::FilterError;
-use crate::interpreter::Instruction;
+use crate::equivalence::is_equivalent;
+use crate::interpreter::{Code, Instruction};
+
+/// `ret #0`
+const REJECT: Instruction = Instruction {
+    code: 6,
+    jt: 0,
+    jf: 0,
+    k: 0,
+};
 
 /// Compiles text for an Ethernet file. The lexer must have accepted it.
+///
+/// libpcap's optimizer sometimes drops a test, and with it packets, so its code needs a proof.
 pub(crate) fn compile(text: &str) -> Result<Vec<Instruction>, FilterError> {
+    let optimized = generate(text, true);
+    let claimed = match &optimized {
+        Ok(code) => code.clone(),
+        Err(FilterError::RejectsAll) => vec![REJECT],
+        Err(_) => return optimized,
+    };
+    let plain = generate(text, false)?;
+    let checked = |code| Code::new(code).map_err(FilterError::Internal);
+    match is_equivalent(&checked(plain.clone())?, &checked(claimed)?) {
+        true => optimized,
+        false => Ok(plain),
+    }
+}
+
+pub(crate) fn generate(text: &str, optimize: bool) -> Result<Vec<Instruction>, FilterError> {
     let dead = pcap::Capture::dead(pcap::Linktype::ETHERNET);
     let dead = dead.map_err(|_| FilterError::Internal("libpcap gave no handle"))?;
-    let compiled = dead.compile(text, true).map_err(|e| explain(&e))?;
+    let compiled = dead.compile(text, optimize).map_err(|e| explain(&e))?;
     let code = compiled.get_instructions().iter();
     code.map(|raw| Instruction::from_listing(&raw.to_string()))
         .collect::<Option<Vec<_>>>()

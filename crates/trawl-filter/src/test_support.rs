@@ -8,9 +8,11 @@ const MATRIX: &[u8] = include_bytes!("../tests/data/matrix.pcap");
 
 /// Compiles with libpcap alone, to compare results.
 pub(crate) fn compile_with_libpcap(text: &str) -> pcap::BpfProgram {
+    // Optimized as for tcpdump, unless the optimizer is wrong.
+    let optimize = crate::libpcap::compile(text) == crate::libpcap::generate(text, true);
     pcap::Capture::dead(pcap::Linktype::ETHERNET)
         .unwrap()
-        .compile(text, true)
+        .compile(text, optimize)
         .unwrap()
 }
 
