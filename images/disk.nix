@@ -124,7 +124,7 @@ in
       after = lib.mkForce [ "initrd-usr-fs.target" ];
       # At the first boot only. It would take the slot of an interrupted update for a missing one.
       unitConfig.ConditionPathExists = "!${state}";
-      # Room for root, so that k3s goes on, and captures can be deleted, when they have filled the disk.
+      # Reserves 5 % of the state partition for root, so that k3s keeps running when captures fill the disk.
       serviceConfig.Environment = "SYSTEMD_REPART_MKFS_OPTIONS_EXT4=-m5";
     };
 
@@ -148,7 +148,7 @@ in
         udevadm wait --timeout=15 ${state}
         fsck.ext4 -y ${state} || [ $? -lt 4 ]
         mount --mkdir -t ext4 -o noatime ${state} /sysroot/var
-        # NixOS makes no users if it cannot read or write its files there, as after a power cut or on a full disk.
+        # Keeps the UID maps of NixOS in memory. It creates no users if a power cut or a full disk has damaged them.
         mount --mkdir -t tmpfs -o mode=0755 tmpfs /sysroot/var/lib/nixos
       '';
     };

@@ -105,7 +105,7 @@ let
     systemd.network.networks."20-trawl-mirror" = {
       matchConfig.Name = toString cfg.mirrorInterfaces;
       linkConfig = {
-        # It would answer mirrored requests for the management address.
+        # Keeps the interface from answering mirrored ARP requests for the management address.
         ARP = false;
         MTUBytes = toString cfg.mtu;
         RequiredForOnline = "no";

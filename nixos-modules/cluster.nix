@@ -22,7 +22,7 @@ let
       ];
       extraFlags = [
         "--kubelet-arg=system-reserved=memory=${toString reservedMiB}Mi"
-        # Not for a full disk: that would evict the operator, which deletes captures.
+        # Turns off eviction on disk pressure, which would evict the operator that deletes captures.
         "--kubelet-arg=eviction-hard=memory.available<100Mi"
       ];
     };

@@ -50,7 +50,7 @@ trawl-operator config check trawl.yaml
 sed -i "s/CONFIGURATION_HASH/sha256-$(sha256sum trawl.yaml | cut -c1-16)/" ../embedded/kustomization.yaml
 
 mkdir -p "${manifest%/*}"
-# NixOS leaves the links to manifests of other versions, and with one that is broken k3s applies none.
+# Removes dangling links to manifests of other versions. With one of them k3s applies no manifest.
 for link in "${manifest%/*}"/*; do [ -e "$link" ] || rm -f "$link"; done
 kubectl kustomize ../embedded >"$manifest.new"
 mv "$manifest.new" "$manifest"

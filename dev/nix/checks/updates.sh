@@ -34,7 +34,8 @@ installed 2
 update "$broken"
 installed 3
 
-# images/publish signs nothing that somebody else has put there, and can withdraw the last version.
+# Tests images/publish: it leaves a planted file out of SHA256SUMS, refuses to replace a version, signs an empty list
+# when all versions are deleted, and refuses a forged list.
 export GNUPGHOME=keys
 mkdir -m 0700 keys new
 gpg --batch --passphrase '' --quick-generate-key Test ed25519 sign never
