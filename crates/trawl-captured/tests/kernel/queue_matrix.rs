@@ -1,8 +1,6 @@
 //! Few and many receive queues, with and without jumbo frames: each attaches within its memory, and a capture has every frame
 //! once, in the order of the stamps.
 
-use std::time::Duration;
-
 use trawl_control::{Attach, CaptureMode};
 
 use crate::support::*;
@@ -11,6 +9,8 @@ const HISTORY: u64 = 64 << 20;
 /// Buffers that the kernel receives into, bookkeeping, and the daemon itself.
 const REST: u64 = 96 << 20;
 const FRAMES: u32 = 4_000;
+/// Frames that the memory of the queues holds while the writer stalls. With more it would give up their order.
+const BURST: u32 = 500;
 
 /// A frame of any length up to the MTU, of one of 256 flows, which the kernel distributes over the queues.
 fn frame_up_to(number: u32, mtu: usize) -> Vec<u8> {
@@ -40,9 +40,11 @@ async fn captures_every_frame(queues: u32, mtu: usize, backend: &str) {
     let far = host.sender(FAR);
     for number in 0..FRAMES {
         far.send(&frame_up_to(number, mtu)).unwrap();
-        // 90 MB/s of jumbo frames: the memory of a queue lasts until the others have said how far they are.
-        if number % 100 == 0 {
-            tokio::time::sleep(Duration::from_millis(5)).await;
+        if (number + 1) % BURST == 0 {
+            let sent: usize = (0..=number).map(|number| frame_up_to(number, mtu).len()).sum();
+            wait_until(&format!("{case}: frame {number} is written"), || {
+                running.path.metadata().unwrap().len() >= sent as u64
+            });
         }
     }
     let status = wait_for(&client, "all frames have arrived", |s| {
