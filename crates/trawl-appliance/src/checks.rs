@@ -12,20 +12,22 @@ pub const CAPTURED: &str = "captured";
 pub const DISK: &str = "disk";
 pub const VERSION: &str = "version";
 
-const NO_TAPS: &str = "none yet";
+const TAPS: &str = "taps";
 const MIN_FREE_BYTES: u64 = 1 << 30;
 
 #[derive(Debug)]
 pub struct Check {
     pub name: &'static str,
     pub is_ok: bool,
+    /// There is nothing to check, as on a sensor without taps.
+    pub is_idle: bool,
     pub text: String,
 }
 
 impl Check {
-    /// A sensor without taps has no problem, but does not show that they work.
-    pub fn is_proof(&self) -> bool {
-        self.is_ok && self.text != NO_TAPS
+    /// Whether the part was seen to work.
+    pub fn works(&self) -> bool {
+        self.is_ok && !self.is_idle
     }
 }
 
@@ -58,7 +60,7 @@ fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
             (!settings.mirror_interfaces.is_empty()).then(|| mirrors(settings, valid, facts)),
         ),
         (CAPTURED, Some(captured(facts))),
-        ("taps", facts.attachments.as_deref().ok().map(taps)),
+        (TAPS, facts.attachments.as_deref().ok().map(taps)),
         (
             "cluster",
             settings
@@ -71,6 +73,7 @@ fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
         outcome.map(|outcome| Check {
             name,
             is_ok: outcome.is_ok(),
+            is_idle: name == TAPS && facts.attachments.as_ref().is_ok_and(Vec::is_empty),
             text: outcome.unwrap_or_else(|problem| problem),
         })
     };
@@ -203,7 +206,7 @@ fn taps(attachments: &[AttachmentStatus]) -> Outcome {
             "{0} does not receive; see trawlctl tap describe {0}",
             found.tap.name
         )),
-        None if attachments.is_empty() => Ok(NO_TAPS.into()),
+        None if attachments.is_empty() => Ok("none yet".into()),
         None => Ok(Vec::from_iter(modes).join("\n")),
     }
 }
@@ -225,7 +228,7 @@ fn cluster(configuration: Option<&Configuration>, has_state: bool, facts: &Facts
         configuration.server.as_deref().unwrap_or_default(),
     );
     let new_token = "run `k3s token create` there, put the result into the field token, and restart";
-    match (&facts.answer, facts.is_kubelet_healthy) {
+    match (&facts.server_answer, facts.is_kubelet_healthy) {
         (Some(Answer::Unreachable(why)), _) => Err(format!(
             "{url} is unreachable ({why}); check the field server, DNS, firewalls and the clock; retrying"
         )),

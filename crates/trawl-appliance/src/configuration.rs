@@ -137,6 +137,10 @@ impl Configuration {
                 "management.interface: must be a MAC address, or a name of 1 to 15 letters, digits, dots, dashes and underscores",
             ),
             (
+                interface != "lo",
+                "management.interface: must be a NIC, not the loopback interface",
+            ),
+            (
                 address.is_none() || network.is_some(),
                 "management.address: must be an address with its prefix length, such as 192.0.2.5/24",
             ),
@@ -175,7 +179,9 @@ impl Configuration {
                 "token: this image joins no cluster; leave it out",
             ),
             (
-                token.is_none_or(|token| !token.contains("::server:")),
+                token
+                    .and_then(Token::parse)
+                    .is_none_or(|token| !token.is_of_server),
                 "token: is that of the server, which makes its holder an administrator; make one with `k3s token create`",
             ),
             (

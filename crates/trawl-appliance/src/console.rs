@@ -71,6 +71,7 @@ mod tests {
         let check = Check {
             name: "disk",
             is_ok: false,
+            is_idle: false,
             text: "a\x1b[2J\nb".into(),
         };
         assert_eq!(

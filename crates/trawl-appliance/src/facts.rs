@@ -29,8 +29,8 @@ pub struct Facts {
     pub free_bytes: u64,
     pub attachments: Result<Vec<AttachmentStatus>, String>,
     pub is_kubelet_healthy: bool,
-    /// `None` when there is no server to ask.
-    pub answer: Option<Answer>,
+    /// What the k3s server says to our token; `None` when there is none to join.
+    pub server_answer: Option<Answer>,
     pub boot_entries: Result<Vec<BootEntry>, String>,
     pub has_update_failed: bool,
     pub has_install_failed: bool,
@@ -81,14 +81,14 @@ pub async fn gather(settings: &Settings) -> Facts {
     let configuration = configure::applied(settings);
     let is_kubelet_healthy = cluster::is_kubelet_healthy().await;
     let valid = configuration.as_ref().and_then(|parsed| parsed.as_ref().ok());
-    let answer = match valid.and_then(|valid| valid.server.as_ref().zip(Token::parse(valid.token.as_ref()?)))
-    {
-        Some((server, token)) => {
-            let has_joined = is_kubelet_healthy || Path::new(KUBELET_CERTIFICATE).exists();
-            Some(cluster::probe(server, token, has_joined).await)
-        }
-        None => None,
-    };
+    let server_answer =
+        match valid.and_then(|valid| valid.server.as_ref().zip(Token::parse(valid.token.as_ref()?))) {
+            Some((server, token)) => {
+                let has_joined = is_kubelet_healthy || Path::new(KUBELET_CERTIFICATE).exists();
+                Some(cluster::probe(server, token, has_joined).await)
+            }
+            None => None,
+        };
     let id = settings.image.as_ref().map_or("", |image| &image.id);
     Facts {
         configuration,
@@ -98,7 +98,7 @@ pub async fn gather(settings: &Settings) -> Facts {
         free_bytes: free_bytes(),
         attachments: attachments().await,
         is_kubelet_healthy,
-        answer,
+        server_answer,
         boot_entries: boot_entries::list(id).map_err(|error| error.to_string()),
         has_update_failed: has_failed("trawl-update"),
         has_install_failed: settings.kubectl.is_some() && has_failed("trawl-install"),

@@ -6,6 +6,8 @@ pub struct Token<'a> {
     /// SHA-256 in hex. Without it any server is trusted.
     pub ca_hash: Option<&'a str>,
     pub credential: Credential<'a>,
+    /// It names the user `server`, who is an administrator. A short token names no user.
+    pub is_of_server: bool,
 }
 
 #[derive(PartialEq, Eq)]
@@ -31,7 +33,11 @@ impl<'a> Token<'a> {
         let is_valid = ca_hash.is_none_or(is_hash)
             && credential != Credential::Password("")
             && text.bytes().all(|byte| byte.is_ascii_graphic());
-        is_valid.then_some(Self { ca_hash, credential })
+        is_valid.then_some(Self {
+            ca_hash,
+            credential,
+            is_of_server: ca_hash.is_some() && rest.starts_with("server:"),
+        })
     }
 }
 
@@ -51,18 +57,29 @@ mod tests {
     #[test]
     fn parses_short_full_and_bootstrap_tokens() {
         let (hash, bootstrap) = ("ab".repeat(32), "abc123.0123456789abcdef");
-        for (text, ca_hash, credential) in [
-            ("a:b".into(), None, Password("a:b")),
-            (bootstrap.into(), None, Bootstrap(bootstrap)),
-            (format!("K10{hash}::server:a:b"), Some(&*hash), Password("a:b")),
+        for (text, ca_hash, credential, is_of_server) in [
+            ("a:b".into(), None, Password("a:b"), false),
+            (bootstrap.into(), None, Bootstrap(bootstrap), false),
+            (
+                format!("K10{hash}::server:a:b"),
+                Some(&*hash),
+                Password("a:b"),
+                true,
+            ),
             (
                 format!("K10{hash}::{bootstrap}"),
                 Some(&*hash),
                 Bootstrap(bootstrap),
+                false,
             ),
         ] {
             assert!(
-                Token::parse(&text) == Some(Token { ca_hash, credential }),
+                Token::parse(&text)
+                    == Some(Token {
+                        ca_hash,
+                        credential,
+                        is_of_server
+                    }),
                 "{text}"
             );
         }

@@ -27,7 +27,7 @@ const MAX_CAPTURE_WAIT: Duration = Duration::from_secs(3600);
 const UPLOAD_TIME: Duration = Duration::from_secs(120);
 
 pub async fn save_baseline(settings: &Settings) -> Result<()> {
-    let passing = checks::run(settings).await.into_iter().filter(Check::is_proof);
+    let passing = checks::run(settings).await.into_iter().filter(Check::works);
     save(
         BASELINE,
         &String::from_iter(passing.map(|check| format!("{}\n", check.name))),
@@ -96,7 +96,7 @@ fn regressions(mut checks: Vec<Check>, baseline: &str) -> Vec<Check> {
     let is_required = |name| {
         [CAPTURED, DISK].contains(&name) || name != VERSION && baseline.lines().any(|line| line == name)
     };
-    checks.retain(|check| !check.is_proof() && is_required(check.name));
+    checks.retain(|check| !check.works() && is_required(check.name));
     checks
 }
 
@@ -167,6 +167,7 @@ mod tests {
             let failed = [VERSION, DISK, "management", CAPTURED, "cluster"].map(|name| Check {
                 name,
                 is_ok: false,
+                is_idle: false,
                 text: String::new(),
             });
             Vec::from_iter(

@@ -36,7 +36,7 @@ fn healthy() -> Facts {
         disk_bytes: Some(32 << 30),
         attachments: Ok(Vec::new()),
         is_kubelet_healthy: true,
-        answer: Some(Answer::Reachable),
+        server_answer: Some(Answer::Reachable),
         boot_entries: Ok(Vec::new()),
         has_update_failed: false,
         free_bytes: 8 << 30,
@@ -98,11 +98,11 @@ fn each_fault_is_the_first_problem_and_says_what_to_do() {
         (|f| f.links = Err("no ip".into()), "cannot list the interfaces"),
         (|f| f.attachments = Err("refused".into()), "captured: unavailable"),
         (
-            |f| f.answer = Some(Answer::Unreachable("timed out".into())),
+            |f| f.server_answer = Some(Answer::Unreachable("timed out".into())),
             "6443 is unreachable (timed out)",
         ),
         (
-            |f| f.answer = Some(Answer::TokenRefused),
+            |f| f.server_answer = Some(Answer::TokenRefused),
             "refuses the token; run",
         ),
         (|f| f.is_kubelet_healthy = false, "kubectl delete node sensor-1"),
@@ -128,10 +128,10 @@ fn each_fault_is_the_first_problem_and_says_what_to_do() {
 }
 
 #[test]
-fn having_no_taps_is_no_proof_that_they_work() {
+fn having_no_taps_does_not_show_that_they_work() {
     let unproved = evaluate(&settings(), &healthy())
         .into_iter()
-        .filter(|check| !check.is_proof());
+        .filter(|check| !check.works());
     assert_eq!(Vec::from_iter(unproved.map(|check| check.name)), ["taps"]);
 }
 

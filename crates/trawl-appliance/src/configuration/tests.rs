@@ -50,6 +50,10 @@ fn each_mistake_is_named_by_field_without_its_value() {
             "management.interface: must be",
         ),
         (
+            management("interface", json!("lo")),
+            "management.interface: must be a NIC",
+        ),
+        (
             management("address", json!("192.0.2.5")),
             "management.address: must be",
         ),
