@@ -1,5 +1,5 @@
-//! Whether two pieces of code accept the same frames. Both run on a frame of unknown bytes, and each test that the earlier
-//! ones do not decide is followed both ways.
+//! Whether two pieces of code accept the same frames, by symbolic execution: both run on a frame of unknown bytes, and each
+//! branch that the earlier ones do not decide is followed both ways.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -30,9 +30,9 @@ enum Term {
     Test(Comparison, Value, Value),
 }
 
-/// A test as a question about one unknown.
+/// A test of one unknown.
 #[derive(Clone, Copy)]
-enum Question {
+enum Predicate {
     Is(u32),
     IsAtLeast(u32),
 }
@@ -55,7 +55,7 @@ enum Next<'a> {
 #[derive(Default)]
 struct Search {
     unknowns: HashMap<Term, usize>,
-    /// What the answers so far have left of each unknown: its lowest and highest value,
+    /// The path condition: the lowest and highest value of each unknown,
     ranges: Vec<(u32, u32)>,
     /// and the values that it does not have.
     excluded: BTreeSet<(usize, u32)>,
@@ -88,18 +88,18 @@ impl Search {
                         machine.at += usize::from(if holds(test, a.plus, b.plus) { yes } else { no });
                         continue;
                     }
-                    let (unknown, question, is_negated) = self.question(test, a, b);
-                    let skip = |answer| usize::from(if answer == is_negated { no } else { yes });
-                    let Some(answer) = self.answer(unknown, question) else {
-                        return [true, false].into_iter().all(|answer| {
+                    let (unknown, predicate, is_negated) = self.predicate(test, a, b);
+                    let skip = |is_true| usize::from(if is_true == is_negated { no } else { yes });
+                    let Some(is_true) = self.decide(unknown, predicate) else {
+                        return [true, false].into_iter().all(|is_true| {
                             let mut machine = machine.clone();
-                            machine.at += skip(answer);
-                            self.assuming(unknown, question, answer, |search| {
+                            machine.at += skip(is_true);
+                            self.assuming(unknown, predicate, is_true, |search| {
                                 search.agrees(code, machine, next)
                             })
                         });
                     };
-                    machine.at += skip(answer);
+                    machine.at += skip(is_true);
                 }
                 _ => self.execute(op, &mut machine),
             }
@@ -107,33 +107,33 @@ impl Search {
         false
     }
 
-    /// `None` when the earlier answers do not decide it.
-    fn answer(&self, unknown: usize, question: Question) -> Option<bool> {
+    /// `None` when the path condition does not decide it.
+    fn decide(&self, unknown: usize, predicate: Predicate) -> Option<bool> {
         let (low, high) = self.ranges[unknown];
-        match question {
-            Question::Is(k) if k < low || k > high || self.excluded.contains(&(unknown, k)) => Some(false),
-            Question::Is(_) => (low == high).then_some(true),
-            Question::IsAtLeast(k) => (low >= k || high < k).then_some(low >= k),
+        match predicate {
+            Predicate::Is(k) if k < low || k > high || self.excluded.contains(&(unknown, k)) => Some(false),
+            Predicate::Is(_) => (low == high).then_some(true),
+            Predicate::IsAtLeast(k) => (low >= k || high < k).then_some(low >= k),
         }
     }
 
     fn assuming(
         &mut self,
         unknown: usize,
-        question: Question,
-        answer: bool,
+        predicate: Predicate,
+        is_true: bool,
         run: impl FnOnce(&mut Self) -> bool,
     ) -> bool {
         let (low, high) = self.ranges[unknown];
-        match (question, answer) {
-            (Question::Is(k), true) => self.ranges[unknown] = (k, k),
-            (Question::Is(k), false) => _ = self.excluded.insert((unknown, k)),
-            (Question::IsAtLeast(k), true) => self.ranges[unknown] = (k, high),
-            (Question::IsAtLeast(k), false) => self.ranges[unknown] = (low, k - 1),
+        match (predicate, is_true) {
+            (Predicate::Is(k), true) => self.ranges[unknown] = (k, k),
+            (Predicate::Is(k), false) => _ = self.excluded.insert((unknown, k)),
+            (Predicate::IsAtLeast(k), true) => self.ranges[unknown] = (k, high),
+            (Predicate::IsAtLeast(k), false) => self.ranges[unknown] = (low, k - 1),
         }
         let result = run(self);
         self.ranges[unknown] = (low, high);
-        if let Question::Is(k) = question {
+        if let Predicate::Is(k) = predicate {
             self.excluded.remove(&(unknown, k));
         }
         result
@@ -188,20 +188,20 @@ impl Search {
         }
     }
 
-    /// A test as a question, and whether the test holds when the answer is no.
-    fn question(&mut self, test: Comparison, a: Value, b: Value) -> (usize, Question, bool) {
-        let zero = Question::Is(0);
+    /// Turns a test into a predicate on one unknown, and says whether the test is its negation.
+    fn predicate(&mut self, test: Comparison, a: Value, b: Value) -> (usize, Predicate, bool) {
+        let zero = Predicate::Is(0);
         match (test, a.unknown, b.unknown) {
             (Comparison::AnySet, ..) => (self.unknown(Term::Compute(Alu::And, a, b)), zero, true),
             (Comparison::Equal, Some(unknown), None) => {
-                (unknown, Question::Is(b.plus.wrapping_sub(a.plus)), false)
+                (unknown, Predicate::Is(b.plus.wrapping_sub(a.plus)), false)
             }
             (Comparison::Equal, ..) => (self.unknown(Term::Compute(Alu::Sub, a, b)), zero, false),
             (Comparison::AtLeast, Some(unknown), None) if a.plus == 0 => {
-                (unknown, Question::IsAtLeast(b.plus), false)
+                (unknown, Predicate::IsAtLeast(b.plus), false)
             }
             (Comparison::Greater, Some(unknown), None) if a.plus == 0 && b.plus < u32::MAX => {
-                (unknown, Question::IsAtLeast(b.plus + 1), false)
+                (unknown, Predicate::IsAtLeast(b.plus + 1), false)
             }
             _ => (self.unknown(Term::Test(test, a, b)), zero, true),
         }

@@ -30,6 +30,13 @@ pub(crate) fn compile(text: &str) -> Result<Vec<Instruction>, FilterError> {
     }
 }
 
+/// Whether libpcap generates this code for the text, optimized or not.
+pub(crate) fn gives_code(text: &str, code: &[Instruction]) -> bool {
+    [true, false]
+        .into_iter()
+        .any(|optimize| generate(text, optimize).is_ok_and(|own| own == code))
+}
+
 pub(crate) fn generate(text: &str, optimize: bool) -> Result<Vec<Instruction>, FilterError> {
     let dead = pcap::Capture::dead(pcap::Linktype::ETHERNET);
     let dead = dead.map_err(|_| FilterError::Internal("libpcap gave no handle"))?;

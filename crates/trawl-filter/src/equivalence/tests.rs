@@ -90,6 +90,7 @@ fn search_of_a_million_paths_gives_up() {
     assert_eq!(crate::libpcap::compile(&text), generate(&text, false));
 }
 
+/// Only an overflow of the stack fails this test: the search may give up.
 #[test]
 fn longest_chain_of_tests_fits_the_stack() {
     let ports = Vec::from_iter((0..224).map(|port| port.to_string()));
