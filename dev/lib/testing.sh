@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Runs the steps of the test areas, keeps the logs of those that failed, and reports on all of them in the file $REPORT.
 
-FAILED=0 BESIDE=''
+FAILED=0 BACKGROUND=''
 
 # run_step LABEL COMMAND...: shows the output as it comes; a failed step does not end the run.
 run_step() {
@@ -11,26 +11,26 @@ run_step() {
   printf '%-34s %-7s %9s\n' "$label" $result "$(seconds_since "$start")" >>"$REPORT"
 }
 
-# start_beside [--idle] AREA...: in a dev/test of their own. With --idle they get only the time that nothing else wants.
-start_beside() {
+# start_background [--idle] AREA...: in a dev/test of their own. With --idle they get only the time that nothing else wants.
+start_background() {
   local priority=()
   # A session is a group for the scheduler, with a priority of its own.
   [ "$1" != --idle ] || { shift; priority=(chrt --idle 0 sh -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec "$@"' -); }
   say "meanwhile, with their output at the end: $*"
-  TRAWL_TEST_REPORT=$REPORT setsid "${priority[@]}" "$DEV_DIR/test" "$@" >"$WORK/beside" 2>&1 &
-  BESIDE=$!
+  TRAWL_TEST_REPORT=$REPORT setsid "${priority[@]}" "$DEV_DIR/test" "$@" >"$WORK/background" 2>&1 &
+  BACKGROUND=$!
 }
 
-# wait_for_beside: ends this run too if that one has stopped early.
-wait_for_beside() {
+# wait_for_background: ends this run too if that one has stopped early.
+wait_for_background() {
   local rc=0
-  wait "$BESIDE" || rc=$?
-  BESIDE=''
-  cat "$WORK/beside"
+  wait "$BACKGROUND" || rc=$?
+  BACKGROUND=''
+  cat "$WORK/background"
   return $rc
 }
 
-stop_beside() { [ -z "$BESIDE" ] || { kill -- "-$BESIDE"; wait_for_beside; } || true; }
+stop_background() { [ -z "$BACKGROUND" ] || { kill -- "-$BACKGROUND"; wait_for_background; } || true; }
 
 # save_logs: before 'down' deletes them.
 save_logs() {

@@ -125,6 +125,7 @@ async fn terminating_pod_prints_the_last_records() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "takes minutes: dev/test slow"]
 async fn twenty_creations_and_updates_converge() -> Result<()> {
     let cluster = Cluster::from_env().await?;
     // Two taps at a time on one node, each created and updated once.

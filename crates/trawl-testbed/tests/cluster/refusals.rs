@@ -40,6 +40,7 @@ async fn invalid_filter_is_denied_without_repeating_it() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "takes minutes: dev/test slow"]
 async fn capture_on_a_missing_interface_fails_without_an_artifact() -> Result<()> {
     let cluster = cluster().await?;
     let name = "no-such-interface";
