@@ -10,6 +10,15 @@ let
   k3s = config.services.k3s.package;
   reservedMiB = config.services.trawl.captured.memoryMaxMiB;
 
+  configuration = pkgs.runCommand "trawl.yaml" {
+    inherit (cfg) deployment;
+    fields = builtins.toJSON cfg.configuration;
+    nativeBuildInputs = [
+      config.services.trawl.package
+      pkgs.jq
+    ];
+  } (builtins.readFile ./configuration.sh);
+
   node = {
     services.k3s = {
       enable = true;
@@ -84,14 +93,13 @@ let
       after = [ "trawl-first-boot.service" ];
       before = [ "k3s.service" ];
       path = [
-        config.services.trawl.package
         k3s
         pkgs.jq
         pkgs.openssl
       ];
       environment = {
         DEPLOYMENT = "${cfg.deployment}";
-        CONFIGURATION = "${pkgs.writeText "trawl-configuration.json" (builtins.toJSON cfg.configuration)}";
+        CONFIGURATION = "${configuration}";
       };
       script = builtins.readFile ./install.sh;
       scriptArgs = "/run/trawl-node/public-name /var/lib/rancher/k3s/server/manifests/trawl.yaml";

@@ -50,5 +50,4 @@ in
     ../images/sensor.nix
   ];
   testbed = enabling "testbed";
-  update = enabling "update";
 }

@@ -32,21 +32,8 @@ printf 'https://%s:30443' "$host" >url
 openssl req -x509 "${new_key[@]}" -CA ca.crt -CAkey "$keys/ca.key" -subj /CN=trawl-gateway -keyout tls.key -out tls.crt \
   -addext basicConstraints=critical,CA:FALSE -addext extendedKeyUsage=serverAuth -addext "subjectAltName=$subject"
 
-set -a
-# shellcheck source=/dev/null
-. "$DEPLOYMENT/images.env"
-PUBLIC_KEY=$(openssl pkey -in private-key.pem -pubout -outform DER | tail -c 32 | base64)
-set +a
-jq '{
-  apiVersion: "config.trawl.cloud/v1",
-  images: {runner: env.RUNNER_IMAGE, reporter: env.REPORTER_IMAGE, sensor: env.SENSOR_IMAGE},
-  analyzers: {suricata: {image: env.SURICATA_IMAGE}, zeek: {image: env.ZEEK_IMAGE}},
-  store: {profile: "node-directory", backend: {directory: {path: "/var/lib/trawl/captures"}}},
-  secrets: {runner: "trawl-store-runner"},
-  sensor: {stateDirectory: "/var/lib/trawl/sensor"},
-  signing: {publicKeys: [env.PUBLIC_KEY]}
-} * . | .analyzers.suricata.upstream //= {suricataUpdate: {}}' "$CONFIGURATION" >trawl.yaml
-trawl-operator config check trawl.yaml
+public_key=$(openssl pkey -in private-key.pem -pubout -outform DER | tail -c 32 | base64)
+jq --arg key "$public_key" '.signing.publicKeys += [$key]' "$CONFIGURATION" >trawl.yaml
 sed -i "s/CONFIGURATION_HASH/sha256-$(sha256sum trawl.yaml | cut -c1-16)/" ../embedded/kustomization.yaml
 
 mkdir -p "${manifest%/*}"

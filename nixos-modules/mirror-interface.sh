@@ -8,7 +8,7 @@ if grep -qsxF -e "$interface" -e "$(<"$sysfs/address")" /run/trawl-node/manageme
   exit 0
 fi
 
-try() { "$@" || echo "$interface refuses: $*"; }
+try() { "$@" || echo "$interface: continuing after a failed command: $*"; }
 
 try ethtool --features "$interface" gro off lro off
 try ethtool --pause "$interface" autoneg off rx off tx off

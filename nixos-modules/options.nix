@@ -108,7 +108,7 @@ in
         example = {
           retention.ceiling = "7d";
         };
-        description = "Fields of [`trawl.yaml`](configuration.md) for an embedded installation. Images, store and keys are filled in.";
+        description = "Fields of [`trawl.yaml`](configuration.md) for an embedded installation. Images, store and keys are filled in. The build refuses what the operator would.";
       };
       deployment = mkOption {
         type = types.package;
@@ -149,16 +149,16 @@ in
         description = "The OpenPGP public keys that may sign a version, as `gpg --export` writes them.";
       };
       schedule = mkOption {
-        type = types.strMatching "[A-Za-z0-9*][A-Za-z0-9*:,./~ _-]*";
+        type = types.strMatching "hourly|((Mon|Tue|Wed|Thu|Fri|Sat|Sun) )?([01][0-9]|2[0-3]):[0-5][0-9]";
         default = "03:00";
         example = "Sun 02:00";
-        description = "When to check for a new version, as `OnCalendar=` of systemd, in UTC. Each machine waits up to an hour longer.";
+        description = "When to check for a new version: `hourly`, or a time in UTC, on every day or on one. Each machine waits up to an hour longer.";
       };
-      restart = mkOption {
+      reboot = mkOption {
         type = types.bool;
         default = true;
         example = false;
-        description = "Whether to restart into a new version as soon as no capture runs. Otherwise it starts with the next boot.";
+        description = "Whether to reboot into a new version two minutes after the last capture, and after an hour at the latest. Otherwise it starts with the next boot.";
       };
       tries = mkOption {
         type = types.ints.between 1 9;

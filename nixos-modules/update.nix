@@ -75,7 +75,7 @@ in
         "network-online.target"
         "trawl-verify-boot.service"
       ];
-      onSuccess = lib.optional cfg.restart "trawl-restart.service";
+      onSuccess = lib.optional cfg.reboot "trawl-reboot.service";
       path = [
         pkgs.gnupg
         pkgs.iproute2
@@ -95,22 +95,22 @@ in
       };
     };
 
-    # In place of systemd-sysupdate-reboot, which after a rollback would restart the machine at every timer.
-    systemd.services.trawl-restart = {
-      description = "Restart into a new version";
+    # In place of systemd-sysupdate-reboot, which after a rollback would reboot the machine at every timer.
+    systemd.services.trawl-reboot = {
+      description = "Reboot into a new version";
       unitConfig.RequiresMountsFor = "/boot";
       serviceConfig = {
         Type = "oneshot";
-        ExecStart = "${appliance} restart";
+        ExecStart = "${appliance} reboot";
       };
     };
 
-    # boot-complete.target is started only while boots are counted, so a version that has passed never restarts by this.
+    # boot-complete.target is started only while boots are counted, so a version that has passed never reboots by this.
     systemd.services.trawl-verify-boot = {
       description = "Checks of a new version";
       requiredBy = [ "boot-complete.target" ];
       before = [ "boot-complete.target" ];
-      # Not `requires`: a failed dependency would end the trial without a restart.
+      # Not `requires`: a failed dependency would end the trial without a reboot.
       unitConfig = {
         WantsMountsFor = "/boot";
         FailureAction = "reboot";

@@ -1,4 +1,4 @@
-# Makes an image version 1, and publishes a good version 2, which restarts by itself, and a version 3 whose captured cannot start.
+# Makes an image version 1, and publishes a good version 2, which reboots by itself, and a version 3 whose captured cannot start.
 {
   extendModules,
   lib,
@@ -39,7 +39,7 @@ in
       enable = true;
       url = "http://192.168.1.3/updates/";
       keyring = "${keys}/public.pgp";
-      restart = false;
+      reboot = false;
       tries = 2;
     };
   };
@@ -47,7 +47,7 @@ in
   systemd.timers.trawl-update.wantedBy = lib.mkForce [ ];
 
   system.build.published = {
-    good = publish "2" { services.trawl.update.restart = lib.mkForce true; };
+    good = publish "2" { services.trawl.update.reboot = lib.mkForce true; };
     broken = publish "3" {
       services.trawl.update.verifySeconds = 20;
       systemd.services.trawl-captured.serviceConfig.ExecStart = lib.mkForce "${pkgs.coreutils}/bin/false";

@@ -74,7 +74,7 @@ let
     "applies nothing" = image { cluster.configuration.namespace = "other"; };
     "k3s ignores others" = image { cluster.images = [ pkgs.jq ]; };
     "needs update.url" = image { update.enable = true; };
-    "only in the image" = plain "update" { inherit update; };
+    "only in the image" = plain "default" { inherit update; };
     "must begin with a digit" = image { } ++ [ { system.image.version = "1+2"; } ];
   };
 
@@ -86,6 +86,11 @@ let
     url = image {
       update = update // {
         url = "ftp://updates.example/";
+      };
+    };
+    schedule = image {
+      update = update // {
+        schedule = "banana";
       };
     };
     tries = image {

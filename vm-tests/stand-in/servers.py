@@ -19,9 +19,10 @@ class Server(ThreadingHTTPServer):
 
 
 class Updates(Server):
-    """Serves `directory` as /updates/. With `stall` a download of a store stops after 50 MiB, and sets that event."""
+    """Serves `directory` as /updates/. The download of a file that ends in `stall_suffix` stops after 8 MiB, and sets `stalled`."""
 
-    directory = stall = None
+    directory = stall_suffix = None
+    stalled = threading.Event()
 
     def __init__(self, address):
         super().__init__((address, 80), self.Handler)
@@ -31,10 +32,10 @@ class Updates(Server):
             return str(self.server.directory / path.removeprefix("/updates/"))
 
         def copyfile(self, source, output):
-            if not (self.server.stall and self.path.endswith(".store")):
+            if not (self.server.stall_suffix and self.path.endswith(self.server.stall_suffix)):
                 return super().copyfile(source, output)
-            output.write(source.read(50 << 20))
-            self.server.stall.set()
+            output.write(source.read(8 << 20))
+            self.server.stalled.set()
             threading.Event().wait()
 
         def log_message(self, *_):

@@ -4,7 +4,6 @@ import json
 import shlex
 import subprocess
 import sys
-import threading
 from pathlib import Path
 
 from machine import TIMEOUT, Machine, run, say
@@ -82,12 +81,17 @@ def update(image, good, broken):
         sensor.scenario("booted --version 1")
         sensor.succeed("echo kept >/var/lib/test; sync")
 
-        server.directory, server.stall = Path(good), threading.Event()
-        sensor.succeed("systemctl start --no-block trawl-update")
-        assert server.stall.wait(TIMEOUT), sensor.succeed("journalctl -u trawl-update")
-        server.stall = None
-        cut_power("in the middle of a download")
-        sensor.scenario("booted --version 1")
+        server.directory = Path(good)
+        for suffix, what in ((".store", "the other slot"), (".efi", "the ESP")):
+            server.stall_suffix = suffix
+            server.stalled.clear()
+            sensor.succeed("systemctl start --no-block trawl-update")
+            assert server.stalled.wait(TIMEOUT), sensor.succeed("journalctl -u trawl-update")
+            server.stall_suffix = None
+            if suffix == ".efi":
+                sensor.succeed("until [ -n \"$(find /boot/EFI/Linux -name '.*' -size +1M)\" ]; do sleep 1; done")
+            cut_power(f"while an update writes to {what}")
+            sensor.scenario("booted --version 1")
         sensor.scenario("update --to 2")
         cut_power("after the update")
         sensor.wait_for_console("Booting initrd")

@@ -1,4 +1,4 @@
-//! The kernel images on the ESP. systemd-boot counts the boots of a new one in its name: `ID_VERSION+LEFT-DONE.efi`.
+//! The unified kernel images (UKIs) on the ESP. systemd-boot counts the boots of a new one in its name: `ID_VERSION+LEFT-DONE.efi`.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};

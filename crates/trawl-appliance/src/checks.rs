@@ -3,7 +3,7 @@
 use trawl_control::AttachmentStatus;
 
 use crate::boot_entries::State;
-use crate::cluster::Answer;
+use crate::cluster::ProbeResult;
 use crate::configuration::Configuration;
 use crate::facts::{self, Facts, Link};
 use crate::settings::{Image, Settings};
@@ -136,9 +136,9 @@ fn configuration(settings: &Settings, facts: &Facts) -> Outcome {
         None => settings.file.display().to_string(),
     };
     match &facts.configuration {
-        None => Err(format!("not found; create {place}, and restart")),
+        None => Err(format!("not found; create {place}, and reboot")),
         Some(Err(problems)) => Err(format!(
-            "invalid; correct {place}, and restart\n{}",
+            "invalid; correct {place}, and reboot\n{}",
             problems.join("\n")
         )),
         Some(Ok(valid)) => Ok(format!("this is {}", valid.name)),
@@ -147,12 +147,15 @@ fn configuration(settings: &Settings, facts: &Facts) -> Outcome {
 
 fn management(configuration: &Configuration, facts: &Facts) -> Outcome {
     let (links, wanted) = (links(facts)?, &configuration.management.interface);
-    let link = links.iter().find(|link| link.is_called(wanted)).ok_or_else(|| {
-        format!(
-            "there is no interface {wanted}; put one of these into management.interface, and restart{}",
-            lines_of(links)
-        )
-    })?;
+    let link = links
+        .iter()
+        .find(|link| link.matches_name_or_mac(wanted))
+        .ok_or_else(|| {
+            format!(
+                "there is no interface {wanted}; put one of these into management.interface, and reboot{}",
+                lines_of(links)
+            )
+        })?;
     match (&link.ifname, link.has_carrier(), link.global_addresses()) {
         (name, false, _) => Err(format!("{name} has no link; check its cable")),
         (name, _, addresses) if addresses.is_empty() => Err(format!(
@@ -164,8 +167,9 @@ fn management(configuration: &Configuration, facts: &Facts) -> Outcome {
 
 fn mirrors(settings: &Settings, configuration: Option<&Configuration>, facts: &Facts) -> Outcome {
     let (links, patterns) = (links(facts)?, &settings.mirror_interfaces);
-    let is_management =
-        |link: &Link| configuration.is_some_and(|valid| link.is_called(&valid.management.interface));
+    let is_management = |link: &Link| {
+        configuration.is_some_and(|valid| link.matches_name_or_mac(&valid.management.interface))
+    };
     let is_mirror = |link: &&Link| {
         let matches = |pattern: &String| {
             pattern
@@ -227,22 +231,22 @@ fn cluster(configuration: Option<&Configuration>, has_state: bool, facts: &Facts
         &configuration.name,
         configuration.server.as_deref().unwrap_or_default(),
     );
-    let new_token = "run `k3s token create` there, put the result into the field token, and restart";
-    match (&facts.server_answer, facts.is_kubelet_healthy) {
-        (Some(Answer::Unreachable(why)), _) => Err(format!(
+    let new_token = "run `k3s token create` there, put the result into the field token, and reboot";
+    match (&facts.server_probe, facts.is_kubelet_healthy) {
+        (Some(ProbeResult::Unreachable(why)), _) => Err(format!(
             "{url} is unreachable ({why}); check the field server, DNS, firewalls and the clock; retrying"
         )),
-        (Some(Answer::NotK3s), _) => Err(format!(
-            "{url} is not a k3s server; correct the field server, and restart"
+        (Some(ProbeResult::NotK3s), _) => Err(format!(
+            "{url} is not a k3s server; correct the field server, and reboot"
         )),
-        (Some(Answer::OtherCluster), _) => Err(format!(
+        (Some(ProbeResult::OtherCluster), _) => Err(format!(
             "the token is for another cluster than {url}; {new_token}"
         )),
-        (Some(Answer::TokenRefused), _) => Err(format!("{url} refuses the token; {new_token}")),
-        (Some(Answer::Reachable), false) => Err(format!(
+        (Some(ProbeResult::TokenRefused), _) => Err(format!("{url} refuses the token; {new_token}")),
+        (Some(ProbeResult::Reachable), false) => Err(format!(
             "{url} is reachable, and k3s is starting; if this lasts, see journalctl -u k3s. After flashing a sensor again: kubectl delete node {name}"
         )),
-        (Some(Answer::Reachable), true) => Ok(format!("the kubelet runs, and {url} is reachable")),
+        (Some(ProbeResult::Reachable), true) => Ok(format!("the kubelet runs, and {url} is reachable")),
         (None, false) => Err("k3s is starting; if this lasts, see journalctl -u k3s".into()),
         (None, true) => Ok(format!(
             "the kubelet runs; for the kubeconfig: ssh root@{} k3s kubectl config view --raw",

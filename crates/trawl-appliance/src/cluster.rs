@@ -16,7 +16,7 @@ const MAX_BUNDLE_BYTES: usize = 65_536;
 
 /// What a k3s server has answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum ProbeResult {
     Unreachable(String),
     /// It has no `/cacerts`.
     NotK3s,
@@ -40,19 +40,19 @@ pub async fn is_kubelet_healthy() -> bool {
 }
 
 /// Sends `token` only to a server that k3s would send it to. A node that has joined has certificates, and its token may expire.
-pub async fn probe(server: &str, token: Token<'_>, has_joined: bool) -> Answer {
-    ask(server.trim_end_matches('/'), token, has_joined)
+pub async fn probe(server: &str, token: Token<'_>, has_joined: bool) -> ProbeResult {
+    try_probe(server.trim_end_matches('/'), token, has_joined)
         .await
         .unwrap_or_else(|error| {
             let causes = std::iter::successors(Some(&error as &dyn Error), |&error| error.source());
             match (error.is_timeout(), causes.last()) {
-                (false, Some(cause)) => Answer::Unreachable(cause.to_string()),
-                _ => Answer::Unreachable("timed out".into()),
+                (false, Some(cause)) => ProbeResult::Unreachable(cause.to_string()),
+                _ => ProbeResult::Unreachable("timed out".into()),
             }
         })
 }
 
-async fn ask(server: &str, token: Token<'_>, has_joined: bool) -> reqwest::Result<Answer> {
+async fn try_probe(server: &str, token: Token<'_>, has_joined: bool) -> reqwest::Result<ProbeResult> {
     let anonymous = client().tls_danger_accept_invalid_certs(true).build()?;
     let mut response = anonymous.get(format!("{server}/cacerts")).send().await?;
     let mut bundle = Vec::new();
@@ -63,7 +63,7 @@ async fn ask(server: &str, token: Token<'_>, has_joined: bool) -> reqwest::Resul
     }
     let mut authorities = Vec::from_iter(CertificateDer::pem_slice_iter(&bundle).flatten());
     if authorities.is_empty() {
-        return Ok(Answer::NotK3s);
+        return Ok(ProbeResult::NotK3s);
     }
     // The hash is that of the file, or with several certificates that of the root.
     let has_hash = |bytes: &[u8]| {
@@ -73,10 +73,10 @@ async fn ask(server: &str, token: Token<'_>, has_joined: bool) -> reqwest::Resul
     };
     authorities.retain(|certificate| has_hash(&bundle) || has_hash(certificate));
     if authorities.is_empty() {
-        return Ok(Answer::OtherCluster);
+        return Ok(ProbeResult::OtherCluster);
     }
     if has_joined {
-        return Ok(Answer::Reachable);
+        return Ok(ProbeResult::Reachable);
     }
     let trusted: Vec<_> = authorities
         .iter()
@@ -91,8 +91,8 @@ async fn ask(server: &str, token: Token<'_>, has_joined: bool) -> reqwest::Resul
         Credential::Password(password) => request.basic_auth("node", Some(password)),
     };
     Ok(match request.send().await?.status() {
-        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Answer::TokenRefused,
-        _ => Answer::Reachable,
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => ProbeResult::TokenRefused,
+        _ => ProbeResult::Reachable,
     })
 }
 
@@ -141,14 +141,17 @@ mod tests {
         format!("K10{}::server:{password}", hex(&Sha256::digest(hashed)))
     }
 
-    async fn join(server: &str, token: &str) -> Answer {
+    async fn join(server: &str, token: &str) -> ProbeResult {
         probe(server, Token::parse(token).expect("token"), false).await
     }
 
     #[tokio::test]
     async fn joined_node_needs_no_valid_token_but_the_same_cluster() {
         let (url, bundle) = serve("OWN").await;
-        for (hashed, wanted) in [(&*bundle, Answer::Reachable), ("other", Answer::OtherCluster)] {
+        for (hashed, wanted) in [
+            (&*bundle, ProbeResult::Reachable),
+            ("other", ProbeResult::OtherCluster),
+        ] {
             let expired = token(hashed, "expired");
             assert_eq!(
                 probe(&url, Token::parse(&expired).expect("token"), true).await,
@@ -161,16 +164,16 @@ mod tests {
     async fn tells_a_wrong_token_from_another_cluster_and_no_cluster() {
         let (url, bundle) = serve("OWN").await;
         for (text, wanted) in [
-            (token(&bundle, "right"), Answer::Reachable),
-            ("right".into(), Answer::Reachable),
-            (token(&bundle, "wrong"), Answer::TokenRefused),
-            (token("other", "right"), Answer::OtherCluster),
+            (token(&bundle, "right"), ProbeResult::Reachable),
+            ("right".into(), ProbeResult::Reachable),
+            (token(&bundle, "wrong"), ProbeResult::TokenRefused),
+            (token("other", "right"), ProbeResult::OtherCluster),
         ] {
             assert_eq!(join(&url, &text).await, wanted, "{text}");
         }
-        assert_eq!(join(&serve("<html>").await.0, "a").await, Answer::NotK3s);
+        assert_eq!(join(&serve("<html>").await.0, "a").await, ProbeResult::NotK3s);
         assert!(
-            matches!(join("https://127.0.0.1:1", "a").await, Answer::Unreachable(why) if why.contains("refused"))
+            matches!(join("https://127.0.0.1:1", "a").await, ProbeResult::Unreachable(why) if why.contains("refused"))
         );
     }
 
@@ -184,7 +187,7 @@ mod tests {
         ] {
             let found = join(&serve(&bundle).await.0, &text).await;
             assert!(
-                matches!(&found, Answer::Unreachable(why) if why.contains("certificate")),
+                matches!(&found, ProbeResult::Unreachable(why) if why.contains("certificate")),
                 "{found:?}"
             );
         }

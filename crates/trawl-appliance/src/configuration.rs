@@ -9,12 +9,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Url;
 use serde::Deserialize;
+use trawl_config::names::is_dns_label;
 
 use crate::token::Token;
 
 const MAX_BYTES: usize = 65_536;
 
-/// The part of a machine in its cluster.
+/// The role of a machine in its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Mode {
@@ -61,7 +62,7 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 impl Configuration {
-    /// Parses the file for a machine with this part in a cluster.
+    /// Parses the file for a machine with this role in a cluster.
     ///
     /// # Errors
     /// The first mistake in its structure, or else all mistakes in its values.
@@ -129,7 +130,7 @@ impl Configuration {
         let token = self.token.as_deref();
         let rules = [
             (
-                is_label(&self.name),
+                is_dns_label(&self.name),
                 "name: must be 1 to 63 lower-case letters, digits and inner dashes",
             ),
             (
@@ -151,7 +152,7 @@ impl Configuration {
             (
                 network
                     .zip(*gateway)
-                    .is_none_or(|(network, gateway)| is_neighbour(network, gateway)),
+                    .is_none_or(|(network, gateway)| is_on_link(network, gateway)),
                 "management.gateway: must be another address in the network of management.address",
             ),
             (
@@ -181,7 +182,7 @@ impl Configuration {
             (
                 token
                     .and_then(Token::parse)
-                    .is_none_or(|token| !token.is_of_server),
+                    .is_none_or(|token| !token.is_server_token),
                 "token: is that of the server, which makes its holder an administrator; make one with `k3s token create`",
             ),
             (
@@ -229,16 +230,9 @@ fn is_interface_name(text: &str) -> bool {
             .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
 }
 
-fn is_label(text: &str) -> bool {
-    (1..=63).contains(&text.len())
-        && text.trim_matches('-') == text
-        && text
-            .bytes()
-            .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
-}
-
 fn is_host(text: &str) -> bool {
-    let is_name = text.len() <= 253 && text.split('.').all(is_label) && text.contains(char::is_alphabetic);
+    let is_name =
+        text.len() <= 253 && text.split('.').all(is_dns_label) && text.contains(char::is_alphabetic);
     is_name || text.parse::<IpAddr>().is_ok()
 }
 
@@ -250,7 +244,7 @@ fn address_with_prefix(text: &str) -> Option<(IpAddr, u32)> {
     }
 }
 
-fn is_neighbour((address, prefix): (IpAddr, u32), other: IpAddr) -> bool {
+fn is_on_link((address, prefix): (IpAddr, u32), other: IpAddr) -> bool {
     address != other
         && match (address, other) {
             (IpAddr::V4(a), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros() >= prefix,

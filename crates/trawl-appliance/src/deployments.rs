@@ -1,4 +1,4 @@
-//! Whether an embedded installation runs in this version. Its condition `Available` does not tell: it outlives a restart,
+//! Whether an embedded installation runs in this version. Its condition `Available` does not tell: it outlives a reboot,
 //! and the pods of the previous version keep it true.
 
 use std::fs;

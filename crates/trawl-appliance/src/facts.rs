@@ -10,7 +10,7 @@ use serde::Deserialize;
 use trawl_control::{AttachmentStatus, Client, DEFAULT_SOCKET};
 
 use crate::boot_entries::{self, BootEntry};
-use crate::cluster::{self, Answer};
+use crate::cluster::{self, ProbeResult};
 use crate::configuration::Configuration;
 use crate::settings::Settings;
 use crate::token::Token;
@@ -30,7 +30,7 @@ pub struct Facts {
     pub attachments: Result<Vec<AttachmentStatus>, String>,
     pub is_kubelet_healthy: bool,
     /// What the k3s server says to our token; `None` when there is none to join.
-    pub server_answer: Option<Answer>,
+    pub server_probe: Option<ProbeResult>,
     pub boot_entries: Result<Vec<BootEntry>, String>,
     pub has_update_failed: bool,
     pub has_install_failed: bool,
@@ -60,7 +60,7 @@ struct Address {
 
 impl Link {
     /// By name or MAC address.
-    pub fn is_called(&self, name: &str) -> bool {
+    pub fn matches_name_or_mac(&self, name: &str) -> bool {
         self.ifname == name || self.address == name
     }
 
@@ -81,7 +81,7 @@ pub async fn gather(settings: &Settings) -> Facts {
     let configuration = configure::applied(settings);
     let is_kubelet_healthy = cluster::is_kubelet_healthy().await;
     let valid = configuration.as_ref().and_then(|parsed| parsed.as_ref().ok());
-    let server_answer =
+    let server_probe =
         match valid.and_then(|valid| valid.server.as_ref().zip(Token::parse(valid.token.as_ref()?))) {
             Some((server, token)) => {
                 let has_joined = is_kubelet_healthy || Path::new(KUBELET_CERTIFICATE).exists();
@@ -98,7 +98,7 @@ pub async fn gather(settings: &Settings) -> Facts {
         free_bytes: free_bytes(),
         attachments: attachments().await,
         is_kubelet_healthy,
-        server_answer,
+        server_probe,
         boot_entries: boot_entries::list(id).map_err(|error| error.to_string()),
         has_update_failed: has_failed("trawl-update"),
         has_install_failed: settings.kubectl.is_some() && has_failed("trawl-install"),

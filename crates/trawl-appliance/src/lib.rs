@@ -7,7 +7,7 @@
 //! | `facts`, `cluster`, `deployments`, `boot_entries` | observe the machine, its cluster and its versions |
 //! | `checks` | says what these facts mean, and what to do |
 //! | `console` | prints that whenever it changes |
-//! | `update` | restarts into a new version, verifies it, and rolls back |
+//! | `update` | reboots into a new version, verifies it, and rolls back |
 #![forbid(unsafe_code)]
 
 mod boot_entries;
@@ -47,7 +47,7 @@ pub enum Cli {
     },
     /// Print what works on this sensor, and what to do about the rest; exits with 1 if there is a problem
     Status,
-    /// Mark the running version as bad, and restart into the one in the other slot
+    /// Mark the running version as bad, and reboot into the one in the other slot
     RollBack {
         /// Mark this version instead, after you have chosen the good one in the boot menu
         #[arg(long, value_name = "VERSION")]
@@ -59,8 +59,8 @@ pub enum Cli {
     Console,
     /// For systemd: note which checks pass now, because a new version must pass them too
     SaveBaseline,
-    /// For systemd: restart into a new version, once, when no capture runs
-    Restart,
+    /// For systemd: reboot into a new version, once, two minutes after the last capture or after an hour
+    Reboot,
     /// For systemd: wait until a new version passes its checks
     VerifyBoot {
         /// How long to wait
@@ -92,7 +92,7 @@ impl Cli {
             Self::Configure => configure::run(&Settings::load()?)?,
             Self::Console => console::run(&Settings::load()?).await,
             Self::SaveBaseline => update::save_baseline(&Settings::load()?).await?,
-            Self::Restart => update::restart(&Settings::load()?).await?,
+            Self::Reboot => update::reboot_into_new_version(&Settings::load()?).await?,
             Self::VerifyBoot { seconds } => {
                 update::verify_boot(&Settings::load()?, Duration::from_secs(seconds)).await?;
             }

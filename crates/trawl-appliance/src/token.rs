@@ -7,7 +7,7 @@ pub struct Token<'a> {
     pub ca_hash: Option<&'a str>,
     pub credential: Credential<'a>,
     /// It names the user `server`, who is an administrator. A short token names no user.
-    pub is_of_server: bool,
+    pub is_server_token: bool,
 }
 
 #[derive(PartialEq, Eq)]
@@ -36,7 +36,7 @@ impl<'a> Token<'a> {
         is_valid.then_some(Self {
             ca_hash,
             credential,
-            is_of_server: ca_hash.is_some() && rest.starts_with("server:"),
+            is_server_token: ca_hash.is_some() && rest.starts_with("server:"),
         })
     }
 }
@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn parses_short_full_and_bootstrap_tokens() {
         let (hash, bootstrap) = ("ab".repeat(32), "abc123.0123456789abcdef");
-        for (text, ca_hash, credential, is_of_server) in [
+        for (text, ca_hash, credential, is_server_token) in [
             ("a:b".into(), None, Password("a:b"), false),
             (bootstrap.into(), None, Bootstrap(bootstrap), false),
             (
@@ -78,7 +78,7 @@ mod tests {
                     == Some(Token {
                         ca_hash,
                         credential,
-                        is_of_server
+                        is_server_token
                     }),
                 "{text}"
             );

@@ -1,4 +1,4 @@
-//! The life of a version after systemd-sysupdate has installed it.
+//! Reboots into a version that systemd-sysupdate has installed, verifies it, and rolls it back.
 
 use std::fs;
 use std::path::Path;
@@ -16,11 +16,11 @@ use crate::{console, facts};
 const DIRECTORY: &str = "/var/lib/trawl-appliance";
 /// The names of the checks that passed before the last update, a line each. Later versions read it.
 const BASELINE: &str = "baseline";
-/// The last version that caused a restart.
-const RESTARTED_FOR: &str = "restarted-for";
+/// The last version that caused a reboot.
+const REBOOTED_FOR: &str = "rebooted-for";
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a new version must pass without a break, so that one that crashes under traffic fails.
-const STEADY_TIME: Duration = Duration::from_secs(30);
+const MIN_READY_TIME: Duration = Duration::from_secs(30);
 /// No capture is longer, but a busy sensor may never be without one.
 const MAX_CAPTURE_WAIT: Duration = Duration::from_secs(3600);
 /// A capture ends before its file is stored.
@@ -34,19 +34,19 @@ pub async fn save_baseline(settings: &Settings) -> Result<()> {
     )
 }
 
-pub async fn restart(settings: &Settings) -> Result<()> {
+pub async fn reboot_into_new_version(settings: &Settings) -> Result<()> {
     let entries = boot_entries::list(&settings.image()?.id).context("cannot list the kernel images")?;
     // Once only, in case the boot loader does not choose it.
     let Some(new) = entries
         .iter()
-        .find(|entry| entry.state == State::New && entry.version != load(RESTARTED_FOR))
+        .find(|entry| entry.state == State::New && entry.version != load(REBOOTED_FOR))
     else {
         return Ok(());
     };
     println!("version {} waits for the captures that run", new.version);
     let _ = timeout(MAX_CAPTURE_WAIT, wait_for_captures()).await;
-    save(RESTARTED_FOR, &new.version)?;
-    println!("restarting into version {}", new.version);
+    save(REBOOTED_FOR, &new.version)?;
+    println!("rebooting into version {}", new.version);
     reboot()
 }
 
@@ -85,7 +85,7 @@ impl Trial {
     fn verdict(&mut self, now: Duration, limit: Duration, passes: bool) -> Option<bool> {
         self.passing_since = passes.then(|| self.passing_since.unwrap_or(now));
         match self.passing_since {
-            Some(since) => (now >= since + STEADY_TIME).then_some(true),
+            Some(since) => (now >= since + MIN_READY_TIME).then_some(true),
             None => (now > limit).then_some(false),
         }
     }

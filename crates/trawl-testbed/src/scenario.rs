@@ -108,7 +108,7 @@ impl Scenario {
 
 /// Prints `what` if it holds, and fails with what was `found` otherwise.
 fn check(what: &str, holds: bool, found: impl std::fmt::Debug) -> Result<()> {
-    anyhow::ensure!(holds, "not so: {what}; found {found:?}");
+    anyhow::ensure!(holds, "check failed: {what}; found {found:?}");
     println!("ok   {what}");
     Ok(())
 }

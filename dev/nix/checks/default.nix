@@ -10,13 +10,7 @@ let
 
   check = name: inputs: pkgs.withAllPrograms name inputs ". ${./. + "/${name}.sh"}; touch $out";
   systems = map (config: config.system.build.toplevel) (builtins.attrValues configurations);
-  vmTests = map (name: checks."vm-test-${name}") [
-    "capture"
-    "end-to-end"
-    "mirror"
-    "policy"
-    "update"
-  ];
+  vmTests = builtins.attrValues (lib.filterAttrs (name: _: lib.hasPrefix "vm-test-" name) checks);
 
   promised = {
     apps = [

@@ -7,7 +7,7 @@ first_boot() {
   truncate --size="$1G" disk
   unshare --map-root-user systemd-repart --definitions="$initrdFiles/repart.d" --offline=yes --dry-run=no --empty=refuse --json=short disk
 }
-holds() { jq -e --arg hash "$(grep -o '[0-9a-f]\{64\}' "$disk"/*.efi)" "$2" partitions >/dev/null || { echo "not so: $1"; exit 1; }; }
+holds() { jq -e --arg hash "$(grep -o '[0-9a-f]\{64\}' "$disk"/*.efi)" "$2" partitions >/dev/null || { echo "check failed: $1"; exit 1; }; }
 
 if first_boot $((minDiskGiB - 1)); then echo "a smaller disk than minDiskGiB is enough"; exit 1; fi
 first_boot "$minDiskGiB" 2>messages | jq 'sort_by(.offset)' >partitions

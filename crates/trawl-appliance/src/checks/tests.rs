@@ -36,7 +36,7 @@ fn healthy() -> Facts {
         disk_bytes: Some(32 << 30),
         attachments: Ok(Vec::new()),
         is_kubelet_healthy: true,
-        server_answer: Some(Answer::Reachable),
+        server_probe: Some(ProbeResult::Reachable),
         boot_entries: Ok(Vec::new()),
         has_update_failed: false,
         free_bytes: 8 << 30,
@@ -69,7 +69,7 @@ fn each_fault_is_the_first_problem_and_says_what_to_do() {
         (|f| f.configuration = None, "trawl.json: not found; create"),
         (
             |f| f.configuration = Some(Err(vec!["name: a".into()])),
-            "restart\nname: a",
+            "reboot\nname: a",
         ),
         (
             |f| (f.is_state_mounted, f.disk_bytes) = (false, Some(16 << 30)),
@@ -81,7 +81,7 @@ fn each_fault_is_the_first_problem_and_says_what_to_do() {
         ),
         (
             |f| f.links = Ok(vec![link("eno1", "UP", "")]),
-            "no interface enp1s0; put one of these into management.interface, and restart\neno1",
+            "no interface enp1s0; put one of these into management.interface, and reboot\neno1",
         ),
         (
             |f| f.links = Ok(vec![link("enp1s0", "UP", "global")]),
@@ -98,11 +98,11 @@ fn each_fault_is_the_first_problem_and_says_what_to_do() {
         (|f| f.links = Err("no ip".into()), "cannot list the interfaces"),
         (|f| f.attachments = Err("refused".into()), "captured: unavailable"),
         (
-            |f| f.server_answer = Some(Answer::Unreachable("timed out".into())),
+            |f| f.server_probe = Some(ProbeResult::Unreachable("timed out".into())),
             "6443 is unreachable (timed out)",
         ),
         (
-            |f| f.server_answer = Some(Answer::TokenRefused),
+            |f| f.server_probe = Some(ProbeResult::TokenRefused),
             "refuses the token; run",
         ),
         (|f| f.is_kubelet_healthy = false, "kubectl delete node sensor-1"),

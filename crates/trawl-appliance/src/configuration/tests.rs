@@ -128,7 +128,9 @@ fn files_of_other_editors_are_read_or_explained() {
 fn examples_of_the_images_lack_only_their_placeholders() {
     let join = include_str!("../../../../images/examples/join.json");
     assert!(problems(join.as_bytes(), Mode::Join).starts_with("token: is not"));
-    let filled = join.replace("the output of k3s token create", "a");
+    let filled = join
+        .replace("the output of k3s token create", "a")
+        .replace("ssh-ed25519 AAAA...", KEY);
     assert!(Configuration::parse(filled.as_bytes(), Some(Mode::Join)).is_ok());
 
     let embedded = include_str!("../../../../images/examples/embedded.json");

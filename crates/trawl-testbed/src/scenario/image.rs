@@ -64,8 +64,8 @@ pub async fn booted(version: &str, rolled_back: Option<&str>) -> Result<()> {
             &format!("trawl-appliance status | grep '{bad} was rolled back'"),
         )
         .await?;
-        // A restart would end this program.
-        shell("systemctl start trawl-update; systemctl start trawl-restart; sleep 3").await?;
+        // A reboot would end this program.
+        shell("systemctl start trawl-update; systemctl start trawl-reboot; sleep 3").await?;
         let after = shell("systemctl is-system-running; ls /boot/EFI/Linux").await?;
         check(
             "the next update does not try it again",
