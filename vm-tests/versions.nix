@@ -49,7 +49,8 @@ in
   system.build.published = {
     good = publish "2" { services.trawl.update.reboot = lib.mkForce true; };
     broken = publish "3" {
-      services.trawl.update.verifySeconds = 20;
+      # Long enough for an emulated machine to print its status.
+      services.trawl.update.verifySeconds = 60;
       systemd.services.trawl-captured.serviceConfig.ExecStart = lib.mkForce "${pkgs.coreutils}/bin/false";
     };
   };

@@ -62,7 +62,7 @@ class Machine:
 
     def __exit__(self, error, *_):
         if error and self.process:
-            print(*self.console().splitlines()[-60:], sep="\n")
+            print(*self.console().splitlines()[-400:], sep="\n")
         self.crash()
 
     def partition(self, label):
