@@ -10,7 +10,8 @@ let
 
   check = name: inputs: pkgs.withAllPrograms name inputs ". ${./. + "/${name}.sh"}; touch $out";
   systems = map (config: config.system.build.toplevel) (builtins.attrValues configurations);
-  vmTests = builtins.attrValues (lib.filterAttrs (name: _: lib.hasPrefix "vm-test-" name) checks);
+  isVmTest = name: builtins.match "vm-test-.*" name != null;
+  vmTests = map (name: checks.${name}) (builtins.filter isVmTest (builtins.attrNames checks));
 
   promised = {
     apps = [
