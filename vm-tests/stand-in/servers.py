@@ -19,8 +19,9 @@ class Server(ThreadingHTTPServer):
 
 
 class Updates(Server):
-    """Serves `directory` as /updates/. The download of a file that ends in `stall_suffix` stops after 8 MiB, and sets `stalled`."""
+    """Serves `directory` as /updates/. The download of a file that ends in `stall_suffix` stops after its `STALL_BYTES`, and sets `stalled`."""
 
+    STALL_BYTES = {".store": 50 << 20, ".efi": 8 << 20}
     directory = stall_suffix = None
     stalled = threading.Event()
 
@@ -34,7 +35,7 @@ class Updates(Server):
         def copyfile(self, source, output):
             if not (self.server.stall_suffix and self.path.endswith(self.server.stall_suffix)):
                 return super().copyfile(source, output)
-            output.write(source.read(8 << 20))
+            output.write(source.read(self.server.STALL_BYTES[self.server.stall_suffix]))
             self.server.stalled.set()
             threading.Event().wait()
 

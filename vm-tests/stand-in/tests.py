@@ -89,6 +89,7 @@ def update(image, good, broken):
             assert server.stalled.wait(TIMEOUT), sensor.succeed("journalctl -u trawl-update")
             server.stall_suffix = None
             if suffix == ".efi":
+                # Waits until the partial file is on the ESP.
                 sensor.succeed("until [ -n \"$(find /boot/EFI/Linux -name '.*' -size +1M)\" ]; do sleep 1; done")
             cut_power(f"while an update writes to {what}")
             sensor.scenario("booted --version 1")
