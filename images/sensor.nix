@@ -54,7 +54,7 @@ in
     "console=ttyS0,115200"
     # /etc is new at every boot.
     "systemd.machine_id=firmware"
-    # A version that cannot boot must reboot, or it is never rolled back.
+    # Reboots after a failed boot, so that the version uses up its tries and is rolled back.
     "boot.panic_on_fail"
     "panic=10"
   ];

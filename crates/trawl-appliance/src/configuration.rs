@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Url;
 use serde::Deserialize;
-use trawl_config::names::is_dns_label;
+use trawl_config::names::{is_dns_label, is_dns_subdomain};
 
 use crate::token::Token;
 
@@ -231,8 +231,7 @@ fn is_interface_name(text: &str) -> bool {
 }
 
 fn is_host(text: &str) -> bool {
-    let is_name =
-        text.len() <= 253 && text.split('.').all(is_dns_label) && text.contains(char::is_alphabetic);
+    let is_name = is_dns_subdomain(text) && text.contains(char::is_alphabetic);
     is_name || text.parse::<IpAddr>().is_ok()
 }
 

@@ -62,7 +62,7 @@ impl<'a> ParsedFilter<'a> {
         let normalized_tree = parsed.ok().map(|tree| (tree.text(), tree));
         // The tree is right only if libpcap compiles its text to the same code.
         let normalized_tree =
-            normalized_tree.filter(|(text, _)| *text == original || libpcap::gives_code(text, &main));
+            normalized_tree.filter(|(text, _)| *text == original || libpcap::compiles_to(text, &main));
         let (normalized, tree) = match normalized_tree {
             Some((text, tree)) => (text, Some(tree)),
             None => (original, None),

@@ -31,7 +31,7 @@ pub(crate) fn compile(text: &str) -> Result<Vec<Instruction>, FilterError> {
 }
 
 /// Whether libpcap generates this code for the text, optimized or not.
-pub(crate) fn gives_code(text: &str, code: &[Instruction]) -> bool {
+pub(crate) fn compiles_to(text: &str, code: &[Instruction]) -> bool {
     [true, false]
         .into_iter()
         .any(|optimize| generate(text, optimize).is_ok_and(|own| own == code))

@@ -9,7 +9,7 @@ const HISTORY: u64 = 64 << 20;
 /// Buffers that the kernel receives into, bookkeeping, and the daemon itself.
 const REST: u64 = 96 << 20;
 const FRAMES: u32 = 4_000;
-/// Frames that the memory of the queues holds while the writer stalls. With more it would give up their order.
+/// Frames sent between two waits for the writer. The queues hold that many; with more, a stalled writer gives up their order.
 const BURST: u32 = 500;
 
 /// A frame of any length up to the MTU, of one of 256 flows, which the kernel distributes over the queues.
@@ -38,12 +38,14 @@ async fn captures_every_frame(queues: u32, mtu: usize, backend: &str) {
         .await
         .unwrap();
     let far = host.sender(FAR);
+    let mut sent_bytes = 0;
     for number in 0..FRAMES {
-        far.send(&frame_up_to(number, mtu)).unwrap();
+        let frame = frame_up_to(number, mtu);
+        far.send(&frame).unwrap();
+        sent_bytes += frame.len() as u64;
         if (number + 1) % BURST == 0 {
-            let sent: usize = (0..=number).map(|number| frame_up_to(number, mtu).len()).sum();
             wait_until(&format!("{case}: frame {number} is written"), || {
-                running.path.metadata().unwrap().len() >= sent as u64
+                running.path.metadata().unwrap().len() >= sent_bytes
             });
         }
     }
