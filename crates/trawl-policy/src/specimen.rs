@@ -77,6 +77,23 @@ impl Event {
             severity: Severity::new(4).ok(),
         }
     }
+
+    /// Values that are shorter than their placeholders, so that every template fits.
+    fn short_specimen(self) -> Values {
+        let (source, destination): (IpAddr, IpAddr) = match self.family {
+            Family::V4 => ([10, 0, 0, 1].into(), [10, 0, 0, 2].into()),
+            Family::V6 => (
+                [0xfd12, 0, 0, 0, 0, 0, 0, 1].into(),
+                [0xfd12, 0, 0, 0, 0, 0, 0, 2].into(),
+            ),
+        };
+        Values {
+            source_ip: Some(Address::from(source)),
+            destination_ip: Some(Address::from(destination)),
+            rule_id: Some(1),
+            ..self.specimen()
+        }
+    }
 }
 
 /// Result of the check.
@@ -94,7 +111,7 @@ pub enum SpecimenError {
     /// No specimen gives a filter. Positions are those of the template.
     #[error("does not become a filter with the values of any event: {0}")]
     Nothing(FilterError),
-    /// Even the shortest rendering is too long.
+    /// No event has values for all placeholders.
     #[error("does not become a filter with the values of any event: {0}")]
     Unrendered(RenderError),
     /// The compiler failed or timed out, so nothing is known.
@@ -109,9 +126,18 @@ pub enum SpecimenError {
 pub fn check(template: &Template, options: &Options) -> Result<Checked, SpecimenError> {
     let mut checked = Checked::default();
     let mut known: Vec<(String, bool)> = Vec::new();
-    let mut first = None;
+    let (mut first, mut is_usable) = (None, false);
     for event in Event::ALL {
-        let values = event.specimen();
+        // A template at the limit of its length gives filters for short addresses only.
+        let is_too_long = matches!(
+            template.render(&event.specimen()),
+            Err(RenderError::TooLong { .. })
+        );
+        let values = if is_too_long {
+            event.short_specimen()
+        } else {
+            event.specimen()
+        };
         let text = match template.render(&values) {
             Ok(text) => text,
             Err(error) => {
@@ -140,13 +166,14 @@ pub fn check(template: &Template, options: &Options) -> Result<Checked, Specimen
                 }
             },
         };
-        if !compiles {
+        is_usable |= compiles;
+        if !compiles || is_too_long {
             checked.failing.push(event);
         }
         known.push((text, compiles));
     }
     match first {
-        Some(error) if checked.failing.len() == Event::ALL.len() => Err(error),
+        Some(error) if !is_usable => Err(error),
         _ => Ok(checked),
     }
 }

@@ -353,3 +353,18 @@ fn worker_alone_records_drills_and_changes_no_spec() {
     };
     must_refuse(&rules, &disarm, "spec", "event worker");
 }
+
+#[test]
+fn template_of_exactly_1024_bytes_is_admitted() {
+    let template = format!("{:1024}", "host {{source.ip}}");
+    let policy = with(
+        stored("capturepolicy-suricata"),
+        json!({"spec": {"capture": {"filterTemplate": template}}}),
+    );
+    let verdict = must_admit(&rules(), &create(policy));
+    must_warn(
+        &verdict,
+        "spec.capture.filterTemplate",
+        "gives no filter for some events",
+    );
+}
