@@ -30,6 +30,11 @@ impl ReportError {
         matches!(self, Self::Api(_))
     }
 
+    /// Whether the reporter's identity is refused, as it is when its capture has ended.
+    pub(crate) fn is_denied(&self) -> bool {
+        matches!(self, Self::Api(error) if matches!(&**error, kube::Error::Api(answer) if matches!(answer.code, 401 | 403)))
+    }
+
     /// Whether the job was changed between the two requests. A field of another owner is a conflict as well, but one
     /// that a retry does not solve.
     pub(crate) fn is_outdated(&self) -> bool {

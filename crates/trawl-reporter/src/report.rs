@@ -131,7 +131,8 @@ impl Reporter {
                 Ok(Err(ReportError::NotFound { .. })) => return Ok(()),
                 Ok(Err(error)) => {
                     self.log_problem(&error);
-                    if !error.is_retryable() || Instant::now() + self.timing.retry_delay >= deadline {
+                    let is_last = Instant::now() + self.timing.retry_delay >= deadline;
+                    if !error.is_retryable() || error.is_denied() || is_last {
                         return Err(error);
                     }
                     last = Some(error);
