@@ -12,26 +12,50 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use parking_lot::RwLock;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
+use prometheus_client::metrics::MetricType;
 use tokio::net::TcpListener;
 
 use crate::metrics::{self, Metrics};
 
-/// What readiness depends on: every named component must be ready. Cheap to clone.
+/// The state of a program's components. It is ready when the required ones are; the others are only reported, in the
+/// body of `/readyz` and as `trawl_component_up`. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct Readiness {
     components: Arc<RwLock<BTreeMap<&'static str, Result<(), String>>>>,
+    required: Arc<[&'static str]>,
 }
 
 impl Readiness {
-    /// Names the components; none is ready yet.
-    pub fn waiting_for(components: &[&'static str]) -> Self {
-        let waiting = components
-            .iter()
-            .map(|name| (*name, Err("not ready yet".to_owned())))
-            .collect();
-        Self {
-            components: Arc::new(RwLock::new(waiting)),
+    /// Names the required components; none is ready yet.
+    pub fn waiting_for(required: &[&'static str]) -> Self {
+        let readiness = Self {
+            required: required.into(),
+            ..Self::default()
+        };
+        readiness.reporting(required)
+    }
+
+    /// Adds components that are not ready yet, and that readiness does not depend on.
+    #[must_use]
+    pub fn reporting(self, components: &[&'static str]) -> Self {
+        for component in components {
+            self.set(component, Err("not ready yet".into()));
         }
+        self
+    }
+
+    /// Registers `trawl_component_up`.
+    pub fn export(&self, metrics: &Metrics) {
+        metrics.registry().register_collector(Box::new(self.clone()));
+    }
+
+    fn is_ready(&self) -> bool {
+        let components = self.components.read();
+        self.required
+            .iter()
+            .all(|name| components.get(name).is_some_and(Result::is_ok))
     }
 
     /// Sets a component to ready, or to the problem that it has.
@@ -46,6 +70,20 @@ impl Readiness {
             .iter()
             .filter_map(|(name, state)| Some(format!("{name}: {}", state.as_ref().err()?)))
             .collect()
+    }
+}
+
+impl Collector for Readiness {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> std::fmt::Result {
+        let help = "1 while a component works.";
+        let mut family = encoder.encode_descriptor("component_up", help, None, MetricType::Gauge)?;
+        for (name, state) in self.components.read().iter() {
+            let labels = [("component", *name)];
+            family
+                .encode_family(&labels)?
+                .encode_gauge(&i64::from(state.is_ok()))?;
+        }
+        Ok(())
     }
 }
 
@@ -74,16 +112,45 @@ fn router(readiness: Readiness, metrics: Metrics) -> Router {
 
 async fn ready(State(readiness): State<Readiness>) -> (StatusCode, String) {
     let problems = readiness.problems();
-    if problems.is_empty() {
-        (StatusCode::OK, "ok".into())
+    let code = match readiness.is_ready() {
+        true => StatusCode::OK,
+        false => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    let body = if problems.is_empty() {
+        "ok".into()
     } else {
-        (StatusCode::SERVICE_UNAVAILABLE, problems.join("\n"))
-    }
+        problems.join("\n")
+    };
+    (code, body)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_reported_component_is_named_but_leaves_the_program_ready() {
+        let (readiness, metrics) = (
+            Readiness::waiting_for(&["listener"]).reporting(&["store"]),
+            Metrics::default(),
+        );
+        readiness.export(&metrics);
+        readiness.set("listener", Ok(()));
+        readiness.set("store", Err("timed out".into()));
+        assert_eq!(
+            ready(State(readiness)).await,
+            (StatusCode::OK, "store: timed out".into())
+        );
+        let text = metrics.text();
+        assert!(
+            text.contains("trawl_component_up{component=\"store\"} 0"),
+            "{text}"
+        );
+        assert!(
+            text.contains("trawl_component_up{component=\"listener\"} 1"),
+            "{text}"
+        );
+    }
 
     #[tokio::test]
     async fn readyz_names_each_component_that_is_not_ready() {

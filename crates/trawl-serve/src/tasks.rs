@@ -15,6 +15,7 @@ use crate::signals::ShutdownSignals;
 pub struct Tasks {
     signals: ShutdownSignals,
     shutdown: CancellationToken,
+    shutdown_delay: Duration,
     running: JoinSet<TaskError>,
 }
 
@@ -35,8 +36,19 @@ impl Tasks {
         Ok(Self {
             signals: ShutdownSignals::new()?,
             shutdown: CancellationToken::new(),
+            shutdown_delay: Duration::ZERO,
             running: JoinSet::new(),
         })
+    }
+
+    /// Lets the tasks run on for `delay` after a signal, or until a second one. Kubernetes sends SIGTERM to a pod before
+    /// all clients of its Service know that it ends.
+    #[must_use]
+    pub fn with_shutdown_delay(self, delay: Duration) -> Self {
+        Self {
+            shutdown_delay: delay,
+            ..self
+        }
     }
 
     /// Resolves when the tasks are to stop.
@@ -71,6 +83,9 @@ impl Tasks {
             Some(Ok(ended)) = self.running.join_next() => Err(ended),
         };
         tracing::info!("stopping");
+        if outcome.is_ok() {
+            let _ = timeout(self.shutdown_delay, self.signals.recv()).await;
+        }
         self.shutdown.cancel();
         let ended = async { while self.running.join_next().await.is_some() {} };
         if timeout(grace, ended).await.is_err() {

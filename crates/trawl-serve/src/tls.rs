@@ -11,8 +11,10 @@ use axum_server::{Handle, Server};
 use rustls::crypto::ring;
 use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::{ClientHello, ResolvesServerCert, WebPkiClientVerifier};
+use rustls::sign::CertifiedKey;
 use rustls::version::{TLS12, TLS13};
-use rustls::{ServerConfig, SupportedProtocolVersion};
+use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 use tokio::net::TcpListener;
 
 pub use axum_server::tls::TlsInfo;
@@ -77,6 +79,8 @@ pub enum TlsError {
     Parse(#[from] pem::Error),
     #[error("the serving certificate: the certificate and its key cannot be used: {0}")]
     Unusable(#[from] rustls::Error),
+    #[error("the authority of clients: not a PEM bundle of certificates")]
+    ClientAuthority,
 }
 
 /// Loads a certificate and reloads it whenever its files change, until the runtime ends. `protocols` is [`HTTP2`] or
@@ -130,6 +134,38 @@ pub fn server_config(cert: &[u8], key: &[u8], protocols: &[&str]) -> Result<Arc<
         .with_single_cert(chain, key)?;
     config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
     Ok(Arc::new(config))
+}
+
+/// Settings that serve the current certificate of `serving`, but only to clients with a certificate of an authority in
+/// the PEM bundle `authorities`.
+///
+/// # Errors
+/// The bundle has no usable certificate.
+pub fn require_client_certificates(
+    serving: RustlsConfig,
+    authorities: &[u8],
+) -> Result<RustlsConfig, TlsError> {
+    let provider = Arc::new(ring::default_provider());
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authorities).flatten());
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone()).build();
+    let protocols = serving.get_inner().alpn_protocols.clone();
+    let mut config = ServerConfig::builder_with_provider(provider)
+        .with_protocol_versions(TLS_VERSIONS)?
+        .with_client_cert_verifier(verifier.map_err(|_| TlsError::ClientAuthority)?)
+        .with_cert_resolver(Arc::new(CurrentCertificate(serving)));
+    config.alpn_protocols = protocols;
+    Ok(RustlsConfig::from_config(Arc::new(config)))
+}
+
+/// Follows the reloads of other settings.
+#[derive(Debug)]
+struct CurrentCertificate(RustlsConfig);
+
+impl ResolvesServerCert for CurrentCertificate {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        self.0.get_inner().cert_resolver.resolve(hello)
+    }
 }
 
 /// An HTTPS server that is started with [`Server::serve`].
