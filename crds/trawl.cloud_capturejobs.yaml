@@ -2,10 +2,16 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: capturejobs.trawl.cloud
 spec:
   group: trawl.cloud
   names:
+    categories:
+    - trawl
     kind: CaptureJob
     plural: capturejobs
     shortNames:
@@ -627,7 +633,7 @@ spec:
                 minLength: 1
                 type: string
               retentionDeadline:
-                description: "When the artifact will be deleted: completedAt plus retention. Absent: there is no artifact to delete."
+                description: "When the artifact will be deleted: completedAt plus retention, or the end of a legal hold if that is later. Absent: there is no artifact to delete."
                 format: date-time
                 type: string
               runnerJobRef:
@@ -730,6 +736,10 @@ spec:
         required:
         - spec
         type: object
+    selectableFields:
+    - jsonPath: .spec.tapRef.name
+    - jsonPath: .spec.targetNode
+    - jsonPath: .status.phase
     served: true
     storage: true
     subresources:

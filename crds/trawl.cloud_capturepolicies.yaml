@@ -2,10 +2,16 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: capturepolicies.trawl.cloud
 spec:
   group: trawl.cloud
   names:
+    categories:
+    - trawl
     kind: CapturePolicy
     plural: capturepolicies
     shortNames:
@@ -454,6 +460,9 @@ spec:
         required:
         - spec
         type: object
+    selectableFields:
+    - jsonPath: .spec.tapRef.name
+    - jsonPath: .status.phase
     served: true
     storage: true
     subresources:

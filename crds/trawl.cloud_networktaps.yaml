@@ -2,10 +2,16 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
   name: networktaps.trawl.cloud
 spec:
   group: trawl.cloud
   names:
+    categories:
+    - trawl
     kind: NetworkTap
     plural: networktaps
     shortNames:
@@ -941,6 +947,8 @@ spec:
         required:
         - spec
         type: object
+    selectableFields:
+    - jsonPath: .status.phase
     served: true
     storage: true
     subresources:

@@ -1,5 +1,4 @@
-# The gateway records here, with any operator, what it hands out. An operator that is not ready may be so for want of
-# something else, and says itself when it can keep no record.
+# The gateway records here, with any operator, what it hands out.
 apiVersion: v1
 kind: Service
 metadata:
@@ -7,7 +6,6 @@ metadata:
   labels: {app.kubernetes.io/name: trawl-operator}
 spec:
   selector: {app.kubernetes.io/name: trawl-operator}
-  publishNotReadyAddresses: true
   ports:
     - {name: https, port: 9444, targetPort: audit}
 ---

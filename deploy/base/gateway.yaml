@@ -34,6 +34,8 @@ spec:
             - --tls-key=/tls/tls.key
             - --listen=0.0.0.0:8443
             - --health-listen=0.0.0.0:8081
+          env:
+            - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
           ports:
             - {name: https, containerPort: 8443}
             - {name: health, containerPort: 8081}

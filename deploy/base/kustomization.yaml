@@ -2,11 +2,12 @@
 # the credentials, the gateway's certificate and the digests of the images.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-namespace: trawl-system
+namespace: trawl-system # replaced by that of the overlay
+configurations:
+  - namespace-fields.yaml
 resources:
-  - ../../crds
+  - accounts-policy.yaml
   - audit-service.yaml
-  - namespace.yaml
   - operator-rbac.yaml
   - operator.yaml
   - gateway-rbac.yaml

@@ -30,10 +30,12 @@ spec:
         - namespaceSelector:
             matchLabels: {kubernetes.io/metadata.name: kube-system}
           podSelector:
-            matchLabels: {k8s-app: kube-dns}
-      ports:
-        - {protocol: UDP, port: 53}
-        - {protocol: TCP, port: 53}
+            matchExpressions: [{key: k8s-app, operator: In, values: [kube-dns, coredns, node-local-dns]}]
+        # NodeLocal DNSCache, at its usual address.
+        - ipBlock: {cidr: 169.254.20.10/32}
+      ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]
+    - to: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: openshift-dns}}}]
+      ports: [{protocol: UDP, port: 5353}, {protocol: TCP, port: 5353}]
 ---
 # Clients may connect to the gateway from anywhere; it authorizes each download.
 apiVersion: networking.k8s.io/v1

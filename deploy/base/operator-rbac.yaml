@@ -33,7 +33,7 @@ rules:
   - apiGroups: [trawl.cloud]
     resources: [networktaps/finalizers, capturejobs/finalizers]
     verbs: [update]
-  # What one capture or one tap is made of.
+  # What one capture or one tap is made of. accounts-policy.yaml limits the writes to objects of such names.
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch, create, update, patch, delete]
@@ -67,6 +67,10 @@ rules:
     resources: [secrets]
     resourceNames: [trawl-webhook-tls, trawl-audit-tls, trawl-audit-client-gateway, trawl-audit-client-mirror, trawl-worker-tls]
     verbs: [get, list, watch, update]
+  # Whether its own namespace is being deleted: stored captures are kept then.
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [get]
   # The worker's address, which it passes on to the sensors.
   - apiGroups: [""]
     resources: [services]
@@ -108,7 +112,35 @@ subjects:
     name: trawl-operator
     namespace: trawl-system
 ---
-# The authority of that certificate, written into Trawl's own webhook configurations and no others.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: trawl-operator-checks
+rules:
+  # Whether a user may place a legal hold, or restore a capture.
+  - apiGroups: [authorization.k8s.io]
+    resources: [subjectaccessreviews]
+    verbs: [create]
+  # Whether the definition is being deleted: stored captures are kept then.
+  - apiGroups: [apiextensions.k8s.io]
+    resources: [customresourcedefinitions]
+    resourceNames: [capturejobs.trawl.cloud]
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: trawl-operator-checks
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: trawl-operator-checks
+subjects:
+  - kind: ServiceAccount
+    name: trawl-operator
+    namespace: trawl-system
+---
+# The authority of the webhooks' certificate, written into Trawl's own webhook configurations and no others.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -15,7 +15,8 @@ spec:
     spec:
       serviceAccountName: trawl-operator
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 15
+      # It serves on for five seconds, and has ten to finish its work.
+      terminationGracePeriodSeconds: 20
       enableServiceLinks: false
       priorityClassName: trawl-control
       securityContext:
@@ -35,6 +36,8 @@ spec:
             - --audit-listen=0.0.0.0:9444
             - --health-listen=0.0.0.0:8081
             - --webhook-listen=0.0.0.0:9443
+          env:
+            - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
           ports:
             - {name: health, containerPort: 8081}
             - {name: webhook, containerPort: 9443}
@@ -43,10 +46,11 @@ spec:
             httpGet: {path: /healthz, port: health}
             periodSeconds: 10
             failureThreshold: 6
+          # Until this fails three times, a frozen replica gets requests of the API server, which time out.
           readinessProbe:
             httpGet: {path: /readyz, port: health}
-            periodSeconds: 2
-            timeoutSeconds: 5
+            periodSeconds: 1
+            timeoutSeconds: 2
           resources:
             # Measured: 10Mi and a hundredth of a core with few jobs; it keeps all CaptureJobs in memory.
             requests: {cpu: 20m, memory: 48Mi}

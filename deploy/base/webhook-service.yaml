@@ -1,5 +1,4 @@
-# The API server reaches the webhooks here, also while the operator is not ready: a store that does not answer is no
-# reason to refuse a new tap. A webhook that cannot be reached refuses in any case.
+# The API server reaches the webhooks here. An operator is ready while its listeners answer, whatever store and ledger do.
 apiVersion: v1
 kind: Service
 metadata:
@@ -7,7 +6,6 @@ metadata:
   labels: {app.kubernetes.io/name: trawl-operator}
 spec:
   selector: {app.kubernetes.io/name: trawl-operator}
-  publishNotReadyAddresses: true
   ports:
     - {name: https, port: 443, targetPort: webhook}
 ---

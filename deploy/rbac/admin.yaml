@@ -1,5 +1,5 @@
-# An admin may do all that an operator does, delete taps, and administer evidence: change how long a capture is kept,
-# and delete a capture before its time. Deleting a CaptureJob deletes its packets for good, so give this role to few,
+# An admin may do all that an operator does, and administer evidence: change how long a capture is kept, restore captures,
+# and delete one before its time. Deleting a CaptureJob deletes its packets for good, so give this role to few,
 # and for the time of one task where you can.
 #   kubectl -n trawl-system create rolebinding carol-admin --role=trawl-admin --user=carol
 #
@@ -21,6 +21,10 @@ rules:
   - apiGroups: [trawl.cloud]
     resources: [capturejobs/download]
     verbs: [get]
+  # Admission asks for it when a CaptureJob is restored: such a job adopts a stored capture, with any requester.
+  - apiGroups: [trawl.cloud]
+    resources: [capturejobs/adopt]
+    verbs: [create]
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [trawl-gateway, trawl-config]

@@ -1,6 +1,5 @@
 # A person who operates the sensor: says where to watch and which policies are armed, and may do all that an analyst
-# does. Taps cannot be deleted with this role, because with a tap goes all observation of that traffic: that is for
-# an admin. (The Role called trawl-operator is the program's own.)
+# does. (The Role called trawl-operator is the program's own.)
 #   kubectl -n trawl-system create rolebinding bob-operator --role=trawl-user-operator --user=bob
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -8,10 +7,7 @@ metadata:
   name: trawl-user-operator
 rules:
   - apiGroups: [trawl.cloud]
-    resources: [networktaps]
-    verbs: [get, list, watch, create, update, patch]
-  - apiGroups: [trawl.cloud]
-    resources: [capturepolicies]
+    resources: [networktaps, capturepolicies]
     verbs: [get, list, watch, create, update, patch, delete]
   - apiGroups: [trawl.cloud]
     resources: [capturejobs]

@@ -47,9 +47,9 @@ write_signing_key() {
   openssl pkey -in "$1/private-key.pem" -pubout -outform DER | tail -c 32 | base64
 }
 
-# write_ledger: the bucket of audit records. A day is enough for a cluster that lives for hours.
+# write_ledger: the bucket of audit records.
 write_ledger() {
-  printf 'audit:\n  lockDays: 1\n  s3:\n'
+  printf 'audit:\n  lockDays: 30\n  s3:\n'
   write_bucket '    ' "$S3_LEDGER_BUCKET"
 }
 
@@ -71,7 +71,6 @@ write_configuration() {
   {
     cat <<YAML
 apiVersion: config.trawl.cloud/v1
-namespace: $NAMESPACE
 images:
   runner: $RUNNER_IMAGE
   reporter: $REPORTER_IMAGE

@@ -6,7 +6,7 @@ use trawl_audit::Action;
 
 use crate::capture_policy::is_armed;
 use crate::decide::is_untouched;
-use crate::{Kind, Operation, Request, Rules};
+use crate::{Kind, Operation, Request, Rules, legal_hold};
 
 /// The action of a request, or `None` when nothing that Trawl acts on would change, or when no action exists for it
 /// (deleting a CaptureJob without artifact, changing an immutable field). Reads the objects unparsed, because invalid
@@ -44,7 +44,12 @@ fn change(kind: Kind, object: &Value, old: &Value) -> Option<Action> {
             (true, false) => Action::CapturePolicyDisarm,
             _ => Action::CapturePolicyUpdate,
         },
-        Kind::CaptureJob => return changes_retention(object, old).then_some(Action::RetentionChange),
+        Kind::CaptureJob
+            if changes_retention(object, old) || legal_hold::text(object) != legal_hold::text(old) =>
+        {
+            Action::RetentionChange
+        }
+        Kind::CaptureJob => return None,
         Kind::PortMirror => Action::PortMirrorUpdate,
     })
 }

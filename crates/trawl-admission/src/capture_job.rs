@@ -7,7 +7,7 @@ use serde_json::Value;
 use trawl_api::{CaptureJobSpec, RequestType};
 
 use crate::findings::Findings;
-use crate::{Kind, Request, Rules, capture_settings, metadata, spec};
+use crate::{Kind, Request, Rules, adoption, capture_settings, legal_hold, metadata, spec};
 
 const FILTER: &str = "spec.filter";
 const RETENTION: &str = "spec.retention";
@@ -20,14 +20,22 @@ pub fn validate(
     old: Option<&Value>,
     findings: &mut Findings,
 ) {
-    match old {
-        None => {
-            metadata::requester_of_new(object, &request.caller.username, findings);
-            metadata::no_new_owner(object, &Value::Null, findings);
+    metadata::no_new_owner(object, old.unwrap_or(&Value::Null), findings);
+    let adopted = adoption::adopted_uid(request);
+    match (old, adopted) {
+        (None, Some(uid)) => {
+            adoption::validate(request, uid, findings);
+            legal_hold::validate_restored(object, findings);
         }
-        Some(old) => {
+        (None, None) => {
+            metadata::requester_of_new(object, &request.caller.username, findings);
+            adoption::refuse_without_uid(object, findings);
+            legal_hold::validate(request, object, findings);
+        }
+        (Some(old), _) => {
             metadata::requester_of_old(object, old, findings);
-            metadata::no_new_owner(object, old, findings);
+            adoption::keeps_uid(object, old, findings);
+            legal_hold::validate(request, object, findings);
             if object["spec"] == old["spec"] {
                 return;
             }
@@ -37,6 +45,11 @@ pub fn validate(
         return;
     };
     match old {
+        // It was admitted once, under the rules of its time.
+        None if adopted.is_some() => new
+            .validate()
+            .into_iter()
+            .for_each(|problem| findings.add(problem)),
         None => creation(rules, request, &new, findings),
         Some(old) => change(rules, request, &new, object, old, findings),
     }
@@ -167,7 +180,7 @@ fn retention(rules: &Rules, request: &Request, new: Duration, old: &Value, findi
             RETENTION,
             "cannot be changed any more: the retention deadline has passed and the file is being deleted",
         );
-    } else if status.expires_by(new, request.now) {
+    } else if status.expires_by(new, request.now) && legal_hold::text(old).is_none() {
         findings.warn(
             RETENTION,
             "with this retention the deadline has passed already: the capture file is deleted at once",
@@ -177,7 +190,7 @@ fn retention(rules: &Rules, request: &Request, new: Duration, old: &Value, findi
 
 /// Retention in the status. Each field is parsed by itself, because a deadline must hold even when another version
 /// wrote the rest of the status.
-struct RetentionStatus {
+pub struct RetentionStatus {
     expired: bool,
     /// The condition Downloadable has the reason Expired.
     expiring: bool,
@@ -186,7 +199,7 @@ struct RetentionStatus {
 }
 
 impl RetentionStatus {
-    fn of(status: &Value) -> Self {
+    pub fn of(status: &Value) -> Self {
         let time = |field: &str| status[field].as_str()?.parse().ok();
         let conditions = status["conditions"].as_array().map_or(&[][..], Vec::as_slice);
         let is_expired = |c: &Value| c["type"] == "Downloadable" && c["reason"] == "Expired";
@@ -196,6 +209,11 @@ impl RetentionStatus {
             deadline: time("retentionDeadline"),
             completed: time("completedAt"),
         }
+    }
+
+    /// Whether the operator has begun to delete the artifact.
+    pub fn is_over(&self) -> bool {
+        self.expired || self.expiring
     }
 
     fn expires_by(&self, retention: Duration, now: Timestamp) -> bool {

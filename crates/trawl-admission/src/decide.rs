@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use crate::findings::Findings;
 use crate::{
-    Kind, Operation, Request, Rules, Verdict, action, capture_job, capture_policy, metadata, network_tap,
-    port_mirror,
+    Kind, Operation, Request, Rules, Verdict, action, adoption, capture_job, capture_policy, legal_hold,
+    metadata, network_tap, port_mirror,
 };
 
 /// Validates a request.
@@ -13,7 +13,7 @@ pub fn verdict(rules: &Rules, request: &Request) -> Verdict {
     let mut findings = Findings::default();
     let action = action::of(rules, request);
     match (request.operation, &request.object, &request.old) {
-        (Operation::Delete, _, old) => deletion(rules, request.kind, old.as_ref(), &mut findings),
+        (Operation::Delete, _, old) => deletion(rules, request, old.as_ref(), &mut findings),
         (_, None, _) => findings.problem("object", "is missing from the admission request"),
         (Operation::Update, _, None) => {
             findings.problem("oldObject", "is missing from the admission request");
@@ -57,15 +57,21 @@ pub fn compiles(request: &Request) -> bool {
 /// Whether an update changes nothing that is validated here. Controllers change the rest and must never be denied.
 pub fn is_untouched(kind: Kind, object: &Value, old: &Value) -> bool {
     let guarded = kind == Kind::CaptureJob
-        && (metadata::requester(object) != metadata::requester(old) || metadata::adds_owner(object, old));
+        && (metadata::requester(object) != metadata::requester(old)
+            || metadata::adds_owner(object, old)
+            || adoption::capture_uid(object) != adoption::capture_uid(old)
+            || legal_hold::text(object) != legal_hold::text(old));
     object["spec"] == old["spec"] && !guarded
 }
 
-fn deletion(rules: &Rules, kind: Kind, old: Option<&Value>, findings: &mut Findings) {
-    if let (Kind::PortMirror, Some(old)) = (kind, old) {
-        port_mirror::warn_without_driver(rules, old, findings);
+fn deletion(rules: &Rules, request: &Request, old: Option<&Value>, findings: &mut Findings) {
+    let kind = request.kind;
+    match (kind, old) {
+        (Kind::PortMirror, Some(old)) => port_mirror::warn_without_driver(rules, old, findings),
+        (Kind::CaptureJob, Some(old)) => legal_hold::refuse_deletion(request, old, findings),
+        _ => {}
     }
-    let stored = old.is_some_and(action::has_artifact);
+    let stored = old.is_some_and(action::has_artifact) && findings.is_admitted();
     if kind == Kind::CaptureJob && stored {
         findings.warn(
             "status.artifact",

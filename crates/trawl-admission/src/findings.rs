@@ -37,6 +37,11 @@ impl Findings {
         self.problem(field, message);
     }
 
+    /// Whether no problem was found.
+    pub fn is_admitted(&self) -> bool {
+        self.problems.is_empty()
+    }
+
     /// Whether a problem of exactly this field was found.
     pub fn has(&self, field: &str) -> bool {
         self.problems.iter().any(|problem| problem.field == field)

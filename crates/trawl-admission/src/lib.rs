@@ -7,11 +7,13 @@
 #![warn(missing_docs)]
 
 mod action;
+mod adoption;
 mod capture_job;
 mod capture_policy;
 mod capture_settings;
 mod decide;
 mod findings;
+mod legal_hold;
 pub mod lint;
 mod metadata;
 mod mutate;
@@ -32,6 +34,8 @@ use serde_json::Value;
 pub use trawl_api::Kind;
 use trawl_api::{FieldProblem, MirrorProvider};
 use trawl_audit::Action;
+
+pub use adoption::adopted_uid;
 
 /// What an installation allows.
 #[derive(Clone, Debug)]
@@ -101,6 +105,36 @@ pub struct Request {
     pub now: Timestamp,
     /// The tap that the object names.
     pub tap: TapReference,
+    /// Whether the caller has the [`required_permission`].
+    pub is_permitted: bool,
+}
+
+/// A verb on a subresource of CaptureJobs that only RBAC knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Permission {
+    /// The verb.
+    pub verb: &'static str,
+    /// The subresource.
+    pub subresource: &'static str,
+}
+
+impl Permission {
+    /// To create a CaptureJob that adopts a stored capture, with its requester and its legal hold.
+    pub const ADOPT: Self = Self {
+        verb: "create",
+        subresource: "adopt",
+    };
+    /// To place, change and lift a legal hold.
+    pub const LEGAL_HOLD: Self = Self {
+        verb: "update",
+        subresource: "legalhold",
+    };
+}
+
+impl std::fmt::Display for Permission {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "the verb {} on capturejobs/{}", self.verb, self.subresource)
+    }
 }
 
 /// The answer of a validating webhook.
@@ -126,11 +160,20 @@ pub struct Mutation {
 
 /// Decides about a request.
 ///
-/// Deletions are always admitted: what exists elsewhere or under older rules must be able to go. So are updates that
-/// change neither the spec nor what this crate guards in the metadata, and the disarming of a policy.
+/// Deletions are admitted unless there is a legal hold: what exists elsewhere or under older rules must be able to go. So
+/// are updates that change neither the spec nor what this crate guards in the metadata, and the disarming of a policy.
 #[must_use]
 pub fn validate(rules: &Rules, request: &Request) -> Verdict {
     decide::verdict(rules, request)
+}
+
+/// What the caller needs for this request beside its own verb.
+#[must_use]
+pub fn required_permission(request: &Request) -> Option<Permission> {
+    if adopted_uid(request).is_some() {
+        return Some(Permission::ADOPT);
+    }
+    legal_hold::is_changed(request).then_some(Permission::LEGAL_HOLD)
 }
 
 /// Whether [`validate`] compiles a filter or a template for this request: nothing else here takes long.

@@ -21,6 +21,11 @@ pub fn namespace(rules: &Rules, request: &Request, findings: &mut Findings) {
     }
 }
 
+/// The value of an annotation.
+pub fn annotation<'a>(object: &'a Value, name: &str) -> Option<&'a str> {
+    object["metadata"]["annotations"][name].as_str()
+}
+
 /// The value of the requester annotation.
 pub fn requester(object: &Value) -> Option<&Value> {
     object["metadata"]["annotations"].get(REQUESTER_ANNOTATION)

@@ -1,16 +1,16 @@
 //! Defaults that the mutating webhook sets.
 
-use serde_json::{Value, json};
-use trawl_api::names::REQUESTER_ANNOTATION;
+use serde_json::Value;
+use trawl_api::names::{CAPTURE_UID_ANNOTATION, LEGAL_HOLD_ANNOTATION, REQUESTER_ANNOTATION};
 use trawl_api::{GoDuration, limits};
 
 use crate::action::changes_retention;
 use crate::capture_settings::duration_text;
 use crate::decide::is_untouched;
 use crate::findings::Findings;
-use crate::metadata::{self, REQUESTER};
+use crate::metadata::{REQUESTER, annotation};
 use crate::patch::PatchOperation;
-use crate::{Kind, Mutation, Operation, Request, Rules, capture_policy};
+use crate::{Kind, Mutation, Operation, Request, Rules, adoption, capture_policy, legal_hold};
 
 /// The mutation in the form of the API server.
 pub fn mutation(rules: &Rules, request: &Request) -> Mutation {
@@ -43,26 +43,61 @@ fn defaults(
         .old
         .as_ref()
         .filter(|_| request.operation == Operation::Update);
-    if old.is_some_and(|old| is_untouched(request.kind, object, old)) {
-        return Vec::new();
-    }
     match request.kind {
+        Kind::CaptureJob => capture_job(rules, request, object, old, findings),
+        _ if old.is_some_and(|old| is_untouched(request.kind, object, old)) => Vec::new(),
         Kind::NetworkTap => tap(object),
         Kind::CapturePolicy if old.is_some_and(|old| capture_policy::is_disarming(object, old)) => Vec::new(),
         Kind::CapturePolicy => retention(rules, object, findings).into_iter().collect(),
-        Kind::CaptureJob => {
-            let mut operations = Vec::new();
-            if old.is_none() {
-                operations.extend(requester(object, &request.caller.username, findings));
-            }
-            // A stored retention above a ceiling that was lowered since is for its administrators to change.
-            if old.is_none_or(|old| changes_retention(object, old)) {
-                operations.extend(retention(rules, object, findings));
-            }
-            operations
-        }
         Kind::PortMirror => Vec::new(),
     }
+}
+
+fn capture_job(
+    rules: &Rules,
+    request: &Request,
+    job: &Value,
+    old: Option<&Value>,
+    findings: &mut Findings,
+) -> Vec<PatchOperation> {
+    let (caller, requester) = (
+        request.caller.username.as_str(),
+        annotation(job, REQUESTER_ANNOTATION),
+    );
+    let adopted = adoption::adopted_uid(request);
+    let (requester, capture_uid) = match (old, adopted) {
+        (None, Some(_)) => (requester.or(Some(caller)), adopted),
+        (None, None) => {
+            if requester.is_some_and(|given| given != caller) {
+                findings.warn(
+                    REQUESTER,
+                    "is always the authenticated user who asks; what was given is not used",
+                );
+            }
+            (Some(caller), None)
+        }
+        // `kubectl replace` leaves out what its file does not have.
+        (Some(old), _) => {
+            let is_marked = adoption::has_finalizer(job) || annotation(old, CAPTURE_UID_ANNOTATION).is_some();
+            (
+                requester.or(annotation(old, REQUESTER_ANNOTATION)),
+                annotation(job, CAPTURE_UID_ANNOTATION).or(adoption::capture_uid(old).filter(|_| is_marked)),
+            )
+        }
+    };
+    let hold = legal_hold::stamped(request, job);
+    let annotations = [
+        (REQUESTER_ANNOTATION, requester),
+        (CAPTURE_UID_ANNOTATION, capture_uid),
+        (LEGAL_HOLD_ANNOTATION, hold.as_deref()),
+    ];
+    let mut operations = annotate(job, &annotations);
+    operations.extend(old.and_then(|old| finalizers_after_replace(job, old)));
+    // A stored retention above a ceiling that was lowered since is for its administrators to change.
+    if adopted.is_none() && old.is_none_or(|old| changes_retention(job, old)) {
+        operations.extend(retention(rules, job, findings));
+    }
+    operations
 }
 
 /// Sets mode to Passive where it is absent, and promiscuous for a mirror interface.
@@ -83,28 +118,37 @@ fn tap(object: &Value) -> Vec<PatchOperation> {
     operations
 }
 
-/// Sets the requester to the authenticated user, whatever the annotation holds.
-fn requester(object: &Value, username: &str, findings: &mut Findings) -> Option<PatchOperation> {
-    let metadata = object["metadata"].as_object()?;
-    let given = metadata::requester(object);
-    if given.is_some_and(|given| given == username) {
-        return None;
+/// Keeps the finalizers when a job is replaced by the file that it was created from, which has no requester either.
+fn finalizers_after_replace(job: &Value, old: &Value) -> Option<PatchOperation> {
+    let is_replaced =
+        annotation(job, REQUESTER_ANNOTATION).is_none() && annotation(old, REQUESTER_ANNOTATION).is_some();
+    (is_replaced
+        && job["metadata"].is_object()
+        && adoption::has_finalizer(old)
+        && !adoption::has_finalizer(job))
+    .then(|| PatchOperation::set(&["metadata", "finalizers"], old["metadata"]["finalizers"].clone()))
+}
+
+/// Sets the annotations that have a value, where they have another.
+fn annotate(object: &Value, annotations: &[(&'static str, Option<&str>)]) -> Vec<PatchOperation> {
+    let wanted = annotations
+        .iter()
+        .filter_map(|(name, value)| Some((*name, (*value)?)));
+    let changed: Vec<_> = wanted
+        .filter(|(name, value)| annotation(object, name) != Some(value))
+        .collect();
+    let metadata = &object["metadata"];
+    if changed.is_empty() || !metadata.is_object() {
+        return Vec::new();
     }
-    if given.is_some() {
-        findings.warn(
-            REQUESTER,
-            "is always the authenticated user who asks; what was given is not used",
-        );
-    }
-    let annotated = metadata.get("annotations").is_some_and(Value::is_object);
-    Some(if annotated {
-        PatchOperation::set(&["metadata", "annotations", REQUESTER_ANNOTATION], username)
-    } else {
-        PatchOperation::set(
+    if !metadata["annotations"].is_object() {
+        return vec![PatchOperation::set(
             &["metadata", "annotations"],
-            json!({REQUESTER_ANNOTATION: username}),
-        )
-    })
+            Value::from_iter(changed),
+        )];
+    }
+    let set = |(name, value)| PatchOperation::set(&["metadata", "annotations", name], value);
+    changed.into_iter().map(set).collect()
 }
 
 /// A retention that was not given arrives here as the default of the schema, which cannot be told from the same value

@@ -77,6 +77,9 @@ pub struct UserInfo {
     /// Groups.
     #[serde(default)]
     pub groups: Option<Vec<String>>,
+    /// What else the authenticator knows, for authorizers.
+    #[serde(default)]
+    pub extra: Option<std::collections::BTreeMap<String, Vec<String>>>,
 }
 
 /// A body that is no AdmissionReview with a request, so that there is no `uid` to respond to.

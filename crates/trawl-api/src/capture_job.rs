@@ -1,12 +1,14 @@
 //! CaptureJob: one bounded capture.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use trawl_artifact::keys::uid_in;
 
 use crate::CaptureJobStatus;
 use crate::common::LocalRef;
+use crate::names::CAPTURE_UID_ANNOTATION;
 use crate::quantities::{ByteSize, GoDuration};
 
 /// One bounded capture. Every field but retention is immutable: another capture is another CaptureJob.
@@ -16,10 +18,14 @@ use crate::quantities::{ByteSize, GoDuration};
     version = "v1alpha1",
     kind = "CaptureJob",
     namespaced,
+    category = "trawl",
     derive = "PartialEq",
     status = "CaptureJobStatus",
     shortname = "capture",
     shortname = "captures",
+    selectable = ".spec.tapRef.name",
+    selectable = ".spec.targetNode",
+    selectable = ".status.phase",
     doc = "One bounded capture of packets, and its result.",
     printcolumn = r#"{"name":"Type","type":"string","description":"Who requested the capture: a person or a policy.","jsonPath":".spec.requestType"}"#,
     printcolumn = r#"{"name":"Tap","type":"string","description":"NetworkTap that is captured from.","jsonPath":".spec.tapRef.name"}"#,
@@ -72,6 +78,26 @@ pub struct CaptureJobSpec {
     /// Policy, forbidden otherwise. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deduplication_key: Option<String>,
+}
+
+/// The UID of the earlier CaptureJob whose capture the one with this metadata adopts, in place of capturing.
+pub fn adopted_uid(metadata: &ObjectMeta) -> Option<&str> {
+    let uid = metadata.annotations.as_ref()?.get(CAPTURE_UID_ANNOTATION)?;
+    (Some(uid) != metadata.uid.as_ref()).then_some(uid)
+}
+
+impl CaptureJob {
+    /// The UID in the keys of the stored objects that this job may serve and delete. Those of an earlier job become its
+    /// own when they were verified.
+    pub fn stored_uid(&self) -> &str {
+        let namespace = self.metadata.namespace.as_deref().unwrap_or_default();
+        let verified = self
+            .status
+            .as_ref()
+            .and_then(|status| uid_in(&status.artifact.as_ref()?.key, namespace));
+        let adopted = adopted_uid(&self.metadata).filter(|uid| verified == Some(uid));
+        adopted.or(self.metadata.uid.as_deref()).unwrap_or_default()
+    }
 }
 
 /// Who requested a capture.
@@ -211,4 +237,29 @@ pub enum DropPoint {
     Egress,
     /// Between two pods of the node.
     WithinNode,
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn job_owns_the_capture_of_another_only_after_its_verification() {
+        let stored_uid = |artifact: Value| {
+            let job = json!({
+                "metadata": {"namespace": "ns", "uid": "own", "annotations": {CAPTURE_UID_ANNOTATION: "earlier"}},
+                "spec": {"tapRef": {"name": "t"}, "duration": "1s", "maxSize": "1Mi"}, "status": {"artifact": artifact},
+            });
+            serde_json::from_value::<CaptureJob>(job)
+                .unwrap()
+                .stored_uid()
+                .to_owned()
+        };
+        let of = |uid| json!({"profile": "p", "key": format!("captures/ns/{uid}/capture.pcapng"), "verifiedAt": "2026-01-01T00:00:00Z"});
+        assert_eq!(stored_uid(of("earlier")), "earlier");
+        // An operator of version 0.1 ignores the annotation, and captures.
+        assert_eq!([Value::Null, of("own"), of("third")].map(stored_uid), ["own"; 3]);
+    }
 }

@@ -73,7 +73,7 @@ pub struct CaptureJobStatus {
     /// Where the verified artifact is. Absent: there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub artifact: Option<ArtifactReference>,
-    /// When the artifact will be deleted: completedAt plus retention. Absent: there is no artifact to delete.
+    /// When the artifact will be deleted: completedAt plus retention, or the end of a legal hold if that is later. Absent: there is no artifact to delete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention_deadline: Option<Time>,
     /// Why there is no complete artifact. Absent: the capture has not failed.

@@ -47,6 +47,12 @@ impl Definition {
             name: name.clone(),
             source,
         })?;
+        // With a definition Kubernetes deletes all its objects, and so the records of all captures.
+        value["metadata"]["annotations"] = serde_json::json!({
+            "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
+            "helm.sh/resource-policy": "keep",
+            "kustomize.toolkit.fluxcd.io/prune": "disabled",
+        });
         for version in value["spec"]["versions"].as_array_mut().into_iter().flatten() {
             harden(kind, &mut version["schema"]["openAPIV3Schema"]);
         }

@@ -23,6 +23,10 @@ pub fn sensor_field_manager(node: &str) -> String {
 
 /// Authenticated user who created a CaptureJob.
 pub const REQUESTER_ANNOTATION: &str = "trawl.cloud/requester";
+/// On a CaptureJob: the UID that its capture is stored under. A job that is created with it adopts that capture.
+pub const CAPTURE_UID_ANNOTATION: &str = "trawl.cloud/capture-uid";
+/// On a CaptureJob: a [`crate::LegalHold`] as JSON.
+pub const LEGAL_HOLD_ANNOTATION: &str = "trawl.cloud/legal-hold";
 /// On the CaptureJob of a policy: how many captures the policy has started with this one.
 pub const CAPTURE_NUMBER_ANNOTATION: &str = "trawl.cloud/capture-number";
 /// On a CapturePolicy: each new value requests a drill.

@@ -16,6 +16,8 @@ use crate::NetworkTapStatus;
     version = "v1alpha1",
     kind = "NetworkTap",
     namespaced,
+    category = "trawl",
+    selectable = ".status.phase",
     status = "NetworkTapStatus",
     shortname = "tap",
     shortname = "taps",

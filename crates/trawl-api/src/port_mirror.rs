@@ -16,6 +16,8 @@ use crate::common::LocalRef;
     version = "v1alpha1",
     kind = "PortMirror",
     namespaced,
+    category = "trawl",
+    selectable = ".status.phase",
     status = "PortMirrorStatus",
     shortname = "mirror",
     shortname = "mirrors",

@@ -19,3 +19,12 @@ pub fn annex_key(namespace: &str, uid: &str) -> String {
 pub fn all_keys(namespace: &str, uid: &str) -> [String; 3] {
     [capture_key, manifest_key, annex_key].map(|key| key(namespace, uid))
 }
+
+/// The UID in the key of an object of `namespace`.
+pub fn uid_in<'a>(key: &'a str, namespace: &str) -> Option<&'a str> {
+    let rest = key
+        .strip_prefix("captures/")?
+        .strip_prefix(namespace)?
+        .strip_prefix('/')?;
+    rest.split('/').next()
+}

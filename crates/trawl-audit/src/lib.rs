@@ -20,7 +20,7 @@ pub use local::{LocalLedger, Opened};
 pub use object::{
     Bucket, BucketError, BucketReport, COMPLETE_EVERY, Completed, Finding, ObjectLedger, record_key, time_of,
 };
-pub use record::{Action, Actor, Decision, Entry, Record, Resource, SCHEMA};
+pub use record::{Action, Actor, Admission, Decision, Entry, Record, Resource, SCHEMA};
 pub use sink::SinkClient;
 pub use verify::{LedgerReport, VerifyError, read_records, verify, verify_reader};
 

@@ -167,6 +167,22 @@ pub struct Entry {
     pub stable_key: String,
     /// Program that made the decision, for example `trawl-operator`.
     pub initiated_by: String,
+    /// Only in decisions of admission.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub admission: Option<Admission>,
+}
+
+/// What admission decided on, and for which client.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Admission {
+    /// Address of the client that called the webhook, and the subject of its certificate if one is required.
+    pub peer: String,
+    /// `metadata.generation` of the object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generation: Option<i64>,
+    /// SHA-256 in lower-case hex of the spec, as JSON with sorted keys and without white space.
+    pub spec_sha256: String,
 }
 
 /// An entry as a ledger stores it.

@@ -27,6 +27,7 @@ pub(crate) fn entry(key: &str) -> Entry {
         request_id: key.into(),
         stable_key: format!("admission/{key}"),
         initiated_by: "trawl-operator".into(),
+        admission: None,
     }
 }
 

@@ -26,6 +26,7 @@ fn entry(key: &str) -> Entry {
         request_id: key.into(),
         stable_key: key.into(),
         initiated_by: "test".into(),
+        admission: None,
     }
 }
 

@@ -1,4 +1,4 @@
-//! Settings for admission: the audit ledger, retention and the event worker. All have defaults.
+//! Settings for admission: the audit ledger, retention, the webhooks and the event worker. All have defaults.
 
 use std::time::Duration;
 
@@ -32,6 +32,29 @@ pub struct Retention {
     pub ceiling: String,
     /// Groups whose members may change the retention of a CaptureJob.
     pub administrators: Vec<String>,
+}
+
+/// The admission webhooks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct Webhooks {
+    /// PEM bundle of the authorities of the API server's client certificate; when absent, none is required.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_ca_pem: Option<String>,
+}
+
+impl Webhooks {
+    pub(crate) fn problems(&self) -> Option<Problem> {
+        let is_pem = self
+            .client_ca_pem
+            .as_ref()?
+            .contains("-----BEGIN CERTIFICATE-----");
+        problem_unless(
+            is_pem,
+            "webhooks.clientCaPem",
+            "must be a PEM bundle of certificates",
+        )
+    }
 }
 
 /// The event worker.
@@ -77,12 +100,21 @@ impl Default for Worker {
 }
 
 impl Audit {
-    pub(crate) fn problems(&self) -> Vec<Problem> {
+    pub(crate) fn problems(&self, retention: &Retention) -> Vec<Problem> {
         let path = "must be an absolute path without '..', and not the root directory";
-        let days = "must be a number of days from 1 to 36500";
+        let least = match self.s3 {
+            Some(_) => retention.ceiling().as_secs().div_ceil(86_400),
+            None => 1,
+        };
+        let days =
+            format!("must be a number of days from {least} to 36500: records must outlast retention.ceiling");
         let mut found: Vec<_> = [
             problem_unless(is_plain_path(&self.directory), "audit.directory", path),
-            problem_unless((1..=36_500).contains(&self.lock_days), "audit.lockDays", days),
+            problem_unless(
+                (least..=36_500).contains(&self.lock_days.into()),
+                "audit.lockDays",
+                &days,
+            ),
         ]
         .into_iter()
         .flatten()

@@ -86,7 +86,7 @@ pub(crate) const INSTALLATION: &[Field] = &[
         "namespace",
         ValueType::String,
         r#""trawl-system""#,
-        "The one namespace in which Trawl works. The manifests name it too.",
+        "The one namespace in which Trawl works. Not needed in a cluster: there it is that of the pod.",
     ),
     required(
         "images",
@@ -94,6 +94,12 @@ pub(crate) const INSTALLATION: &[Field] = &[
             required("runner", ValueType::String, IMAGE, "Image of `trawl-runner`."),
             required("reporter", ValueType::String, IMAGE, "Image of `trawl-reporter`."),
             required("sensor", ValueType::String, IMAGE, "Image of `trawl-sensor`."),
+            with_default(
+                "pullSecrets",
+                ValueType::StringList,
+                "[]",
+                "Secrets with the credentials of registries, for these images and those of the analyzers.",
+            ),
         ]),
         "",
         "Images of the pods that the operator makes, pinned by digest.",
@@ -131,12 +137,20 @@ pub(crate) const INSTALLATION: &[Field] = &[
     required("store", ValueType::Object(STORE), "", "The artifact store."),
     required(
         "secrets",
-        ValueType::Object(&[required(
-            "runner",
-            ValueType::String,
-            r#""trawl-store-runner""#,
-            "Secret with the credential that may only create objects; the directory store does not use it.",
-        )]),
+        ValueType::Object(&[
+            required(
+                "runner",
+                ValueType::String,
+                r#""trawl-store-runner""#,
+                "Secret with the credential that may only create objects; the directory store does not use it.",
+            ),
+            optional(
+                "webIdentityAudience",
+                ValueType::String,
+                r#""sts.amazonaws.com""#,
+                "Gives runners a ServiceAccount token of this audience, for [temporary credentials](store-credentials.md).",
+            ),
+        ]),
         "",
         "Secrets that the operator mounts into the pods that it makes.",
     ),
@@ -178,7 +192,7 @@ pub(crate) const INSTALLATION: &[Field] = &[
                 "lockDays",
                 ValueType::Integer,
                 "400",
-                "Days for which the bucket must refuse to change or delete a record, 1 to 36500.",
+                "Days for which the bucket must refuse to change or delete a record: at least `retention.ceiling`, at most 36500.",
             ),
         ]),
         "",
@@ -202,6 +216,17 @@ pub(crate) const INSTALLATION: &[Field] = &[
         ]),
         "",
         "How long captures are kept.",
+    ),
+    with_default(
+        "webhooks",
+        ValueType::Object(&[optional(
+            "clientCaPem",
+            ValueType::String,
+            r#""-----BEGIN CERTIFICATE-----""#,
+            "Certificates in PEM of the authorities that a [client of the webhooks](webhooks.md#who-may-call-them) must have a certificate of.",
+        )]),
+        "",
+        "The admission webhooks.",
     ),
     with_default(
         "worker",

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::admission::{Audit, Retention, Worker};
+use crate::admission::{Audit, Retention, Webhooks, Worker};
 use crate::analyzers::{Analyzers, ContentSettings, SensorSettings};
 use crate::fields::INSTALLATION;
 use crate::names::{is_dns_label, is_dns_subdomain};
@@ -34,6 +34,8 @@ pub struct Installation {
     pub audit: Audit,
     #[serde(default)]
     pub retention: Retention,
+    #[serde(default)]
+    pub webhooks: Webhooks,
     #[serde(default)]
     pub worker: Worker,
     #[serde(default)]
@@ -68,6 +70,15 @@ impl Installation {
     /// User name of the event worker.
     pub fn worker_username(&self) -> String {
         self.worker.username(&self.namespace)
+    }
+
+    /// The configuration of a program whose pod is in `namespace`, if that is known.
+    #[must_use]
+    pub fn in_namespace(self, namespace: Option<String>) -> Self {
+        Self {
+            namespace: namespace.unwrap_or(self.namespace),
+            ..self
+        }
     }
 
     /// Reads and validates a file.
@@ -139,6 +150,11 @@ impl Installation {
             rule(is_pinned(image), &format!("images.{field}"), problem);
         }
         rule(
+            images.pull_secrets.iter().all(|name| is_dns_subdomain(name)),
+            "images.pullSecrets",
+            "must be names of Secrets: up to 253 of a-z, 0-9, '-', '.'",
+        );
+        rule(
             is_plain_path(&self.captured.socket_dir),
             "captured.socketDir",
             "must be an absolute path without '..', and not the root directory",
@@ -147,6 +163,11 @@ impl Installation {
             is_dns_subdomain(&self.secrets.runner),
             "secrets.runner",
             "must be the name of a Secret: up to 253 of a-z, 0-9, '-', '.'",
+        );
+        rule(
+            self.secrets.web_identity_audience.as_deref() != Some(""),
+            "secrets.webIdentityAudience",
+            "must not be empty: the API server would accept such a token",
         );
         found.extend(self.store.problems("store"));
         found.extend(self.signing.problems());
@@ -158,8 +179,9 @@ impl Installation {
                 problem: "must not be the bucket that holds captures".into(),
             });
         }
-        found.extend(self.audit.problems());
+        found.extend(self.audit.problems(&self.retention));
         found.extend(self.retention.problems());
+        found.extend(self.webhooks.problems());
         found.extend(self.worker.problems());
         found.extend(self.analyzers.problems());
         found.extend(self.content.problems());
@@ -193,6 +215,9 @@ pub struct Images {
     pub runner: String,
     pub reporter: String,
     pub sensor: String,
+    /// Names of Secrets with the credentials of registries.
+    #[serde(default)]
+    pub pull_secrets: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -229,6 +254,9 @@ pub struct CaptureDefaults {
 pub struct StoreSecrets {
     /// Credential that may only create objects; mounted into the runner alone.
     pub runner: String,
+    /// Audience of a ServiceAccount token for the runner, which exchanges it for a temporary credential.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub web_identity_audience: Option<String>,
 }
 
 fn default_namespace() -> String {
@@ -360,6 +388,21 @@ sensor: {logVolumeMiB: 1}
     }
 
     #[test]
+    fn refuses_a_lock_that_ends_before_the_longest_retention() {
+        let with = |days: u32, ceiling: &str| {
+            let bucket = "{endpoint: 'https://s3:7070', bucket: ledger, region: us-east-1}";
+            format!(
+                "{}audit: {{s3: {bucket}, lockDays: {days}}}\nretention: {{ceiling: {ceiling}}}\n",
+                yaml()
+            )
+        };
+        assert_eq!(fields(&with(29, "30d")), ["audit.lockDays"]);
+        assert_eq!(fields(&with(1, "25h")), ["audit.lockDays"]);
+        assert!(Installation::from_yaml(&with(30, "30d")).is_ok());
+        assert!(Installation::from_yaml(&with(1, "24h")).is_ok());
+    }
+
+    #[test]
     fn lists_unknown_missing_and_mistyped_fields_at_once() {
         let text = yaml()
             .replace("profile: local", "profil: local")
@@ -474,10 +517,12 @@ sensor: {logVolumeMiB: 1}
         let analysis = format!(
             "analyzers: {{suricata: {analyzer}, zeek: {analyzer}}}
 content: {{layout: /var/lib/trawl/l, registrySecret: s, caPem: '-----BEGIN CERTIFICATE-----'}}
+webhooks: {{clientCaPem: '-----BEGIN CERTIFICATE-----'}}
 sensor: {{stateDirectory: /var/lib/trawl/s}}"
         );
+        let text = yaml().replace("secrets: {", "secrets: {webIdentityAudience: sts, ");
         let value =
-            serde_json::to_value(Installation::from_yaml(&(yaml() + ledger + &analysis)).unwrap()).unwrap();
+            serde_json::to_value(Installation::from_yaml(&(text + ledger + &analysis)).unwrap()).unwrap();
         names(INSTALLATION, &value);
     }
 }

@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 /// File names inside a credentials directory.
 pub const ACCESS_KEY_ID_FILE: &str = "access-key-id";
 pub const SECRET_ACCESS_KEY_FILE: &str = "secret-access-key";
+/// Where pods mount the ServiceAccount token that is exchanged for a temporary credential, as the file `token`.
+pub const WEB_IDENTITY_DIRECTORY: &str = "/var/run/secrets/trawl.cloud/web-identity";
 
 /// One artifact store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

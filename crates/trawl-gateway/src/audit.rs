@@ -25,7 +25,8 @@ impl RequestContext<'_> {
         let part = self.target.part().as_str();
         let hash = artifact.sha256.as_ref();
         let hash = hash.map(|hash| format!(" (SHA-256 {hash})")).unwrap_or_default();
-        let message = format!("{part} of the capture allowed{hash}");
+        let partial = if artifact.is_partial { "partial " } else { "" };
+        let message = format!("{part} of the {partial}capture allowed{hash}");
         self.entry(Decision::Allowed, "Downloadable", message, &artifact.job_uid)
     }
 
@@ -58,6 +59,7 @@ impl RequestContext<'_> {
             // Every request is an act of its own.
             stable_key: format!("download/{}", self.request_id),
             initiated_by: PROGRAM.into(),
+            admission: None,
         }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Each step needs what the step before it returned, so that their order cannot change by accident.
 
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::authentication::v1::TokenReviewStatus;
@@ -9,13 +10,14 @@ use k8s_openapi::api::authorization::v1::SubjectAccessReviewStatus;
 use k8s_openapi::jiff::Timestamp;
 use parking_lot::Mutex;
 use trawl_api::CaptureJob;
+use trawl_artifact::keys::manifest_key;
 use trawl_audit::Entry;
 
 use crate::audit::RequestContext;
-use crate::checks::{self, Artifact, Identity};
+use crate::checks::{self, Artifact, Identity, Trust};
 use crate::error::{ApiError, ErrorCode};
 use crate::rate_limit::RateLimits;
-use crate::request::{BearerToken, Target};
+use crate::request::{BearerToken, Part, Target};
 
 /// The API server, the store, the audit ledger and the clock. An `Err` is an outage, described for the log.
 pub trait Backend: Send + Sync + 'static {
@@ -37,6 +39,8 @@ pub trait Backend: Send + Sync + 'static {
         key: &str,
         version: Option<&str>,
     ) -> impl Future<Output = Result<Option<u64>, String>> + Send;
+    /// The bytes of a manifest, or `None` when it does not exist.
+    fn read_manifest(&self, key: &str) -> impl Future<Output = Result<Option<Vec<u8>>, String>> + Send;
     /// Commits a record to the audit ledger.
     fn record(&self, entry: Entry) -> impl Future<Output = Result<(), String>> + Send;
 }
@@ -57,16 +61,17 @@ pub struct Decision {
     pub outcome: Result<Grant, ApiError>,
 }
 
-/// Decides on a request for `target`. `token` is read from the request only after the global rate limit.
+/// Decides on a request from `source` for `target`. One without a token counts against no limit.
 pub async fn authorize<B: Backend>(
     backend: &B,
     limits: &Mutex<RateLimits>,
-    store_profile: &str,
+    trust: &Trust,
     target: &Target,
     request_id: &str,
-    token: impl FnOnce() -> Result<BearerToken, ApiError> + Send,
+    source: IpAddr,
+    token: Result<BearerToken, ApiError>,
 ) -> Decision {
-    let caller = match authenticate(backend, limits, token).await {
+    let caller = match authenticate(backend, limits, source, token).await {
         Ok(caller) => caller,
         Err(error) => {
             return Decision {
@@ -75,7 +80,10 @@ pub async fn authorize<B: Backend>(
             };
         }
     };
-    let outcome = grant(backend, limits, store_profile, target, request_id, &caller).await;
+    let outcome = match check_identity(limits, &caller, source) {
+        Ok(()) => grant(backend, trust, target, request_id, &caller).await,
+        Err(error) => Err(error),
+    };
     Decision {
         caller: Some(caller),
         outcome,
@@ -85,13 +93,14 @@ pub async fn authorize<B: Backend>(
 async fn authenticate<B: Backend>(
     backend: &B,
     limits: &Mutex<RateLimits>,
-    token: impl FnOnce() -> Result<BearerToken, ApiError> + Send,
+    source: IpAddr,
+    token: Result<BearerToken, ApiError>,
 ) -> Result<Identity, ApiError> {
+    let token = token?;
     limits
         .lock()
-        .check_global(Instant::now())
+        .check_review(source, Instant::now())
         .map_err(|wait| ApiError::rate_limited("too many requests to this gateway", wait))?;
-    let token = token()?;
     let review = backend.review_token(&token).await;
     let identity = review
         .map_err(|cause| ApiError::unavailable("the API server", cause))
@@ -103,21 +112,25 @@ async fn authenticate<B: Backend>(
     })
 }
 
-async fn grant<B: Backend>(
-    backend: &B,
-    limits: &Mutex<RateLimits>,
-    store_profile: &str,
-    target: &Target,
-    request_id: &str,
-    caller: &Identity,
-) -> Result<Grant, ApiError> {
+fn check_identity(limits: &Mutex<RateLimits>, caller: &Identity, source: IpAddr) -> Result<(), ApiError> {
+    let mut limits = limits.lock();
     limits
-        .lock()
         .check_identity(&caller.username, Instant::now())
         .map_err(|wait| {
             let message = "too many requests of this user: 30 a minute and 10 at once are allowed";
             ApiError::rate_limited(message, wait)
         })?;
+    limits.refund(source);
+    Ok(())
+}
+
+async fn grant<B: Backend>(
+    backend: &B,
+    trust: &Trust,
+    target: &Target,
+    request_id: &str,
+    caller: &Identity,
+) -> Result<Grant, ApiError> {
     let access = backend.review_access(caller, target).await;
     let access = access.map_err(|cause| ApiError::unavailable("the API server", cause))?;
     let context = || RequestContext {
@@ -127,7 +140,9 @@ async fn grant<B: Backend>(
         now: backend.now(),
     };
     if let Err(error) = checks::access(&access) {
-        record(backend, context().denied(&error)).await?;
+        if let Err(cause) = backend.record(context().denied(&error)).await {
+            tracing::error!(request_id, cause, "cannot record a denial");
+        }
         return Err(error);
     }
 
@@ -136,26 +151,30 @@ async fn grant<B: Backend>(
         .await
         .map_err(|cause| ApiError::unavailable("the API server", cause))?;
     let job = job.ok_or_else(|| ApiError::new(ErrorCode::NotFound, "CaptureJob not found"))?;
-    let artifact = checks::artifact(&job, store_profile, target.part(), backend.now())?;
+    let artifact = checks::artifact(&job, &trust.store_profile, target, backend.now())?;
 
+    let no_store = |cause| ApiError::unavailable("the artifact store", cause);
+    let not_found = || ApiError::new(ErrorCode::NotFound, "artifact not found in the store");
     let size = backend
         .object_size(&artifact.key, artifact.version.as_deref())
-        .await
-        .map_err(|cause| ApiError::unavailable("the artifact store", cause))?;
-    let size = size.ok_or_else(|| {
-        let message = "artifact not found in the store";
-        ApiError::new(ErrorCode::NotFound, message)
-    })?;
-    record(backend, context().allowed(&artifact)).await?;
+        .await;
+    let size = size.map_err(no_store)?.ok_or_else(not_found)?;
+    let manifest = backend
+        .read_manifest(&manifest_key(target.namespace(), job.stored_uid()))
+        .await;
+    let manifest = manifest.map_err(no_store)?.ok_or_else(not_found)?;
+    checks::manifest(
+        &job,
+        &manifest,
+        &trust.keys,
+        (target.part() == Part::Capture).then_some(size),
+    )?;
+
+    let recorded = backend.record(context().allowed(&artifact)).await;
+    recorded.map_err(|cause| ApiError::unavailable("the audit ledger", cause))?;
     // After the store and the ledger, whose answers may have taken long.
     let ttl = checks::link_ttl(artifact.deadline, backend.now())?;
     Ok(Grant { artifact, size, ttl })
-}
-
-/// No caller gets an answer whose record is not in the ledger.
-async fn record<B: Backend>(backend: &B, entry: Entry) -> Result<(), ApiError> {
-    let committed = backend.record(entry).await;
-    committed.map_err(|cause| ApiError::unavailable("the audit ledger", cause))
 }
 
 #[cfg(test)]

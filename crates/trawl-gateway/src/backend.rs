@@ -16,6 +16,7 @@ use kube::api::PostParams;
 use kube::{Api, Client};
 use trawl_api::CaptureJob;
 use trawl_api::names::{GATEWAY_AUDIENCE, GROUP};
+use trawl_artifact::manifest::MAX_MANIFEST_BYTES;
 use trawl_audit::{Entry, Ledger};
 use trawl_store::{Store, StoreError};
 
@@ -92,14 +93,13 @@ impl Backend for Services {
     }
 
     async fn object_size(&self, key: &str, version: Option<&str>) -> Result<Option<u64>, String> {
-        let size = async {
-            match self.store.head_version(key, version).await {
-                Ok(info) => Ok(Some(info.size)),
-                Err(StoreError::NotFound { .. }) => Ok(None),
-                Err(error) => Err(error),
-            }
-        };
+        let size = async { if_found(self.store.head_version(key, version).await.map(|info| info.size)) };
         with_timeout("head", size).await
+    }
+
+    async fn read_manifest(&self, key: &str) -> Result<Option<Vec<u8>>, String> {
+        let read = async { self.store.get(key).await?.into_bytes(MAX_MANIFEST_BYTES).await };
+        with_timeout("manifest", async { if_found(read.await) }).await
     }
 
     async fn record(&self, entry: Entry) -> Result<(), String> {
@@ -144,6 +144,13 @@ impl Services {
 
     pub async fn check_ledger(&self) -> Result<(), String> {
         with_timeout("audit", self.ledger.health()).await
+    }
+}
+
+fn if_found<T>(found: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+    match found {
+        Err(StoreError::NotFound { .. }) => Ok(None),
+        found => found.map(Some),
     }
 }
 

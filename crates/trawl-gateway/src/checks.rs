@@ -1,4 +1,4 @@
-//! Checks of what the API server answered: the token, the permission, and the state of the CaptureJob.
+//! Checks of what the API server answered: the token, the permission, the state of the CaptureJob, and its manifest.
 
 use std::time::Duration;
 
@@ -7,12 +7,14 @@ use k8s_openapi::api::authorization::v1::SubjectAccessReviewStatus;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::names::GATEWAY_AUDIENCE;
-use trawl_api::{CaptureJob, ConditionType, JobPhase, Reason, conditions};
+use trawl_api::{CaptureJob, ConditionType, JobPhase, Outcome, Reason, conditions};
 use trawl_artifact::keys;
+use trawl_artifact::manifest::Manifest;
+use trawl_artifact::signature::TrustedKeys;
 use trawl_artifact::text::is_sha256;
 
 use crate::error::{ApiError, ErrorCode};
-use crate::request::Part;
+use crate::request::{Part, Target};
 
 /// Longest validity of a presigned URL.
 pub const MAX_TTL: Duration = Duration::from_secs(300);
@@ -70,10 +72,25 @@ pub struct Artifact {
     pub deadline: Timestamp,
     /// Whether the operator has measured the loss at the switch.
     pub has_annex: bool,
+    /// Whether the capture has failed.
+    pub is_partial: bool,
+}
+
+/// What this gateway serves: artifacts in one store, whose manifests are signed with one of some keys.
+#[derive(Clone, Debug)]
+pub struct Trust {
+    /// Name of the store in `status.artifact.profile`.
+    pub store_profile: String,
+    pub keys: TrustedKeys,
 }
 
 /// The artifact of a job, which must be verified, downloadable and not expired.
-pub fn artifact(job: &CaptureJob, profile: &str, part: Part, now: Timestamp) -> Result<Artifact, ApiError> {
+pub fn artifact(
+    job: &CaptureJob,
+    profile: &str,
+    target: &Target,
+    now: Timestamp,
+) -> Result<Artifact, ApiError> {
     let generation = job.metadata.generation.unwrap_or_default();
     let status = job.status.clone().unwrap_or_default();
     let deadline = status.retention_deadline.as_ref().map(|time| time.0);
@@ -87,16 +104,27 @@ pub fn artifact(job: &CaptureJob, profile: &str, part: Part, now: Timestamp) -> 
             "the retention period of this capture has ended",
         ));
     }
-    if status.phase != Some(JobPhase::Completed) {
+    let is_partial = status.phase == Some(JobPhase::Failed) && status.artifact.is_some();
+    if is_partial && !target.accepts_partial() {
+        return Err(not_downloadable(
+            "the capture has Failed, and only a part of it is stored; ask for that with --partial, or ?partial=true",
+        ));
+    }
+    if !is_partial && status.phase != Some(JobPhase::Completed) {
         let phase = status.phase.map_or("not reported yet", JobPhase::as_str);
         return Err(not_downloadable(format!(
             "the capture is not Completed: its phase is {phase}"
         )));
     }
-    if !conditions::is_true(&status.conditions, ConditionType::Downloadable, generation) {
-        return Err(not_downloadable(
-            "the capture is not marked Downloadable at its current generation",
-        ));
+    let required = if is_partial {
+        ConditionType::ArtifactVerified
+    } else {
+        ConditionType::Downloadable
+    };
+    if !conditions::is_true(&status.conditions, required, generation) {
+        return Err(not_downloadable(format!(
+            "the capture is not marked {required} at its current generation"
+        )));
     }
     let (Some(reference), Some(sha256), Some(deadline)) = (status.artifact, status.sha256, deadline) else {
         return Err(not_downloadable(
@@ -105,7 +133,7 @@ pub fn artifact(job: &CaptureJob, profile: &str, part: Part, now: Timestamp) -> 
     };
     let job_uid = job.uid().unwrap_or_default();
     let namespace = job.namespace().unwrap_or_default();
-    let key = keys::capture_key(&namespace, &job_uid);
+    let key = keys::capture_key(&namespace, job.stored_uid());
     // The key is derived again: write access to the status of one job must not open the artifacts of others.
     if job_uid.is_empty() || reference.key != key || reference.profile != profile {
         return Err(not_downloadable(
@@ -115,10 +143,10 @@ pub fn artifact(job: &CaptureJob, profile: &str, part: Part, now: Timestamp) -> 
     if !is_sha256(&sha256) {
         return Err(not_downloadable("the status has no SHA-256 in lower-case hex"));
     }
-    let (key, version, sha256) = match part {
+    let (key, version, sha256) = match target.part() {
         Part::Capture => (key, reference.version_id, Some(sha256)),
-        Part::Manifest => (keys::manifest_key(&namespace, &job_uid), None, None),
-        Part::Annex => (keys::annex_key(&namespace, &job_uid), None, None),
+        Part::Manifest => (keys::manifest_key(&namespace, job.stored_uid()), None, None),
+        Part::Annex => (keys::annex_key(&namespace, job.stored_uid()), None, None),
     };
     let has_annex = status
         .conditions
@@ -131,7 +159,36 @@ pub fn artifact(job: &CaptureJob, profile: &str, part: Part, now: Timestamp) -> 
         sha256,
         deadline,
         has_annex,
+        is_partial,
     })
+}
+
+/// Checks that the status of a job says what its signed manifest says, for a status can be forged. `capture_size` is
+/// that of the stored capture, if that is requested.
+pub fn manifest(
+    job: &CaptureJob,
+    json: &[u8],
+    keys: &TrustedKeys,
+    capture_size: Option<u64>,
+) -> Result<(), ApiError> {
+    let refuse = |problem: &str| not_downloadable(format!("{problem}; tell the administrator"));
+    let manifest = Manifest::from_json(json).map_err(|_| refuse("the stored manifest cannot be read"))?;
+    keys.check(&manifest)
+        .map_err(|error| refuse(&error.to_string()))?;
+    let status = job.status.clone().unwrap_or_default();
+    let agrees = manifest.belongs_to(&job.namespace().unwrap_or_default(), job.stored_uid())
+        && manifest.job.name == job.name_any()
+        && status.sha256.as_ref() == Some(&manifest.sha256)
+        && (status.phase == Some(JobPhase::Failed) || manifest.outcome == Outcome::Succeeded);
+    if !agrees {
+        return Err(refuse("the status differs from the signed manifest"));
+    }
+    if capture_size.is_some_and(|size| size != manifest.size_bytes) {
+        return Err(refuse(
+            "the stored file is not the capture that was signed: its size differs",
+        ));
+    }
+    Ok(())
 }
 
 fn not_downloadable(message: impl Into<String>) -> ApiError {

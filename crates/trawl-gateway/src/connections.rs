@@ -89,6 +89,10 @@ fn source(peer: SocketAddr) -> IpAddr {
     }
 }
 
+/// Extension of a request: the [`source`] of its connection.
+#[derive(Clone, Copy, Debug)]
+pub struct Source(pub IpAddr);
+
 /// Counts one open connection until it is dropped.
 struct ConnectionSlot {
     source: IpAddr,
@@ -121,7 +125,7 @@ impl Service<SocketAddr> for LimitedRouter {
             self.open(peer)
                 .map(|slot| Connection {
                     router,
-                    _slot: Arc::new(slot),
+                    slot: Arc::new(slot),
                 })
                 .ok_or(TooManyConnections),
         )
@@ -132,7 +136,7 @@ impl Service<SocketAddr> for LimitedRouter {
 #[derive(Clone)]
 pub struct Connection {
     router: RouterIntoService<axum::body::Body>,
-    _slot: Arc<ConnectionSlot>,
+    slot: Arc<ConnectionSlot>,
 }
 
 impl<B> Service<http::Request<B>> for Connection
@@ -148,7 +152,8 @@ where
         Service::<Request>::poll_ready(&mut self.router, cx)
     }
 
-    fn call(&mut self, request: http::Request<B>) -> Self::Future {
+    fn call(&mut self, mut request: http::Request<B>) -> Self::Future {
+        request.extensions_mut().insert(Source(self.slot.source));
         self.router.call(request.map(axum::body::Body::new))
     }
 }

@@ -5,7 +5,7 @@ use trawl_artifact::text::clean;
 
 use crate::authorize::Grant;
 use crate::checks::Identity;
-use crate::error::ApiError;
+use crate::error::{ApiError, ErrorCode};
 use crate::request::Target;
 
 const TARGET: &str = "trawl_gateway::decision";
@@ -33,8 +33,14 @@ pub fn allowed(request_id: &str, caller: Option<&Identity>, target: &Target, gra
     );
 }
 
-/// Logs a request that ended with an error.
+/// Logs a request that ended with an error. Refusals of unknown callers and those of rate limits have no bound, so they
+/// are only counted, unless the log level is debug.
 pub fn failed(request_id: &str, caller: Option<&Identity>, target: Option<&Target>, error: &ApiError) {
+    let is_unbounded =
+        error.code == ErrorCode::RateLimited || caller.is_none() && error.code != ErrorCode::Unavailable;
+    if is_unbounded && !tracing::enabled!(target: TARGET, tracing::Level::DEBUG) {
+        return;
+    }
     tracing::info!(
         target: TARGET,
         request_id,

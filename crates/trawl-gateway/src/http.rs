@@ -4,19 +4,20 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::{Extension, Router};
 use futures::stream::BoxStream;
-use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use parking_lot::Mutex;
 use trawl_artifact::range::Selection;
 
 use crate::authorize::{Backend, Grant, authorize};
-use crate::checks::Artifact;
+use crate::checks::{Artifact, Trust};
+use crate::connections::Source;
 use crate::error::{ApiError, ErrorCode};
 use crate::metrics::GatewayMetrics;
 use crate::range::requested;
@@ -28,6 +29,7 @@ pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 pub const SHA256: HeaderName = HeaderName::from_static("x-trawl-sha256");
 /// Spares clients a request, which counts against their rate limit, for an annex that does not exist.
 const ANNEX: HeaderName = HeaderName::from_static("x-trawl-annex");
+const PARTIAL: HeaderName = HeaderName::from_static("x-trawl-partial");
 
 /// How an artifact reaches the caller. An `Err` is an outage, described for the log.
 pub trait Delivery: Backend {
@@ -50,24 +52,18 @@ pub struct App<B> {
     limits: Mutex<RateLimits>,
     /// The served namespace.
     namespace: String,
-    /// Name of the store in `status.artifact.profile`.
-    store_profile: String,
+    trust: Trust,
     metrics: GatewayMetrics,
 }
 
 impl<B: Delivery> App<B> {
-    pub fn new(
-        backend: B,
-        namespace: impl Into<String>,
-        store_profile: impl Into<String>,
-        metrics: GatewayMetrics,
-    ) -> Self {
+    pub fn new(backend: B, namespace: impl Into<String>, trust: Trust, metrics: GatewayMetrics) -> Self {
         let limits = Mutex::new(RateLimits::new(Instant::now()));
         Self {
             backend,
             limits,
             namespace: namespace.into(),
-            store_profile: store_profile.into(),
+            trust,
             metrics,
         }
     }
@@ -84,9 +80,11 @@ impl<B: Delivery> App<B> {
             );
             let handler = move |State(app): State<Arc<Self>>,
                                 names: Names,
+                                Extension(source): Extension<Source>,
+                                uri: Uri,
                                 method: Method,
                                 headers: HeaderMap| async move {
-                answer(&app, names, part, &method, &headers).await
+                answer(&app, names, part, source, &uri, &method, &headers).await
             };
             router.route(&path, get(handler))
         };
@@ -126,6 +124,8 @@ async fn answer<B: Delivery>(
     app: &App<B>,
     names: Names,
     part: Part,
+    Source(source): Source,
+    uri: &Uri,
     method: &Method,
     headers: &HeaderMap,
 ) -> Response {
@@ -138,7 +138,7 @@ async fn answer<B: Delivery>(
         )),
     };
     let target = match target {
-        Ok(target) => target,
+        Ok(target) => target.with_query(uri.query()),
         Err(error) => {
             decision_log::failed(&id, None, None, &error);
             app.metrics
@@ -149,10 +149,11 @@ async fn answer<B: Delivery>(
     let decision = authorize(
         &app.backend,
         &app.limits,
-        &app.store_profile,
+        &app.trust,
         &target,
         &id,
-        || BearerToken::from_headers(headers),
+        source,
+        BearerToken::from_headers(headers),
     )
     .await;
     let caller = decision.caller;
@@ -262,10 +263,15 @@ fn with_artifact_headers(mut response: Response, grant: &Grant) -> Result<Respon
     if let Some(hash) = &grant.artifact.sha256 {
         response.headers_mut().insert(SHA256, text(hash)?);
     }
-    if grant.artifact.has_annex {
-        response
-            .headers_mut()
-            .insert(ANNEX, HeaderValue::from_static("true"));
+    for (name, is_set) in [
+        (ANNEX, grant.artifact.has_annex),
+        (PARTIAL, grant.artifact.is_partial),
+    ] {
+        if is_set {
+            response
+                .headers_mut()
+                .insert(name, HeaderValue::from_static("true"));
+        }
     }
     Ok(response)
 }

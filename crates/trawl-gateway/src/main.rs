@@ -14,6 +14,9 @@ struct Flags {
     /// The installation's configuration file
     #[arg(long, default_value = "/etc/trawl/trawl.yaml")]
     config: PathBuf,
+    /// Namespace to serve, in place of that of the configuration
+    #[arg(long, env = "POD_NAMESPACE")]
+    namespace: Option<String>,
     /// Directory with access-key-id and secret-access-key; not used by the directory store
     #[arg(long, default_value = "/credentials")]
     credentials_dir: PathBuf,
@@ -45,6 +48,7 @@ async fn main() -> anyhow::Result<()> {
     flags.logs.init();
     run::run(run::Options {
         config: flags.config,
+        namespace: flags.namespace,
         credentials_dir: flags.credentials_dir,
         audit_url: flags.audit_url,
         audit_tls_dir: flags.audit_tls_dir,

@@ -1,6 +1,11 @@
-//! Rate limits: one for all requests before their tokens are reviewed, and one per authenticated user.
+//! Rate limits: one for all reviews of tokens, a share of it for each source address, and one per authenticated user.
+//!
+//! A source pays only for reviews that are wasted, so that many users may share an address. Beyond its share it gets
+//! what others leave: the upper half of the global burst.
 
 use std::collections::HashMap;
+use std::hash::Hash;
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use sha2::{Digest, Sha256};
@@ -12,17 +17,22 @@ pub struct Rate {
     pub burst: f64,
 }
 
-/// All requests together, which bounds the TokenReviews that the API server gets.
+/// All requests with a token together, which bounds the TokenReviews that the API server gets.
 pub const GLOBAL: Rate = Rate {
     per_second: 50.0,
     burst: 200.0,
+};
+/// Requests of one source whose token is invalid, or whose user is over the limit.
+pub const PER_SOURCE: Rate = Rate {
+    per_second: 2.0,
+    burst: 50.0,
 };
 /// One user: 30 a minute, 10 at once.
 pub const PER_IDENTITY: Rate = Rate {
     per_second: 0.5,
     burst: 10.0,
 };
-/// Most users with a bucket. Only full buckets are dropped, so that filling the table with other accounts gives no
+/// Most users, and most sources, with a bucket. Only full buckets are dropped, so that filling the table with other accounts gives no
 /// user a new burst. [`GLOBAL`] lets only a few hundred buckets be less than full at a time, so there is always one to drop.
 pub const MAX_IDENTITIES: usize = 4096;
 
@@ -59,13 +69,62 @@ impl Bucket {
     }
 }
 
-/// The buckets of both limits.
+/// A bucket for each of at most `capacity` keys.
+#[derive(Debug)]
+struct Buckets<K> {
+    rate: Rate,
+    capacity: usize,
+    by_key: HashMap<K, Bucket>,
+}
+
+impl<K: Eq + Hash> Buckets<K> {
+    fn new(rate: Rate, capacity: usize) -> Self {
+        Self {
+            rate,
+            capacity,
+            by_key: HashMap::new(),
+        }
+    }
+
+    fn take(&mut self, key: K, now: Instant) -> Result<(), Duration> {
+        if !self.by_key.contains_key(&key) {
+            self.make_room(now)?;
+        }
+        let bucket = self.by_key.entry(key).or_insert(Bucket::full(self.rate, now));
+        bucket.take(self.rate, now)
+    }
+
+    fn refund(&mut self, key: &K) {
+        if let Some(bucket) = self.by_key.get_mut(key) {
+            bucket.tokens = (bucket.tokens + 1.0).min(self.rate.burst);
+        }
+    }
+
+    /// Drops full buckets when the table is full. `Err` is the time until there is one.
+    fn make_room(&mut self, now: Instant) -> Result<(), Duration> {
+        if self.by_key.len() < self.capacity {
+            return Ok(());
+        }
+        let mut soonest = Duration::MAX;
+        self.by_key.retain(|_, bucket| {
+            let left = bucket.full_in(self.rate, now);
+            soonest = soonest.min(left);
+            !left.is_zero()
+        });
+        if self.by_key.len() < self.capacity {
+            return Ok(());
+        }
+        Err(soonest)
+    }
+}
+
+/// The buckets of all limits.
 #[derive(Debug)]
 pub struct RateLimits {
     global: Bucket,
+    sources: Buckets<IpAddr>,
     /// By the hash of the user name, so that long names take no more memory than short ones.
-    identities: HashMap<[u8; 32], Bucket>,
-    max_identities: usize,
+    identities: Buckets<[u8; 32]>,
 }
 
 impl RateLimits {
@@ -73,52 +132,44 @@ impl RateLimits {
         Self::with_capacity(now, MAX_IDENTITIES)
     }
 
-    fn with_capacity(now: Instant, max_identities: usize) -> Self {
+    fn with_capacity(now: Instant, capacity: usize) -> Self {
         Self {
             global: Bucket::full(GLOBAL, now),
-            identities: HashMap::new(),
-            max_identities,
+            sources: Buckets::new(PER_SOURCE, capacity),
+            identities: Buckets::new(PER_IDENTITY, capacity),
         }
     }
 
-    /// Counts a request. `Err` is the time to wait.
-    pub fn check_global(&mut self, now: Instant) -> Result<(), Duration> {
-        self.global.take(GLOBAL, now)
+    /// Counts the review of a token from `source`. `Err` is the time to wait.
+    pub fn check_review(&mut self, source: IpAddr, now: Instant) -> Result<(), Duration> {
+        if let Err(wait) = self.sources.take(source, now) {
+            let half = Duration::from_secs_f64(GLOBAL.burst / GLOBAL.per_second / 2.0);
+            return match self.global.full_in(GLOBAL, now) < half {
+                true => self.global.take(GLOBAL, now),
+                false => Err(wait),
+            };
+        }
+        self.global.take(GLOBAL, now).inspect_err(|_| self.refund(source))
+    }
+
+    /// Gives `source` back what a review took that was not wasted.
+    pub fn refund(&mut self, source: IpAddr) {
+        self.sources.refund(&source);
     }
 
     /// Counts a request of the user `identity`. `Err` is the time to wait.
     pub fn check_identity(&mut self, identity: &str, now: Instant) -> Result<(), Duration> {
-        let key: [u8; 32] = Sha256::digest(identity).into();
-        if !self.identities.contains_key(&key) {
-            self.make_room(now)?;
-        }
-        let bucket = self.identities.entry(key);
-        bucket
-            .or_insert_with(|| Bucket::full(PER_IDENTITY, now))
-            .take(PER_IDENTITY, now)
-    }
-
-    /// Drops full buckets when the table is full. `Err` is the time until there is one.
-    fn make_room(&mut self, now: Instant) -> Result<(), Duration> {
-        if self.identities.len() < self.max_identities {
-            return Ok(());
-        }
-        let mut soonest = Duration::MAX;
-        self.identities.retain(|_, bucket| {
-            let left = bucket.full_in(PER_IDENTITY, now);
-            soonest = soonest.min(left);
-            !left.is_zero()
-        });
-        if self.identities.len() < self.max_identities {
-            return Ok(());
-        }
-        Err(soonest)
+        self.identities.take(Sha256::digest(identity).into(), now)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn source(number: u32) -> IpAddr {
+        std::net::Ipv4Addr::from_bits(number).into()
+    }
 
     #[test]
     fn a_user_has_ten_at_once_then_one_every_two_seconds() {
@@ -154,9 +205,29 @@ mod tests {
     fn all_requests_together_are_limited() {
         let start = Instant::now();
         let mut limits = RateLimits::new(start);
-        let passed = (0..1000).filter(|_| limits.check_global(start).is_ok()).count();
+        let passed = (0..1000)
+            .filter(|n| limits.check_review(source(*n), start).is_ok())
+            .count();
         assert_eq!(passed, GLOBAL.burst as usize);
-        assert!(limits.check_global(start + Duration::from_millis(20)).is_ok());
+        assert!(
+            limits
+                .check_review(source(0), start + Duration::from_millis(20))
+                .is_ok()
+        );
+    }
+
+    #[test]
+    fn one_source_cannot_use_up_the_global_limit() {
+        let start = Instant::now();
+        let mut limits = RateLimits::new(start);
+        let passed = (0..1000)
+            .filter(|_| limits.check_review(source(1), start).is_ok())
+            .count();
+        assert_eq!(passed, GLOBAL.burst as usize / 2);
+        for _ in 0..100 {
+            limits.check_review(source(2), start).expect("a valid token");
+            limits.refund(source(2));
+        }
     }
 
     #[test]
@@ -185,7 +256,10 @@ mod tests {
 
         let later = start + wait;
         limits.check_identity("the 4097th", later).expect("room");
-        assert!(limits.identities.len() <= 4, "full buckets are dropped together");
+        assert!(
+            limits.identities.by_key.len() <= 4,
+            "full buckets are dropped together"
+        );
         limits
             .check_identity("offender", later)
             .expect("what it earned meanwhile");
@@ -202,7 +276,7 @@ mod tests {
         let mut passed = 0;
         for millisecond in 0..60_000_u64 {
             let now = start + Duration::from_millis(millisecond);
-            while limits.check_global(now).is_ok() {
+            while limits.check_review(source(passed), now).is_ok() {
                 passed += 1;
                 let fresh = format!("account-{passed}");
                 limits.check_identity(&fresh, now).expect("room for everybody");
@@ -217,7 +291,7 @@ mod tests {
         limits
             .check_identity(&"x".repeat(1 << 20), Instant::now())
             .expect("first");
-        let (key, bucket) = limits.identities.iter().next().expect("entry");
+        let (key, bucket) = limits.identities.by_key.iter().next().expect("entry");
         assert!(size_of_val(key) + size_of_val(bucket) <= 64);
     }
 

@@ -32,6 +32,7 @@ pub struct Target {
     namespace: String,
     name: String,
     part: Part,
+    accepts_partial: bool,
 }
 
 impl Target {
@@ -57,7 +58,22 @@ impl Target {
             namespace: namespace.into(),
             name: name.into(),
             part,
+            accepts_partial: false,
         })
+    }
+
+    /// Reads the query. `partial=true` asks for what a failed capture has stored; other parameters are ignored.
+    #[must_use]
+    pub fn with_query(self, query: Option<&str>) -> Self {
+        let accepts_partial = query.is_some_and(|query| query.split('&').any(|pair| pair == "partial=true"));
+        Self {
+            accepts_partial,
+            ..self
+        }
+    }
+
+    pub fn accepts_partial(&self) -> bool {
+        self.accepts_partial
     }
 
     pub fn namespace(&self) -> &str {

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kube::Client;
+use trawl_artifact::signature::{SignatureError, TrustedKeys};
 use trawl_audit::{Ledger, LedgerError, SinkClient};
 use trawl_config::installation::{ConfigError, Installation};
-use trawl_config::store::StoreConfig;
 use trawl_kube::client::{self, ClientError};
 use trawl_serve::health::{self, Readiness};
 use trawl_serve::metrics::Metrics;
@@ -18,6 +18,7 @@ use trawl_serve::tls::{self, RustlsConfig};
 use trawl_store::{Store, StoreError};
 
 use crate::backend::Services;
+use crate::checks::Trust;
 use crate::connections::{self, MAX_CONNECTIONS, MAX_PER_SOURCE};
 use crate::http::App;
 use crate::metrics::GatewayMetrics;
@@ -26,6 +27,8 @@ use crate::metrics::GatewayMetrics;
 #[derive(Clone, Debug)]
 pub struct Options {
     pub config: PathBuf,
+    /// In place of that of the configuration.
+    pub namespace: Option<String>,
     pub credentials_dir: PathBuf,
     /// Address of the audit sink; by default the Service of the installation.
     pub audit_url: Option<String>,
@@ -41,6 +44,8 @@ pub struct Options {
 pub enum RunError {
     #[error("--config: {0}")]
     Config(#[from] ConfigError),
+    #[error("signing.publicKeys: {0}")]
+    Keys(#[from] SignatureError),
     #[error("store: {0}")]
     Store(#[from] StoreError),
     #[error("--audit-url: {0}")]
@@ -71,7 +76,7 @@ const READINESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs until a signal stops the program.
 pub async fn run(options: Options) -> Result<(), RunError> {
-    let installation = Installation::load(&options.config)?;
+    let installation = Installation::load(&options.config)?.in_namespace(options.namespace);
     let store = Store::open(&installation.store, &options.credentials_dir)?;
     let sink = trawl_audit::sink::service_url(&installation.namespace);
     let ledger = SinkClient::new(
@@ -92,12 +97,11 @@ pub async fn run(options: Options) -> Result<(), RunError> {
         tokio::spawn(watch_readiness(services.clone(), readiness.clone()));
         health::start(listen, readiness, metrics).await?;
     }
-    let app = App::new(
-        services,
-        installation.namespace,
-        installation.store.profile,
-        measured,
-    );
+    let trust = Trust {
+        store_profile: installation.store.profile,
+        keys: TrustedKeys::parse(&installation.signing.public_keys)?,
+    };
+    let app = App::new(services, installation.namespace, trust, measured);
     let mut signals = ShutdownSignals::new()?;
     serve(
         app,
@@ -118,7 +122,7 @@ pub fn app(
     store: Store,
     ledger: Arc<dyn Ledger>,
     namespace: &str,
-    config: &StoreConfig,
+    trust: Trust,
 ) -> App<Services> {
     App::new(
         Services {
@@ -127,7 +131,7 @@ pub fn app(
             ledger,
         },
         namespace,
-        &config.profile,
+        trust,
         GatewayMetrics::new(&Metrics::default()),
     )
 }

@@ -40,7 +40,13 @@ impl Site {
         let ledger = dir.path().join("ledger");
         std::fs::create_dir(&ledger).expect("directory");
         let (ledger, _) = trawl_audit::LocalLedger::open(&ledger).expect("ledger");
-        let app = trawl_gateway::run::app(client, opened, Arc::new(ledger), "trawl-system", &store);
+        let app = trawl_gateway::run::app(
+            client,
+            opened,
+            Arc::new(ledger),
+            "trawl-system",
+            in_process::trust(&store),
+        );
         let gateway = in_process::serve(app, &certificates).await;
         Self {
             gateway,

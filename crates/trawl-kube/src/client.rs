@@ -3,11 +3,19 @@
 use std::time::Duration;
 
 use http::{Request, Response};
-use kube::client::Body;
+use hyper_util::client::legacy::{self, connect::HttpConnector};
+use hyper_util::rt::TokioExecutor;
+use kube::client::retry::RetryPolicy;
+use kube::client::{Body, ConfigExt};
 use kube::{Client, Config};
 
 /// Time for an API server to begin its answer. Admission by several webhooks takes up to half of it.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Idle time before a TCP keepalive probe, and between two of them. Also keeps entries of NAT tables alive.
+const KEEPALIVE: Duration = Duration::from_secs(10);
+/// Closes connections whose peer acknowledges neither data nor probes for this long.
+const DEAD_PEER_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Why there is no client.
 #[derive(Debug, thiserror::Error)]
@@ -30,9 +38,27 @@ pub fn install_crypto() {
 /// There is neither, or it cannot be used.
 pub async fn infer() -> Result<Client, ClientError> {
     install_crypto();
-    let config = Config::infer().await?;
-    let client = Client::try_from(config).map_err(Box::new)?;
+    let client = with_keepalive(&Config::infer().await?).map_err(Box::new)?;
     Ok(with_response_timeout(client, RESPONSE_TIMEOUT))
+}
+
+/// kube's own client has no setting for TCP keepalive.
+fn with_keepalive(config: &Config) -> kube::Result<Client> {
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
+    tcp.set_keepalive(Some(KEEPALIVE));
+    tcp.set_keepalive_interval(Some(KEEPALIVE));
+    tcp.set_tcp_user_timeout(Some(DEAD_PEER_TIMEOUT));
+    let https = config.rustls_https_connector_with_connector(tcp)?;
+    let service = tower::ServiceBuilder::new()
+        .layer(config.base_uri_layer())
+        .retry(RetryPolicy::server_retry())
+        .option_layer(config.auth_layer()?)
+        .layer(config.extra_headers_layer()?)
+        .map_err(tower::BoxError::from)
+        .service(legacy::Client::builder(TokioExecutor::new()).build::<_, Body>(https));
+    Ok(Client::new(service, &config.default_namespace))
 }
 
 /// The same client, whose requests fail when no answer has begun after `longest`: a server that lost its power does
@@ -56,6 +82,33 @@ mod tests {
     use kube::Api;
 
     use super::*;
+
+    #[tokio::test]
+    async fn connections_have_a_keepalive_timer() {
+        install_crypto();
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let client = with_keepalive(&Config::new(url.parse().unwrap())).unwrap();
+        tokio::spawn(async move { client.apiserver_version().await });
+        let (_connection, peer) = listener.accept().await.unwrap();
+        let local = format!("0100007F:{:04X}", peer.port());
+        // proc_net_tcp(5): the sixth column begins with the pending timer, and 2 is that of keepalive.
+        let has_timer = |line: &str| {
+            let columns: Vec<_> = line.split_whitespace().collect();
+            columns[1] == local && columns[5].starts_with("02:")
+        };
+        for _ in 0..100 {
+            if std::fs::read_to_string("/proc/net/tcp")
+                .unwrap()
+                .lines()
+                .any(has_timer)
+            {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        panic!("the connection has no keepalive timer");
+    }
 
     #[tokio::test]
     async fn a_request_without_an_answer_times_out() {

@@ -12,14 +12,26 @@ use kube::{Api, Resource};
 use serde::de::DeserializeOwned;
 
 /// Seconds after which a watch is renewed, and so after which one that has died silently is noticed.
-const TIMEOUT_SECS: u32 = 25;
+const TIMEOUT_SECS: u32 = 20;
+/// Objects per list request, which bounds the memory of a start.
+const PAGE: u32 = 100;
+
+/// The settings of every watch. With kube's defaults a dead one is noticed after 295 s.
+pub fn config() -> watcher::Config {
+    watcher::Config::default().timeout(TIMEOUT_SECS).page_size(PAGE)
+}
+
+/// The settings of a watch of one object.
+pub fn config_for(name: &str) -> watcher::Config {
+    config().fields(&format!("metadata.name={name}"))
+}
 
 /// The events of a watch that never ends. Failures are logged and retried.
 pub fn events<K>(api: Api<K>, config: watcher::Config) -> BoxStream<'static, watcher::Event<K>>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    let results = watcher(api, config.timeout(TIMEOUT_SECS).page_size(100))
+    let results = watcher(api, config)
         .default_backoff()
         .modify(|object| object.meta_mut().managed_fields = None);
     let log = |error: &watcher::Error| tracing::warn!(kind = %K::kind(&()), %error, "cannot watch; retrying");
@@ -52,7 +64,7 @@ impl ObjectWatch {
     where
         K: Resource<DynamicType = ()> + Clone + Debug + Send + 'static,
     {
-        let changes = watcher::watch_object(api, name)
+        let changes = watcher(api, config_for(name))
             .default_backoff()
             .filter_map(|event| future::ready(event.ok().map(drop)));
         self.0.push(changes.boxed());

@@ -1,5 +1,6 @@
 //! Life of a CaptureJob: Pending, Capturing, Storing, then Completed or Failed, and never back.
 
+mod adoption;
 mod blocked;
 mod cleanup;
 mod decide;

@@ -3,7 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, Reason, merge};
-use trawl_api::{CaptureJobSpec, CaptureJobStatus, JobPhase};
+use trawl_api::{CaptureJobSpec, CaptureJobStatus, JobPhase, LegalHold};
 
 /// The condition types that the operator writes. The reporter writes the other two.
 const OPERATOR_CONDITIONS: [ConditionType; 6] = [
@@ -15,15 +15,22 @@ const OPERATOR_CONDITIONS: [ConditionType; 6] = [
     ConditionType::MirrorComplete,
 ];
 
-/// `completedAt + retention`; the default retention is 30 days.
-pub(crate) fn retention_deadline(spec: &CaptureJobSpec, status: &CaptureJobStatus) -> Option<Time> {
+/// `completedAt + retention`, or the end of a legal hold if that is later. The default retention is 30 days.
+pub(crate) fn retention_deadline(
+    spec: &CaptureJobSpec,
+    status: &CaptureJobStatus,
+    hold: Option<&LegalHold>,
+) -> Option<Time> {
     let completed = status.completed_at.as_ref()?.0;
-    completed.checked_add(spec.effective_retention()).ok().map(Time)
+    crate::retention::deadline(completed, spec.effective_retention(), hold.map(|hold| hold.until)).map(Time)
 }
 
 /// Message of `RetentionEnforced` before the deadline.
-pub(crate) fn kept_until(deadline: Timestamp) -> String {
-    format!("kept until {deadline:.0}")
+pub(crate) fn kept_until(deadline: Timestamp, hold: Option<&LegalHold>) -> String {
+    match hold.filter(|hold| hold.until.as_second() == deadline.as_second()) {
+        Some(_) => format!("kept until {deadline:.0}, under a legal hold"),
+        None => format!("kept until {deadline:.0}"),
+    }
 }
 
 /// The operator's part of a stored status, with every condition brought to `generation`.

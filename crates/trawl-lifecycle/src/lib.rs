@@ -7,6 +7,7 @@
 pub mod capture;
 mod capture_status;
 pub mod claim;
+pub mod heartbeats;
 pub mod mirror;
 pub mod policy;
 pub mod retention;

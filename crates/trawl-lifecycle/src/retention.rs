@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, Reason};
-use trawl_api::{CaptureJobSpec, CaptureJobStatus, JobPhase};
+use trawl_api::{CaptureJobSpec, CaptureJobStatus, JobPhase, LegalHold};
 
 use crate::capture_status::{
     condition, is_deleted, is_expired, kept_until, operator_part, retention_deadline, set_condition,
@@ -20,6 +20,7 @@ pub struct RetentionFacts<'a> {
     pub generation: i64,
     pub deleting: bool,
     pub spec: &'a CaptureJobSpec,
+    pub legal_hold: Option<LegalHold>,
     /// The status as stored.
     pub status: &'a CaptureJobStatus,
     /// Result of the deletion during this reconciliation.
@@ -55,6 +56,16 @@ pub struct Decision {
     pub overdue: bool,
 }
 
+/// When an artifact expires, in whole seconds like all times of a status.
+pub fn deadline(
+    completed: Timestamp,
+    retention: Duration,
+    held_until: Option<Timestamp>,
+) -> Option<Timestamp> {
+    let regular = completed.checked_add(retention).ok()?;
+    Timestamp::from_second(held_until.map_or(regular, |until| until.max(regular)).as_second()).ok()
+}
+
 /// What to do about the artifact of a CaptureJob.
 pub fn decide(f: &RetentionFacts<'_>) -> Decision {
     let ended = matches!(f.status.phase, Some(JobPhase::Completed | JobPhase::Failed));
@@ -64,7 +75,8 @@ pub fn decide(f: &RetentionFacts<'_>) -> Decision {
     // Once the status says Expired, a longer retention comes too late: the artifact may be deleted already.
     let expired = is_expired(f.status);
     let stored = f.status.retention_deadline.clone().filter(|_| expired);
-    let Some(deadline) = stored.or_else(|| retention_deadline(f.spec, f.status)) else {
+    let Some(deadline) = stored.or_else(|| retention_deadline(f.spec, f.status, f.legal_hold.as_ref()))
+    else {
         return Decision::default();
     };
     let mut status = operator_part(f.status, f.generation);
@@ -85,7 +97,13 @@ fn keep_artifact(
     left: Duration,
 ) -> Decision {
     let (enforced, reason) = (ConditionStatus::True, Reason::RetentionEnforced);
-    set_enforced(f, &mut status, enforced, reason, kept_until(deadline));
+    set_enforced(
+        f,
+        &mut status,
+        enforced,
+        reason,
+        kept_until(deadline, f.legal_hold.as_ref()),
+    );
     Decision {
         status: Some(status),
         requeue: Some(left.min(f.timing.clock_check)),

@@ -56,6 +56,7 @@ pub async fn commit(
             request_id: request_id.clone(),
             stable_key: format!("portmirror/{request_id}/{key}/{index}"),
             initiated_by: MIRROR_FIELD_MANAGER.into(),
+            admission: None,
         };
         match ledger.commit(entry).await {
             // The outcome was committed before a restart, which knew more about it.

@@ -22,7 +22,6 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use kube::runtime::reflector::Store;
-use kube::runtime::watcher::Config;
 use kube::{Api, Client, Resource};
 use tokio::sync::Mutex;
 use trawl_api::names::MIRROR_FIELD_MANAGER;
@@ -85,8 +84,10 @@ pub async fn run(client: Client, candidate: Candidate, settings: Settings, stop:
     let stop = stop.shared();
     let term = |fence: Fence| {
         let (client, stop) = (fenced(client.clone(), fence.clone()), stop.clone());
-        let (taps, tap_changes) =
-            trawl_kube::watch::cache(Api::default_namespaced(client.clone()), Config::default());
+        let (taps, tap_changes) = trawl_kube::watch::cache(
+            Api::default_namespaced(client.clone()),
+            trawl_kube::watch::config(),
+        );
         let term = Arc::new(Term {
             settings: settings.clone(),
             events: Events::new(client.clone(), MIRROR_FIELD_MANAGER),

@@ -7,11 +7,11 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
-use kube::runtime::watcher::{Config, Event};
+use kube::runtime::watcher::Event;
 use tokio::task::JoinSet;
 use trawl_api::names::PORT_MIRROR_ANNOTATION;
 use trawl_api::{CaptureJob, MirrorPhase, PortMirror};
-use trawl_kube::watch::{cache, events};
+use trawl_kube::watch::{cache, config, events};
 use trawl_lifecycle::mirror::holds_device;
 
 use crate::Term;
@@ -22,8 +22,8 @@ type TasksByUid = HashMap<String, (Arc<PortMirror>, Arc<Signals>)>;
 
 /// Returns only if a task panics. Cancelling it cancels all tasks.
 pub async fn run(term: Arc<Term>, mut tap_changes: BoxStream<'static, ()>) {
-    let (mirrors, mut mirror_changes) = cache(term.api::<PortMirror>(), Config::default());
-    let mut jobs = events(term.api::<CaptureJob>(), Config::default());
+    let (mirrors, mut mirror_changes) = cache(term.api::<PortMirror>(), config());
+    let mut jobs = events(term.api::<CaptureJob>(), config());
     let (mut running, mut tasks) = (TasksByUid::new(), JoinSet::new());
     loop {
         tokio::select! {

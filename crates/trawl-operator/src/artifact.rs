@@ -7,7 +7,7 @@ mod delete;
 mod queue;
 mod verify;
 
-pub use annex::write_annex;
+pub use annex::{read_annex, write_annex};
 pub use delete::{delete, delete_or_fail, is_empty};
 pub use queue::VerificationQueue;
 pub use verify::{ExpectedArtifact, verify};

@@ -11,7 +11,8 @@ use kube::Resource;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use trawl_api::conditions::{ConditionType, Reason};
-use trawl_api::{CaptureJob, JobPhase};
+use trawl_api::names::{CAPTURE_UID_ANNOTATION, LEGAL_HOLD_ANNOTATION};
+use trawl_api::{CaptureJob, GoDuration, JobPhase, LegalHold, adopted_uid, limits};
 use trawl_lifecycle::timing::Timing;
 
 /// The cached fields of a CaptureJob.
@@ -29,6 +30,7 @@ pub struct CachedJob {
 #[serde(rename_all = "camelCase")]
 struct CachedSpec {
     tap_ref: TapRef,
+    retention: Option<GoDuration>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -49,15 +51,24 @@ struct CachedStatus {
     retention: Option<(bool, Reason)>,
 }
 
-/// Drops labels, annotations and managed fields.
+/// Drops labels, managed fields, and all annotations but a legal hold and the UID of an adopted capture.
 fn minimal_metadata<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMeta, D::Error> {
     let whole = ObjectMeta::deserialize(from)?;
+    let adopts = adopted_uid(&whole).is_some();
+    let is_needed = |name: &str| name == LEGAL_HOLD_ANNOTATION || adopts && name == CAPTURE_UID_ANNOTATION;
+    let annotations = whole
+        .annotations
+        .into_iter()
+        .flatten()
+        .filter(|(name, _)| is_needed(name));
     Ok(ObjectMeta {
+        annotations: Some(annotations.collect()),
         name: whole.name,
         namespace: whole.namespace,
         uid: whole.uid,
         resource_version: whole.resource_version,
         generation: whole.generation,
+        creation_timestamp: whole.creation_timestamp,
         deletion_timestamp: whole.deletion_timestamp,
         ..ObjectMeta::default()
     })
@@ -96,7 +107,37 @@ impl CachedJob {
 
     /// Whether it has not ended and depends on this tap.
     pub fn depends_on(&self, tap: &str) -> bool {
-        &*self.spec.tap_ref.name == tap && !self.has_ended()
+        self.tap() == tap && !self.has_ended()
+    }
+
+    /// Name of its tap.
+    pub fn tap(&self) -> &str {
+        &self.spec.tap_ref.name
+    }
+
+    /// Whether it adopts the capture of an earlier CaptureJob.
+    pub fn adopts(&self) -> bool {
+        adopted_uid(&self.metadata).is_some()
+    }
+
+    /// The UID that its capture is stored under, if there is one.
+    pub fn capture_uid(&self) -> &str {
+        adopted_uid(&self.metadata)
+            .or(self.metadata.uid.as_deref())
+            .unwrap_or_default()
+    }
+
+    /// The deadline in the status, unless it is outdated: a legal hold changes it without a new generation.
+    fn current_deadline(&self) -> Option<Timestamp> {
+        let retention = self
+            .spec
+            .retention
+            .as_ref()
+            .map_or(limits::RETENTION.max, GoDuration::get);
+        let held_until = LegalHold::of(&self.metadata).map(|hold| hold.until);
+        let wanted =
+            trawl_lifecycle::retention::deadline(self.status.completed_at.as_ref()?.0, retention, held_until);
+        wanted.filter(|wanted| self.status.retention_deadline == Some(Time(*wanted)))
     }
 
     /// What to do at `now` about the retention of a settled CaptureJob.
@@ -106,8 +147,8 @@ impl CachedJob {
         if self.status.artifact.is_none() || over {
             return RetentionStep::Done;
         }
-        let left = self.status.retention_deadline.as_ref().and_then(|deadline| {
-            let left = Duration::try_from(deadline.0.duration_since(now)).ok()?;
+        let left = self.current_deadline().and_then(|deadline| {
+            let left = Duration::try_from(deadline.duration_since(now)).ok()?;
             (!left.is_zero()).then_some(left)
         });
         match (left, self.status.retention) {
@@ -154,7 +195,7 @@ mod tests {
         let object = json!({"apiVersion": "trawl.cloud/v1alpha1", "kind": "CaptureJob",
             "metadata": {"name": "a", "namespace": "ns", "uid": "u", "resourceVersion": "7", "generation": 2,
                 "labels": {"x": "y"}, "managedFields": [{"manager": "m", "fieldsV1": {"f:spec": {}}}]},
-            "spec": {"tapRef": {"name": "mirror"}, "filter": "tcp", "duration": "1s"}, "status": status});
+            "spec": {"tapRef": {"name": "mirror"}, "filter": "tcp", "duration": "1s", "retention": "100s"}, "status": status});
         serde_json::from_value(object).expect("a cached job")
     }
 

@@ -2,7 +2,7 @@
 
 use kube::ResourceExt;
 use trawl_api::names::OPERATOR_FIELD_MANAGER;
-use trawl_api::{CaptureJob, CaptureJobStatus, JobPhase};
+use trawl_api::{CaptureJob, CaptureJobStatus, JobPhase, adopted_uid};
 use trawl_kube::apply::apply_status_at;
 use trawl_kube::status::is_unchanged;
 
@@ -50,10 +50,7 @@ pub async fn write(ctx: &Context, job: &CaptureJob, status: &CaptureJobStatus) -
 /// Reports a new phase in the log and as an Event.
 pub async fn announce(ctx: &Context, job: &CaptureJob, status: &CaptureJobStatus) {
     let Some(phase) = status.phase else { return };
-    let message = match &status.failure {
-        Some(failure) if phase == JobPhase::Failed => format!("{}: {}", failure.reason, failure.message),
-        _ => String::new(),
-    };
+    let message = describe(job, status);
     let reason = phase.as_str();
     tracing::info!(
         capturejob = job.name_any(),
@@ -65,4 +62,34 @@ pub async fn announce(ctx: &Context, job: &CaptureJob, status: &CaptureJobStatus
     ctx.events
         .publish(job, phase == JobPhase::Failed, reason, "Capture", &message)
         .await;
+}
+
+/// What has happened when a job gets the phase of `status`.
+fn describe(job: &CaptureJob, status: &CaptureJobStatus) -> String {
+    let node = job.spec.target_node.as_deref().unwrap_or("unknown");
+    let interface = job
+        .status
+        .as_ref()
+        .and_then(|reported| reported.resolved_interface.as_deref());
+    let source = interface.map_or_else(|| format!("node {node}"), |name| format!("{name} of node {node}"));
+    let (packets, bytes) = (status.packet_count.unwrap_or(0), status.size_bytes.unwrap_or(0));
+    let adopted = adopted_uid(&job.metadata);
+    match (status.phase, &status.failure, adopted) {
+        (Some(JobPhase::Failed), Some(failure), _) => format!("{}: {}", failure.reason, failure.message),
+        (Some(JobPhase::Pending), _, Some(uid)) => {
+            format!("adopting the stored capture of the CaptureJob {uid}")
+        }
+        (Some(JobPhase::Pending), ..) => {
+            format!("requested on {source}, of the tap {}", job.spec.tap_ref.name)
+        }
+        (Some(JobPhase::Capturing), ..) => {
+            format!("capturing on {source}, for at most {}", job.spec.duration)
+        }
+        (Some(JobPhase::Storing), ..) => format!("storing and verifying the packets of {source}"),
+        (Some(JobPhase::Completed), ..) => {
+            format!("{packets} packets of {source} are stored and verified, {bytes} bytes")
+        }
+        (Some(JobPhase::Expired), ..) => format!("{packets} packets were deleted after their retention"),
+        (Some(JobPhase::Failed) | None, ..) => String::new(),
+    }
 }

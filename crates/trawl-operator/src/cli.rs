@@ -44,6 +44,12 @@ pub struct Cli {
     /// Configuration file of the installation.
     #[arg(long, default_value = "/etc/trawl/trawl.yaml")]
     config: PathBuf,
+    /// Namespace to work in, in place of that of the configuration.
+    #[arg(long, env = "POD_NAMESPACE")]
+    namespace: Option<String>,
+    /// How long to go on serving after SIGTERM, so that the API server can learn that this replica ends.
+    #[arg(long, value_name = "SECONDS", default_value_t = 5)]
+    shutdown_delay: u64,
     /// Directory with the files access-key-id and secret-access-key; the directory store does not use it.
     #[arg(long, default_value = "/credentials")]
     credentials_dir: PathBuf,
@@ -144,7 +150,7 @@ pub fn main(cli: Cli) -> anyhow::Result<()> {
         Some(Command::Config(command)) => return command.run(),
         Some(Command::Audit(AuditCommand::Verify { file, print })) => return verify(file, *print),
     }
-    let config = Installation::load(&cli.config)?;
+    let config = Installation::load(&cli.config)?.in_namespace(cli.namespace.clone());
     cli.logs.init();
     let store = Store::open(&config.store, &cli.credentials_dir).context("store")?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -197,8 +203,11 @@ async fn serve(
     candidate: Candidate,
 ) -> anyhow::Result<()> {
     let client = trawl_kube::client::infer().await?;
-    let components = [READY_STORE, READY_CAPTURES, READY_TAPS, READY_SINK];
-    let readiness = Readiness::waiting_for(&[&components[..], &webhook::READY[..]].concat());
+    // A replica whose store or ledger is unavailable still answers, and says so. Without an endpoint nothing would.
+    let readiness = Readiness::waiting_for(&[webhook::READY_LISTENER, sink::READY_LISTENER])
+        .reporting(&[READY_STORE, READY_CAPTURES, READY_TAPS, READY_SINK])
+        .reporting(&webhook::READY);
+    readiness.export(&metrics);
     let measured = operator::Metrics::new(&metrics);
     health::start(cli.health_listen, readiness.clone(), metrics).await?;
     tokio::spawn(watch_store(
@@ -212,7 +221,7 @@ async fn serve(
         "trawl-operator starts"
     );
 
-    let mut tasks = Tasks::new()?;
+    let mut tasks = Tasks::new()?.with_shutdown_delay(Duration::from_secs(cli.shutdown_delay));
     let hooks = webhook::Setup {
         client: client.clone(),
         config: config.clone(),
@@ -251,7 +260,7 @@ async fn serve(
     Ok(())
 }
 
-/// Reports as readiness whether the store is available. Controllers continue without it; captures wait.
+/// Reports whether the store is available. Controllers continue without it; captures wait.
 async fn watch_store(store: Store, namespace: String, readiness: Readiness) {
     let key = trawl_artifact::keys::manifest_key(&namespace, "00000000-0000-0000-0000-000000000000");
     loop {

@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::{Api, Client};
+use parking_lot::Mutex;
+use trawl_api::TargetStatus;
 use trawl_audit::{Ledger, ObjectLedger};
 use trawl_config::installation::Installation;
 use trawl_kube::events::Events;
 use trawl_kube::lease::{Fence, fenced};
+use trawl_lifecycle::heartbeats::Heartbeats;
 use trawl_lifecycle::timing::Timing;
 use trawl_store::Store;
 
@@ -35,6 +38,7 @@ pub struct Context {
     /// Whether this operator may act.
     pub fence: Fence,
     pub now: Clock,
+    heartbeats: Mutex<Heartbeats>,
 }
 
 impl Context {
@@ -58,6 +62,7 @@ impl Context {
             metrics: Metrics::default(),
             fence: Fence::open(),
             now: Arc::new(Timestamp::now),
+            heartbeats: Mutex::default(),
         }
     }
 
@@ -97,6 +102,18 @@ impl Context {
         let entry = record::entry(&self.config.namespace, capture, act, (self.now)());
         record::commit(&*self.ledger, entry).await?;
         Ok(())
+    }
+
+    /// Notes a heartbeat that was just read, and returns how far the clock of its sender is ahead.
+    pub(crate) fn clock_skew(&self, sender: &str, heartbeat: Timestamp) -> SignedDuration {
+        self.heartbeats
+            .lock()
+            .observe(sender, heartbeat, (self.now)(), self.timing.heartbeat_stale)
+    }
+
+    /// The same for a sensor of the tap with this UID.
+    pub(crate) fn sensor_clock_skew(&self, tap: &str, report: &TargetStatus) -> SignedDuration {
+        self.clock_skew(&format!("{tap}/{}", report.node_name), report.heartbeat_time.0)
     }
 
     /// The API of a namespaced kind in the installation's namespace.

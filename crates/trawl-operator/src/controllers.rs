@@ -1,5 +1,6 @@
 //! Runs the controllers, and watches the objects that trigger their reconciliations.
 
+mod background;
 mod captures;
 mod taps;
 
@@ -11,8 +12,9 @@ use futures::FutureExt;
 use futures::channel::mpsc;
 use kube::runtime::controller::{Action, Controller};
 use kube::runtime::reflector::{ObjectRef, Store};
-use kube::runtime::watcher;
 use kube::{Resource, ResourceExt};
+use trawl_api::NetworkTap;
+use trawl_kube::watch;
 use trawl_serve::health::Readiness;
 
 use crate::audit::replay::ConfigMapCursor;
@@ -26,8 +28,6 @@ use crate::{audit, policy, sweep};
 /// Readiness checks that [`run`] reports on.
 pub const READY_CAPTURES: &str = "watch of CaptureJobs";
 pub const READY_TAPS: &str = "watch of NetworkTaps";
-/// Objects per list request, which bounds the memory of a start.
-const PAGE: u32 = 100;
 
 /// Runs the controllers, the sweep and the replay of audit records until `stop` resolves and running reconciliations
 /// have ended.
@@ -36,16 +36,24 @@ where
     F: Future<Output = ()> + Send + Sync + 'static,
 {
     let stop = stop.shared();
-    let controller = Controller::new(ctx.api::<CachedJob>(), watcher::Config::default().page_size(PAGE));
+    let controller = Controller::new(ctx.api::<CachedJob>(), watch::config());
+    let taps = Controller::new(ctx.api::<NetworkTap>(), watch::config());
     let cache = controller.store();
     let (settled, retention_queue) = mpsc::unbounded();
     futures::join!(
-        captures::run(ctx.clone(), controller, settled, readiness.clone(), stop.clone()),
+        captures::run(
+            ctx.clone(),
+            controller,
+            taps.store(),
+            settled,
+            readiness.clone(),
+            stop.clone()
+        ),
         captures::run_retention(ctx.clone(), cache.clone(), retention_queue, stop.clone()),
         sweep::run(ctx.clone(), cache, stop.clone()),
         replay(ctx.clone(), stop.clone()),
         policy::run(ctx.clone(), stop.clone()),
-        taps::run(ctx, readiness, stop),
+        taps::run(ctx, taps, readiness, stop),
     );
 }
 

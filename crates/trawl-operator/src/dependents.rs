@@ -7,12 +7,12 @@ use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::api::rbac::v1::{PolicyRule, Role, RoleBinding, RoleRef, Subject};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
-use kube::api::PostParams;
+use kube::api::{DeleteParams, PostParams};
 use kube::{Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trawl_api::names::OPERATOR_FIELD_MANAGER;
-use trawl_kube::apply::{apply, is_conflict};
+use trawl_kube::apply::{apply, is_conflict, is_not_found};
 
 use crate::context::Context;
 use crate::error::{Error, Step};
@@ -157,6 +157,26 @@ pub async fn create_identity(
     };
     futures::try_join!(create_dependent(ctx, uid, account), rights)?;
     Ok(())
+}
+
+/// Deletes the identity of a pod that has done its work, which invalidates its tokens.
+pub async fn delete_identity(ctx: &Context, name: &str) -> Result<(), Error> {
+    futures::try_join!(
+        delete_dependent::<ServiceAccount>(ctx, name),
+        delete_dependent::<RoleBinding>(ctx, name),
+        delete_dependent::<Role>(ctx, name),
+    )?;
+    Ok(())
+}
+
+async fn delete_dependent<K>(ctx: &Context, name: &str) -> Result<(), Error>
+where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + DeserializeOwned + Debug,
+{
+    match ctx.api::<K>().delete(name, &DeleteParams::default()).await {
+        Err(error) if !is_not_found(&error) => Err(error).step("delete a dependent object"),
+        _ => Ok(()),
+    }
 }
 
 /// Applies an identity. The API server refuses a RoleBinding whose Role does not exist.

@@ -22,4 +22,5 @@ mod policy;
 pub mod retention;
 pub mod sweep;
 pub mod tap;
+mod uninstall;
 pub mod webhook;

@@ -2,11 +2,12 @@
 
 use k8s_openapi::api::core::v1::{
     Capabilities, ConfigMapProjection, DownwardAPIProjection, DownwardAPIVolumeFile, EnvVar, EnvVarSource,
-    HostPathVolumeSource, KeyToPath, Node, ObjectFieldSelector, Pod, PodSecurityContext,
-    ProjectedVolumeSource, ResourceRequirements, SeccompProfile, SecurityContext,
+    HostPathVolumeSource, KeyToPath, LocalObjectReference, Node, ObjectFieldSelector, Pod,
+    PodSecurityContext, ProjectedVolumeSource, ResourceRequirements, SeccompProfile, SecurityContext,
     ServiceAccountTokenProjection, Toleration, Volume, VolumeMount, VolumeProjection,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use trawl_config::installation::Images;
 
 /// User and group of every program except captured.
 pub const UID: i64 = 65532;
@@ -59,6 +60,14 @@ pub fn tolerations() -> Vec<Toleration> {
         operator: Some("Exists".into()),
         ..Toleration::default()
     }]
+}
+
+pub fn pull_secrets(images: &Images) -> Option<Vec<LocalObjectReference>> {
+    let references = images
+        .pull_secrets
+        .iter()
+        .map(|name| LocalObjectReference { name: name.clone() });
+    (!images.pull_secrets.is_empty()).then(|| references.collect())
 }
 
 /// Escapes an argument: Kubernetes expands `$(NAME)` and turns `$$` into `$`.
@@ -127,6 +136,24 @@ pub fn token_volume(volume: &str) -> Volume {
             ..Default::default()
         },
     ];
+    projected(volume, sources)
+}
+
+/// A token for another audience than the API server.
+pub fn audience_token_volume(volume: &str, audience: &str) -> Volume {
+    let token = ServiceAccountTokenProjection {
+        path: "token".into(),
+        audience: Some(audience.into()),
+        expiration_seconds: Some(TOKEN_SECONDS),
+    };
+    let source = VolumeProjection {
+        service_account_token: Some(token),
+        ..Default::default()
+    };
+    projected(volume, vec![source])
+}
+
+fn projected(volume: &str, sources: Vec<VolumeProjection>) -> Volume {
     Volume {
         name: volume.into(),
         projected: Some(ProjectedVolumeSource {

@@ -8,13 +8,12 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
-use kube::runtime::watcher;
 use serde_json::json;
 use tokio::sync::Notify;
 use trawl_api::names::{OPERATOR_FIELD_MANAGER, TAP_UID_LABEL};
 use trawl_api::{CapturePolicy, Reason, TriggerType};
 use trawl_kube::apply::apply_status_at;
-use trawl_kube::watch::cache;
+use trawl_kube::watch::{self, cache};
 use trawl_lifecycle::policy::orders::{ArmedPolicies, POLICIES_KEY, for_sensors};
 use trawl_lifecycle::policy::witness;
 
@@ -29,11 +28,9 @@ const MAX_POLICY_BYTES: usize = 512 << 10;
 
 /// Runs until `stop`.
 pub async fn run(ctx: Arc<Context>, stop: impl Future<Output = ()>) {
-    let (policies, policy_changes) = cache(ctx.api::<CapturePolicy>(), watcher::Config::default());
-    let (config_maps, config_map_changes) = cache(
-        ctx.api::<ConfigMap>(),
-        watcher::Config::default().labels(TAP_UID_LABEL),
-    );
+    let (policies, policy_changes) = cache(ctx.api::<CapturePolicy>(), watch::config());
+    let (config_maps, config_map_changes) =
+        cache(ctx.api::<ConfigMap>(), watch::config().labels(TAP_UID_LABEL));
     let changed = Notify::new();
     let mut changes = stream::select(policy_changes, config_map_changes);
     let watch = async {
@@ -69,6 +66,7 @@ async fn witness(ctx: &Context, armed: &[Arc<CapturePolicy>]) {
         Ok(lease) => lease.and_then(|lease| Some(lease.spec?.renew_time?.0)),
         Err(error) => return tracing::warn!(%error, "cannot read the worker's Lease; retrying"),
     };
+    let renewed = renewed.and_then(|at| at.checked_sub(ctx.clock_skew(witness::LEASE, at)).ok());
     for policy in armed {
         let Some(status) = witness::decide(policy, renewed, (ctx.now)()) else {
             continue;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use kube::ResourceExt;
 use kube::runtime::controller::Action;
 use trawl_api::conditions::Reason;
-use trawl_api::{CaptureJob, CaptureJobStatus};
+use trawl_api::{CaptureJob, CaptureJobStatus, LegalHold};
 use trawl_lifecycle::retention::{Decision, Deletion, RetentionFacts, decide};
 
 use crate::artifact::delete;
@@ -52,7 +52,7 @@ pub async fn reconcile(
             return Ok(Action::requeue(left));
         }
         if let Some(status) = &decision.status {
-            write_status(&ctx, &job, &uid, status).await?;
+            write_status(&ctx, &job, status).await?;
         }
         if !decision.delete {
             if deletion == Deletion::Deleted {
@@ -63,7 +63,7 @@ pub async fn reconcile(
                 .map_or_else(Action::await_change, Action::requeue));
         }
         let why = "its retention is over";
-        deletion = delete(&ctx, about(&job, &uid), Reason::Expired, why).await?;
+        deletion = delete(&ctx, CaptureRef::of(&job), job.stored_uid(), Reason::Expired, why).await?;
         if matches!(deletion, Deletion::Failed(_)) {
             ctx.metrics.expiry_failed();
             backoff.start(&uid, ctx.timing.retention_retry);
@@ -83,6 +83,7 @@ fn decide_for(ctx: &Context, job: &CaptureJob, deletion: Deletion) -> Decision {
         generation: job.metadata.generation.unwrap_or(0),
         deleting: job.metadata.deletion_timestamp.is_some(),
         spec: &job.spec,
+        legal_hold: LegalHold::of(&job.metadata),
         status: &job.status.clone().unwrap_or_default(),
         deletion,
         now: (ctx.now)(),
@@ -91,28 +92,16 @@ fn decide_for(ctx: &Context, job: &CaptureJob, deletion: Deletion) -> Decision {
 }
 
 /// Records a change of phase, then writes the status.
-async fn write_status(
-    ctx: &Context,
-    job: &CaptureJob,
-    uid: &str,
-    status: &CaptureJobStatus,
-) -> Result<(), Error> {
+async fn write_status(ctx: &Context, job: &CaptureJob, status: &CaptureJobStatus) -> Result<(), Error> {
     let phase = job.status.as_ref().and_then(|s| s.phase);
     if status.phase != phase {
-        ctx.record(about(job, uid), Act::transition(phase, status, None))
+        ctx.record(CaptureRef::of(job), Act::transition(phase, status, None))
             .await?;
     }
     if capture_status::write(ctx, job, status).await? {
         announce(ctx, job, status).await;
     }
     Ok(())
-}
-
-fn about<'a>(job: &'a CaptureJob, uid: &'a str) -> CaptureRef<'a> {
-    CaptureRef {
-        name: job.metadata.name.as_deref().unwrap_or_default(),
-        uid,
-    }
 }
 
 fn count_expired(ctx: &Context, job: &CaptureJob) {

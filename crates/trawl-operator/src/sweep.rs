@@ -10,11 +10,10 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Instant;
 
-use kube::ResourceExt;
 use kube::api::ListParams;
 use kube::runtime::reflector::Store as Cache;
 use trawl_api::conditions::Reason;
-use trawl_artifact::keys::manifest_key;
+use trawl_artifact::keys::{manifest_key, uid_in};
 
 use crate::artifact::delete_or_fail;
 use crate::audit::record::CaptureRef;
@@ -67,7 +66,7 @@ async fn sweep(ctx: &Context, cache: &Cache<CachedJob>, first_seen: &mut FirstSe
     for uid in delete {
         let about = CaptureRef { name: "", uid: &uid };
         let why = "the stored objects belong to no CaptureJob";
-        match delete_or_fail(ctx, about, Reason::NotDownloadable, why).await {
+        match delete_or_fail(ctx, about, &uid, Reason::NotDownloadable, why).await {
             Ok(()) => {
                 ctx.metrics.swept.inc();
                 tracing::info!(uid, "deleted stored objects that belong to no capture");
@@ -127,7 +126,7 @@ async fn find_orphans(ctx: &Context, cache: &Cache<CachedJob>) -> Result<HashMap
     let owners: HashSet<String> = cache
         .state_filter(|job| job.may_have_objects((ctx.now)(), &ctx.timing))
         .iter()
-        .filter_map(|job| job.uid())
+        .map(|job| job.capture_uid().to_owned())
         .collect();
     let prefix = format!("captures/{}", ctx.config.namespace);
     let mut found = HashMap::new();
@@ -136,8 +135,7 @@ async fn find_orphans(ctx: &Context, cache: &Cache<CachedJob>) -> Result<HashMap
         let page = ctx.store.list_from(&prefix, &from, PAGE).await;
         let page = page.step("list the store")?;
         for object in &page {
-            let uid = object.key.strip_prefix(&prefix);
-            let uid = uid.and_then(|rest| rest.split('/').nth(1));
+            let uid = uid_in(&object.key, &ctx.config.namespace);
             if let Some(uid) = uid.filter(|uid| !owners.contains(*uid)) {
                 let is_manifest = object.key == manifest_key(&ctx.config.namespace, uid);
                 *found.entry(uid.to_owned()).or_default() |= is_manifest;
@@ -151,7 +149,7 @@ async fn find_orphans(ctx: &Context, cache: &Cache<CachedJob>) -> Result<HashMap
     }
 }
 
-/// Every CaptureJob by its UID, and whether it may have stored objects.
+/// Every CaptureJob by the UID of its capture, and whether it may have stored objects.
 async fn list_capture_jobs(ctx: &Context) -> Result<HashMap<String, bool>, Error> {
     let mut all = HashMap::new();
     let mut params = ListParams::default().limit(PAGE as u32);
@@ -160,7 +158,10 @@ async fn list_capture_jobs(ctx: &Context) -> Result<HashMap<String, bool>, Error
         let page = page.step("list the CaptureJobs")?;
         for job in &page {
             let may_have_objects = job.may_have_objects((ctx.now)(), &ctx.timing);
-            all.insert(job.uid().unwrap_or_default(), may_have_objects);
+            // A job that failed to adopt a capture has no say about it.
+            if may_have_objects || !job.adopts() {
+                *all.entry(job.capture_uid().to_owned()).or_default() |= may_have_objects;
+            }
         }
         match page.metadata.continue_.filter(|token| !token.is_empty()) {
             Some(token) => params = params.continue_token(&token),

@@ -7,6 +7,7 @@
 mod audit_entry;
 mod decide;
 mod denial;
+mod permissions;
 mod server;
 mod taps;
 #[cfg(test)]
@@ -31,6 +32,7 @@ use trawl_serve::tls;
 use crate::audit::ledger::{READY_LEDGER, report_readiness};
 use crate::certificates::webhook::{READY_CERTIFICATE, SECRET, Settings, WebhookCertificate};
 use decide::Webhooks;
+use permissions::Permissions;
 use taps::Taps;
 
 /// Readiness component of the HTTPS server.
@@ -87,6 +89,8 @@ pub fn rules(config: &Installation, providers: Vec<MirrorProvider>) -> Rules {
 pub enum WebhookError {
     #[error("--webhook-tls-dir: {0}")]
     Files(#[from] tls::TlsError),
+    #[error("webhooks.clientCaPem: {0}")]
+    ClientAuthority(tls::TlsError),
     #[error("--webhook-listen: cannot serve the webhooks on {listen}: {source}")]
     Serve {
         listen: SocketAddr,
@@ -130,6 +134,7 @@ pub async fn serve(
         rules(&config, mirror_providers),
         ledger.clone(),
         taps,
+        Permissions::new(client.clone()),
         jiff::Timestamp::now,
     );
     let stop = stop.shared();
@@ -148,6 +153,12 @@ pub async fn serve(
         }
     };
     let rotated = tls.clone();
+    let tls = match &config.webhooks.client_ca_pem {
+        Some(pem) => {
+            tls::require_client_certificates(tls, pem.as_bytes()).map_err(WebhookError::ClientAuthority)?
+        }
+        None => tls,
+    };
     let rotation = async move {
         match certificate {
             Some(certificate) => certificate.rotate(rotated).await,

@@ -68,7 +68,7 @@ impl Holds {
 
     async fn run(self, sensor: &Sensor, mut jobs: mpsc::Receiver<Box<CaptureJob>>) {
         let tap = &sensor.spec.tap;
-        let own = watcher::Config::default().fields(&format!("metadata.name={}", tap_objects_name(&tap.uid)));
+        let own = trawl_kube::watch::config_for(&tap_objects_name(&tap.uid));
         let mut changes = trawl_kube::watch::events(
             Api::<ConfigMap>::namespaced(sensor.client.clone(), &tap.namespace),
             own,

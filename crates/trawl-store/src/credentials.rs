@@ -1,41 +1,75 @@
-//! Credentials from a mounted Secret, read for every request so that rotation needs no restart.
+//! Credentials from a mounted Secret, whose files say where they come from (`docs/store-credentials.md`).
+//!
+//! Keys in the Secret are read for every request, so that rotation needs no restart. Temporary credentials are
+//! requested and renewed by object_store.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use object_store::CredentialProvider;
-use object_store::aws::AwsCredential;
-use trawl_config::store::{ACCESS_KEY_ID_FILE, SECRET_ACCESS_KEY_FILE};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential};
+use trawl_config::store::{ACCESS_KEY_ID_FILE, SECRET_ACCESS_KEY_FILE, WEB_IDENTITY_DIRECTORY};
 
 use crate::StoreError;
 
 /// Longest credential file, in bytes.
-const MAX_BYTES: usize = 4096;
+const MAX_BYTES: usize = 16 * 1024;
+
+/// Sets the source of credentials that the files in `directory` name.
+pub(crate) fn configure(builder: AmazonS3Builder, directory: &Path) -> Result<AmazonS3Builder, StoreError> {
+    if let Some(role) = read_optional(directory, "role-arn")? {
+        let token = read_optional(directory, "web-identity-token-file")?;
+        let token = token.unwrap_or_else(|| format!("{WEB_IDENTITY_DIRECTORY}/token"));
+        let builder = builder
+            .with_config(AmazonS3ConfigKey::RoleArn, role)
+            .with_config(AmazonS3ConfigKey::WebIdentityTokenFile, token);
+        return Ok(match read_optional(directory, "sts-endpoint")? {
+            Some(endpoint) => builder.with_config(AmazonS3ConfigKey::StsEndpoint, endpoint),
+            None => builder,
+        });
+    }
+    Ok(match read_optional(directory, "metadata-endpoint")? {
+        Some(endpoint) => builder.with_metadata_endpoint(endpoint),
+        None => builder.with_credentials(Arc::new(CredentialsDirectory {
+            directory: directory.into(),
+        })),
+    })
+}
+
+/// Why there is no credential. Text of the server is never repeated.
+pub(crate) fn unavailable(error: &object_store::Error) -> StoreError {
+    let of_files = std::error::Error::source(error).and_then(|source| source.downcast_ref::<StoreError>());
+    of_files.cloned().unwrap_or_else(|| StoreError::Unreachable {
+        problem: "no temporary credential was issued; check the role, and the network to its issuer".into(),
+    })
+}
 
 #[derive(Debug)]
-pub(crate) struct CredentialsDirectory {
+struct CredentialsDirectory {
     directory: PathBuf,
 }
 
 impl CredentialsDirectory {
-    pub(crate) fn new(directory: &Path) -> Self {
-        Self {
-            directory: directory.into(),
-        }
-    }
-
-    /// Both halves, from one version of the Secret.
-    pub(crate) fn read(&self) -> Result<AwsCredential, StoreError> {
-        // The kubelet swaps the `..data` link as a whole: resolving it once keeps the two files together.
+    /// All parts, from one version of the Secret.
+    fn read(&self) -> Result<AwsCredential, StoreError> {
+        // The kubelet swaps the `..data` link as a whole: resolving it once keeps the files together.
         let version = self.directory.join("..data");
         let directory = std::fs::canonicalize(version).unwrap_or_else(|_| self.directory.clone());
         Ok(AwsCredential {
             key_id: read_one(&directory, ACCESS_KEY_ID_FILE)?,
             secret_key: read_one(&directory, SECRET_ACCESS_KEY_FILE)?,
-            token: None,
+            token: read_optional(&directory, "session-token")?,
         })
     }
+}
+
+fn read_optional(directory: &Path, name: &str) -> Result<Option<String>, StoreError> {
+    directory
+        .join(name)
+        .exists()
+        .then(|| read_one(directory, name))
+        .transpose()
 }
 
 fn read_one(directory: &Path, name: &str) -> Result<String, StoreError> {

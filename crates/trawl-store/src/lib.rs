@@ -103,8 +103,8 @@ impl std::fmt::Debug for PresignedUrl {
 
 impl Store {
     /// Builds a client without sending a request. `credentials` is a directory with `access-key-id` and
-    /// `secret-access-key`, which are read for every request, so that a rotated Secret takes effect. The directory store
-    /// ignores it.
+    /// `secret-access-key`, which are read for every request, so that a rotated Secret takes effect, or with the files
+    /// that name a role. The directory store ignores it.
     pub fn open(config: &StoreConfig, credentials: &Path) -> Result<Self, StoreError> {
         if let Some(problem) = config.problems("store").into_iter().next() {
             return Err(StoreError::Invalid {

@@ -21,9 +21,8 @@ use sha2::{Digest, Sha256};
 use tokio::sync::OnceCell;
 use trawl_config::store::S3Config;
 
-use crate::credentials::CredentialsDirectory;
 use crate::upload::Source;
-use crate::{Key, ObjectInfo, StoreError, error};
+use crate::{Key, ObjectInfo, StoreError, credentials, error};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a connection may make no progress, neither with the request body nor with the response.
@@ -42,7 +41,6 @@ const RECONNECT_DELAYS: [Duration; 2] = [Duration::from_millis(50), Duration::fr
 pub(crate) struct S3 {
     objects: AmazonS3,
     web: reqwest::Client,
-    credentials: Arc<CredentialsDirectory>,
     region: String,
     /// `scheme://host[/bucket]`, without trailing slash.
     base: String,
@@ -82,7 +80,6 @@ impl S3 {
     pub(crate) fn open(config: &S3Config, credentials: &Path) -> Result<Self, StoreError> {
         // Fails when it is installed already, which is fine: every program uses this provider.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let credentials = Arc::new(CredentialsDirectory::new(credentials));
         let base = base_url(config)?;
         let mut builder = AmazonS3Builder::new()
             .with_endpoint(if config.path_style {
@@ -95,13 +92,12 @@ impl S3 {
             .with_virtual_hosted_style_request(!config.path_style)
             .with_allow_http(config.allow_http)
             .with_disable_bulk_delete(true)
-            .with_credentials(Arc::clone(&credentials) as _)
             .with_retry(RetryConfig {
                 backoff: BackoffConfig::default(),
                 max_retries: 2,
                 retry_timeout: Duration::from_secs(15),
             });
-        builder = builder.with_client_options(client_options(config)?);
+        builder = credentials::configure(builder, credentials)?.with_client_options(client_options(config)?);
         let invalid = |what: &str| StoreError::Invalid {
             what: what.into(),
             problem: "cannot build a client".into(),
@@ -109,7 +105,6 @@ impl S3 {
         Ok(Self {
             objects: builder.build().map_err(|_| invalid("store.backend.s3"))?,
             web: web_client(config).map_err(|_| invalid("store.backend.s3.caPem"))?,
-            credentials,
             region: config.region.clone(),
             base,
             conditional_put: OnceCell::new(),
@@ -240,7 +235,7 @@ impl S3 {
                 .header("x-amz-object-lock-mode", "COMPLIANCE")
                 .header("x-amz-object-lock-retain-until-date", to_the_second(until));
         }
-        let headers = self.sign(request, Some(&source.sha256))?;
+        let headers = self.sign(request, Some(&source.sha256)).await?;
         let body = reqwest::Body::wrap_stream(paced);
         tokio::select! {
             response = self.web.put(url).headers(headers).body(body).send() => Ok(response),
@@ -266,7 +261,7 @@ impl S3 {
             for (name, value) in extra {
                 request = request.header(*name, *value);
             }
-            let headers = self.sign(request, digest.as_deref())?;
+            let headers = self.sign(request, digest.as_deref()).await?;
             let request = self.web.request(method.clone(), url.clone()).headers(headers);
             let request = request.timeout(REQUEST_TIMEOUT).body(body.clone());
             match request.send().await {
@@ -280,11 +275,16 @@ impl S3 {
     }
 
     /// The headers of `request` with its signature. `sha256` is the hash of the body, if it has one.
-    fn sign(&self, request: http::request::Builder, sha256: Option<&[u8]>) -> Result<HeaderMap, StoreError> {
+    async fn sign(
+        &self,
+        request: http::request::Builder,
+        sha256: Option<&[u8]>,
+    ) -> Result<HeaderMap, StoreError> {
         let mut request = request
             .body(HttpRequestBody::empty())
             .map_err(|_| cannot_sign())?;
-        let credential = self.credentials.read()?;
+        let credential = self.objects.credentials().get_credential().await;
+        let credential = credential.map_err(|error| credentials::unavailable(&error))?;
         AwsAuthorizer::new(&credential, "s3", &self.region)
             .try_authorize(&mut request, sha256)
             .map_err(|_| cannot_sign())?;

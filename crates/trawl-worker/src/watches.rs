@@ -7,10 +7,10 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use kube::ResourceExt;
-use kube::runtime::watcher::{Config, Event};
+use kube::runtime::watcher::Event;
 use tokio::sync::{Notify, oneshot};
 use trawl_api::{CaptureJob, CapturePolicy, NetworkTap};
-use trawl_kube::watch::{cache, events};
+use trawl_kube::watch::{cache, config, events};
 use trawl_lifecycle::policy::{Policy, ResolvedTap};
 
 use crate::leader::Term;
@@ -21,8 +21,8 @@ const DEBOUNCE: Duration = Duration::from_millis(100);
 
 /// Never returns. Reports to `listed` once the engine has all objects.
 pub async fn run(term: &Term, listed: oneshot::Sender<()>) {
-    let (policies, policy_changes) = cache(term.api::<CapturePolicy>(), Config::default());
-    let (taps, tap_changes) = cache(term.api::<NetworkTap>(), Config::default());
+    let (policies, policy_changes) = cache(term.api::<CapturePolicy>(), config());
+    let (taps, tap_changes) = cache(term.api::<NetworkTap>(), config());
     let (changed, jobs_listed) = (Notify::new(), Notify::new());
     let mut changes = stream::select(policy_changes, tap_changes);
     let watch = async {
@@ -69,7 +69,7 @@ fn set_objects(state: &mut State, policies: Vec<Arc<CapturePolicy>>, taps: Vec<A
 
 /// Jobs are many, so only what the engine takes from them stays in memory.
 async fn watch_jobs(term: &Term, listed: &Notify) {
-    let mut changes = events(term.api::<CaptureJob>(), Config::default());
+    let mut changes = events(term.api::<CaptureJob>(), config());
     let mut unlisted = BTreeSet::new();
     while let Some(change) = changes.next().await {
         let engine = &mut term.worker.state.lock().engine;

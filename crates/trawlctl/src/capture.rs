@@ -1,10 +1,14 @@
 //! `trawlctl capture`: jobs in the cluster.
 
+mod adopt;
 mod create;
 mod delete;
+mod legal_hold;
 mod printable;
 mod watch;
 
+pub use adopt::adopt;
 pub use create::create;
 pub use delete::delete;
+pub use legal_hold::legal_hold;
 pub use watch::watch;

@@ -60,7 +60,7 @@ pub struct ClusterArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Captures: create, list, describe, watch, download, verify, view, delete
+    /// Captures: create, list, describe, watch, download, verify, view, delete, legal-hold, adopt
     #[command(subcommand, visible_aliases = ["captures"])]
     Capture(CaptureCommand),
     /// Taps: where captures can be made

@@ -68,6 +68,12 @@ pub async fn run(cluster_args: &ClusterArgs, args: DownloadArgs) -> Result<(), F
         manifest.sha256
     ))?;
     output::line(&format!("{}: its manifest", manifest_file.display()))?;
+    if manifest.outcome == trawl_api::Outcome::Failed {
+        eprintln!(
+            "warning: the capture is partial: it broke off at {:.0}",
+            manifest.ended_at
+        );
+    }
     if has_annex {
         let annex = transfer::document("annex", &endpoint.annex, &endpoint, &source, &progress).await;
         if let Err(failure) =

@@ -40,20 +40,25 @@ pub trait Printable:
     fn describe(&self, now: Timestamp) -> Description;
 }
 
-/// Lists the objects of the namespace, oldest first.
-pub async fn list<K: Printable>(cluster_args: &ClusterArgs, args: &ListArgs) -> Result<(), Failure> {
+/// Lists the objects of the namespace that a field selector matches, oldest first.
+pub async fn list<K: Printable>(
+    cluster_args: &ClusterArgs,
+    args: &ListArgs,
+    fields: &str,
+) -> Result<(), Failure> {
     let (client, namespace) = connect(cluster_args).await?;
     let what = format!("cannot list {}s", K::SINGULAR);
-    let mut found = all::<K>(&client, &namespace)
+    let mut found = selected::<K>(&client, &namespace, fields)
         .await
         .map_err(|error| api_failure(&what, &namespace, &error))?;
-    found.sort_by_key(|object| (object.creation_timestamp().map(|t| t.0), object.name_any()));
+    found.sort_by_cached_key(|object| (object.creation_timestamp().map(|t| t.0), object.name_any()));
     match args.output {
         Some(Format::Json) => output::json(&output::list(&found)),
         Some(Format::Yaml) => output::yaml(&output::list(&found)),
         Some(Format::Name) => found.iter().try_for_each(print_name),
         _ if found.is_empty() => {
-            eprintln!("No {}s in namespace {namespace}.", K::SINGULAR);
+            let such = if fields.is_empty() { "" } else { "such " };
+            eprintln!("No {such}{}s in namespace {namespace}.", K::SINGULAR);
             Ok(())
         }
         format => output::line(&rows(&found, format == Some(Format::Wide))),
@@ -93,8 +98,16 @@ pub async fn get<K: Printable>(client: &Client, namespace: &str, name: &str) -> 
 
 /// All objects of a namespace, page by page.
 pub async fn all<K: Printable>(client: &Client, namespace: &str) -> Result<Vec<K>, kube::Error> {
+    selected(client, namespace, "").await
+}
+
+async fn selected<K: Printable>(
+    client: &Client,
+    namespace: &str,
+    fields: &str,
+) -> Result<Vec<K>, kube::Error> {
     let api: Api<K> = Api::namespaced(client.clone(), namespace);
-    let (mut found, mut page) = (Vec::new(), ListParams::default().limit(PAGE));
+    let (mut found, mut page) = (Vec::new(), ListParams::default().fields(fields).limit(PAGE));
     loop {
         let list = api.list(&page).await?;
         found.extend(list.items);

@@ -2,7 +2,6 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: trawl-audit
-  namespace: trawl-system
 spec:
   accessModes: [ReadWriteOnce]
   resources:

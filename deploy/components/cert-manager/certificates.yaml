@@ -2,7 +2,6 @@ apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
   name: trawl-webhook-root
-  namespace: trawl-system
 spec:
   selfSigned: {}
 ---
@@ -10,7 +9,6 @@ apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
   name: trawl-webhook-authority
-  namespace: trawl-system
 spec:
   isCA: true
   commonName: trawl-webhook-authority
@@ -23,7 +21,6 @@ apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
   name: trawl-webhook
-  namespace: trawl-system
 spec:
   ca: {secretName: trawl-webhook-authority}
 ---
@@ -31,7 +28,6 @@ apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
   name: trawl-webhook
-  namespace: trawl-system
 spec:
   dnsNames: [trawl-webhook.trawl-system.svc]
   secretName: trawl-webhook-serving

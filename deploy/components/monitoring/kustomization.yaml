@@ -9,7 +9,6 @@ resources:
 # Found by Grafana's sidecar by this label.
 configMapGenerator:
   - name: trawl-dashboards
-    namespace: trawl-system
     files:
       - dashboards/analysis.json
       - dashboards/captures.json

@@ -3,7 +3,6 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: trawl-measurements
-  namespace: trawl-system
 spec:
   podSelector:
     matchExpressions:

@@ -2,7 +2,6 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: trawl
-  namespace: trawl-system
 spec:
   # The tap that a sensor works for; its measurements name none.
   podTargetLabels: [app.kubernetes.io/name, trawl.cloud/tap-uid]

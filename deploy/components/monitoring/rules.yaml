@@ -3,17 +3,22 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: trawl
-  namespace: trawl-system
 spec:
   groups:
     - name: trawl-sensors
       rules:
         - alert: TrawlDown
-          expr: max by (pod) (up{namespace="trawl-system"}) == 0
+          expr: max by (pod) (up{app_kubernetes_io_name=~"trawl-.+"}) == 0
           for: 5m
           labels: {severity: critical}
           annotations:
             summary: "{{ $labels.pod }} is unavailable"
+        - alert: TrawlComponentDown
+          expr: trawl_component_up == 0
+          for: 5m
+          labels: {severity: critical}
+          annotations:
+            summary: "the {{ $labels.component }} of {{ $labels.pod }} is unavailable"
         - alert: TrawlSensorDetached
           expr: trawl_sensor_attached == 0
           for: 2m

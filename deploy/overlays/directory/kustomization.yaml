@@ -8,12 +8,14 @@
 # credentials.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-namespace: trawl-system
+namespace: trawl-system # the one place for its name
 resources:
   - ../../base
 components:
   - ../../rbac
   # - ../../components/audit-volume # when the cluster provides volumes; without it the ledger ends with the pod
+transformers:
+  - ../../components/cert-manager/names # does nothing without that component
 generatorOptions:
   disableNameSuffixHash: true
 configMapGenerator:

@@ -44,3 +44,13 @@ spec:
       ports: [{protocol: TCP, port: 443}]
     - to: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-system}}, podSelector: {matchLabels: {k8s-app: kube-dns}}}]
       ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]
+# For another resolver than CoreDNS, NodeLocal DNSCache at 169.254.20.10 or that of OpenShift:
+# ---
+# apiVersion: networking.k8s.io/v1
+# kind: NetworkPolicy
+# metadata:
+#   name: trawl-dns
+# spec:
+#   egress:
+#     - to: [{ipBlock: {cidr: 10.96.0.10/32}}]
+#       ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]

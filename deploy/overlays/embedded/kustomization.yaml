@@ -4,6 +4,8 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: trawl-system
 resources:
+  - ../../../crds
+  - ../../namespace
   - ../directory
 components:
   - ../../components/port-mirror

@@ -1,6 +1,6 @@
 # An installation that keeps its captures in an S3 bucket and its audit ledger in another, with two replicas. Copy
 # `deploy/` and `crds/`, put these files beside this one, name the images by digest at the end, then run
-# `kubectl apply --server-side -k` on this directory:
+# `kubectl apply --server-side -k` on crds/, on deploy/namespace/ and on this directory:
 #
 #   trawl.yaml                                     the configuration (start from trawl.example.yaml)
 #   network.yaml                                   addresses of API server and store (from network.example.yaml)
@@ -13,12 +13,14 @@
 # The four credentials should differ; policies/ has what each of them may do.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-namespace: trawl-system
+namespace: trawl-system # the one place for its name
 resources:
   - ../../base
   - disruption.yaml
 components:
   - ../../rbac
+transformers:
+  - ../../components/cert-manager/names # does nothing without that component
 generatorOptions:
   disableNameSuffixHash: true
 configMapGenerator:

@@ -8,7 +8,6 @@
 #     - ../../rbac/port-mirror
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-namespace: trawl-system
 resources:
   - viewer.yaml
   - admin.yaml

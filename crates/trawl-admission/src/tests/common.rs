@@ -70,6 +70,7 @@ pub fn request(operation: Operation, object: Option<Value>, old: Option<Value>) 
         },
         now: "2026-09-01T00:00:00Z".parse::<Timestamp>().expect("time"),
         tap: TapReference::Found,
+        is_permitted: false,
     }
 }
 
@@ -146,4 +147,27 @@ pub fn must_refuse_within(rules: &Rules, request: &Request, field: &str) {
         "{field}: {:?}",
         verdict.problems
     );
+}
+
+pub fn permitted(request: Request) -> Request {
+    Request {
+        is_permitted: true,
+        ..request
+    }
+}
+
+/// The request as the validating webhook gets it.
+pub fn mutated(mut request: Request) -> Request {
+    for operation in mutate::operations(&rules(), &request).0 {
+        operation.apply(request.object.as_mut().expect("an object"));
+    }
+    request
+}
+
+/// The object with one more annotation.
+pub fn annotated(object: Value, name: &str, value: &str) -> Value {
+    with(
+        object,
+        serde_json::json!({"metadata": {"annotations": {name: value}}}),
+    )
 }

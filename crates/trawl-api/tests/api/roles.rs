@@ -20,17 +20,21 @@ const VERBS: [&str; 8] = [
     "deletecollection",
 ];
 const READ: &str = "get list watch";
-const WRITE: &str = "get list watch create update patch";
 const ALL: &str = "get list watch create update patch delete";
 const ASK: &str = "get list watch create";
 const NONE: &str = "";
 
 /// The roles of `docs/refusals/rbac.md`: file, role, and the verbs on taps, policies, jobs, `capturejobs/download`, mirrors.
-const ROLES: [(&str, &str, [&str; 5]); 6] = [
+const ROLES: [(&str, &str, [&str; 5]); 7] = [
     ("viewer", "trawl-viewer", [READ, READ, NONE, NONE, NONE]),
     ("analyst", "trawl-analyst", [READ, READ, ASK, "get", NONE]),
-    ("operator", "trawl-user-operator", [WRITE, ALL, ASK, "get", NONE]),
+    ("operator", "trawl-user-operator", [ALL, ALL, ASK, "get", NONE]),
     ("admin", "trawl-admin", [ALL, ALL, ALL, "get", NONE]),
+    (
+        "legal-hold",
+        "trawl-legal-hold",
+        [NONE, NONE, "get list watch update patch", NONE, NONE],
+    ),
     (
         "port-mirror/viewer",
         "port-mirror-viewer",

@@ -109,6 +109,7 @@ fn download(key: &str) -> Entry {
     Entry {
         action: Action::ArtifactDownload,
         initiated_by: "trawl-gateway".into(),
+        admission: None,
         ..entry(key)
     }
 }

@@ -162,5 +162,6 @@ pub fn entry(key: &str) -> Entry {
         request_id: key.into(),
         stable_key: format!("admission/{key}"),
         initiated_by: "trawl-operator".into(),
+        admission: None,
     }
 }

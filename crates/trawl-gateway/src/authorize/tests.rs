@@ -5,7 +5,21 @@ use k8s_openapi::api::authentication::v1::UserInfo;
 use serde_json::json;
 
 use super::*;
-use crate::request::Part;
+use trawl_fixtures::capture;
+
+const CONTENT: [u8; 1000] = [0; 1000];
+const SOURCE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
+
+fn manifest() -> trawl_artifact::manifest::Manifest {
+    capture::manifest("trawl-system", "j", "u-1", &CONTENT)
+}
+
+fn trust() -> Trust {
+    Trust {
+        store_profile: "main".into(),
+        keys: trawl_artifact::signature::TrustedKeys::parse(&[capture::PUBLIC_KEY]).expect("key"),
+    }
+}
 
 /// A backend with fixed answers, which records the requests.
 struct FakeBackend {
@@ -92,7 +106,7 @@ impl Backend for FakeBackend {
             "metadata": {"name": target.name(), "namespace": target.namespace(), "uid": "u-1", "generation": 1},
             "spec": {"tapRef": {"name": "t"}, "duration": "10s", "maxSize": "1Mi"},
             "status": {
-                "phase": phase, "sha256": "0".repeat(64),
+                "phase": phase, "sha256": manifest().sha256,
                 "retentionDeadline": Timestamp::from_second(DEADLINE).expect("time").to_string(),
                 "artifact": {"profile": "main", "key": key, "versionID": "v-1", "verifiedAt": "1970-01-01T00:00:00Z"},
                 "conditions": [{"type": "Downloadable", "status": "True", "reason": "Downloadable", "message": "",
@@ -107,6 +121,10 @@ impl Backend for FakeBackend {
         assert_eq!(key, "captures/trawl-system/u-1/capture.pcapng");
         assert_eq!(version, Some("v-1"));
         Ok(*or_outage(&self.size)?)
+    }
+
+    async fn read_manifest(&self, _: &str) -> Result<Option<Vec<u8>>, String> {
+        Ok(Some(capture::signed_json(manifest())))
     }
 
     async fn record(&self, entry: Entry) -> Result<(), String> {
@@ -134,9 +152,15 @@ fn rate_limits() -> Mutex<RateLimits> {
 }
 
 async fn request(backend: &FakeBackend, limits: &Mutex<RateLimits>) -> Result<Grant, ApiError> {
-    authorize(backend, limits, "main", &target(), "r-1", || {
-        token(Some("Bearer t"))
-    })
+    authorize(
+        backend,
+        limits,
+        &trust(),
+        &target(),
+        "r-1",
+        SOURCE,
+        token(Some("Bearer t")),
+    )
     .await
     .outcome
 }
@@ -175,7 +199,7 @@ async fn each_error_ends_the_request_at_its_own_step() {
                 ledger: Err(()),
                 ..healthy()
             },
-            Some(ErrorCode::Unavailable),
+            Some(ErrorCode::Forbidden),
             &["token", "access", "record"],
         ),
         (
@@ -256,7 +280,16 @@ async fn each_error_ends_the_request_at_its_own_step() {
 #[tokio::test]
 async fn without_a_token_the_api_server_is_not_called() {
     let backend = healthy();
-    let decision = authorize(&backend, &rate_limits(), "main", &target(), "r-1", || token(None)).await;
+    let decision = authorize(
+        &backend,
+        &rate_limits(),
+        &trust(),
+        &target(),
+        "r-1",
+        SOURCE,
+        token(None),
+    )
+    .await;
     assert_eq!(
         decision.outcome.expect_err("refused").code,
         ErrorCode::Unauthenticated
@@ -279,7 +312,7 @@ async fn limits_precede_the_token_review_and_the_access_review() {
     assert_eq!(*backend.requests.lock(), ["token"], "authenticated, and no more");
 
     // The bucket refills while it is drained.
-    while limits.lock().check_global(Instant::now()).is_ok() {}
+    while limits.lock().check_review(SOURCE, Instant::now()).is_ok() {}
     backend.requests.lock().clear();
     assert_eq!(
         request(&backend, &limits).await.expect_err("limited").code,

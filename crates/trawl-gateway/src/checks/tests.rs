@@ -33,6 +33,57 @@ fn job(change: Value) -> CaptureJob {
     .expect("job")
 }
 
+fn target(part: Part) -> Target {
+    Target::parse("trawl-system", "trawl-system", "j", part).expect("target")
+}
+
+#[test]
+fn partial_artifact_is_served_on_request_until_it_expires() {
+    let (target, mut failed) = (target(Part::Capture), job(json!({"phase": "Failed"})));
+    let partial = target.clone().with_query(Some("a=b&partial=true"));
+    assert!(
+        artifact(&failed, "main", &partial, at(NOW)).is_err(),
+        "not verified"
+    );
+    failed.status.as_mut().unwrap().conditions[0].type_ = "ArtifactVerified".into();
+    assert!(artifact(&failed, "main", &partial, at(NOW)).unwrap().is_partial);
+    assert!(
+        artifact(&failed, "main", &target, at(NOW))
+            .unwrap_err()
+            .message
+            .contains("--partial")
+    );
+    let late = artifact(&failed, "main", &partial, at("2026-03-03T00:00:00Z"));
+    assert_eq!(late.unwrap_err().code, ErrorCode::Expired);
+    assert!(
+        !artifact(&job(json!({})), "main", &partial, at(NOW))
+            .unwrap()
+            .is_partial
+    );
+}
+
+#[test]
+fn status_must_agree_with_the_signed_manifest() {
+    use trawl_fixtures::capture;
+    let keys = TrustedKeys::parse(&[capture::PUBLIC_KEY]).unwrap();
+    let check = |json: Vec<u8>, size| manifest(&job(json!({})), &json, &keys, Some(size)).is_ok();
+    let true_one = capture::manifest("trawl-system", "j", "u-1", b"");
+    assert!(check(capture::signed_json(true_one.clone()), 0));
+    assert!(!check(capture::signed_json(true_one.clone()), 1), "another size");
+    assert!(!check(true_one.to_json().unwrap(), 0), "not signed");
+    let changes: [fn(&mut Manifest); 4] = [
+        |m| m.outcome = Outcome::Failed,
+        |m| m.sha256 = "0".repeat(64),
+        |m| m.job.name = "other".into(),
+        |m| m.job.uid = "u-2".into(),
+    ];
+    for change in changes {
+        let mut other = true_one.clone();
+        change(&mut other);
+        assert!(!check(capture::signed_json(other), 0));
+    }
+}
+
 fn downloadable(status: &str, reason: &str, generation: i64) -> Value {
     json!({"conditions": [{"type": "Downloadable", "status": status, "reason": reason, "message": "",
                            "observedGeneration": generation, "lastTransitionTime": NOW}]})
@@ -79,7 +130,7 @@ fn a_job_is_downloadable_only_when_every_condition_is_met() {
         ),
     ];
     for (change, expected) in table {
-        let outcome = artifact(&job(change.clone()), "main", Part::Capture, at(NOW));
+        let outcome = artifact(&job(change.clone()), "main", &target(Part::Capture), at(NOW));
         assert_eq!(outcome.map(|_| ()).map_err(|r| r.code), expected, "{change}");
     }
 }
@@ -92,7 +143,7 @@ fn a_status_that_names_the_artifact_of_another_job_is_rejected() {
         ("captures/trawl-system/u-1/capture.pcapng", "other"),
     ] {
         let change = json!({"artifact": {"profile": profile, "key": key, "verifiedAt": NOW}});
-        let error = artifact(&job(change), "main", Part::Capture, at(NOW)).expect_err("refused");
+        let error = artifact(&job(change), "main", &target(Part::Capture), at(NOW)).expect_err("refused");
         assert_eq!(error.code, ErrorCode::NotDownloadable, "{key} {profile}");
         assert!(!error.message.contains("u-2"), "the foreign key is not echoed");
     }
@@ -100,7 +151,7 @@ fn a_status_that_names_the_artifact_of_another_job_is_rejected() {
 
 #[test]
 fn the_manifest_is_beside_the_capture_and_has_no_hash() {
-    let found = artifact(&job(json!({})), "main", Part::Manifest, at(NOW)).expect("artifact");
+    let found = artifact(&job(json!({})), "main", &target(Part::Manifest), at(NOW)).expect("artifact");
     assert_eq!(found.key, "captures/trawl-system/u-1/manifest.json");
     assert_eq!(found.sha256, None);
 }
@@ -110,7 +161,7 @@ fn a_job_without_status_is_not_downloadable() {
     let mut bare = job(json!({}));
     bare.status = None;
     assert_eq!(
-        artifact(&bare, "main", Part::Capture, at(NOW))
+        artifact(&bare, "main", &target(Part::Capture), at(NOW))
             .expect_err("refused")
             .code,
         ErrorCode::NotDownloadable

@@ -64,12 +64,14 @@ async fn downloads_are_unavailable_without_the_audit_ledger() {
         .await
         .expect("503");
     let kept = site.gateway.sink.records().len();
-    for token in [&ana, &eve] {
-        let answer = site.ask("good", token).await;
-        let (status, code, retry) = api_error(answer).await;
-        assert_eq!((status, code.as_str()), (503, "Unavailable"));
-        assert!(retry.is_some());
-    }
+    let (status, code, retry) = api_error(site.ask("good", &ana).await).await;
+    assert_eq!((status, code.as_str()), (503, "Unavailable"));
+    assert!(retry.is_some());
+    assert_eq!(
+        site.ask("good", &eve).await.status(),
+        403,
+        "a denial stays a denial"
+    );
     assert_eq!(site.gateway.sink.records().len(), kept);
     site.end().await;
 }

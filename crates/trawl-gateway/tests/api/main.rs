@@ -263,50 +263,43 @@ async fn one_user_is_rate_limited_without_affecting_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_global_limit_applies_before_tokens_are_reviewed() {
+async fn floods_without_a_valid_token_lock_out_no_analyst() {
+    use futures::StreamExt;
     let site = Site::new(GATEWAY).await;
     site.analyst("ana").await;
     let ana = site.token("ana").await;
-    // Requests without tokens, as fast as possible: the burst passes, then fifty a second.
-    let http = site.http();
-    let flood = (0..3000).map(|_| {
-        let request = http.get(site.url("good", "download"));
-        async move { api_error(request.send().await.expect("answer")).await }
-    });
-    let flood = futures::stream::iter(flood);
-    let answers: Vec<_> = futures::StreamExt::collect(futures::StreamExt::buffer_unordered(flood, 32)).await;
-    let count = |code: &str| answers.iter().filter(|answer| answer.1 == code).count();
-    assert!(
-        count("Unauthenticated") >= 200,
-        "the burst: {}",
-        count("Unauthenticated")
+    site.ready("good", b"bytes").await;
+    let flood = async |http: reqwest::Client, token: Option<&str>| {
+        let requests = (0..1000).map(|_| {
+            let request = http.get(site.url("good", "download"));
+            let request = token
+                .into_iter()
+                .fold(request, reqwest::RequestBuilder::bearer_auth);
+            async move { request.send().await.expect("answer").status() }
+        });
+        let answers: Vec<_> = futures::stream::iter(requests)
+            .buffer_unordered(32)
+            .collect()
+            .await;
+        answers.into_iter().filter(|status| *status == 429).count()
+    };
+    assert_eq!(
+        flood(site.http(), None).await,
+        0,
+        "without a token no limit is used up"
     );
-    assert!(count("RateLimited") > 0);
-    assert_eq!(count("Unauthenticated") + count("RateLimited"), 3000);
-    assert!(
-        answers
-            .iter()
-            .all(|answer| answer.2.is_some() == (answer.1 == "RateLimited")),
-        "Retry-After"
-    );
-    let (_, measured) = health(&site, "metrics").await;
-    let line = format!("limited_total{{limit=\"everybody\"}} {}", count("RateLimited"));
-    assert!(measured.contains(&line), "{line}: {measured}");
-    // A caller that waits for `Retry-After` is served.
-    let mut answer = site.ask("absent", &ana).await;
-    for _ in 0..20 {
-        if answer.status() != 429 {
-            break;
-        }
-        let wait: u64 = answer.headers()["retry-after"]
-            .to_str()
-            .expect("text")
-            .parse()
-            .expect("seconds");
-        tokio::time::sleep(std::time::Duration::from_secs(wait)).await;
-        answer = site.ask("absent", &ana).await;
+    let elsewhere = site
+        .certificates
+        .builder()
+        .local_address(std::net::IpAddr::from([127, 0, 0, 2]));
+    let limited = flood(elsewhere.build().expect("client"), Some("invalid")).await;
+    assert!(limited > 0, "invalid tokens are not reviewed without a limit");
+    for _ in 0..10 {
+        assert_eq!(site.ask("good", &ana).await.status(), 200);
     }
-    assert_eq!(answer.status(), 404);
+    let (_, measured) = health(&site, "metrics").await;
+    let line = format!("limited_total{{limit=\"everybody\"}} {limited}");
+    assert!(measured.contains(&line), "{line}: {measured}");
     site.end().await;
 }
 
@@ -453,6 +446,53 @@ async fn a_status_cannot_name_the_artifact_of_another_job() {
     assert_eq!(
         api_error(site.ask("mine", &ana).await).await,
         plain(409, "NotDownloadable")
+    );
+    site.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn forged_status_is_not_served_and_partial_evidence_is_on_request() {
+    use trawl_fixtures::capture;
+    let site = Site::new(GATEWAY).await;
+    site.analyst("ana").await;
+    let ana = site.token("ana").await;
+    let uid = site.ready("broken", b"half").await;
+    let mut manifest = capture::manifest(&site.namespace, "broken", &uid, b"half");
+    manifest.outcome = trawl_api::Outcome::Failed;
+    let path = site.object_path(&uid).with_file_name("manifest.json");
+    std::fs::write(path, capture::signed_json(manifest)).expect("manifest");
+    let refused = plain(409, "NotDownloadable");
+    assert_eq!(
+        api_error(site.ask("broken", &ana).await).await,
+        refused,
+        "Completed is forged"
+    );
+
+    let mut status = site.completed(&uid, b"half");
+    (status["phase"], status["conditions"][0]["type"]) = ("Failed".into(), "ArtifactVerified".into());
+    site.status("broken", status).await;
+    assert_eq!(api_error(site.ask("broken", &ana).await).await, refused);
+    let partial = || {
+        site.http()
+            .get(site.url("broken", "download?partial=true"))
+            .bearer_auth(&ana)
+            .send()
+    };
+    let answer = partial().await.expect("answer");
+    assert_eq!(answer.headers()["x-trawl-partial"], "true");
+    assert_eq!(answer.bytes().await.expect("body"), &b"half"[..]);
+    assert!(
+        site.gateway.sink.records()[0]
+            .entry
+            .message
+            .contains("partial capture")
+    );
+
+    site.status("broken", json!({"sha256": "0".repeat(64)})).await;
+    assert_eq!(
+        api_error(partial().await.expect("answer")).await,
+        refused,
+        "the hash is invented"
     );
     site.end().await;
 }

@@ -11,6 +11,13 @@ pub(super) fn decide(f: &CaptureFacts<'_>) -> Decision {
     if !f.finalizer {
         return Decision::default();
     }
+    // Admission refuses such a deletion, unless its webhooks were removed.
+    if f.legal_hold.as_ref().is_some_and(|hold| f.now < hold.until) {
+        return Decision {
+            requeue: Some(f.timing.clock_check),
+            ..Decision::default()
+        };
+    }
     if f.cleanup.job {
         return Decision {
             before: Some(Before::DeleteJob),

@@ -1,4 +1,4 @@
-//! The decision itself. Order matters: deletion, terminal phase, namespace, spec, artifact, Job.
+//! The decision itself. Order matters: deletion, terminal phase, namespace, adoption, spec, artifact, Job.
 
 use trawl_api::conditions::{ConditionStatus, ConditionType, Reason};
 use trawl_api::validation::summary;
@@ -7,7 +7,7 @@ use trawl_api::{CaptureJobStatus, FailureReason, JobPhase, Outcome};
 use super::decision::{After, Before, Decision, Transition};
 use super::facts::{ArtifactFact, CaptureFacts, JobFact, VerifiedArtifact};
 use super::status::{StatusBuilder, ever_created};
-use super::{cleanup, failure, start};
+use super::{adoption, cleanup, failure, start};
 use crate::capture_status::{is_expired, operator_part, retention_deadline};
 
 /// What to write and do about a CaptureJob.
@@ -61,7 +61,7 @@ fn transition_to_record(f: &CaptureFacts<'_>, decision: &Decision) -> Option<Tra
 /// Only a changed retention changes a CaptureJob that has ended: it moves the deadline.
 fn after_end(f: &CaptureFacts<'_>) -> Decision {
     let deadline = if f.status.artifact.is_some() && !is_expired(f.status) {
-        retention_deadline(f.spec, f.status)
+        retention_deadline(f.spec, f.status, f.legal_hold.as_ref())
     } else {
         f.status.retention_deadline.clone()
     };
@@ -93,6 +93,9 @@ fn wrong_namespace(f: &CaptureFacts<'_>) -> Decision {
 }
 
 fn unfinished(f: &CaptureFacts<'_>) -> Decision {
+    if f.adopts {
+        return adoption::decide(f);
+    }
     if !ever_created(f.status)
         && f.job == JobFact::Absent
         && let Some(refused) = invalid_spec(f)
@@ -115,13 +118,15 @@ fn unfinished(f: &CaptureFacts<'_>) -> Decision {
                 ..Decision::end(status.build())
             }
         }
-        ArtifactFact::Inconclusive(message) => {
-            let mut status = StatusBuilder::with_target(f);
-            status.set_storage_failure(message);
-            Decision::wait(status.build(), f.timing.job_requeue)
-        }
+        ArtifactFact::Inconclusive(message) => wait_for_store(f, message),
         ArtifactFact::NotChecked | ArtifactFact::Absent | ArtifactFact::Incomplete(_) => by_job(f),
     }
+}
+
+pub(super) fn wait_for_store(f: &CaptureFacts<'_>, message: &str) -> Decision {
+    let mut status = StatusBuilder::with_target(f);
+    status.set_storage_failure(message);
+    Decision::wait(status.build(), f.timing.job_requeue)
 }
 
 fn invalid_spec(f: &CaptureFacts<'_>) -> Option<Decision> {
@@ -141,7 +146,7 @@ fn invalid_spec(f: &CaptureFacts<'_>) -> Option<Decision> {
     Some(Decision::end(status.build()))
 }
 
-fn verified(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Decision {
+pub(super) fn verified(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Decision {
     let mut status = StatusBuilder::with_target(f);
     status.set_artifact(artifact);
     if let Some((reason, why)) = why_empty(f, artifact) {
@@ -221,7 +226,7 @@ fn wait_for_runner(f: &CaptureFacts<'_>) -> Decision {
     Decision::wait(StatusBuilder::with_target(f).build(), f.timing.job_requeue)
 }
 
-fn verify(f: &CaptureFacts<'_>) -> Decision {
+pub(super) fn verify(f: &CaptureFacts<'_>) -> Decision {
     let mut status = StatusBuilder::with_target(f);
     status.show_storing();
     // The result of the last verification stays until this one replaces it.

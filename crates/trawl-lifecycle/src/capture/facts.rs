@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use std::ops::Range;
 
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use trawl_api::conditions::ObservedCondition;
-use trawl_api::{CaptureJobSpec, CaptureJobStatus, NetworkTapStatus, TapType};
+use trawl_api::{CaptureJobSpec, CaptureJobStatus, LegalHold, NetworkTapStatus, TapType};
 use trawl_artifact::outcome::Outcome;
 
 use super::decision::Transition;
@@ -22,6 +22,9 @@ pub struct CaptureFacts<'a> {
     pub deleting: bool,
     /// Whether the object has the operator's finalizer.
     pub finalizer: bool,
+    /// Whether it adopts the capture of an earlier CaptureJob.
+    pub adopts: bool,
+    pub legal_hold: Option<LegalHold>,
     pub spec: &'a CaptureJobSpec,
     /// The status as stored, including the reporter's fields.
     pub status: &'a CaptureJobStatus,
@@ -56,6 +59,8 @@ pub struct TapView<'a> {
     pub deleting: bool,
     pub type_: TapType,
     pub status: &'a NetworkTapStatus,
+    /// How far the reports of the capture's node are ahead of the operator's clock.
+    pub clock_skew: SignedDuration,
 }
 
 /// The node that the CaptureJob names.
@@ -133,6 +138,8 @@ pub struct VerifiedArtifact {
     pub full_at: Option<Timestamp>,
     /// From the manifest: the time whose packets the file holds.
     pub window: Range<Timestamp>,
+    /// From the manifest: when the runner began and ended.
+    pub ran: Range<Timestamp>,
     /// What the switch lost in the window, if the tap names its PortMirror.
     pub mirror_condition: Option<ObservedCondition>,
 }

@@ -16,6 +16,9 @@ pub(crate) struct Fixture {
     pub namespace_ok: bool,
     pub deleting: bool,
     pub finalizer: bool,
+    pub adopts: bool,
+    pub legal_hold: Option<trawl_api::LegalHold>,
+    pub clock_skew: SignedDuration,
     pub spec: CaptureJobSpec,
     pub status: CaptureJobStatus,
     pub tap: Option<Tap>,
@@ -62,6 +65,7 @@ pub(crate) fn verified(outcome: Outcome) -> VerifiedArtifact {
         lost: 0,
         full_at: None,
         window: Timestamp::UNIX_EPOCH..Timestamp::UNIX_EPOCH,
+        ran: Timestamp::UNIX_EPOCH..Timestamp::UNIX_EPOCH,
         mirror_condition: None,
     }
 }
@@ -89,6 +93,9 @@ impl Fixture {
             namespace_ok: true,
             deleting: false,
             finalizer: true,
+            adopts: false,
+            legal_hold: None,
+            clock_skew: SignedDuration::ZERO,
             spec,
             status: CaptureJobStatus::default(),
             tap: Some(Tap {
@@ -202,6 +209,14 @@ impl Fixture {
         });
     }
 
+    pub fn hold_until(&mut self, seconds: i64) {
+        self.legal_hold = Some(trawl_api::LegalHold {
+            by: "counsel".into(),
+            reason: "case 17".into(),
+            until: at(seconds),
+        });
+    }
+
     pub fn decide(&self) -> Decision {
         let tap = match &self.tap {
             None => TapFact::Missing,
@@ -211,6 +226,7 @@ impl Fixture {
                 deleting: tap.deleting,
                 type_: tap.type_,
                 status: &tap.status,
+                clock_skew: self.clock_skew,
             }),
         };
         decide(&CaptureFacts {
@@ -219,6 +235,8 @@ impl Fixture {
             namespace_ok: self.namespace_ok,
             deleting: self.deleting,
             finalizer: self.finalizer,
+            adopts: self.adopts,
+            legal_hold: self.legal_hold.clone(),
             spec: &self.spec,
             status: &self.status,
             job_name: "trawl-capture-uid",

@@ -93,7 +93,7 @@ fn target(f: &CaptureFacts<'_>, tap: &TapView<'_>, node: &str) -> Result<(), Not
             format!("the sensor on node {node} has not reported yet"),
         ));
     };
-    if !is_fresh(report, f.now, f.timing.heartbeat_stale) {
+    if !is_fresh(report, f.now, tap.clock_skew, f.timing.heartbeat_stale) {
         let message = format!("the last report of the sensor on node {node} is older than 90 s");
         return Err(NotReady::target(message));
     }

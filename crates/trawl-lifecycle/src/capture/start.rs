@@ -54,7 +54,12 @@ fn wait_for_target(f: &CaptureFacts<'_>, not_ready: &NotReady) -> Decision {
         status.fail(not_ready.failure, &message);
         return Decision::end(status.build());
     }
-    Decision::wait(status.build(), f.timing.job_requeue.min(longest - waited))
+    // The creation of a tap triggers its captures, so the pauses can grow.
+    let pause = match not_ready.reason {
+        Reason::TapNotFound => f.timing.job_requeue.max(waited),
+        _ => f.timing.job_requeue,
+    };
+    Decision::wait(status.build(), pause.min(longest - waited))
 }
 
 fn target_unavailable(f: &CaptureFacts<'_>, message: &str) -> Decision {

@@ -22,6 +22,7 @@ fn decide_at(fixture: &Fixture, seconds: i64, deletion: Deletion) -> Decision {
         generation: fixture.generation,
         deleting: fixture.deleting,
         spec: &fixture.spec,
+        legal_hold: fixture.legal_hold.clone(),
         status: &fixture.status,
         deletion,
         now: at(seconds),
@@ -322,4 +323,34 @@ proptest! {
             prop_assert!(fixture.status.phase != Some(JobPhase::Expired) || !stored);
         }
     }
+}
+
+#[test]
+fn legal_hold_keeps_an_artifact_until_it_ends_or_is_lifted() {
+    let mut fixture = completed(Outcome::Succeeded);
+    fixture.hold_until(5 * HOUR);
+    let held = decide_at(&fixture, 2 * HOUR, Deletion::NotTried);
+    assert!(!held.delete);
+    fixture.status = held.status.unwrap();
+    assert_eq!(fixture.status.retention_deadline, Some(at(5 * HOUR).into()));
+    assert_eq!(
+        condition_status(&fixture.status, "Downloadable"),
+        pair("True", "Downloadable")
+    );
+    assert!(
+        condition(&fixture.status, "RetentionEnforced")
+            .message
+            .ends_with("under a legal hold")
+    );
+    assert_eq!(fixture.decide().status, None, "both controllers agree");
+    assert!(decide_at(&fixture, 5 * HOUR, Deletion::NotTried).delete);
+    fixture.legal_hold = None;
+    assert!(decide_at(&fixture, 2 * HOUR, Deletion::NotTried).delete);
+}
+
+#[test]
+fn legal_hold_never_shortens_a_retention() {
+    let mut fixture = completed(Outcome::Succeeded);
+    fixture.hold_until(60);
+    assert!(!decide_at(&fixture, HOUR - 1, Deletion::NotTried).delete);
 }

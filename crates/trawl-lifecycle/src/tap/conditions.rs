@@ -145,7 +145,10 @@ fn capture_modes(f: &TapFacts<'_>, targets: &[String], interface: &str) -> Obser
             [] => String::new(),
             problems => format!(", NIC: {}", problems.join(", ")),
         };
-        modes.push(format!("{node}/{interface}: {mode}{why}{nic}"));
+        modes.push(format!(
+            "{node}/{interface}: {mode}{why}{nic}{}",
+            clock(f.clock_skew(node))
+        ));
     }
     let reason = if degraded {
         Reason::CaptureModeDegraded
@@ -163,6 +166,15 @@ fn capture_modes(f: &TapFacts<'_>, targets: &[String], interface: &str) -> Obser
         reason,
         message,
     )
+}
+
+/// Names a skew in whole minutes: less may be the delay of a report.
+fn clock(skew: SignedDuration) -> String {
+    let direction = if skew.is_positive() { "ahead of" } else { "behind" };
+    match (skew.abs().as_secs() + 30) / 60 {
+        0 => String::new(),
+        minutes => format!(", its clock is {minutes} min {direction} the operator's: check NTP"),
+    }
 }
 
 /// The note of a node, if the pod that wrote it still exists.
@@ -194,7 +206,8 @@ pub(super) fn packets(
     use ConditionStatus::{False, True, Unknown};
     let is_receiving = |t: &&&TargetStatus| {
         let last = t.last_packet_time.as_ref();
-        t.packets_observed > 0 && last.is_none_or(|last| f.now.duration_since(last.0) < RECENT_PACKET)
+        let age = |last| f.now.duration_since(last) + f.clock_skew(&t.node_name);
+        t.packets_observed > 0 && last.is_none_or(|last| age(last.0) < RECENT_PACKET)
     };
     let receiving = fresh.iter().filter(is_receiving);
     let nodes: Vec<&str> = receiving.map(|t| t.node_name.as_str()).collect();

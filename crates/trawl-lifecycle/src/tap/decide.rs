@@ -5,7 +5,7 @@ use trawl_api::conditions::{ConditionStatus, ObservedCondition, Reason};
 use trawl_api::{TapPhase, TargetStatus};
 
 use super::conditions::{accepted, packets, targets_resolved, workload};
-use super::facts::{TapDecision, TapFacts, WorkloadAction, WorkloadFact, is_fresh};
+use super::facts::{TapDecision, TapFacts, WorkloadAction, WorkloadFact};
 use super::status::{count, status};
 use super::{analyzers, placement};
 
@@ -29,7 +29,7 @@ pub fn decide(f: &TapFacts<'_>) -> TapDecision {
         .iter()
         .filter_map(|n| f.status.targets.iter().find(|t| t.node_name == *n))
         .collect();
-    let is_recent = |t: &&TargetStatus| is_fresh(t, f.now, f.timing.heartbeat_stale);
+    let is_recent = |t: &&TargetStatus| f.is_fresh(t);
     let fresh: Vec<&TargetStatus> = reports.iter().copied().filter(is_recent).collect();
     let is_current = |t: &&TargetStatus| f.is_ready(&t.node_name) && f.is_of_current_pod(t);
     let current: Vec<&TargetStatus> = fresh.iter().copied().filter(is_current).collect();
@@ -72,11 +72,7 @@ pub fn decide(f: &TapFacts<'_>) -> TapDecision {
 
 /// Nodes whose entries in `targets[]` are to be removed: they are no longer selected, and their sensors have stopped.
 pub fn departed_nodes(f: &TapFacts<'_>) -> Vec<String> {
-    let stale = f
-        .status
-        .targets
-        .iter()
-        .filter(|t| !is_fresh(t, f.now, f.timing.heartbeat_stale));
+    let stale = f.status.targets.iter().filter(|t| !f.is_fresh(t));
     stale
         .map(|t| t.node_name.clone())
         .filter(|name| f.nodes.iter().all(|node| node.name != *name))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use trawl_api::{NetworkTapSpec, NetworkTapStatus, TargetStatus};
 
 use crate::claim::Claim;
@@ -27,6 +27,8 @@ pub struct TapFacts<'a> {
     pub pods: BTreeMap<String, PodFact>,
     /// The notes of the sensors, by node.
     pub notes: BTreeMap<String, SensorNote>,
+    /// How far the reports of each node are ahead of the operator's clock.
+    pub clock_skews: BTreeMap<String, SignedDuration>,
     pub now: Timestamp,
     pub timing: Timing,
 }
@@ -125,12 +127,26 @@ pub struct TapDecision {
     pub requeue: Option<Duration>,
 }
 
-/// Whether a report is recent. One from the future is recent too: the node's clock is ahead.
-pub fn is_fresh(target: &TargetStatus, now: Timestamp, stale: Duration) -> bool {
-    Duration::try_from(now.duration_since(target.heartbeat_time.0)).map_or(true, |age| age < stale)
+/// Whether a report is recent, given how far the clock of its sensor is ahead.
+pub fn is_fresh(target: &TargetStatus, now: Timestamp, clock_skew: SignedDuration, stale: Duration) -> bool {
+    Duration::try_from(now.duration_since(target.heartbeat_time.0) + clock_skew)
+        .map_or(true, |age| age < stale)
 }
 
 impl TapFacts<'_> {
+    pub(super) fn clock_skew(&self, node: &str) -> SignedDuration {
+        self.clock_skews.get(node).copied().unwrap_or_default()
+    }
+
+    pub(super) fn is_fresh(&self, report: &TargetStatus) -> bool {
+        is_fresh(
+            report,
+            self.now,
+            self.clock_skew(&report.node_name),
+            self.timing.heartbeat_stale,
+        )
+    }
+
     /// Whether a node and its sensor are ready. The pod of a lost node keeps its last state.
     pub(super) fn is_ready(&self, node: &str) -> bool {
         self.nodes.iter().any(|n| n.name == node && n.ready)

@@ -138,6 +138,7 @@ impl Fixture {
             workload: self.workload.clone(),
             pods: self.pods.clone(),
             notes: self.notes.clone(),
+            clock_skews: Default::default(),
             now: at(0),
             timing: Timing::default(),
         })

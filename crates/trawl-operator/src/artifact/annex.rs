@@ -51,6 +51,18 @@ pub async fn write_annex(
     condition
 }
 
+/// The condition that says the same as the stored annex of the capture `uid`, if it has one.
+pub async fn read_annex(ctx: &Context, uid: &str, artifact: &VerifiedArtifact) -> Option<ObservedCondition> {
+    let key = annex_key(&ctx.config.namespace, uid);
+    let annex = timeout(STORE_TIMEOUT, read(&ctx.store, &key, &artifact.sha256)).await;
+    Some(condition(&annex.ok()?.ok()?.mirror_loss))
+}
+
+async fn read(store: &Store, key: &str, sha256: &str) -> anyhow::Result<Annex> {
+    let json = store.get(key).await?.into_bytes(MAX_ANNEX_BYTES).await?;
+    Ok(Annex::from_json(&json, sha256)?)
+}
+
 async fn measure(ctx: &Context, port_mirror: &str, artifact: &VerifiedArtifact) -> MirrorLoss {
     let reason = format!("trawl-mirror has published no counters of a PortMirror {port_mirror}");
     let mut loss = MirrorLoss::NotMeasured { reason };
@@ -75,10 +87,7 @@ async fn measure(ctx: &Context, port_mirror: &str, artifact: &VerifiedArtifact) 
 async fn store_once(store: &Store, key: &str, annex: &Annex, sha256: &str) -> anyhow::Result<Annex> {
     match store.put_if_absent(key, annex.to_json().into()).await {
         Ok(_) => Ok(annex.clone()),
-        Err(StoreError::AlreadyExists { .. }) => Ok(Annex::from_json(
-            &store.get(key).await?.into_bytes(MAX_ANNEX_BYTES).await?,
-            sha256,
-        )?),
+        Err(StoreError::AlreadyExists { .. }) => read(store, key, sha256).await,
         Err(error) => Err(error.into()),
     }
 }

@@ -28,7 +28,10 @@ fn differs_from_request(expected: &ExpectedArtifact<'_>, manifest: &Manifest) ->
     let filter = spec.filter.as_deref().filter(|text| !text.is_empty());
     let pre_trigger = spec.pre_trigger.as_ref().map_or(0, GoDuration::as_millis);
     let node = spec.target_node.as_ref();
+    // Names are unique, so that no two jobs own one capture.
+    let name = &expected.job.metadata.name;
     let fields = [
+        ("job.name", name.as_ref() == Some(&manifest.job.name)),
         (
             "bounds.durationMs",
             bounds.duration_ms == spec.duration.as_millis(),

@@ -16,7 +16,7 @@ use crate::error::Error;
 /// Longest deletion of one capture. It is tried again later, because other deletions wait as well.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Records `why`, deletes capture and manifest, confirms that both are gone, and records the result.
+/// Records `why`, deletes capture and manifest of `stored_uid`, confirms that both are gone, and records the result.
 ///
 /// The records name the hour of the attempt: repeated attempts add one pair of records an hour, not one every few
 /// seconds.
@@ -26,6 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 pub async fn delete(
     ctx: &Context,
     about: CaptureRef<'_>,
+    stored_uid: &str,
     reason: Reason,
     why: &str,
 ) -> Result<Deletion, Error> {
@@ -45,7 +46,7 @@ pub async fn delete(
     ctx.fence.check()?;
     let deleted = timeout(
         TIMEOUT,
-        delete_objects(&ctx.store, &ctx.config.namespace, about.uid),
+        delete_objects(&ctx.store, &ctx.config.namespace, stored_uid),
     )
     .await;
     let failure = match deleted {
@@ -72,10 +73,11 @@ pub async fn delete(
 pub async fn delete_or_fail(
     ctx: &Context,
     about: CaptureRef<'_>,
+    stored_uid: &str,
     reason: Reason,
     why: &str,
 ) -> Result<(), Error> {
-    match delete(ctx, about, reason, why).await? {
+    match delete(ctx, about, stored_uid, reason, why).await? {
         Deletion::Deleted => Ok(()),
         Deletion::NotRecorded(why) | Deletion::DeletedNotRecorded(why) => {
             Err(Error::Audit(LedgerError::Unavailable(why)))

@@ -38,7 +38,10 @@ impl VerificationQueue {
         expected: &ExpectedArtifact<'_>,
         upload_expected: bool,
     ) -> Option<ArtifactFact> {
-        let (uid, interval) = (expected.uid, ctx.timing.job_requeue);
+        let (uid, interval) = (
+            expected.job.metadata.uid.as_deref().unwrap_or_default(),
+            ctx.timing.job_requeue,
+        );
         if let Some(unconfirmed) = self.confirmations.pending(uid, Instant::now(), interval) {
             return Some(unconfirmed);
         }

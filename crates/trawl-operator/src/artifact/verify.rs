@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use futures::StreamExt;
-use trawl_api::{CaptureJob, CaptureJobStatus};
+use trawl_api::{CaptureJob, CaptureJobStatus, adopted_uid};
 use trawl_artifact::Verifier;
 use trawl_artifact::keys::{capture_key, manifest_key};
 use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
@@ -26,6 +26,7 @@ const MIN_BYTES_PER_SECOND: u64 = 1 << 20;
 /// A capture, and what its stored artifact must agree with.
 pub struct ExpectedArtifact<'a> {
     pub namespace: &'a str,
+    /// In the keys of its objects: that of an earlier job if this one adopts its capture.
     pub uid: &'a str,
     pub job: &'a CaptureJob,
     pub status: &'a CaptureJobStatus,
@@ -64,7 +65,9 @@ async fn read_back(
 ) -> Result<VerifiedArtifact, Unverified> {
     let key = capture_key(expected.namespace, expected.uid);
     let max_size = expected.job.spec.max_size.bytes();
-    store.abort_uploads(&key, max_size).await?;
+    if adopted_uid(&expected.job.metadata).is_none() {
+        store.abort_uploads(&key, max_size).await?;
+    }
     let manifest = read_manifest(store, config, expected).await?;
     let (info, report) = read_capture(store, &key, max_size, &manifest).await?;
     if let Some(difference) = find_difference(expected, &manifest, &report) {
@@ -87,6 +90,7 @@ async fn read_back(
                 .full_at()
                 .unwrap_or(manifest.ended_at)
                 .min(manifest.requested_until()),
+        ran: manifest.started_at..manifest.ended_at,
         mirror_condition: None,
     })
 }

@@ -196,6 +196,7 @@ mod tests {
             request_id: key.into(),
             stable_key: key.into(),
             initiated_by: "test".into(),
+            admission: None,
         }
     }
 

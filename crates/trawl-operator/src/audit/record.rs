@@ -7,7 +7,7 @@
 use sha2::{Digest, Sha256};
 use trawl_api::conditions::Reason;
 use trawl_api::names::{GROUP, OPERATOR_FIELD_MANAGER};
-use trawl_api::{CaptureJobStatus, JobPhase};
+use trawl_api::{CaptureJob, CaptureJobStatus, JobPhase};
 use trawl_artifact::verify::hex;
 use trawl_audit::{Action, Actor, Decision, Entry, Ledger, LedgerError, Record, Resource};
 
@@ -17,6 +17,15 @@ pub struct CaptureRef<'a> {
     /// Empty when only the UID is known.
     pub name: &'a str,
     pub uid: &'a str,
+}
+
+impl<'a> CaptureRef<'a> {
+    pub fn of(job: &'a CaptureJob) -> Self {
+        Self {
+            name: job.metadata.name.as_deref().unwrap_or_default(),
+            uid: job.metadata.uid.as_deref().unwrap_or_default(),
+        }
+    }
 }
 
 /// An act with its reason.
@@ -167,6 +176,7 @@ pub fn entry(namespace: &str, capture: CaptureRef<'_>, act: Act, now: jiff::Time
         request_id: String::new(),
         stable_key: String::new(),
         initiated_by: OPERATOR_FIELD_MANAGER.into(),
+        admission: None,
     };
     entry.request_id = digest(&entry, entry.action.as_str(), entry.decision.as_str());
     entry.stable_key = format!("operator/v2/{}", entry.request_id);

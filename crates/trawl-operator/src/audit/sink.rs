@@ -11,6 +11,9 @@ use trawl_serve::health::Readiness;
 
 use crate::certificates::audit_sink::{Settings, SinkCertificates};
 
+/// Readiness component of the HTTPS server.
+pub const READY_LISTENER: &str = "audit listener";
+
 /// What the sink needs.
 pub struct Sink {
     pub client: Client,
@@ -30,13 +33,14 @@ pub async fn serve(
     stop: impl Future<Output = ()> + Send + Sync + 'static,
 ) -> std::io::Result<()> {
     let stop = stop.shared();
-    let mut certificates = SinkCertificates::new(&sink.client, sink.settings, sink.readiness);
+    let mut certificates = SinkCertificates::new(&sink.client, sink.settings, sink.readiness.clone());
     let tls = tokio::select! {
         tls = certificates.wait_until_trusted() => tls,
         () = stop.clone() => return Ok(()),
     };
     let on_listening = move |address| {
         tracing::info!(%address, "serving the audit sink");
+        sink.readiness.set(READY_LISTENER, Ok(()));
         listening(address);
     };
     let rotation = certificates.rotate(tls.clone());

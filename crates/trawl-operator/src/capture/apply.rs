@@ -7,6 +7,7 @@ use k8s_openapi::api::batch::v1::Job;
 use kube::api::DeleteParams;
 use kube::runtime::controller::Action;
 use trawl_api::conditions::Reason;
+use trawl_api::{JobPhase, adopted_uid};
 use trawl_kube::apply::is_not_found;
 use trawl_lifecycle::capture::{
     After, ArtifactFact, Before, Decision, ObjectsFact, audit_unavailable, job_not_created,
@@ -16,10 +17,13 @@ use super::create::create;
 use super::facts::EarlierFacts;
 use super::finalizer::remove_finalizer;
 use super::gather::ObservedCapture;
-use crate::artifact::{ExpectedArtifact, VerificationQueue, delete_or_fail, is_empty, write_annex};
+use crate::artifact::{
+    ExpectedArtifact, VerificationQueue, delete_or_fail, is_empty, read_annex, write_annex,
+};
 use crate::audit::record::Act;
 use crate::capture_status::{announce, write};
 use crate::context::Context;
+use crate::dependents::delete_identity;
 use crate::error::{Error, Step};
 
 /// Interval between two attempts to verify an artifact while others are verified.
@@ -50,6 +54,14 @@ pub(super) async fn apply(
         Some(Before::DeleteJob) => delete_job(ctx, capture).await?,
         None => {}
     }
+    // Before the last status, after which this job is not reconciled again.
+    if let Some(status) = &decision.status
+        && matches!(status.phase, Some(JobPhase::Completed | JobPhase::Failed))
+        && status.phase != capture.status.phase
+        && status.runner_job_ref.is_some()
+    {
+        delete_identity(ctx, &capture.job_name).await?;
+    }
     let new_phase = match &decision.status {
         Some(status) if write(ctx, &capture.job, status).await? => Some(status),
         _ => None,
@@ -74,7 +86,9 @@ async fn record(
     if let (Some(transition), Some(status)) = (decision.record, &decision.status) {
         let creates_job = matches!(decision.before, Some(Before::Create { job: true, .. }));
         let node = capture.job.spec.target_node.as_deref().filter(|_| creates_job);
-        if let (None, Some(policy)) = (transition.from, &capture.job.spec.policy_ref) {
+        if let (None, Some(policy)) = (transition.from, &capture.job.spec.policy_ref)
+            && adopted_uid(&capture.job.metadata).is_none()
+        {
             ctx.record(capture.about(), Act::created_by(policy)).await?;
         }
         let act = Act::transition(transition.from, status, node);
@@ -133,9 +147,10 @@ async fn apply_after(
     match decision.after {
         None => {}
         Some(After::VerifyArtifact) => {
+            let adopted = adopted_uid(&capture.job.metadata);
             let expected = ExpectedArtifact {
                 namespace: &ctx.config.namespace,
-                uid: &capture.uid,
+                uid: adopted.unwrap_or(&capture.uid),
                 job: &capture.job,
                 status: &capture.status,
             };
@@ -143,8 +158,12 @@ async fn apply_after(
             let Some(mut found) = verifications.verify(ctx, &expected, upload_expected).await else {
                 return Ok(ControlFlow::Break(Action::requeue(VERIFICATION_RETRY)));
             };
-            if let (ArtifactFact::Verified(artifact), Some(mirror)) = (&mut found, capture.port_mirror()) {
-                artifact.mirror_condition = Some(write_annex(ctx, &capture.uid, mirror, artifact).await);
+            if let ArtifactFact::Verified(artifact) = &mut found {
+                artifact.mirror_condition = match (adopted, capture.port_mirror()) {
+                    (Some(uid), _) => read_annex(ctx, uid, artifact).await,
+                    (None, Some(mirror)) => Some(write_annex(ctx, &capture.uid, mirror, artifact).await),
+                    (None, None) => None,
+                };
             }
             earlier.artifact = found;
             earlier.compared_with.clone_from(&capture.status.runner_result);
@@ -152,7 +171,7 @@ async fn apply_after(
         }
         Some(After::DeleteArtifact) => {
             let why = "the stored capture is incomplete or differs from its manifest";
-            delete_or_fail(ctx, capture.about(), Reason::ChecksumMismatch, why).await?;
+            delete_or_fail(ctx, capture.about(), &capture.uid, Reason::ChecksumMismatch, why).await?;
         }
         Some(After::DeleteObjects) => {
             delete_objects(ctx, capture).await?;
@@ -173,14 +192,24 @@ async fn apply_after(
 
 /// Deletes everything that is stored of a deleted CaptureJob.
 async fn delete_objects(ctx: &Context, capture: &ObservedCapture) -> Result<(), Error> {
+    let uid = capture.job.stored_uid();
+    if capture.is_uninstalling {
+        let capturejob = &capture.name;
+        tracing::warn!(
+            capturejob,
+            uid,
+            "the namespace or the definition is deleted; the stored capture is kept"
+        );
+        return Ok(());
+    }
     // The status may not mention a Job that was created and has stored something: then the store decides.
     if capture.status.runner_job_ref.is_none()
-        && is_empty(&ctx.store, &ctx.config.namespace, &capture.uid)
+        && is_empty(&ctx.store, &ctx.config.namespace, uid)
             .await
             .step("list the stored objects of a deleted CaptureJob")?
     {
         return Ok(());
     }
     let why = "the CaptureJob was deleted";
-    delete_or_fail(ctx, capture.about(), Reason::Accepted, why).await
+    delete_or_fail(ctx, capture.about(), uid, Reason::Accepted, why).await
 }

@@ -5,7 +5,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use kube::core::{Selector, SelectorExt};
 use trawl_api::names::CAPTURE_JOB_FINALIZER;
-use trawl_api::{CaptureJobStatus, FailureReason, RunnerResult};
+use trawl_api::{CaptureJobStatus, FailureReason, LegalHold, RunnerResult, adopted_uid};
 use trawl_lifecycle::capture::{
     ArtifactFact, CaptureFacts, CleanupFact, JobFact, NodeFact, ObjectsFact, RunnerFact, TapFact, TapView,
     Transition,
@@ -49,10 +49,13 @@ impl ObservedCapture {
             namespace_ok: meta.namespace.as_deref() == Some(&ctx.config.namespace),
             deleting: meta.deletion_timestamp.is_some(),
             finalizer: self.job.finalizers().iter().any(|f| f == CAPTURE_JOB_FINALIZER),
+            adopts: adopted_uid(meta).is_some(),
+            // The stored capture is kept then, and a hold would only block the deletion of everything else.
+            legal_hold: LegalHold::of(meta).filter(|_| !self.is_uninstalling),
             spec: &self.job.spec,
             status: &self.status,
             job_name: &self.job_name,
-            tap: self.tap(),
+            tap: self.tap(ctx),
             node: self.node(),
             job: self.job_fact(ctx, now),
             newest_work: self.newest_work(),
@@ -69,12 +72,24 @@ impl ObservedCapture {
         }
     }
 
-    fn tap(&self) -> TapFact<'_> {
+    fn tap(&self, ctx: &Context) -> TapFact<'_> {
         let Some(tap) = &self.tap else {
             return TapFact::Missing;
         };
+        let (uid, node) = (
+            tap.metadata.uid.as_deref().unwrap_or_default(),
+            self.job.spec.target_node.as_ref(),
+        );
+        let report = self
+            .tap_status
+            .targets
+            .iter()
+            .find(|report| Some(&report.node_name) == node);
         TapFact::Found(TapView {
-            uid: tap.metadata.uid.as_deref().unwrap_or_default(),
+            uid,
+            clock_skew: report
+                .map(|report| ctx.sensor_clock_skew(uid, report))
+                .unwrap_or_default(),
             generation: tap.metadata.generation.unwrap_or(0),
             deleting: tap.metadata.deletion_timestamp.is_some(),
             type_: tap.spec.type_,
@@ -110,6 +125,7 @@ impl ObservedCapture {
     /// Whether the runner has stored its capture, as far as its result or exit code shows.
     pub fn upload_expected(&self, ctx: &Context) -> bool {
         match &self.status.runner_result {
+            None if adopted_uid(&self.job.metadata).is_some() => true,
             Some(result) => result.sha256.is_some() && result.reason != Some(FailureReason::UploadFailed),
             None => {
                 matches!(runner(&self.pods), RunnerFact::Exited { code: 0, .. })

@@ -5,12 +5,13 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;
 use kube::api::ListParams;
 use trawl_api::names::{CAPTURE_JOB_UID_LABEL, PORT_MIRROR_ANNOTATION};
-use trawl_api::{CaptureJob, CaptureJobStatus, JobPhase, NetworkTap, NetworkTapStatus};
+use trawl_api::{CaptureJob, CaptureJobStatus, JobPhase, NetworkTap, NetworkTapStatus, adopted_uid};
 use trawl_config::pods::capture_objects_name;
 
 use crate::audit::record::CaptureRef;
 use crate::context::Context;
 use crate::error::{Error, Step};
+use crate::uninstall::is_uninstalling;
 
 /// One CaptureJob and its surroundings, as they were read.
 pub(super) struct ObservedCapture {
@@ -26,6 +27,8 @@ pub(super) struct ObservedCapture {
     /// The Kubernetes Job.
     pub batch: Option<Job>,
     pub pods: Vec<Pod>,
+    /// Whether it is deleted together with its namespace or its definition.
+    pub is_uninstalling: bool,
 }
 
 /// Reads everything; `None` when the CaptureJob is deleted or replaced by another of the same name.
@@ -48,10 +51,11 @@ pub(super) async fn gather(ctx: &Context, name: &str, uid: &str) -> Result<Optio
         Some(JobPhase::Completed | JobPhase::Failed | JobPhase::Expired)
     );
     let deleting = job.metadata.deletion_timestamp.is_some();
+    let captures = adopted_uid(&job.metadata).is_none();
 
     let (target, work) = futures::join!(
-        target(ctx, &job, !ended && !deleting),
-        work(ctx, uid, &job_name, !ended || deleting),
+        target(ctx, &job, captures && !ended && !deleting),
+        work(ctx, uid, &job_name, captures && (!ended || deleting)),
     );
     let ((tap, node), (batch, pods)) = (target?, work?);
     let tap_status = tap.as_ref().and_then(|t| t.status.clone()).unwrap_or_default();
@@ -65,6 +69,7 @@ pub(super) async fn gather(ctx: &Context, name: &str, uid: &str) -> Result<Optio
         node,
         batch,
         pods,
+        is_uninstalling: deleting && is_uninstalling(ctx).await?,
         job,
     }))
 }
@@ -104,10 +109,7 @@ async fn work(
 impl ObservedCapture {
     /// The CaptureJob in audit records.
     pub fn about(&self) -> CaptureRef<'_> {
-        CaptureRef {
-            name: &self.name,
-            uid: &self.uid,
-        }
+        CaptureRef::of(&self.job)
     }
 
     /// The PortMirror that the tap of the capture names.

@@ -16,7 +16,7 @@ use trawl_api::names::{CAPTURE_JOB_UID_LABEL, GROUP};
 use trawl_config::installation::Installation;
 use trawl_config::pods::{ObjectIdentity, RunnerSpec, capture_objects_name};
 use trawl_config::signing::PRIVATE_KEY_FILE;
-use trawl_config::store::StoreBackend;
+use trawl_config::store::{StoreBackend, WEB_IDENTITY_DIRECTORY};
 use trawl_lifecycle::capture::recording;
 use trawl_lifecycle::timing::{START_BUDGET, STOP_BUDGET, UPLOAD_BUDGET};
 
@@ -130,6 +130,7 @@ impl JobBuilder<'_> {
             termination_grace_period_seconds: Some(secs(STOP_BUDGET)),
             node_selector: Some([("kubernetes.io/hostname".to_owned(), self.hostname.to_owned())].into()),
             tolerations: Some(pod::tolerations()),
+            image_pull_secrets: pod::pull_secrets(&self.config.images),
             security_context: Some(pod::pod_security()),
             init_containers: Some(vec![self.reporter()]),
             containers: vec![self.runner()?],
@@ -146,6 +147,8 @@ impl JobBuilder<'_> {
             pod::mount("progress", "/progress", false),
         ];
         mounts.push(self.store_mount());
+        let web_identity = self.config.secrets.web_identity_audience.as_ref();
+        mounts.extend(web_identity.map(|_| pod::mount("web-identity", WEB_IDENTITY_DIRECTORY, true)));
         mounts.push(pod::mount("signing", SIGNING_DIR, true));
         let signing_key = format!("{SIGNING_DIR}/{PRIVATE_KEY_FILE}");
         let args = [
@@ -211,14 +214,17 @@ impl JobBuilder<'_> {
             }),
             ..Volume::default()
         };
-        vec![
+        let mut volumes = vec![
             empty("work", Some(self.job.spec.max_size.bytes() + WORK_SLACK)),
             empty("progress", Some(1 << 20)),
             pod::host_directory("socket", &self.config.captured.socket_dir),
             pod::token_volume("api-access"),
             self.store_volume(),
             self.signing_volume(),
-        ]
+        ];
+        let audience = self.config.secrets.web_identity_audience.as_ref();
+        volumes.extend(audience.map(|audience| pod::audience_token_volume("web-identity", audience)));
+        volumes
     }
 
     /// The private key of the signing Secret, without the rest of it.

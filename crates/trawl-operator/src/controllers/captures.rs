@@ -9,14 +9,16 @@ use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use kube::runtime::applier;
 use kube::runtime::controller::{Action, Config, Controller};
 use kube::runtime::reflector::{ObjectRef, Store};
-use kube::runtime::{applier, watcher};
 use trawl_api::NetworkTap;
 use trawl_api::names::CAPTURE_JOB_UID_LABEL;
+use trawl_kube::watch;
 use trawl_serve::health::Readiness;
 
-use super::{PAGE, READY_CAPTURES, log, mark_ready, measured, on_error, owner_of};
+use super::background::BackgroundLimit;
+use super::{READY_CAPTURES, log, mark_ready, measured, on_error, owner_of};
 use crate::artifact::VerificationQueue;
 use crate::cached_job::CachedJob;
 use crate::context::Context;
@@ -32,6 +34,7 @@ const CONCURRENT_DELETIONS: u16 = 4;
 pub(super) async fn run<F>(
     ctx: Arc<Context>,
     controller: Controller<CachedJob>,
+    taps: Store<NetworkTap>,
     settled: UnboundedSender<ObjectRef<CachedJob>>,
     readiness: Readiness,
     stop: F,
@@ -41,26 +44,30 @@ pub(super) async fn run<F>(
     let cache = controller.store();
     let ready = mark_ready(controller.store(), readiness, READY_CAPTURES);
     let verifications = Arc::new(VerificationQueue::default());
-    let dependents = watcher::Config::default()
-        .labels(CAPTURE_JOB_UID_LABEL)
-        .page_size(PAGE);
+    let dependents = watch::config().labels(CAPTURE_JOB_UID_LABEL);
+    let background = Arc::new(BackgroundLimit::new(taps));
     let work = controller
         .with_config(Config::default().concurrency(CONCURRENT_CAPTURES))
         .owns(ctx.api::<Job>(), dependents.clone())
         .watches(ctx.api::<Pod>(), dependents, |pod| owner_of::<CachedJob, _>(&pod))
-        .watches(ctx.api::<NetworkTap>(), watcher::Config::default(), move |tap| {
+        .watches(ctx.api::<NetworkTap>(), watch::config(), move |tap| {
             unfinished_captures_of(&cache, &tap.name_any())
         })
         .graceful_shutdown_on(stop)
         .run(
             move |job, ctx| {
-                let (settled, verifications) = (settled.clone(), verifications.clone());
+                let (settled, verifications, background) =
+                    (settled.clone(), verifications.clone(), background.clone());
                 async move {
                     if job.is_settled() {
                         // Fails only while the operator stops.
                         let _ = settled.unbounded_send(ObjectRef::from_obj(&*job));
                         return Ok(Action::await_change());
                     }
+                    let _permit = match background.acquire(&job, (ctx.now)()) {
+                        Ok(permit) => permit,
+                        Err(pause) => return Ok(Action::requeue(pause)),
+                    };
                     let reconciliation = capture::reconcile(job, ctx.clone(), verifications);
                     measured(&ctx.metrics, Kind::Capture, reconciliation).await
                 }
@@ -100,6 +107,6 @@ pub(super) async fn run_retention(
 }
 
 fn unfinished_captures_of(cache: &Store<CachedJob>, tap: &str) -> Vec<ObjectRef<CachedJob>> {
-    let unfinished = cache.state_filter(|job| job.depends_on(tap));
+    let unfinished = cache.state_filter(|job| job.depends_on(tap) && !job.adopts());
     unfinished.iter().map(|job| ObjectRef::from_obj(&**job)).collect()
 }

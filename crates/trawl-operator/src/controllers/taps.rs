@@ -8,10 +8,10 @@ use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod};
 use kube::runtime::controller::{Config, Controller};
 use kube::runtime::reflector::{ObjectRef, Store};
-use kube::runtime::watcher;
 use kube::{Api, ResourceExt};
 use trawl_api::names::TAP_UID_LABEL;
 use trawl_api::{NetworkTap, TapType};
+use trawl_kube::watch;
 use trawl_serve::health::Readiness;
 
 use super::{READY_TAPS, log, mark_ready, measured, on_error, owner_of};
@@ -22,15 +22,17 @@ use crate::tap::{self, AppliedGenerations};
 const CONCURRENT_TAPS: u16 = 8;
 
 /// Reconciles NetworkTaps.
-pub(super) async fn run<F>(ctx: Arc<Context>, readiness: Readiness, stop: F)
-where
+pub(super) async fn run<F>(
+    ctx: Arc<Context>,
+    controller: Controller<NetworkTap>,
+    readiness: Readiness,
+    stop: F,
+) where
     F: Future<Output = ()> + Send + Sync + 'static,
 {
-    let any = watcher::Config::default;
-    let controller = Controller::new(ctx.api::<NetworkTap>(), any());
     let (competing, everywhere) = (controller.store(), controller.store());
     let ready = mark_ready(controller.store(), readiness, READY_TAPS);
-    let dependents = any().labels(TAP_UID_LABEL);
+    let dependents = watch::config().labels(TAP_UID_LABEL);
     let applied = Arc::new(AppliedGenerations::default());
     let work = controller
         .with_config(Config::default().concurrency(CONCURRENT_TAPS))
@@ -40,10 +42,10 @@ where
         .watches(ctx.api::<Pod>(), dependents, |pod| {
             owner_of::<NetworkTap, _>(&pod)
         })
-        .watches(Api::<Node>::all(ctx.client.clone()), any(), move |_| {
+        .watches(Api::<Node>::all(ctx.client.clone()), watch::config(), move |_| {
             all_taps(&everywhere)
         })
-        .watches(ctx.api::<NetworkTap>(), any(), move |tap| {
+        .watches(ctx.api::<NetworkTap>(), watch::config(), move |tap| {
             taps_on_same_interface(&competing, &tap)
         })
         .graceful_shutdown_on(stop)

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::core::{Selector, SelectorExt};
-use trawl_api::{InterfaceSource, NetworkTap, TapType};
+use trawl_api::{InterfaceSource, NetworkTap, TapType, TargetStatus};
 use trawl_config::pods::{self, Analyzer, SensorProblemKind};
 use trawl_lifecycle::claim::Claim;
 use trawl_lifecycle::tap::{CompetingTap, NodeMatch, PodFact, Problem, ProblemKind, SensorNote, TapFacts};
@@ -28,6 +28,8 @@ impl ObservedTap {
             .map(|s| self.matching(s))
             .unwrap_or_default();
         let pods = self.pods(&nodes);
+        let clock_skew =
+            |report: &TargetStatus| (report.node_name.clone(), ctx.sensor_clock_skew(&self.uid, report));
         TapFacts {
             generation: meta.generation.unwrap_or(0),
             claim: claim(&self.tap, now),
@@ -40,6 +42,7 @@ impl ObservedTap {
             workload: self.workload.clone(),
             pods,
             notes: self.notes(),
+            clock_skews: self.status.targets.iter().map(clock_skew).collect(),
             now,
             timing: ctx.timing,
         }

@@ -87,6 +87,7 @@ pub fn spec(
         enable_service_links: Some(false),
         termination_grace_period_seconds: Some(30),
         tolerations: Some(pod::tolerations()),
+        image_pull_secrets: pod::pull_secrets(&config.images),
         security_context: Some(pod::pod_security()),
         init_containers: Some(vec![init]),
         containers,

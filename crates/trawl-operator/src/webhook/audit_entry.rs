@@ -1,11 +1,14 @@
 //! The audit record of an admission decision.
 
+use serde_json::Value;
+use sha2::{Digest, Sha256};
 use trawl_admission::review::AdmissionRequest;
-use trawl_admission::{Request, Verdict};
-use trawl_api::names::GROUP;
+use trawl_admission::{Kind, Operation, Request, Verdict};
+use trawl_api::LegalHold;
+use trawl_api::names::{GROUP, LEGAL_HOLD_ANNOTATION};
 use trawl_api::validation::summary;
 use trawl_api::webhooks::Hooked;
-use trawl_audit::{Action, Actor, Decision, Entry, Resource};
+use trawl_audit::{Action, Actor, Admission, Decision, Entry, Resource};
 
 use super::denial;
 
@@ -17,6 +20,7 @@ pub fn entry(
     verdict: &Verdict,
     action: Action,
     forbidden: bool,
+    peer: &str,
 ) -> Entry {
     let (decision, reason, message) = if verdict.problems.is_empty() {
         (
@@ -58,7 +62,39 @@ pub fn entry(
         request_id: admission.uid.clone(),
         stable_key: format!("admission/{}", admission.uid),
         initiated_by: trawl_api::names::OPERATOR_FIELD_MANAGER.into(),
+        admission: known.map(|object| Admission {
+            peer: peer.into(),
+            generation: object["metadata"]["generation"].as_i64(),
+            spec_sha256: sha256(object["spec"].clone()),
+        }),
     }
+}
+
+fn sha256(mut value: Value) -> String {
+    value.sort_all_objects();
+    trawl_artifact::verify::hex(&Sha256::digest(value.to_string()))
+}
+
+/// What changes of how long a capture is kept: its retention, its legal hold, or both.
+fn retention_change(request: &Request) -> String {
+    let [old, new] = [&request.old, &request.object].map(|job| job.as_ref().unwrap_or(&Value::Null));
+    let [from, to] = [old, new].map(|job| job["spec"]["retention"].as_str().unwrap_or("none"));
+    let retention =
+        (from != to).then(|| format!("the retention of this CaptureJob may change from {from} to {to}"));
+    Vec::from_iter(retention.into_iter().chain(legal_hold_change(request))).join("; ")
+}
+
+fn legal_hold_change(request: &Request) -> Option<String> {
+    let [old, new] = [&request.old, &request.object].map(|job| {
+        job.as_ref()
+            .and_then(|job| job["metadata"]["annotations"][LEGAL_HOLD_ANNOTATION].as_str())
+    });
+    (old != new).then(|| match new.and_then(|text| LegalHold::parse(text).ok()) {
+        Some(LegalHold { until, reason, .. }) => {
+            format!("it may be under a legal hold until {until:.0}: {reason}")
+        }
+        None => "its legal hold may be lifted".into(),
+    })
 }
 
 /// Message of an allowed request. It contains no values from the specification except the two retentions, which are
@@ -71,12 +107,13 @@ fn allowed_message(
 ) -> String {
     let kind = hooked.kind;
     if action == Action::RetentionChange {
-        let retention = |object: &Option<serde_json::Value>| {
-            let text = object.as_ref().and_then(|o| o["spec"]["retention"].as_str());
-            text.unwrap_or("none").to_owned()
-        };
-        let (old, new) = (retention(&request.old), retention(&request.object));
-        return format!("the retention of this {kind} may change from {old} to {new}");
+        return retention_change(request);
+    }
+    let hold = legal_hold_change(request)
+        .filter(|_| kind == Kind::CaptureJob && request.operation == Operation::Create);
+    let hold = hold.map(|hold| format!("; {hold}")).unwrap_or_default();
+    if let Some(uid) = trawl_admission::adopted_uid(request) {
+        return format!("this {kind} may adopt the stored capture of the {kind} {uid}{hold}");
     }
     if action == Action::ArtifactExpire {
         return format!("this {kind} may be deleted, and with it what is stored of it");
@@ -89,5 +126,5 @@ fn allowed_message(
         (_, "DELETE") => "deleted",
         _ => "changed",
     };
-    format!("this {kind} may be {what}")
+    format!("this {kind} may be {what}{hold}")
 }

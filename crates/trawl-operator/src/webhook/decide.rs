@@ -12,6 +12,7 @@ use trawl_admission::{Caller, Operation, Request, Rules, TapReference};
 use trawl_api::webhooks::{Hooked, Purpose};
 use trawl_audit::{Ledger, LedgerError};
 
+use super::permissions::Permissions;
 use super::taps::Taps;
 use super::{audit_entry, denial};
 
@@ -25,6 +26,7 @@ pub struct Webhooks {
     rules: Arc<Rules>,
     ledger: Arc<dyn Ledger>,
     taps: Taps,
+    permissions: Permissions,
     /// Limits requests that compile filters, which takes a whole processor. Others need no permit, so that filters
     /// never delay disarming, deletions or finalizers.
     pub(super) compile_permits: Arc<Semaphore>,
@@ -33,27 +35,40 @@ pub struct Webhooks {
 
 impl Webhooks {
     /// Decides by `rules` and records decisions in `ledger`.
-    pub fn new(rules: Rules, ledger: Arc<dyn Ledger>, taps: Taps, now: fn() -> Timestamp) -> Self {
+    pub fn new(
+        rules: Rules,
+        ledger: Arc<dyn Ledger>,
+        taps: Taps,
+        permissions: Permissions,
+        now: fn() -> Timestamp,
+    ) -> Self {
         let processors = std::thread::available_parallelism().map_or(2, usize::from);
         Self {
             rules: Arc::new(rules),
             ledger,
             taps,
+            permissions,
             compile_permits: Arc::new(Semaphore::new(2 * processors)),
             now,
         }
     }
 
-    /// Handles a request to the path of `hooked` and `purpose`; returns the body of the response.
+    /// Handles a request of the client `peer` to the path of `hooked` and `purpose`; returns the body of the response.
     ///
     /// # Errors
     /// The body is no admission request.
-    pub async fn review(&self, hooked: &Hooked, purpose: Purpose, body: &[u8]) -> Result<Value, Malformed> {
+    pub async fn review(
+        &self,
+        hooked: &Hooked,
+        purpose: Purpose,
+        body: &[u8],
+        peer: &str,
+    ) -> Result<Value, Malformed> {
         let mut admission = AdmissionRequest::read(body)?;
         let start = Instant::now();
         let response = match admission.check_path(hooked, purpose) {
             Some(why) => AdmissionResponse::Denied(denial::wrong_path(why)),
-            None => self.decide(hooked, purpose, &mut admission, start).await,
+            None => self.decide(hooked, purpose, &mut admission, peer, start).await,
         };
         if let AdmissionResponse::Denied(denial) = &response {
             tracing::info!(
@@ -72,9 +87,13 @@ impl Webhooks {
         hooked: &Hooked,
         purpose: Purpose,
         admission: &mut AdmissionRequest,
+        peer: &str,
         start: Instant,
     ) -> AdmissionResponse {
-        let request = Arc::new(self.request(hooked, purpose, admission).await);
+        let request = match self.request(hooked, purpose, admission).await {
+            Ok(request) => Arc::new(request),
+            Err(why) => return AdmissionResponse::Denied(denial::not_decided(&why)),
+        };
         let until = start + DECISION_TIMEOUT;
         match purpose {
             Purpose::Mutate => match self
@@ -91,7 +110,10 @@ impl Webhooks {
                 let compiles = trawl_admission::compiles(&request);
                 let verdict = self.on_blocking_thread(&request, until, compiles, trawl_admission::validate);
                 match verdict.await {
-                    Ok(verdict) => self.record(hooked, admission, &request, verdict, start).await,
+                    Ok(verdict) => {
+                        self.record(hooked, admission, &request, verdict, peer, start)
+                            .await
+                    }
                     Err(why) => AdmissionResponse::Denied(denial::not_decided(why)),
                 }
             }
@@ -105,13 +127,14 @@ impl Webhooks {
         admission: &AdmissionRequest,
         request: &Request,
         verdict: trawl_admission::Verdict,
+        peer: &str,
         start: Instant,
     ) -> AdmissionResponse {
         let forbidden = denial::is_forbidden(&self.rules, request, &verdict.problems);
         if let Some(action) = verdict.action
             && !admission.dry_run.unwrap_or_default()
         {
-            let entry = audit_entry::entry(hooked, admission, request, &verdict, action, forbidden);
+            let entry = audit_entry::entry(hooked, admission, request, &verdict, action, forbidden, peer);
             let timed_out = || LedgerError::Unavailable("the commit timed out".into());
             let committed = timeout_at(start + REQUEST_TIMEOUT, self.ledger.commit(entry)).await;
             if let Err(error) = committed.unwrap_or_else(|_| Err(timed_out())) {
@@ -169,7 +192,12 @@ impl Webhooks {
 
     /// The request for [`trawl_admission`]. Takes the objects out of `admission`, because copies of large ones need
     /// much memory.
-    async fn request(&self, hooked: &Hooked, purpose: Purpose, admission: &mut AdmissionRequest) -> Request {
+    async fn request(
+        &self,
+        hooked: &Hooked,
+        purpose: Purpose,
+        admission: &mut AdmissionRequest,
+    ) -> Result<Request, String> {
         let operation = match admission.operation.as_str() {
             "CREATE" => Operation::Create,
             "UPDATE" => Operation::Update,
@@ -184,7 +212,7 @@ impl Webhooks {
             Some(name) if purpose == Purpose::Validate && is_own_namespace => self.taps.look_up(name).await,
             _ => TapReference::Unknown,
         };
-        Request {
+        let mut request = Request {
             kind: hooked.kind,
             operation,
             namespace: admission.namespace.clone(),
@@ -196,6 +224,13 @@ impl Webhooks {
             },
             now: (self.now)(),
             tap,
+            is_permitted: false,
+        };
+        if let Some(permission) =
+            trawl_admission::required_permission(&request).filter(|_| purpose == Purpose::Validate)
+        {
+            request.is_permitted = self.permissions.check(admission, permission).await?;
         }
+        Ok(request)
     }
 }

@@ -21,9 +21,13 @@ pub fn is_forbidden(rules: &Rules, request: &Request, problems: &[FieldProblem])
     let administrators = &rules.retention_administrators;
     let is_unprivileged = request.operation == Operation::Update
         && !request.caller.groups.iter().any(|g| administrators.contains(g));
-    problems
-        .iter()
-        .any(|p| IDENTITY.contains(&p.field.as_str()) || (is_unprivileged && is_retention(request, p)))
+    let lacks_permission = !request.is_permitted && trawl_admission::required_permission(request).is_some();
+    // Only a legal hold refuses a deletion.
+    lacks_permission
+        || request.operation == Operation::Delete
+        || problems
+            .iter()
+            .any(|p| IDENTITY.contains(&p.field.as_str()) || (is_unprivileged && is_retention(request, p)))
 }
 
 fn is_retention(request: &Request, problem: &FieldProblem) -> bool {

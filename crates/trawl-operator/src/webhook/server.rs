@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::Request;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::extract::{ConnectInfo, Request};
+use axum::http::{Extensions, HeaderMap, HeaderValue, StatusCode, Version, header};
+use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
@@ -14,7 +15,7 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use trawl_api::webhooks::{HOOKED, Hooked, Purpose};
-use trawl_serve::tls::{self, RustlsConfig};
+use trawl_serve::tls::{self, RustlsConfig, TlsInfo};
 
 use super::decide::Webhooks;
 
@@ -46,7 +47,33 @@ pub fn router(webhooks: Arc<Webhooks>) -> Router {
             }
         }
     }
-    router
+    router.layer(middleware::from_fn(close_connection))
+}
+
+/// Makes the API server choose a replica for each request. It never retries a webhook, and would send requests over idle
+/// connections to a replica that is frozen or ends just then. To Services it speaks HTTP/1.1.
+async fn close_connection(request: Request, next: Next) -> Response {
+    let is_http1 = request.version() < Version::HTTP_2;
+    let mut response = next.run(request).await;
+    if is_http1 {
+        response
+            .headers_mut()
+            .insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
+}
+
+/// The address of the client, and the subject of its certificate if one is required.
+fn peer(connection: &Extensions) -> String {
+    let address = connection
+        .get::<ConnectInfo<SocketAddr>>()
+        .map(|info| info.ip().to_canonical().to_string());
+    let certificate = connection
+        .get::<Arc<TlsInfo>>()
+        .and_then(|info| info.peer_certificates.first());
+    let parsed = certificate.and_then(|der| x509_parser::parse_x509_certificate(der).ok());
+    let subject = parsed.map(|(_, certificate)| trawl_api::clean(&certificate.subject().to_string(), 256));
+    Vec::from_iter(address.into_iter().chain(subject)).join(" ")
 }
 
 async fn handle(
@@ -63,6 +90,7 @@ async fn handle(
         let why = "too many requests; try again";
         return (StatusCode::SERVICE_UNAVAILABLE, why).into_response();
     };
+    let peer = peer(request.extensions());
     // A body that is longer than its Content-Length would exceed its permits.
     let limit = (count as usize * PERMIT_BYTES).min(MAX_BODY_BYTES);
     let body = match timeout(BODY_TIMEOUT, axum::body::to_bytes(request.into_body(), limit)).await {
@@ -70,7 +98,7 @@ async fn handle(
         Ok(Err(_)) => return (StatusCode::BAD_REQUEST, "the body cannot be read").into_response(),
         Err(_) => return (StatusCode::REQUEST_TIMEOUT, "timed out while reading the body").into_response(),
     };
-    match webhooks.review(hooked, purpose, &body).await {
+    match webhooks.review(hooked, purpose, &body, &peer).await {
         Ok(review) => Json(review).into_response(),
         Err(malformed) => (StatusCode::BAD_REQUEST, malformed.to_string()).into_response(),
     }
@@ -101,5 +129,7 @@ pub async fn serve(
     listening(listener.local_addr()?);
     let mut server = tls::server(listener, certificate, STOP_TIMEOUT, stop);
     server.http_builder().http2().max_concurrent_streams(MAX_STREAMS);
-    server.serve(router(webhooks).into_make_service()).await
+    server
+        .serve(router(webhooks).into_make_service_with_connect_info::<SocketAddr>())
+        .await
 }

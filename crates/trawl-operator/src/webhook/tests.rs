@@ -166,15 +166,21 @@ fn webhooks() -> super::Webhooks {
     let config = kube::Config::new("http://127.0.0.1:1".parse().unwrap());
     trawl_kube::client::install_crypto();
     let client = kube::Client::try_from(config).unwrap();
-    let taps = super::Taps::new(kube::Api::namespaced(client, "trawl-system"));
-    super::Webhooks::new(rules, Arc::new(UnavailableLedger), taps, jiff::Timestamp::now)
+    let taps = super::Taps::new(kube::Api::namespaced(client.clone(), "trawl-system"));
+    super::Webhooks::new(
+        rules,
+        Arc::new(UnavailableLedger),
+        taps,
+        super::Permissions::new(client),
+        jiff::Timestamp::now,
+    )
 }
 
 #[tokio::test]
 async fn a_request_to_the_wrong_path_is_denied_without_a_record() {
     let body = review(|_| ());
     let told = webhooks()
-        .review(&HOOKED[3], Purpose::Validate, &body)
+        .review(&HOOKED[3], Purpose::Validate, &body, "")
         .await
         .unwrap();
     assert_eq!(told["response"]["allowed"], false);
@@ -191,7 +197,7 @@ async fn without_a_ledger_allowed_requests_are_denied() {
     };
     let told = async |body: Vec<u8>| {
         webhooks()
-            .review(&HOOKED[0], Purpose::Validate, &body)
+            .review(&HOOKED[0], Purpose::Validate, &body, "")
             .await
             .unwrap()
     };
@@ -311,18 +317,18 @@ async fn requests_without_filters_do_not_wait_for_filters() {
         about(policy, "DELETE", armed(true), Value::Null),
     ];
     for body in quick {
-        let told = webhooks.review(&HOOKED[policy], Purpose::Validate, &body);
+        let told = webhooks.review(&HOOKED[policy], Purpose::Validate, &body, "");
         let told = tokio::time::timeout(std::time::Duration::from_secs(2), told);
         let told = told.await.expect("it waits for no place").unwrap();
         assert_eq!(told["response"]["allowed"], true, "{told}");
     }
     let slow = about(policy, "CREATE", Value::Null, armed(false));
     let told = webhooks
-        .review(&HOOKED[policy], Purpose::Mutate, &slow)
+        .review(&HOOKED[policy], Purpose::Mutate, &slow, "")
         .await
         .unwrap();
     assert_eq!(told["response"]["allowed"], true, "{told}");
-    let told = webhooks.review(&HOOKED[policy], Purpose::Validate, &slow);
+    let told = webhooks.review(&HOOKED[policy], Purpose::Validate, &slow, "");
     let told = tokio::time::timeout(std::time::Duration::from_millis(200), told);
     told.await.expect_err("it waits for a place");
 }
@@ -340,7 +346,7 @@ proptest! {
             let webhooks = webhooks();
             for body in [&body[..], &body[..cut], &noise[..]] {
                 for purpose in [Purpose::Mutate, Purpose::Validate] {
-                    if let Ok(told) = webhooks.review(&HOOKED[0], purpose, body).await {
+                    if let Ok(told) = webhooks.review(&HOOKED[0], purpose, body, "").await {
                         assert!(told["response"]["allowed"].is_boolean());
                         let message = told["response"]["status"]["message"].as_str().unwrap_or_default();
                         assert!(!message.contains("the decision failed"), "{message}");

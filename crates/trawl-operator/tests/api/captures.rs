@@ -308,3 +308,31 @@ async fn capture_starts_when_its_tap_becomes_ready() {
         .await;
     cluster.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn identity_ends_with_its_capture_and_events_say_what_happened() {
+    use k8s_openapi::api::events::v1::Event;
+    let cluster = TestCluster::new().await;
+    cluster.live_tap("mirror").await;
+    let account = capture_objects_name(&cluster.complete_capture("done").await.uid().unwrap());
+    let accounts: Api<ServiceAccount> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    assert_eq!(accounts.get_opt(&account).await.unwrap(), None);
+    let may_report = async || {
+        cluster
+            .may(&account, "patch", "trawl.cloud", "capturejobs/status", "done")
+            .await
+    };
+    eventually("its rights to end", async || (!may_report().await).then_some(())).await;
+
+    let events: Api<Event> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    let completed = ListParams::default().fields("regarding.name=done,reason=Completed");
+    let note = eventually("the Event", async || {
+        events.list(&completed).await.ok()?.items.pop()?.note
+    })
+    .await;
+    assert!(
+        note.starts_with(&format!("3 packets of mirror0 of node {}", cluster.node)),
+        "{note}"
+    );
+    cluster.end().await;
+}

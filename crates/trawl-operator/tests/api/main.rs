@@ -1,7 +1,9 @@
 //! The operator against a real API server, controller manager and scheduler. Kubelet, sensor, reporter and runner are
 //! played by the test; `TRAWL_TEST_KUBECONFIG` names the server.
 
+mod adoption;
 mod annex;
+mod backlog;
 mod captures;
 mod crashes;
 mod faults;
@@ -15,4 +17,5 @@ mod store;
 mod support;
 mod sweep;
 mod taps;
+mod watches;
 mod webhooks;

@@ -126,10 +126,12 @@ async fn paused_leader_writes_nothing_after_it_lost_the_lease() {
 
     second.signal("TERM");
     let begun = std::time::Instant::now();
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert!(second.measures("trawl_leading 1"), "it serves on after SIGTERM");
     let ended = tokio::task::spawn_blocking(move || (second.process.wait().unwrap(), second));
     let (status, second) = ended.await.unwrap();
     assert!(status.success(), "{}", second.log());
-    assert!(begun.elapsed() < Duration::from_secs(10));
+    assert!(begun.elapsed() < Duration::from_secs(15));
     until_held_by(&cluster, "first").await;
     drop(first);
     cluster.end().await;

@@ -28,6 +28,7 @@ fn download(key: &str) -> Entry {
         request_id: key.into(),
         stable_key: key.into(),
         initiated_by: "trawl-gateway".into(),
+        admission: None,
     }
 }
 

@@ -119,3 +119,44 @@ async fn stale_report_is_removed_when_its_node_is_no_longer_selected() {
         .await;
     cluster.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reports_count_when_they_change_and_their_clock_skew_is_named() {
+    let cluster = TestCluster::new().await;
+    let tap = cluster.live_tap("mirror").await;
+    cluster.sensor_notes(&tap, json!({"mode": "zero-copy"})).await;
+    cluster
+        .sensor_reports(&tap, 2, Timestamp::now() - Duration::from_secs(600))
+        .await;
+    let words = "its clock is 10 min behind the operator's";
+    cluster
+        .tap_until("mirror", words, |s| {
+            s.conditions.iter().any(|c| c.message.contains(words))
+        })
+        .await;
+    cluster.make_capture("skewed", "mirror").await;
+    cluster
+        .until("skewed", "a Job", |s| s.runner_job_ref.is_some())
+        .await;
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn armed_policy_is_told_that_no_worker_ever_ran() {
+    let cluster = TestCluster::new().await;
+    let mut policy = crate::support::hooks::named("capturepolicy-suricata", "alone");
+    (policy["metadata"]["namespace"], policy["spec"]["armed"]) =
+        (cluster.namespace.as_str().into(), true.into());
+    let policies: Api<trawl_api::CapturePolicy> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    policies
+        .create(&PostParams::default(), &serde_json::from_value(policy).unwrap())
+        .await
+        .unwrap();
+    let status = eventually("the witness", async || policies.get("alone").await.ok()?.status).await;
+    assert_eq!(status.phase, Some(trawl_api::PolicyPhase::Degraded));
+    assert!(
+        status.conditions[0].message.contains("has not reported yet"),
+        "{status:?}"
+    );
+    cluster.end().await;
+}

@@ -4,6 +4,7 @@ mod cases;
 mod certificates;
 mod controllers;
 mod identity;
+mod legal_hold;
 mod load;
 mod outage;
 mod refusals;

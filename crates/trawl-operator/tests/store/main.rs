@@ -86,6 +86,7 @@ fn entry(key: &str) -> Entry {
         request_id: key.into(),
         stable_key: key.into(),
         initiated_by: "trawl-operator".into(),
+        admission: None,
     }
 }
 

@@ -12,6 +12,7 @@ mod parts;
 mod permissions;
 mod proxy;
 mod slow;
+mod temporary_credentials;
 mod versions;
 
 const MIB: usize = 1024 * 1024;

@@ -5,7 +5,10 @@ use std::path::{Path, PathBuf};
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use tokio::sync::oneshot;
+use trawl_artifact::signature::TrustedKeys;
+use trawl_config::store::StoreConfig;
 use trawl_gateway::backend::Services;
+use trawl_gateway::checks::Trust;
 use trawl_gateway::http::App;
 use trawl_gateway::{run, tls};
 
@@ -40,12 +43,15 @@ impl Certificates {
 
     /// A client that trusts this authority alone and follows no redirect.
     pub fn client(&self) -> reqwest::Client {
+        self.builder().build().expect("client")
+    }
+
+    /// The same, for more settings.
+    pub fn builder(&self) -> reqwest::ClientBuilder {
         let pem = std::fs::read(&self.ca).expect("ca.crt");
         reqwest::Client::builder()
             .tls_certs_only(reqwest::Certificate::from_pem_bundle(&pem).expect("authority"))
             .redirect(reqwest::redirect::Policy::none())
-            .build()
-            .expect("client")
     }
 }
 
@@ -61,6 +67,14 @@ impl Running {
     pub async fn stop(self) {
         let _ = self.stop.send(());
         self.ended.await.expect("gateway");
+    }
+}
+
+/// Trusts the key that signs the manifests of tests.
+pub fn trust(store: &StoreConfig) -> Trust {
+    Trust {
+        store_profile: store.profile.clone(),
+        keys: TrustedKeys::parse(&[trawl_fixtures::capture::PUBLIC_KEY]).expect("key"),
     }
 }
 

@@ -7,13 +7,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use trawl_config::store::StoreConfig;
+use trawl_fixtures::capture::PUBLIC_KEY;
 
 use super::accounts::GatewayIdentity;
 use super::audit_sink::Sink;
 use super::in_process::{self, Certificates, Running};
-
-/// A public key that signs nothing here.
-const PUBLIC_KEY: &str = "GWJBQlvMvzQPLXPRr3stT5n6GsF0lP6NKzUfHFJqQyo=";
 
 /// File below the directory of the test with the gateway's own credential.
 const KUBECONFIG: &str = "gateway.kubeconfig";
@@ -194,7 +192,13 @@ async fn start_in_process(
     let client = kube::Client::try_from(config).expect("client");
     let opened = trawl_store::Store::open(store, credentials).expect("store");
     let ledger = trawl_audit::SinkClient::new(&sink.url, &sink.tls).expect("sink");
-    let app = trawl_gateway::run::app(client, opened, std::sync::Arc::new(ledger), namespace, store);
+    let app = trawl_gateway::run::app(
+        client,
+        opened,
+        std::sync::Arc::new(ledger),
+        namespace,
+        in_process::trust(store),
+    );
     let running = in_process::serve(app, certificates).await;
     Gateway {
         address: running.address,

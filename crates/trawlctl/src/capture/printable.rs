@@ -1,7 +1,7 @@
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use trawl_api::CaptureJob;
 use trawl_api::names::REQUESTER_ANNOTATION;
+use trawl_api::{CaptureJob, LegalHold, adopted_uid};
 
 use crate::resource::{Description, Printable};
 use trawl_view::table::{age, bytes, or_dash, until};
@@ -144,6 +144,12 @@ impl Parts for CaptureJob {
             .and_then(|result| result.stop_reason);
         if let Some(reason) = stop {
             description.field("Stopped by", reason);
+        }
+        if let Some(LegalHold { by, reason, until }) = LegalHold::of(&self.metadata) {
+            description.field("Legal hold", format!("until {until:.0}, by {by}: {reason}"));
+        }
+        if let Some(uid) = adopted_uid(&self.metadata) {
+            description.field("Restored from", uid);
         }
         if let Some(failure) = &status.failure {
             description.field(

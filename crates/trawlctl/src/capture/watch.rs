@@ -1,4 +1,5 @@
 use futures::StreamExt;
+use kube::runtime::watcher::Event;
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client};
 use trawl_api::{CaptureJob, CaptureJobStatus, JobPhase};
@@ -24,12 +25,22 @@ pub async fn follow(
     // The watcher would retry forever on a wrong name or a missing permission.
     resource::get::<CaptureJob>(client, namespace, name).await?;
     let jobs: Api<CaptureJob> = Api::namespaced(client.clone(), namespace);
-    let mut changes = watcher::watch_object(jobs, name).default_backoff().boxed();
-    let mut shown = String::new();
+    let mut changes = watcher(jobs, trawl_kube::watch::config_for(name))
+        .default_backoff()
+        .boxed();
+    let (mut shown, mut is_listed) = (String::new(), false);
     while let Some(change) = changes.next().await {
         let job = match change {
-            Ok(Some(job)) => job,
-            Ok(None) => {
+            Ok(Event::Init) => {
+                is_listed = false;
+                continue;
+            }
+            Ok(Event::InitApply(job) | Event::Apply(job)) => {
+                is_listed = true;
+                job
+            }
+            Ok(Event::InitDone) if is_listed => continue,
+            Ok(Event::InitDone | Event::Delete(_)) => {
                 return Err(Failure::new(format!(
                     "capture \"{name}\" was deleted before it ended"
                 )));

@@ -2,8 +2,10 @@
 
 use std::path::PathBuf;
 
+use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand, ValueHint};
-use trawl_api::{ByteSize, GoDuration};
+use jiff::Timestamp;
+use trawl_api::{ByteSize, GoDuration, JobPhase};
 
 use super::{ListArgs, NameArgs, ObjectFormat, ReportFormat, duration, size};
 
@@ -26,10 +28,10 @@ pub enum CaptureCommand {
         visible_alias = "ls",
         after_help = "Examples:
   trawlctl capture list
-  trawlctl capture list -o wide
+  trawlctl capture list --tap north-south --phase Failed -o wide
   trawlctl capture list -o name"
     )]
-    List(ListArgs),
+    List(CaptureListArgs),
     /// Show one capture in full: bounds, trigger, times, result, conditions
     #[command(visible_alias = "get")]
     Describe(NameArgs),
@@ -98,6 +100,90 @@ Examples:
   trawlctl capture delete --yes --wait manual-x7k2p manual-b2m9d"
     )]
     Delete(DeleteArgs),
+    /// Keep a capture beyond its retention, and protect it from deletion
+    #[command(after_help = "\
+Needs the Role trawl-legal-hold. Who placed a hold, why and until when is recorded in the audit
+ledger. A capture whose retention is over is deleted as soon as its hold ends or is lifted.
+
+Examples:
+  trawlctl capture legal-hold manual-x7k2p --reason 'case 17' --until 2030-01-01T00:00:00Z
+  trawlctl capture legal-hold manual-x7k2p --lift")]
+    LegalHold(LegalHoldArgs),
+    /// Create CaptureJobs for stored captures that have none, after a disaster
+    #[command(after_help = "\
+Reads the store itself, and creates a CaptureJob for each manifest that is signed with a key of the
+configuration. Nothing is captured: the operator verifies each file again. Retention counts from the
+end of the capture. Captures whose retention is over are left out.
+
+Restore saved CaptureJobs first: only they know the retention, the legal hold and the policy.
+
+Examples:
+  trawlctl capture adopt --config trawl.yaml --credentials-dir credentials/gateway
+
+  # Print the objects in place of creating them, also those that would be left out
+  trawlctl capture adopt --config trawl.yaml --credentials-dir credentials/gateway --print")]
+    Adopt(AdoptArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct CaptureListArgs {
+    /// Only captures of this tap
+    #[arg(long, value_name = "NAME")]
+    pub tap: Option<String>,
+    /// Only captures on this node
+    #[arg(long, value_name = "NAME")]
+    pub node: Option<String>,
+    /// Only captures in this phase
+    #[arg(long, value_parser = PossibleValuesParser::new(JobPhase::ALL.iter().map(|phase| phase.as_str())))]
+    pub phase: Option<String>,
+    #[command(flatten)]
+    pub list: ListArgs,
+}
+
+impl CaptureListArgs {
+    /// The filters, for the API server.
+    pub fn field_selector(&self) -> String {
+        let fields = [
+            ("spec.tapRef.name", &self.tap),
+            ("spec.targetNode", &self.node),
+            ("status.phase", &self.phase),
+        ];
+        let terms = fields
+            .iter()
+            .filter_map(|(field, value)| Some(format!("{field}={}", value.as_ref()?)));
+        Vec::from_iter(terms).join(",")
+    }
+}
+
+#[derive(Debug, Args)]
+pub struct LegalHoldArgs {
+    /// Name of the capture
+    pub name: String,
+    /// Why it is held, such as the number of a case; at most 256 bytes
+    #[arg(long, value_name = "TEXT", required_unless_present = "lift")]
+    pub reason: Option<String>,
+    /// When the hold ends, such as 2030-01-01T00:00:00Z
+    #[arg(long, value_name = "TIME", required_unless_present = "lift")]
+    pub until: Option<Timestamp>,
+    /// End the hold now
+    #[arg(long, conflicts_with_all = ["reason", "until"])]
+    pub lift: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct AdoptArgs {
+    /// Names of the captures; otherwise all
+    #[arg(value_name = "NAME")]
+    pub names: Vec<String>,
+    /// Configuration file of the installation, which names the store and the trusted keys
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub config: PathBuf,
+    /// Directory with access-key-id and secret-access-key of an identity that may read and list the bucket
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    pub credentials_dir: Option<PathBuf>,
+    /// Print the CaptureJobs as YAML, and create none
+    #[arg(long)]
+    pub print: bool,
 }
 
 #[derive(Debug, Args)]
@@ -153,6 +239,9 @@ pub struct DownloadArgs {
     /// ConfigMap trawl-gateway, otherwise the authorities of this machine
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub ca: Option<PathBuf>,
+    /// Accept a Failed capture, and download the packets that it has stored
+    #[arg(long)]
+    pub partial: bool,
     /// Read the token from standard input
     #[arg(long, conflicts_with = "token_exec")]
     pub token_stdin: bool,

@@ -45,10 +45,15 @@ pub async fn find(
     };
     let authorities = ca.map(|pem| authorities(&pem)).transpose()?;
     let base = parse_base(&base)?;
+    let url = |leaf| {
+        let mut url = capture_url(&base, namespace, name, leaf)?;
+        url.set_query(args.partial.then_some("partial=true"));
+        Ok::<_, Failure>(url)
+    };
     Ok(Endpoint {
-        capture: capture_url(&base, namespace, name, "download")?,
-        manifest: capture_url(&base, namespace, name, "manifest")?,
-        annex: capture_url(&base, namespace, name, "annex")?,
+        capture: url("download")?,
+        manifest: url("manifest")?,
+        annex: url("annex")?,
         authorities,
     })
 }

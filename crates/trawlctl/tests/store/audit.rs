@@ -33,6 +33,7 @@ fn entry(key: &str) -> Entry {
         request_id: key.into(),
         stable_key: key.into(),
         initiated_by: "trawl-gateway".into(),
+        admission: None,
     }
 }
 

@@ -32,3 +32,13 @@ fn deletion_removes_job_pods_objects_and_finalizer_in_order() {
     fixture.finalizer = false;
     assert_eq!(fixture.decide(), Decision::default());
 }
+
+#[test]
+fn nothing_is_deleted_under_a_legal_hold() {
+    let mut fixture = Fixture::new();
+    fixture.deleting = true;
+    fixture.hold_until(1);
+    assert_eq!(fixture.decide().after, None);
+    fixture.hold_until(0);
+    assert_eq!(fixture.decide().after, Some(After::DeleteObjects));
+}

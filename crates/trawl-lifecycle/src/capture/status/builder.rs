@@ -1,6 +1,7 @@
 //! Builds the next status from the stored one and from what was observed.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, Reason, merge};
 use trawl_api::{
     ArtifactReference, CaptureFailure, CaptureJobStatus, FailureReason, JobPhase, LocalRef,
@@ -19,6 +20,8 @@ pub(in crate::capture) struct StatusBuilder<'f, 'a> {
     facts: &'f CaptureFacts<'a>,
     status: CaptureJobStatus,
     conditions: Vec<ObservedCondition>,
+    /// For a capture that ends with this status.
+    completed_at: Timestamp,
 }
 
 impl<'f, 'a> StatusBuilder<'f, 'a> {
@@ -46,12 +49,21 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
             facts,
             status,
             conditions: initial_conditions().into(),
+            completed_at: facts.now,
         }
     }
 
     /// The same for a capture whose Job was created: with that Job, and with the target as it is now.
     pub fn with_target(facts: &'f CaptureFacts<'a>) -> Self {
         let mut builder = Self::new(facts);
+        if facts.adopts {
+            let (type_, message) = (
+                ConditionType::TargetReady,
+                "not needed: the capture of an earlier CaptureJob is adopted",
+            );
+            builder.set_condition(type_, ConditionStatus::Unknown, Reason::Pending, message);
+            return builder;
+        }
         if matches!(
             facts.job,
             JobFact::Active | JobFact::Succeeded | JobFact::Failed { .. }
@@ -131,14 +143,14 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
             attempts: i32::from(ever_created(self.facts.status) || self.status.runner_job_ref.is_some()),
         });
         self.status.phase = Some(JobPhase::Failed);
-        self.status.completed_at = Some(Time(self.facts.now));
+        self.status.completed_at = Some(Time(self.completed_at));
         self.set_retention_enforced("no artifact is stored");
     }
 
     /// Ends in `Completed`.
     pub fn complete(&mut self) {
         self.status.phase = Some(JobPhase::Completed);
-        self.status.completed_at = Some(Time(self.facts.now));
+        self.status.completed_at = Some(Time(self.completed_at));
         self.status.failure = None;
         self.set_condition(
             ConditionType::Downloadable,
@@ -160,6 +172,11 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
             version_id: artifact.version_id.clone(),
             verified_at: Time(self.facts.now),
         });
+        // A restore must not extend the retention.
+        if self.facts.adopts {
+            self.status.requested_at = Some(Time(artifact.ran.start));
+            self.completed_at = artifact.ran.end.min(self.facts.now);
+        }
         let (packets, bytes) = (artifact.packet_count, artifact.size_bytes);
         let mut parts = vec![format!(
             "{packets} packets, {bytes} bytes, read back and re-hashed"
@@ -178,9 +195,10 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
 
     /// Sets the deadline of a stored artifact, counted from the completion.
     pub fn set_retention_deadline(&mut self) {
-        self.status.retention_deadline = retention_deadline(self.facts.spec, &self.status);
+        let hold = self.facts.legal_hold.as_ref();
+        self.status.retention_deadline = retention_deadline(self.facts.spec, &self.status, hold);
         if let Some(deadline) = &self.status.retention_deadline {
-            let message = kept_until(deadline.0);
+            let message = kept_until(deadline.0, hold);
             self.set_retention_enforced(&message);
         }
     }

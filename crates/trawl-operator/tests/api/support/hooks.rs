@@ -25,7 +25,7 @@ use super::operator::{configuration, forget, install_crds, installation, kubecon
 use super::test_cluster::eventually;
 
 /// Group that may do everything with the four kinds; it stands for RBAC, which these tests are not about.
-const EVERYBODY: &str = "trawl-test-everybody";
+pub const EVERYBODY: &str = "trawl-test-everybody";
 /// Default group of an installation.
 pub const ADMINISTRATORS: &str = "trawl:retention-administrators";
 
@@ -39,10 +39,10 @@ pub struct Hooks {
     pub timing: RotationTiming,
     pub files: Option<PathBuf>,
     pub readiness: Readiness,
-    config: Installation,
+    pub config: Installation,
     kubeconfig: Config,
     operator: Client,
-    listen: SocketAddr,
+    pub listen: SocketAddr,
     running: Option<(CancellationToken, tokio::task::JoinHandle<()>)>,
     _directory: tempfile::TempDir,
 }

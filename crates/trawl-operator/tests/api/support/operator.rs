@@ -15,7 +15,11 @@ use trawl_kube::apply::apply;
 use super::test_cluster::eventually;
 
 /// Cluster-wide rights of the operator; each cluster has its own copy of them.
-const CLUSTER_RIGHTS: [&str; 2] = ["trawl-operator-nodes", "trawl-operator-webhooks"];
+const CLUSTER_RIGHTS: [&str; 3] = [
+    "trawl-operator-checks",
+    "trawl-operator-nodes",
+    "trawl-operator-webhooks",
+];
 
 /// Name of the webhook configurations of the operator in this namespace.
 pub fn configuration(namespace: &str) -> String {
@@ -144,6 +148,7 @@ pub fn installation(namespace: &str, store: &str) -> Installation {
             runner: image("runner"),
             reporter: image("reporter"),
             sensor: image("sensor"),
+            pull_secrets: Vec::new(),
         },
         captured: Captured::default(),
         capture: Default::default(),
@@ -153,6 +158,7 @@ pub fn installation(namespace: &str, store: &str) -> Installation {
         },
         secrets: StoreSecrets {
             runner: "trawl-store-runner".into(),
+            web_identity_audience: None,
         },
         signing: trawl_config::signing::Signing {
             secret: "trawl-manifest-key".into(),
@@ -160,6 +166,7 @@ pub fn installation(namespace: &str, store: &str) -> Installation {
         },
         audit: Default::default(),
         retention: Default::default(),
+        webhooks: Default::default(),
         worker: Default::default(),
     }
 }

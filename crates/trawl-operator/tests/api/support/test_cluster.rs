@@ -402,6 +402,30 @@ impl TestCluster {
             .await;
     }
 
+    /// A capture on the tap `mirror`, from its request until it is Completed.
+    pub async fn complete_capture(&self, name: &str) -> CaptureJob {
+        let job = self.make_capture(name, "mirror").await;
+        let file = trawl_fixtures::capture::pcapng(3);
+        let mut claims = super::manifest::manifest(&job, &file, trawl_api::Outcome::Succeeded);
+        claims.ended_at = Timestamp::now();
+        self.until(name, "a Job", |s| s.runner_job_ref.is_some()).await;
+        self.upload(&job, &file, &claims).await;
+        self.report(name, super::prelude::result(&claims)).await;
+        self.until_phase(name, JobPhase::Completed).await;
+        self.captures().get(name).await.expect("the capture")
+    }
+
+    pub async fn delete_capture(&self, name: &str) {
+        self.captures()
+            .delete(name, &DeleteParams::default())
+            .await
+            .expect("it may be deleted");
+        eventually("the capture to be gone", async || {
+            self.captures().get_opt(name).await.ok()?.is_none().then_some(())
+        })
+        .await;
+    }
+
     /// Stores the file and the manifest as they are.
     pub async fn upload_as_it_is(&self, job: &CaptureJob, file: &[u8], manifest: &Manifest) {
         let (namespace, uid) = (&self.namespace, job.uid().expect("a UID"));

@@ -252,3 +252,77 @@ async fn arming_and_disarming_are_acts_of_their_own() {
     );
     hooks.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn record_has_the_peer_the_generation_and_the_hash_of_the_spec() {
+    use sha2::{Digest, Sha256};
+    let hooks = Hooks::new().await;
+    let mut stored = hooks
+        .admin()
+        .create(&crate::support::hooks::tap("hashed"))
+        .await
+        .expect("a tap");
+    stored["spec"]["mirrorInterface"]["interface"] = "other0".into();
+    let mut spec = hooks.admin().replace(&stored).await.expect("a change")["spec"].take();
+    spec.sort_all_objects();
+    let admission = hooks.records_of("hashed").pop().unwrap().entry.admission.unwrap();
+    assert_eq!(
+        (admission.peer.as_str(), admission.generation),
+        ("127.0.0.1", Some(2))
+    );
+    assert_eq!(
+        admission.spec_sha256,
+        trawl_artifact::verify::hex(&Sha256::digest(spec.to_string()))
+    );
+    hooks.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_a_client_authority_only_its_clients_are_heard() {
+    use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+    let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
+    params
+        .distinguished_name
+        .push(DnType::CommonName, "kube-apiserver");
+    let identity = params.signed_by(&key, &authority).unwrap().pem() + &key.serialize_pem();
+
+    let mut hooks = Hooks::installed().await;
+    hooks.config.webhooks.client_ca_pem = Some(authority.pem());
+    hooks.serve();
+    crate::support::test_cluster::eventually("the listener", async || {
+        hooks.readiness.problems().is_empty().then_some(())
+    })
+    .await;
+    let review = json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "request": {
+        "uid": "1", "operation": "DELETE", "namespace": hooks.namespace, "name": "forged", "userInfo": {"username": "ada"},
+        "kind": {"group": "trawl.cloud", "version": "v1alpha1", "kind": "NetworkTap"},
+        "resource": {"group": "trawl.cloud", "version": "v1alpha1", "resource": "networktaps"},
+        "oldObject": crate::support::hooks::tap("forged")}});
+    let url = format!(
+        "https://{}/validate-trawl-cloud-v1alpha1-networktap",
+        hooks.listen
+    );
+    let builder = || {
+        reqwest::Client::builder()
+            .no_proxy()
+            .http1_only()
+            .tls_danger_accept_invalid_certs(true)
+    };
+    let send = |builder: reqwest::ClientBuilder| builder.build().unwrap().post(&url).json(&review).send();
+
+    send(builder()).await.expect_err("it has no certificate");
+    let answer = send(builder().identity(reqwest::Identity::from_pem(identity.as_bytes()).unwrap()))
+        .await
+        .unwrap();
+    assert_eq!(answer.headers()["connection"], "close");
+    let peers: Vec<_> = hooks
+        .records()
+        .into_iter()
+        .map(|r| r.entry.admission.unwrap().peer)
+        .collect();
+    assert_eq!(peers, ["127.0.0.1 CN=kube-apiserver"]);
+    hooks.end().await;
+}

@@ -2,6 +2,8 @@
 //!
 //! `dev/test api` starts it and says where kubectl is.
 
+mod accounts;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -72,7 +74,7 @@ fn documents(yaml: &str) -> Result<Vec<serde_json::Value>> {
 fn api_server_accepts_both_filled_overlays() -> Result<()> {
     for overlay in ["s3", "directory"] {
         let (_root, directory) = fill(overlay)?;
-        let namespace = directory.join("../../base/namespace.yaml");
+        let namespace = directory.join("../../namespace/namespace.yaml");
         kubectl(&[
             "apply",
             "--server-side",
@@ -135,7 +137,7 @@ fn filled_overlay_has_addresses_in_every_network_policy() -> Result<()> {
 #[test]
 fn every_component_fits_both_overlays() -> Result<()> {
     for overlay in ["s3", "directory"] {
-        for component in ["monitoring", "cert-manager", "audit-volume"] {
+        for component in ["monitoring", "cert-manager", "audit-volume", "web-identity"] {
             let (_root, directory) = fill(overlay)?;
             let file = directory.join("kustomization.yaml");
             let listed = format!("components:\n  - ../../components/{component}\n");
@@ -145,6 +147,7 @@ fn every_component_fits_both_overlays() -> Result<()> {
             let added = match component {
                 "monitoring" => "kind: PrometheusRule",
                 "cert-manager" => "kind: Certificate",
+                "web-identity" => "audience: sts.amazonaws.com",
                 _ => "kind: PersistentVolumeClaim",
             };
             ensure!(rendered.contains(added), "{overlay} with {component}");
@@ -174,6 +177,46 @@ fn two_operators_run_only_where_their_ledger_is_a_bucket() -> Result<()> {
         let configuration = fs::read_to_string(directory.join("trawl.yaml"))?;
         let ledger = Installation::from_yaml(&configuration)?.audit.s3;
         assert_eq!(ledger.is_some(), replicas == 2, "{overlay}");
+    }
+    Ok(())
+}
+
+#[test]
+fn namespace_of_the_overlay_is_written_everywhere() -> Result<()> {
+    for overlay in ["s3", "directory"] {
+        let (_root, directory) = fill(overlay)?;
+        let file = directory.join("kustomization.yaml");
+        let components = [
+            "monitoring",
+            "cert-manager",
+            "audit-volume",
+            "hubble",
+            "port-mirror",
+            "../rbac/port-mirror",
+        ];
+        let listed = components
+            .map(|name| format!("  - ../../components/{name}\n"))
+            .concat();
+        let kustomization =
+            fs::read_to_string(&file)?.replacen("\ncomponents:\n", &format!("\ncomponents:\n{listed}"), 1);
+        fs::write(
+            &file,
+            kustomization.replacen("namespace: trawl-system", "namespace: sensors", 1),
+        )?;
+        let rendered = kubectl(&["kustomize", text(&directory)?])?;
+        let left: Vec<_> = rendered
+            .lines()
+            .filter(|line| line.contains("trawl-system"))
+            .collect();
+        ensure!(
+            left.is_empty() && rendered.contains("trawl-webhook.sensors.svc"),
+            "{overlay}: {left:?}"
+        );
+        for object in documents(&rendered)? {
+            let deletes_records =
+                object["kind"] == "Namespace" || object["kind"] == "CustomResourceDefinition";
+            ensure!(!deletes_records, "{overlay} has {}", object["metadata"]["name"]);
+        }
     }
     Ok(())
 }

@@ -1,0 +1,213 @@
+//! `deploy/base/accounts-policy.yaml`: what the accounts of Trawl may write, even where RBAC allows them everything.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use trawl_fixtures::cases::sample;
+use trawl_testbed::objects::wait_until;
+
+use crate::{kubectl, text};
+
+const NAMESPACE: &str = "trawl-accounts";
+const POLICIES: &str = include_str!("../../../../deploy/base/accounts-policy.yaml");
+
+fn apply(manifest: &str) -> Result<String> {
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, manifest.replace("trawl-system", NAMESPACE))?;
+    kubectl(&[
+        "-n",
+        NAMESPACE,
+        "apply",
+        "-f",
+        text(file.path())?,
+        "-o=jsonpath={.metadata.uid}",
+    ])
+}
+
+/// Whether a policy lets this account, in a pod on the node `n1`, make the request. Nothing is changed.
+fn may(account: &str, request: &[&str]) -> Result<bool> {
+    let user = format!("--as=system:serviceaccount:{NAMESPACE}:trawl-{account}");
+    let caller = [
+        "-n",
+        NAMESPACE,
+        &user,
+        "--as-group=system:masters",
+        "--as-user-extra=authentication.kubernetes.io/node-name=n1",
+    ];
+    match kubectl(&[&caller, request, &["--dry-run=server"]].concat()) {
+        Ok(_) => Ok(true),
+        Err(error) if error.to_string().contains("resulted in error") => Err(error),
+        Err(error) if error.to_string().contains("ValidatingAdmissionPolicy") => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+fn status_patch(status: &Value) -> String {
+    format!("--patch={}", json!({"status": status}))
+}
+
+fn conditions(types: &[&str]) -> Value {
+    let condition = |type_| json!({"type": type_, "status": "True", "reason": "Accepted", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+    json!({"conditions": Vec::from_iter(types.iter().map(condition))})
+}
+
+fn targets(nodes: &[&str]) -> Value {
+    let target = |node| {
+        json!({"nodeName": node, "interface": "eth0", "reporterInstance": "p/1", "heartbeatTime": "2026-01-01T00:00:00Z",
+        "packetsObserved": 0, "duplication": "Unknown", "rejectedRecords": 0, "analyzers": []})
+    };
+    json!({"targets": Vec::from_iter(nodes.iter().map(target))})
+}
+
+/// Creates an object from a sample, and returns its UID.
+fn create(sample_name: &str, name: &str, status: &Value) -> Result<String> {
+    let mut object = sample(sample_name);
+    object["metadata"] = json!({"name": name});
+    let (uid, kind) = (
+        apply(&object.to_string())?,
+        object["kind"].as_str().unwrap_or_default(),
+    );
+    kubectl(&[
+        "-n",
+        NAMESPACE,
+        "patch",
+        kind,
+        name,
+        "--subresource=status",
+        "--type=merge",
+        &status_patch(status),
+    ])?;
+    Ok(uid)
+}
+
+#[tokio::test]
+async fn each_account_writes_only_what_it_owns() -> Result<()> {
+    trawl_testbed::gateway::new_namespace().await;
+    apply(&json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}).to_string())?;
+    apply(POLICIES)?;
+    let reporter = format!(
+        "capture-{}",
+        create("capturejob-manual", "running", &conditions(&["Accepted"]))?
+    );
+    let late = format!(
+        "capture-{}",
+        create("capturejob-manual", "failed", &json!({"phase": "Failed"}))?
+    );
+    let sensor = format!("tap-{}", create("networktap-nodes", "tap", &targets(&["n2"]))?);
+    create("capturepolicy-suricata", "policy", &json!({"phase": "Armed"}))?;
+    create("portmirror", "mirror", &json!({"phase": "Pending"}))?;
+    let writes = |account: &str, object: &str, status: &Value| {
+        may(
+            account,
+            &[
+                "patch",
+                object,
+                "--subresource=status",
+                "--type=merge",
+                &status_patch(status),
+            ],
+        )
+    };
+    let forged = json!({"phase": "Completed", "sha256": "0".repeat(64)});
+    let is_enforced = async || {
+        Ok(!writes("gateway", "capturejob/running", &forged)?
+            && !may("operator", &["create", "configmap", "x"])?)
+    };
+    wait_until(
+        "the policies are enforced",
+        Duration::from_secs(60),
+        is_enforced,
+        |is| *is,
+    )
+    .await?;
+
+    let started = json!({"startedAt": "2026-01-01T00:00:00Z"});
+    for (account, object, status, allowed) in [
+        (&*reporter, "capturejob/running", started.clone(), true),
+        (
+            &reporter,
+            "capturejob/running",
+            conditions(&["Accepted", "CaptureStarted"]),
+            true,
+        ),
+        (
+            &reporter,
+            "capturejob/running",
+            conditions(&["CaptureStarted"]),
+            false,
+        ),
+        (
+            &reporter,
+            "capturejob/running",
+            conditions(&["Accepted", "Downloadable"]),
+            false,
+        ),
+        (&reporter, "capturejob/running", forged.clone(), false),
+        (&late, "capturejob/running", started.clone(), false),
+        (&late, "capturejob/failed", started.clone(), false),
+        (&late, "capturejob/failed", forged.clone(), false),
+        ("operator", "capturejob/running", forged, true),
+        ("operator", "capturejob/running", started, false),
+        (&sensor, "networktap/tap", targets(&["n1", "n2"]), true),
+        (&sensor, "networktap/tap", targets(&["n1"]), false),
+        (&sensor, "networktap/tap", targets(&["n2", "n3"]), false),
+        (&sensor, "networktap/tap", json!({"phase": "Active"}), false),
+        (
+            "operator",
+            "networktap/tap",
+            json!({"phase": "Active", "targets": null}),
+            true,
+        ),
+        ("operator", "networktap/tap", targets(&["n1", "n2"]), false),
+        (
+            "worker",
+            "capturepolicy/policy",
+            json!({"totalCaptures": 7}),
+            true,
+        ),
+        (
+            "operator",
+            "capturepolicy/policy",
+            json!({"totalCaptures": 7}),
+            false,
+        ),
+        (
+            "operator",
+            "capturepolicy/policy",
+            conditions(&["SourceConnected", "Ready"]),
+            true,
+        ),
+        (
+            "operator",
+            "capturepolicy/policy",
+            conditions(&["Accepted"]),
+            false,
+        ),
+        ("mirror", "portmirror/mirror", json!({"phase": "Active"}), true),
+        ("operator", "portmirror/mirror", json!({"phase": "Active"}), false),
+    ] {
+        ensure!(
+            writes(account, object, &status)? == allowed,
+            "{account} on {object}: {status}"
+        );
+    }
+    for (request, allowed) in [
+        ("create configmap trawl-tap-1", true),
+        ("create configmap trawl-audit-replay", true),
+        ("create configmap trawl-config", false),
+        ("delete configmap kube-root-ca.crt", false),
+        (
+            "create rolebinding trawl-tap-1 --role=r --serviceaccount=trawl-accounts:trawl-tap-1",
+            true,
+        ),
+        ("create rolebinding trawl-tap-1 --role=r --user=mallory", false),
+    ] {
+        ensure!(
+            may("operator", &Vec::from_iter(request.split(' ')))? == allowed,
+            "{request}"
+        );
+    }
+    ensure!(!may(&reporter, &["create", "configmap", "trawl-config"])?);
+    Ok(())
+}

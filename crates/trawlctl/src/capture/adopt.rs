@@ -1,0 +1,200 @@
+//! `trawlctl capture adopt`: creates CaptureJobs from the signed manifests in the store.
+
+use std::collections::HashSet;
+
+use jiff::Timestamp;
+use kube::api::PostParams;
+use kube::{Api, ResourceExt};
+use serde_json::json;
+use trawl_api::names::{CAPTURE_UID_ANNOTATION, REQUESTER_ANNOTATION};
+use trawl_api::{CaptureJob, adopted_uid, sanitize};
+use trawl_artifact::keys::{capture_key, manifest_key, uid_in};
+use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
+use trawl_artifact::signature::TrustedKeys;
+use trawl_config::installation::Installation;
+use trawl_config::store::StoreBackend;
+use trawl_pcapng::check::Checker;
+use trawl_store::{Store, StoreError};
+
+use crate::cli::{AdoptArgs, ClusterArgs};
+use crate::connect::{api_failure, causes, connect};
+use crate::resource::{self, Printable};
+use crate::{Failure, output, trust};
+
+/// How much of a file is read for the comments of its section header.
+const HEADER_BYTES: u64 = 64 << 10;
+
+/// Adopts what can be adopted, and names the rest. Running it again continues.
+pub async fn adopt(cluster_args: &ClusterArgs, args: &AdoptArgs) -> Result<(), Failure> {
+    let (client, namespace) = connect(cluster_args).await?;
+    let captures = StoredCaptures::open(args, &namespace)?;
+    let existing = resource::all::<CaptureJob>(&client, &namespace).await;
+    let existing = existing.map_err(|error| api_failure("cannot list captures", &namespace, &error))?;
+    let claimed: HashSet<_> = existing
+        .iter()
+        .filter_map(|job| adopted_uid(&job.metadata).or(job.metadata.uid.as_deref()))
+        .collect();
+    let uids = captures
+        .uids()
+        .await
+        .map_err(|error| Failure::new(format!("cannot list the store: {error}")))?;
+
+    let (api, mut printed, mut left_out) = (Api::namespaced(client, &namespace), Vec::new(), 0);
+    let mut not_found: HashSet<_> = args.names.iter().collect();
+    let unclaimed: Vec<_> = uids
+        .iter()
+        .filter(|uid| !claimed.contains(uid.as_str()))
+        .collect();
+    for uid in &unclaimed {
+        let outcome = async {
+            let (job, deadline) = captures.job(uid).await?;
+            not_found.remove(&job.name_any());
+            if !args.names.is_empty() && !args.names.contains(&job.name_any()) {
+                return Ok(());
+            }
+            if !args.print {
+                return create(&api, &job, deadline).await;
+            }
+            printed.push(job);
+            Ok(())
+        };
+        if let Err(problem) = outcome.await {
+            eprintln!("{}: {}", sanitize(uid), sanitize(&problem));
+            left_out += 1;
+        }
+    }
+    if args.print {
+        output::yaml(&output::list(&printed))?;
+    }
+    eprintln!(
+        "{} captures are stored for namespace {namespace}; {} had no CaptureJob.",
+        uids.len(),
+        unclaimed.len()
+    );
+    match (not_found.iter().min(), left_out) {
+        (Some(name), _) => Err(Failure::new(format!(
+            "the store has no capture \"{name}\" without a CaptureJob"
+        ))),
+        (None, 0) => Ok(()),
+        (None, _) => Err(Failure::new(format!("{left_out} captures were not adopted"))
+            .hint("they stay in the store; the lines above say why")),
+    }
+}
+
+async fn create(api: &Api<CaptureJob>, job: &CaptureJob, deadline: Timestamp) -> Result<(), String> {
+    let name = job.name_any();
+    if deadline <= Timestamp::now() {
+        return Err(format!(
+            "the retention of {name} is over; to keep it, add a legal hold to what --print shows, and create that"
+        ));
+    }
+    match api.create(&PostParams::default(), job).await {
+        Ok(_) => {
+            output::line(&format!("{}/{name} created", CaptureJob::PREFIX)).map_err(|error| error.to_string())
+        }
+        Err(kube::Error::Api(status)) => Err(format!("{name} was not created: {}", status.message)),
+        Err(error) => Err(format!("{name} was not created: {}", causes(&error))),
+    }
+}
+
+/// The captures of one namespace in the store.
+struct StoredCaptures<'a> {
+    store: Store,
+    namespace: &'a str,
+    config: Installation,
+    keys: TrustedKeys,
+}
+
+impl<'a> StoredCaptures<'a> {
+    fn open(args: &AdoptArgs, namespace: &'a str) -> Result<Self, Failure> {
+        let config = Installation::load(&args.config).map_err(|error| Failure::usage(causes(&error)))?;
+        if matches!(config.store.backend, StoreBackend::S3(_)) && args.credentials_dir.is_none() {
+            return Err(Failure::usage("a bucket needs --credentials-dir")
+                .hint("the credential of the gateway suffices"));
+        }
+        let store = Store::open(&config.store, &args.credentials_dir.clone().unwrap_or_default());
+        Ok(Self {
+            store: store.map_err(|error| Failure::usage(error.to_string()))?,
+            keys: TrustedKeys::parse(&config.signing.public_keys)
+                .map_err(|error| Failure::usage(error.to_string()))?,
+            namespace,
+            config,
+        })
+    }
+
+    /// Those with a manifest.
+    async fn uids(&self) -> Result<Vec<String>, StoreError> {
+        let objects = self.store.list(&format!("captures/{}", self.namespace)).await?;
+        let uids = objects.iter().filter_map(|object| {
+            uid_in(&object.key, self.namespace).filter(|uid| object.key == manifest_key(self.namespace, uid))
+        });
+        Ok(uids.map(str::to_owned).collect())
+    }
+
+    /// The CaptureJob that adopts a capture with the longest retention, and the end of that.
+    async fn job(&self, uid: &str) -> Result<(CaptureJob, Timestamp), String> {
+        let read = async {
+            self.store
+                .get(&manifest_key(self.namespace, uid))
+                .await?
+                .into_bytes(MAX_MANIFEST_BYTES)
+                .await
+        };
+        let manifest =
+            trust::parse_manifest(&read.await.map_err(|error| error.to_string())?, Some(&self.keys))?;
+        if !manifest.belongs_to(self.namespace, uid) {
+            return Err("the manifest belongs to another capture".into());
+        }
+        let requester = self
+            .requester(&manifest)
+            .await
+            .map_err(|error| error.to_string())?;
+        let retention = &self.config.retention;
+        let job =
+            adopting_job(&manifest, &requester, &retention.ceiling).map_err(|error| error.to_string())?;
+        Ok((
+            job,
+            manifest
+                .ended_at
+                .checked_add(retention.ceiling())
+                .unwrap_or(Timestamp::MAX),
+        ))
+    }
+
+    /// From the comments of the file, whose hash the operator then verifies.
+    async fn requester(&self, manifest: &Manifest) -> Result<String, StoreError> {
+        let key = capture_key(self.namespace, &manifest.job.uid);
+        let header = self
+            .store
+            .get_range(&key, 0..manifest.size_bytes.min(HEADER_BYTES))
+            .await?;
+        let mut checker = Checker::new();
+        // What is wrong with the file is for the operator to report.
+        let _ = checker.push(&header.into_bytes(HEADER_BYTES).await?);
+        let mut comments = checker.summary().comments.iter();
+        Ok(comments
+            .find_map(|comment| comment.strip_prefix("trawl requester "))
+            .unwrap_or("unknown")
+            .into())
+    }
+}
+
+fn adopting_job(manifest: &Manifest, requester: &str, retention: &str) -> serde_json::Result<CaptureJob> {
+    let (job, bounds) = (&manifest.job, &manifest.bounds);
+    let duration = |millis: u64| match millis % 1000 {
+        0 => format!("{}s", millis / 1000),
+        _ => format!("{millis}ms"),
+    };
+    serde_json::from_value(json!({
+        "apiVersion": "trawl.cloud/v1alpha1", "kind": "CaptureJob",
+        "metadata": {
+            "name": job.name, "namespace": job.namespace,
+            "annotations": {CAPTURE_UID_ANNOTATION: job.uid, REQUESTER_ANNOTATION: requester},
+        },
+        "spec": {
+            "tapRef": {"name": manifest.tap.name}, "targetNode": manifest.node,
+            "filter": manifest.filter, "snaplen": manifest.snaplen, "maxSize": bounds.max_size_bytes.to_string(),
+            "duration": duration(bounds.duration_ms), "preTrigger": duration(bounds.pre_trigger_ms), "retention": retention,
+        },
+    }))
+}

@@ -1,0 +1,119 @@
+# What the ServiceAccounts of Trawl may write, where RBAC cannot say it. The API server enforces this by itself, also while
+# no operator runs.
+#
+# RBAC grants a status as a whole. Here each account gets the fields and conditions that it owns.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: trawl-status
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [trawl.cloud]
+        apiVersions: ["*"]
+        resources: [capturejobs/status, capturepolicies/status, networktaps/status, portmirrors/status]
+        operations: [UPDATE]
+  matchConditions:
+    - name: accounts-of-trawl
+      expression: >-
+        request.userInfo.username.matches("^system:serviceaccount:" + request.namespace
+          + ":trawl-(operator|gateway|worker|mirror|captured|capture-.+|tap-.+)$")
+  variables:
+    - {name: account, expression: 'request.userInfo.username.split(":")[3]'}
+    - {name: before, expression: 'dyn(oldObject).?status.orValue({})'}
+    - {name: after, expression: 'dyn(object).?status.orValue({})'}
+    # The names of the fields and the types of the conditions that are added, changed or removed.
+    - name: changed
+      expression: >-
+        (variables.before.map(k, k) + variables.after.map(k, k)).filter(k, k != "conditions"
+          && !(k in variables.before && k in variables.after && variables.before[k] == variables.after[k]))
+        + (variables.before.?conditions.orValue([]) + variables.after.?conditions.orValue([])).filter(c,
+          !(c in variables.before.?conditions.orValue([]) && c in variables.after.?conditions.orValue([]))).map(c, c.type)
+    - name: ofReporter
+      expression: '["resolvedInterface", "startedAt", "captureEndedAt", "runnerResult", "FilterValid", "CaptureStarted"]'
+    - {name: targetsBefore, expression: 'variables.before.?targets.orValue([])'}
+    - {name: targetsAfter, expression: 'variables.after.?targets.orValue([])'}
+    - {name: nodes, expression: 'request.userInfo.?extra[?"authentication.kubernetes.io/node-name"].orValue([])'}
+  validations:
+    - expression: >-
+        request.kind.kind != "CaptureJob"
+        || variables.account == "trawl-operator" && !variables.changed.exists(k, k in variables.ofReporter)
+        || variables.account == "trawl-capture-" + oldObject.metadata.uid && variables.changed.all(k, k in variables.ofReporter)
+          && !(variables.before.?phase.orValue("") in ["Completed", "Failed", "Expired"])
+      message: "the reporter of a running capture writes what its runner reports, and the operator the rest of the status"
+      reason: Forbidden
+    - expression: >-
+        request.kind.kind != "NetworkTap"
+        || variables.account == "trawl-operator" && variables.targetsAfter.all(t, t in variables.targetsBefore)
+        || variables.account == "trawl-tap-" + oldObject.metadata.uid && variables.changed.all(k, k == "targets")
+          && variables.targetsAfter.all(t, t.nodeName in variables.nodes || t in variables.targetsBefore)
+          && variables.targetsBefore.all(t, t.nodeName in variables.nodes || t in variables.targetsAfter)
+      message: "a sensor writes the target of its own node, and the operator the rest of the status"
+      reason: Forbidden
+    - expression: >-
+        request.kind.kind != "CapturePolicy"
+        || variables.account == "trawl-worker"
+        || variables.account == "trawl-operator" && variables.changed.all(k, k in ["phase", "SourceConnected", "Ready"])
+      message: "the worker writes the status; the operator only phase, SourceConnected and Ready"
+      reason: Forbidden
+    - expression: request.kind.kind != "PortMirror" || variables.account == "trawl-mirror"
+      message: "only trawl-mirror writes the status"
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: trawl-status
+spec:
+  policyName: trawl-status
+  validationActions: [Deny]
+  matchResources:
+    namespaceSelector:
+      matchLabels: {kubernetes.io/metadata.name: trawl-system}
+---
+# The operator makes objects whose names are not known beforehand, so RBAC grants it whole kinds. Here it gets its own, and
+# so can change neither the configuration nor the trusted keys, and cannot run a pod as another program.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: trawl-operator-objects
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: ["", apps, batch, rbac.authorization.k8s.io]
+        apiVersions: [v1]
+        resources: [configmaps, serviceaccounts, deployments, daemonsets, jobs, roles, rolebindings]
+        operations: [CREATE, UPDATE, DELETE]
+  matchConditions:
+    # Also the accounts that it makes, to which it can give its own rights.
+    - name: operator-and-its-accounts
+      expression: >-
+        request.userInfo.username.matches("^system:serviceaccount:" + request.namespace + ":trawl-(operator|capture-.+|tap-.+)$")
+  variables:
+    - {name: target, expression: 'object == null ? dyn(oldObject) : dyn(object)'}
+    - {name: name, expression: variables.target.metadata.name}
+  validations:
+    - expression: >-
+        variables.name.matches("^trawl-(capture|tap)-")
+        || request.kind.kind == "ConfigMap" && variables.name in ["trawl-audit-replay", "trawl-worker"]
+      message: "the operator may change only the objects of captures and taps, and its own ConfigMaps"
+      reason: Forbidden
+    - expression: >-
+        object == null || variables.target.?spec.?template.?spec.?serviceAccountName.orValue(variables.name) == variables.name
+          && variables.target.?subjects.orValue([]).all(s, s.kind == "ServiceAccount" && s.name == variables.name
+            && s.?namespace.orValue(request.namespace) == request.namespace)
+      message: "pods and RoleBindings of a capture or a tap must name its own ServiceAccount"
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: trawl-operator-objects
+spec:
+  policyName: trawl-operator-objects
+  validationActions: [Deny]
+  matchResources:
+    namespaceSelector:
+      matchLabels: {kubernetes.io/metadata.name: trawl-system}
