@@ -1,0 +1,67 @@
+{{/* trawl.yaml */}}
+{{- define "trawl.config" }}
+{{- $v := .Values }}
+{{- $images := .Files.Get "manifests/images.yaml" | replace "localhost/trawl" $v.images.registry | fromYaml }}
+{{- $_ := required "signing.publicKeys is required: run `trawlctl keys generate`" (first $v.signing.publicKeys) }}
+{{- $config := dict "apiVersion" "config.trawl.cloud/v1" "retention" $v.retention
+      "images" (set $images "pullSecrets" $v.images.pullSecrets)
+      "secrets" (dict "runner" "trawl-store-runner")
+      "signing" (dict "publicKeys" $v.signing.publicKeys) }}
+{{- $backend := dict "directory" (dict "path" "/var/lib/trawl/captures") }}
+{{- if $v.store.s3 }}
+  {{- $backend = dict "s3" $v.store.s3 }}
+  {{- $_ := required "audit.s3 is required with store.s3: two operators share the ledger" $v.audit.s3.bucket }}
+  {{- $_ := set $config "audit" (dict "s3" $v.audit.s3 "lockDays" $v.audit.lockDays) }}
+{{- end }}
+{{- if $v.store.webIdentity }}{{ $_ := set $config.secrets "webIdentityAudience" "sts.amazonaws.com" }}{{ end }}
+{{- $_ := set $config "store" (dict "profile" $v.store.profile "backend" $backend) }}
+{{- mergeOverwrite (deepCopy $config) $v.config | toYaml }}
+{{- end }}
+
+{{/* The file in manifests/ that has the chosen overlay and components. */}}
+{{- define "trawl.variant" }}
+{{- if .store.s3 }}s3{{ if .store.webIdentity }}+web-identity{{ end }}
+{{- else }}directory{{ if .audit.volume }}+audit-volume{{ end }}{{ end }}
+{{- if .hubble.enabled }}+hubble{{ end }}
+{{- if .portMirror.secrets }}+port-mirror{{ end }}
+{{- end }}
+
+{{- define "trawl.egress" }}
+  spec:
+    egress:
+    {{- range . }}
+      - to: [{ipBlock: {cidr: {{ .cidr | quote }}}}]
+        ports: [{protocol: TCP, port: {{ .port }}}{{ if eq (int .port) 53 }}, {protocol: UDP, port: 53}{{ end }}]
+    {{- else }} []{{ end }}
+{{- end }}
+
+{{/* What the values change in objects, by kind and name. */}}
+{{- define "trawl.patches" }}
+{{- $v := .Values }}
+{{- $_ := required "network.apiServer is required: no program reaches the API server without it" (first $v.network.apiServer) }}
+ConfigMap/trawl-config:
+  data: {trawl.yaml: {{ include "trawl.config" . | toJson }}}
+ConfigMap/trawl-gateway:
+  data: {url: {{ required "gateway.url is required" $v.gateway.url | toJson }}, ca.crt: {{ toJson $v.gateway.caPem }}}
+NetworkPolicy/trawl-api-server: {{ include "trawl.egress" $v.network.apiServer }}
+NetworkPolicy/trawl-store: {{ include "trawl.egress" $v.network.store }}
+NetworkPolicy/trawl-content: {{ include "trawl.egress" $v.network.content }}
+NetworkPolicy/trawl-webhooks:
+  spec:
+    ingress:
+    {{- range $v.network.apiServer }}
+      - {from: [{ipBlock: {cidr: {{ .cidr | quote }}}}], ports: [{protocol: TCP, port: 9443}]}
+    {{- end }}
+Role/trawl-mirror-devices:
+  rules: [{apiGroups: [""], resources: [secrets], resourceNames: {{ toJson $v.portMirror.secrets }}, verbs: [get, list, watch]}]
+{{- end }}
+
+{{/* The files of each Secret that an overlay generates. */}}
+{{- define "trawl.secrets" }}
+trawl-store-runner: {{ toJson .store.credentials.runner }}
+trawl-store-operator: {{ toJson .store.credentials.operator }}
+trawl-store-gateway: {{ toJson .store.credentials.gateway }}
+trawl-ledger-operator: {{ toJson .store.credentials.ledger }}
+trawl-manifest-key: {{ with .signing.privateKey }}{private-key.pem: {{ toJson . }}}{{ else }}{}{{ end }}
+trawl-gateway-tls: {{ with .gateway.certificate }}{tls.crt: {{ toJson . }}, tls.key: {{ toJson $.gateway.privateKey }}}{{ else }}{}{{ end }}
+{{- end }}

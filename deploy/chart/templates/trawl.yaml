@@ -1,0 +1,38 @@
+{{- /* Writes the values into the objects of manifests/. Definitions, signing key and ledger are kept when the release is removed. */}}
+{{- $v := .Values }}
+{{- $patches := include "trawl.patches" . | fromYaml }}
+{{- $secrets := include "trawl.secrets" $v | fromYaml }}
+{{- with or $patches.Error $secrets.Error }}{{ fail . }}{{ end }}
+{{- $files := list "crds" (include "trawl.variant" $v) }}
+{{- if $v.monitoring.enabled }}{{ $files = append $files "monitoring" }}{{ end }}
+{{- range $file := $files }}
+  {{- $text := printf "manifests/%s.yaml" $file | $.Files.Get | required "this chart is incomplete: dev/release makes the whole one" }}
+  {{- $text = $text | replace "trawl-system" ($v.namespace | default $.Release.Namespace) | replace "localhost/trawl" $v.images.registry }}
+  {{- range splitList "\n---\n" $text }}
+    {{- $object := fromYaml . }}
+    {{- $name := printf "%s/%s" $object.kind $object.metadata.name }}
+    {{- $isWanted := true }}
+    {{- if and (eq $object.kind "Secret") (hasKey $secrets $object.metadata.name) }}
+      {{- $data := dict }}
+      {{- range $key, $value := get $secrets $object.metadata.name }}{{ $_ := set $data $key (toString $value | b64enc) }}{{ end }}
+      {{- $_ := set $object "data" $data }}
+      {{- $isWanted = not (empty $data) }}
+    {{- end }}
+    {{- if has $name (list "Secret/trawl-manifest-key" "PersistentVolumeClaim/trawl-audit") }}
+      {{- $_ := set $object.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
+    {{- end }}
+    {{- if has $object.kind (list "Deployment" "DaemonSet") }}
+      {{- $pullSecrets := list }}
+      {{- range $v.images.pullSecrets }}{{ $pullSecrets = append $pullSecrets (dict "name" .) }}{{ end }}
+      {{- if $pullSecrets }}{{ $_ := set $object.spec.template.spec "imagePullSecrets" $pullSecrets }}{{ end }}
+    {{- end }}
+    {{- /* They read their configuration when they start. */}}
+    {{- if has $name (list "Deployment/trawl-operator" "Deployment/trawl-gateway") }}
+      {{- $_ := set $object.spec.template.metadata "annotations" (dict "trawl.cloud/configuration" (include "trawl.config" $ | sha256sum)) }}
+    {{- end }}
+    {{- if $isWanted }}
+---
+{{ mergeOverwrite $object (get $patches $name | default dict) (get $v.patches $name | default dict) | toYaml }}
+    {{- end }}
+  {{- end }}
+{{- end }}

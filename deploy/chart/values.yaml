@@ -1,0 +1,73 @@
+# docs/install.md explains what must exist before: buckets, users, the signing key.
+# A Secret whose value is left empty here is not created: create it yourself, under the name in the comment.
+
+# That of the release when empty.
+namespace: ""
+
+images:
+  # Where you have pushed the images of this release. They are pinned by digest.
+  registry: localhost/trawl
+  pullSecrets: []
+
+store:
+  # A name for status.artifact.profile.
+  profile: evidence
+  # {endpoint, bucket, region}, as in docs/configuration.md. Without it, captures are kept in /var/lib/trawl/captures of
+  # the one sensor node.
+  s3: {}
+  # Each {access-key-id, secret-access-key}, or what docs/store-credentials.md describes.
+  credentials:
+    runner: {} # trawl-store-runner
+    operator: {} # trawl-store-operator
+    gateway: {} # trawl-store-gateway
+    ledger: {} # trawl-ledger-operator
+  # Gives the pods a token for the audience sts.amazonaws.com.
+  webIdentity: false
+
+audit:
+  # The bucket of the ledger, with object lock. Required with store.s3.
+  s3: {}
+  lockDays: 400
+  # Without store.s3: keeps the ledger on a PersistentVolume. Otherwise it ends with the operator's pod.
+  volume: false
+
+retention:
+  ceiling: 30d
+
+# From `trawlctl keys generate`.
+signing:
+  publicKeys: []
+  privateKey: "" # trawl-manifest-key
+
+gateway:
+  # Where trawlctl finds it, and the authorities to trust for it and for the store.
+  url: ""
+  caPem: ""
+  certificate: "" # trawl-gateway-tls
+  privateKey: ""
+
+# All other connections are denied. Each entry is {cidr, port}; deploy/overlays/s3/network.example.yaml says how to find them.
+network:
+  apiServer: []
+  store: []
+  # Servers of rules and registries of overlays; with a name also the resolver.
+  content: []
+
+# PodMonitor, alerts and dashboards, for the Prometheus operator.
+monitoring:
+  enabled: false
+
+# Needs the Secret trawl-hubble-tls: docs/hubble.md.
+hubble:
+  enabled: false
+
+portMirror:
+  # Names of the Secrets of your switches. With at least one, trawl-mirror is installed: docs/port-mirror.md.
+  secrets: []
+
+# More of trawl.yaml, such as `analyzers`: docs/configuration.md.
+config: {}
+
+# Merged into objects, by kind and name. Lists are replaced. For example:
+#   Service/trawl-gateway: {spec: {type: LoadBalancer, externalTrafficPolicy: Local}}
+patches: {}
