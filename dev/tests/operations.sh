@@ -1,0 +1,161 @@
+#!/usr/bin/env bash
+# A release in another namespace than trawl-system: Helm installs it, operators fail, and it comes back from disasters as
+# docs/backup.md says. 'dev/test operations' starts cluster and store, and loads the images.
+set -euo pipefail
+PROGRAM=operations
+for lib in ../lib/common ../lib/overlay ../lib/analyst ../lib/operations checks; do
+  # shellcheck disable=SC1090 # our own libraries
+  . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
+done
+command -v helm >/dev/null || die "helm is not in PATH: install Helm 3.17 or newer"
+
+NAMESPACE=sensors WORK=$(mktemp -d) SECOND=${NODE_NAME#node-}-2
+trap 'rm -rf "$WORK"' EXIT
+# shellcheck source=/dev/null
+. "$TRAWL_IMAGES/images.env"
+
+# The cluster has no DNS, so two Services get addresses that are known beforehand.
+write_values() {
+  local services=${SERVICE_CIDR%.0/24} public_key server user
+  public_key=$(write_signing_key "$WORK")
+  write_certificate "$WORK" "IP:$services.12"
+  server=$(kube config view --minify -o 'jsonpath={.clusters[0].cluster.server}')
+  cat <<YAML
+store:
+  s3:
+$(write_bucket '    ' "$S3_BUCKET")
+  credentials:
+$(for user in runner operator gateway ledger; do
+    echo "    $user: {access-key-id: $(<"$S3_CREDENTIALS/$user/access-key-id"), secret-access-key: '$(<"$S3_CREDENTIALS/$user/secret-access-key")'}"
+  done)
+$(write_ledger)
+signing: {publicKeys: [$public_key], privateKey: $(jq -Rs . "$WORK/private-key.pem")}
+gateway: {url: "https://$services.12", caPem: $(jq -Rs . "$CA_CERT"), certificate: $(jq -Rs . "$WORK/tls.crt"), privateKey: $(jq -Rs . "$WORK/tls.key")}
+network:
+  apiServer: [{cidr: ${HOST_IP%.*.*}.0.0/16, port: ${server##*:}}, {cidr: $services.1/32, port: 443}]
+  store: [{cidr: $HOST_IP/32, port: ${S3_ENDPOINT##*:}}]
+config:
+  sensor: {cpuRequestMillis: 10}
+  analyzers:
+    suricata: {image: $SURICATA_IMAGE, upstream: {directory: {path: /var/lib/trawl/rules}}}
+    zeek: {image: $ZEEK_IMAGE, upstream: {directory: {path: /var/lib/trawl/scripts}}}
+patches:
+  Service/trawl-audit: {spec: {clusterIP: $services.11}}
+  Service/trawl-gateway: {spec: {clusterIP: $services.12}}
+  Deployment/trawl-gateway: {spec: {template: {spec: {hostAliases: [{ip: $services.11, hostnames: [trawl-audit.$NAMESPACE.svc]}]}}}}
+  Deployment/trawl-operator: {spec: {template: {spec: {tolerations: [{key: trawl.cloud/sensor, operator: Exists}]}}}}
+YAML
+}
+
+install_chart() { helm upgrade --install trawl "$WORK"/release/trawl-*.tgz -n $NAMESPACE --create-namespace -f "$WORK/values.yaml" && wait_for_rollout; }
+stored() { find "$TRAWL_STORE_ROOT/captures/$NAMESPACE" -name capture.pcapng | wc -l; }
+ready_operators() { kube get endpointslices -l kubernetes.io/service-name=trawl-webhook -o json | jq '[.items[].endpoints[] | select(.conditions.ready)] | length'; }
+has_operators() { [ "$(ready_operators)" = "$1" ]; }
+has_no_pods() { [ -z "$(kube get pods -o name)" ]; }
+restart_operators() { kube rollout restart deployment/trawl-operator && wait_for_rollout && sleep 8; }
+ledger() { trawlctl audit "$@" --config "$WORK/trawl.yaml" --credentials-dir "$S3_CREDENTIALS/auditor"; }
+adopt() { trawlctl capture adopt --config "$WORK/trawl.yaml" --credentials-dir "$S3_CREDENTIALS/gateway"; }
+requester() { kube get capturejob "$1" -o 'jsonpath={.metadata.annotations.trawl\.cloud/requester}'; }
+
+installation() {
+  "$DEV_DIR/release" --out "$WORK/release" --images "$TRAWL_IMAGES"
+  succeeds "the release has its checksums" env -C "$WORK/release" sha256sum --check SHA256SUMS
+  empty "install.yaml names every image by digest" "$(grep 'image: [^@]*$' "$WORK/release/install.yaml" || true)"
+  write_content
+  write_values >"$WORK/values.yaml"
+  check "the chart has the optional components" 'resourceNames:.*- lab-switch.*kind: PrometheusRule' sh -c "helm template '$WORK'/release/trawl-*.tgz -f '$WORK/values.yaml' \
+    --set monitoring.enabled=true,hubble.enabled=true,store.webIdentity=true,portMirror.secrets={lab-switch} | tr -d '\n'"
+  succeeds "one command installs it" install_chart
+  kube get configmap trawl-config -o 'jsonpath={.data.trawl\.yaml}' >"$WORK/trawl.yaml"
+  check "the pod policy holds there" "ValidatingAdmissionPolicy 'trawl-pods'" kube run root --image=localhost/x --privileged --dry-run=server \
+    --overrides='{"spec": {"serviceAccountName": "trawl-gateway"}}'
+  succeeds "a tap works" create_tap
+}
+
+# lose_operator LAW SECONDS COMMAND...: after so many seconds at most, no change is refused any more.
+lose_operator() {
+  local start
+  eventually 60 has_operators 2
+  start_admission_load
+  start=$(now_ms)
+  "${@:3}"
+  until has_operators 1 || [ $(($(now_ms) - start)) -gt $(($2 * 1000)) ]; do sleep 0.5; done
+  local removed; removed=$(($(now_ms) + 500))
+  echo "     it left the Service after $(seconds_since "$start")"
+  sleep 15
+  none_refused "$1" $removed
+}
+
+availability() {
+  local pod frozen node=("$DEV_DIR/cluster" --name "$SECOND")
+  start_admission_load
+  succeeds "both operators are replaced" restart_operators
+  none_refused "a rolling restart refuses no change"
+
+  pod=$(kube get pods -l app.kubernetes.io/name=trawl-operator -o 'jsonpath={.items[0].metadata.name}')
+  frozen=$(pgrep -x trawl-operator | while read -r pid; do ! grep -qzx "HOSTNAME=$pod" "/proc/$pid/environ" || echo "$pid"; done)
+  lose_operator "a frozen operator gets no change once its probe has failed" 12 kill -STOP "$frozen"
+  kill -CONT "$frozen"
+
+  "${node[@]}" join "${NODE_NAME#node-}"
+  "${node[@]}" load "$TRAWL_IMAGES"/{captured,operator}.tar >/dev/null
+  kube delete "$(kube get pods -l app.kubernetes.io/name=trawl-operator -o name | head -n 1)"
+  wait_for_rollout >/dev/null
+  check "one operator runs on the second node" trawl-operator kube get pods --field-selector "spec.nodeName=node-$SECOND"
+  lose_operator "the operator of a lost node gets no change once the node is not Ready" 70 "${node[@]}" down
+  kube delete node "node-$SECOND"
+  kube delete pods --force --field-selector "spec.nodeName=node-$SECOND" 2>/dev/null
+}
+
+# same_as_before SUFFIX NAME...
+same_as_before() {
+  local name
+  for name in "${@:2}"; do download "$name" "$WORK/$name.$1" && cmp "$WORK/$name" "$WORK/$name.$1" || return; done
+}
+
+namespace_deleted() {
+  local name records
+  for name in saved held; do start_capture $name 3s >/dev/null; done
+  trawlctl capture legal-hold held --reason 'case 17' --until "$(date -u -d '+1 year' +%FT%TZ)"
+  kube get capturejobs -o yaml >"$WORK/backup.yaml"
+  start_capture unsaved 3s >/dev/null
+  for name in saved held unsaved; do succeeds "the capture '$name' is downloaded" download $name "$WORK/$name"; done
+  records=$(ledger list -o json | wc -l)
+
+  kube delete namespace $NAMESPACE --wait=false
+  eventually 120 has_no_pods
+  equal "a deleted namespace deletes no stored capture" "$(stored)" 3
+  kube delete mutatingwebhookconfiguration,validatingwebhookconfiguration trawl-cloud
+  kube get capturejobs -o name | xargs -r -n1 "$TRAWL_KUBECTL" -n $NAMESPACE patch --type=merge -p '{"metadata":{"finalizers":null}}'
+  succeeds "the namespace ends" kube wait namespace/$NAMESPACE --for=delete --timeout=180s
+
+  succeeds "Trawl is installed again" install_chart
+  succeeds "a tap works again" create_tap
+  succeeds "saved CaptureJobs are created again" kube create --as restorer --as-group system:masters -f "$WORK/backup.yaml"
+  check "a capture that was in no backup is adopted" '/unsaved created' adopt
+  succeeds "every capture is downloaded as it was" same_as_before restored saved held unsaved
+  equal "they keep their requester" "$(requester saved) $(requester unsaved)" "admin admin"
+  check "the legal hold holds" 'held until' kube delete capturejob held
+  empty "none runs again" "$(kube get jobs -o name)"
+  succeeds "the ledger is whole" ledger verify
+  succeeds "and continues" test "$(ledger list -o json | wc -l)" -gt "$records"
+}
+
+definition_deleted() {
+  succeeds "the operator lets the definition of CaptureJobs go" kube delete crd capturejobs.trawl.cloud --timeout=120s
+  equal "and deletes no stored capture" "$(stored)" 3
+  succeeds "the chart brings it back" install_chart
+  eventually 30 adopt
+  succeeds "the captures are adopted" same_as_before adopted saved unsaved
+  succeeds "an adopted capture is deleted with its job" trawlctl capture delete unsaved --yes --wait
+  equal "and no other" "$(stored)" 2
+  helm uninstall trawl -n $NAMESPACE
+  equal "removing the release keeps the records" "$(kube get capturejobs -o name | wc -l)" 2
+}
+
+installation
+availability
+namespace_deleted
+definition_deleted
+echo "$PASSED passed, $FAILED failed"
+[ "$FAILED" = 0 ]
