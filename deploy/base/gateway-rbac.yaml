@@ -28,7 +28,6 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: trawl-gateway
-    namespace: trawl-system
 ---
 # It reads the one job that is asked for, and only after the caller has been found to be allowed.
 apiVersion: rbac.authorization.k8s.io/v1

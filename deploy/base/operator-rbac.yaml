@@ -110,7 +110,6 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: trawl-operator
-    namespace: trawl-system
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -138,7 +137,6 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: trawl-operator
-    namespace: trawl-system
 ---
 # The authority of the webhooks' certificate, written into Trawl's own webhook configurations and no others.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -162,4 +160,3 @@ roleRef:
 subjects:
   - kind: ServiceAccount
     name: trawl-operator
-    namespace: trawl-system

@@ -18,7 +18,7 @@ metadata:
   name: trawl-worker-reviews
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: trawl-worker-reviews}
 subjects:
-  - {kind: ServiceAccount, name: trawl-worker, namespace: trawl-system}
+  - {kind: ServiceAccount, name: trawl-worker}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -64,9 +64,12 @@ impl ObjectWatch {
     where
         K: Resource<DynamicType = ()> + Clone + Debug + Send + 'static,
     {
+        // A list counts once, when it is done.
+        let is_change =
+            |event: &watcher::Event<_>| !matches!(event, watcher::Event::Init | watcher::Event::InitApply(_));
         let changes = watcher(api, config_for(name))
             .default_backoff()
-            .filter_map(|event| future::ready(event.ok().map(drop)));
+            .filter_map(move |event| future::ready(event.ok().filter(is_change).map(drop)));
         self.0.push(changes.boxed());
     }
 

@@ -206,8 +206,8 @@ async fn download_roles_can_read_gateway_address_and_trusted_keys() {
                 columns[3] == "get",
                 "{role}"
             );
-            let switches = file.starts_with("port-mirror/");
-            assert_eq!(allowed(&api, role, "get", keys).await, !switches, "{role}");
+            let verifies = !file.starts_with("port-mirror/") && file != "legal-hold";
+            assert_eq!(allowed(&api, role, "get", keys).await, verifies, "{role}");
             for refused in ["list", "update", "patch", "delete"] {
                 assert!(!allowed(&api, role, refused, keys).await, "{role} may {refused}");
             }
@@ -247,7 +247,13 @@ fn only_the_component_ships_port_mirror_roles() {
     let set = |names: &[&str]| names.iter().map(|n| (*n).to_owned()).collect::<BTreeSet<_>>();
     assert_eq!(
         listed("rbac", "resources"),
-        set(&["viewer.yaml", "analyst.yaml", "operator.yaml", "admin.yaml"])
+        set(&[
+            "viewer.yaml",
+            "analyst.yaml",
+            "operator.yaml",
+            "admin.yaml",
+            "legal-hold.yaml"
+        ])
     );
     assert_eq!(
         listed("rbac/port-mirror", "resources"),
@@ -258,7 +264,10 @@ fn only_the_component_ships_port_mirror_roles() {
         let name = format!("overlays/{}", name.to_string_lossy());
         // The appliance's own installation is `directory` with the component, as docs/appliance.md says.
         if name == "overlays/embedded" {
-            assert_eq!(listed(&name, "resources"), set(&["../directory"]));
+            assert_eq!(
+                listed(&name, "resources"),
+                set(&["../../../crds", "../../namespace", "../directory"])
+            );
             continue;
         }
         let mut parts = listed(&name, "components");

@@ -343,7 +343,7 @@ async fn the_directory_store_is_streamed_whole_and_in_ranges() {
     let content: Vec<u8> = (0..3_000_000_u32).map(|n| (n % 251) as u8).collect();
     let uid = site.ready("good", &content).await;
     let manifest = site.object_path(&uid).with_file_name("manifest.json");
-    std::fs::write(manifest, b"{\"schema\":\"x\"}").expect("manifest");
+    let signed = std::fs::read_to_string(manifest).expect("manifest");
 
     let whole = site.ask("good", &ana).await;
     assert_eq!(whole.status(), 200);
@@ -403,7 +403,7 @@ async fn the_directory_store_is_streamed_whole_and_in_ranges() {
         .await
         .expect("answer");
     assert_eq!(manifest.headers()["content-type"], "application/json");
-    assert_eq!(manifest.text().await.expect("body"), "{\"schema\":\"x\"}");
+    assert_eq!(manifest.text().await.expect("body"), signed);
 
     let (_, measured) = health(&site, "metrics").await;
     let sent: u64 = measured
@@ -413,7 +413,8 @@ async fn the_directory_store_is_streamed_whole_and_in_ranges() {
         .parse()
         .expect("a number");
     // One of the bodies was not read to its end.
-    assert!((3_000_000 + 10 + 1000 + 14..=6_001_024).contains(&sent), "{sent}");
+    let captures = sent - signed.len() as u64;
+    assert!((3_000_000 + 10 + 1000..=6_001_010).contains(&captures), "{sent}");
 
     let post = site
         .http()

@@ -85,24 +85,27 @@ async fn not_even_administrators_can_change_the_requester() {
         .create(&named("capturejob-manual", "mine"))
         .await
         .unwrap();
-    for value in [json!("mallory"), Value::Null] {
-        let mut changed = stored.clone();
-        changed["metadata"]["annotations"]["trawl.cloud/requester"] = value.clone();
-        if value.is_null() {
-            changed["metadata"]["annotations"] = json!({});
-        }
-        let refusal = hooks
-            .administrator()
-            .replace(&changed)
-            .await
-            .expect_err("immutable");
-        assert_eq!(refusal.code, 403, "{refusal:?}");
-        assert!(
-            refusal.message.contains("trawl.cloud/requester"),
-            "{}",
-            refusal.message
-        );
-    }
+    let mut changed = stored.clone();
+    changed["metadata"]["annotations"]["trawl.cloud/requester"] = "mallory".into();
+    let refusal = hooks
+        .administrator()
+        .replace(&changed)
+        .await
+        .expect_err("immutable");
+    assert!(
+        refusal.code == 403 && refusal.message.contains("trawl.cloud/requester"),
+        "{refusal:?}"
+    );
+    changed["metadata"]["annotations"] = json!({});
+    let stored = hooks
+        .administrator()
+        .replace(&changed)
+        .await
+        .expect("it may be left out");
+    assert_eq!(
+        stored["metadata"]["annotations"]["trawl.cloud/requester"],
+        "alice"
+    );
     let mut owned = stored.clone();
     owned["metadata"]["ownerReferences"] =
         json!([{"apiVersion": "v1", "kind": "ConfigMap", "name": "x", "uid": "x"}]);
@@ -262,7 +265,7 @@ async fn record_has_the_peer_the_generation_and_the_hash_of_the_spec() {
         .create(&crate::support::hooks::tap("hashed"))
         .await
         .expect("a tap");
-    stored["spec"]["mirrorInterface"]["interface"] = "other0".into();
+    stored["spec"]["analyzers"]["suricata"]["resources"]["requests"]["cpu"] = "123m".into();
     let mut spec = hooks.admin().replace(&stored).await.expect("a change")["spec"].take();
     spec.sort_all_objects();
     let admission = hooks.records_of("hashed").pop().unwrap().entry.admission.unwrap();
