@@ -48,6 +48,11 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - description: When the capture was requested.
+      jsonPath: .metadata.creationTimestamp
+      name: Created
+      priority: 1
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:

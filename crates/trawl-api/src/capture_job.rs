@@ -33,7 +33,8 @@ use crate::quantities::{ByteSize, GoDuration};
     printcolumn = r#"{"name":"Phase","type":"string","description":"Phase of the capture.","jsonPath":".status.phase"}"#,
     printcolumn = r#"{"name":"Size","type":"integer","description":"Bytes of the capture file.","jsonPath":".status.sizeBytes"}"#,
     printcolumn = r#"{"name":"Expires","type":"string","description":"When the artifact will be deleted.","jsonPath":".status.retentionDeadline"}"#,
-    printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#
+    printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#,
+    printcolumn = r#"{"name":"Created","type":"string","priority":1,"description":"When the capture was requested.","jsonPath":".metadata.creationTimestamp"}"#
 )]
 #[serde(rename_all = "camelCase")]
 pub struct CaptureJobSpec {

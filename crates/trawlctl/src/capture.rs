@@ -4,6 +4,7 @@ mod adopt;
 mod create;
 mod delete;
 mod legal_hold;
+mod list;
 mod printable;
 mod watch;
 
@@ -11,4 +12,5 @@ pub use adopt::adopt;
 pub use create::create;
 pub use delete::delete;
 pub use legal_hold::legal_hold;
+pub use list::list;
 pub use watch::watch;

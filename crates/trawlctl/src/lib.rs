@@ -60,9 +60,7 @@ async fn run(cli: Cli) -> Result<(), Failure> {
     match cli.command {
         Command::Capture(command) => match command {
             CaptureCommand::Create(args) => capture::create(cluster_args, *args).await,
-            CaptureCommand::List(args) => {
-                resource::list::<CaptureJob>(cluster_args, &args.list, &args.field_selector()).await
-            }
+            CaptureCommand::List(args) => capture::list(cluster_args, &args).await,
             CaptureCommand::Describe(args) => resource::describe::<CaptureJob>(cluster_args, &args).await,
             CaptureCommand::Watch(args) => capture::watch(cluster_args, &args.name).await,
             CaptureCommand::Download(args) => download::run(cluster_args, *args).await,
@@ -73,11 +71,11 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             CaptureCommand::Adopt(args) => capture::adopt(cluster_args, &args).await,
         },
         Command::Tap(command) => match command {
-            TapCommand::List(args) => resource::list::<NetworkTap>(cluster_args, &args, "").await,
+            TapCommand::List(args) => resource::list::<NetworkTap>(cluster_args, &args).await,
             TapCommand::Describe(args) => resource::describe::<NetworkTap>(cluster_args, &args).await,
         },
         Command::Policy(command) => match command {
-            PolicyCommand::List(args) => resource::list::<CapturePolicy>(cluster_args, &args, "").await,
+            PolicyCommand::List(args) => resource::list::<CapturePolicy>(cluster_args, &args).await,
             PolicyCommand::Describe(args) => resource::describe::<CapturePolicy>(cluster_args, &args).await,
             PolicyCommand::Arm(args) => policy::arm(cluster_args, &args.name, true).await,
             PolicyCommand::Disarm(args) => policy::arm(cluster_args, &args.name, false).await,
@@ -85,7 +83,7 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             PolicyCommand::Test(args) => policy::dry_run::run(&args),
         },
         Command::Mirror(command) => match command {
-            MirrorCommand::List(args) => resource::list::<PortMirror>(cluster_args, &args, "").await,
+            MirrorCommand::List(args) => resource::list::<PortMirror>(cluster_args, &args).await,
             MirrorCommand::Describe(args) => resource::describe::<PortMirror>(cluster_args, &args).await,
             MirrorCommand::Diff { name } => mirror::diff::run(cluster_args, &name).await,
             MirrorCommand::Check { files } => mirror::check::run(cluster_args, &files).await,

@@ -40,25 +40,27 @@ pub trait Printable:
     fn describe(&self, now: Timestamp) -> Description;
 }
 
-/// Lists the objects of the namespace that a field selector matches, oldest first.
-pub async fn list<K: Printable>(
-    cluster_args: &ClusterArgs,
-    args: &ListArgs,
-    fields: &str,
-) -> Result<(), Failure> {
+/// Lists the objects of the namespace.
+pub async fn list<K: Printable>(cluster_args: &ClusterArgs, args: &ListArgs) -> Result<(), Failure> {
     let (client, namespace) = connect(cluster_args).await?;
+    print_list(all::<K>(&client, &namespace).await, args, &namespace)
+}
+
+/// Prints the result of a list request, oldest first.
+pub fn print_list<K: Printable>(
+    found: kube::Result<Vec<K>>,
+    args: &ListArgs,
+    namespace: &str,
+) -> Result<(), Failure> {
     let what = format!("cannot list {}s", K::SINGULAR);
-    let mut found = selected::<K>(&client, &namespace, fields)
-        .await
-        .map_err(|error| api_failure(&what, &namespace, &error))?;
+    let mut found = found.map_err(|error| api_failure(&what, namespace, &error))?;
     found.sort_by_cached_key(|object| (object.creation_timestamp().map(|t| t.0), object.name_any()));
     match args.output {
         Some(Format::Json) => output::json(&output::list(&found)),
         Some(Format::Yaml) => output::yaml(&output::list(&found)),
         Some(Format::Name) => found.iter().try_for_each(print_name),
         _ if found.is_empty() => {
-            let such = if fields.is_empty() { "" } else { "such " };
-            eprintln!("No {such}{}s in namespace {namespace}.", K::SINGULAR);
+            eprintln!("No {}s in namespace {namespace}.", K::SINGULAR);
             Ok(())
         }
         format => output::line(&rows(&found, format == Some(Format::Wide))),
@@ -101,7 +103,8 @@ pub async fn all<K: Printable>(client: &Client, namespace: &str) -> Result<Vec<K
     selected(client, namespace, "").await
 }
 
-async fn selected<K: Printable>(
+/// Those that a field selector matches.
+pub async fn selected<K: Printable>(
     client: &Client,
     namespace: &str,
     fields: &str,

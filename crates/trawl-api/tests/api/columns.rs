@@ -22,7 +22,7 @@ async fn the_printed_columns_are_the_documented_ones() {
                 "capturepolicies",
                 "Name Armed Trigger Tap Phase Captures Active Age",
             ),
-            ("capturejobs", "Name Type Tap Node Phase Size Expires Age"),
+            ("capturejobs", "Name Type Tap Node Phase Size Expires Age Created"),
             ("portmirrors", "Name Provider Target Phase Verified Age"),
         ] {
             let expected: Vec<String> = expected.split(' ').map(|c| c.replace('~', " ")).collect();
@@ -81,6 +81,7 @@ async fn short_names_and_status_subresources_are_served() {
                 .find(|r| r["name"] == plural)
                 .expect("the kind is served");
             assert_eq!(resource["shortNames"], json!(short), "{plural}");
+            assert_eq!(resource["categories"], json!(["trawl"]), "{plural}");
             assert_eq!(resource["namespaced"], true);
             let status = format!("{plural}/status");
             assert!(

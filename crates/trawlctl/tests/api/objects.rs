@@ -142,6 +142,36 @@ async fn a_list_of_many_pages_is_whole() {
     assert_eq!(made.len(), 620);
     let names = ask(&site, &["capture", "list", "-o", "name"]).await;
     assert_eq!(names.out.lines().count(), 620, "{}", names.err);
+    let first = names
+        .out
+        .lines()
+        .next()
+        .and_then(|line| line.split('/').nth(1))
+        .expect("a name");
+    site.status(first, json!({"phase": "Failed", "sizeBytes": 2048}))
+        .await;
+    for (filters, lines) in [
+        ("--tap t --node n1", 621),
+        ("--phase Failed", 2),
+        ("--tap other", 0),
+        ("--node other", 0),
+    ] {
+        for format in ["", " -o wide"] {
+            let command = format!("capture list {filters}{format}");
+            let listed = ask(&site, &Vec::from_iter(command.split(' '))).await;
+            assert_eq!(
+                (listed.code, listed.out.lines().count()),
+                (0, lines),
+                "{command}: {}",
+                listed.err
+            );
+            assert_eq!(
+                listed.out.contains("2.0Ki") || listed.out.contains("2Ki"),
+                lines > 0,
+                "{command}"
+            );
+        }
+    }
     site.end().await;
 }
 
