@@ -13,7 +13,7 @@ store:
   # A name for status.artifact.profile.
   profile: evidence
   # {endpoint, bucket, region}, as in docs/configuration.md. Without it, captures are kept in /var/lib/trawl/captures of
-  # the one sensor node.
+  # the one sensor node. Create it first: install -d -o 65532 -g 65532 -m 0750 /var/lib/trawl/captures
   s3: {}
   # Each {access-key-id, secret-access-key}, or what docs/store-credentials.md describes.
   credentials:

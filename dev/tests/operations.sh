@@ -107,6 +107,8 @@ availability() {
   kube delete pods --force --field-selector "spec.nodeName=node-$SECOND" 2>/dev/null
 }
 
+capture_and_download() { start_capture "$1" 3s && download "$1" "$WORK/$1"; }
+
 # same_as_before SUFFIX NAME...
 same_as_before() {
   local name
@@ -115,11 +117,10 @@ same_as_before() {
 
 namespace_deleted() {
   local name records
-  for name in saved held; do start_capture $name 3s >/dev/null; done
+  for name in saved held; do succeeds "the capture '$name' is downloaded" capture_and_download $name; done
   trawlctl capture legal-hold held --reason 'case 17' --until "$(date -u -d '+1 year' +%FT%TZ)"
   kube get capturejobs -o yaml >"$WORK/backup.yaml"
-  start_capture unsaved 3s >/dev/null
-  for name in saved held unsaved; do succeeds "the capture '$name' is downloaded" download $name "$WORK/$name"; done
+  succeeds "and one more after the backup" capture_and_download unsaved
   records=$(ledger list -o json | wc -l)
 
   kube delete namespace $NAMESPACE --wait=false

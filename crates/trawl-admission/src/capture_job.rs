@@ -212,7 +212,7 @@ impl RetentionStatus {
     }
 
     /// Whether the operator has begun to delete the artifact.
-    pub fn is_over(&self) -> bool {
+    pub fn has_deletion_started(&self) -> bool {
         self.expired || self.expiring
     }
 

@@ -53,11 +53,11 @@ pub fn validate(request: &Request, job: &Value, findings: &mut Findings) {
         );
     };
     let old = request.old.as_ref().unwrap_or(&Value::Null);
-    let is_too_late =
-        RetentionStatus::of(&old["status"]).is_over() || !old["metadata"]["deletionTimestamp"].is_null();
+    let is_too_late = RetentionStatus::of(&old["status"]).has_deletion_started()
+        || !old["metadata"]["deletionTimestamp"].is_null();
     let problem = match LegalHold::parse(text) {
         Err(error) => error.to_string(),
-        Ok(_) if is_too_late => "comes too late: the capture is deleted, or is being deleted".into(),
+        Ok(_) if is_too_late => "cannot be set: the capture is deleted, or is being deleted".into(),
         Ok(hold) if hold.until <= request.now => "until must be in the future".into(),
         Ok(hold) if hold.by != request.caller.username => {
             "by must be the authenticated user; check that the mutating webhook of Trawl is installed".into()

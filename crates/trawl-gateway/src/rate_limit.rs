@@ -152,7 +152,7 @@ impl RateLimits {
         self.global.take(GLOBAL, now).inspect_err(|_| self.refund(source))
     }
 
-    /// Gives `source` back what a review took that was not wasted.
+    /// Refunds the token of `source`, after a successful review.
     pub fn refund(&mut self, source: IpAddr) {
         self.sources.refund(&source);
     }

@@ -158,7 +158,7 @@ async fn list_capture_jobs(ctx: &Context) -> Result<HashMap<String, bool>, Error
         let page = page.step("list the CaptureJobs")?;
         for job in &page {
             let may_have_objects = job.may_have_objects((ctx.now)(), &ctx.timing);
-            // A job that failed to adopt a capture has no say about it.
+            // Ignores jobs whose adoption failed, so that the capture stays unclaimed.
             if may_have_objects || !job.adopts() {
                 *all.entry(job.capture_uid().to_owned()).or_default() |= may_have_objects;
             }

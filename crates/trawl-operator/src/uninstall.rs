@@ -1,5 +1,5 @@
-//! Tells the deletion of one CaptureJob from that of all: with their namespace or their definition. That is a removal of
-//! Trawl, or a mistake, and no request to destroy evidence.
+//! Detects the deletion of the namespace or of the definition of CaptureJobs. Stored captures are kept then: that is a
+//! removal of Trawl or a mistake, and no request to destroy evidence.
 
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;

@@ -83,7 +83,7 @@ fn invalid_and_late_holds_are_refused() {
         json!({"metadata": {"deletionTimestamp": "2026-09-01T00:00:00Z"}}),
     ] {
         let request = mutated(update(with(job(), change), held(HOLD)));
-        must_refuse(&rules(), &permitted(request), FIELD, "too late");
+        must_refuse(&rules(), &permitted(request), FIELD, "cannot be set");
     }
 }
 

@@ -15,7 +15,7 @@ pub(super) fn decide(f: &CaptureFacts<'_>) -> Decision {
         ArtifactFact::NotChecked => verify(f),
         ArtifactFact::Inconclusive(message) => wait_for_store(f, message),
         // The backup may be older than a legal hold or a longer retention, so a restore must not delete.
-        ArtifactFact::Verified(artifact) if is_over(f, artifact) => {
+        ArtifactFact::Verified(artifact) if is_past_deadline(f, artifact) => {
             let found = "its retention is over; it stays in the store until it is restored with a legal hold, or deleted there";
             refuse(f, FailureReason::ArtifactMissing, Reason::Expired, found)
         }
@@ -31,9 +31,9 @@ pub(super) fn decide(f: &CaptureFacts<'_>) -> Decision {
     }
 }
 
-fn is_over(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> bool {
+fn is_past_deadline(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> bool {
     let held_until = f.legal_hold.as_ref().map(|hold| hold.until);
-    crate::retention::deadline(artifact.ran.end, f.spec.effective_retention(), held_until)
+    crate::retention::deadline(artifact.run_period.end, f.spec.effective_retention(), held_until)
         .is_some_and(|end| end <= f.now)
 }
 
@@ -77,7 +77,7 @@ mod tests {
             Some(After::VerifyArtifact)
         );
         let mut artifact = fixture::verified(Outcome::Succeeded);
-        artifact.ran = at(-700)..at(-600);
+        artifact.run_period = at(-700)..at(-600);
         let status = restored(ArtifactFact::Verified(artifact.into())).status.unwrap();
         assert_eq!(status.phase, Some(JobPhase::Completed));
         assert_eq!(status.requested_at, Some(at(-700).into()));

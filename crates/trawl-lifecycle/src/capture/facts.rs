@@ -139,7 +139,7 @@ pub struct VerifiedArtifact {
     /// From the manifest: the time whose packets the file holds.
     pub window: Range<Timestamp>,
     /// From the manifest: when the runner began and ended.
-    pub ran: Range<Timestamp>,
+    pub run_period: Range<Timestamp>,
     /// What the switch lost in the window, if the tap names its PortMirror.
     pub mirror_condition: Option<ObservedCondition>,
 }

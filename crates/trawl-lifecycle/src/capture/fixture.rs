@@ -65,7 +65,7 @@ pub(crate) fn verified(outcome: Outcome) -> VerifiedArtifact {
         lost: 0,
         full_at: None,
         window: Timestamp::UNIX_EPOCH..Timestamp::UNIX_EPOCH,
-        ran: Timestamp::UNIX_EPOCH..Timestamp::UNIX_EPOCH,
+        run_period: Timestamp::UNIX_EPOCH..Timestamp::UNIX_EPOCH,
         mirror_condition: None,
     }
 }

@@ -147,7 +147,7 @@ fn capture_modes(f: &TapFacts<'_>, targets: &[String], interface: &str) -> Obser
         };
         modes.push(format!(
             "{node}/{interface}: {mode}{why}{nic}{}",
-            clock(f.clock_skew(node))
+            describe_clock_skew(f.clock_skew(node))
         ));
     }
     let reason = if degraded {
@@ -169,7 +169,7 @@ fn capture_modes(f: &TapFacts<'_>, targets: &[String], interface: &str) -> Obser
 }
 
 /// Names a skew in whole minutes: less may be the delay of a report.
-fn clock(skew: SignedDuration) -> String {
+fn describe_clock_skew(skew: SignedDuration) -> String {
     let direction = if skew.is_positive() { "ahead of" } else { "behind" };
     match (skew.abs().as_secs() + 30) / 60 {
         0 => String::new(),

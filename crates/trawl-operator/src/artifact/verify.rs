@@ -90,7 +90,7 @@ async fn read_back(
                 .full_at()
                 .unwrap_or(manifest.ended_at)
                 .min(manifest.requested_until()),
-        ran: manifest.started_at..manifest.ended_at,
+        run_period: manifest.started_at..manifest.ended_at,
         mirror_condition: None,
     })
 }

@@ -13,8 +13,8 @@ use trawl_api::NetworkTap;
 use crate::cached_job::CachedJob;
 
 const CONCURRENT: usize = 2;
-const MIN_PAUSE: Duration = Duration::from_secs(1);
-const MAX_PAUSE: Duration = Duration::from_secs(20);
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(20);
 
 pub(super) struct BackgroundLimit {
     taps: Store<NetworkTap>,
@@ -29,7 +29,7 @@ impl BackgroundLimit {
         }
     }
 
-    /// The permit for a reconciliation of `job`, if it needs one. `Err` is the pause before the next attempt.
+    /// The permit for a reconciliation of `job`, if it needs one. `Err` is the backoff before the next attempt.
     pub fn acquire(&self, job: &CachedJob, now: Timestamp) -> Result<Option<SemaphorePermit<'_>>, Duration> {
         let tap = ObjectRef::new(job.tap()).within(&job.namespace().unwrap_or_default());
         if !job.adopts() && self.taps.get(&tap).is_some() {
@@ -41,7 +41,7 @@ impl BackgroundLimit {
                 .map(|created| now.duration_since(created.0).unsigned_abs());
             // With jitter, because jobs that were created together would all retry at the same moment.
             let percent = 50 + RandomState::new().hash_one(()) % 100;
-            (age.unwrap_or_default() / 4).clamp(MIN_PAUSE, MAX_PAUSE) * percent as u32 / 100
+            (age.unwrap_or_default() / 4).clamp(MIN_BACKOFF, MAX_BACKOFF) * percent as u32 / 100
         })
     }
 }

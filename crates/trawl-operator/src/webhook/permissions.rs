@@ -1,4 +1,4 @@
-//! Asks the API server whether a caller has a permission that no request of theirs checks.
+//! Checks permissions on synthetic subresources by SubjectAccessReview.
 
 use std::time::Duration;
 

@@ -39,28 +39,27 @@ pub async fn adopt(cluster_args: &ClusterArgs, args: &AdoptArgs) -> Result<(), F
         .await
         .map_err(|error| Failure::new(format!("cannot list the store: {error}")))?;
 
-    let (api, mut printed, mut left_out) = (Api::namespaced(client, &namespace), Vec::new(), 0);
+    let api = Api::namespaced(client, &namespace);
+    let mut printed = Vec::new();
+    let mut failed = 0;
     let mut not_found: HashSet<_> = args.names.iter().collect();
     let unclaimed: Vec<_> = uids
         .iter()
         .filter(|uid| !claimed.contains(uid.as_str()))
         .collect();
     for uid in &unclaimed {
-        let outcome = async {
-            let (job, deadline) = captures.job(uid).await?;
-            not_found.remove(&job.name_any());
-            if !args.names.is_empty() && !args.names.contains(&job.name_any()) {
-                return Ok(());
+        let outcome = match captures.job(uid).await {
+            Ok((job, _)) if !args.names.is_empty() && !not_found.remove(&job.name_any()) => continue,
+            Ok((job, _)) if args.print => {
+                printed.push(job);
+                continue;
             }
-            if !args.print {
-                return create(&api, &job, deadline).await;
-            }
-            printed.push(job);
-            Ok(())
+            Ok((job, deadline)) => create(&api, &job, deadline).await,
+            Err(problem) => Err(problem),
         };
-        if let Err(problem) = outcome.await {
+        if let Err(problem) = outcome {
             eprintln!("{}: {}", sanitize(uid), sanitize(&problem));
-            left_out += 1;
+            failed += 1;
         }
     }
     if args.print {
@@ -71,12 +70,12 @@ pub async fn adopt(cluster_args: &ClusterArgs, args: &AdoptArgs) -> Result<(), F
         uids.len(),
         unclaimed.len()
     );
-    match (not_found.iter().min(), left_out) {
+    match (not_found.iter().min(), failed) {
         (Some(name), _) => Err(Failure::new(format!(
             "the store has no capture \"{name}\" without a CaptureJob"
         ))),
         (None, 0) => Ok(()),
-        (None, _) => Err(Failure::new(format!("{left_out} captures were not adopted"))
+        (None, _) => Err(Failure::new(format!("{failed} captures were not adopted"))
             .hint("they stay in the store; the lines above say why")),
     }
 }

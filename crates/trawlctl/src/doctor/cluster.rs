@@ -75,7 +75,7 @@ fn check_clock(theirs: Timestamp, before: Timestamp, after: Timestamp) -> Check 
 /// Compares the definitions of the four kinds with those of this program.
 pub async fn check_definitions(context: &CheckContext) -> Check {
     let advice =
-        "apply the definitions of the version that is installed: kubectl apply --server-side -f crds/";
+        "apply the definitions of the version that is installed: kubectl apply --server-side -k crds";
     let served = context
         .client
         .list_api_group_resources(&format!("{GROUP}/{VERSION}"))

@@ -147,7 +147,7 @@ async fn check_webhooks(context: &CheckContext) -> Check {
         return Check::fail(
             WEBHOOKS,
             format!("{seen} of 2 configurations named {NAME} are there"),
-            "without them nothing is checked or recorded: apply deploy/ again",
+            "without them nothing is checked or recorded: apply your overlay again, or run helm upgrade",
         );
     }
     let without = configs

@@ -174,8 +174,8 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
         });
         // A restore must not extend the retention.
         if self.facts.adopts {
-            self.status.requested_at = Some(Time(artifact.ran.start));
-            self.completed_at = artifact.ran.end.min(self.facts.now);
+            self.status.requested_at = Some(Time(artifact.run_period.start));
+            self.completed_at = artifact.run_period.end.min(self.facts.now);
         }
         let (packets, bytes) = (artifact.packet_count, artifact.size_bytes);
         let mut parts = vec![format!(
