@@ -19,7 +19,7 @@ fn trawlctl() -> Command {
 async fn resumes_s3_download_with_a_new_presigned_url() {
     let _ = rustls::crypto::ring::default_provider().install_default();
     // Whichever of these carries the capture is cut; questions and the manifest are smaller than that.
-    let path = TcpProxy::start(S3::address(), vec![Some(1_500_000); 4], None).await;
+    let path = TcpProxy::start(S3::address(), vec![Some(1_500_000); 8], None).await;
     let direct = S3::from_env(None);
     let broken = S3::from_env(Some(path.url()));
     let site = broken.site(Run::Library).await;
