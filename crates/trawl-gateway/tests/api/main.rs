@@ -292,11 +292,17 @@ async fn floods_without_a_valid_token_lock_out_no_analyst() {
         .certificates
         .builder()
         .local_address(std::net::IpAddr::from([127, 0, 0, 2]));
-    let limited = flood(elsewhere.build().expect("client"), Some("invalid")).await;
+    let elsewhere = elsewhere.build().expect("client");
+    let limited = flood(elsewhere.clone(), Some("invalid")).await;
     assert!(limited > 0, "invalid tokens are not reviewed without a limit");
-    for _ in 0..10 {
-        assert_eq!(site.ask("good", &ana).await.status(), 200);
-    }
+    // During a flood, for the limit refills as soon as it ends.
+    let downloads = async {
+        for _ in 0..10 {
+            assert_eq!(site.ask("good", &ana).await.status(), 200);
+        }
+    };
+    let (meanwhile, ()) = tokio::join!(flood(elsewhere, Some("invalid")), downloads);
+    let limited = limited + meanwhile;
     let (_, measured) = health(&site, "metrics").await;
     let line = format!("limited_total{{limit=\"everybody\"}} {limited}");
     assert!(measured.contains(&line), "{line}: {measured}");
