@@ -43,7 +43,7 @@ pub fn validate(request: &Request, uid: &str, findings: &mut Findings) {
             format!("must be the UID of a CaptureJob: 1 to {MAX_UID} letters, digits or '-'"),
         );
     }
-    if request.is_permitted {
+    if request.has_required_permission {
         return findings.warn(
             FIELD,
             "this CaptureJob has existed before: it adopts its stored capture, and does not capture",

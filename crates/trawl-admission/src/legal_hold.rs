@@ -11,6 +11,8 @@ use crate::{Kind, Permission, Request};
 
 const FIELD: &str = "metadata.annotations[trawl.cloud/legal-hold]";
 
+/// The unparsed legal hold of a CaptureJob.
+#[must_use]
 pub fn text(job: &Value) -> Option<&str> {
     annotation(job, LEGAL_HOLD_ANNOTATION)
 }
@@ -39,7 +41,7 @@ pub fn validate(request: &Request, job: &Value, findings: &mut Findings) {
     if !is_changed(request) {
         return;
     }
-    if !request.is_permitted {
+    if !request.has_required_permission {
         let message = format!(
             "needs {}, which the Role trawl-legal-hold has",
             Permission::LEGAL_HOLD

@@ -36,6 +36,7 @@ use trawl_api::{FieldProblem, MirrorProvider};
 use trawl_audit::Action;
 
 pub use adoption::adopted_uid;
+pub use legal_hold::text as legal_hold_text;
 
 /// What an installation allows.
 #[derive(Clone, Debug)]
@@ -106,7 +107,7 @@ pub struct Request {
     /// The tap that the object names.
     pub tap: TapReference,
     /// Whether the caller has the [`required_permission`].
-    pub is_permitted: bool,
+    pub has_required_permission: bool,
 }
 
 /// A verb on a subresource of CaptureJobs that only RBAC knows.

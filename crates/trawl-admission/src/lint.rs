@@ -145,7 +145,7 @@ fn request(rules: &Rules, kind: Kind, object: Value) -> Request {
         },
         now: Timestamp::UNIX_EPOCH,
         tap: TapReference::Unknown,
-        is_permitted: true,
+        has_required_permission: true,
     }
 }
 

@@ -60,15 +60,13 @@ fn capture_job(
     old: Option<&Value>,
     findings: &mut Findings,
 ) -> Vec<PatchOperation> {
-    let (caller, requester) = (
-        request.caller.username.as_str(),
-        annotation(job, REQUESTER_ANNOTATION),
-    );
+    let caller = request.caller.username.as_str();
+    let given_requester = annotation(job, REQUESTER_ANNOTATION);
     let adopted = adoption::adopted_uid(request);
     let (requester, capture_uid) = match (old, adopted) {
-        (None, Some(_)) => (requester.or(Some(caller)), adopted),
+        (None, Some(_)) => (given_requester.or(Some(caller)), adopted),
         (None, None) => {
-            if requester.is_some_and(|given| given != caller) {
+            if given_requester.is_some_and(|given| given != caller) {
                 findings.warn(
                     REQUESTER,
                     "is always the authenticated user who asks; what was given is not used",
@@ -80,7 +78,7 @@ fn capture_job(
         (Some(old), _) => {
             let is_marked = adoption::has_finalizer(job) || annotation(old, CAPTURE_UID_ANNOTATION).is_some();
             (
-                requester.or(annotation(old, REQUESTER_ANNOTATION)),
+                given_requester.or(annotation(old, REQUESTER_ANNOTATION)),
                 annotation(job, CAPTURE_UID_ANNOTATION).or(adoption::capture_uid(old).filter(|_| is_marked)),
             )
         }
@@ -129,7 +127,7 @@ fn finalizers_after_replace(job: &Value, old: &Value) -> Option<PatchOperation> 
     .then(|| PatchOperation::set(&["metadata", "finalizers"], old["metadata"]["finalizers"].clone()))
 }
 
-/// Sets the annotations that have a value, where they have another.
+/// Sets annotations to the given values. Skips those that are `None` or already set.
 fn annotate(object: &Value, annotations: &[(&'static str, Option<&str>)]) -> Vec<PatchOperation> {
     let wanted = annotations
         .iter()

@@ -153,16 +153,16 @@ async fn grant<B: Backend>(
     let job = job.ok_or_else(|| ApiError::new(ErrorCode::NotFound, "CaptureJob not found"))?;
     let artifact = checks::artifact(&job, &trust.store_profile, target, backend.now())?;
 
-    let no_store = |cause| ApiError::unavailable("the artifact store", cause);
+    let store_unavailable = |cause| ApiError::unavailable("the artifact store", cause);
     let not_found = || ApiError::new(ErrorCode::NotFound, "artifact not found in the store");
     let size = backend
         .object_size(&artifact.key, artifact.version.as_deref())
         .await;
-    let size = size.map_err(no_store)?.ok_or_else(not_found)?;
+    let size = size.map_err(store_unavailable)?.ok_or_else(not_found)?;
     let manifest = backend
         .read_manifest(&manifest_key(target.namespace(), job.stored_uid()))
         .await;
-    let manifest = manifest.map_err(no_store)?.ok_or_else(not_found)?;
+    let manifest = manifest.map_err(store_unavailable)?.ok_or_else(not_found)?;
     checks::manifest(
         &job,
         &manifest,

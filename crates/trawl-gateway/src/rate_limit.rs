@@ -34,7 +34,7 @@ pub const PER_IDENTITY: Rate = Rate {
 };
 /// Most users, and most sources, with a bucket. Only full buckets are dropped, so that filling the table with other accounts gives no
 /// user a new burst. [`GLOBAL`] lets only a few hundred buckets be less than full at a time, so there is always one to drop.
-pub const MAX_IDENTITIES: usize = 4096;
+pub const MAX_BUCKETS: usize = 4096;
 
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
@@ -129,7 +129,7 @@ pub struct RateLimits {
 
 impl RateLimits {
     pub fn new(now: Instant) -> Self {
-        Self::with_capacity(now, MAX_IDENTITIES)
+        Self::with_capacity(now, MAX_BUCKETS)
     }
 
     fn with_capacity(now: Instant, capacity: usize) -> Self {
@@ -237,7 +237,7 @@ mod tests {
         for _ in 0..10 {
             limits.check_identity("offender", start).expect("burst");
         }
-        for n in 1..MAX_IDENTITIES {
+        for n in 1..MAX_BUCKETS {
             limits
                 .check_identity(&format!("account-{n}"), start)
                 .expect("first");

@@ -70,7 +70,7 @@ pub fn request(operation: Operation, object: Option<Value>, old: Option<Value>) 
         },
         now: "2026-09-01T00:00:00Z".parse::<Timestamp>().expect("time"),
         tap: TapReference::Found,
-        is_permitted: false,
+        has_required_permission: false,
     }
 }
 
@@ -151,7 +151,7 @@ pub fn must_refuse_within(rules: &Rules, request: &Request, field: &str) {
 
 pub fn permitted(request: Request) -> Request {
     Request {
-        is_permitted: true,
+        has_required_permission: true,
         ..request
     }
 }

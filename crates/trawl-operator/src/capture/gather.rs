@@ -51,11 +51,11 @@ pub(super) async fn gather(ctx: &Context, name: &str, uid: &str) -> Result<Optio
         Some(JobPhase::Completed | JobPhase::Failed | JobPhase::Expired)
     );
     let deleting = job.metadata.deletion_timestamp.is_some();
-    let captures = adopted_uid(&job.metadata).is_none();
+    let adopts = adopted_uid(&job.metadata).is_some();
 
     let (target, work) = futures::join!(
-        target(ctx, &job, captures && !ended && !deleting),
-        work(ctx, uid, &job_name, captures && (!ended || deleting)),
+        target(ctx, &job, !adopts && !ended && !deleting),
+        work(ctx, uid, &job_name, !adopts && (!ended || deleting)),
     );
     let ((tap, node), (batch, pods)) = (target?, work?);
     let tap_status = tap.as_ref().and_then(|t| t.status.clone()).unwrap_or_default();

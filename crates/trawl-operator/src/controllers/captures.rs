@@ -66,7 +66,7 @@ pub(super) async fn run<F>(
                     }
                     let _permit = match background.acquire(&job, (ctx.now)()) {
                         Ok(permit) => permit,
-                        Err(pause) => return Ok(Action::requeue(pause)),
+                        Err(backoff) => return Ok(Action::requeue(backoff)),
                     };
                     let reconciliation = capture::reconcile(job, ctx.clone(), verifications);
                     measured(&ctx.metrics, Kind::Capture, reconciliation).await

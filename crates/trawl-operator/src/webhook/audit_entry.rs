@@ -3,9 +3,9 @@
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use trawl_admission::review::AdmissionRequest;
-use trawl_admission::{Kind, Operation, Request, Verdict};
+use trawl_admission::{Kind, Operation, Request, Verdict, legal_hold_text};
 use trawl_api::LegalHold;
-use trawl_api::names::{GROUP, LEGAL_HOLD_ANNOTATION};
+use trawl_api::names::GROUP;
 use trawl_api::validation::summary;
 use trawl_api::webhooks::Hooked;
 use trawl_audit::{Action, Actor, Admission, Decision, Entry, Resource};
@@ -85,10 +85,7 @@ fn retention_change(request: &Request) -> String {
 }
 
 fn legal_hold_change(request: &Request) -> Option<String> {
-    let [old, new] = [&request.old, &request.object].map(|job| {
-        job.as_ref()
-            .and_then(|job| job["metadata"]["annotations"][LEGAL_HOLD_ANNOTATION].as_str())
-    });
+    let [old, new] = [&request.old, &request.object].map(|job| job.as_ref().and_then(legal_hold_text));
     (old != new).then(|| match new.and_then(|text| LegalHold::parse(text).ok()) {
         Some(LegalHold { until, reason, .. }) => {
             format!("it may be under a legal hold until {until:.0}: {reason}")
@@ -97,8 +94,8 @@ fn legal_hold_change(request: &Request) -> Option<String> {
     })
 }
 
-/// Message of an allowed request. It contains no values from the specification except the two retentions, which are
-/// valid durations.
+/// Message of an allowed request. It quotes only validated values: the two retentions, a legal hold, and the UID of an
+/// adopted capture.
 fn allowed_message(
     hooked: &Hooked,
     admission: &AdmissionRequest,

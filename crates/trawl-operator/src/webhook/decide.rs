@@ -224,12 +224,12 @@ impl Webhooks {
             },
             now: (self.now)(),
             tap,
-            is_permitted: false,
+            has_required_permission: false,
         };
         if let Some(permission) =
             trawl_admission::required_permission(&request).filter(|_| purpose == Purpose::Validate)
         {
-            request.is_permitted = self.permissions.check(admission, permission).await?;
+            request.has_required_permission = self.permissions.check(admission, permission).await?;
         }
         Ok(request)
     }

@@ -21,7 +21,8 @@ pub fn is_forbidden(rules: &Rules, request: &Request, problems: &[FieldProblem])
     let administrators = &rules.retention_administrators;
     let is_unprivileged = request.operation == Operation::Update
         && !request.caller.groups.iter().any(|g| administrators.contains(g));
-    let lacks_permission = !request.is_permitted && trawl_admission::required_permission(request).is_some();
+    let lacks_permission =
+        !request.has_required_permission && trawl_admission::required_permission(request).is_some();
     // Only a legal hold refuses a deletion.
     lacks_permission
         || request.operation == Operation::Delete

@@ -39,7 +39,7 @@ fuzz_target!(|body: &[u8]| {
             },
             now: jiff::Timestamp::UNIX_EPOCH,
             tap: TapReference::Unknown,
-            is_permitted: true,
+            has_required_permission: true,
         };
         for warning in validate(&rules, &request).warnings {
             assert!(warning.len() <= 256);
