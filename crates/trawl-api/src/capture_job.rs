@@ -87,6 +87,13 @@ pub fn adopted_uid(metadata: &ObjectMeta) -> Option<&str> {
     (Some(uid) != metadata.uid.as_ref()).then_some(uid)
 }
 
+/// The UID that the capture of the CaptureJob with this metadata is stored under, if there is one.
+pub fn capture_uid(metadata: &ObjectMeta) -> &str {
+    adopted_uid(metadata)
+        .or(metadata.uid.as_deref())
+        .unwrap_or_default()
+}
+
 impl CaptureJob {
     /// The UID in the keys of the stored objects that this job may serve and delete. Those of an earlier job become its
     /// own when they were verified.

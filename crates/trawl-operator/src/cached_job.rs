@@ -122,9 +122,7 @@ impl CachedJob {
 
     /// The UID that its capture is stored under, if there is one.
     pub fn capture_uid(&self) -> &str {
-        adopted_uid(&self.metadata)
-            .or(self.metadata.uid.as_deref())
-            .unwrap_or_default()
+        trawl_api::capture_uid(&self.metadata)
     }
 
     /// The deadline in the status, unless it is outdated: a legal hold changes it without a new generation.

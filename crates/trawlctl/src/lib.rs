@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
+mod admission;
 mod audit;
 mod capture;
 pub mod cli;

@@ -9,6 +9,7 @@ use kube::{Api, ResourceExt};
 use serde_json::json;
 use trawl_api::{CapturePolicy, TriggerType};
 
+use crate::admission::retrying;
 use crate::cli::ClusterArgs;
 use crate::connect::{api_failure, connect};
 use crate::resource::{self, Description, Printable};
@@ -33,7 +34,7 @@ pub async fn arm(cluster_args: &ClusterArgs, name: &str, armed: bool) -> Result<
     };
     // Fails for a policy that was created under the same name meanwhile.
     let patch = json!({"metadata": {"uid": policy.uid()}, "spec": {"armed": armed}});
-    let done = policies.patch(name, &params, &Patch::Merge(patch)).await;
+    let done = retrying(async || policies.patch(name, &params, &Patch::Merge(&patch)).await).await;
     done.map_err(|error| api_failure(&format!("policy \"{name}\" was not {word}"), &namespace, &error))?;
     output::line(&format!("{}/{name} {word}", CapturePolicy::PREFIX))
 }

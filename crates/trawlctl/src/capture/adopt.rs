@@ -7,7 +7,7 @@ use kube::api::PostParams;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 use trawl_api::names::{CAPTURE_UID_ANNOTATION, REQUESTER_ANNOTATION};
-use trawl_api::{CaptureJob, adopted_uid, sanitize};
+use trawl_api::{CaptureJob, capture_uid, sanitize};
 use trawl_artifact::keys::{capture_key, manifest_key, uid_in};
 use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
 use trawl_artifact::signature::TrustedKeys;
@@ -16,6 +16,7 @@ use trawl_config::store::StoreBackend;
 use trawl_pcapng::check::Checker;
 use trawl_store::{Store, StoreError};
 
+use crate::admission::retrying;
 use crate::cli::{AdoptArgs, ClusterArgs};
 use crate::connect::{api_failure, causes, connect};
 use crate::resource::{self, Printable};
@@ -30,10 +31,7 @@ pub async fn adopt(cluster_args: &ClusterArgs, args: &AdoptArgs) -> Result<(), F
     let captures = StoredCaptures::open(args, &namespace)?;
     let existing = resource::all::<CaptureJob>(&client, &namespace).await;
     let existing = existing.map_err(|error| api_failure("cannot list captures", &namespace, &error))?;
-    let claimed: HashSet<_> = existing
-        .iter()
-        .filter_map(|job| adopted_uid(&job.metadata).or(job.metadata.uid.as_deref()))
-        .collect();
+    let claimed: HashSet<_> = existing.iter().map(|job| capture_uid(&job.metadata)).collect();
     let uids = captures
         .uids()
         .await
@@ -87,7 +85,7 @@ async fn create(api: &Api<CaptureJob>, job: &CaptureJob, deadline: Timestamp) ->
             "the retention of {name} is over; to keep it, add a legal hold to what --print shows, and create that"
         ));
     }
-    match api.create(&PostParams::default(), job).await {
+    match retrying(async || api.create(&PostParams::default(), job).await).await {
         Ok(_) => {
             output::line(&format!("{}/{name} created", CaptureJob::PREFIX)).map_err(|error| error.to_string())
         }

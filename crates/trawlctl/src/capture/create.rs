@@ -4,6 +4,7 @@ use kube::{Api, Client, ResourceExt};
 use trawl_api::{CaptureJob, CaptureJobSpec, LocalRef, NetworkTap, RequestType, TargetStatus};
 
 use super::watch::follow;
+use crate::admission::retrying;
 use crate::cli::{ClusterArgs, CreateArgs, ObjectFormat};
 use crate::connect::{api_failure, connect};
 use crate::resource::{Printable, print_name};
@@ -21,7 +22,8 @@ pub async fn create(cluster_args: &ClusterArgs, args: CreateArgs) -> Result<(), 
     };
     let (wait, format) = (args.wait, args.output);
     let jobs: Api<CaptureJob> = Api::namespaced(client.clone(), &namespace);
-    let job = jobs.create(&PostParams::default(), &new_job(args, node)).await;
+    let job = new_job(args, node);
+    let job = retrying(async || jobs.create(&PostParams::default(), &job).await).await;
     let job = job.map_err(|error| api_failure("no capture was created", &namespace, &error))?;
     let name = job.name_any();
     match format {

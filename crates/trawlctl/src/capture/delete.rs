@@ -5,6 +5,7 @@ use kube::api::{DeleteParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use trawl_api::{CaptureJob, JobPhase};
 
+use crate::admission::retrying;
 use crate::cli::{ClusterArgs, DeleteArgs};
 use crate::connect::{api_failure, connect};
 use crate::resource::{self, Printable};
@@ -49,7 +50,7 @@ async fn delete_one(client: &Client, namespace: &str, job: &CaptureJob) -> Resul
         }),
         ..DeleteParams::default()
     };
-    api.delete(&name, &params)
+    retrying(async || api.delete(&name, &params).await)
         .await
         .map_err(|error| api_failure(&format!("capture \"{name}\" was not deleted"), namespace, &error))?;
     output::line(&format!("{}/{name} deleted", CaptureJob::PREFIX))

@@ -6,6 +6,7 @@ use serde_json::json;
 use trawl_api::names::LEGAL_HOLD_ANNOTATION;
 use trawl_api::{CaptureJob, LegalHold};
 
+use crate::admission::retrying;
 use crate::cli::{ClusterArgs, LegalHoldArgs};
 use crate::connect::{api_failure, connect};
 use crate::resource::Printable;
@@ -22,7 +23,7 @@ pub async fn legal_hold(cluster_args: &ClusterArgs, args: LegalHoldArgs) -> Resu
     let annotation = hold.as_ref().map(LegalHold::to_annotation);
     let patch = Patch::Merge(json!({"metadata": {"annotations": {LEGAL_HOLD_ANNOTATION: annotation}}}));
     let jobs: Api<CaptureJob> = Api::namespaced(client, &namespace);
-    let job = jobs.patch(&args.name, &PatchParams::default(), &patch).await;
+    let job = retrying(async || jobs.patch(&args.name, &PatchParams::default(), &patch).await).await;
     let job = job.map_err(|error| api_failure("the legal hold was not changed", &namespace, &error))?;
     let state = match LegalHold::of(&job.metadata) {
         Some(hold) => format!("held until {:.0}", hold.until),

@@ -10,6 +10,7 @@ use trawl_api::{CaptureJob, CapturePolicy, ConditionType, Reason};
 use trawl_lifecycle::policy::drill::{self, DrillResult};
 
 use super::FIELD_MANAGER;
+use crate::admission::retrying;
 use crate::cli::{ClusterArgs, DrillArgs};
 use crate::connect::{api_failure, connect};
 use crate::{Failure, output, resource};
@@ -93,10 +94,8 @@ async fn request(client: &kube::Client, namespace: &str, args: &DrillArgs) -> Re
                 .iter()
                 .map(|every| (DRILL_EVERY_ANNOTATION.into(), every.to_string())),
         );
-        match Api::namespaced(client.clone(), namespace)
-            .replace(name, &params, &policy)
-            .await
-        {
+        let policies = Api::namespaced(client.clone(), namespace);
+        match retrying(async || policies.replace(name, &params, &policy).await).await {
             // The worker has written the status meanwhile.
             Err(kube::Error::Api(status)) if status.code == 409 => tokio::time::sleep(POLL_INTERVAL).await,
             result => {
