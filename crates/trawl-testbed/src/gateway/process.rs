@@ -36,8 +36,23 @@ pub struct Gateway {
 }
 
 enum Instance {
-    Program { child: Child, log: PathBuf },
+    Program { child: KillOnDrop, log: PathBuf },
     InProcess(Running),
+}
+
+/// Ends the program also when its test panics.
+struct KillOnDrop(Child);
+
+impl KillOnDrop {
+    fn wait(&mut self) -> std::io::Result<std::process::ExitStatus> {
+        self.0.wait()
+    }
+}
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+    }
 }
 
 impl Gateway {
@@ -76,7 +91,7 @@ impl Gateway {
                 String::new()
             }
             Instance::Program { mut child, log } => {
-                let pid = i32::try_from(child.id()).expect("pid");
+                let pid = i32::try_from(child.0.id()).expect("pid");
                 let pid = rustix::process::Pid::from_raw(pid).expect("pid");
                 rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("SIGTERM");
                 let status = tokio::task::spawn_blocking(move || child.wait())
@@ -112,7 +127,7 @@ async fn start_program(
     let (config_path, log) = (dir.join("trawl.yaml"), dir.join("gateway.log"));
     std::fs::write(&config_path, config.to_string()).expect("config");
     let health = free_address();
-    let mut child = Command::new(program)
+    let child = Command::new(program)
         .arg("--config")
         .arg(config_path)
         .arg("--credentials-dir")
@@ -133,6 +148,7 @@ async fn start_program(
         .stderr(std::fs::File::create(&log).expect("log"))
         .spawn()
         .expect("start the gateway");
+    let mut child = KillOnDrop(child);
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {
         if let Some(address) = listening(&log) {
@@ -145,7 +161,7 @@ async fn start_program(
         }
         let text = || std::fs::read_to_string(&log).unwrap_or_default();
         assert!(
-            child.try_wait().expect("wait").is_none(),
+            child.0.try_wait().expect("wait").is_none(),
             "the gateway ended: {}",
             text()
         );

@@ -49,10 +49,17 @@ impl Recording {
     }
 
     /// Waits for its end, and returns its exit code and everything that it printed.
-    pub fn finish(self) -> (Option<i32>, String) {
-        let output = self.child.wait_with_output().unwrap();
-        let log = std::fs::read_to_string(self.log).unwrap();
-        let text = format!("{}{log}", String::from_utf8_lossy(&output.stdout));
-        (output.status.code(), text)
+    pub fn finish(mut self) -> (Option<i32>, String) {
+        drop(self.child.stdin.take());
+        let stdout = std::io::read_to_string(self.child.stdout.take().unwrap()).unwrap();
+        let code = self.child.wait().unwrap().code();
+        (code, stdout + &std::fs::read_to_string(&self.log).unwrap())
+    }
+}
+
+impl Drop for Recording {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }
