@@ -51,11 +51,12 @@ start_admission_load() {
   done
 }
 
+stop_admission_load() { rm "$WORK/loading"; wait; }
+
 # none_refused LAW [SINCE]: ends the load, and checks the requests that began after that time.
 none_refused() {
   local sent refused
-  rm "$WORK/loading"
-  wait
+  stop_admission_load
   read -r sent refused < <(awk -v since="${2:-0}" '$1 > since { sent++; refused += $2 != 200 } END { print sent + 0, refused + 0 }' "$WORK/load")
   if [ "$sent" -ge 20 ] && [ "$refused" = 0 ]; then pass "$1 ($sent changes)"; else fail "$1" "$refused of $sent were refused"; fi
   [ -z "${2:-}" ] || echo "     before that, $(grep -vc ' 200$' "$WORK/load") were"

@@ -70,6 +70,11 @@ installation() {
   check "the pod policy holds there" "ValidatingAdmissionPolicy 'trawl-pods'" kube run root --image=localhost/x --privileged --dry-run=server \
     --overrides='{"spec": {"serviceAccountName": "trawl-gateway"}}'
   succeeds "a tap works" create_tap
+  sed -e "s/trawl-system/$NAMESPACE/" -e s/north-south-mirror/mirror/ "$DEV_DIR/../deploy/samples/capturepolicy-suricata.yaml" | kube apply -f -
+}
+
+change_by_trawlctl() {
+  for _ in 1 2 3 4 5; do trawlctl policy disarm on-high-severity-alert && trawlctl policy arm on-high-severity-alert || return; done
 }
 
 # lose_operator LAW SECONDS COMMAND...: after so many seconds at most, no change is refused any more.
@@ -79,15 +84,26 @@ lose_operator() {
   start_admission_load
   start=$(now_ms)
   "${@:3}"
+  change_by_trawlctl >"$WORK/changes" 2>&1 &
+  local changes=$!
   until has_operators 1 || [ $(($(now_ms) - start)) -gt $(($2 * 1000)) ]; do sleep 0.5; done
   local removed; removed=$(($(now_ms) + 500))
   echo "     it left the Service after $(seconds_since "$start")"
   sleep 15
+  if wait $changes; then pass "trawlctl is not refused meanwhile ($(grep -c retrying "$WORK/changes") of 10 changes retried)"; else fail "trawlctl is not refused meanwhile" "$(<"$WORK/changes")"; fi
   none_refused "$1" $removed
 }
 
+publish_not_ready() { kube patch service trawl-webhook -p "{\"spec\": {\"publishNotReadyAddresses\": $1}}"; }
+
 availability() {
   local pod frozen node=("$DEV_DIR/cluster" --name "$SECOND")
+  publish_not_ready true
+  start_admission_load
+  restart_operators >/dev/null
+  stop_admission_load
+  succeeds "a Service with replicas that are not ready makes a restart refuse changes" grep -qv ' 200$' "$WORK/load"
+  publish_not_ready false
   start_admission_load
   succeeds "both operators are replaced" restart_operators
   none_refused "a rolling restart refuses no change"
@@ -109,6 +125,82 @@ availability() {
 
 capture_and_download() { start_capture "$1" 3s && download "$1" "$WORK/$1"; }
 
+# expire_soon SECRET PREFIX NAME [DNS_NAME...]: replaces a certificate that the operator has issued.
+expire_soon() {
+  local dir=$WORK/expiring usage=clientAuth names=''
+  [ $# = 3 ] || { usage=serverAuth; names=$(printf 'DNS:%s,' "${@:4}"); }
+  mkdir -p "$dir"
+  openssl_expiring req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$3 authority" -keyout "$dir/ca.key" -out "$dir/ca.crt"
+  write_expiring "$dir" "$dir/ca.crt" "$dir/ca.key" "$3" $usage "${names%,}"
+  patch_secret "$1" "$2" "$dir"/{ca.crt,tls.crt,tls.key}
+}
+
+# openssl_expiring ARGUMENT...: makes a certificate that expires at $EXPIRY.
+openssl_expiring() { FAKETIME=-$((86400 - EXPIRY + $(date +%s))) LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketime.so.1) openssl "$@" -days 1 2>/dev/null; }
+
+# write_expiring DIR CA_CERT CA_KEY NAME USAGE NAMES
+write_expiring() {
+  openssl_expiring req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$4" -CA "$2" -CAkey "$3" -keyout "$1/tls.key" -out "$1/tls.crt" \
+    -addext basicConstraints=critical,CA:FALSE -addext "extendedKeyUsage=$5" ${6:+-addext "subjectAltName=$6"}
+}
+
+# patch_secret SECRET PREFIX FILE...
+patch_secret() {
+  local file data=''
+  for file in "${@:3}"; do data+="\"$2${file##*/}\": \"$(base64 -w0 "$file")\","; done
+  kube patch secret "$1" -p "{\"data\": {${data%,}}}"
+}
+
+restart() { kube rollout restart "$@" && wait_for_rollout; }
+# From inside the pods: the network policy admits only sensors.
+worker_is_trusted() {
+  local pid
+  kube get configmap trawl-worker -o 'jsonpath={.data.ca\.crt}' >"$WORK/worker-ca.crt"
+  for pid in $(pgrep -x trawl-worker); do
+    ! nsenter -n -t "$pid" openssl s_client -connect 127.0.0.1:8443 -verify_return_error -verify_hostname trawl-worker -CAfile "$WORK/worker-ca.crt" </dev/null || return 0
+  done
+  return 1
+}
+pod_restarts() {
+  kube get pods -l 'app.kubernetes.io/name in (trawl-operator,trawl-gateway,trawl-worker)' -o json |
+    jq -c '[.items[] | select(.metadata.deletionTimestamp | not) | [.metadata.name, .status.containerStatuses[].restartCount]]'
+}
+
+certificates_expire() {
+  local service=trawl-audit.$NAMESPACE.svc pods downloads=0 failed=0
+  # Three minutes for a new authority to spread, one until the operator looks, and 90 s for the kubelet.
+  EXPIRY=$(($(date +%s) + 360))
+  expire_soon trawl-webhook-tls '' trawl-webhook "trawl-webhook.$NAMESPACE.svc"{,.cluster.local}
+  expire_soon trawl-audit-tls '' trawl-audit "$service"{,.cluster.local}
+  expire_soon trawl-audit-tls gateway- trawl-gateway
+  expire_soon trawl-worker-tls '' trawl-worker trawl-worker
+  write_expiring "$WORK/expiring" "$CA_CERT" "$CA_KEY" trawl-gateway serverAuth "IP:$(cluster_ip trawl-gateway)"
+  patch_secret trawl-gateway-tls '' "$WORK"/expiring/tls.{crt,key}
+  sleep 5
+  succeeds "every program gets a certificate that expires in six minutes" restart deployment/trawl-{gateway,worker}
+  succeeds "a capture is downloaded with them" capture_and_download expiry
+  # The gateway's is renewed by its owner.
+  patch_secret trawl-gateway-tls '' "$WORK"/tls.{crt,key}
+  pods=$(pod_restarts)
+  start_admission_load
+  while [ "$(date +%s)" -lt $((EXPIRY + 20)) ]; do
+    rm -f "$WORK"/expiry{,.manifest.json}
+    download expiry "$WORK/expiry" >"$WORK/download.log" 2>&1 || { failed=$((failed + 1)); tail -n 2 "$WORK/download.log"; }
+    downloads=$((downloads + 1))
+    sleep 2
+  done
+  none_refused "certificates that expire refuse no change"
+  equal "and none of $downloads downloads" $failed 0
+  succeeds "the worker serves a valid one" worker_is_trusted
+  equal "no program was restarted for it" "$(pod_restarts)" "$pods"
+  restart deployment/trawl-worker >/dev/null
+  succeeds "sensors trust the worker's new one" is_connected_since_restart
+  trawlctl capture delete expiry --yes --wait
+}
+
+# The status may be that of the former worker for a moment.
+is_connected_since_restart() { sleep 20 && kube wait capturepolicy/on-high-severity-alert --for=condition=SourceConnected --timeout=60s; }
+
 # same_as_before SUFFIX NAME...
 same_as_before() {
   local name
@@ -127,7 +219,7 @@ namespace_deleted() {
   eventually 120 has_no_pods
   equal "a deleted namespace deletes no stored capture" "$(stored)" 3
   kube delete mutatingwebhookconfiguration,validatingwebhookconfiguration trawl-cloud
-  kube get capturejobs -o name | xargs -r -n1 "$TRAWL_KUBECTL" -n $NAMESPACE patch --type=merge -p '{"metadata":{"finalizers":null}}'
+  kube get capturejobs,capturepolicies -o name | xargs -r -n1 "$TRAWL_KUBECTL" -n $NAMESPACE patch --type=merge -p '{"metadata":{"finalizers":null}}'
   succeeds "the namespace ends" kube wait namespace/$NAMESPACE --for=delete --timeout=180s
 
   succeeds "Trawl is installed again" install_chart
@@ -155,6 +247,7 @@ definition_deleted() {
 }
 
 installation
+certificates_expire
 availability
 namespace_deleted
 definition_deleted
