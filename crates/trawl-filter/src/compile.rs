@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::expansion::{Compiled, Expansion, Layer, LeftOut, Options};
+use crate::index::KeyCondition;
 use crate::interpreter::{Code, Instruction};
 use crate::lexer::{self, Token};
 use crate::parser::{self, ParseError};
@@ -103,8 +104,10 @@ impl<'a> ParsedFilter<'a> {
             .tree
             .as_ref()
             .map(|tree| analysis::warnings(tree, self.skipped));
+        let mut program = program(self.main, later, self.skipped)?;
+        program.key_condition = self.tree.as_ref().map(KeyCondition::of).unwrap_or_default();
         Ok(Compiled {
-            filter: Filter::Program(program(self.main, later, self.skipped)?),
+            filter: Filter::Program(program),
             normalized: self.normalized,
             expansion: Expansion {
                 vlan_tags: if self.skipped.tags { MAX_TAGS as u8 } else { 0 },

@@ -18,6 +18,8 @@ mod erspan;
 mod expansion;
 mod fast_path;
 mod filter_set;
+mod flow;
+mod index;
 mod interpreter;
 pub mod lexer;
 mod libpcap;
@@ -35,6 +37,8 @@ pub use error::FilterError;
 pub use erspan::mirrored_frame;
 pub use expansion::{Compiled, Expansion, Layer, LeftOut, Options, Warning};
 pub use filter_set::{FilterSet, Matches};
+pub use flow::{Endpoint, Flow, Role, protocol_name};
+pub use index::{IndexKey, KeyCondition};
 pub use program::Program;
 pub use trace::{Trace, TracedTest, trace};
 
@@ -58,6 +62,15 @@ impl Filter {
         match self {
             Self::Everything => true,
             Self::Program(program) => program.matches(frame, wire_length),
+        }
+    }
+
+    /// What an index may use to skip frames.
+    #[must_use]
+    pub fn key_condition(&self) -> &KeyCondition {
+        match self {
+            Self::Everything => &KeyCondition::Always,
+            Self::Program(program) => &program.key_condition,
         }
     }
 }

@@ -3,6 +3,7 @@
 use crate::disassembly;
 use crate::erspan;
 use crate::fast_path::{FastPath, MIN_FRAME_BYTES};
+use crate::index::KeyCondition;
 use crate::interpreter::Code;
 use crate::tunnel::{self, Inner};
 use crate::view::{FrameStart, FrameView, IP4, IP6, Layers, be16};
@@ -26,6 +27,7 @@ pub struct Program {
     skipped: SkippedLayers,
     /// Whether IPv6 extension headers make a difference.
     needs_extensions: bool,
+    pub(crate) key_condition: KeyCondition,
 }
 
 /// Code for the interpreter, and its fast form where there is one.
@@ -51,6 +53,7 @@ impl Program {
             main: Routine::new(main, later.is_some()),
             later: later.map(|code| Routine::new(code, false)),
             skipped,
+            key_condition: KeyCondition::Always,
         }
     }
 

@@ -5,6 +5,7 @@ use crate::interpreter::{Load, Size};
 pub(crate) const VLAN: [u16; 3] = [0x8100, 0x88a8, 0x9100];
 pub(crate) const IP4: u16 = 0x0800;
 pub(crate) const IP6: u16 = 0x86dd;
+pub(crate) const TCP: u8 = 6;
 pub(crate) const UDP: u8 = 17;
 pub(crate) const GRE: u8 = 47;
 /// Most VLAN tags that are skipped.

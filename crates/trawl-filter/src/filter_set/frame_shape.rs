@@ -1,8 +1,6 @@
 //! Frames whose verdicts can be cached: those with the usual headers.
 
-use crate::view::{FrameStart, IP4, IP6, MAX_TAGS, PAYLOAD, UDP, VLAN};
-
-const TCP: u8 = 6;
+use crate::view::{FrameStart, IP4, IP6, MAX_TAGS, PAYLOAD, TCP, UDP, VLAN};
 
 /// Headers of a frame: VLAN tags, IPv4 without options or IPv6 without extension headers, and TCP or UDP. No later
 /// fragment has a shape.

@@ -1,14 +1,17 @@
 //! Any frame is judged by filters of every kind, tunnels and all; nothing panics, everything ends. A set of them, which
 //! remembers flows, gives the same verdicts on the frame and on those that differ from it in one byte, by the first byte
-//! of the input.
+//! of the input. The index of the history hides no frame that a filter matches.
 #![no_main]
 
 use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
-use trawl_filter::{Filter, FilterSet, Options, compile_with};
+use trawl_filter::{Filter, FilterSet, Flow, IndexKey, Options, compile_with};
 
-const TEXTS: [&str; 8] = [
+const TEXTS: [&str; 11] = [
+    "src 10.0.0.50 or ip6 dst 2001:db8::1",
+    "src port 53 or udp dst port 443",
+    "tcp or icmp6 or sctp",
     "host 10.0.0.50 and host 192.168.1.100",
     "tcp port 443 or udp portrange 5000-6000",
     "not port 53 and icmp6[0] != 1",
@@ -43,6 +46,12 @@ fuzz_target!(|input: &[u8]| {
         let each = FILTERS.iter().enumerate();
         let each = each.filter(|(_, filter)| filter.matches(frame, wire_length as u32));
         assert_eq!(found, each.map(|(number, _)| number).collect::<Vec<_>>());
+        let mut keys = Vec::new();
+        IndexKey::visit(frame, |key| keys.push(key));
+        for number in found {
+            assert!(FILTERS[number].key_condition().is_satisfied_by(&|key| keys.contains(&key)));
+        }
+        let _ = Flow::of(frame);
     };
     compare(frame, frame.len());
     compare(&frame[..frame.len() / 2], frame.len());
