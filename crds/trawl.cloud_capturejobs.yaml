@@ -130,12 +130,12 @@ spec:
                 type: object
               preTrigger:
                 default: 0s
-                description: "How long before the event, or before now when requestType is Manual, the capture begins: 0s to 5m, as far as the sensor's history reaches. Absent: 0s. Immutable."
+                description: "How long before the event, or before now when requestType is Manual, the capture begins: 0s to 24h, as far as the sensor's history reaches. Absent: 0s. Immutable."
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
-                - message: must be a duration from 0s to 5m, such as 0s, 30s or 5m
-                  rule: "self.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && (self.endsWith('d') ? int(self.substring(0, self.size() - 1)) >= 0 && int(self.substring(0, self.size() - 1)) <= 0 : duration(self) >= duration('0s') && duration(self) <= duration('300s'))"
+                - message: must be a duration from 0s to 24h, such as 0s, 30s or 10m
+                  rule: "self.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && (self.endsWith('d') ? int(self.substring(0, self.size() - 1)) >= 0 && int(self.substring(0, self.size() - 1)) <= 1 : duration(self) >= duration('0s') && duration(self) <= duration('86400s'))"
               requestType:
                 default: Manual
                 description: "Who requested the capture. Manual, the default: a person. Policy: a CapturePolicy, through the event worker; only the event worker may set this value. Immutable."

@@ -93,12 +93,12 @@ spec:
                         0.5)).compareTo(quantity('0')) == 0
                   preTrigger:
                     default: 10s
-                    description: "How long before the event the capture begins, 0s to 5m, as far as the sensor's history reaches. Absent: 10s. An event is later than its packet, so a capture begins at least 0.5s before it."
+                    description: "How long before the event the capture begins, 0s to 24h, as far as the sensor's history reaches. Absent: 10s. An event is later than its packet, so a capture begins at least 0.5s before it."
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: must be a duration from 0s to 5m, such as 0s, 30s or 5m
-                      rule: "self.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && (self.endsWith('d') ? int(self.substring(0, self.size() - 1)) >= 0 && int(self.substring(0, self.size() - 1)) <= 0 : duration(self) >= duration('0s') && duration(self) <= duration('300s'))"
+                    - message: must be a duration from 0s to 24h, such as 0s, 30s or 10m
+                      rule: "self.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && (self.endsWith('d') ? int(self.substring(0, self.size() - 1)) >= 0 && int(self.substring(0, self.size() - 1)) <= 1 : duration(self) >= duration('0s') && duration(self) <= duration('86400s'))"
                   snaplen:
                     default: 0
                     description: "Bytes kept of each packet: 0, the default, for whole packets, or 64 to 262144."

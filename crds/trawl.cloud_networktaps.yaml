@@ -869,6 +869,35 @@ spec:
                       format: int64
                       minimum: 0
                       type: integer
+                    diskHistory:
+                      description: "The packet history on the node's disk. Absent: the node keeps none, or that is not known."
+                      properties:
+                        bytes:
+                          description: Disk space that it takes.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        limitBytes:
+                          description: Disk space that it may take.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        lostPackets:
+                          description: >-
+                            Packets that were received and not stored, because the disk or the CPU was too
+                            slow or writing failed, since captured started.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        problem:
+                          description: "What keeps it from recording or from reaching its size, at most 256 characters. Absent: nothing."
+                          maxLength: 256
+                          type: string
+                      required:
+                      - bytes
+                      - limitBytes
+                      - lostPackets
+                      type: object
                     duplication:
                       description: "Whether packets seem to arrive more than once, for example from a misconfigured mirror. Unknown: not enough traffic to decide. NotDetected: no duplicates found. Suspected: duplicates found."
                       enum:
@@ -878,6 +907,10 @@ spec:
                       type: string
                     heartbeatTime:
                       description: Time of this report. A report older than 90 seconds is stale.
+                      format: date-time
+                      type: string
+                    historyFrom:
+                      description: "Earliest time at which a capture could begin without a gap, at heartbeatTime. Absent: not known."
                       format: date-time
                       type: string
                     interface:

@@ -23,6 +23,7 @@ in
 
   services.trawl = {
     captured.enable = true;
+    captured.diskHistory.size = lib.mkDefault "25%";
     captured.mirrorInterfaces = lib.mkDefault [
       "en*"
       "eth*"

@@ -20,7 +20,22 @@ let
   flags = [
     "--history=${toString cfg.historyMiB}Mi"
   ]
-  ++ lib.optional (cfg.cpus != [ ]) "--cpus=${lib.concatMapStringsSep "," toString cfg.cpus}";
+  ++ lib.optional (cfg.cpus != [ ]) "--cpus=${lib.concatMapStringsSep "," toString cfg.cpus}"
+  ++ lib.optionals (disk.size != null) diskFlags;
+  disk = cfg.diskHistory;
+  # systemd reads % as the start of a specifier.
+  escape = builtins.replaceStrings [ "%" ] [ "%%" ];
+  diskFlags = [
+    "--disk-history=${escape disk.size}"
+    "--disk-history-keep-free=${escape disk.keepFree}"
+    "--disk-history-age=${toString disk.maxAgeHours}h"
+    "--disk-history-cpu=${toString disk.maxCpuPercent}"
+  ]
+  ++ lib.optional (
+    disk.maxMegabytesPerSecond != null
+  ) "--disk-history-rate=${toString disk.maxMegabytesPerSecond}M"
+  ++ lib.optional (disk.cutOffKiB != null) "--disk-history-cut-off=${toString disk.cutOffKiB}Ki"
+  ++ lib.optional disk.encrypted "--disk-history-key=/run/trawl/history.key";
 
   daemon = {
     environment.systemPackages = [
@@ -60,6 +75,8 @@ let
         RuntimeDirectoryMode = "0755";
         # Pods have it mounted, and would not see a new one.
         RuntimeDirectoryPreserve = true;
+        StateDirectory = "trawl/history";
+        StateDirectoryMode = "0700";
 
         # A sibling of the kubelet's slice, so that its weight counts against all pods.
         Slice = "-.slice";

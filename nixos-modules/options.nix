@@ -7,6 +7,8 @@ let
     mkOption
     types
     ;
+  size = "[0-9]+(k|M|G|T|Ki|Mi|Gi|Ti)";
+  diskSpace = types.strMatching "${size}|[1-9]?[0-9]%";
   cpuList = types.listOf (types.ints.between 0 8191);
 in
 {
@@ -34,6 +36,50 @@ in
         default = 256;
         example = 1024;
         description = "Memory for the last packets of each tap, so that a capture can begin in the past.";
+      };
+      diskHistory = {
+        size = mkOption {
+          type = types.nullOr diskSpace;
+          default = null;
+          example = "100Gi";
+          description = "Keeps every packet in `/var/lib/trawl/history` too, in a ring of this size for each tap: 64Mi or more, or a share of the file system. The images set 25%.";
+        };
+        keepFree = mkOption {
+          type = diskSpace;
+          default = "20%";
+          example = "10Gi";
+          description = "The rings stop growing when the file system has only this much room left.";
+        };
+        maxAgeHours = mkOption {
+          type = types.ints.between 1 10000;
+          default = 24;
+          example = 168;
+          description = "Older packets are deleted, also while there is room.";
+        };
+        maxMegabytesPerSecond = mkOption {
+          type = types.nullOr (types.ints.between 1 100000);
+          default = null;
+          example = 200;
+          description = "Limit for writing the ring of a tap. Packets above it are dropped and counted.";
+        };
+        maxCpuPercent = mkOption {
+          type = types.ints.between 1 100;
+          default = 100;
+          example = 25;
+          description = "Share of one CPU for writing the ring of a tap.";
+        };
+        cutOffKiB = mkOption {
+          type = types.nullOr (types.ints.between 1 1048576);
+          default = null;
+          example = 64;
+          description = "Keeps only so much of each flow, so that the ring reaches much further back.";
+        };
+        encrypted = mkOption {
+          type = types.bool;
+          default = false;
+          example = true;
+          description = "Encrypts the rings with a key in memory. After a reboot the history is empty.";
+        };
       };
       memoryMaxMiB = mkOption {
         type = types.ints.between 128 1048576;

@@ -57,6 +57,19 @@ network:
 monitoring:
   enabled: false
 
+# With a size, such as 100Gi or 25%, every packet of each tap is kept on the disk of its node: docs/history.md.
+diskHistory:
+  size: ""
+  keepFree: 20%
+  maxAge: 24h
+  # Bytes a second, such as 200M.
+  maxRate: ""
+  maxCpuPercent: 100
+  # Keeps only so much of each flow, such as 64Ki.
+  cutOff: ""
+  # With a key that a reboot forgets.
+  encrypted: false
+
 # Needs the Secret trawl-hubble-tls: docs/hubble.md.
 hubble:
   enabled: false

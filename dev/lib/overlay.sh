@@ -141,6 +141,12 @@ write_hubble() {
     -e 's|^secretGenerator:|&\n  - {name: trawl-hubble-tls, files: [hubble/ca.crt, hubble/tls.crt, hubble/tls.key]}|' "$1/kustomization.yaml"
 }
 
+# write_disk_history DIR: adds the component, with a small ring that also fits a disk that is nearly full.
+write_disk_history() {
+  sed -i -e 's/value: 10Gi/value: 256Mi/' -e 's/value: 20%/value: 1Gi/' "$1/../../components/disk-history/captured.yaml"
+  sed -i 's|^components:|&\n  - ../../components/disk-history|' "$1/kustomization.yaml"
+}
+
 # write_port_mirror DIR: adds the component and its roles.
 write_port_mirror() {
   sed -i 's|^components:|&\n  - ../../components/port-mirror\n  - ../../rbac/port-mirror|' "$1/kustomization.yaml"

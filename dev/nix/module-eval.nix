@@ -81,6 +81,7 @@ let
   wrongTypes = {
     interface = image { captured.mirrorInterfaces = [ "eth0 eth1" ]; };
     history = image { captured.historyMiB = "256Mi"; };
+    diskHistory = image { captured.diskHistory.size = "all"; };
     mtu = image { captured.mtu = 100; };
     mode = image { cluster.mode = "server"; };
     url = image {

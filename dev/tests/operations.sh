@@ -34,6 +34,7 @@ gateway: {url: "https://$services.12", caPem: $(jq -Rs . "$CA_CERT"), certificat
 network:
   apiServer: [{cidr: ${HOST_IP%.*.*}.0.0/16, port: ${server##*:}}, {cidr: $services.1/32, port: 443}]
   store: [{cidr: $HOST_IP/32, port: ${S3_ENDPOINT##*:}}]
+diskHistory: {size: 128Mi, keepFree: 1Gi, cutOff: 64Ki}
 config:
   sensor: {cpuRequestMillis: 10}
   analyzers:
@@ -63,13 +64,14 @@ installation() {
   empty "install.yaml names every image by digest" "$(grep 'image: [^@]*$' "$WORK/release/install.yaml" || true)"
   write_content
   write_values >"$WORK/values.yaml"
-  check "the chart has the optional components" 'resourceNames:.*- lab-switch.*kind: PrometheusRule' sh -c "helm template '$WORK'/release/trawl-*.tgz -f '$WORK/values.yaml' \
-    --set monitoring.enabled=true,hubble.enabled=true,store.webIdentity=true,portMirror.secrets={lab-switch} | tr -d '\n'"
+  check "the chart has the optional components" 'resourceNames:.*- lab-switch.*TRAWL_DISK_HISTORY_KEY.*kind: PrometheusRule' sh -c "helm template '$WORK'/release/trawl-*.tgz -f '$WORK/values.yaml' \
+    --set monitoring.enabled=true,diskHistory.encrypted=true,hubble.enabled=true,store.webIdentity=true,portMirror.secrets={lab-switch} | tr -d '\n'"
   succeeds "one command installs it" install_chart
   kube get configmap trawl-config -o 'jsonpath={.data.trawl\.yaml}' >"$WORK/trawl.yaml"
   check "the pod policy holds there" "ValidatingAdmissionPolicy 'trawl-pods'" kube run root --image=localhost/x --privileged --dry-run=server \
     --overrides='{"spec": {"serviceAccountName": "trawl-gateway"}}'
   succeeds "a tap works" create_tap
+  succeeds "with a history on disk" kube wait networktap/mirror --for='jsonpath={.status.targets[0].diskHistory.limitBytes}=134217728' --timeout=90s
   sed -e "s/trawl-system/$NAMESPACE/" -e s/north-south-mirror/mirror/ "$DEV_DIR/../deploy/samples/capturepolicy-suricata.yaml" | kube apply -f -
 }
 

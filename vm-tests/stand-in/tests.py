@@ -53,7 +53,7 @@ def bad_input(image):
         sensor.wait_for_console("enp0s3 has 192.0.2.5", "https://192.0.2.1:6443 is unreachable")
         K3s("192.0.2.1", DIRECTORY).start()
         sensor.wait_for_console("refuses the token; run")
-        sensor.scenario(CAPTURE)
+        sensor.scenario(f"{CAPTURE} --disk-history")
         settings = sensor.succeed("journalctl -b -u 'trawl-mirror-interface@*' -o cat; ethtool -k enp0s4")
         assert "enp0s3 is the management interface" in settings and "generic-receive-offload: off" in settings, settings
         assert "NOARP" in sensor.succeed("ip link show enp0s4")

@@ -60,7 +60,7 @@ pub struct CaptureJobSpec {
     /// Maximum size of the file as a quantity of whole bytes, 1Mi to 1Gi. The file never exceeds it, and its last
     /// packet is whole. Immutable.
     pub max_size: ByteSize,
-    /// How long before the event, or before now when requestType is Manual, the capture begins: 0s to 5m, as far as the
+    /// How long before the event, or before now when requestType is Manual, the capture begins: 0s to 24h, as far as the
     /// sensor's history reaches. Absent: 0s. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pre_trigger: Option<GoDuration>,

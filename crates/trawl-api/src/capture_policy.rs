@@ -144,7 +144,7 @@ pub struct CaptureBounds {
     /// Maximum size of the file as a quantity of whole bytes, 1Mi to 1Gi. The file never exceeds it, and its last
     /// packet is whole.
     pub max_size: ByteSize,
-    /// How long before the event the capture begins, 0s to 5m, as far as the sensor's history reaches. Absent: 10s.
+    /// How long before the event the capture begins, 0s to 24h, as far as the sensor's history reaches. Absent: 10s.
     /// An event is later than its packet, so a capture begins at least 0.5s before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pre_trigger: Option<GoDuration>,

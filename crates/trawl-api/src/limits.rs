@@ -51,8 +51,8 @@ pub const WINDOW: DurationRange = DurationRange::new(
 /// How far a capture reaches back.
 pub const PRE_TRIGGER: DurationRange = DurationRange::new(
     ("0s", Duration::ZERO),
-    ("5m", MINUTE.saturating_mul(5)),
-    "0s, 30s or 5m",
+    ("24h", MINUTE.saturating_mul(24 * 60)),
+    "0s, 30s or 10m",
 );
 /// How far the capture of a policy reaches back unless the policy says otherwise.
 pub const DEFAULT_PRE_TRIGGER: &str = "10s";

@@ -81,11 +81,33 @@ pub struct TargetStatus {
     /// Whether packets seem to arrive more than once, for example from a misconfigured mirror. Unknown: not enough
     /// traffic to decide. NotDetected: no duplicates found. Suspected: duplicates found.
     pub duplication: Duplication,
+    /// Earliest time at which a capture could begin without a gap, at heartbeatTime. Absent: not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_from: Option<Time>,
+    /// The packet history on the node's disk. Absent: the node keeps none, or that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_history: Option<DiskHistory>,
     /// Number of analyzer records that were malformed and not passed on.
     pub rejected_records: i64,
     /// Health of each analyzer on this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub analyzers: Vec<AnalyzerStatus>,
+}
+
+/// The ring of one tap on the disk of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DiskHistory {
+    /// Disk space that it takes.
+    pub bytes: i64,
+    /// Disk space that it may take.
+    pub limit_bytes: i64,
+    /// Packets that were received and not stored, because the disk or the CPU was too slow or writing failed, since
+    /// captured started.
+    pub lost_packets: i64,
+    /// What keeps it from recording or from reaching its size, at most 256 characters. Absent: nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
 }
 
 /// Whether packets seem to arrive more than once.

@@ -20,6 +20,7 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-events",
     "trawl-filter",
     "trawl-fixtures",
+    "trawl-history",
     "trawl-hubble",
     "trawl-pcapng",
     "trawl-recorder",

@@ -49,6 +49,9 @@ pub struct Manifest {
     /// Absent when captured could not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss_balance: Option<LossBalance>,
+    /// Absent when no part of the window was read from the history on disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk: Option<DiskPart>,
     pub clock_source: String,
     pub versions: Versions,
     /// Signature of all other fields; see [`crate::signature`].
@@ -145,6 +148,60 @@ impl LossBalance {
         let sum = |parts: &[u64]| parts.iter().try_fold(0u64, |all, part| all.checked_add(*part));
         sum(&[self.matched, self.filtered, self.lost_history]) == Some(self.seen)
             && sum(&[self.written, self.duplicates.unwrap_or(0), self.lost_writer]) == Some(self.matched)
+    }
+}
+
+/// The part of the window that was read from disk. Its losses are of all flows, and are included in `lostHistory`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct DiskPart {
+    /// The seam: earlier packets are from disk, the others from memory.
+    pub until: Timestamp,
+    pub packets: u64,
+    /// Frames that were not stored, or could not be read.
+    pub lost: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut_off: Option<CutOff>,
+    /// Times of which nothing is known, not even how many frames arrived.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<Gap>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CutOff {
+    /// So much of each flow was stored.
+    pub flow_bytes: u64,
+    /// Frames beyond that.
+    pub packets: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Gap {
+    pub from: Timestamp,
+    pub until: Timestamp,
+}
+
+impl DiskPart {
+    /// What it lacks that a count of lost packets does not explain, as parts of a sentence.
+    pub fn shortfalls(&self) -> impl Iterator<Item = String> + use<> {
+        let seconds = self
+            .gaps
+            .iter()
+            .map(|gap| gap.until.duration_since(gap.from).as_secs_f64());
+        let gaps = seconds
+            .reduce(|a, b| a + b)
+            .map(|seconds| format!("the history has no record of {seconds:.1} s of the window"));
+        let cut_off =
+            self.cut_off
+                .filter(|cut_off| cut_off.packets > 0)
+                .map(|CutOff { flow_bytes, packets }| {
+                    format!(
+                        "the history kept only {flow_bytes} bytes of each flow, and cut off {packets} packets"
+                    )
+                });
+        gaps.into_iter().chain(cut_off)
     }
 }
 
@@ -306,6 +363,7 @@ pub(crate) mod tests {
             first_packet: None,
             last_packet: None,
             loss_balance: None,
+            disk: None,
             clock_source: "kernel-realtime".into(),
             versions: Versions {
                 runner: "0.1.0".into(),

@@ -66,6 +66,11 @@ fn print_attached(status: &AttachmentStatus) {
     }
     let interface = &status.source.spec().interface;
     let history = status.history.map(|h| format_bytes(h.budget_bytes));
+    let disk = status
+        .disk_history
+        .as_ref()
+        .map(|disk| format!(" and {} on disk", format_bytes(disk.budget_bytes)));
+    let history = history.map(|memory| memory + disk.as_deref().unwrap_or_default());
     message!(
         "{interface} is attached ({}, history {}); `trawl-captured record -i {interface} --pre 1m` includes it",
         status.mode.as_str(),
@@ -92,6 +97,12 @@ async fn report_changes(client: &Client, mut last: AttachmentStatus) {
                 Some(problem) => message!("{problem}"),
                 None => message!("{} has recovered", now.tap.name),
             }
+        }
+        let disk_problem = |status: &AttachmentStatus| status.disk_history.as_ref()?.problem.clone();
+        match (disk_problem(&last), disk_problem(&now)) {
+            (None, Some(problem)) => message!("history on disk: {problem}"),
+            (Some(_), None) => message!("the history on disk has recovered"),
+            _ => {}
         }
         last = now;
     }

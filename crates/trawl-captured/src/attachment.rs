@@ -19,6 +19,7 @@ use trawl_control::{
 use trawl_dataplane::nic::{self, Purpose, Repairs};
 use trawl_dataplane::ring::RingOptions;
 use trawl_dataplane::{Engine, InterfaceName, clock};
+use trawl_history::DiskRing;
 
 use crate::mirror_lock::MirrorLock;
 use crate::open::{self, LosingMode};
@@ -38,6 +39,8 @@ pub(crate) struct Attachment {
     pub ring: RingOptions,
     /// Shared by all reopenings of this attachment. Becomes true when the attachment is closed for good.
     pub lease: Arc<watch::Sender<bool>>,
+    /// Shared by all reopenings too.
+    disk_history: Option<Arc<DiskRing>>,
     opened: OpenedInterface,
     opened_at: Instant,
     pub opened_at_ns: u64,
@@ -61,6 +64,7 @@ pub(crate) struct Attachment {
 struct State {
     link_up: bool,
     problem: Option<String>,
+    disk_problem: Option<String>,
     /// Why the rings are closed. They are opened again as soon as that is possible.
     closed: Option<String>,
     backoff: Backoff,
@@ -80,11 +84,22 @@ pub(crate) type RingsGuard = OwnedRwLockReadGuard<()>;
 #[derive(Default)]
 pub(crate) struct Predecessor {
     pub lease: Arc<watch::Sender<bool>>,
+    disk_history: Option<Arc<DiskRing>>,
     rebinds: u32,
     /// With the last counters of its rings.
     totals: Option<(Totals, Counters)>,
     mode_review: ModeReview,
     losing: Option<LosingMode>,
+}
+
+impl Predecessor {
+    /// For a first opening, which continues what earlier attachments of its tap have left on disk.
+    pub fn with_history(disk_history: Option<Arc<DiskRing>>) -> Self {
+        Self {
+            disk_history,
+            ..Self::default()
+        }
+    }
 }
 
 impl Attachment {
@@ -133,6 +148,7 @@ impl Attachment {
             engine: opened.engine,
             ring,
             lease: predecessor.lease,
+            disk_history: predecessor.disk_history,
             opened: interface,
             name,
             opened_at: Instant::now(),
@@ -194,6 +210,10 @@ impl Attachment {
             closed,
             queues: self.engine.queues().into_iter().map(with_rebinds).collect(),
             history: self.engine.history(),
+            disk_history: self
+                .disk_history
+                .as_ref()
+                .map(|ring| ring.status(clock::realtime_ns())),
             traffic: self.engine.traffic(),
             nic: self.nic.lock().clone(),
             feeds: self.engine.feeds(),

@@ -76,7 +76,7 @@ pub(crate) async fn serve(
     tracing::info!(
         tap = %request.tap.name, reason = ended.stop_reason.as_str(), packets = ended.packets, bytes = ended.bytes,
         duplicates = ended.balance.duplicates, lost_writer = ended.balance.lost_writer, lost_history = ended.balance.lost_history,
-        lost_ring = ended.balance.lost_ring, message = ended.message, "capture ended"
+        lost_ring = ended.balance.lost_ring, disk = ended.disk.as_ref().map(ToString::to_string), message = ended.message, "capture ended"
     );
     send_reply(connection, &Reply::Ended(ended)).await;
     Ok(())

@@ -1,5 +1,7 @@
 //! The command line. Its help is also the manual page, so every command has examples.
 
+pub(crate) mod history;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -12,6 +14,7 @@ use trawl_dataplane::ring::Backend;
 use trawl_serve::logs::LogArgs;
 
 use crate::quantity;
+use history::{DiskArgs, HistoryCommand};
 
 const DEFAULT_HISTORY: &str = "64Mi";
 
@@ -40,7 +43,8 @@ before it accepts connections.
 
 --history is the memory for each attachment: received packets stay in it until new ones need the room, so a capture \
 may begin before it was requested. Frames of 2 KiB (4 KiB on links with a large MTU) are the unit: 64 MiB are \
-32,768 frames, ten seconds at 3,000 packets a second. `status` and `watch` show how far back it reaches.
+32,768 frames, ten seconds at 3,000 packets a second. `status` and `watch` show how far back it reaches. With \
+--disk-history it reaches minutes or hours: all packets, with their payloads, are then stored on this machine.
 
 Logs JSON lines on stderr. SIGTERM finishes all files, closes all interfaces, reverts \
 NIC settings and exits 0.
@@ -48,6 +52,7 @@ NIC settings and exits 0.
 Examples:
   trawl-captured serve
   trawl-captured serve --history 1Gi --socket-group 65532
+  trawl-captured serve --disk-history 100Gi --disk-history-cut-off 64Ki
 
 Exit codes: 0 stopped by a signal, 1 could not start, 2 wrong usage.")]
     Serve(ServeArgs),
@@ -64,7 +69,7 @@ only receives mirrored traffic, wrong for a port that the machine itself uses.
 
 --pre begins the file that long before the trigger. The trigger is now, or with --wait the moment at which you press \
 Enter or send SIGUSR1. When the daemon of this machine has the interface attached, the daemon records, and --pre \
-includes its history: `--pre 1m` right after an incident captures the incident. Otherwise there is no history yet: record \
+includes its history, in memory and on disk: `--pre 1m` right after an incident captures the incident. Otherwise there is no history yet: record \
 opens the interface, keeps the last packets in memory (--history) and writes nothing to disk until the trigger; without \
 --wait it collects packets for --pre first and then begins. The summary reports what is covered.
 
@@ -91,6 +96,21 @@ Examples:
 
 Exit codes: 0 ended by a signal, 1 the interface could not be attached, 2 wrong usage.")]
     Attach(AttachArgs),
+    /// List, search and export the history on disk.
+    #[command(
+        subcommand,
+        after_help = "\
+The daemon keeps it when it is started with --disk-history. These commands read its files, as root, also while it does \
+not run.
+
+Examples:
+  trawl-captured history list
+  trawl-captured history find --from -10m --filter 'host 192.0.2.7'
+  trawl-captured history export --from -10m --to now --filter 'host 192.0.2.7' -o incident.pcapng
+
+Exit codes: 0 done, 1 failed or the history does not cover the window, 2 wrong usage."
+    )]
+    History(HistoryCommand),
     /// Show packet rates, losses and how far back the history reaches, live.
     #[command(after_help = "\
 Without --interface it shows every interface that the daemon of this machine has attached. An --interface that the daemon \
@@ -232,6 +252,8 @@ pub(crate) struct ServeArgs {
     pub logs: LogArgs,
     #[command(flatten)]
     pub ring: RingArgs,
+    #[command(flatten)]
+    pub disk: DiskArgs,
 }
 
 #[derive(Debug, Args)]
@@ -317,7 +339,7 @@ pub(crate) struct RecordArgs {
     /// Bytes kept of each packet: 0 for all, or 64 to 262144.
     #[arg(long, value_name = "BYTES", default_value_t = 0)]
     pub snaplen: u32,
-    /// How long before the trigger the file begins, up to 5m.
+    /// How long before the trigger the file begins, up to 24h.
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = quantity::parse_duration)]
     pub pre: Duration,
     /// The trigger is Enter or SIGUSR1, not now.

@@ -10,10 +10,7 @@ use crate::capture::capture_spec;
 use crate::registry::Registry;
 use crate::{filter, open};
 
-/// Memory for the holds of a tap with little or no history.
-const MIN_TOTAL_BYTES: u64 = 8 << 20;
-
-/// Places a hold. Those of one tap share as much memory as its history has.
+/// Places a hold.
 pub(crate) async fn place(registry: &Registry, hold: Hold) -> Result<(), ErrorReply> {
     validate_hold(&hold)?;
     let request = hold.capture;
@@ -22,10 +19,10 @@ pub(crate) async fn place(registry: &Registry, hold: Hold) -> Result<(), ErrorRe
     let compiled = filter::compile_off_thread(filter, request.filter_tunnels).await?;
     let (attachment, _kept_open) = registry.available(&request.tap).await?;
     let spec = capture_spec(&attachment, &request, &compiled);
-    let limits = HoldLimits {
-        lifetime: Duration::from_millis(hold.lifetime_ms),
-        total_bytes: attachment.ring.history_bytes.max(MIN_TOTAL_BYTES),
-    };
+    let limits = HoldLimits::new(
+        Duration::from_millis(hold.lifetime_ms),
+        attachment.ring.history_bytes,
+    );
     let placed = tokio::task::spawn_blocking(move || attachment.engine.hold(&spec, limits)).await;
     placed
         .map_err(|_| ErrorReply::new(ErrorCode::Internal, "placing the hold failed unexpectedly"))?

@@ -1,5 +1,5 @@
-//! The per-node capture daemon, the one privileged program of Trawl. It has no API token, no bucket credential and
-//! no parser for the traffic it records.
+//! The per-node capture daemon, the one privileged program of Trawl. It has no API token, no bucket credential, and
+//! reads no more of a packet than its addresses and ports.
 #![forbid(unsafe_code)]
 
 mod attach;
@@ -7,10 +7,12 @@ mod attachment;
 mod capture;
 mod check;
 mod cli;
+mod disk_history;
 mod feed;
 mod file_limit;
 mod filter;
 mod generate;
+mod history;
 mod hold;
 mod local_daemon;
 mod mirror_lock;
@@ -68,7 +70,8 @@ pub fn run(cli: Cli) -> anyhow::Result<ExitCode> {
     match cli.command {
         Command::Serve(args) => {
             let bound = serve::prepare(&args)?;
-            on_runtime(serve::run(args, bound))
+            let history = disk_history::DiskHistory::open(&args.disk)?;
+            on_runtime(serve::run(args, bound, history))
         }
         Command::Record(args) => {
             let prepared = record::prepare(args)?;
@@ -81,6 +84,7 @@ pub fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         }
         Command::Attach(args) => on_runtime(attach::run(args)),
         Command::Status(args) => on_runtime(status::run(args)),
+        Command::History(command) => history::run(&command),
         Command::Check(args) => check::run(&args),
         Command::Completion { shell } => generate::completion(shell),
         Command::Man { directory } => generate::man(directory.as_deref()),

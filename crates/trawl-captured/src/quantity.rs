@@ -1,12 +1,14 @@
-//! Parses and formats durations, sizes and rates.
+//! Parses and formats times, durations, sizes and rates.
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use trawl_control::validation::MAX_HISTORY_BYTES;
+use trawl_dataplane::clock;
 
 /// Parses `500ms`, `10s`, `1m30s`, `1h`.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
-    const ADVICE: &str = "not a duration; write numbers with ms, s, m or h, such as 10s or 1m30s";
+    const ADVICE: &str = "not a duration; write numbers with ms, s, m, h or d, such as 10s or 1m30s";
     let (mut rest, mut total) = (text, Duration::ZERO);
     if text.is_empty() {
         return Err(ADVICE.into());
@@ -21,6 +23,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
             "s" => 1_000,
             "m" => 60_000,
             "h" => 3_600_000,
+            "d" => 86_400_000,
             _ => return Err(ADVICE.into()),
         };
         rest = &rest[unit..];
@@ -32,7 +35,8 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
 
 /// Parses `52428800`, `50Mi`, `50M`, `1Gi`.
 pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
-    const ADVICE: &str = "not a size; write bytes, or a number with Ki, Mi, Gi, k, M or G, such as 50Mi";
+    const ADVICE: &str =
+        "not a size; write bytes, or a number with Ki, Mi, Gi, Ti, k, M, G or T, such as 50Mi";
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let number: u64 = text[..digits].parse().map_err(|_| ADVICE)?;
     let factor = match &text[digits..] {
@@ -40,9 +44,11 @@ pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
         "k" => 1_000,
         "M" => 1_000_000,
         "G" => 1_000_000_000,
+        "T" => 1_000_000_000_000,
         "Ki" => 1 << 10,
         "Mi" => 1 << 20,
         "Gi" => 1 << 30,
+        "Ti" => 1 << 40,
         _ => return Err(ADVICE.into()),
     };
     number.checked_mul(factor).ok_or_else(|| ADVICE.into())
@@ -54,6 +60,57 @@ pub(crate) fn parse_history_size(text: &str) -> Result<u64, String> {
         bytes if bytes <= MAX_HISTORY_BYTES => Ok(bytes),
         _ => Err("at most 4Gi for each interface".into()),
     }
+}
+
+/// Room on a file system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DiskSpace {
+    Bytes(u64),
+    Percent(u8),
+}
+
+impl DiskSpace {
+    /// On a file system of this size.
+    pub fn bytes(self, capacity: u64) -> u64 {
+        match self {
+            Self::Bytes(bytes) => bytes,
+            Self::Percent(percent) => capacity / 100 * u64::from(percent),
+        }
+    }
+}
+
+/// Parses a size, or `25%`.
+pub(crate) fn parse_disk_space(text: &str) -> Result<DiskSpace, String> {
+    match text.strip_suffix('%').map(str::parse) {
+        None => parse_size(text).map(DiskSpace::Bytes),
+        Some(Ok(percent @ 0..=100)) => Ok(DiskSpace::Percent(percent)),
+        Some(_) => Err("a share is 0% to 100%".into()),
+    }
+}
+
+/// Parses `now`, `-10m` and `2026-03-01T12:00:00Z` into nanoseconds since the epoch.
+pub(crate) fn parse_time(text: &str) -> Result<u64, String> {
+    const ADVICE: &str = "not a time; write now, how long ago such as -10m, or a time with its zone such as 2026-03-01T12:00:00Z";
+    let ago = match text.strip_prefix('-') {
+        Some(duration) => parse_duration(duration)?,
+        None if text == "now" => Duration::ZERO,
+        None => {
+            let time: Timestamp = text.parse().map_err(|_| ADVICE)?;
+            return Ok(time.as_nanosecond().clamp(0, u64::MAX.into()) as u64);
+        }
+    };
+    Ok(u128::from(clock::realtime_ns()).saturating_sub(ago.as_nanos()) as u64)
+}
+
+/// Nanoseconds since the epoch as `2026-03-01T12:00:00.000Z`.
+pub(crate) fn format_time(ns: u64) -> String {
+    format!("{:.3}", Timestamp::from_nanosecond(ns.into()).unwrap_or_default())
+}
+
+/// Two times and the seconds between them.
+pub(crate) fn format_period(from_ns: u64, until_ns: u64) -> String {
+    let length = format_seconds(until_ns.saturating_sub(from_ns));
+    format!("{} to {} ({length})", format_time(from_ns), format_time(until_ns))
 }
 
 /// `7 B`, `1.5 MiB`.
@@ -96,7 +153,7 @@ mod tests {
             "",
             "10",
             "s",
-            "1d",
+            "1w",
             "-1s",
             "1.5s",
             "99999999999999999999h",
@@ -121,6 +178,24 @@ mod tests {
         assert_eq!(parse_history_size("0"), Ok(0));
         assert_eq!(parse_history_size("4Gi"), Ok(4 << 30));
         assert!(parse_history_size("5Gi").is_err());
+    }
+
+    #[test]
+    fn times_are_absolute_or_in_the_past() {
+        assert_eq!(parse_time("1970-01-01T01:00:01.5+01:00"), Ok(1_500_000_000));
+        let (earlier, now) = (parse_time("-10m").unwrap(), parse_time("now").unwrap());
+        assert!((600..660).contains(&((now - earlier) / 1_000_000_000)));
+        assert_eq!(parse_time("-9999999h"), Ok(0));
+        for bad in ["", "10m", "-", "2026-03-01T12:00:00", "yesterday"] {
+            assert!(parse_time(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn disk_space_is_a_size_or_a_share() {
+        let bytes = |text| parse_disk_space(text).map(|space| space.bytes(1000));
+        assert_eq!((bytes("25%"), bytes("1Ti")), (Ok(250), Ok(1 << 40)));
+        assert!(bytes("101%").is_err() && bytes("%").is_err());
     }
 
     #[test]

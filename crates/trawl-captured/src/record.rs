@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-pub(crate) use report::print_notes;
+pub(crate) use report::{balance_lines, print_notes, stop_reason};
 use trawl_control::validation::validate_capture;
 use trawl_control::{Capture, ChecksumAlgorithm, Ended, StopReason, TapIdentity};
 use trawl_dataplane::sys::device;
@@ -35,6 +35,7 @@ pub(crate) struct Prepared {
 /// The result of a recording.
 struct Outcome {
     ended: Ended,
+    trigger_ns: u64,
     /// Requested start of the file, in nanoseconds before the trigger.
     pre_requested_ns: u64,
     /// Actual start of the file, in nanoseconds before the trigger.
@@ -127,7 +128,7 @@ fn check(args: &RecordArgs) -> anyhow::Result<()> {
         let flag = match refused.field.as_deref() {
             Some("durationMs") => "--duration must be 1ms to 1h",
             Some("maxSizeBytes") => "--max-size must be 1Mi to 1Gi",
-            Some("preTriggerMs") => "--pre must be at most 5m",
+            Some("preTriggerMs") => "--pre must be at most 24h",
             _ => "--snaplen must be 0 for whole packets, or 64 to 262144",
         };
         WrongUsage(flag)

@@ -9,12 +9,15 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use trawl_control::validation::validate_attach;
 use trawl_control::{
-    ATTACH_LINGER_SECS, Attach, DaemonStatus, ErrorCode, ErrorReply, Feature, Source, TapIdentity,
+    ATTACH_LINGER_SECS, Attach, AttachmentStatus, DaemonStatus, ErrorCode, ErrorReply, Feature, Source,
+    TapIdentity,
 };
 use trawl_dataplane::clock;
 use trawl_dataplane::ring::RingOptions;
+use trawl_history::RingOwner;
 
 use crate::attachment::{Attachment, Predecessor, RingsGuard};
+use crate::disk_history::DiskHistory;
 use crate::open;
 use refusals::Refusals;
 
@@ -34,15 +37,17 @@ pub(crate) struct Registry {
     started_at_ns: u64,
     /// For attachments whose request names no history size.
     default_ring: RingOptions,
+    history: DiskHistory,
 }
 
 impl Registry {
-    pub fn new(default_ring: RingOptions) -> Self {
+    pub fn new(default_ring: RingOptions, history: DiskHistory) -> Self {
         Self {
             entries: Mutex::default(),
             opening: tokio::sync::Mutex::default(),
             started_at_ns: clock::realtime_ns(),
             default_ring,
+            history,
         }
     }
 
@@ -58,7 +63,13 @@ impl Registry {
         let mut ring = self.default_ring;
         ring.history_bytes = request.history_bytes.unwrap_or(ring.history_bytes);
         let attempt = refusals.begin(&request.source, ring)?;
-        let opened = Attachment::open(request.tap, request.source, ring, Predecessor::default()).await;
+        let owner = RingOwner {
+            interface: request.source.spec().interface.clone(),
+            namespace: request.tap.namespace.clone(),
+            name: request.tap.name.clone(),
+        };
+        let predecessor = Predecessor::with_history(self.history.ring(owner));
+        let opened = Attachment::open(request.tap, request.source, ring, predecessor).await;
         let opened = refusals.end(attempt, opened)?;
         let attachment = Arc::new(opened);
         let entry = Entry {
@@ -117,16 +128,27 @@ impl Registry {
         }
     }
 
+    pub fn status_of(&self, attachment: &Attachment) -> AttachmentStatus {
+        let mut status = attachment.status();
+        status.disk_history = status.disk_history.or_else(|| self.history.status_without_ring());
+        status
+    }
+
     pub fn status(&self) -> DaemonStatus {
         let entries = self.entries.lock();
-        let mut attachments: Vec<_> = entries.values().map(|e| e.attachment.status()).collect();
+        let mut attachments: Vec<_> = entries.values().map(|e| self.status_of(&e.attachment)).collect();
         drop(entries);
         attachments.sort_by(|a, b| (&a.tap.namespace, &a.tap.name).cmp(&(&b.tap.namespace, &b.tap.name)));
         DaemonStatus {
             daemon_version: env!("CARGO_PKG_VERSION").into(),
             started_at_ns: self.started_at_ns,
             attachments,
-            features: vec![Feature::Crc32, Feature::DropDuplicates, Feature::Hold],
+            features: vec![
+                Feature::Crc32,
+                Feature::DropDuplicates,
+                Feature::Hold,
+                Feature::LongPreTrigger,
+            ],
         }
     }
 

@@ -12,6 +12,7 @@ use trawl_dataplane::{feed, nic};
 use trawl_serve::signals::ShutdownSignals;
 
 use crate::cli::ServeArgs;
+use crate::disk_history::DiskHistory;
 use crate::registry::Registry;
 use crate::reply::send_reply;
 use crate::{capture, open, privileges, session, settings_directory};
@@ -40,12 +41,17 @@ pub(crate) fn prepare(args: &ServeArgs) -> anyhow::Result<BoundSocket> {
     Ok(bound)
 }
 
-pub(crate) async fn run(args: ServeArgs, bound: BoundSocket) -> anyhow::Result<ExitCode> {
+pub(crate) async fn run(
+    args: ServeArgs,
+    bound: BoundSocket,
+    history: DiskHistory,
+) -> anyhow::Result<ExitCode> {
     let listener = bound.listen().context("cannot serve the socket")?;
     restore_leftover_settings().await;
     remove_leftover_feeds().await;
     let mut signals = ShutdownSignals::new().context("cannot handle signals")?;
-    let registry = Arc::new(Registry::new(open::ring_options(&args.ring)));
+    let registry = Arc::new(Registry::new(open::ring_options(&args.ring), history.clone()));
+    tokio::spawn(history.clone().expire());
     let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let supervisor = tokio::spawn(supervise(Arc::clone(&registry)));
     let nics = tokio::spawn(check_nics(Arc::clone(&registry)));
@@ -65,6 +71,7 @@ pub(crate) async fn run(args: ServeArgs, bound: BoundSocket) -> anyhow::Result<E
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     registry.close_all().await;
+    history.finish().await;
     tracing::info!("stopped");
     Ok(ExitCode::SUCCESS)
 }

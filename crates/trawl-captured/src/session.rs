@@ -58,7 +58,7 @@ async fn answer(
 async fn attach(connection: &mut Connection, registry: &Registry, request: Attach) -> Result<(), ErrorReply> {
     let attachment = registry.attach(request).await?;
     let mut closed = attachment.lease.subscribe();
-    if send_reply(connection, &Reply::Attached(attachment.status())).await {
+    if send_reply(connection, &Reply::Attached(registry.status_of(&attachment))).await {
         tokio::select! {
             _ = connection.receive_body() => {}
             _ = closed.wait_for(|closed| *closed) => {}

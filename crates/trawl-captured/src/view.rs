@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use serde::Serialize;
-use trawl_control::{AttachmentStatus, NicState, QueueStatus};
+use trawl_control::{AttachmentStatus, DiskHistoryStatus, NicState, QueueStatus};
 
 use crate::check;
 use crate::quantity::{format_bit_rate, format_bytes, format_seconds};
@@ -28,8 +28,8 @@ impl Row {
     /// `rate` is packets and bits per second.
     pub fn new(time_ns: u64, status: &AttachmentStatus, rate: Option<(f64, f64)>) -> Self {
         let held = status
-            .history
-            .map(|h| time_ns.saturating_sub(h.complete_from_ns) as f64 / 1e9);
+            .history_from_ns()
+            .map(|from_ns| time_ns.saturating_sub(from_ns) as f64 / 1e9);
         Self {
             time_ns,
             interface: status.source.spec().interface.clone(),
@@ -59,14 +59,32 @@ impl Row {
     fn history(&self) -> String {
         match (self.history_seconds, &self.status.history) {
             (Some(held), Some(h)) => format!(
-                "{} ({} packets in {})",
+                "{} ({} packets in {}{})",
                 format_seconds((held * 1e9) as u64),
                 h.packets,
-                format_bytes(h.budget_bytes)
+                format_bytes(h.budget_bytes),
+                self.status
+                    .disk_history
+                    .as_ref()
+                    .map(disk_history)
+                    .unwrap_or_default()
             ),
             _ => "unknown".into(),
         }
     }
+}
+
+fn disk_history(disk: &DiskHistoryStatus) -> String {
+    let problem = disk
+        .problem
+        .as_ref()
+        .map(|problem| format!(", PROBLEM: {problem}"));
+    let (bytes, budget) = (format_bytes(disk.bytes), format_bytes(disk.budget_bytes));
+    format!(
+        "; on disk {bytes} of {budget}, lost {}{}",
+        disk.lost,
+        problem.unwrap_or_default()
+    )
 }
 
 /// A counter; `-` when it was not measured, which is not zero.
@@ -249,6 +267,7 @@ mod tests {
             nic: vec![],
             feeds: vec![],
             holds: None,
+            disk_history: None,
         }
     }
 

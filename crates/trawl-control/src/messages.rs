@@ -1,5 +1,6 @@
 //! The messages. Names of fields and variants are the wire format: `camelCase` JSON; requests with unknown fields are refused.
 
+mod disk_history;
 mod status;
 
 use std::fmt;
@@ -7,6 +8,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::checksum::{Checksum, ChecksumAlgorithm};
+pub use disk_history::*;
 pub use status::*;
 
 /// Version of every request; the daemon refuses any other.
@@ -167,7 +169,7 @@ pub struct Capture {
     /// `duration_ms` after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger_ns: Option<u64>,
-    /// How long before the trigger the capture should begin, in milliseconds, 0 to 300000. `Started` reports how much of
+    /// How long before the trigger the capture should begin, in milliseconds, 0 to 24 h. `Started` reports how much of
     /// it is covered.
     #[serde(default)]
     pub pre_trigger_ms: u64,
@@ -319,6 +321,9 @@ pub struct Ended {
     /// Packets cut to `snaplen` bytes.
     pub truncated_packets: u64,
     pub balance: LossBalance,
+    /// Absent when no part of the window was read from the history on disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk: Option<DiskPart>,
     /// Source of the timestamps, for example `kernel-realtime`.
     pub clock_source: String,
     /// The error, for `StopReason::Error`.
@@ -340,7 +345,7 @@ pub struct LossBalance {
     /// Matched, but the output failed or the size bound had been reached.
     pub lost_writer: u64,
     /// Received in the window, but overwritten in the history before the capture read them: the window began at the end of
-    /// the history, or the writer was too slow.
+    /// the history, or the writer was too slow. Includes `lost` and `cut_off` of a [`DiskPart`].
     #[serde(default)]
     pub lost_history: u64,
     pub lost_ring: Option<u64>,

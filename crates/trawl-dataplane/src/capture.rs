@@ -1,6 +1,8 @@
 //! Captures: what is captured, the part in each receive thread ([`sink`]), and the thread that writes the file
 //! ([`writer`]).
 
+pub(crate) mod balance;
+pub(crate) mod destination;
 pub(crate) mod hold;
 pub(crate) mod loss_samples;
 pub(crate) mod output;

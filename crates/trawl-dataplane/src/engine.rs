@@ -1,6 +1,7 @@
 //! The engine of one attached interface: a receive thread per queue, and the captures and feeds that they serve.
 
 mod capture_set;
+mod disk_history;
 mod history_cursor;
 mod receive_loop;
 mod receiver;
@@ -26,9 +27,9 @@ use trawl_control::{CaptureMode, FeedStatus, HoldStatus, StopReason};
 use self::receive_loop::{CaptureStart, Command};
 use self::receiver::{ReceiverHandle, refresh};
 use crate::buffers::merged_queues::RequestProgress;
+use crate::capture::destination::Destination;
 use crate::capture::hold::{HoldLimits, Holds};
-use crate::capture::output::{Destination, Output};
-use crate::capture::output_file::OutputFile;
+use crate::capture::output::Output;
 use crate::capture::statistics::{self, MeasuredLosses};
 use crate::capture::window::Window;
 use crate::capture::writer::{self, WriterConfig};
@@ -90,6 +91,9 @@ pub struct Engine {
     captures: Captures,
     holds: Arc<Holds>,
     feeds: Mutex<Vec<Arc<Feed>>>,
+    disk_writer: Mutex<Option<JoinHandle<()>>>,
+    /// When the link was last seen down, until the next writer has started.
+    link_down_ns: AtomicU64,
 }
 
 impl std::fmt::Debug for Engine {
@@ -160,6 +164,8 @@ impl Engine {
             captures: Captures::default(),
             holds: Arc::default(),
             feeds: Mutex::default(),
+            disk_writer: Mutex::default(),
+            link_down_ns: AtomicU64::new(0),
         };
         let (count, mut receivers) = (queues.len(), Vec::new());
         for (number, mut queue) in queues.into_iter().enumerate() {
@@ -185,22 +191,30 @@ impl Engine {
         file: File,
         on_end: OnEnd,
     ) -> Result<RunningCapture, EngineError> {
-        let header = spec.file_header();
-        let header_bytes = header.len();
-        let destination = Destination::new(
-            OutputFile::new(file, spec.checksum, spec.max_size),
-            header,
-            on_end,
-        );
+        let destination = Destination::new(&spec, file, self.measured, on_end);
+        let header_bytes = destination.header.as_ref().map_or(0, Vec::len);
         if header_bytes <= MAX_HEADER_BYTES
-            && let Some((running, claim)) = self.holds.claim(&spec)
+            && let Some(hold) = self.holds.claim(&spec)
         {
-            running.window.is_hold.store(false, Ordering::Relaxed);
-            claim.send(destination).map_err(|_| EngineError::Gone)?;
-            return Ok(running);
+            return self.claim(hold, &spec, destination);
         }
-        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        self.start_capture(id, &spec, header_bytes, Output::File(Box::new(destination)))
+        let id = self.new_id();
+        let begins_earlier = spec.pre_trigger_ns > 0 || spec.trigger_ns.is_some();
+        if !begins_earlier || self.holds.disk_history.get().is_none() {
+            return self.start_capture(id, &spec, header_bytes, Output::File(Box::new(destination)));
+        }
+        // Whether it needs the disk shows only when it has started.
+        let limits = HoldLimits::new(
+            Duration::ZERO,
+            self.history().map_or(0, |history| history.budget_bytes),
+        );
+        let (buffer, claim) = self.holds.buffer(id, limits);
+        let running = self.start_capture(id, &spec, header_bytes, Output::Hold(buffer))?;
+        self.claim((running, claim), &spec, destination)
+    }
+
+    fn new_id(&self) -> u64 {
+        self.next_id.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Starts a capture into memory. [`Self::capture`] with the same filter, window and limits continues it.
@@ -208,7 +222,7 @@ impl Engine {
     /// # Errors
     /// See [`EngineError`].
     pub fn hold(&self, spec: &CaptureSpec, limits: HoldLimits) -> Result<(), EngineError> {
-        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        let id = self.new_id();
         let start = |buffer| self.start_capture(id, spec, MAX_HEADER_BYTES, Output::Hold(buffer));
         self.holds.place((id, spec), limits, start)
     }
@@ -283,6 +297,11 @@ impl Engine {
             on_close: Box::new(move || drop(running.lock().remove(&id))),
         });
         let out = started.inspect_err(|_| drop(captures.lock().remove(&id)))?;
+        let has_disk = self
+            .holds
+            .disk_history
+            .get()
+            .is_some_and(|ring| ring.is_healthy(clock::realtime_ns()) && !ring.has_cut_off());
         let (reply, replies) = sync_channel(self.receivers.len());
         for receiver in self.receivers.iter() {
             let start = CaptureStart {
@@ -290,6 +309,7 @@ impl Engine {
                 drop_duplicates: spec.drop_duplicates,
                 window: Arc::clone(window),
                 from_ns,
+                has_disk,
                 out: out.clone(),
             };
             receiver.send(Command::Capture(Box::new(start), reply.clone()))?;
@@ -319,7 +339,7 @@ impl Engine {
         if outputs.is_empty() {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "a feed needs an output").into());
         }
-        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        let id = self.new_id();
         let senders = outputs.len();
         let feed = Feed::new(name, senders);
         let handle = FeedHandle {

@@ -6,7 +6,7 @@
 //! matches to the writers of captures and the senders of feeds: by reference where the ring supports it, else as one
 //! copy. It never waits for a writer or sender.
 //!
-//! Modules use only those below them: [`Engine`], captures and feeds, [`buffers`], [`ring`], [`sys`]. `unsafe` is
+//! Modules use only those below them: [`Engine`], captures, feeds and the history on disk, [`buffers`], [`ring`], [`sys`]. `unsafe` is
 //! allowed in [`ring`] and [`sys`] alone.
 #![deny(unsafe_code)]
 
@@ -14,6 +14,7 @@ pub mod buffers;
 mod capture;
 pub mod clock;
 pub mod cpu;
+mod disk_history;
 mod engine;
 pub mod feed;
 pub mod interface;
@@ -25,6 +26,7 @@ pub mod sys;
 
 pub use capture::hold::HoldLimits;
 pub use capture::{CaptureSpec, OnEnd, RunningCapture};
+pub use disk_history::export;
 pub use engine::{Engine, EngineError, FeedHandle};
 pub use feed::{FeedOutput, SendReport};
 pub use interface::{InterfaceName, MirrorInterface, NodeInterface};

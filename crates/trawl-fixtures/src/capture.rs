@@ -108,6 +108,7 @@ pub fn manifest(namespace: &str, name: &str, uid: &str, file: &[u8]) -> Manifest
             lost_ring: Some(0),
             lost_nic: None,
         }),
+        disk: None,
         clock_source: "kernel-realtime".into(),
         versions: Versions {
             runner: "0.1.0".into(),

@@ -181,6 +181,33 @@ pub fn packet_tail(out: &mut Vec<u8>, captured: usize, queue: Option<u32>) {
     out.extend_from_slice(&(packet_length(captured, queue) as u32).to_le_bytes());
 }
 
+/// A block that [`packet_head`] and [`packet_tail`] have written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WrittenPacket {
+    /// Of the block, in bytes.
+    pub length: usize,
+    /// Nanoseconds since the epoch.
+    pub timestamp_ns: u64,
+    /// Whether it has fewer bytes than were on the wire.
+    pub is_truncated: bool,
+}
+
+impl WrittenPacket {
+    /// Each of consecutive blocks.
+    pub fn each(mut blocks: &[u8]) -> impl Iterator<Item = Self> {
+        std::iter::from_fn(move || {
+            let word = |index: usize| Some(u32::from_le_bytes(*blocks.get(4 * index..)?.first_chunk()?));
+            let packet = Self {
+                length: word(1)? as usize,
+                timestamp_ns: u64::from(word(3)?) << 32 | u64::from(word(4)?),
+                is_truncated: word(5)? < word(6)?,
+            };
+            blocks = blocks.get(packet.length.max(PACKET_OVERHEAD)..)?;
+            Some(packet)
+        })
+    }
+}
+
 /// Interface statistics block. Its length depends only on the comment's length and on which losses were measured.
 #[must_use]
 pub fn interface_statistics(s: &InterfaceStatistics<'_>) -> Vec<u8> {

@@ -11,8 +11,9 @@ use trawl_artifact::progress::{CaptureStarted, FilterVerdict, ProgressBody};
 use trawl_artifact::text::{MAX_MESSAGE_BYTES, clean};
 use trawl_artifact::verify::timestamp;
 use trawl_config::pods::RecordingSpec;
+use trawl_control::validation::SHORT_PRE_TRIGGER_MS;
 use trawl_control::{
-    CancelHandle, Client, ClientError, DaemonStatus, Ended, ErrorCode, Replies, Reply, Started,
+    CancelHandle, Client, ClientError, DaemonStatus, Ended, ErrorCode, Feature, Replies, Reply, Started,
 };
 
 use crate::{Failure, Progress, Recorder, SigtermTime, request};
@@ -101,7 +102,13 @@ async fn attempt(
     file.set_len(0)
         .and_then(|()| file.seek(SeekFrom::Start(0)))
         .map_err(|e| StartError::Final(Failure::internal(format!("capture file: {}", e.kind()))))?;
-    let request = status.adapt(request::request(job, request::now_ns()));
+    let mut request = status.adapt(request::request(job, request::now_ns()));
+    if !status.features.contains(&Feature::LongPreTrigger) {
+        // An older captured allows five minutes. Trims only the lead: if the job itself asks for more, captured refuses it.
+        request.pre_trigger_ms = request
+            .pre_trigger_ms
+            .min(job.pre_trigger_ms.max(SHORT_PRE_TRIGGER_MS));
+    }
     if job.drop_duplicates && !request.drop_duplicates {
         tracing::warn!(version = %status.daemon_version, "captured cannot drop duplicates, and keeps them; update it");
     }

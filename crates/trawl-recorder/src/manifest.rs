@@ -6,7 +6,7 @@ use trawl_artifact::manifest::{self, Bounds, FilterExpansion, MANIFEST_SCHEMA, M
 use trawl_artifact::outcome::{Outcome, StopReason};
 use trawl_artifact::verify::timestamp;
 use trawl_config::pods::RecordingSpec;
-use trawl_control::{EffectiveFilter, Ended, LossBalance};
+use trawl_control::{DiskPart, EffectiveFilter, Ended, LossBalance};
 use trawl_pcapng::FileSummary;
 
 use crate::capture::CaptureRun;
@@ -67,6 +67,11 @@ pub(crate) fn build(
         first_packet: file.first_packet_ns.and_then(timestamp),
         last_packet: file.last_packet_ns.and_then(timestamp),
         loss_balance: end.summary.as_ref().map(|summary| balance(&summary.balance)),
+        disk: end
+            .summary
+            .as_ref()
+            .and_then(|summary| summary.disk.as_ref())
+            .map(|disk| disk_part(disk, time)),
         clock_source: end
             .summary
             .as_ref()
@@ -97,6 +102,27 @@ fn expansion(reading: &EffectiveFilter) -> FilterExpansion {
         ip6_extension_headers: reading.ip6_extension_headers,
         tunnels: reading.tunnels,
         left_out: left_out.chain(erspan).collect(),
+    }
+}
+
+fn disk_part(disk: &DiskPart, time: impl Fn(u64) -> Timestamp) -> manifest::DiskPart {
+    let gaps = disk
+        .gaps
+        .iter()
+        .take(DiskPart::MAX_GAPS)
+        .map(|gap| manifest::Gap {
+            from: time(gap.from_ns),
+            until: time(gap.until_ns),
+        });
+    manifest::DiskPart {
+        until: time(disk.until_ns),
+        packets: disk.packets,
+        lost: disk.lost,
+        cut_off: disk.cut_off_bytes.map(|flow_bytes| manifest::CutOff {
+            flow_bytes,
+            packets: disk.cut_off,
+        }),
+        gaps: gaps.collect(),
     }
 }
 

@@ -162,15 +162,48 @@ impl Exporter<'_, '_> {
                 holds.refused,
             )?;
         }
-        if let Some(history) = attachment.history {
-            let age = now.as_nanosecond() - i128::from(history.complete_from_ns);
+        if let Some((history, from_ns)) = attachment.history.zip(attachment.history_from_ns()) {
+            let age = now.as_nanosecond() - i128::from(from_ns);
             let help = "How far back a capture may begin";
             self.gauge("history_seconds", help, age.max(0) as f64 / 1e9)?;
             self.gauge("history_packets", "Frames held", history.packets as f64)?;
             let help = "Memory that they may use";
             self.gauge("history_limit_bytes", help, history.budget_bytes as f64)?;
         }
+        if let Some(disk) = &attachment.disk_history {
+            self.disk_history(disk)?;
+        }
         self.queues(attachment)
+    }
+
+    fn disk_history(&mut self, disk: &trawl_control::DiskHistoryStatus) -> fmt::Result {
+        let help = "1 if the history on disk is recording and can reach its size";
+        self.gauge(
+            "disk_history_healthy",
+            help,
+            f64::from(u8::from(disk.problem.is_none())),
+        )?;
+        self.gauge(
+            "disk_history_bytes",
+            "Disk space of the history",
+            disk.bytes as f64,
+        )?;
+        self.gauge(
+            "disk_history_limit_bytes",
+            "Size limit of the history on disk",
+            disk.budget_bytes as f64,
+        )?;
+        self.counter("disk_history_packets", "Frames written to disk", disk.packets)?;
+        self.counter(
+            "disk_history_drops",
+            "Frames not stored because the disk or CPU was too slow, or a write failed",
+            disk.lost,
+        )?;
+        self.counter(
+            "disk_history_cut_off",
+            "Frames beyond the cut-off of their flow",
+            disk.cut_off,
+        )
     }
 
     fn queues(&mut self, attachment: &AttachmentStatus) -> fmt::Result {

@@ -5,8 +5,9 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Api, Client};
 use trawl_api::names::sensor_field_manager;
-use trawl_api::{LocalRef, NetworkTap, TargetStatus};
+use trawl_api::{DiskHistory, LocalRef, NetworkTap, TargetStatus};
 use trawl_config::pods::{SensorNote, SensorSpec, tap_objects_name};
+use trawl_control::DiskHistoryStatus;
 use trawl_kube::apply::{apply, apply_status};
 
 use crate::health::Health;
@@ -72,6 +73,14 @@ impl Reporter {
             kernel_drops: totals.drops.map(counter),
             bytes_observed: totals.bytes.map(counter),
             duplication: traffic::duplication(attachment.as_ref().and_then(|own| own.traffic.as_ref())),
+            history_from: attachment
+                .as_ref()
+                .and_then(|own| timestamp(own.history_from_ns()?))
+                .map(Time),
+            disk_history: attachment
+                .as_ref()
+                .and_then(|own| own.disk_history.as_ref())
+                .map(disk_history),
             rejected_records: 0,
             analyzers: Vec::new(),
         }
@@ -136,6 +145,22 @@ impl Reporter {
         apply(&api, &sensor_field_manager(&self.node), &name, &body).await?;
         Ok(())
     }
+}
+
+fn disk_history(status: &DiskHistoryStatus) -> DiskHistory {
+    DiskHistory {
+        bytes: counter(status.bytes),
+        limit_bytes: counter(status.budget_bytes),
+        lost_packets: counter(status.lost),
+        problem: status
+            .problem
+            .as_ref()
+            .map(|problem| trawl_api::clean(problem, 256)),
+    }
+}
+
+fn timestamp(ns: u64) -> Option<Timestamp> {
+    Timestamp::from_nanosecond(ns.into()).ok()
 }
 
 /// A counter as the API has them.

@@ -26,6 +26,9 @@ pub enum Scenario {
         /// The mode that captured must have proved, such as zero-copy
         #[arg(long)]
         mode: Option<String>,
+        /// The history on disk must have the packets too
+        #[arg(long)]
+        disk_history: bool,
     },
     /// On a flashed sensor: this version has booted from a verified slot, and no unit has failed
     Booted {
@@ -92,7 +95,11 @@ impl Scenario {
     pub async fn run(self) -> Result<()> {
         let _ = rustls::crypto::ring::default_provider().install_default();
         match self {
-            Self::Capture { link, mode } => capture::run(&link, mode.as_deref()).await,
+            Self::Capture {
+                link,
+                mode,
+                disk_history,
+            } => capture::run(&link, mode.as_deref(), disk_history).await,
             Self::Booted { version, rolled_back } => image::booted(&version, rolled_back.as_deref()).await,
             Self::Update { to } => image::update(&to).await,
             Self::Mirror { switch } => cluster::mirror(switch.address).await,

@@ -127,6 +127,18 @@ fn with_manifest(lines: &mut Vec<String>, view: &View, manifest: &Manifest) {
             manifest.outcome
         ),
     );
+    if let Some(disk) = &manifest.disk {
+        let from_disk = format!(
+            "{} packets until {}; lost there {}",
+            disk.packets, disk.until, disk.lost
+        );
+        field(lines, "From disk", from_disk);
+        disk.shortfalls()
+            .for_each(|shortfall| field(lines, "", shortfall));
+        for gap in &disk.gaps {
+            field(lines, "", format!("gap from {} until {}", gap.from, gap.until));
+        }
+    }
 }
 
 fn without_manifest(lines: &mut Vec<String>, view: &View) {

@@ -355,6 +355,19 @@ fn duration(text: &str) -> Result<GoDuration, String> {
     GoDuration::parse(text).map_err(|error| error.to_string())
 }
 
+/// How long ago `-10m` or a time is, in whole seconds.
+fn time_ago(text: &str) -> Result<GoDuration, String> {
+    if let Some(ago) = text.strip_prefix('-') {
+        return duration(ago);
+    }
+    let advice = "write how long ago, such as -10m, or a time with its zone, such as 2026-03-01T12:00:00Z";
+    let time: jiff::Timestamp = text.parse().map_err(|_| advice)?;
+    match time.duration_until(jiff::Timestamp::now()).as_secs_f64().ceil() {
+        seconds @ 1.0.. => duration(&format!("{seconds}s")),
+        _ => Err("must be in the past".into()),
+    }
+}
+
 fn size(text: &str) -> Result<ByteSize, String> {
     ByteSize::parse(text).map_err(|error| error.to_string())
 }

@@ -3,6 +3,7 @@
 mod check;
 mod cluster;
 mod gateway;
+mod history;
 mod mirrors;
 mod objects;
 mod rights;

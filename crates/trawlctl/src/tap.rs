@@ -2,10 +2,10 @@
 
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
-use trawl_api::{AnalyzerName, AnalyzerStatus, NetworkTap, TargetStatus};
+use trawl_api::{AnalyzerName, AnalyzerStatus, DiskHistory, NetworkTap, TargetStatus};
 
 use crate::resource::{Description, Printable};
-use trawl_view::table::{age, or_dash};
+use trawl_view::table::{age, bytes, or_dash};
 
 /// A report older than this is stale; see the field `heartbeatTime`.
 const STALE: SignedDuration = SignedDuration::from_secs(90);
@@ -115,6 +115,17 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
         .field("Bytes", not_measured(target.bytes_observed))
         .field("Duplication", target.duplication)
         .field(
+            "History",
+            history(target).map_or("unknown".into(), |reach| format!("reaches {reach} back")),
+        )
+        .field(
+            "On disk",
+            target
+                .disk_history
+                .as_ref()
+                .map_or("none reported".into(), disk_history),
+        )
+        .field(
             "Rejected",
             format!("{} analyzer records", target.rejected_records),
         );
@@ -122,6 +133,26 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
         description.section(&format!("{} on {node}", analyzer.name));
         analyzer_report(description, analyzer, is_stale(target, now));
     }
+}
+
+/// How far back a capture could begin when a node reported.
+pub fn history(target: &TargetStatus) -> Option<String> {
+    Some(age(target.history_from.as_ref()?.0, target.heartbeat_time.0))
+}
+
+fn disk_history(disk: &DiskHistory) -> String {
+    let size = |count: i64| bytes(count.unsigned_abs());
+    let problem = disk
+        .problem
+        .as_ref()
+        .map(|problem| format!("; {problem}"))
+        .unwrap_or_default();
+    format!(
+        "{} of {}, {} packets lost{problem}",
+        size(disk.bytes),
+        size(disk.limit_bytes),
+        disk.lost_packets
+    )
 }
 
 fn analyzer_report(description: &mut Description, analyzer: &AnalyzerStatus, is_stale: bool) {

@@ -22,8 +22,19 @@
 {{- define "trawl.variant" }}
 {{- if .store.s3 }}s3{{ if .store.webIdentity }}+web-identity{{ end }}
 {{- else }}directory{{ if .audit.volume }}+audit-volume{{ end }}{{ end }}
+{{- if .diskHistory.size }}+disk-history{{ end }}
 {{- if .hubble.enabled }}+hubble{{ end }}
 {{- if .portMirror.secrets }}+port-mirror{{ end }}
+{{- end }}
+
+{{/* The environment of captured. */}}
+{{- define "trawl.diskHistory" }}
+{{- $key := .encrypted | ternary "/run/trawl/history.key" "" }}
+{{- range $name, $value := dict "" .size "_KEEP_FREE" .keepFree "_AGE" .maxAge "_RATE" .maxRate "_CPU" .maxCpuPercent "_CUT_OFF" .cutOff "_KEY" $key }}
+{{- if $value }}
+- {name: TRAWL_DISK_HISTORY{{ $name }}, value: {{ toString $value | toJson }}}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "trawl.egress" }}

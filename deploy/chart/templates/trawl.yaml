@@ -26,6 +26,9 @@
       {{- range $v.images.pullSecrets }}{{ $pullSecrets = append $pullSecrets (dict "name" .) }}{{ end }}
       {{- if $pullSecrets }}{{ $_ := set $object.spec.template.spec "imagePullSecrets" $pullSecrets }}{{ end }}
     {{- end }}
+    {{- if and (eq $name "DaemonSet/trawl-captured") $v.diskHistory.size }}
+      {{- $_ := set (first $object.spec.template.spec.containers) "env" (include "trawl.diskHistory" $v.diskHistory | fromYamlArray) }}
+    {{- end }}
     {{- /* They read their configuration when they start. */}}
     {{- if has $name (list "Deployment/trawl-operator" "Deployment/trawl-gateway") }}
       {{- $_ := set $object.spec.template.metadata "annotations" (dict "trawl.cloud/configuration" (include "trawl.config" $ | sha256sum)) }}

@@ -155,3 +155,21 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations: {summary: "the mirror of a switch was changed outside Trawl"}
+  - name: a history on disk that fails or loses packets fires
+    interval: 1m
+    input_series:
+      - {series: 'trawl_sensor_disk_history_healthy', values: '1x5 0x15'}
+      - {series: 'trawl_sensor_disk_history_drops_total', values: '0x10 7x10'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: TrawlDiskHistoryUnhealthy, exp_alerts: []}
+      - {eval_time: 9m, alertname: TrawlDiskHistoryDrops, exp_alerts: []}
+      - eval_time: 12m
+        alertname: TrawlDiskHistoryUnhealthy
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "the history of a tap is not written to disk, or lacks room"}
+      - eval_time: 12m
+        alertname: TrawlDiskHistoryDrops
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "the history on disk has lost 7 packets in 15 minutes"}

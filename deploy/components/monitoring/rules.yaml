@@ -61,6 +61,17 @@ spec:
           labels: {severity: info}
           annotations:
             summary: "captures on a tap can begin only {{ $value | humanizeDuration }} back"
+        - alert: TrawlDiskHistoryUnhealthy
+          expr: trawl_sensor_disk_history_healthy == 0
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "the history of a tap is not written to disk, or lacks room"
+        - alert: TrawlDiskHistoryDrops
+          expr: increase(trawl_sensor_disk_history_drops_total[15m]) > 0
+          labels: {severity: warning}
+          annotations:
+            summary: "the history on disk has lost {{ $value | humanize }} packets in 15 minutes"
         - alert: TrawlQueueStalls
           expr: increase(trawl_sensor_queue_rebinds_total[15m]) > 2
           labels: {severity: warning}

@@ -4,7 +4,7 @@
 {
   for system in $systems; do sed -n 's|^Exec[A-Za-z]*=[^ ]*/bin/\(trawl\)|\1|p' "$system"/systemd/system/*.service; done
   grep -ho 'trawl-testbed scenario [^"]*' $vmTests
-} | sort -u >commands
+} | sed 's/%%/%/g' | sort -u >commands
 [ "$(wc -l <commands)" -gt 10 ]
 while read -r command; do
   echo "$command"

@@ -229,7 +229,7 @@ fn other_words_for_the_same_value_are_no_change() {
 fn all_problems_are_told_at_once() {
     let mut request = manual(json!({
         "targetNode": null, "filter": "host nowhere.example", "duration": "2h", "snaplen": 63, "maxSize": "2Gi",
-        "preTrigger": "6m", "retention": "31d",
+        "preTrigger": "25h", "retention": "31d",
     }));
     request.namespace = "elsewhere".into();
     request.caller.username = "grace".into();
@@ -259,7 +259,7 @@ fn bounds_are_met_at_and_not_beyond_their_edges() {
         ("snaplen", json!(-1), json!(0)),
         ("maxSize", json!("1023Ki"), json!("1Mi")),
         ("maxSize", json!(1_073_741_825), json!("1Gi")),
-        ("preTrigger", json!("5m0.1s"), json!("5m")),
+        ("preTrigger", json!("24h0.1s"), json!("24h")),
         ("retention", json!("59m59s"), json!("1h")),
         ("retention", json!("720h0m1s"), json!("30d")),
         (

@@ -131,8 +131,8 @@ fn bounds_are_met_at_and_not_beyond_their_edges() {
         ),
         (
             "spec.capture.preTrigger",
-            json!({"capture": {"preTrigger": "301s"}}),
-            json!({"capture": {"preTrigger": "5m"}}),
+            json!({"capture": {"preTrigger": "86401s"}}),
+            json!({"capture": {"preTrigger": "24h"}}),
         ),
         (
             "spec.rateLimit.cooldown",

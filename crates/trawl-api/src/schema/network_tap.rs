@@ -166,9 +166,13 @@ fn status(status: &mut SchemaNode<'_>) {
         "kernelDrops",
         "bytesObserved",
         "rejectedRecords",
+        "diskHistory.bytes",
+        "diskHistory.limitBytes",
+        "diskHistory.lostPackets",
     ] {
         target.at(counter).counter();
     }
+    target.at("diskHistory.problem").length(0, 256);
     let mut analyzers = target.at("analyzers");
     analyzers.items(0, 2).is_map("name");
     let mut analyzer = analyzers.at("[]");

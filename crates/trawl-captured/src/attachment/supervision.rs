@@ -65,6 +65,7 @@ impl Attachment {
     fn check_open(&self, may_reopen: bool) -> io::Result<Checked> {
         let now = interface_state::by_index(self.opened.state.index)?;
         let link_up = now.as_ref().is_some_and(|now| now.up);
+        self.check_disk_history(link_up);
         let mut action = self.opened.compare(now.as_ref());
         let foreign = now.as_ref().and_then(|now| self.opened.foreign_program(now));
         let mut suspicion = None;
@@ -86,6 +87,21 @@ impl Attachment {
             )),
         };
         Ok((link_up, action, problem))
+    }
+
+    /// Keeps its writer running, and logs when its problem changes.
+    fn check_disk_history(&self, link_up: bool) {
+        let Some(ring) = &self.disk_history else {
+            return;
+        };
+        if let Err(error) = self.engine.ensure_disk_writer(ring, link_up) {
+            tracing::warn!(interface = %self.name, %error, "cannot start the history on disk; retrying");
+        }
+        let problem = ring.status(clock::realtime_ns()).problem;
+        let before = std::mem::replace(&mut self.state.lock().disk_problem, problem.clone());
+        if before.is_some() != problem.is_some() {
+            tracing::warn!(interface = %self.name, problem, "the history on disk changed");
+        }
     }
 
     /// Whether closed rings can be opened again.
@@ -203,6 +219,7 @@ impl Attachment {
         }
         let predecessor = Predecessor {
             lease: Arc::clone(&self.lease),
+            disk_history: self.disk_history.clone(),
             rebinds: self.rebinds + 1,
             totals: Some((*self.totals.lock(), self.engine.counters())),
             mode_review: *self.mode_review.lock(),

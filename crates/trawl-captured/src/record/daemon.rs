@@ -62,12 +62,15 @@ fn incomplete(args: &RecordArgs) -> String {
 fn outcome(ended: Ended, started: &Started, attachment: &AttachmentStatus, trigger_ns: u64) -> Outcome {
     Outcome {
         ended,
+        trigger_ns,
         pre_requested_ns: trigger_ns.saturating_sub(started.requested_from_ns),
         pre_covered_ns: trigger_ns.saturating_sub(started.covered_from_ns),
-        advice: if started.covered_from_ns <= attachment.attached_at_ns {
+        advice: if attachment.disk_history.is_some() {
+            "`trawl-captured history list` shows what the disk has"
+        } else if started.covered_from_ns <= attachment.attached_at_ns {
             "the daemon attached the interface only then"
         } else {
-            "give it more memory: `--history` of `attach`, or else of `serve`"
+            "give it more memory: `--history` of `attach`, or else of `serve`; or a disk: `serve --disk-history`"
         },
     }
 }
@@ -95,6 +98,13 @@ fn print_attachment(args: &RecordArgs, attachment: &AttachmentStatus) {
     }
     if let Some(problem) = &attachment.problem {
         message!("note: {problem}");
+    }
+    if let Some(problem) = attachment
+        .disk_history
+        .as_ref()
+        .and_then(|disk| disk.problem.as_ref())
+    {
+        message!("note: history on disk: {problem}");
     }
 }
 

@@ -4,10 +4,11 @@ use std::io::{IsTerminal, stderr};
 use std::time::{Duration, Instant};
 
 use tokio::time::{Interval, interval};
-use trawl_control::{AttachmentStatus, NicState, StopReason};
+use trawl_control::{AttachmentStatus, Ended, NicState, StopReason};
 
 use super::Outcome;
 use crate::cli::RecordArgs;
+use crate::history::gap_lines;
 use crate::output::{self, message};
 use crate::quantity::{format_bytes, format_seconds};
 
@@ -18,6 +19,13 @@ pub(crate) fn print_notes(status: &AttachmentStatus) {
     }
     if let Some(problem) = &status.problem {
         message!("note: {problem}; no frames arrive until then");
+    }
+    if let Some(problem) = status
+        .disk_history
+        .as_ref()
+        .and_then(|disk| disk.problem.as_ref())
+    {
+        message!("note: history on disk: {problem}");
     }
     for verdict in status.nic.iter().filter(|v| v.state == NicState::Wrong) {
         message!("note: {}", verdict.consequence);
@@ -76,12 +84,7 @@ impl ProgressLine {
 /// Prints the summary to standard output.
 pub(super) fn print(args: &RecordArgs, outcome: &Outcome, sha256: &anyhow::Result<String>) {
     let ended = &outcome.ended;
-    let reason = match ended.stop_reason {
-        StopReason::Duration => "the duration is over",
-        StopReason::Size => "the next packet would exceed --max-size; it counts as lost by the writer",
-        StopReason::Cancelled => "it was interrupted; the file is complete up to then",
-        StopReason::Error => ended.message.as_deref().unwrap_or("of an error"),
-    };
+    let reason = stop_reason(ended);
     let mut text = format!(
         "{}: {} packets, {}\nended because {reason}\n",
         args.output.display(),
@@ -91,12 +94,43 @@ pub(super) fn print(args: &RecordArgs, outcome: &Outcome, sha256: &anyhow::Resul
     if outcome.pre_requested_ns > 0 {
         text += &pre_trigger_line(outcome);
     }
+    let full_before = ended
+        .last_packet_ns
+        .filter(|_| ended.stop_reason == StopReason::Size);
+    if let Some(before_ns @ 1..) = full_before.map(|last_ns| outcome.trigger_ns.saturating_sub(last_ns)) {
+        text += &format!(
+            "ENDS {} BEFORE the trigger; raise --max-size, or add a --filter\n",
+            format_seconds(before_ns)
+        );
+    }
     let sha256 = match sha256 {
         Ok(hash) => hash.clone(),
         Err(e) => format!("not known: {e:#}"),
     };
-    text += &format!("{}\nsha256 {sha256}\n", ended.balance);
+    text += &format!("{}sha256 {sha256}\n", balance_lines(ended));
     let _ = output::print(text.as_bytes());
+}
+
+/// Why a file ended, as the end of a sentence.
+pub(crate) fn stop_reason(ended: &Ended) -> &str {
+    match ended.stop_reason {
+        StopReason::Duration => "the duration is over",
+        StopReason::Size => "the next packet would exceed --max-size; it counts as lost by the writer",
+        StopReason::Cancelled => "it was interrupted; the file is complete up to then",
+        StopReason::Error => ended.message.as_deref().unwrap_or("of an error"),
+    }
+}
+
+/// The lines that account for every packet.
+pub(crate) fn balance_lines(ended: &Ended) -> String {
+    let disk = ended.disk.as_ref().map(|disk| {
+        format!(
+            "{disk}; read {}\n{}",
+            format_bytes(disk.read_bytes),
+            gap_lines(&disk.gaps)
+        )
+    });
+    format!("{}\n{}", ended.balance, disk.unwrap_or_default())
 }
 
 fn pre_trigger_line(outcome: &Outcome) -> String {

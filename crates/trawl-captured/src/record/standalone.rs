@@ -49,6 +49,7 @@ pub(super) async fn record(prepared: Prepared) -> anyhow::Result<(RecordArgs, Ou
     tokio::task::spawn_blocking(move || attachment.close("the recording is over")).await?;
     let outcome = Outcome {
         ended,
+        trigger_ns,
         pre_requested_ns,
         pre_covered_ns: trigger_ns.saturating_sub(running.covered_from_ns),
         advice: if running.covered_from_ns <= opened_at_ns {

@@ -41,7 +41,7 @@ impl Signals {
             self.wait_for_user(args).await?;
         } else if !history.is_zero() {
             message!(
-                "no history is available: collecting packets now; the recording begins in {}",
+                "no history is available: collecting packets now; the recording begins in {}. For what a daemon has kept on disk, use `trawl-captured history export`",
                 format_seconds(history.as_nanos() as u64)
             );
             tokio::select! {

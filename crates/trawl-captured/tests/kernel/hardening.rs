@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use rustix::process::{Pid, Signal, kill_process};
-use trawl_control::{Attach, Feed};
+use trawl_control::{Attach, Capture, Feed};
 
 use crate::support::*;
 
@@ -46,7 +46,19 @@ async fn every_system_call_is_in_the_documented_list() {
     let (host, analyzer) = (TestHost::new(), TestHost::new());
     let socket = host.socket();
     let socket = socket.to_str().unwrap();
-    let serve = ["serve", "--socket", socket, "--socket-group", "0"];
+    let memory = Mount::tmpfs(host.path("memory"), "1m");
+    let history = format!("--disk-history-dir={}", host.path("history").display());
+    let key = format!("--disk-history-key={}/key", memory.0.display());
+    let serve = [
+        "serve",
+        "--socket",
+        socket,
+        "--socket-group=0",
+        "--history=8Mi",
+        "--disk-history=64Mi",
+        &history,
+        &key,
+    ];
     let mut daemon = host.start_daemon(under_strace(&host, "serve", &serve));
     let client = host.client();
     for source in both_sources() {
@@ -65,6 +77,13 @@ async fn every_system_call_is_in_the_documented_list() {
             far.send(&frame(i, 53, 1000)).unwrap();
         }
         assert!(!running.ended().await.1.is_empty());
+        let past = Capture {
+            pre_trigger_ms: 60_000,
+            ..capture("t", "udp port 99", 1)
+        };
+        let past = start(&client, past, host.path("past")).await.unwrap();
+        assert!(past.ended().await.0.disk.is_some());
+        std::fs::remove_file(host.path("past")).unwrap();
         wait_for(&client, "the feed has sent", |s| {
             s.feeds.iter().any(|f| f.packets > 0)
         })

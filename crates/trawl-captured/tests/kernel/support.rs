@@ -7,6 +7,7 @@ mod frame;
 mod host;
 mod link_monitor;
 mod manifest;
+mod mount;
 mod recording;
 mod traffic;
 mod user;
@@ -23,6 +24,7 @@ pub use host::{
 };
 pub use link_monitor::LinkMonitor;
 pub use manifest::{shipped, shipped_cpu, shipped_mebibytes};
+pub use mount::Mount;
 pub use recording::Recording;
 pub use traffic::{Load, Random, Traffic, length_of};
 pub use trawl_traffic::test_support::{FAR, NEAR, run, wait_until};

@@ -1,76 +1,11 @@
 //! Outputs on full and on frozen file systems.
 
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use trawl_control::{Capture, StopReason};
 
 use crate::support::*;
-
-/// A mounted file system, unmounted on drop.
-struct Mount(PathBuf);
-
-impl Mount {
-    fn tmpfs(at: PathBuf, size: &str) -> Self {
-        std::fs::create_dir(&at).unwrap();
-        let path = at.to_str().unwrap();
-        run(&[
-            "mount",
-            "-t",
-            "tmpfs",
-            "-o",
-            &format!("size={size}"),
-            "trawl-test",
-            path,
-        ]);
-        Self(at)
-    }
-
-    fn ext4(at: PathBuf) -> Self {
-        let image = at.with_extension("img");
-        std::fs::File::create_new(&image)
-            .unwrap()
-            .set_len(64 << 20)
-            .unwrap();
-        run(&["mkfs.ext4", "-q", image.to_str().unwrap()]);
-        std::fs::create_dir(&at).unwrap();
-        run(&[
-            "mount",
-            "-o",
-            "loop",
-            image.to_str().unwrap(),
-            at.to_str().unwrap(),
-        ]);
-        Self(at)
-    }
-
-    fn freeze(&self) -> Frozen<'_> {
-        run(&["fsfreeze", "-f", self.0.to_str().unwrap()]);
-        Frozen(&self.0)
-    }
-}
-
-impl Drop for Mount {
-    fn drop(&mut self) {
-        let _ = std::process::Command::new("umount")
-            .arg("-l")
-            .arg(&self.0)
-            .status();
-    }
-}
-
-/// A frozen file system, thawed on drop: writers hang until then, and no signal ends them.
-struct Frozen<'a>(&'a Path);
-
-impl Drop for Frozen<'_> {
-    fn drop(&mut self) {
-        let _ = std::process::Command::new("fsfreeze")
-            .arg("-u")
-            .arg(self.0)
-            .status();
-    }
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_disk_ends_only_its_own_capture_with_whole_packets() {
@@ -117,7 +52,7 @@ async fn full_disk_ends_only_its_own_capture_with_whole_packets() {
 async fn blocked_output_affects_only_its_capture_and_counts_losses() {
     for source in both_sources() {
         let host = TestHost::new();
-        let disk = Mount::ext4(host.path("disk"));
+        let disk = Mount::ext4(host.path("disk"), 64);
         let _daemon = host.daemon_with(&["--history", "8Mi"]);
         let client = host.client();
         let _attachment = attach(&client, source).await;
@@ -182,7 +117,7 @@ async fn blocked_output_affects_only_its_capture_and_counts_losses() {
 #[tokio::test(flavor = "multi_thread")]
 async fn many_blocked_captures_share_one_memory_limit() {
     let host = TestHost::new();
-    let disk = Mount::ext4(host.path("disk"));
+    let disk = Mount::ext4(host.path("disk"), 64);
     let daemon = host.daemon();
     let client = host.client();
     let _attachment = attach(&client, node(NEAR)).await;
@@ -205,7 +140,7 @@ async fn many_blocked_captures_share_one_memory_limit() {
 async fn frames_after_its_window_are_no_loss_of_a_blocked_capture() {
     for source in both_sources() {
         let host = TestHost::new();
-        let disk = Mount::ext4(host.path("disk"));
+        let disk = Mount::ext4(host.path("disk"), 64);
         let _daemon = host.daemon_with(&["--history", "4Mi"]);
         let client = host.client();
         let _attachment = attach(&client, source).await;
@@ -231,7 +166,7 @@ async fn frames_after_its_window_are_no_loss_of_a_blocked_capture() {
 #[tokio::test(flavor = "multi_thread")]
 async fn small_disk_is_not_allocated_ahead() {
     let host = TestHost::new();
-    let disk = Mount::ext4(host.path("disk"));
+    let disk = Mount::ext4(host.path("disk"), 64);
     let _daemon = host.daemon();
     let client = host.client();
     let _attachment = attach(&client, mirror(NEAR)).await;

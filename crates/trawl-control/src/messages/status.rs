@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Capture, CaptureMode, Source, TapIdentity};
+use super::{Capture, CaptureMode, DiskHistoryStatus, Source, TapIdentity};
 use crate::checksum::ChecksumAlgorithm;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -28,6 +28,8 @@ pub enum Feature {
     DropDuplicates,
     /// The request `Hold`.
     Hold,
+    /// `preTriggerMs` beyond 5 minutes.
+    LongPreTrigger,
     /// A feature of a later version.
     #[serde(other)]
     Unknown,
@@ -78,6 +80,9 @@ pub struct AttachmentStatus {
     /// Packets held in memory; absent while the receive threads do not answer.
     #[serde(default)]
     pub history: Option<HistoryStatus>,
+    /// Absent when the daemon keeps no history on disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_history: Option<DiskHistoryStatus>,
     /// What was found in samples of the traffic; absent before the first one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traffic: Option<TrafficSample>,
@@ -104,6 +109,15 @@ pub struct HoldStatus {
 }
 
 impl AttachmentStatus {
+    /// The earliest time at which a capture can begin without a gap, from memory and disk. `None` when that is not known.
+    #[must_use]
+    pub fn history_from_ns(&self) -> Option<u64> {
+        let memory_ns = self.history?.complete_from_ns;
+        let disk = self.disk_history.as_ref().filter(|disk| disk.is_recording);
+        let recorded = disk.and_then(|disk| disk.recorded);
+        Some(recorded.map_or(memory_ns, |period| period.from_ns.min(memory_ns)))
+    }
+
     /// How often the interface was reopened.
     #[must_use]
     pub fn rebinds(&self) -> u32 {

@@ -43,6 +43,7 @@ fn ended() -> Ended {
         last_packet_ns: None,
         truncated_packets: 0,
         balance: LossBalance::default(),
+        disk: None,
         clock_source: "kernel-realtime".into(),
         message: None,
     }

@@ -27,7 +27,7 @@ pub(crate) struct PacketSummary {
 }
 
 impl PacketSummary {
-    fn count(&mut self, stamp_ns: u64, truncated: bool) {
+    pub fn count(&mut self, stamp_ns: u64, truncated: bool) {
         self.packets += 1;
         self.truncated += u64::from(truncated);
         self.first_ns.get_or_insert(stamp_ns);

@@ -128,13 +128,19 @@ impl BufferPool {
 
     /// Returns an empty batch for a feed.
     pub fn batch(&mut self) -> Batch {
-        self.batches.pop().unwrap_or_else(|| Batch {
-            queue: self.queue as u32,
-            packets: Vec::new(),
-            copied: Vec::new(),
-            held: Vec::new(),
+        Batch {
             memory: self.memory.clone(),
-        })
+            ..self.batch_for_copies()
+        }
+    }
+
+    /// Returns an empty batch that cannot hold buffers, and so does not keep the memory of a closed ring mapped.
+    pub fn batch_for_copies(&mut self) -> Batch {
+        Batch {
+            queue: self.queue as u32,
+            memory: FrameMemory::default(),
+            ..self.batches.pop().unwrap_or_default()
+        }
     }
 
     /// Takes returned buffers back. Passes held receive buffers to `release`.

@@ -1,17 +1,20 @@
 //! Holds: captures that start before they have a file. Their packets wait in memory until an equal capture claims them.
 
-use std::sync::Arc;
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use trawl_control::HoldStatus;
 use trawl_control::validation::MAX_HOLDS;
+use trawl_history::{DiskRing, Spool, Spooled};
 
-use super::output::Destination;
+use super::destination::Destination;
 use super::{CaptureSpec, RunningCapture};
 use crate::buffers::packet_blocks::PacketSummary;
+use crate::clock;
 use crate::engine::EngineError;
 use crate::sys::available_memory;
 
@@ -29,6 +32,17 @@ pub struct HoldLimits {
     pub total_bytes: u64,
 }
 
+impl HoldLimits {
+    /// The holds of an interface share as much memory as its history has, and 8 MiB where that is less.
+    #[must_use]
+    pub fn new(lifetime: Duration, history_bytes: u64) -> Self {
+        Self {
+            lifetime,
+            total_bytes: history_bytes.max(8 << 20),
+        }
+    }
+}
+
 struct Entry {
     spec: CaptureSpec,
     running: RunningCapture,
@@ -39,6 +53,8 @@ struct Entry {
 #[derive(Default)]
 pub(crate) struct Holds {
     entries: Mutex<Vec<Entry>>,
+    /// The history on disk, if there is one.
+    pub disk_history: OnceLock<Arc<DiskRing>>,
     bytes: AtomicU64,
     claimed: AtomicU64,
     expired: AtomicU64,
@@ -61,22 +77,30 @@ impl Holds {
             self.refused.fetch_add(1, Ordering::Relaxed);
             return Err(EngineError::TooManyHolds);
         }
-        let (claim, claims) = channel();
-        let running = start(HoldBuffer {
-            id,
-            holds: Arc::clone(self),
-            claims,
-            deadline: Instant::now() + limits.lifetime,
-            total_bytes: limits.total_bytes,
-            chunks: Vec::new(),
-            bytes: 0,
-        })?;
+        let (buffer, claim) = self.buffer(id, limits);
+        let running = start(buffer)?;
         entries.push(Entry {
             spec: spec.clone(),
             running,
             claim,
         });
         Ok(())
+    }
+
+    /// Creates the buffer of a hold, and the channel that delivers its file. Only holds in `entries` expire.
+    pub fn buffer(self: &Arc<Self>, id: u64, limits: HoldLimits) -> (HoldBuffer, Sender<Destination>) {
+        let (claim, claims) = channel();
+        let buffer = HoldBuffer {
+            id,
+            holds: Arc::clone(self),
+            claims,
+            deadline: Instant::now() + limits.lifetime,
+            total_bytes: limits.total_bytes,
+            chunks: VecDeque::new(),
+            bytes: 0,
+            spool: None,
+        };
+        (buffer, claim)
     }
 
     /// Removes the hold of a capture. Its writer waits for the destination.
@@ -112,13 +136,52 @@ pub(crate) struct HoldBuffer {
     claims: Receiver<Destination>,
     deadline: Instant,
     total_bytes: u64,
-    chunks: Vec<(Vec<u8>, PacketSummary)>,
+    chunks: VecDeque<(Chunk, PacketSummary)>,
+    /// Of the chunks in memory.
     bytes: u64,
+    spool: Option<Spool>,
+}
+
+enum Chunk {
+    Memory(Vec<u8>),
+    Spooled(Spooled),
 }
 
 impl HoldBuffer {
-    /// Stores whole packet blocks. Returns false when the memory of holds is used up.
+    /// Stores whole packet blocks. Returns false when there is no room for them.
     pub fn push(&mut self, blocks: &[u8], packets: PacketSummary) -> bool {
+        // Leaves most of the memory to the holds that have no capture yet.
+        let is_large = self.bytes >= self.total_bytes / 4;
+        let spooled = is_large.then(|| self.spool(blocks)).flatten();
+        let chunk = spooled
+            .or_else(|| self.reserve(blocks).then(|| Chunk::Memory(blocks.to_vec())))
+            .or_else(|| self.spool(blocks));
+        chunk
+            .map(|chunk| self.chunks.push_back((chunk, packets)))
+            .is_some()
+    }
+
+    /// Writes blocks to a temporary file. `None` for an unclaimed hold, and without a history on disk that works.
+    fn spool(&mut self, blocks: &[u8]) -> Option<Chunk> {
+        let ring = self
+            .holds
+            .disk_history
+            .get()
+            .filter(|ring| ring.is_healthy(clock::realtime_ns()))?;
+        if self.spool.is_none() {
+            let is_claimed = self
+                .holds
+                .entries
+                .lock()
+                .iter()
+                .all(|entry| entry.running.id != self.id);
+            self.spool = is_claimed.then(|| Spool::new(ring).ok()).flatten();
+        }
+        self.spool.as_mut()?.write(blocks).ok().map(Chunk::Spooled)
+    }
+
+    /// Takes memory for blocks from that of all holds.
+    fn reserve(&mut self, blocks: &[u8]) -> bool {
         // A quarter of the memory is divided in advance, so that a hold on a bulk flow cannot starve the others.
         let reserved = self.total_bytes / 4;
         let is_reserved = self.bytes + blocks.len() as u64 <= reserved / MAX_HOLDS as u64;
@@ -135,13 +198,27 @@ impl HoldBuffer {
             .is_ok();
         if fits {
             self.bytes += blocks.len() as u64;
-            self.chunks.push((blocks.to_vec(), packets));
         }
         fits
     }
 
-    pub fn chunks(&self) -> &[(Vec<u8>, PacketSummary)] {
-        &self.chunks
+    /// Moves its oldest blocks into the file. Returns false when it has none.
+    pub fn pop_into(&mut self, destination: &mut Destination) -> bool {
+        match (self.chunks.pop_front(), &mut self.spool) {
+            (Some((Chunk::Memory(blocks), packets)), _) => {
+                destination.append(&blocks, packets);
+                self.bytes -= blocks.len() as u64;
+                self.holds.bytes.fetch_sub(blocks.len() as u64, Ordering::Relaxed);
+            }
+            (Some((Chunk::Spooled(place), packets)), Some(spool)) => match spool.take(place) {
+                Ok(blocks) => destination.append(blocks, packets),
+                Err(e) => destination.file.fail(format!(
+                    "cannot read packets back from the disk of the history: {e}"
+                )),
+            },
+            _ => return false,
+        }
+        true
     }
 
     /// Waits for the claim, and expires the hold when its time is over. The error is `Disconnected` then.

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use crate::ring::queue::Losses;
 
-/// Maximum number of samples, and minimum nanoseconds from one to the next but one. Together they cover more than the
-/// longest pre-trigger time, however often captures end.
+/// Maximum number of samples, and minimum nanoseconds from one to the next but one. Together they cover five minutes in
+/// which the counters never stand still, however often captures end.
 const MOST: usize = 2 * 2048;
 const SPACING_NS: u64 = 150_000_000;
 
@@ -20,10 +20,14 @@ impl LossSamples {
 
     pub fn add(&mut self, at_ns: u64, losses: Losses) {
         let last_but_one = self.0.len().checked_sub(2).and_then(|i| self.0.get(i));
-        if last_but_one.is_some_and(|(at, _)| at_ns.saturating_sub(*at) < SPACING_NS) {
+        let is_same = |other: &Losses| (other.ring, other.nic) == (losses.ring, losses.nic);
+        let stands_still = |then| is_same(then) && is_same(&self.now());
+        if last_but_one.is_some_and(|(at, then)| at_ns.saturating_sub(*at) < SPACING_NS || stands_still(then))
+        {
             self.0.pop_back();
         } else if self.0.len() == MOST {
-            self.0.pop_front();
+            // The first one stays, so that a window that begins before the others is not taken for one without losses.
+            self.0.remove(1);
         }
         self.0.push_back((at_ns, losses));
     }
@@ -33,12 +37,19 @@ impl LossSamples {
         self.0.back().map_or_else(Losses::default, |(_, l)| *l)
     }
 
+    /// The totals at this time, or of the last sample before it.
+    pub fn before(&self, ns: u64) -> Losses {
+        let later = self.0.partition_point(|(at, _)| *at <= ns);
+        self.0
+            .get(later.saturating_sub(1))
+            .map(|(_, l)| *l)
+            .unwrap_or_default()
+    }
+
     /// Losses from `start_ns` to `end_ns`, each rounded outwards to the next sample.
     pub fn between(&self, start_ns: u64, end_ns: u64) -> Losses {
-        let before = self.0.partition_point(|(at, _)| *at <= start_ns);
         let after = self.0.partition_point(|(at, _)| *at < end_ns);
-        let then = self.0.get(before.saturating_sub(1)).map(|(_, l)| *l);
-        let then = then.unwrap_or_default();
+        let then = self.before(start_ns);
         let until = self.0.get(after).map_or_else(|| self.now(), |(_, l)| *l);
         // A counter that decreased or was missing gives no difference.
         let since = |now: Option<u64>, then: Option<u64>| now?.checked_sub(then?);
@@ -105,6 +116,20 @@ mod tests {
         assert_eq!(lost(&samples, 20, 30), None);
         assert_eq!(lost(&samples, 30, 40), None);
         assert_eq!(lost(&samples, 20, 40), Some(6));
+    }
+
+    #[test]
+    fn losses_of_hours_ago_are_not_forgotten() {
+        let (mut rare, mut steady) = (LossSamples::new(0, ring(0)), LossSamples::new(0, ring(0)));
+        for second in 1..=20_000 {
+            rare.add(second * SECOND, ring(if second < 100 { 0 } else { 5 }));
+            steady.add(second * SECOND, ring(second));
+        }
+        assert_eq!(
+            (lost(&rare, 50, 200), lost(&rare, 150, 20_000)),
+            (Some(5), Some(0))
+        );
+        assert!(lost(&steady, 50, 200) >= Some(150));
     }
 
     #[test]

@@ -1,84 +1,75 @@
-//! Where the writer puts packets: into the file, or into the memory of a hold until a capture claims it.
+//! Where the writer puts packets: into the file, or into a hold until it gets the file.
 
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::Duration;
 
-use super::OnEnd;
+use super::destination::Destination;
 use super::hold::HoldBuffer;
-use super::output_file::OutputFile;
+use super::window::Window;
 use crate::buffers::packet_blocks::PacketSummary;
 
 /// Interval at which the writer of a hold checks whether it is claimed or has expired.
-pub(super) const CLAIM_INTERVAL: Duration = Duration::from_millis(50);
-
-/// The file of a capture, and the receiver of its summary.
-pub(crate) struct Destination {
-    pub file: OutputFile,
-    /// Written by the writer thread, since a write may block.
-    header: Option<Vec<u8>>,
-    /// Statistics of the packets in the file.
-    pub packets: PacketSummary,
-    pub on_end: OnEnd,
-}
-
-impl Destination {
-    pub fn new(file: OutputFile, header: Vec<u8>, on_end: OnEnd) -> Self {
-        Self {
-            file,
-            header: Some(header),
-            packets: PacketSummary::default(),
-            on_end,
-        }
-    }
-
-    fn write_header(&mut self) {
-        if let Some(header) = self.header.take() {
-            self.file.append(&header);
-        }
-    }
-
-    fn append(&mut self, blocks: &[u8], packets: PacketSummary) {
-        if self.file.append(blocks) {
-            self.packets.add(packets);
-        }
-    }
-}
+const CLAIM_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(crate) enum Output {
     File(Box<Destination>),
     Hold(HoldBuffer),
+    /// A hold that has its file. New packets queue behind the others, so that the receive threads need not wait until all
+    /// of those are written.
+    CatchingUp(Box<Destination>, HoldBuffer),
     /// A hold that no capture has claimed in time.
     Expired,
 }
 
 impl Output {
-    /// Begins the file if there is one. A hold waits up to `timeout` for it.
-    pub fn open(&mut self, timeout: Duration) {
-        match self {
-            Self::File(destination) => destination.write_header(),
+    /// Begins the file, or writes some of the packets that wait for it. A hold waits up to `timeout` for its file.
+    pub fn advance(&mut self, timeout: Duration) {
+        *self = match std::mem::replace(self, Self::Expired) {
+            Self::File(mut destination) => {
+                destination.write_header();
+                Self::File(destination)
+            }
             Self::Hold(hold) => match hold.wait_for_claim(timeout) {
-                Ok(mut destination) => {
-                    destination.write_header();
-                    for (blocks, packets) in hold.chunks() {
-                        destination.append(blocks, *packets);
-                    }
-                    *self = Self::File(Box::new(destination));
-                }
-                Err(RecvTimeoutError::Disconnected) => *self = Self::Expired,
-                Err(RecvTimeoutError::Timeout) => {}
+                Ok(destination) => Self::catch_up(Box::new(destination), hold),
+                Err(RecvTimeoutError::Disconnected) => Self::Expired,
+                Err(RecvTimeoutError::Timeout) => Self::Hold(hold),
             },
-            Self::Expired => {}
+            Self::CatchingUp(destination, hold) => Self::catch_up(destination, hold),
+            Self::Expired => Self::Expired,
+        };
+    }
+
+    fn catch_up(mut destination: Box<Destination>, mut hold: HoldBuffer) -> Self {
+        destination.write_header();
+        // Two for each that is added.
+        for _ in 0..2 {
+            if !hold.pop_into(&mut destination) {
+                return Self::File(destination);
+            }
+        }
+        Self::CatchingUp(destination, hold)
+    }
+
+    /// How long the writer may wait for packets before it must call [`Self::advance`].
+    pub fn idle_timeout(&self) -> Duration {
+        match self {
+            Self::Hold(_) => CLAIM_INTERVAL,
+            Self::CatchingUp(..) => Duration::ZERO,
+            Self::File(_) | Self::Expired => Duration::MAX,
         }
     }
 
-    /// Appends whole packet blocks. A hold without memory blocks as a slow disk does: the capture continues from the
+    /// Appends whole packet blocks. A hold without room blocks as a slow disk does: the capture continues from the
     /// history, and counts what was recycled meanwhile.
-    pub fn append(&mut self, blocks: &[u8], packets: PacketSummary) {
-        while let Self::Hold(hold) = self {
-            if hold.push(blocks, packets) {
-                return;
+    pub fn append(&mut self, blocks: &[u8], packets: PacketSummary, window: &Window) {
+        while let Self::Hold(hold) | Self::CatchingUp(_, hold) = self {
+            let has_room = hold.push(blocks, packets);
+            window.is_hold_full.store(!has_room, Ordering::Relaxed);
+            if has_room {
+                return self.advance(Duration::ZERO);
             }
-            self.open(CLAIM_INTERVAL);
+            self.advance(CLAIM_INTERVAL);
         }
         if let Self::File(destination) = self {
             destination.append(blocks, packets);
@@ -87,8 +78,8 @@ impl Output {
 
     /// Waits for the file, and takes it. `None` when the hold expires first.
     pub fn take_destination(&mut self) -> Option<Box<Destination>> {
-        while matches!(self, Self::Hold(_)) {
-            self.open(CLAIM_INTERVAL);
+        while matches!(self, Self::Hold(_) | Self::CatchingUp(..)) {
+            self.advance(CLAIM_INTERVAL);
         }
         match std::mem::replace(self, Self::Expired) {
             Self::File(destination) => Some(destination),

@@ -1,6 +1,6 @@
 //! The statistics block at the end of a file: the loss balance as numbers and as a comment.
 
-use trawl_control::LossBalance;
+use trawl_control::{DiskPart, LossBalance};
 
 use trawl_pcapng::write::{self, InterfaceStatistics};
 
@@ -11,11 +11,11 @@ pub(crate) struct MeasuredLosses {
     pub nic: bool,
 }
 
-/// Builds the block. Its length depends on `measured` alone, since its room is reserved when the capture starts.
+/// Builds the block. Its length depends only on `measured` and on whether there is a part from disk, since its room is reserved when the capture starts.
 pub(crate) fn block(
     measured: MeasuredLosses,
     (start_ns, end_ns): (u64, u64),
-    balance: &LossBalance,
+    (balance, disk): (&LossBalance, Option<&DiskPart>),
     clock: &str,
 ) -> Vec<u8> {
     let interface_dropped = balance.lost_nic.filter(|_| measured.nic);
@@ -24,7 +24,9 @@ pub(crate) fn block(
     let absent = |wanted: bool, count: Option<u64>| usize::from(wanted && count.is_none()) * OPTION_BYTES;
     let room = absent(measured.nic, interface_dropped) + absent(measured.ring, os_dropped);
     let length = comment_of(&LONGEST, "").len() + CLOCK_BYTES + room;
-    let comment = format!("{:length$}", comment_of(balance, clock));
+    let note = disk.map(|disk| format!("; {disk}")).unwrap_or_default();
+    let length = length + disk.map_or(0, |_| DISK_NOTE_BYTES);
+    let comment = format!("{:length$}", comment_of(balance, clock) + &note);
     write::interface_statistics(&InterfaceStatistics {
         comment: &comment,
         start_ns,
@@ -39,8 +41,11 @@ pub(crate) fn block(
 
 /// Length of the block in bytes.
 pub(crate) fn length(measured: MeasuredLosses) -> u64 {
-    block(measured, (0, 0), &LONGEST, "").len() as u64
+    block(measured, (0, 0), (&LONGEST, None), "").len() as u64
 }
+
+/// What a part from disk adds to the block.
+pub(super) const DISK_NOTE_BYTES: usize = 200;
 
 /// Bytes of a counter in the block: code, length and value.
 const OPTION_BYTES: usize = 12;
@@ -77,11 +82,31 @@ mod tests {
             balance.lost_ring = Some(0);
             balance.seen = 0;
             let announced = length(measured);
-            let written = |b: &LossBalance| block(measured, (1, 2), b, "kernel-realtime").len() as u64;
+            let written =
+                |b: &LossBalance| block(measured, (1, 2), (b, None), "kernel-realtime").len() as u64;
             assert_eq!(written(&balance), announced);
             balance.lost_nic = None;
             balance.lost_ring = None;
             assert_eq!(written(&balance), announced);
+            let gap = trawl_control::Period {
+                from_ns: 0,
+                until_ns: u64::MAX,
+            };
+            let disk = DiskPart {
+                packets: u64::MAX,
+                lost: u64::MAX,
+                cut_off: u64::MAX,
+                cut_off_bytes: Some(u64::MAX),
+                gaps: vec![gap; DiskPart::MAX_GAPS],
+                ..DiskPart::default()
+            };
+            let longest = block(
+                measured,
+                (1, 2),
+                (&LONGEST, Some(&disk)),
+                &"c".repeat(CLOCK_BYTES),
+            );
+            assert_eq!(longest.len(), announced as usize + DISK_NOTE_BYTES);
         }
     }
 }

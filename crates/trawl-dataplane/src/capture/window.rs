@@ -1,15 +1,26 @@
 //! The window of a capture, shared by its receive threads and its writer: time and size limits, and why it ended.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use trawl_control::StopReason;
+
+use super::destination::Destination;
 
 /// What the writer has written so far.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     pub packets: AtomicU64,
     pub bytes: AtomicU64,
+}
+
+impl Progress {
+    pub fn publish(&self, destination: &Destination) {
+        self.packets.store(destination.packets.packets, Ordering::Relaxed);
+        self.bytes.store(destination.file.length(), Ordering::Relaxed);
+    }
 }
 
 /// Why and when a capture ended early.
@@ -38,8 +49,12 @@ pub(crate) struct Window {
     pub snaplen: u32,
     /// No more packets are accepted, whatever their stamp.
     over: AtomicBool,
-    /// The capture is an unclaimed hold. It copies every frame, so that it cannot pin the buffers of the history.
+    /// The capture is a hold that does not write to its file yet. It copies every frame, so that it cannot pin the buffers of the history.
     pub is_hold: AtomicBool,
+    /// Its hold has no room for more packets.
+    pub is_hold_full: AtomicBool,
+    /// When it was cancelled, also if its window had passed by then.
+    pub cancelled_at: OnceLock<Instant>,
     ending: Mutex<Option<Ending>>,
     pub progress: Progress,
 }
@@ -57,6 +72,8 @@ impl Window {
             snaplen,
             over: AtomicBool::new(false),
             is_hold: AtomicBool::new(false),
+            is_hold_full: AtomicBool::new(false),
+            cancelled_at: OnceLock::new(),
             ending: Mutex::new(None),
             progress: Progress::default(),
         }
@@ -111,6 +128,7 @@ impl Window {
     /// Ends the window at this time. Packets received before it still belong to the capture, wherever they are now.
     /// No effect on a window that has passed, whose file is only not finished yet.
     pub fn cut(&self, reason: StopReason, at_ns: u64, message: Option<String>) {
+        self.cancelled_at.get_or_init(Instant::now);
         if at_ns >= self.end_ns() {
             return;
         }

@@ -5,11 +5,13 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
-use trawl_control::{Ended, LossBalance, StopReason};
+use trawl_control::StopReason;
 
-use super::output::{CLAIM_INTERVAL, Destination, Output};
-use super::statistics::{self, MeasuredLosses};
-use super::window::{Ending, Window};
+use super::balance::Counts;
+use super::destination::Destination;
+use super::output::Output;
+use super::statistics::MeasuredLosses;
+use super::window::Window;
 use crate::buffers::lent::Lent;
 use crate::buffers::merge::{Run, Slice};
 use crate::buffers::merged_queues::{MergedQueues, QueueMessage, RequestProgress};
@@ -58,8 +60,7 @@ pub(crate) fn start(job: WriterConfig) -> std::io::Result<Sender<WriterMessage>>
     std::thread::Builder::new()
         .name("trawl-writer".into())
         .spawn(move || {
-            cpu::avoid_dedicated_cpus();
-            give_up_capabilities();
+            init_file_thread();
             let mut writer = Writer {
                 output: job.output,
                 measured: job.measured,
@@ -67,7 +68,7 @@ pub(crate) fn start(job: WriterConfig) -> std::io::Result<Sender<WriterMessage>>
                 queues: MergedQueues::new(job.queues, job.request),
                 summaries: Vec::with_capacity(job.queues),
                 expected: job.queues,
-                beyond_limit: 0,
+                is_full: false,
                 gathered: Vec::new(),
             };
             writer.run(&messages);
@@ -80,8 +81,9 @@ pub(crate) fn start(job: WriterConfig) -> std::io::Result<Sender<WriterMessage>>
     Ok(out)
 }
 
-/// Drops all capabilities of the calling thread: the file is open already. Dropping cannot fail.
-fn give_up_capabilities() {
+/// Moves a thread that only handles files off the CPUs of receive threads, and drops its capabilities, which cannot fail.
+pub(crate) fn init_file_thread() {
+    cpu::avoid_dedicated_cpus();
     let none = rustix::thread::CapabilitySet::empty();
     let sets = rustix::thread::CapabilitySets {
         effective: none,
@@ -101,8 +103,8 @@ struct Writer {
     summaries: Vec<QueueSummary>,
     /// Number of summaries that must come.
     expected: usize,
-    /// Packets of several queues that came after the size limit was reached, with the one that exceeded it.
-    beyond_limit: u64,
+    /// Whether packets of several queues have reached the size limit.
+    is_full: bool,
     gathered: Vec<u8>,
 }
 
@@ -110,12 +112,9 @@ impl Writer {
     fn run(&mut self, messages: &Receiver<WriterMessage>) {
         let mut has_woken = false;
         while self.summaries.len() < self.expected {
-            self.output.open(Duration::ZERO);
+            self.output.advance(Duration::ZERO);
             self.report();
-            let mut timeout = self.queues.request_missing();
-            if matches!(self.output, Output::Hold(_)) {
-                timeout = timeout.min(CLAIM_INTERVAL);
-            }
+            let timeout = self.queues.request_missing().min(self.output.idle_timeout());
             match messages.recv_timeout(timeout) {
                 Ok(message) => self.receive(message),
                 Err(RecvTimeoutError::Timeout) => {}
@@ -171,16 +170,15 @@ impl Writer {
     fn limit(&mut self, slice: &mut PacketSlice) {
         let Slice { run, packets } = slice;
         let (start, end) = (packets.start, packets.end);
-        if self.beyond_limit > 0 {
+        if self.is_full {
             packets.end = start;
         } else if !self.window.reserve(run.length(packets) as u64) {
             let exceeds = |packet: &usize| !self.window.reserve(run.length(&(*packet..packet + 1)) as u64);
             let first_beyond = (start..end).find(exceeds).unwrap_or(start);
-            packets.end = first_beyond;
+            (packets.end, self.is_full) = (first_beyond, true);
             self.window
                 .end_now(StopReason::Size, run.stamp_ns(first_beyond), None);
         }
-        self.beyond_limit += (end - packets.end) as u64;
     }
 
     fn write(&mut self, slices: Vec<PacketSlice>) {
@@ -191,7 +189,7 @@ impl Writer {
         if let [only] = &slices[..]
             && let Some(blocks) = only.run.contiguous(&only.packets)
         {
-            self.output.append(blocks, summary);
+            self.output.append(blocks, summary, &self.window);
         } else {
             // Checksum and kernel are so much faster with one piece in the CPU's cache that the copy pays.
             self.gathered.clear();
@@ -200,14 +198,14 @@ impl Writer {
             }
             // Returns the buffers before the write, which takes longer than the copy.
             drop(slices);
-            self.output.append(&self.gathered, summary);
+            self.output.append(&self.gathered, summary, &self.window);
         }
         self.report();
     }
 
     fn report(&self) {
         let destination = match &self.output {
-            Output::File(destination) => destination,
+            Output::File(destination) | Output::CatchingUp(destination, _) => destination,
             Output::Hold(_) => return,
             Output::Expired => {
                 return self
@@ -215,82 +213,50 @@ impl Writer {
                     .end_now(StopReason::Cancelled, clock::realtime_ns(), None);
             }
         };
-        let progress = &self.window.progress;
-        progress
-            .packets
-            .store(destination.packets.packets, Ordering::Relaxed);
-        progress.bytes.store(destination.file.length(), Ordering::Relaxed);
+        self.window.progress.publish(destination);
+        if matches!(self.output, Output::File(_)) {
+            self.window.is_hold.store(false, Ordering::Relaxed);
+        }
         if let Some(failure) = destination.file.failure() {
             self.window
                 .end_now(StopReason::Error, clock::realtime_ns(), Some(failure.to_owned()));
+        } else if let Some(at_ns) = destination.full_at_ns {
+            self.window.end_now(StopReason::Size, at_ns, None);
         }
     }
 
-    fn finish(self, destination: Destination) {
-        let Destination {
-            mut file,
-            packets: summary,
-            on_end,
-            ..
-        } = destination;
+    fn finish(self, mut destination: Destination) {
         if self.summaries.len() < self.expected {
-            file.fail("a receive thread ended unexpectedly; detach the interface and attach it again");
+            let message = "a receive thread ended unexpectedly; detach the interface and attach it again";
+            destination.file.fail(message);
         }
         let ending = self.window.ending();
-        let from_ns = self.window.start_ns().unwrap_or(ending.at_ns);
-        let balance = self.balance(summary.packets);
+        let times = (
+            self.window.start_ns().unwrap_or(ending.at_ns),
+            self.window.begun_ns,
+        );
         let clock_source = self.summaries.first().map_or("unknown", |p| p.clock_source);
-        let window = (from_ns, ending.at_ns.max(from_ns));
-        let closing = statistics::block(self.measured, window, &balance, clock_source);
-        file.append(&closing);
-        let failure = file.failure().map(str::to_owned);
-        let Ending { reason, message, .. } = ending;
-        let ended = Ended {
-            stop_reason: failure.as_ref().map_or(reason, |_| StopReason::Error),
-            started_at_ns: self.window.begun_ns,
-            ended_at_ns: ending.at_ns.max(self.window.begun_ns),
-            packets: summary.packets,
-            bytes: file.length(),
-            checksum: file.finish(),
-            first_packet_ns: summary.first_ns,
-            last_packet_ns: summary.last_ns,
-            truncated_packets: summary.truncated,
-            balance,
-            clock_source: clock_source.into(),
-            message: failure.or(message),
-        };
+        let (ended, on_end) = destination.finish(self.counts(), times, ending, clock_source);
         // Returns the buffers that are left before the client learns of the end.
         drop(self);
         on_end(ended);
     }
 
-    fn balance(&self, written: u64) -> LossBalance {
+    fn counts(&self) -> Counts {
         let parts = &self.summaries;
         let sum = |of: fn(&QueueSummary) -> u64| parts.iter().map(of).sum::<u64>();
         // The ring losses are known only if all queues report them. One queue reports those of the NIC.
         let all = parts.len() == self.expected;
         let ring = parts.iter().map(|p| p.losses.ring).sum::<Option<u64>>();
         let nic = parts.iter().find_map(|p| p.losses.nic);
-        let duplicates = parts.iter().filter_map(|p| p.duplicates).reduce(|a, b| a + b);
-        let kept = written + duplicates.unwrap_or(0);
-        // Of the packets beyond the size limit only the first belongs to the window. The counts of a crashed receive
-        // thread are missing. At least the written packets were seen.
-        let beyond_limit = self.beyond_limit.saturating_sub(1);
-        let matched = sum(|p| p.matched).saturating_sub(beyond_limit).max(kept);
-        let frames = sum(|p| p.frames).saturating_sub(beyond_limit).max(matched);
-        let lost_history = sum(|p| p.lost_history);
-        let balance = LossBalance {
-            seen: frames + lost_history,
-            matched,
-            filtered: frames - matched,
-            written,
-            duplicates,
-            lost_writer: matched - kept,
-            lost_history,
+        Counts {
+            frames: sum(|p| p.frames),
+            matched: sum(|p| p.matched),
+            lost_history: sum(|p| p.lost_history),
+            duplicates: parts.iter().filter_map(|p| p.duplicates).reduce(|a, b| a + b),
             lost_ring: ring.filter(|_| all && self.measured.ring),
             lost_nic: nic.filter(|_| self.measured.nic),
-        };
-        debug_assert!(balance.adds_up(), "{balance:?}");
-        balance
+            is_full: self.is_full,
+        }
     }
 }

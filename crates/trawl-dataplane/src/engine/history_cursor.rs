@@ -9,6 +9,8 @@ use crate::ring::queue::{Position, Queue};
 
 /// Time that a capture may need until it reads the history of all queues.
 const START_NS: u64 = 50_000_000;
+/// The same with a wide margin, where the disk has the frames that this leaves out.
+const START_WITH_DISK_NS: u64 = 500_000_000;
 
 /// A capture that reads the history: it started in the past, or its writer was slow.
 pub(crate) struct HistoryCursor {
@@ -145,10 +147,11 @@ impl HistoryCursor {
 
 /// The earliest time at which a capture that starts `now` can begin without gaps. Leaves out the oldest frames, up to a
 /// quarter of the history, when the present traffic would recycle them before they are read.
-pub(super) fn readable_from_ns(queue: &mut impl Queue, now: u64) -> u64 {
+pub(super) fn readable_from_ns(queue: &mut impl Queue, now: u64, has_disk: bool) -> u64 {
+    let start_ns = if has_disk { START_WITH_DISK_NS } else { START_NS };
     let (history, end) = (queue.history(), queue.end().number);
     let oldest = end - history.packets;
-    let recent = end - queue.seek(now.saturating_sub(START_NS)).number;
+    let recent = end - queue.seek(now.saturating_sub(start_ns)).number;
     let margin = recent.min(history.packets / 4);
     let mut from_ns = history.complete_from_ns;
     if oldest > 0 && margin > 0 {

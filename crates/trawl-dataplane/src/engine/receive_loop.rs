@@ -23,6 +23,8 @@ use crate::capture::loss_samples::LossSamples;
 use crate::capture::sink::CaptureSink;
 use crate::capture::window::Window;
 use crate::capture::writer::WriterMessage;
+use crate::disk_history::sink::DiskSink;
+use crate::disk_history::writer::ToWriter;
 use crate::feed::sender::{BatchSender, Feed};
 use crate::feed::sink::FeedSink;
 use crate::ring::queue::{Position, Queue, ReceivedTotals};
@@ -32,11 +34,17 @@ use crate::{clock, cpu};
 /// catches up under load.
 const MIN_CATCH_UP: u64 = 512;
 
+/// A poll that returns so many frames has found a backlog. The history on disk then waits.
+const BACKLOG_FRAMES: u64 = 64;
+
 pub(crate) enum Command {
     /// Starts a capture. The reply is the time from which on it gets every frame of this queue.
     Capture(Box<CaptureStart>, SyncSender<u64>),
     /// Starts a feed with this id, whose sender knows this queue by the number.
     Feed(u64, Arc<Feed>, (usize, BatchSender)),
+    /// Starts writing the history to disk, under this id and not before this time.
+    DiskHistory(u64, u64, ToWriter),
+    EndDiskHistory,
     /// The writer or sender of the capture or feed with this id waits for earlier frames than it has.
     ReportProgress(u64),
     /// A window or feed has changed: checks all of them at once.
@@ -49,6 +57,8 @@ pub(crate) struct CaptureStart {
     pub drop_duplicates: bool,
     pub window: Arc<Window>,
     pub from_ns: u64,
+    /// Whether the history on disk has the oldest frames of that in memory too.
+    pub has_disk: bool,
     pub out: Sender<WriterMessage>,
 }
 
@@ -64,6 +74,7 @@ pub(crate) struct ReceiveLoop<Q> {
     captures: CaptureSet,
     cursors: Vec<HistoryCursor>,
     feeds: Vec<FeedSink>,
+    disk: Option<DiskSink>,
     samples: LossSamples,
     traffic: TrafficSampler,
     last_tick_ns: u64,
@@ -98,6 +109,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
             captures: CaptureSet::new(position.1),
             cursors: Vec::new(),
             feeds: Vec::new(),
+            disk: None,
             last_tick_ns: 0,
             latest_clock_ns: 0,
             has_problem: false,
@@ -152,6 +164,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
             &format!("the node's clock was set back by {seconds} s; start a new capture"),
             self.latest_clock_ns,
         );
+        self.end_disk_history(self.latest_clock_ns);
         self.queue.reset_history();
         self.live = self.queue.end();
         self.samples = LossSamples::new(now, self.samples.now());
@@ -165,11 +178,18 @@ impl<Q: Queue> ReceiveLoop<Q> {
         let arrived = self.receive();
         self.deliver_arrived();
         self.advance_cursors((2 * arrived.frames).max(MIN_CATCH_UP));
+        if let Some(disk) = self.disk.as_mut().filter(|_| arrived.frames < BACKLOG_FRAMES) {
+            disk.advance(&mut self.queue, &mut self.pool);
+        }
         let drained = arrived.frames == 0;
         self.close_due(now, drained);
         self.report_progress(now, drained);
         self.force_flushes();
-        drained && !self.cursors.iter().any(|c| c.can_advance(self.live))
+        let is_disk_behind = self
+            .disk
+            .as_ref()
+            .is_some_and(|disk| disk.can_advance(self.live, &self.pool));
+        drained && !is_disk_behind && !self.cursors.iter().any(|c| c.can_advance(self.live))
     }
 
     fn receive(&mut self) -> ReceivedTotals {
@@ -253,6 +273,8 @@ impl<Q: Queue> ReceiveLoop<Q> {
                 Buffers::Batch(batch) => {
                     if let Some(feed) = self.feeds.iter_mut().find(|f| f.id == reader) {
                         feed.returned(batch);
+                    } else if let Some(disk) = self.disk.as_mut().filter(|disk| disk.id == reader) {
+                        disk.returned(batch);
                     }
                 }
             }
@@ -280,9 +302,11 @@ impl<Q: Queue> ReceiveLoop<Q> {
                 if start.drop_duplicates {
                     sink.drop_duplicates(&self.pool);
                 }
-                let from_ns = start
-                    .from_ns
-                    .max(readable_from_ns(&mut self.queue, self.latest_clock_ns));
+                let from_ns = start.from_ns.max(readable_from_ns(
+                    &mut self.queue,
+                    self.latest_clock_ns,
+                    start.has_disk,
+                ));
                 let at = self.queue.seek(from_ns);
                 self.cursors.push(HistoryCursor::new(start.filter, sink, at));
                 self.divide_pool();
@@ -291,6 +315,12 @@ impl<Q: Queue> ReceiveLoop<Q> {
             Command::Feed(id, feed, out) => {
                 self.feeds.push(FeedSink::new(id, feed, out, &mut self.pool));
                 self.divide_pool();
+            }
+            Command::EndDiskHistory => self.end_disk_history(self.latest_clock_ns),
+            Command::DiskHistory(id, from_ns, out) => {
+                let from_ns = readable_from_ns(&mut self.queue, self.latest_clock_ns, false).max(from_ns);
+                let sample = (from_ns, self.samples.before(from_ns));
+                self.disk = Some(DiskSink::new(id, out, &mut self.queue, sample, &mut self.pool));
             }
             Command::ReportProgress(reader) => self.requests.push(reader),
             Command::Refresh | Command::Stop(_) => self.last_tick_ns = 0,

@@ -20,7 +20,7 @@ pub const BAD_DURATIONS: [&str; 12] = [
     "1d1h",
     "999999999999999999999h",
 ];
-pub const BAD_PRE_TRIGGERS: [&str; 5] = ["5m1s", "-1s", "1d", "300.000000001s", "soon"];
+pub const BAD_PRE_TRIGGERS: [&str; 5] = ["24h1s", "-1s", "2d", "86400.000000001s", "soon"];
 pub const BAD_RETENTIONS: [&str; 8] = ["", "59m59s", "0d", "31d", "720h0m1s", "1w", "99999d", "1.5d"];
 pub const BAD_SNAPLENS: [i64; 4] = [-1, 1, 63, 262_145];
 

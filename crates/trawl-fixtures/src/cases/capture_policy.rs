@@ -215,7 +215,7 @@ pub fn allowed() -> Vec<Case> {
             "(host {{source.ip}} and port {{ source.port }}) or proto {{protocol}} or {{suricata.category}}",
         ),
         capture(
-            json!({"filterTemplate": null, "snaplen": 64, "maxSize": 1_048_576, "preTrigger": "5m"}),
+            json!({"filterTemplate": null, "snaplen": 64, "maxSize": 1_048_576, "preTrigger": "24h"}),
             "",
         ),
         capture(

@@ -7,6 +7,7 @@ use std::ops::Range;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use trawl_api::conditions::ObservedCondition;
 use trawl_api::{CaptureJobSpec, CaptureJobStatus, LegalHold, NetworkTapStatus, TapType};
+use trawl_artifact::manifest::DiskPart;
 use trawl_artifact::outcome::Outcome;
 
 use super::decision::Transition;
@@ -134,6 +135,8 @@ pub struct VerifiedArtifact {
     pub late_start: Option<Timestamp>,
     /// From the manifest: packets that were lost at any stage.
     pub lost: u64,
+    /// From the manifest: the part that was read from the history on disk.
+    pub disk: Option<DiskPart>,
     /// From the manifest: when the file reached its size.
     pub full_at: Option<Timestamp>,
     /// From the manifest: the time whose packets the file holds.

@@ -63,6 +63,7 @@ pub(crate) fn verified(outcome: Outcome) -> VerifiedArtifact {
         outcome,
         late_start: None,
         lost: 0,
+        disk: None,
         full_at: None,
         window: Timestamp::UNIX_EPOCH..Timestamp::UNIX_EPOCH,
         run_period: Timestamp::UNIX_EPOCH..Timestamp::UNIX_EPOCH,
@@ -191,6 +192,8 @@ impl Fixture {
             kernel_drops: None,
             bytes_observed: None,
             duplication: Duplication::Unknown,
+            history_from: None,
+            disk_history: None,
             rejected_records: 0,
             analyzers: vec![],
         }];

@@ -1,6 +1,8 @@
 //! Describes the event that triggered a capture, for the comments in the capture file.
 
+use k8s_openapi::jiff::Timestamp;
 use trawl_api::{CaptureJob, DropPoint, FlowSnapshot, HubbleSnapshot, SuricataSnapshot, TriggerSnapshot};
+use trawl_artifact::manifest::DiskPart;
 
 use super::VerifiedArtifact;
 use crate::policy::drill::is_drill;
@@ -51,15 +53,36 @@ pub fn shortfalls(trigger: &TriggerSnapshot, artifact: &VerifiedArtifact) -> imp
                 -before
             ),
         });
-    let lost = (artifact.lost > 0).then(|| {
-        format!(
-            "{} packets of the interface were lost; see the manifest",
-            artifact.lost
-        )
+    let elsewhere = why_not_on_interface(trigger).map(str::to_owned);
+    late.into_iter()
+        .chain(full)
+        .chain(losses(artifact))
+        .chain(elsewhere)
+}
+
+/// What a manual capture lacks of the time before its request.
+pub fn manual_shortfalls(artifact: &VerifiedArtifact) -> impl Iterator<Item = String> {
+    let before = |at: Timestamp| artifact.run_period.start.duration_since(at).as_secs_f64();
+    let late = artifact
+        .late_start
+        .map(|start| format!("the history reached only {:.1} s back", before(start).max(0.0)));
+    let full = artifact.full_at.map(before).filter(|before| *before > 0.0);
+    let full = full.map(|before| {
+        format!("maxSize was reached {before:.1} s before the start; raise it, or narrow the filter")
     });
-    [late, full, lost, why_not_on_interface(trigger).map(str::to_owned)]
-        .into_iter()
-        .flatten()
+    late.into_iter().chain(full).chain(losses(artifact))
+}
+
+fn losses(artifact: &VerifiedArtifact) -> impl Iterator<Item = String> {
+    let cut_off = artifact
+        .disk
+        .as_ref()
+        .and_then(|disk| disk.cut_off)
+        .map_or(0, |cut_off| cut_off.packets);
+    let lost = artifact.lost.saturating_sub(cut_off);
+    let lost = (lost > 0).then(|| format!("{lost} packets of the interface were lost; see the manifest"));
+    lost.into_iter()
+        .chain(artifact.disk.iter().flat_map(DiskPart::shortfalls))
 }
 
 /// One line each for the event, its flow, its rule or drop reason, and its message.
@@ -158,6 +181,27 @@ mod tests {
                 "message GPL x",
             ]
         );
+    }
+
+    #[test]
+    fn manual_capture_names_what_the_disk_lacked() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let disk = serde_json::json!({"until": at(590), "packets": 1, "lost": 3, "cutOff": {"flowBytes": 4096, "packets": 70},
+            "gaps": [{"from": at(100), "until": at(104)}]});
+        let artifact = VerifiedArtifact {
+            late_start: Some(at(60)),
+            run_period: at(600)..at(610),
+            lost: 73,
+            disk: serde_json::from_value(disk).unwrap(),
+            ..verified(Outcome::Succeeded)
+        };
+        let expected = [
+            "the history reached only 540.0 s back",
+            "3 packets of the interface were lost; see the manifest",
+            "the history has no record of 4.0 s of the window",
+            "the history kept only 4096 bytes of each flow, and cut off 70 packets",
+        ];
+        assert_eq!(manual_shortfalls(&artifact).collect::<Vec<_>>(), expected);
     }
 
     #[test]

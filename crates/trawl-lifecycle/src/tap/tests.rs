@@ -65,6 +65,8 @@ fn target(node: &str, age: i64, healthy: bool) -> TargetStatus {
         kernel_drops: None,
         bytes_observed: None,
         duplication: Duplication::Unknown,
+        history_from: None,
+        disk_history: None,
         rejected_records: 0,
         analyzers: vec![AnalyzerStatus {
             healthy,

@@ -202,6 +202,7 @@ fn ended(packets: u64, bytes: &[u8], algorithm: ChecksumAlgorithm, drop_duplicat
             duplicates: drop_duplicates.then_some(duplicates),
             ..LossBalance::default()
         },
+        disk: None,
         clock_source: "kernel-realtime".into(),
         message: None,
     }

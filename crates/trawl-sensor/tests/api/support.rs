@@ -125,6 +125,7 @@ fn attachment(script: &Script, mut tap: TapIdentity) -> AttachmentStatus {
         nic: vec![],
         feeds: vec![],
         holds: None,
+        disk_history: None,
     }
 }
 

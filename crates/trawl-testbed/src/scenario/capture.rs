@@ -12,7 +12,7 @@ use crate::objects::wait_until;
 
 const PACKETS: u32 = 2000;
 
-pub async fn run(link: &MirrorLink, mode: Option<&str>) -> Result<()> {
+pub async fn run(link: &MirrorLink, mode: Option<&str>, has_disk_history: bool) -> Result<()> {
     let interface = &link.interface;
     eventually("captured answers", "trawl-captured status").await?;
     let status = shell("cat /proc/$(systemctl show --value -p MainPID trawl-captured)/status").await?;
@@ -38,6 +38,7 @@ pub async fn run(link: &MirrorLink, mode: Option<&str>) -> Result<()> {
         addresses,
     )?;
 
+    let began = jiff::Timestamp::now();
     link.send_numbered(0, PACKETS).await?;
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("history.pcapng").display().to_string();
@@ -56,6 +57,9 @@ pub async fn run(link: &MirrorLink, mode: Option<&str>) -> Result<()> {
         )?;
     }
 
+    // Until the packets are on disk, if there is one.
+    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+    let disk = attached().await?.disk_history;
     let socket_directory = || std::fs::metadata("/run/trawl").map(|found| found.ino());
     let before = socket_directory()?;
     shell("systemctl kill --signal=KILL trawl-captured").await?;
@@ -68,7 +72,18 @@ pub async fn run(link: &MirrorLink, mode: Option<&str>) -> Result<()> {
         "the directory that pods mount is the same",
         socket_directory()? == before,
         before,
-    )
+    )?;
+    if has_disk_history {
+        let disk = disk.context("there is no history on disk")?;
+        check("the history on disk has no problem", disk.problem.is_none(), disk)?;
+        shell(&format!(
+            "rm {file}; trawl-captured history export -i {interface} --tap {interface} -f 'udp port 9000' --from {began} -o {file}
+            trawl-traffic verify {file} --expect {PACKETS} >&2"
+        ))
+        .await?;
+        println!("ok   it has all {PACKETS} packets after the kill");
+    }
+    Ok(())
 }
 
 async fn attached() -> Result<AttachmentStatus> {

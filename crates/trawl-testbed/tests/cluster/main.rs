@@ -5,6 +5,7 @@
 mod analyzers;
 mod bounds;
 mod content;
+mod disk_history;
 mod happy;
 mod isolation;
 mod metrics;

@@ -78,6 +78,8 @@ async fn every_program_measures_what_the_documentation_says_and_nothing_else() -
         let [found, documented] = [families(&page)?, documented(program)?].map(|mut families| {
             // Absent without a proof. The test of drills reads it.
             families.remove("trawl_policy_oldest_proof_timestamp_seconds");
+            // Absent without the component. Its tests read them.
+            families.retain(|name, _| !name.starts_with("trawl_sensor_disk_history"));
             families
         });
         assert_eq!(found, documented, "{program}");

@@ -78,7 +78,7 @@ fn new_job(args: CreateArgs, node: String) -> CaptureJob {
         duration: args.duration,
         snaplen: args.snaplen,
         max_size: args.max_size,
-        pre_trigger: args.pre_trigger,
+        pre_trigger: args.pre_trigger.or(args.from),
         retention: args.retention,
         policy_ref: None,
         trigger: None,

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand, ValueHint};
 use jiff::Timestamp;
 use trawl_api::{ByteSize, GoDuration, JobPhase};
 
-use super::{ListArgs, NameArgs, ObjectFormat, ReportFormat, duration, size};
+use super::{ListArgs, NameArgs, ObjectFormat, ReportFormat, duration, size, time_ago};
 
 #[derive(Debug, Subcommand)]
 pub enum CaptureCommand {
@@ -19,6 +19,9 @@ pub enum CaptureCommand {
   # A named capture of DNS, first 256 bytes of each packet, kept for 7 days; follow it to its end
   trawlctl capture create dns-check --tap north-south --filter 'udp port 53' \\
     --snaplen 256 --retention 7d --wait
+
+  # The last 10 minutes of one host, from the history of the node
+  trawlctl capture create --tap north-south --from -10m --filter 'host 192.0.2.7'
 
   # The name only, for a script
   job=$(trawlctl capture create --tap north-south -o name)")]
@@ -211,9 +214,12 @@ pub struct CreateArgs {
     /// How long to keep the file, 1h to 30d; otherwise 30d
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub retention: Option<GoDuration>,
-    /// Begin this long before now, as far as the node's packet history reaches; at most 5m
+    /// Begin this long before now, as far as the node's packet history reaches; at most 24h
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub pre_trigger: Option<GoDuration>,
+    /// Begin at this time: relative, such as -10m, or absolute, such as 2026-03-01T12:00:00Z; sets --pre-trigger
+    #[arg(long, value_name = "TIME", value_parser = time_ago, allow_hyphen_values = true, conflicts_with = "pre_trigger")]
+    pub from: Option<GoDuration>,
     /// Follow the capture to its end, as trawlctl capture watch does
     #[arg(long)]
     pub wait: bool,

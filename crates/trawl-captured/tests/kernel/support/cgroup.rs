@@ -17,6 +17,23 @@ impl Cgroup {
         cgroup
     }
 
+    /// A cgroup that writes so many bytes a second at most to the device of this path.
+    pub fn with_write_limit(path: &Path, bytes: u64) -> Self {
+        let device = rustix::fs::stat(path).unwrap().st_dev;
+        let device = format!("{}:{}", rustix::fs::major(device), rustix::fs::minor(device));
+        let (controller, file, limit) = match Path::new("/sys/fs/cgroup/blkio").exists() {
+            true => (
+                "blkio",
+                "blkio.throttle.write_bps_device",
+                format!("{device} {bytes}"),
+            ),
+            false => ("io", "io.max", format!("{device} wbps={bytes}")),
+        };
+        let cgroup = Self::new(controller);
+        fs::write(cgroup.0.join(file), limit).unwrap();
+        cgroup
+    }
+
     /// The CPU time of a node, for cgroups made by [`Cgroup::with_cpu_request`]: nearly all of this machine's, so that
     /// other programs do not decide a test.
     pub fn node() -> Self {

@@ -33,9 +33,13 @@ impl TestHost {
 
     /// A host beside which no other exists, for a test that takes all CPUs and would stall the others for seconds.
     pub fn alone() -> Self {
-        let host = Self::new();
-        host.lock.lock().unwrap();
-        host
+        Self::new().exclusively()
+    }
+
+    /// Waits until no other host exists.
+    pub fn exclusively(self) -> Self {
+        self.lock.lock().unwrap();
+        self
     }
 
     fn without_link() -> Self {

@@ -48,6 +48,8 @@ impl<Q: Queue> ReceiveLoop<Q> {
         let sinks = self.captures.sinks().chain(behind);
         sinks.for_each(|sink| sink.flush(pool));
         self.sample(now);
+        // On a quiet link nothing else tells its writer that time passes.
+        self.requests.extend(self.disk.as_ref().map(|disk| disk.id));
         let traffic = self.traffic.sample(&mut self.queue);
         self.totals.report().traffic = traffic;
         if self.feeds.iter().any(|f| f.feed.is_over()) {
@@ -73,6 +75,9 @@ impl<Q: Queue> ReceiveLoop<Q> {
             Ok(losses) => {
                 self.samples.add(now, losses);
                 report.losses = losses;
+                if let Some(disk) = &mut self.disk {
+                    disk.count_losses((now, clock::realtime_ns()), losses, &self.pool);
+                }
             }
             Err(e) => {
                 self.has_problem = true;
@@ -113,8 +118,24 @@ impl<Q: Queue> ReceiveLoop<Q> {
     pub(super) fn stop(mut self, message: &str) {
         let now = clock::realtime_ns();
         self.end_captures(message, now);
-        self.sample(now);
+        self.end_disk_history(now);
         self.feeds.iter_mut().for_each(|f| f.flush(&mut self.pool));
+    }
+
+    /// Reads the counters a last time, and passes on the frames that the writer has room for. The time of the others is not covered.
+    pub(super) fn end_disk_history(&mut self, now: u64) {
+        self.sample(now);
+        let Some(mut disk) = self.disk.take() else {
+            return;
+        };
+        while disk.can_advance(self.queue.end(), &self.pool) {
+            disk.advance(&mut self.queue, &mut self.pool);
+        }
+        let is_drained = self.receive().frames == 0;
+        self.deliver_arrived();
+        let live_ns = self.live_until_ns(now, is_drained);
+        disk.report((self.queue.end(), live_ns), &mut self.pool);
+        disk.finish(&self.pool);
     }
 
     /// Ends all captures. Frames that have arrived by now still belong to them.

@@ -10,12 +10,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
         if self.requests.is_empty() {
             return;
         }
-        let newest_ns = self.queue.newest_ns().unwrap_or(0);
-        let live_ns = if drained {
-            newest_ns.max(self.queue.complete_until_ns(now))
-        } else {
-            newest_ns
-        };
+        let live_ns = self.live_until_ns(now, drained);
         let (end, pool, requests) = (self.live, &mut self.pool, &mut self.requests);
         let behind = self.cursors.iter_mut().map(|cursor| {
             let reached_ns = if cursor.is_at(end) {
@@ -33,7 +28,20 @@ impl<Q: Queue> ReceiveLoop<Q> {
         for feed in self.feeds.iter_mut().filter(|f| requests.contains(&f.id)) {
             feed.report(live_ns, pool);
         }
+        if let Some(disk) = self.disk.as_mut().filter(|disk| requests.contains(&disk.id)) {
+            disk.report((end, live_ns), pool);
+        }
         requests.clear();
+    }
+
+    /// The time until which every frame was received.
+    pub(super) fn live_until_ns(&mut self, now: u64, drained: bool) -> u64 {
+        let newest_ns = self.queue.newest_ns().unwrap_or(0);
+        if drained {
+            newest_ns.max(self.queue.complete_until_ns(now))
+        } else {
+            newest_ns
+        }
     }
 
     /// Tells writers that wait for other queues to go on, before frames that they need are recycled.

@@ -21,7 +21,8 @@ impl<Q: Queue> ReceiveLoop<Q> {
     }
 
     pub(super) fn wait_for_events(&mut self, now: u64) {
-        if self.cursors.iter().any(HistoryCursor::waits_for_writer) {
+        let waits_for_disk = self.disk.as_ref().is_some_and(|disk| !disk.has_room(&self.pool));
+        if waits_for_disk || self.cursors.iter().any(HistoryCursor::waits_for_writer) {
             self.pool.returns.wake_on_next();
             if self.recycle_returned() {
                 return;

@@ -100,11 +100,8 @@ impl Harness {
             ring: true,
             nic: false,
         };
-        let destination = Destination::new(
-            OutputFile::new(file.try_clone().unwrap(), ChecksumAlgorithm::Crc32, u64::MAX),
-            spec("").file_header(),
-            Box::new(move |e| drop(done.send(e))),
-        );
+        let on_end = Box::new(move |e| drop(done.send(e)));
+        let destination = Destination::new(&spec(""), file.try_clone().unwrap(), measured, on_end);
         let out = writer::start(WriterConfig {
             output: Output::File(Box::new(destination)),
             measured,
@@ -118,6 +115,7 @@ impl Harness {
             drop_duplicates: false,
             window: Arc::clone(&window),
             from_ns,
+            has_disk: false,
             out: out.unwrap(),
         };
         let (reply, answer) = sync_channel(1);

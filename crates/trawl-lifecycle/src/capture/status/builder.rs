@@ -12,7 +12,7 @@ use super::{capture_phase, ever_created, initial_conditions, reported_phase};
 use crate::capture::facts::{CaptureFacts, JobFact, TapView, VerifiedArtifact};
 use crate::capture::failure::failed_phase;
 use crate::capture::readiness::{NotReady, readiness};
-use crate::capture::trigger::shortfalls;
+use crate::capture::trigger::{manual_shortfalls, shortfalls};
 use crate::capture_status::{kept_until, retention_deadline};
 
 /// The operator's part of the next status.
@@ -183,6 +183,14 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
         )];
         if let Some(trigger) = &self.facts.spec.trigger {
             parts.extend(shortfalls(trigger, artifact));
+        } else if self
+            .facts
+            .spec
+            .pre_trigger
+            .as_ref()
+            .is_some_and(|time| !time.get().is_zero())
+        {
+            parts.extend(manual_shortfalls(artifact));
         }
         self.set_condition(
             ConditionType::ArtifactVerified,

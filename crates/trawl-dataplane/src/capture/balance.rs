@@ -1,0 +1,71 @@
+//! The loss balance of a capture, from the counts of its receive threads and of its part from disk.
+
+use trawl_control::LossBalance;
+
+use super::destination::DiskTotals;
+
+/// What one part of a capture has counted.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Counts {
+    /// Frames of the window that it saw.
+    pub frames: u64,
+    /// Frames that the filter accepted.
+    pub matched: u64,
+    pub lost_history: u64,
+    /// Matching frames that were dropped because they arrived a second time. `None` when duplicates are kept.
+    pub duplicates: Option<u64>,
+    /// `None`: not measured.
+    pub lost_ring: Option<u64>,
+    pub lost_nic: Option<u64>,
+    /// Whether it has dropped packets beyond the size limit.
+    pub is_full: bool,
+}
+
+impl Counts {
+    /// Counts of an empty period: its losses are 0, not unmeasured.
+    pub fn none() -> Self {
+        Self {
+            lost_ring: Some(0),
+            lost_nic: Some(0),
+            ..Self::default()
+        }
+    }
+
+    /// Adds the earlier part of the window.
+    pub fn with_disk(self, DiskTotals { totals, duplicates }: &DiskTotals) -> Self {
+        let [lost_ring, lost_nic] = totals.lost_before_receiving([self.lost_ring, self.lost_nic]);
+        Self {
+            frames: self.frames + totals.frames,
+            matched: self.matched + totals.matched,
+            lost_history: self.lost_history + totals.part.lost + totals.part.cut_off,
+            duplicates: duplicates.map(|earlier| earlier + self.duplicates.unwrap_or(0)),
+            lost_ring,
+            lost_nic,
+            is_full: self.is_full,
+        }
+    }
+
+    /// The balance of a file with so many packets. Of the packets beyond a size limit only the first belongs to the window.
+    pub fn balance(self, written: u64) -> LossBalance {
+        let kept = written + self.duplicates.unwrap_or(0);
+        let beyond_limit = if self.is_full {
+            self.matched.saturating_sub(kept + 1)
+        } else {
+            0
+        };
+        // The counts of a crashed receive thread are missing. At least the written packets were seen.
+        let matched = (self.matched - beyond_limit).max(kept);
+        let frames = self.frames.saturating_sub(beyond_limit).max(matched);
+        LossBalance {
+            seen: frames + self.lost_history,
+            matched,
+            filtered: frames - matched,
+            written,
+            duplicates: self.duplicates,
+            lost_writer: matched - kept,
+            lost_history: self.lost_history,
+            lost_ring: self.lost_ring,
+            lost_nic: self.lost_nic,
+        }
+    }
+}

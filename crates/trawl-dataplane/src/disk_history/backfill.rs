@@ -1,0 +1,139 @@
+//! Writes the part of a capture that lies before the history in memory. The rest of the capture has started already, as a
+//! hold, and gets the file afterwards: so it does not wait for the disk.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, sync_channel};
+use std::time::{Duration, Instant};
+
+use trawl_control::StopReason;
+use trawl_history::{DiskRing, LOSS_DELAY_NS, Snapshot};
+
+use super::encoder::{Chunk, Encoder, ReadState};
+use crate::capture::CaptureSpec;
+use crate::capture::destination::Destination;
+use crate::capture::window::Window;
+use crate::capture::writer::init_file_thread;
+use crate::clock;
+
+/// How long the end of the window is waited for when the disk does not have it yet.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(8);
+/// A disk that returns no block for this long is given up.
+const READ_TIMEOUT: Duration = Duration::from_secs(12);
+/// How long after its end a capture may still read. Clients wait for a minute.
+const OVERTIME_NS: u64 = 45_000_000_000;
+/// The same after it was cancelled. A daemon that stops waits for 10 s.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a capture that follows a restart waits for the segments of before.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The part of a window that is read from disk.
+pub(crate) struct Backfill {
+    ring: Arc<DiskRing>,
+    snapshot: Snapshot,
+    pub period: Range<u64>,
+}
+
+impl Backfill {
+    /// What the disk has of a period, or soon will. `None` when that is nothing.
+    pub fn plan(ring: &Arc<DiskRing>, wanted: Range<u64>) -> Option<Self> {
+        if wanted.is_empty() {
+            return None;
+        }
+        ring.wait_for_recovery(RECOVERY_TIMEOUT);
+        let snapshot = ring.snapshot();
+        let from_ns = match snapshot.covered_from_ns(wanted.clone()) {
+            Some(from_ns) => from_ns,
+            None if ring.is_about_to_cover(wanted.start, clock::realtime_ns()) => wanted.start,
+            None => return None,
+        };
+        Some(Self {
+            ring: Arc::clone(ring),
+            snapshot,
+            period: from_ns..wanted.end,
+        })
+    }
+
+    /// Starts its threads, which pass the file to `claim` when they are done.
+    pub fn start(
+        self,
+        spec: &CaptureSpec,
+        (mut destination, window): (Destination, Arc<Window>),
+        claim: Sender<Destination>,
+    ) -> std::io::Result<()> {
+        let room = destination.reserve_disk_note();
+        let encoder = Encoder::new(spec, self.period.start, room);
+        let (state, (out, chunks)) = (encoder.state(), sync_channel(2));
+        let (ring, snapshot, until_ns) = (Arc::clone(&self.ring), self.snapshot.clone(), self.period.end);
+        // Two threads, because a read cannot be interrupted.
+        let reading = std::thread::Builder::new().name("trawl-reader".into());
+        reading.spawn(move || read(encoder, (&ring, &snapshot), until_ns, &out))?;
+        let writing = std::thread::Builder::new().name("trawl-backfill".into());
+        writing.spawn(move || {
+            init_file_thread();
+            self.write(&chunks, state, &mut destination, &window);
+            let _ = claim.send(destination);
+        })?;
+        Ok(())
+    }
+
+    /// What does not come in time is a gap.
+    fn write(
+        mut self,
+        chunks: &Receiver<Chunk>,
+        mut state: ReadState,
+        destination: &mut Destination,
+        window: &Window,
+    ) {
+        let (began, began_ns) = (Instant::now(), clock::realtime_ns());
+        let mut last_read = began;
+        let must_stop = |last_read: Instant| {
+            last_read.elapsed() > READ_TIMEOUT
+                || clock::realtime_ns() > window.end_ns().max(began_ns).saturating_add(OVERTIME_NS)
+                || window.cancelled_at.get().is_some_and(|at| at.elapsed() > CANCEL_TIMEOUT)
+                // Live packets come first. A hold that was full before its claim gets time to find more room.
+                || (window.is_hold_full.load(Ordering::Relaxed) && began.elapsed() > 4 * POLL_INTERVAL)
+        };
+        destination.write_header();
+        while !must_stop(last_read) && destination.file.failure().is_none() {
+            match chunks.recv_timeout(POLL_INTERVAL) {
+                Ok(chunk) => {
+                    destination.append(&chunk.blocks, chunk.packets);
+                    window.progress.publish(destination);
+                    (state, last_read) = (chunk.state, Instant::now());
+                }
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => break,
+            }
+        }
+        if state.is_full {
+            destination.full_at_ns = Some(state.progress.until_ns);
+            window.end_now(StopReason::Size, state.progress.until_ns, None);
+        }
+        self.snapshot.update(&self.ring.snapshot());
+        destination.disk = Some(state.totals(&self.snapshot, self.period.end));
+    }
+}
+
+fn read(
+    mut encoder: Encoder,
+    (ring, snapshot): (&DiskRing, &Snapshot),
+    until_ns: u64,
+    out: &SyncSender<Chunk>,
+) {
+    init_file_thread();
+    let mut send_all = |snapshot: &Snapshot, until_ns| {
+        encoder.reader.extend(snapshot, until_ns);
+        std::iter::from_fn(|| encoder.next()).all(|chunk| {
+            let is_full = chunk.state.is_full;
+            out.send(chunk).is_ok() && !is_full
+        })
+    };
+    // What is there comes first, since the oldest segment may soon be recycled.
+    if send_all(snapshot, until_ns.min(snapshot.until_ns().unwrap_or(0))) {
+        ring.wait_for(until_ns + LOSS_DELAY_NS, WRITE_TIMEOUT);
+        send_all(&ring.snapshot(), until_ns);
+    }
+}

@@ -1,0 +1,124 @@
+//! Turns packets from disk into the blocks of a capture file.
+
+use std::ops::ControlFlow;
+
+use trawl_history::{Packet, Progress, Reader, Snapshot};
+use trawl_pcapng::write;
+
+use crate::buffers::packet_blocks::PacketSummary;
+use crate::capture::CaptureSpec;
+use crate::capture::destination::DiskTotals;
+use crate::capture::recent_frames::RecentFrames;
+use crate::ring::queue::Frame;
+
+/// Memory for finding duplicates: 5 ms at 3 Gbit/s, as for live frames.
+const RECENT_BYTES: usize = 2 << 20;
+
+/// The matching packets of one block on disk, and how far reading is with them.
+pub(super) struct Chunk {
+    pub blocks: Vec<u8>,
+    pub packets: PacketSummary,
+    pub state: ReadState,
+}
+
+#[derive(Clone)]
+pub(super) struct ReadState {
+    pub progress: Progress,
+    duplicates: Option<u64>,
+    /// The next packet would have exceeded the size limit.
+    pub is_full: bool,
+}
+
+impl ReadState {
+    /// The balance of the window on disk, which ends at this time unless the file was full before.
+    pub fn totals(self, snapshot: &Snapshot, until_ns: u64) -> DiskTotals {
+        let until_ns = if self.is_full {
+            self.progress.until_ns
+        } else {
+            until_ns
+        };
+        let mut totals = self.progress.totals(snapshot, until_ns);
+        totals.part.packets -= self.duplicates.unwrap_or(0) + u64::from(self.is_full);
+        DiskTotals {
+            totals,
+            duplicates: self.duplicates,
+        }
+    }
+}
+
+pub(super) struct Encoder {
+    pub reader: Reader,
+    snaplen: usize,
+    /// Bytes that the file has left for packets.
+    room: u64,
+    recent: Option<RecentFrames>,
+    duplicates: u64,
+    is_full: bool,
+}
+
+impl Encoder {
+    pub fn new(spec: &CaptureSpec, from_ns: u64, room: u64) -> Self {
+        Self {
+            reader: Reader::new(spec.filter.clone(), from_ns),
+            snaplen: if spec.snaplen == 0 {
+                usize::MAX
+            } else {
+                spec.snaplen as usize
+            },
+            room,
+            recent: spec.drop_duplicates.then(|| RecentFrames::new(RECENT_BYTES)),
+            duplicates: 0,
+            is_full: false,
+        }
+    }
+
+    pub fn state(&self) -> ReadState {
+        ReadState {
+            progress: self.reader.progress().clone(),
+            duplicates: self.recent.is_some().then_some(self.duplicates),
+            is_full: self.is_full,
+        }
+    }
+
+    /// Takes one step of the reader. `None` when it has none left.
+    pub fn next(&mut self) -> Option<Chunk> {
+        let (mut blocks, mut packets, was_full) = (Vec::new(), PacketSummary::default(), self.is_full);
+        let has_read = self.reader.step(&mut |packet| {
+            if self
+                .recent
+                .as_mut()
+                .is_some_and(|recent| recent.is_duplicate(&frame(packet)))
+            {
+                self.duplicates += 1;
+                return ControlFlow::Continue(());
+            }
+            let (kept, queue) = (packet.bytes.len().min(self.snaplen), packet.queue.map(u32::from));
+            let Some(room) = self.room.checked_sub(write::packet_length(kept, queue) as u64) else {
+                self.is_full = true;
+                return ControlFlow::Break(());
+            };
+            self.room = room;
+            write::packet_head(&mut blocks, packet.stamp_ns, kept, packet.wire_length, queue);
+            blocks.extend_from_slice(&packet.bytes[..kept]);
+            write::packet_tail(&mut blocks, kept, queue);
+            packets.count(packet.stamp_ns, kept < packet.wire_length as usize);
+            ControlFlow::Continue(())
+        });
+        (has_read || self.is_full != was_full).then(|| Chunk {
+            blocks,
+            packets,
+            state: self.state(),
+        })
+    }
+}
+
+fn frame<'a>(packet: &Packet<'a>) -> Frame<'a> {
+    Frame {
+        bytes: packet.bytes,
+        more: &[],
+        wire_length: packet.wire_length,
+        stamp_ns: packet.stamp_ns,
+        unfinished_checksum: false,
+        hold_state: None,
+    }
+}

@@ -1,0 +1,165 @@
+//! Copies frames from the history in memory to the writer of the history on disk. A frame is lost only if it is recycled
+//! before it is copied.
+
+use trawl_history::{Loss, Stage};
+
+use super::writer::{FromQueue, ToWriter};
+use crate::buffers::batch::{Batch, Packet, PacketLocation};
+use crate::buffers::merged_queues::QueueMessage;
+use crate::buffers::packet_blocks::FULL_BYTES;
+use crate::buffers::pool::BufferPool;
+use crate::ring::queue::{Losses, Position, Queue};
+
+/// Frames that are copied before the receive ring is polled again, and before the room is checked again.
+const FRAMES_PER_POLL: u64 = 512;
+const FRAMES_PER_VISIT: u64 = 32;
+
+/// Copies every frame. If it held receive buffers instead, a slow disk would take them from captures and feeds.
+pub(crate) struct DiskSink {
+    pub id: u64,
+    at: Position,
+    /// Frames that it has not copied have this stamp or a later one.
+    reached_ns: u64,
+    batch: Batch,
+    /// Bytes that the writer has not returned yet.
+    pending_bytes: usize,
+    out: ToWriter,
+    /// The loss counters when they were read last.
+    sample: (u64, Losses),
+}
+
+impl DiskSink {
+    /// Starts with the oldest frame in memory. `sample` are the loss counters at that time.
+    pub fn new(
+        id: u64,
+        out: ToWriter,
+        queue: &mut impl Queue,
+        sample: (u64, Losses),
+        pool: &mut BufferPool,
+    ) -> Self {
+        let (from_ns, _) = sample;
+        let sink = Self {
+            id,
+            at: queue.seek(from_ns),
+            reached_ns: from_ns,
+            batch: pool.batch_for_copies(),
+            pending_bytes: 0,
+            out,
+            sample,
+        };
+        sink.send(FromQueue::Start(from_ns), pool);
+        sink
+    }
+
+    /// Whether it has frames to copy and its writer has room.
+    pub fn can_advance(&self, end: Position, pool: &BufferPool) -> bool {
+        self.at.number != end.number && self.has_room(pool)
+    }
+
+    pub fn has_room(&self, pool: &BufferPool) -> bool {
+        self.pending_bytes < pool.full_share
+    }
+
+    /// Copies some frames.
+    pub fn advance(&mut self, queue: &mut impl Queue, pool: &mut BufferPool) {
+        for _ in 0..FRAMES_PER_POLL / FRAMES_PER_VISIT {
+            if !self.can_advance(queue.end(), pool) {
+                return;
+            }
+            self.visit(queue, pool);
+            if self.batch.copied.len() >= FULL_BYTES.min(pool.full_share / 4) {
+                self.flush(pool);
+            }
+        }
+    }
+
+    fn visit(&mut self, queue: &mut impl Queue, pool: &BufferPool) {
+        let (first, batch) = (self.batch.packets.len(), &mut self.batch);
+        let visited = queue.visit(&mut self.at, FRAMES_PER_VISIT, &mut |frame| {
+            let (at, length) = (batch.copied.len(), frame.len());
+            frame.copy(length, &mut batch.copied);
+            batch.packets.push(Packet {
+                stamp_ns: frame.stamp_ns,
+                wire_length: frame.wire_length,
+                kept: length as u32,
+                unfinished_checksum: frame.unfinished_checksum,
+                location: PacketLocation::Copied(at),
+            });
+        });
+        let copied = &self.batch.packets[first..];
+        if visited.overrun > 0 {
+            let next_ns = copied.first().map(|packet| packet.stamp_ns);
+            let loss = Loss {
+                stage: Stage::Disk,
+                from_ns: self.reached_ns,
+                until_ns: next_ns.unwrap_or_else(|| queue.history().complete_from_ns),
+                packets: Some(visited.overrun),
+            };
+            self.send(FromQueue::Loss(loss), pool);
+        }
+        self.reached_ns = copied.last().map_or(self.reached_ns, |packet| packet.stamp_ns);
+    }
+
+    fn flush(&mut self, pool: &mut BufferPool) {
+        if self.batch.packets.is_empty() {
+            return;
+        }
+        let full = std::mem::replace(&mut self.batch, pool.batch_for_copies());
+        self.pending_bytes += full.copied.len();
+        let packets = QueueMessage::Packets {
+            packets: pool.lend(self.id, full),
+            lacks_room: self.pending_bytes > pool.full_share / 4,
+        };
+        self.send(FromQueue::Packets(packets), pool);
+    }
+
+    /// Passes its frames on, and reports how far it is. All frames until `live_ns` are before `end`.
+    pub fn report(&mut self, (end, live_ns): (Position, u64), pool: &mut BufferPool) {
+        if self.out.is_stalled() {
+            return;
+        }
+        if self.at.number == end.number {
+            self.reached_ns = self.reached_ns.max(live_ns);
+        }
+        self.flush(pool);
+        let report = QueueMessage::CompleteUntil(self.reached_ns);
+        self.send(FromQueue::Packets(report), pool);
+    }
+
+    /// Reports what the receive ring and the NIC have lost since the last call. The counters were read between two times.
+    pub fn count_losses(&mut self, (before_ns, after_ns): (u64, u64), losses: Losses, pool: &BufferPool) {
+        // They are reported later, together.
+        if self.out.is_stalled() {
+            return;
+        }
+        let (from_ns, then) = std::mem::replace(&mut self.sample, (before_ns, losses));
+        for (stage, then, now) in [
+            (Stage::ReceiveRing, then.ring, losses.ring),
+            (Stage::Nic, then.nic, losses.nic),
+        ] {
+            if then != now {
+                let loss = Loss {
+                    stage,
+                    from_ns,
+                    until_ns: after_ns.max(from_ns),
+                    packets: now.zip(then).and_then(|(now, then)| now.checked_sub(then)),
+                };
+                self.send(FromQueue::Loss(loss), pool);
+            }
+        }
+    }
+
+    /// Subtracts a batch that the writer returned.
+    pub fn returned(&mut self, batch: &Batch) {
+        self.pending_bytes -= batch.copied.len();
+    }
+
+    /// Tells the writer that this queue sends no more.
+    pub fn finish(self, pool: &BufferPool) {
+        self.send(FromQueue::End, pool);
+    }
+
+    fn send(&self, message: FromQueue, pool: &BufferPool) {
+        self.out.send(pool.queue, message);
+    }
+}

@@ -1,0 +1,71 @@
+//! The history on disk of an engine: starts its writer, and lets captures begin in it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::Sender;
+
+use trawl_history::DiskRing;
+
+use super::receive_loop::Command;
+use super::{Engine, EngineError};
+use crate::capture::destination::Destination;
+use crate::capture::{CaptureSpec, RunningCapture};
+use crate::clock;
+use crate::disk_history::backfill::Backfill;
+use crate::disk_history::writer;
+
+impl Engine {
+    /// Writes all frames to this ring, and lets captures reach into it. Call it once a second: writing ends when the clock
+    /// is set back, and waits for the writer of an earlier engine. It also ends while the link is down, so that this time
+    /// is a gap and does not look like a silent wire.
+    ///
+    /// # Errors
+    /// A thread could not be created, or a receive thread has ended.
+    pub fn ensure_disk_writer(&self, ring: &Arc<DiskRing>, is_link_up: bool) -> Result<(), EngineError> {
+        self.holds.disk_history.get_or_init(|| Arc::clone(ring));
+        if !is_link_up {
+            self.link_down_ns.store(clock::realtime_ns(), Ordering::Relaxed);
+            return self
+                .receivers
+                .iter()
+                .try_for_each(|receiver| receiver.send(Command::EndDiskHistory));
+        }
+        let mut running = self.disk_writer.lock();
+        if ring.has_writer() || running.as_ref().is_some_and(|thread| !thread.is_finished()) {
+            return Ok(());
+        }
+        let (id, queues) = (self.new_id(), self.receivers.len());
+        let requests = self.progress_requests(id, (0..queues).collect());
+        let (out, thread) = writer::start(Arc::clone(ring), self.measured, (queues, requests))?;
+        *running = Some(thread);
+        let from_ns = self
+            .link_down_ns
+            .swap(0, Ordering::Relaxed)
+            .min(clock::realtime_ns());
+        let mut receivers = self.receivers.iter();
+        receivers.try_for_each(|receiver| receiver.send(Command::DiskHistory(id, from_ns, out.clone())))
+    }
+
+    /// Gives a hold its file, after writing into it what the disk has of the time before the hold.
+    pub(super) fn claim(
+        &self,
+        (mut running, claim): (RunningCapture, Sender<Destination>),
+        spec: &CaptureSpec,
+        destination: Destination,
+    ) -> Result<RunningCapture, EngineError> {
+        let missing = running.requested_from_ns..running.covered_from_ns;
+        match self
+            .holds
+            .disk_history
+            .get()
+            .and_then(|ring| Backfill::plan(ring, missing))
+        {
+            Some(backfill) => {
+                running.covered_from_ns = backfill.period.start;
+                backfill.start(spec, (destination, Arc::clone(&running.window)), claim)?;
+            }
+            None => claim.send(destination).map_err(|_| EngineError::Gone)?,
+        }
+        Ok(running)
+    }
+}

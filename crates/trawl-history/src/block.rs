@@ -1,0 +1,102 @@
+//! A block: the packets of one period, and the entry that describes them in the index.
+
+use serde::{Deserialize, Serialize};
+
+use crate::bloom::Bloom;
+use crate::loss::LossList;
+use crate::pages::Pages;
+
+/// Stamp, length on the wire, captured length, queue.
+const RECORD_HEAD: usize = 8 + 4 + 4 + 2;
+const NO_QUEUE: u16 = u16::MAX;
+
+/// A frame in the history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Packet<'a> {
+    pub stamp_ns: u64,
+    pub wire_length: u32,
+    /// Absent when the interface has a single receive queue.
+    pub queue: Option<u16>,
+    pub bytes: &'a [u8],
+}
+
+impl Packet<'_> {
+    pub(crate) fn record_length(&self) -> usize {
+        RECORD_HEAD + self.bytes.len()
+    }
+
+    #[inline]
+    pub(crate) fn write(&self, out: &mut Pages) {
+        let mut head = [0; RECORD_HEAD];
+        head[..8].copy_from_slice(&self.stamp_ns.to_le_bytes());
+        head[8..12].copy_from_slice(&self.wire_length.to_le_bytes());
+        head[12..16].copy_from_slice(&(self.bytes.len() as u32).to_le_bytes());
+        head[16..].copy_from_slice(&self.queue.unwrap_or(NO_QUEUE).to_le_bytes());
+        out.extend(&head);
+        out.extend(self.bytes);
+    }
+}
+
+/// Parses the packets of a block. Ends at the first incomplete one.
+#[derive(Clone, Debug)]
+pub(crate) struct Packets<'a>(pub &'a [u8]);
+
+impl<'a> Iterator for Packets<'a> {
+    type Item = Packet<'a>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Packet<'a>> {
+        let (stamp, rest) = self.0.split_first_chunk()?;
+        let (wire_length, rest) = rest.split_first_chunk()?;
+        let (captured, rest) = rest.split_first_chunk()?;
+        let (queue, rest) = rest.split_first_chunk()?;
+        let (bytes, rest) = rest.split_at_checked(u32::from_le_bytes(*captured) as usize)?;
+        self.0 = rest;
+        Some(Packet {
+            stamp_ns: u64::from_le_bytes(*stamp),
+            wire_length: u32::from_le_bytes(*wire_length),
+            queue: Some(u16::from_le_bytes(*queue)).filter(|queue| *queue != NO_QUEUE),
+            bytes,
+        })
+    }
+}
+
+/// What a block or a whole segment has.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Contents {
+    /// Covers `from_ns..until_ns`. Frames that it lacks are counted in `cut_off` and `losses`.
+    pub from_ns: u64,
+    pub until_ns: u64,
+    pub packets: u64,
+    pub cut_off: u64,
+    /// Bytes that were stored of each flow.
+    pub cut_off_bytes: Option<u64>,
+    /// Whether the losses of the receive ring and of the NIC were measured.
+    pub measures_ring: bool,
+    pub measures_nic: bool,
+    /// Those that were reported while it was written. They may concern earlier and later blocks.
+    pub losses: LossList,
+    /// The clock has skipped the time before it.
+    pub follows_clock_step: bool,
+    /// Its writer ended with it, so no report of a loss is outstanding.
+    pub is_final: bool,
+    /// The end of the losses that earlier blocks report.
+    pub earlier_losses_until_ns: u64,
+    pub keys: Bloom,
+}
+
+/// A block in the index of its segment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct IndexEntry {
+    /// Where its packets are in the file.
+    pub offset: u64,
+    pub header: BlockHeader,
+}
+
+/// What precedes the packets of a block.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BlockHeader {
+    pub contents: Contents,
+    /// Room of the packets in the file; 0 when there are none.
+    pub length: u64,
+}

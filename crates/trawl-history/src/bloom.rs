@@ -1,0 +1,112 @@
+//! A Bloom filter of index keys. Each key sets four bits of one word, so it costs one access to memory.
+
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+use trawl_filter::{IndexKey, KeyCondition};
+
+/// 32 KiB. With 30,000 keys, 3 % of the other keys seem to be there.
+const MAX_WORDS: usize = 4096;
+
+/// The number of its words is a power of two.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Bloom(Vec<u64>);
+
+impl Default for Bloom {
+    fn default() -> Self {
+        Self(vec![0; MAX_WORDS])
+    }
+}
+
+impl Bloom {
+    #[inline]
+    pub fn insert(&mut self, key: IndexKey) {
+        let (word, bits) = self.locate(key);
+        self.0[word] |= bits;
+    }
+
+    /// Whether frames with its keys may satisfy the condition.
+    pub fn may_satisfy(&self, condition: &KeyCondition) -> bool {
+        condition.is_satisfied_by(&|key| {
+            let (word, bits) = self.locate(key);
+            self.0.get(word).is_none_or(|found| found & bits == bits)
+        })
+    }
+
+    #[inline]
+    fn locate(&self, key: IndexKey) -> (usize, u64) {
+        let hash = hash(key);
+        let bits = [58, 52, 46, 40]
+            .iter()
+            .fold(0, |bits, shift| bits | 1 << (hash >> shift & 63));
+        (hash as usize & self.0.len().wrapping_sub(1), bits)
+    }
+
+    /// Adds the keys of a filter that is not larger.
+    pub fn union_with(&mut self, other: &Self) {
+        for (word, more) in self.0.iter_mut().zip(other.0.iter().cycle()) {
+            *word |= more;
+        }
+    }
+
+    /// The smallest filter of the same keys in which at most a quarter of the bits is set.
+    pub fn folded(&self) -> Self {
+        let mut words = self.0.clone();
+        while words.len() > 1 {
+            let (low, high) = words.split_at(words.len() / 2);
+            let half: Vec<_> = low.iter().zip(high).map(|(a, b)| a | b).collect();
+            if half.iter().map(|word| word.count_ones() as usize).sum::<usize>() > half.len() * 16 {
+                break;
+            }
+            words = half;
+        }
+        Self(words)
+    }
+
+    pub fn bytes(&self) -> usize {
+        size_of_val(&self.0[..])
+    }
+}
+
+/// Part of the file format, so it cannot be that of the standard library, which may change.
+#[inline]
+fn hash(key: IndexKey) -> u64 {
+    mix(match key {
+        IndexKey::Address(IpAddr::V4(address)) => 1 << 32 | u64::from(address.to_bits()),
+        IndexKey::Address(IpAddr::V6(address)) => {
+            mix((address.to_bits() >> 64) as u64) ^ address.to_bits() as u64
+        }
+        IndexKey::Port(port) => 2 << 32 | u64::from(port),
+        IndexKey::Protocol(protocol) => 3 << 32 | u64::from(protocol),
+        IndexKey::Fragment => 4 << 32,
+    })
+}
+
+/// The finalizer of SplitMix64.
+#[inline]
+fn mix(mut x: u64) -> u64 {
+    x = (x ^ x >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    x = (x ^ x >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+    x ^ x >> 31
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn folded_filter_keeps_every_key_and_excludes_most_others() {
+        let has = |bloom: &Bloom, port| bloom.may_satisfy(&KeyCondition::Has(IndexKey::Port(port)));
+        let mut bloom = Bloom::default();
+        (0..1000).for_each(|port| bloom.insert(IndexKey::Port(port)));
+        let folded = bloom.folded();
+        assert_eq!(folded.bytes(), 2048);
+        let mut union = Bloom::default();
+        union.union_with(&folded);
+        for bloom in [&folded, &union] {
+            assert!((0..1000).all(|port| has(bloom, port)));
+            let wrong = (1000..11_000).filter(|port| has(bloom, *port)).count();
+            assert!(wrong < 150, "{wrong} of 10000");
+        }
+    }
+}

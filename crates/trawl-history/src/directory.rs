@@ -1,0 +1,216 @@
+//! The directory of the history, with one ring in it for each tap and interface.
+
+use std::collections::HashMap;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::encryption::EncryptionKey;
+use crate::ring::{DiskRing, Settings};
+use crate::segment::{Segment, SegmentName};
+use crate::snapshot::Snapshot;
+
+const OWNER_FILE: &str = "tap.json";
+
+/// Whose ring it is. Not the UID: a tap that is created again continues its ring.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RingOwner {
+    pub interface: String,
+    pub namespace: String,
+    pub name: String,
+}
+
+impl RingOwner {
+    /// Names come from clients, so they are hashed rather than put into a path.
+    fn directory_name(&self) -> String {
+        let hash = Sha256::digest(serde_json::to_vec(self).unwrap_or_default());
+        hash[..16].iter().map(|byte| format!("{byte:02x}")).collect()
+    }
+
+    /// Creates the directory of its ring.
+    pub(crate) fn write(&self, directory: &Path) -> io::Result<()> {
+        if Self::read(directory).is_some() {
+            return Ok(());
+        }
+        Directory::create(directory)?;
+        let mut options = File::options();
+        let mut file = options
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(directory.join(OWNER_FILE))?;
+        file.write_all(&serde_json::to_vec(self)?)?;
+        file.sync_all()
+    }
+
+    fn read(directory: &Path) -> Option<Self> {
+        let owner: Self = serde_json::from_slice(&fs::read(directory.join(OWNER_FILE)).ok()?).ok()?;
+        directory.ends_with(owner.directory_name()).then_some(owner)
+    }
+}
+
+/// The rings that one daemon writes.
+#[derive(Debug)]
+pub struct Directory {
+    path: PathBuf,
+    settings: Settings,
+    rings: Mutex<HashMap<PathBuf, Arc<DiskRing>>>,
+    _lock: File,
+}
+
+impl Directory {
+    /// Creates the directory, and locks it.
+    ///
+    /// # Errors
+    /// It cannot be written, or another process uses it.
+    pub fn open(path: &Path, settings: Settings) -> io::Result<Self> {
+        Self::create(path)?;
+        let lock = File::open(path)?;
+        lock.try_lock()
+            .map_err(|_| io::Error::other("another trawl-captured keeps its history there"))?;
+        let directory = Self {
+            path: path.into(),
+            settings,
+            rings: Mutex::default(),
+            _lock: lock,
+        };
+        for stored in StoredRing::list(path)? {
+            let ring = directory.ring_in(stored.directory);
+            *ring.owner.lock() = RingOwner::read(&ring.directory);
+        }
+        Ok(directory)
+    }
+
+    /// Creates the directory, for its owner alone.
+    ///
+    /// # Errors
+    /// Those of the system.
+    pub fn create(path: &Path) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(path)
+    }
+
+    /// The ring of a tap. Touches no file.
+    pub fn ring(&self, owner: RingOwner) -> Arc<DiskRing> {
+        let ring = self.ring_in(self.path.join(owner.directory_name()));
+        *ring.owner.lock() = Some(owner);
+        ring
+    }
+
+    fn ring_in(&self, directory: PathBuf) -> Arc<DiskRing> {
+        let new = |directory: &PathBuf| Arc::new(DiskRing::new(directory.clone(), self.settings.clone()));
+        Arc::clone(self.rings.lock().entry(directory).or_insert_with_key(new))
+    }
+
+    /// All rings, also those of taps that are not attached.
+    #[must_use]
+    pub fn rings(&self) -> Vec<Arc<DiskRing>> {
+        self.rings.lock().values().cloned().collect()
+    }
+
+    /// Deletes the old segments of rings without a writer, and those rings when they are empty. Blocks.
+    pub fn expire(&self, now_ns: u64) {
+        for ring in self.rings() {
+            let Some(files) = ring.files.try_lock() else {
+                continue;
+            };
+            if ring.recover(&files).is_err() {
+                continue;
+            }
+            ring.expire(&files, now_ns, 0);
+            let mut state = ring.state.lock();
+            if state.segments.is_empty() {
+                // A later writer creates the directory again.
+                state.is_recovered = false;
+                drop(state);
+                let _ = fs::remove_dir_all(&ring.directory);
+                let mut rings = self.rings.lock();
+                if Arc::strong_count(&ring) == 2 {
+                    rings.remove(&ring.directory);
+                }
+            }
+        }
+    }
+}
+
+/// A ring as another process than its writer finds it.
+#[derive(Clone, Debug)]
+pub struct StoredRing {
+    /// With the name of the directory, when the file that has it is damaged.
+    pub owner: RingOwner,
+    directory: PathBuf,
+}
+
+impl StoredRing {
+    /// The rings in the directory of a history.
+    ///
+    /// # Errors
+    /// It cannot be read.
+    pub fn list(path: &Path) -> io::Result<Vec<Self>> {
+        let mut rings = Vec::new();
+        for entry in fs::read_dir(path)? {
+            let directory = entry?.path();
+            let name = directory.file_name().unwrap_or_default().as_encoded_bytes();
+            if name.len() == 32 && name.iter().all(u8::is_ascii_hexdigit) && directory.is_dir() {
+                // Fails when the ring is that of another user.
+                fs::read_dir(&directory)?;
+                let owner = RingOwner::read(&directory).unwrap_or_else(|| RingOwner {
+                    interface: "unknown".into(),
+                    namespace: "unknown".into(),
+                    name: String::from_utf8_lossy(name).into(),
+                });
+                rings.push(Self { owner, directory });
+            }
+        }
+        rings.sort_by(|a, b| a.owner.cmp(&b.owner));
+        Ok(rings)
+    }
+
+    /// Whether its newest segment is encrypted.
+    #[must_use]
+    pub fn is_encrypted(&self) -> bool {
+        let names = SegmentName::list(&self.directory).unwrap_or_default();
+        names.last().is_some_and(|newest| newest.key_id.is_some())
+    }
+
+    /// Reads the segments that have this key, except those that `known` has sealed. Leaves out those that cannot be
+    /// read. Changes no file.
+    ///
+    /// # Errors
+    /// The directory cannot be read, or its newest segment has another key.
+    pub fn snapshot(&self, key: Option<EncryptionKey>, known: &Snapshot) -> io::Result<Snapshot> {
+        let load = |name: SegmentName| {
+            let place = known.segments.binary_search_by_key(&name, |segment| segment.name);
+            let sealed = place
+                .ok()
+                .map(|place| &known.segments[place])
+                .filter(|segment| segment.index.is_none());
+            let read = || {
+                Segment::load(&self.directory, name, key.as_ref())
+                    .ok()
+                    .map(Arc::new)
+            };
+            sealed
+                .cloned()
+                .or_else(read)
+                .filter(|segment| !segment.is_empty())
+        };
+        let key_id = key.as_ref().map(EncryptionKey::id);
+        let names = SegmentName::list(&self.directory)?;
+        if names.last().is_some_and(|newest| newest.key_id != key_id) {
+            return Err(io::Error::other("it was written with another key"));
+        }
+        let segments = names
+            .into_iter()
+            .filter(|name| name.key_id == key_id)
+            .filter_map(load)
+            .collect();
+        Ok(Snapshot { segments, key })
+    }
+}

@@ -1,0 +1,166 @@
+//! Everything in a file of the history is in an envelope that begins at a page, and is checked or encrypted.
+//!
+//! The check includes the salt of the file and the offset. So nothing that a recycled file had before is valid, and
+//! neither is a packet that looks like an envelope.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+
+use aes_gcm::{AeadInOut, Aes256Gcm};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::encryption::{EncryptionKey, random};
+use crate::pages::{PAGE, Pages};
+
+/// Kind, length, nonce, and the tag of AES-GCM or a CRC-32.
+pub(crate) const HEADER: usize = 4 + 4 + 12 + 16;
+/// More than the largest index.
+const MAX_BYTES: usize = 64 << 20;
+
+/// What an envelope has.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Kind {
+    Header,
+    Packets,
+    Index,
+    Summary,
+}
+
+impl Kind {
+    /// The last byte is the version of the format.
+    pub fn magic(self) -> [u8; 4] {
+        match self {
+            Self::Header => *b"TrH1",
+            Self::Packets => *b"TrP1",
+            Self::Index => *b"TrI1",
+            Self::Summary => *b"TrS1",
+        }
+    }
+}
+
+/// A file of envelopes.
+pub(crate) struct EnvelopeFile {
+    pub file: File,
+    salt: u64,
+    cipher: Option<Box<Aes256Gcm>>,
+    pub read_bytes: u64,
+}
+
+/// Empties a buffer, except for the room of the header.
+pub(crate) fn begin(buffer: &mut Pages) {
+    buffer.resize(HEADER);
+}
+
+/// A buffer with a value, for [`EnvelopeFile::write`].
+pub(crate) fn encode(value: &impl Serialize) -> io::Result<Pages> {
+    let mut buffer = Pages::default();
+    begin(&mut buffer);
+    buffer.extend(&postcard::to_allocvec(value).map_err(io::Error::other)?);
+    Ok(buffer)
+}
+
+/// Bytes that a buffer takes in the file.
+pub(crate) fn padded_length(buffer: &Pages) -> u64 {
+    buffer.len().next_multiple_of(PAGE) as u64
+}
+
+impl EnvelopeFile {
+    pub fn new(file: File, salt: u64, key: Option<&EncryptionKey>) -> Self {
+        Self {
+            file,
+            salt,
+            cipher: key.map(|key| Box::new(key.cipher(salt))),
+            read_bytes: 0,
+        }
+    }
+
+    /// Fills in the header of a buffer, and encrypts it in place.
+    pub fn protect(&self, kind: Kind, offset: u64, buffer: &mut Pages) -> io::Result<()> {
+        let (header, payload) = buffer.split_at_mut(HEADER);
+        header.fill(0);
+        header[..4].copy_from_slice(&kind.magic());
+        header[4..8].copy_from_slice(&(payload.len() as u32).to_le_bytes());
+        let associated_data = self.associated_data(header, offset);
+        if let Some(cipher) = &self.cipher {
+            // Random, because recovery writes to offsets that a torn write may have used.
+            let nonce = random::<12>()?;
+            let tag = cipher.encrypt_inout_detached(&nonce.into(), &associated_data, payload.into());
+            header[8..20].copy_from_slice(&nonce);
+            header[20..].copy_from_slice(&tag.map_err(|_| io::Error::other("too large to encrypt"))?);
+        } else {
+            header[20..24].copy_from_slice(&checksum(&associated_data, payload));
+        }
+        buffer.pad();
+        Ok(())
+    }
+
+    /// Protects and writes a buffer.
+    pub fn write(&self, kind: Kind, offset: u64, buffer: &mut Pages) -> io::Result<()> {
+        self.protect(kind, offset, buffer)?;
+        self.file.write_all_at(buffer, offset)
+    }
+
+    /// Reads the payload of an envelope that takes at least `room` bytes. `None` when it is not valid.
+    pub fn read<'a>(
+        &mut self,
+        kind: Kind,
+        (offset, room): (u64, u64),
+        buffer: &'a mut Pages,
+    ) -> io::Result<Option<&'a [u8]>> {
+        let room = usize::try_from(room).unwrap_or(MAX_BYTES).clamp(PAGE, MAX_BYTES);
+        if !self.fill(offset, room, buffer)? || buffer[..4] != kind.magic() {
+            return Ok(None);
+        }
+        let end = HEADER + u32::from_le_bytes(field(buffer, 4)) as usize;
+        if end > room && (end > MAX_BYTES || !self.fill(offset, end.next_multiple_of(PAGE), buffer)?) {
+            return Ok(None);
+        }
+        let (header, payload) = buffer[..end].split_at_mut(HEADER);
+        let associated_data = self.associated_data(header, offset);
+        let is_valid = match &self.cipher {
+            Some(cipher) => {
+                let (nonce, tag) = (field::<12>(header, 8).into(), field::<16>(header, 20).into());
+                cipher
+                    .decrypt_inout_detached(&nonce, &associated_data, payload.into(), &tag)
+                    .is_ok()
+            }
+            None => field(header, 20) == checksum(&associated_data, payload),
+        };
+        Ok(is_valid.then_some(&*payload))
+    }
+
+    /// Reads a value, and returns it with the offset behind it.
+    pub fn decode<T: DeserializeOwned>(&mut self, kind: Kind, offset: u64) -> io::Result<Option<(T, u64)>> {
+        let mut buffer = Pages::default();
+        let payload = self.read(kind, (offset, 0), &mut buffer)?;
+        let value = payload.and_then(|payload| postcard::from_bytes(payload).ok());
+        Ok(value.map(|value| (value, offset + padded_length(&buffer))))
+    }
+
+    /// Returns false when the file ends before.
+    pub fn fill(&mut self, offset: u64, length: usize, buffer: &mut Pages) -> io::Result<bool> {
+        buffer.resize(length);
+        self.read_bytes += length as u64;
+        match self.file.read_exact_at(buffer, offset) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
+            read => read.map(|()| true),
+        }
+    }
+
+    fn associated_data(&self, header: &[u8], offset: u64) -> Vec<u8> {
+        [&header[..8], &self.salt.to_le_bytes(), &offset.to_le_bytes()].concat()
+    }
+}
+
+fn field<const N: usize>(header: &[u8], at: usize) -> [u8; N] {
+    std::array::from_fn(|index| header[at + index])
+}
+
+fn checksum(associated_data: &[u8], payload: &[u8]) -> [u8; 4] {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(associated_data);
+    hasher.update(payload);
+    hasher.finalize().to_le_bytes()
+}

@@ -1,0 +1,30 @@
+//! What the history needs to know of a file system.
+
+use std::io;
+use std::path::Path;
+
+/// `statfs` types of tmpfs and ramfs.
+const IN_MEMORY: [u32; 2] = [0x0102_1994, 0x8584_58f6];
+
+#[derive(Clone, Copy, Debug)]
+pub struct FileSystem {
+    pub bytes: u64,
+    /// Without those that are reserved for root.
+    pub free_bytes: u64,
+    pub is_in_memory: bool,
+}
+
+impl FileSystem {
+    /// That of an existing path.
+    ///
+    /// # Errors
+    /// Those of the system.
+    pub fn of(path: &Path) -> io::Result<Self> {
+        let found = rustix::fs::statfs(path)?;
+        Ok(Self {
+            bytes: found.f_blocks * found.f_frsize as u64,
+            free_bytes: found.f_bavail * found.f_frsize as u64,
+            is_in_memory: IN_MEMORY.contains(&(found.f_type as u32)),
+        })
+    }
+}

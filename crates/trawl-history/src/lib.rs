@@ -1,0 +1,40 @@
+//! The packet history on disk: a ring of segments for each tap, with an index by time and flow.
+//!
+//! A [`Writer`] packs packets into blocks, and appends them to the newest segment of a [`DiskRing`]. Each block says which
+//! period it covers, what was lost, and in a Bloom filter which addresses, ports and protocols it has. A [`Reader`]
+//! reads a [`Snapshot`] of the ring, and skips the segments and blocks that its filter cannot match.
+//! `docs/history.md` describes the files. Times are nanoseconds since the epoch.
+#![forbid(unsafe_code)]
+
+mod block;
+mod bloom;
+mod directory;
+mod encryption;
+mod envelope;
+mod file_system;
+mod loss;
+mod pages;
+mod reader;
+mod ring;
+mod segment;
+mod snapshot;
+mod spool;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+pub use block::Packet;
+pub use directory::{Directory, RingOwner, StoredRing};
+pub use encryption::EncryptionKey;
+pub use file_system::FileSystem;
+pub use loss::{Loss, Stage};
+pub use reader::{Progress, Reader, Totals};
+pub use ring::{DiskRing, Settings};
+pub use segment::Segment;
+pub use snapshot::Snapshot;
+pub use spool::{Spool, Spooled};
+pub use writer::Writer;
+
+const SECOND_NS: u64 = 1_000_000_000;
+/// How long after a window a block may still report its losses: their counters are read five times a second.
+pub const LOSS_DELAY_NS: u64 = SECOND_NS / 2;

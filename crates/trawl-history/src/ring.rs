@@ -1,0 +1,282 @@
+//! The ring of one tap: its segments in memory, as writer and readers share them.
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use trawl_control::DiskHistoryStatus;
+
+use crate::SECOND_NS;
+use crate::directory::RingOwner;
+use crate::encryption::EncryptionKey;
+use crate::segment::{Segment, SegmentName};
+use crate::snapshot::Snapshot;
+
+/// A writer writes a block every second. After this long without one it is not recording.
+const STALL_NS: u64 = 10 * SECOND_NS;
+
+/// The limits of each ring.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// Disk space, at least [`Settings::MIN_BYTES`].
+    pub bytes: u64,
+    /// Segments are deleted when their newest packet is this old.
+    pub max_age: Duration,
+    /// The ring does not grow while its file system has less room.
+    pub keep_free_bytes: u64,
+    /// Limit for writing, in bytes per second.
+    pub max_rate: Option<u64>,
+    /// Limit for the writer, in percent of one CPU.
+    pub max_cpu_percent: u32,
+    /// Bytes that are stored of each flow.
+    pub cut_off_bytes: Option<u64>,
+    pub key: Option<EncryptionKey>,
+}
+
+impl Settings {
+    /// Sixteen segments, each large enough for the largest block.
+    pub const MIN_BYTES: u64 = 64 << 20;
+
+    /// The ring gives up one segment at a time, so there are at least sixteen.
+    pub(crate) fn segment_bytes(&self) -> u64 {
+        (self.bytes >> 24).clamp(4, 256) << 20
+    }
+
+    /// Up to one block of each segment stays unused.
+    pub(crate) fn block_bytes(&self) -> usize {
+        (self.segment_bytes() / 16).min(1 << 20) as usize
+    }
+}
+
+/// The history of one tap.
+#[derive(Debug)]
+pub struct DiskRing {
+    pub(crate) directory: PathBuf,
+    /// `None` while its file is damaged, until its tap is attached again.
+    pub(crate) owner: Mutex<Option<RingOwner>>,
+    pub(crate) settings: Settings,
+    /// Never locked during I/O.
+    pub(crate) state: Mutex<State>,
+    pub(crate) changed: Condvar,
+    /// Locked while files are changed: by a writer, for all its life.
+    pub(crate) files: Mutex<()>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    /// Oldest first.
+    pub segments: VecDeque<Arc<Segment>>,
+    pub next_sequence: u64,
+    /// The most that the segments have taken.
+    pub peak_bytes: u64,
+    pub is_recovered: bool,
+    /// When the writer began, while there is one.
+    pub writing_since: Option<Instant>,
+    pub packets: u64,
+    pub lost: u64,
+    pub cut_off: u64,
+    pub write_problem: Option<String>,
+    pub space_problem: Option<String>,
+}
+
+impl State {
+    /// The end of the block that was written last.
+    fn until_ns(&self) -> Option<u64> {
+        let newest = self.segments.iter().rfind(|segment| !segment.is_empty());
+        newest.map(|segment| segment.period().end)
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.segments.iter().map(|segment| segment.bytes).sum()
+    }
+}
+
+impl DiskRing {
+    /// Touches no file, so that a disk that hangs does not keep an interface from being attached.
+    pub(crate) fn new(directory: PathBuf, settings: Settings) -> Self {
+        Self {
+            directory,
+            owner: Mutex::default(),
+            settings,
+            state: Mutex::default(),
+            changed: Condvar::new(),
+            files: Mutex::default(),
+        }
+    }
+
+    /// The segments as they are now.
+    #[must_use]
+    pub fn snapshot(&self) -> Snapshot {
+        self.snapshot_of(&self.state.lock())
+    }
+
+    fn snapshot_of(&self, state: &State) -> Snapshot {
+        let segments = state.segments.iter().filter(|segment| !segment.is_empty());
+        Snapshot {
+            segments: segments.cloned().collect(),
+            key: self.settings.key.clone(),
+        }
+    }
+
+    /// Waits until the files of an earlier process were read, at most for `timeout`.
+    pub fn wait_for_recovery(&self, timeout: Duration) {
+        self.changed
+            .wait_while_for(&mut self.state.lock(), |state| !state.is_recovered, timeout);
+    }
+
+    /// Waits until the writer has written everything up to a time or has ended, at most for `timeout`. Returns false
+    /// when it timed out.
+    pub fn wait_for(&self, until_ns: u64, timeout: Duration) -> bool {
+        let is_behind =
+            |state: &mut State| state.writing_since.is_some() && state.until_ns() < Some(until_ns);
+        !self
+            .changed
+            .wait_while_for(&mut self.state.lock(), is_behind, timeout)
+            .timed_out()
+    }
+
+    /// Whether a writer has it.
+    #[must_use]
+    pub fn has_writer(&self) -> bool {
+        self.state.lock().writing_since.is_some()
+    }
+
+    /// Whether the disk has taken a block in the last seconds.
+    #[must_use]
+    pub fn is_healthy(&self, now_ns: u64) -> bool {
+        let state = self.state.lock();
+        let is_fresh = state
+            .until_ns()
+            .is_some_and(|until| now_ns.abs_diff(until) < 3 * SECOND_NS);
+        is_fresh && state.write_problem.is_none()
+    }
+
+    /// Whether it stores only the start of each flow.
+    #[must_use]
+    pub fn has_cut_off(&self) -> bool {
+        self.settings.cut_off_bytes.is_some()
+    }
+
+    /// Whether the writer is at work, and has not reached this time yet.
+    #[must_use]
+    pub fn is_about_to_cover(&self, ns: u64, now_ns: u64) -> bool {
+        let status = self.status(now_ns);
+        status.is_recording && status.recorded.is_some_and(|recorded| recorded.until_ns <= ns)
+    }
+
+    #[must_use]
+    pub fn status(&self, now_ns: u64) -> DiskHistoryStatus {
+        let state = self.state.lock();
+        let snapshot = self.snapshot_of(&state);
+        let is_fresh = snapshot
+            .until_ns()
+            .is_some_and(|until| now_ns.abs_diff(until) < STALL_NS);
+        let is_starting = state
+            .writing_since
+            .is_some_and(|since| since.elapsed() < Duration::from_nanos(STALL_NS));
+        let stalled = (!is_fresh && !is_starting).then(|| {
+            let seconds = STALL_NS / SECOND_NS;
+            format!(
+                "its newest packets are more than {seconds} s old: the link is down, the disk of {} is slow or hangs, or the limit for rate or CPU is too low", self.directory.display())
+        });
+        DiskHistoryStatus {
+            bytes: state.bytes(),
+            budget_bytes: self.settings.bytes,
+            index_bytes: state.segments.iter().map(|segment| segment.index_bytes()).sum(),
+            recorded: snapshot.recorded(),
+            is_recording: is_fresh && state.writing_since.is_some(),
+            packets: state.packets,
+            lost: state.lost,
+            cut_off: state.cut_off,
+            problem: state
+                .write_problem
+                .clone()
+                .or(stalled)
+                .or(state.space_problem.clone()),
+        }
+    }
+
+    /// Reads the files of an earlier process, once, and seals the segment that it was writing. Deletes segments that
+    /// are empty or have another key.
+    pub(crate) fn recover(&self, _files: &MutexGuard<'_, ()>) -> io::Result<()> {
+        if self.state.lock().is_recovered {
+            return Ok(());
+        }
+        self.create_directory()?;
+        let key = self.settings.key.as_ref();
+        let (names, mut segments) = (SegmentName::list(&self.directory)?, VecDeque::new());
+        for name in &names {
+            let unreadable = Segment::empty(&self.directory, *name, self.settings.segment_bytes());
+            let has_key = name.key_id == key.map(EncryptionKey::id);
+            match has_key.then(|| Segment::load(&self.directory, *name, key)) {
+                Some(Ok(segment)) if !segment.is_empty() => {
+                    segments.push_back(Arc::new(self.sealed(segment)));
+                }
+                // The error may have passed at the next start. The file takes its room, and expires like the others.
+                Some(Err(_)) => segments.push_back(Arc::new(unreadable.dated_by_file())),
+                Some(Ok(_)) => drop(fs::remove_file(unreadable.path)),
+                None => {
+                    tracing::warn!(file = %unreadable.path.display(), "deleting a segment that has another key, or none");
+                    let _ = fs::remove_file(unreadable.path);
+                }
+            }
+        }
+        let mut state = self.state.lock();
+        state.next_sequence = names.last().map_or(0, |newest| newest.sequence + 1);
+        (state.segments, state.is_recovered) = (segments, true);
+        self.changed.notify_all();
+        Ok(())
+    }
+
+    pub(crate) fn create_directory(&self) -> io::Result<()> {
+        let owner = self.owner.lock().clone();
+        owner.map_or(Ok(()), |owner| owner.write(&self.directory))
+    }
+
+    /// Forgets the segments whose files were deleted by others.
+    pub(crate) fn forget_deleted(&self) {
+        let deleted: Vec<_> = self
+            .snapshot()
+            .segments
+            .into_iter()
+            .filter(|segment| !segment.path.exists())
+            .collect();
+        self.state
+            .lock()
+            .segments
+            .retain(|segment| deleted.iter().all(|gone| gone.name != segment.name));
+    }
+
+    /// A segment that cannot be sealed keeps its index in memory.
+    fn sealed(&self, segment: Segment) -> Segment {
+        if segment.index.is_none() {
+            return segment;
+        }
+        let file = segment.open(true, self.settings.key.as_ref());
+        file.and_then(|file| segment.seal(&file)).unwrap_or(segment)
+    }
+
+    /// Deletes the segments that are too old, except the newest `kept` ones.
+    pub(crate) fn expire(&self, _files: &MutexGuard<'_, ()>, now_ns: u64, kept: usize) {
+        let limit_ns = now_ns.saturating_sub(self.settings.max_age.as_nanos() as u64);
+        let is_expired = |segment: &Arc<Segment>| segment.period().end < limit_ns;
+        let mut state = self.state.lock();
+        let candidates = state.segments.len().saturating_sub(kept);
+        let expired: Vec<_> = state
+            .segments
+            .range(..candidates)
+            .filter(|s| is_expired(s))
+            .cloned()
+            .collect();
+        state
+            .segments
+            .retain(|segment| !expired.iter().any(|old| Arc::ptr_eq(old, segment)));
+        drop(state);
+        for segment in expired {
+            let _ = fs::remove_file(&segment.path);
+        }
+    }
+}

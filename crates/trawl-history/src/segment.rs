@@ -1,0 +1,199 @@
+//! A segment: one file of the ring. It has blocks, and once it is sealed their index and, at its end, a summary.
+
+mod name;
+mod scan;
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde::{Deserialize, Serialize};
+
+use crate::block::{Contents, IndexEntry};
+use crate::bloom::Bloom;
+use crate::encryption::EncryptionKey;
+use crate::envelope::{self, EnvelopeFile, Kind};
+use crate::pages::{PAGE, open_direct};
+pub(crate) use name::SegmentName;
+
+/// Room at the end of the file: enough for the largest Bloom filter and all losses.
+pub(crate) const SUMMARY_BYTES: u64 = 48 << 10;
+/// A sealed file keeps its size unless more than this is unused, so that it can be recycled on a full disk.
+const MAX_UNUSED_BYTES: u64 = 2 << 20;
+
+pub(crate) type Index = Vec<Arc<IndexEntry>>;
+
+/// What is known of a segment without reading it.
+#[derive(Clone, Debug)]
+pub struct Segment {
+    pub(crate) name: SegmentName,
+    pub(crate) path: PathBuf,
+    /// Size of the file.
+    pub bytes: u64,
+    pub(crate) summary: Summary,
+    /// The index, until the segment is sealed.
+    pub(crate) index: Option<Index>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Summary {
+    pub contents: Contents,
+    pub blocks: u64,
+    /// Whether blocks are missing between the others.
+    pub has_gaps: bool,
+    /// The offset behind the last block, where the index is.
+    pub end: u64,
+}
+
+impl Segment {
+    pub(crate) fn empty(directory: &Path, name: SegmentName, bytes: u64) -> Self {
+        Self {
+            path: directory.join(name.to_string()),
+            name,
+            bytes,
+            summary: Summary::default(),
+            index: Some(Vec::new()),
+        }
+    }
+
+    /// For a file that cannot be read: its packets are not newer than its last change.
+    pub(crate) fn dated_by_file(mut self) -> Self {
+        let changed = self
+            .path
+            .metadata()
+            .and_then(|found| found.modified())
+            .unwrap_or(SystemTime::now());
+        self.summary.contents.until_ns =
+            changed.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
+        self
+    }
+
+    /// Reads the summary, or else the headers of all blocks.
+    pub(crate) fn load(directory: &Path, name: SegmentName, key: Option<&EncryptionKey>) -> io::Result<Self> {
+        let mut segment = Self::empty(directory, name, 0);
+        let mut file = segment.open(false, key)?;
+        segment.bytes = file.file.metadata()?.len();
+        let summary_at = segment.bytes.saturating_sub(SUMMARY_BYTES) / PAGE as u64 * PAGE as u64;
+        if let Ok(Some((summary, _))) = file.decode(Kind::Summary, summary_at) {
+            (segment.summary, segment.index) = (summary, None);
+        } else {
+            for entry in scan::scan(&mut file)? {
+                segment.add(Arc::clone(&entry), &entry.header.contents.keys);
+            }
+        }
+        Ok(segment)
+    }
+
+    pub(crate) fn open(&self, to_write: bool, key: Option<&EncryptionKey>) -> io::Result<EnvelopeFile> {
+        let file = open_direct(File::options().read(true).write(to_write), &self.path)?;
+        Ok(EnvelopeFile::new(file, self.name.salt, key))
+    }
+
+    /// Adds the next block. `keys` are its keys, if possible before they were folded.
+    pub(crate) fn add(&mut self, entry: Arc<IndexEntry>, keys: &Bloom) {
+        let (block, summary) = (&entry.header.contents, &mut self.summary);
+        let all = &mut summary.contents;
+        if summary.blocks == 0 {
+            (all.from_ns, all.until_ns) = (block.from_ns, block.from_ns);
+            (all.measures_ring, all.measures_nic) = (block.measures_ring, block.measures_nic);
+            all.cut_off_bytes = block.cut_off_bytes;
+            all.follows_clock_step = block.follows_clock_step;
+            all.earlier_losses_until_ns = block.earlier_losses_until_ns;
+        }
+        summary.has_gaps |= all.until_ns != block.from_ns;
+        summary.blocks += 1;
+        summary.end = entry.offset + entry.header.length;
+        (all.until_ns, all.is_final) = (block.until_ns, block.is_final);
+        all.packets += block.packets;
+        all.cut_off += block.cut_off;
+        block.losses.iter().for_each(|loss| all.losses.add(*loss));
+        all.keys.union_with(keys);
+        self.index.get_or_insert_default().push(entry);
+    }
+
+    /// Writes index and summary, and frees the room that is left. Returns the segment without its index in memory.
+    pub(crate) fn seal(&self, file: &EnvelopeFile) -> io::Result<Self> {
+        let entries: Vec<&IndexEntry> = self.index.iter().flatten().map(Arc::as_ref).collect();
+        let mut sealed = Self {
+            index: None,
+            ..self.clone()
+        };
+        sealed.summary.contents.keys = self.summary.contents.keys.folded();
+        let mut index = envelope::encode(&entries)?;
+        let needed = self.summary.end + envelope::padded_length(&index) + SUMMARY_BYTES;
+        if !(needed..=needed + MAX_UNUSED_BYTES).contains(&self.bytes)
+            || !self.bytes.is_multiple_of(PAGE as u64)
+        {
+            sealed.bytes = needed;
+        }
+        file.write(Kind::Index, self.summary.end, &mut index)?;
+        // A summary must not describe blocks that a power loss has taken.
+        file.file.sync_data()?;
+        file.file.set_len(sealed.bytes)?;
+        let mut summary = envelope::encode(&sealed.summary)?;
+        file.write(Kind::Summary, sealed.bytes - SUMMARY_BYTES, &mut summary)?;
+        file.file.sync_data()?;
+        Ok(sealed)
+    }
+
+    /// The index: from memory, from the file, or rebuilt from the headers of the blocks.
+    pub(crate) fn read_index(&self, file: &mut EnvelopeFile) -> io::Result<Index> {
+        if let Some(index) = &self.index {
+            return Ok(index.clone());
+        }
+        match file.decode::<Vec<IndexEntry>>(Kind::Index, self.summary.end) {
+            Ok(Some((entries, _))) => Ok(entries.into_iter().map(Arc::new).collect()),
+            _ => scan::scan(file),
+        }
+    }
+
+    /// Its place in the ring. Later segments have higher numbers.
+    pub(crate) fn sequence(&self) -> u64 {
+        self.name.sequence
+    }
+
+    /// The time that it covers.
+    #[must_use]
+    pub fn period(&self) -> std::ops::Range<u64> {
+        self.summary.contents.from_ns..self.summary.contents.until_ns
+    }
+
+    /// Frames that it has.
+    #[must_use]
+    pub fn packets(&self) -> u64 {
+        self.summary.contents.packets
+    }
+
+    /// Frames beyond the cut-off.
+    #[must_use]
+    pub fn cut_off(&self) -> u64 {
+        self.summary.contents.cut_off
+    }
+
+    /// Frames that were received while it was written, and not stored.
+    #[must_use]
+    pub fn lost(&self) -> u64 {
+        let losses = self.summary.contents.losses.iter();
+        let on_disk = losses.filter(|loss| loss.stage == crate::Stage::Disk);
+        on_disk.filter_map(|loss| loss.packets).sum()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.summary.blocks == 0
+    }
+
+    /// Memory that it takes.
+    pub(crate) fn index_bytes(&self) -> u64 {
+        let of = |contents: &Contents| {
+            size_of::<Self>() + contents.keys.bytes() + contents.losses.iter().map(size_of_val).sum::<usize>()
+        };
+        let entries = self
+            .index
+            .iter()
+            .flatten()
+            .map(|entry| of(&entry.header.contents));
+        (of(&self.summary.contents) + entries.sum::<usize>()) as u64
+    }
+}

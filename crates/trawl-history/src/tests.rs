@@ -1,0 +1,323 @@
+//! Laws of a ring, on real files and with stamps that the tests choose.
+
+mod faults;
+
+use std::ops::{ControlFlow, Range};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use proptest::prelude::*;
+
+use super::*;
+
+const START_NS: u64 = 1_800_000_000 * SECOND_NS;
+/// Between two packets: 2,000 are a second, and two blocks.
+const STEP_NS: u64 = 500_000;
+const ALL: Range<u64> = 0..u64::MAX;
+
+fn settings() -> Settings {
+    Settings {
+        bytes: Settings::MIN_BYTES,
+        max_age: Duration::from_secs(86_400),
+        keep_free_bytes: 0,
+        max_rate: None,
+        max_cpu_percent: 100,
+        cut_off_bytes: None,
+        key: None,
+    }
+}
+
+fn stamp(number: u64) -> u64 {
+    START_NS + number * STEP_NS
+}
+
+/// UDP of 1,000 bytes with its number. Each hundred are one flow, whose source port is 10,000 and their count.
+fn frame(number: u64) -> Vec<u8> {
+    let mut frame = vec![0; 1000];
+    frame[12..15].copy_from_slice(&[8, 0, 0x45]);
+    frame[23] = 17;
+    frame[26..34].copy_from_slice(&[10, 0, 0, 1, 10, 0, 0, 2]);
+    frame[34..36].copy_from_slice(&(10_000 + (number / 100) as u16).to_be_bytes());
+    frame[42..50].copy_from_slice(&number.to_be_bytes());
+    frame[50..56].copy_from_slice(b"secret");
+    frame
+}
+
+fn push_at(writer: &mut Writer<'_>, number: u64, stamp_ns: u64) {
+    writer.push(&Packet {
+        stamp_ns,
+        wire_length: 1000,
+        queue: None,
+        bytes: &frame(number),
+    });
+}
+
+fn write<'a>(ring: &'a DiskRing, numbers: Range<u64>) -> Writer<'a> {
+    let mut writer = Writer::new(ring, true, false);
+    writer.start_at(stamp(numbers.start));
+    numbers.for_each(|number| push_at(&mut writer, number, stamp(number)));
+    writer
+}
+
+fn record(ring: &DiskRing, numbers: Range<u64>) {
+    write(ring, numbers.clone()).finish(stamp(numbers.end));
+}
+
+/// The numbers of the packets in a window that begins where the ring does, and its balance.
+fn read(ring: &DiskRing, filter: &str, window: Range<u64>) -> (Vec<u64>, Totals) {
+    let snapshot = ring.snapshot();
+    let until_ns = window.end.min(snapshot.until_ns().unwrap());
+    let from_ns = snapshot.covered_from_ns(window.start..until_ns).unwrap();
+    let (mut reader, mut numbers) = (
+        Reader::new(trawl_filter::compile(filter).unwrap(), from_ns),
+        vec![],
+    );
+    reader.extend(&snapshot, until_ns);
+    while reader.step(&mut |packet| {
+        let number = u64::from_be_bytes(packet.bytes[42..50].try_into().unwrap());
+        assert_eq!(packet.bytes, frame(number));
+        numbers.push(number);
+        ControlFlow::Continue(())
+    }) {}
+    (numbers, reader.progress().clone().totals(&snapshot, until_ns))
+}
+
+fn lost_ring(totals: &Totals) -> Option<u64> {
+    totals.lost_before_receiving([Some(0); 2])[0]
+}
+
+struct Host {
+    directory: Option<Directory>,
+    path: tempfile::TempDir,
+}
+
+impl Host {
+    fn new() -> Self {
+        Self {
+            directory: None,
+            path: tempfile::tempdir().unwrap(),
+        }
+    }
+
+    /// The ring as a new process finds it.
+    fn start(&mut self, settings: Settings) -> Arc<DiskRing> {
+        self.directory = None;
+        let directory = self
+            .directory
+            .insert(Directory::open(self.path.path(), settings).unwrap());
+        let ring = directory.ring(RingOwner {
+            interface: "mirror0".into(),
+            namespace: "../..".into(),
+            name: "tap".into(),
+        });
+        ring.recover(&ring.files.lock()).unwrap();
+        ring
+    }
+}
+
+fn files(ring: &DiskRing) -> Vec<PathBuf> {
+    let names = segment::SegmentName::list(&ring.directory).unwrap_or_default();
+    names
+        .iter()
+        .map(|name| ring.directory.join(name.to_string()))
+        .collect()
+}
+
+#[test]
+fn any_window_has_exactly_its_packets_and_their_count() {
+    let mut host = Host::new();
+    let ring = host.start(settings());
+    // The last segment stays open.
+    let mut writer = write(&ring, 0..20_000);
+    writer.complete_until(stamp(30_000));
+    let windows = (0u64..19_000, 1u64..8000, 0u64..200, 0..STEP_NS);
+    proptest!(ProptestConfig::with_cases(100), |((first, count, flow, early) in windows)| {
+        let numbers = first..(first + count).min(20_000);
+        let window = stamp(numbers.start) - early..stamp(numbers.end) - early;
+        let (all, totals) = read(&ring, "", window.clone());
+        prop_assert!(all.into_iter().eq(numbers.clone()));
+        prop_assert_eq!((lost_ring(&totals), totals.lost_before_receiving([Some(0); 2])[1], totals.part.lost), (Some(0), None, 0));
+        let (some, totals) = read(&ring, &format!("port {}", 10_000 + flow), window);
+        prop_assert_eq!(totals.frames, numbers.end - numbers.start);
+        prop_assert!(some.into_iter().eq(numbers.filter(|number| number / 100 == flow)));
+    });
+}
+
+#[test]
+fn one_flow_is_read_without_the_rest() {
+    let mut host = Host::new();
+    record(&host.start(settings()), 0..40_000);
+    let (numbers, totals) = read(&host.start(settings()), "host 10.0.0.1 and udp port 10200", ALL);
+    assert!(numbers.into_iter().eq(20_000..20_100));
+    assert_eq!(totals.frames, 40_000);
+    assert!(totals.part.read_bytes < 3 << 20, "{:?}", totals.part);
+}
+
+#[test]
+fn ring_keeps_its_size_and_the_newest_packets() {
+    let mut host = Host::new();
+    let ring = host.start(settings());
+    record(&ring, 0..150_000);
+    let bytes: u64 = files(&ring)
+        .iter()
+        .map(|file| file.metadata().unwrap().len())
+        .sum();
+    assert!((56 << 20..=64 << 20).contains(&bytes), "{bytes}");
+    let (numbers, totals) = read(&ring, "", ALL);
+    assert!(numbers.len() > 50_000, "{}", numbers.len());
+    assert!(numbers.iter().copied().eq(numbers[0]..150_000));
+    assert_eq!(totals.part.gaps, []);
+    let status = ring.status(stamp(150_000));
+    assert_eq!((status.bytes, status.packets), (bytes, 150_000));
+    assert_eq!(status.recorded.unwrap().from_ns, stamp(numbers[0]));
+    assert!(status.index_bytes < bytes / 1000, "{status:?}");
+}
+
+#[test]
+fn old_segments_and_abandoned_rings_are_deleted() {
+    let mut host = Host::new();
+    let ring = host.start(Settings {
+        max_age: Duration::from_secs(16),
+        ..settings()
+    });
+    record(&ring, 0..20_000);
+    let directory = host.directory.as_ref().unwrap();
+    directory.expire(stamp(10_000) + 16 * SECOND_NS);
+    assert!((6000..=10_000).contains(&read(&ring, "", ALL).0[0]));
+    let path = ring.directory.clone();
+    drop(ring);
+    directory.expire(stamp(20_001) + 16 * SECOND_NS);
+    assert!(!path.exists() && directory.rings().is_empty());
+}
+
+#[test]
+fn losses_count_only_in_windows_that_they_concern() {
+    let mut host = Host::new();
+    let ring = host.start(settings());
+    let mut writer = write(&ring, 0..10_000);
+    for (stage, from, packets) in [
+        (Stage::ReceiveRing, 100, Some(7)),
+        (Stage::Disk, 5000, Some(9)),
+        (Stage::ReceiveRing, 9000, None),
+    ] {
+        writer.record_loss(Loss {
+            stage,
+            from_ns: stamp(from),
+            until_ns: stamp(from + 10),
+            packets,
+        });
+    }
+    writer.finish(stamp(10_000));
+    let ring = host.start(settings());
+    let lost = |from, until| {
+        let totals = read(&ring, "port 1", stamp(from)..stamp(until)).1;
+        (lost_ring(&totals), totals.part.lost)
+    };
+    assert_eq!(lost(0, 105), (Some(7), 0));
+    assert_eq!(lost(111, 5000), (Some(0), 0));
+    assert_eq!(lost(0, 6000), (Some(7), 9));
+    assert_eq!(lost(6000, 10_000), (None, 0));
+}
+
+#[test]
+fn time_of_a_loss_is_not_covered_once_its_report_is_gone() {
+    let mut host = Host::new();
+    let ring = host.start(settings());
+    let mut writer = write(&ring, 0..100);
+    writer.record_loss(Loss {
+        stage: Stage::Disk,
+        from_ns: stamp(50),
+        until_ns: stamp(6000),
+        packets: Some(9),
+    });
+    (100..10_000).for_each(|number| push_at(&mut writer, number, stamp(number)));
+    writer.finish(stamp(10_000));
+    std::fs::remove_file(&files(&ring)[0]).unwrap();
+    assert_eq!(read(&host.start(settings()), "", ALL).0[0], 6001);
+}
+
+#[test]
+fn packets_with_equal_stamps_stay_together_or_are_counted() {
+    let mut host = Host::new();
+    let ring = host.start(settings());
+    let mut writer = write(&ring, 0..500);
+    (500..5000).for_each(|number| push_at(&mut writer, number, stamp(500)));
+    writer.finish(stamp(501));
+    let (numbers, totals) = read(&ring, "", stamp(500)..stamp(501));
+    assert!(numbers.len() > 2000);
+    assert_eq!(numbers.len() as u64 + totals.part.lost, 4500);
+}
+
+#[test]
+fn cut_off_keeps_the_start_of_each_flow_and_counts_the_rest() {
+    let mut host = Host::new();
+    let ring = host.start(Settings {
+        cut_off_bytes: Some(4500),
+        ..settings()
+    });
+    record(&ring, 0..10_000);
+    let (numbers, totals) = read(&ring, "", ALL);
+    assert!(
+        numbers
+            .into_iter()
+            .eq((0..10_000).filter(|number| number % 100 < 5))
+    );
+    assert_eq!(
+        (totals.part.cut_off, totals.part.cut_off_bytes),
+        (9500, Some(4500))
+    );
+}
+
+#[test]
+fn encrypted_ring_is_unreadable_and_deleted_without_its_key() {
+    use std::os::unix::fs::PermissionsExt;
+    let mut host = Host::new();
+    let with_new_key = || Settings {
+        key: Some(EncryptionKey::generate().unwrap()),
+        ..settings()
+    };
+    let has_text = |ring: &DiskRing| {
+        std::fs::read(&files(ring)[0])
+            .unwrap()
+            .windows(6)
+            .any(|part| part == b"secret")
+    };
+    let plain = host.start(settings());
+    record(&plain, 0..100);
+    assert!(has_text(&plain));
+    let mode = |path: &PathBuf| path.metadata().unwrap().permissions().mode() & 0o777;
+    assert_eq!((mode(&plain.directory), mode(&files(&plain)[0])), (0o700, 0o600));
+
+    let first = with_new_key();
+    let ring = host.start(first.clone());
+    assert_eq!(
+        files(&ring),
+        [] as [PathBuf; 0],
+        "what is not encrypted is deleted"
+    );
+    record(&ring, 0..100);
+    assert!(!has_text(&ring));
+    assert!(read(&host.start(first), "", ALL).0.into_iter().eq(0..100));
+    assert!(files(&host.start(with_new_key())).is_empty());
+}
+
+#[test]
+fn writer_keeps_to_its_rate() {
+    let mut host = Host::new();
+    let ring = host.start(Settings {
+        max_rate: Some(10_000_000),
+        ..settings()
+    });
+    let began = std::time::Instant::now();
+    record(&ring, 0..5000);
+    assert!(began.elapsed() >= Duration::from_millis(500));
+}
+
+#[test]
+fn second_daemon_cannot_use_the_directory() {
+    let mut host = Host::new();
+    host.start(settings());
+    let error = Directory::open(host.path.path(), settings()).unwrap_err();
+    assert!(error.to_string().contains("another trawl-captured"));
+}
