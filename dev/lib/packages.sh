@@ -12,7 +12,7 @@ PACKAGES_kernel=(bpftool e2fsprogs ethtool kmod strace tcpdump tshark wireshark-
 # The office of the demo: a web server, a name server, and a program that sends a file over TCP.
 PACKAGES_office=(busybox-static dnsmasq-base ethtool socat tcpdump)
 # The peers that captured is measured beside.
-PACKAGES_peers=(netsniff-ng)
+PACKAGES_peers=(netsniff-ng time)
 # A machine of its own kernel, and what puts files into it.
 PACKAGES_vm=(busybox-static cpio debian-archive-keyring ethtool qemu-system-x86)
 PACKAGES_node=(busybox-static conntrack containerd containernetworking-plugins ethtool ipset iptables nftables runc umoci)

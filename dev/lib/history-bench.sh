@@ -1,0 +1,130 @@
+# shellcheck shell=bash
+# The history on disk: the highest rate that it keeps, and reading it beside the rings of tcpdump and dumpcap.
+
+HISTORY_SECONDS=600 HISTORY_SIZE=512 HISTORY_RATE='' HISTORY_PARENT=/var/tmp
+FLOWS=20000 STEP_SECONDS=10
+
+inside() { ip netns exec "$NAMESPACE" "$@"; }
+# start COMMAND...: in the namespace and in the background; $! is its own process.
+start() { ip netns exec "$NAMESPACE" "$@" >>"$WORK/log" 2>&1 & CHILDREN+=($!); }
+stop_children() { kill -INT "${CHILDREN[@]}" 2>/dev/null || true; kill "${CHILDREN[@]}" 2>/dev/null || true; wait; CHILDREN=(); }
+attachment() { "$CAPTURED" status --socket "$WORK/socket" | jq -r ".attachments[0] | $1"; }
+send() { inside "$TRAFFIC" send -i far0 --size "$HISTORY_SIZE" --json "$@"; }
+cpu_of() { awk -v tick="$(getconf CLK_TCK)" '{ printf "%.0f", ($14 + $15) / tick }' "/proc/$1/stat"; }
+
+# start_captured MIB [--node]
+start_captured() {
+  rm -rf "$WORK/history"
+  start "$CAPTURED" serve --socket "$WORK/socket" --socket-group 0 --history 256Mi --disk-history "$1Mi" --disk-history-dir "$WORK/history"
+  DAEMON=$!
+  sleep 1
+  start "$CAPTURED" attach --socket "$WORK/socket" -i near0 "${@:2}"
+  sleep 3
+}
+
+# record_at RATE SECONDS: succeeds when the generator reached the rate and every packet of it is on disk.
+record_at() {
+  local before sent stored
+  before=$(attachment .diskHistory.packets)
+  send --flows $FLOWS --rate "$1" --duration "$2s" >"$WORK/sent"
+  sleep 3
+  sent=$(jq .packets "$WORK/sent") stored=$(($(attachment .diskHistory.packets) - before))
+  say "$1 packets/s for $2 s: sent $sent, stored $stored; in all lost $(attachment '"\(.counters.droppedRing) in the ring, \(.counters.droppedNic) before it, \(.diskHistory.lost) by the history"')"
+  [ "$stored" = "$sent" ] && [ $((sent * 100)) -ge $(($1 * $2 * 98)) ]
+}
+
+# The last lossless one of rates that are a quarter apart.
+highest_rate() {
+  local rate=100000 passed=0
+  while record_at $rate $STEP_SECONDS; do passed=$rate rate=$((rate * 5 / 4)); done
+  echo $passed
+}
+
+# measure WHAT TOOL COMMAND...: one row, for a command that writes found.pcap, with nothing in the page cache.
+measure() {
+  rm -f "$WORK/found.pcap"
+  sync
+  find "$WORK" -type f -size +1M -exec dd if={} iflag=nocache count=0 status=none \;
+  /usr/bin/time -o "$WORK/time" -f '%e %U %S %I' "${@:3}" >>"$WORK/log" 2>&1 || die "$2 failed: $(tail -n 3 "$WORK/log")"
+  awk -v what="$1" -v tool="$2" -v packets="$(capinfos -TMcr "$WORK/found.pcap" | cut -f2)" \
+    '{ printf "| %s | %s | %d | %.2f s | %.2f s | %.0f MB |\n", what, tool, packets, $1, $2 + $3, $4 * 512 / 1e6 }' "$WORK/time"
+}
+
+# compare WHAT FILTER FROM UNTIL: of a peer's ring only the files that were written in that time are read, by tcpdump.
+compare() {
+  local peer files
+  measure "$1" Trawl "$CAPTURED" history export --dir "$WORK/history" --from "$(date -Iseconds -d "@$3")" --to "$(date -Iseconds -d "@$4")" -f "$2" -o "$WORK/found.pcap"
+  for peer in "${PEERS[@]}"; do
+    files=$WORK/$peer.files
+    find "$WORK/$peer" -type f -printf '%T@ %p\n' | sort -n | awk -v from="$3" -v until="$4" '$1 >= from && last < until { print $2 } { last = $1 }' >"$files"
+    measure "$1" "$peer" tcpdump -Z root -V "$files" -w "$WORK/found.pcap" "$2"
+  done
+}
+
+# send_needle SECONDS: a short flow, so long from now.
+send_needle() { sleep "$1"; send --sender packet --qdisc --stream 1 --match 1/1 --count 1000 --rate 1000 >/dev/null; }
+
+sustained() {
+  local ring_mib=$((FREE_MIB * 3 / 4)) reach
+  start_captured $ring_mib
+  [ -n "$HISTORY_RATE" ] || HISTORY_RATE=$(highest_rate)
+  stop_children
+  start_captured $ring_mib
+  record_at "$HISTORY_RATE" "$HISTORY_SECONDS" || say "that was not lossless"
+  reach=$(attachment '.diskHistory.recorded | (.untilNs - .fromNs) / 1e9 | floor')
+  echo "Mirror ($(attachment .mode)), $HISTORY_RATE packets/s of $HISTORY_SIZE bytes for $HISTORY_SECONDS s: $(jq .packets "$WORK/sent") sent," \
+    "$(attachment '.diskHistory | "\(.packets) stored, \(.lost) lost by the history; \(.bytes / 1048576 | floor) of \(.budgetBytes / 1048576) MiB, index \(.indexBytes / 1024 | floor) KiB"')," \
+    "reaches $reach s back; captured used $(cpu_of "$DAEMON") s of CPU."
+  stop_children
+}
+
+beside_peers() {
+  local ring_mib=$((FREE_MIB / 4)) rate began needle tcpdump dumpcap
+  # As much as three rings keep for the whole time. dumpcap needs 32 bytes for each packet.
+  rate=$(((ring_mib << 20) * 9 / 10 / (HISTORY_SIZE + 32) / HISTORY_SECONDS))
+  [ "$rate" -le $((HISTORY_RATE / 4)) ] || rate=$((HISTORY_RATE / 4))
+  mkdir "$WORK"/{tcpdump,dumpcap}
+  start_captured $ring_mib --node
+  start tcpdump -i near0 -Z root -B 262144 -C 268 -W $((ring_mib / 256 + 1)) -w "$WORK/tcpdump/ring"; tcpdump=$!
+  start dumpcap -q -i near0 -B 256 -b filesize:268000 -b files:$((ring_mib / 256 + 1)) -w "$WORK/dumpcap/ring"; dumpcap=$!
+  sleep 3
+  began=$(date +%s) needle=$((HISTORY_SECONDS / 10))
+  send_needle $needle &
+  send --sender packet --qdisc --flows $FLOWS --rate $rate --duration "${HISTORY_SECONDS}s" >"$WORK/sent"
+  sleep 3
+  echo
+  echo "Node interface, $rate packets/s for $HISTORY_SECONDS s into three rings of $ring_mib MiB at once: $(jq .packets "$WORK/sent") sent and a flow of 1000," \
+    "$(attachment '"\(.diskHistory.packets) stored, \(.diskHistory.lost) lost by the history, \(.counters.droppedRing) in the ring"'). CPU for writing: Trawl $(cpu_of "$DAEMON") s, tcpdump $(cpu_of $tcpdump) s, dumpcap $(cpu_of $dumpcap) s."
+  stop_children
+  printf '\n| what | ring | packets | time | CPU | read |\n|---|---|---|---|---|---|\n'
+  PEERS=(tcpdump dumpcap)
+  compare "a short flow, time unknown" 'udp port 9999' "$began" $((began + HISTORY_SECONDS + 2))
+  compare "the same, minute known" 'udp port 9999' $((began + needle - 30)) $((began + needle + 30))
+  compare "a flow that lasts all the time" 'udp port 20007' "$began" $((began + HISTORY_SECONDS + 2))
+  compare "no index for the filter, one minute" 'udp[2:2] = 9999' $((began + needle - 30)) $((began + needle + 30))
+}
+
+bench_history() {
+  while [ $# -gt 0 ]; do
+    case $1 in
+      --seconds) HISTORY_SECONDS=$2 ;;
+      --sizes) HISTORY_SIZE=$2 ;;
+      --rate) HISTORY_RATE=$2 ;;
+      --directory) HISTORY_PARENT=$2 ;;
+      *) usage_error "$1 is not for history" ;;
+    esac
+    shift 2
+  done
+  install_packages bench
+  cargo build --release -p trawl-captured -p trawl-traffic --bins --locked
+  CAPTURED=$(target_directory)/release/trawl-captured TRAFFIC=$(target_directory)/release/trawl-traffic
+  WORK=$(mktemp -d -p "$HISTORY_PARENT") NAMESPACE=trawl-bench-$$ CHILDREN=()
+  trap 'stop_children; ip netns del $NAMESPACE; rm -rf "$WORK"' EXIT
+  trap 'exit 130' INT TERM
+  FREE_MIB=$(df --output=avail -m "$WORK" | tail -n 1)
+  ip netns add "$NAMESPACE"
+  inside sh -ec 'echo 1 >/proc/sys/net/ipv6/conf/default/disable_ipv6; ip link add near0 type veth peer name far0; ip link set near0 up; ip link set far0 up'
+  say "load $(cut -d' ' -f1 /proc/loadavg), $FREE_MIB MiB free in $HISTORY_PARENT"
+  sustained
+  beside_peers
+}
