@@ -78,6 +78,7 @@ async fn alert_that_arrives_five_minutes_late_yields_the_attack() -> Result<()> 
     let cluster = Cluster::from_env().await?;
     let tap = TestTap::start(&cluster, "late-alert").await?;
     let policy = TestPolicy::sample(&tap, SuricataAlert, |spec| {
+        spec["tapRef"]["name"] = "late-alert".into();
         spec["capture"]["duration"] = "1s".into();
     })
     .await?;
