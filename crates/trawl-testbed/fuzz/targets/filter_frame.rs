@@ -49,7 +49,11 @@ fuzz_target!(|input: &[u8]| {
         let mut keys = Vec::new();
         IndexKey::visit(frame, |key| keys.push(key));
         for number in found {
-            assert!(FILTERS[number].key_condition().is_satisfied_by(&|key| keys.contains(&key)));
+            assert!(
+                FILTERS[number]
+                    .key_condition()
+                    .is_satisfied_by(&|key| keys.contains(&key))
+            );
         }
         let _ = Flow::of(frame);
     };
