@@ -70,7 +70,7 @@ sustained() {
   [ -n "$HISTORY_RATE" ] || HISTORY_RATE=$(highest_rate)
   stop_children
   start_captured $ring_mib
-  record_at "$HISTORY_RATE" "$HISTORY_SECONDS" || say "that was not lossless"
+  record_at "$HISTORY_RATE" "$HISTORY_SECONDS" || say "packets were lost, or the generator fell below the rate"
   reach=$(attachment '.diskHistory.recorded | (.untilNs - .fromNs) / 1e9 | floor')
   echo "Mirror ($(attachment .mode)), $HISTORY_RATE packets/s of $HISTORY_SIZE bytes for $HISTORY_SECONDS s: $(jq .packets "$WORK/sent") sent," \
     "$(attachment '.diskHistory | "\(.packets) stored, \(.lost) lost by the history; \(.bytes / 1048576 | floor) of \(.budgetBytes / 1048576) MiB, index \(.indexBytes / 1024 | floor) KiB"')," \
