@@ -17,15 +17,15 @@ const NEEDED: [(CapabilitySet, &str); 4] = [
 /// Drops every capability but the needed four from all sets, and sets `no_new_privs`. Call it before the first thread is
 /// started, because threads inherit capabilities, and after everything that needs more of them.
 pub(crate) fn drop_unneeded() -> anyhow::Result<()> {
-    keep_only(NEEDED.iter().map(|(capability, _)| *capability).collect())
+    drop_all_but(NEEDED.iter().map(|(capability, _)| *capability).collect())
 }
 
-/// The same for commands that only read the history, which may belong to another user.
-pub(crate) fn keep_only_reading() -> anyhow::Result<()> {
-    keep_only(CapabilitySet::DAC_READ_SEARCH)
+/// Drops every capability but `CAP_DAC_READ_SEARCH`, for commands that read a history that another user may own.
+pub(crate) fn drop_all_but_read_search() -> anyhow::Result<()> {
+    drop_all_but(CapabilitySet::DAC_READ_SEARCH)
 }
 
-fn keep_only(kept: CapabilitySet) -> anyhow::Result<()> {
+fn drop_all_but(kept: CapabilitySet) -> anyhow::Result<()> {
     set_no_new_privs(true).context("cannot set no_new_privs")?;
     clear_ambient_capability_set().context("cannot clear the ambient capabilities")?;
     let now = capabilities(None).context("cannot read the capabilities of this process")?;

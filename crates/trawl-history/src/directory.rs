@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::encryption::EncryptionKey;
+use crate::file_system::create_private_file;
 use crate::ring::{DiskRing, Settings};
 use crate::segment::{Segment, SegmentName};
 use crate::snapshot::Snapshot;
@@ -39,13 +40,7 @@ impl RingOwner {
             return Ok(());
         }
         Directory::create(directory)?;
-        let mut options = File::options();
-        let mut file = options
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(directory.join(OWNER_FILE))?;
+        let mut file = create_private_file(&directory.join(OWNER_FILE))?;
         file.write_all(&serde_json::to_vec(self)?)?;
         file.sync_all()
     }

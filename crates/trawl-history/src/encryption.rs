@@ -1,14 +1,13 @@
 //! The key of the history. It is kept in a file in memory, so that it outlives captured but not a reboot.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use aes_gcm::{Aes256Gcm, KeyInit};
 use sha2::{Digest, Sha256};
 
-use crate::file_system::FileSystem;
+use crate::file_system::{FileSystem, create_private_file};
 
 /// The secret from which the key of each segment is derived.
 #[derive(Clone)]
@@ -42,14 +41,7 @@ impl EncryptionKey {
         }
         if !path.try_exists()? {
             let unfinished = path.with_extension("new");
-            let mut options = File::options();
-            let mut file = options
-                .write(true)
-                .create(true)
-                .truncate(true)
-                .mode(0o600)
-                .open(&unfinished)?;
-            file.write_all(&Self::generate()?.0)?;
+            create_private_file(&unfinished)?.write_all(&Self::generate()?.0)?;
             fs::rename(unfinished, path)?;
         }
         Self::read(path)

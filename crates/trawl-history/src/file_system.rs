@@ -1,6 +1,8 @@
-//! What the history needs to know of a file system.
+//! Size and type of a file system, and creation of private files.
 
+use std::fs::File;
 use std::io;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// `statfs` types of tmpfs and ramfs.
@@ -27,4 +29,15 @@ impl FileSystem {
             is_in_memory: IN_MEMORY.contains(&(found.f_type as u32)),
         })
     }
+}
+
+/// Creates a file with mode 0600, or truncates it if it exists.
+pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    options
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(path)
 }

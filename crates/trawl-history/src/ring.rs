@@ -127,18 +127,15 @@ impl DiskRing {
             .wait_while_for(&mut self.state.lock(), |state| !state.is_recovered, timeout);
     }
 
-    /// Waits until the writer has written everything up to a time or has ended, at most for `timeout`. Returns false
-    /// when it timed out.
-    pub fn wait_for(&self, until_ns: u64, timeout: Duration) -> bool {
+    /// Waits until the writer has written everything up to a time or has ended, at most for `timeout`.
+    pub fn wait_for(&self, until_ns: u64, timeout: Duration) {
         let is_behind =
             |state: &mut State| state.writing_since.is_some() && state.until_ns() < Some(until_ns);
-        !self
-            .changed
-            .wait_while_for(&mut self.state.lock(), is_behind, timeout)
-            .timed_out()
+        self.changed
+            .wait_while_for(&mut self.state.lock(), is_behind, timeout);
     }
 
-    /// Whether a writer has it.
+    /// Whether a [`crate::Writer`] of this ring exists.
     #[must_use]
     pub fn has_writer(&self) -> bool {
         self.state.lock().writing_since.is_some()

@@ -39,7 +39,7 @@ pub(super) fn run(args: &ExportArgs) -> anyhow::Result<ExitCode> {
         .open(&args.output);
     let file =
         file.with_context(|| format!("cannot create {}; choose another --output", args.output.display()))?;
-    privileges::keep_only_reading()?;
+    privileges::drop_all_but_read_search()?;
     on_runtime(async {
         let (mut signals, is_stopped) = (ShutdownSignals::new()?, Arc::new(AtomicBool::new(false)));
         let stop = Arc::clone(&is_stopped);

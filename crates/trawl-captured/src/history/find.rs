@@ -80,7 +80,7 @@ struct FlowRow {
 
 pub(super) fn run(args: &FindArgs) -> anyhow::Result<ExitCode> {
     let query = Query::new(&args.query)?;
-    privileges::keep_only_reading()?;
+    privileges::drop_all_but_read_search()?;
     let report = find(query, args.limit);
     let text = match args.json {
         true => serde_json::to_string_pretty(&report)? + "\n",

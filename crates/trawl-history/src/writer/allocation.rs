@@ -17,7 +17,7 @@ use crate::segment::{Segment, SegmentName};
 /// Adds an empty segment to the ring, with all of its disk space, and returns its file.
 pub(super) fn allocate(ring: &DiskRing) -> io::Result<EnvelopeFile> {
     let (settings, bytes) = (&ring.settings, ring.settings.segment_bytes());
-    // Someone may have deleted it.
+    // The directory may have been deleted while the daemon runs.
     ring.create_directory()?;
     let name = SegmentName {
         sequence: ring.state.lock().next_sequence,

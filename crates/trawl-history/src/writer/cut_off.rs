@@ -14,7 +14,7 @@ const IDLE_SECONDS: u32 = 60;
 
 #[derive(Clone, Copy, Default)]
 struct Slot {
-    /// Keyed, so that nobody can hide a flow behind another one.
+    /// Hash of the flow. Its key is random, so an attacker cannot get a flow cut off by a collision.
     hash: u64,
     bytes: u32,
     last_second: u32,
