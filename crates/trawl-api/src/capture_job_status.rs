@@ -28,6 +28,13 @@ pub enum JobPhase {
 
 trawl_artifact::wire_names!(JobPhase: Pending Capturing Storing Completed Failed Expired);
 
+impl JobPhase {
+    /// Whether the capture is over.
+    pub fn is_terminal(self) -> bool {
+        matches!(self, Self::Completed | Self::Failed | Self::Expired)
+    }
+}
+
 /// Observed state of the capture. The reporter beside the runner writes resolvedInterface, startedAt, captureEndedAt,
 /// runnerResult and the conditions FilterValid and CaptureStarted; the operator writes the rest.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -99,10 +99,7 @@ impl CachedJob {
 
     /// Whether it is Completed, Failed or Expired.
     pub fn has_ended(&self) -> bool {
-        matches!(
-            self.status.phase,
-            Some(JobPhase::Completed | JobPhase::Failed | JobPhase::Expired)
-        )
+        self.status.phase.is_some_and(JobPhase::is_terminal)
     }
 
     /// Whether it has not ended and depends on this tap.

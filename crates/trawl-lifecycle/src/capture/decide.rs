@@ -12,10 +12,7 @@ use crate::capture_status::{is_expired, operator_part, retention_deadline};
 
 /// What to write and do about a CaptureJob.
 pub fn decide(f: &CaptureFacts<'_>) -> Decision {
-    let ended = matches!(
-        f.status.phase,
-        Some(JobPhase::Completed | JobPhase::Failed | JobPhase::Expired)
-    );
+    let ended = f.status.phase.is_some_and(JobPhase::is_terminal);
     let mut decision = if f.deleting {
         cleanup::decide(f)
     } else if ended {

@@ -84,10 +84,7 @@ impl JobRecord {
                 .or(job.metadata.creation_timestamp.as_ref())
                 .map_or(now, |time| time.0),
             failure: status.and_then(|status| Some(status.failure.as_ref()?.reason)),
-            is_active: !matches!(
-                phase,
-                Some(JobPhase::Completed | JobPhase::Failed | JobPhase::Expired)
-            ),
+            is_active: !phase.is_some_and(JobPhase::is_terminal),
         })
     }
 }

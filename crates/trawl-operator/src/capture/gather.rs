@@ -46,10 +46,7 @@ pub(super) async fn gather(ctx: &Context, name: &str, uid: &str) -> Result<Optio
     }
     let job_name = capture_objects_name(uid);
     let status = job.status.clone().unwrap_or_default();
-    let ended = matches!(
-        status.phase,
-        Some(JobPhase::Completed | JobPhase::Failed | JobPhase::Expired)
-    );
+    let ended = status.phase.is_some_and(JobPhase::is_terminal);
     let deleting = job.metadata.deletion_timestamp.is_some();
     let adopts = adopted_uid(&job.metadata).is_some();
 

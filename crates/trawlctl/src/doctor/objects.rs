@@ -147,10 +147,7 @@ fn is_stuck(job: &CaptureJob, now: Timestamp) -> bool {
         return is_past(deleted.0, slack, now);
     }
     let phase = job.status.as_ref().and_then(|status| status.phase);
-    let runs = !matches!(
-        phase,
-        Some(JobPhase::Completed | JobPhase::Failed | JobPhase::Expired)
-    );
+    let runs = !phase.is_some_and(JobPhase::is_terminal);
     let allowed = job.spec.duration.get() + slack;
     runs && job
         .creation_timestamp()
