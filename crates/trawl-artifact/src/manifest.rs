@@ -96,6 +96,26 @@ pub struct FilterExpansion {
     pub left_out: Vec<LeftOut>,
 }
 
+impl FilterExpansion {
+    /// What the filter matches beyond its text, as parts of a sentence.
+    pub fn additions(&self) -> Vec<String> {
+        let mut added = Vec::new();
+        if self.vlan_tags > 0 {
+            added.push(format!("up to {} VLAN tags", self.vlan_tags));
+        }
+        for (holds, words) in [
+            (self.later_fragments, "later fragments"),
+            (self.ip6_extension_headers, "IPv6 extension headers"),
+            (self.tunnels, "tunnels"),
+        ] {
+            if holds {
+                added.push(words.into());
+            }
+        }
+        added
+    }
+}
+
 /// A usual expansion that was left out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -251,14 +271,17 @@ impl Manifest {
         }
     }
 
-    /// The losses of all stages that were measured, without the packet that exceeded the size and so ended the capture.
+    /// The packets that were lost while writing, without the one that exceeded the size and so ended the capture.
+    pub fn lost_writing(&self) -> Option<u64> {
+        let last = u64::from(self.stop_reason == StopReason::Size);
+        Some(self.loss_balance?.lost_writer.saturating_sub(last))
+    }
+
+    /// The losses of all stages that were measured.
     pub fn lost(&self) -> Option<u64> {
         let balance = self.loss_balance?;
-        let by_writer = balance
-            .lost_writer
-            .saturating_sub((self.stop_reason == StopReason::Size).into());
         let stages = [
-            Some(by_writer),
+            self.lost_writing(),
             Some(balance.lost_history),
             balance.lost_ring,
             balance.lost_nic,
@@ -283,6 +306,13 @@ impl Manifest {
             pre_trigger_ms.saturating_add(lead_ms).saturating_add(duration_ms),
         );
         self.requested_from.checked_add(length).unwrap_or(Timestamp::MAX)
+    }
+
+    /// The end of the time that the file covers. A capture of the past ends later than its window.
+    pub fn covered_until(&self) -> Timestamp {
+        self.full_at()
+            .unwrap_or(self.ended_at)
+            .min(self.requested_until())
     }
 
     /// Whether the window was over before the history began. The file then says nothing about the traffic.

@@ -63,7 +63,7 @@ fn with_keepalive(config: &Config) -> kube::Result<Client> {
 
 /// The same client, whose requests fail when no answer has begun after `longest`: a server that lost its power does
 /// not close its connections. A watch may be silent once it has begun.
-fn with_response_timeout(client: Client, longest: Duration) -> Client {
+pub fn with_response_timeout(client: Client, longest: Duration) -> Client {
     let namespace = client.default_namespace().to_owned();
     let service = tower::service_fn(move |request: Request<Body>| {
         let client = client.clone();

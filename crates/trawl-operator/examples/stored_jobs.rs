@@ -20,17 +20,17 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{DeleteParams, ObjectMeta, PostParams};
 use kube::client::Body;
 use kube::{Api, Client};
-use serde_json::json;
 use trawl_api::CaptureJob;
 use trawl_config::installation::Installation;
+use trawl_kube::client;
 use trawl_kube::lease::Candidate;
-use trawl_kube::{apply, client};
 use trawl_lifecycle::timing::Timing;
 use trawl_operator::context::Context;
 use trawl_operator::controllers::READY_CAPTURES;
 use trawl_operator::leader_election::run_when_leading;
 use trawl_serve::health::Readiness;
 use trawl_store::Store;
+use trawl_testbed::stored_job::create_stored_job;
 
 const IDLE: Duration = Duration::from_secs(60);
 
@@ -64,7 +64,7 @@ async fn measure(jobs: usize) -> anyhow::Result<()> {
     let begun = Instant::now();
     let api: Api<CaptureJob> = Api::namespaced(client, &namespace);
     let made: Vec<anyhow::Result<()>> = futures::stream::iter(0..jobs)
-        .map(|n| stored(&api, n))
+        .map(|n| create_stored_job(&api, n))
         .buffer_unordered(32)
         .collect()
         .await;
@@ -95,45 +95,6 @@ async fn measure(jobs: usize) -> anyhow::Result<()> {
         .status()?;
     namespaces.delete(&namespace, &DeleteParams::default()).await?;
     ensure!(status.success(), "the operator failed");
-    Ok(())
-}
-
-/// A job as it looks when all is done.
-async fn stored(api: &Api<CaptureJob>, n: usize) -> anyhow::Result<()> {
-    let name = format!("stored-{n}");
-    let job = json!({"apiVersion": "trawl.cloud/v1alpha1", "kind": "CaptureJob",
-        "metadata": {"name": name, "annotations": {"trawl.cloud/requester": "alice@example.org"}},
-        "spec": {"requestType": "Manual", "tapRef": {"name": "mirror"}, "targetNode": "sensor-1",
-            "filter": "host 10.0.0.50 and tcp port 443", "duration": "2m", "snaplen": 0, "maxSize": "50Mi",
-            "retention": "30d"}});
-    let made = api
-        .create(&PostParams::default(), &serde_json::from_value(job)?)
-        .await?;
-    let now = jiff::Timestamp::now();
-    let completed: jiff::Timestamp = format!("{now:.0}").parse()?;
-    let deadline = completed + jiff::SignedDuration::from_hours(30 * 24);
-    let condition = |type_: &str, status: &str, reason: &str, message: &str| {
-        json!({"type": type_, "status": status, "reason": reason, "message": message, "observedGeneration": 1,
-            "lastTransitionTime": completed})
-    };
-    let kept = format!("kept until {deadline:.0}");
-    let status = json!({"observedGeneration": 1, "phase": "Completed", "requestedAt": completed,
-        "completedAt": completed, "startedAt": completed, "captureEndedAt": completed, "packetCount": 52_000,
-        "sizeBytes": 48_000_000, "sha256": "ab".repeat(32), "retentionDeadline": deadline,
-        "runnerJobRef": {"name": format!("trawl-capture-{}", made.metadata.uid.clone().unwrap_or_default())},
-        "resolvedInterface": "enp5s0", "resolvedTapUID": "11111111-2222-3333-4444-555555555555",
-        "artifact": {"profile": "s3", "verifiedAt": completed, "etag": "\"0123456789abcdef\"",
-            "key": format!("captures/x/{}/capture.pcapng", made.metadata.uid.clone().unwrap_or_default())},
-        "runnerResult": {"outcome": "Succeeded", "stopReason": "Duration", "packetCount": 52_000,
-            "sizeBytes": 48_000_000, "sha256": "ab".repeat(32), "exitCode": 0},
-        "conditions": [condition("Accepted", "True", "Accepted", ""),
-            condition("TargetReady", "True", "TargetReady", ""),
-            condition("FilterValid", "True", "FilterValid", ""),
-            condition("CaptureStarted", "True", "CaptureStarted", ""),
-            condition("ArtifactVerified", "True", "ArtifactVerified", "52000 packets, read back and re-hashed"),
-            condition("Downloadable", "True", "Downloadable", ""),
-            condition("RetentionEnforced", "True", "RetentionEnforced", &kept)]});
-    apply::apply_status(api, "trawl-operator", &name, None, &status).await?;
     Ok(())
 }
 

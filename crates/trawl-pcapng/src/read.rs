@@ -30,7 +30,7 @@ pub enum ReadError {
     Incomplete { at: u64 },
     #[error("the block at byte {at} is damaged: {problem}")]
     Damaged { at: u64, problem: &'static str },
-    #[error("the packet at byte {at} is of link type {link}; filters are for Ethernet frames (link type 1)")]
+    #[error("the packet at byte {at} is of link type {link}; only Ethernet frames (link type 1) can be read")]
     LinkType { at: u64, link: u32 },
 }
 

@@ -16,6 +16,8 @@ pub mod privileges;
 pub mod recorder;
 pub mod routeros;
 pub mod scenario;
+pub mod stored_job;
 pub mod tap;
 pub mod tcp_proxy;
 pub mod traffic;
+pub mod ui;

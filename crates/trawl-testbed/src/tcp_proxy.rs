@@ -7,12 +7,24 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+
+/// What becomes of all connections, also of those that are open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Link {
+    Up,
+    /// They are closed.
+    Down,
+    /// They stay open, and no response arrives.
+    Frozen,
+}
 
 /// Forwards to one server; closes connections after some bytes of the response, or pauses between pieces.
 pub struct TcpProxy {
     address: SocketAddr,
     forwarded: Arc<AtomicU64>,
     connections: Arc<AtomicUsize>,
+    link: watch::Sender<Link>,
 }
 
 impl TcpProxy {
@@ -22,6 +34,7 @@ impl TcpProxy {
         let address = listener.local_addr().expect("address");
         let (forwarded, connections) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicUsize::new(0)));
         let (count, number) = (forwarded.clone(), connections.clone());
+        let (link, state) = watch::channel(Link::Up);
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 let cut = cuts.get(number.fetch_add(1, Ordering::SeqCst)).copied().flatten();
@@ -31,6 +44,7 @@ impl TcpProxy {
                     cut.unwrap_or(usize::MAX),
                     pause,
                     count.clone(),
+                    state.clone(),
                 ));
             }
         });
@@ -38,7 +52,12 @@ impl TcpProxy {
             address,
             forwarded,
             connections,
+            link,
         }
+    }
+
+    pub fn set(&self, link: Link) {
+        self.link.send_replace(link);
     }
 
     pub fn url(&self) -> String {
@@ -61,6 +80,7 @@ async fn forward(
     mut left: usize,
     pause: Option<Duration>,
     count: Arc<AtomicU64>,
+    mut link: watch::Receiver<Link>,
 ) {
     let Ok(server) = TcpStream::connect(to).await else {
         return;
@@ -71,9 +91,13 @@ async fn forward(
     let mut buffer = vec![0; 16 * 1024];
     while left > 0 {
         let most = buffer.len().min(left);
-        let Ok(read @ 1..) = from_server.read(&mut buffer[..most]).await else {
-            break;
+        let read = tokio::select! {
+            biased;
+            true = async { link.wait_for(|link| *link == Link::Down).await.is_ok() } => break,
+            read = from_server.read(&mut buffer[..most]) => read,
         };
+        let Ok(read @ 1..) = read else { break };
+        let _ = link.wait_for(|link| *link != Link::Frozen).await;
         if to_client.write_all(&buffer[..read]).await.is_err() {
             break;
         }

@@ -5,7 +5,7 @@ use std::fs::File;
 
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::signature::TrustedKeys;
-use trawl_view::{LoadedManifest, View};
+use trawl_view::{LoadedManifest, SignatureCheck, View};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let [_, file, key] = &std::env::args().collect::<Vec<_>>()[..] else {
@@ -17,7 +17,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let manifest = LoadedManifest {
         manifest,
         path,
-        signature: "signature verified",
+        signature: SignatureCheck::Verified,
     };
     let view = View::read(file.clone(), File::open(file)?, Some(manifest), |_| {})?;
     println!("{}", view.text(4, false));

@@ -3,7 +3,9 @@
 //! [`View::read`] reads the file once in bounded memory, hashes it and compares it with its manifest, if there is one.
 #![forbid(unsafe_code)]
 
+mod fields;
 pub mod flow;
+mod flow_table;
 mod flows;
 mod report;
 pub mod table;
@@ -12,4 +14,8 @@ mod text;
 mod timeline;
 mod view;
 
-pub use view::{Error, LoadedManifest, View};
+pub use fields::Field;
+pub use flow_table::FlowTable;
+pub use flows::Count;
+pub use timeline::Slices;
+pub use view::{Error, LoadedManifest, SignatureCheck, View};

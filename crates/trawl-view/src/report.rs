@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use trawl_artifact::verify::timestamp;
 
-use crate::{View, flow, text};
+use crate::{View, fields, flow};
 
 /// The content of the screen, with the field names of the manifest.
 pub fn report(view: &View, most: usize) -> Value {
@@ -36,7 +36,7 @@ pub fn report(view: &View, most: usize) -> Value {
         "sizeBytes": view.measured.size_bytes,
         "sha256": view.measured.sha256,
         "manifest": view.claim.as_ref().map(|claim| &claim.manifest),
-        "signature": view.claim.as_ref().map(|claim| claim.signature),
+        "signature": view.claim.as_ref().map(|claim| claim.signature.to_string()),
         "annex": view.annex,
         "problems": view.problems,
         "comments": file.comments,
@@ -48,7 +48,7 @@ pub fn report(view: &View, most: usize) -> Value {
         "cutPackets": view.tally.cut,
         "firstPacket": time(file.first_packet_ns),
         "lastPacket": time(file.last_packet_ns),
-        "trigger": text::trigger(view).and_then(|ns| time(Some(ns))),
+        "trigger": fields::event_time_ns(view).and_then(|ns| time(Some(ns))),
         "protocols": protocols,
         "flows": flows,
         "otherFlows": {"packets": others.packets, "bytes": others.bytes},

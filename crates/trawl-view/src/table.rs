@@ -26,7 +26,7 @@ pub fn render(head: &[&str], rows: &[Vec<String>]) -> String {
 
 /// How long ago `then` was: `45s`, `3m20s`, `5h`, `12d`. What lies ahead is `0s`.
 pub fn age(then: Timestamp, now: Timestamp) -> String {
-    span(now.as_second().saturating_sub(then.as_second()))
+    short_duration(now.as_second().saturating_sub(then.as_second()))
 }
 
 /// How long until `then`, or `passed`.
@@ -34,11 +34,11 @@ pub fn until(then: Timestamp, now: Timestamp) -> String {
     if then <= now {
         "passed".into()
     } else {
-        span(then.as_second() - now.as_second())
+        short_duration(then.as_second() - now.as_second())
     }
 }
 
-fn span(seconds: i64) -> String {
+fn short_duration(seconds: i64) -> String {
     let s = seconds.max(0);
     match s {
         0..120 => format!("{s}s"),
@@ -67,6 +67,30 @@ pub fn bytes(count: u64) -> String {
     }
 }
 
+/// Formats nanoseconds: `128ms`, `1.5s`, `61m1s`.
+pub fn duration_ns(ns: u64) -> String {
+    match ns {
+        0..1_000_000 => format!("{:.0}us", ns as f64 / 1e3),
+        1_000_000..1_000_000_000 => format!("{}ms", ns / 1_000_000),
+        1_000_000_000..120_000_000_000 => format!("{:.1}s", ns as f64 / 1e9),
+        120_000_000_000..7_200_000_000_000 => format!("{}m{}s", ns / 60_000_000_000, ns / 1_000_000_000 % 60),
+        _ => format!("{}h{}m", ns / 3_600_000_000_000, ns / 60_000_000_000 % 60),
+    }
+}
+
+/// A number with a decimal prefix and its unit.
+pub fn si(value: f64, what: &str) -> String {
+    let mut value = value;
+    for prefix in ["", "k", "M"] {
+        if value < 1000.0 {
+            let digits = usize::from(!prefix.is_empty());
+            return format!("{value:.digits$} {prefix}{what}");
+        }
+        value /= 1000.0;
+    }
+    format!("{value:.1} G{what}")
+}
+
 /// The value, or `-` where nothing was reported: an absent number is not a zero.
 pub fn or_dash<T: ToString>(value: Option<T>) -> String {
     value.map_or_else(|| "-".into(), |value| value.to_string())
@@ -89,6 +113,27 @@ mod tests {
             table,
             "NAME          PHASE\na-long-name   Failed\nb             -"
         );
+    }
+
+    #[test]
+    fn numbers_are_short() {
+        for (ns, words) in [
+            (999, "1us"),
+            (128_000_000, "128ms"),
+            (1_500_000_000, "1.5s"),
+            (3_661_000_000_000, "61m1s"),
+            (86_460_000_000_000, "24h1m"),
+        ] {
+            assert_eq!(duration_ns(ns), words);
+        }
+        for (value, words) in [
+            (0.0, "0 bit"),
+            (999.0, "999 bit"),
+            (1500.0, "1.5 kbit"),
+            (2.5e9, "2.5 Gbit"),
+        ] {
+            assert_eq!(si(value, "bit"), words);
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Reads a capture file once, for everything that is shown of it.
 
+use std::fmt;
 use std::io::{self, BufReader, Read};
 use std::path::PathBuf;
 
@@ -7,9 +8,10 @@ use trawl_artifact::annex::{Annex, AnnexError};
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::verify::compare;
 use trawl_artifact::{Measured, Verifier};
-use trawl_pcapng::PacketReader;
+use trawl_pcapng::{PacketReader, ReadError};
 
 use crate::tally::Tally;
+use crate::{Count, Slices};
 
 /// Bytes that are read at once.
 const READ_SIZE: usize = 256 * 1024;
@@ -19,8 +21,25 @@ const READ_SIZE: usize = 256 * 1024;
 pub struct LoadedManifest {
     pub manifest: Manifest,
     pub path: PathBuf,
-    /// For people: `signature verified`.
-    pub signature: &'static str,
+    pub signature: SignatureCheck,
+}
+
+/// What is known of the signature of a manifest. One whose signature is wrong is never loaded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SignatureCheck {
+    Verified,
+    NotChecked,
+    NotSigned,
+}
+
+impl fmt::Display for SignatureCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Verified => "signature verified",
+            Self::NotChecked => "signature not checked: give --manifest-key",
+            Self::NotSigned => "not signed",
+        })
+    }
 }
 
 /// Everything that is shown of a capture file.
@@ -43,10 +62,7 @@ pub enum Error {
     #[error("cannot read {file}: {source}")]
     Read { file: String, source: io::Error },
     #[error("{file}: {source}")]
-    Format {
-        file: String,
-        source: trawl_pcapng::ReadError,
-    },
+    Format { file: String, source: ReadError },
 }
 
 impl View {
@@ -77,6 +93,10 @@ impl View {
                 match packets.next_packet() {
                     Ok(Some(packet)) => tally.add(&packet),
                     Ok(None) => break None,
+                    // Such a file is not damaged.
+                    Err(source @ ReadError::LinkType { .. }) if claim.is_none() => {
+                        return Err(Error::Format { file, source });
+                    }
                     Err(error) => break Some(error.to_string()),
                 }
             };
@@ -121,6 +141,43 @@ impl View {
     /// The same for programs, under the names that the manifest uses.
     pub fn json(&self, flows: usize) -> serde_json::Value {
         crate::report::report(self, flows)
+    }
+
+    /// The name that the file was read under.
+    pub fn name(&self) -> &str {
+        &self.file
+    }
+
+    pub fn manifest(&self) -> Option<&Manifest> {
+        self.claim.as_ref().map(|claim| &claim.manifest)
+    }
+
+    /// `None` without a manifest.
+    pub fn signature(&self) -> Option<SignatureCheck> {
+        self.claim.as_ref().map(|claim| claim.signature)
+    }
+
+    pub fn annex(&self) -> Option<&Annex> {
+        self.annex.as_ref()
+    }
+
+    pub fn measured(&self) -> &Measured {
+        &self.measured
+    }
+
+    /// All packets.
+    pub fn count(&self) -> Count {
+        self.tally.count
+    }
+
+    /// Protocols by bytes, the largest first.
+    pub fn protocols(&self) -> Vec<(&str, Count)> {
+        self.tally.by_protocol()
+    }
+
+    /// Packets over time; `None` if no packet has a time.
+    pub fn timeline(&self) -> Option<Slices> {
+        self.tally.timeline.slices()
     }
 
     /// In which the file is not what its manifest says, or why it could not be read to its end.

@@ -1,7 +1,7 @@
 //! `trawlctl audit`: lists the records of a ledger, and verifies its integrity.
 
 pub mod args;
-mod ledger;
+pub mod ledger;
 
 use std::io::BufReader;
 

@@ -12,5 +12,5 @@ pub use adopt::adopt;
 pub use create::create;
 pub use delete::delete;
 pub use legal_hold::legal_hold;
-pub use list::list;
-pub use watch::watch;
+pub use list::{list, summaries};
+pub use watch::{waiting_for, watch};

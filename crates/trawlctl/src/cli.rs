@@ -7,9 +7,11 @@ use trawl_api::{ByteSize, GoDuration};
 
 mod capture;
 mod mirror;
+mod ui;
 
 pub use capture::*;
 pub use mirror::*;
+pub use ui::*;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -30,6 +32,9 @@ Examples:
 
   # Show its content on one screen
   trawlctl capture view evidence.pcapng
+
+  # Look at everything in your browser
+  trawlctl ui
 
   # Validate manifests without a cluster
   trawlctl lint deploy/samples
@@ -60,7 +65,7 @@ pub struct ClusterArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Captures: create, list, describe, watch, download, verify, view, delete, legal-hold, adopt
+    /// Captures: create, list, describe, watch, download, verify, view, report, delete, legal-hold, adopt
     #[command(subcommand, visible_aliases = ["captures"])]
     Capture(CaptureCommand),
     /// Taps: where captures can be made
@@ -72,6 +77,8 @@ pub enum Command {
     /// Mirrors: which switch ports are copied to a tap
     #[command(subcommand, visible_aliases = ["mirrors"])]
     Mirror(MirrorCommand),
+    /// Show taps, captures, policies and health in your browser; or one capture file
+    Ui(Box<UiArgs>),
     /// Check the installation: what is wrong, and what to do about it
     #[command(after_help = "\
 One line for each check: ok, warn, fail, or skip where your permissions do not suffice; below it

@@ -1,5 +1,7 @@
 //! The kubeconfig, read as kubectl reads it, and the client made from it.
 
+use std::time::Duration;
+
 use kube::client::ClientBuilder;
 use kube::config::{ExecAuthCluster, ExecConfig, KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
@@ -11,8 +13,10 @@ use crate::{Failure, warnings};
 /// A kubeconfig with the chosen context.
 pub struct Cluster {
     kubeconfig: Kubeconfig,
-    context: String,
+    pub context: String,
     pub namespace: String,
+    /// A connection on which nothing arrives for this long fails.
+    pub read_timeout: Option<Duration>,
 }
 
 impl Cluster {
@@ -59,6 +63,7 @@ impl Cluster {
             context,
             namespace,
             kubeconfig,
+            read_timeout: None,
         })
     }
 
@@ -72,7 +77,9 @@ impl Cluster {
         let mut config =
             config.map_err(|error| Failure::usage(format!("the kubeconfig cannot be used: {error}")))?;
         config.default_namespace.clone_from(&self.namespace);
-        let client = ClientBuilder::try_from(config)
+        config.read_timeout = self.read_timeout.or(config.read_timeout);
+        // This runs the exec plugin, which may wait for a login.
+        let client = tokio::task::block_in_place(|| ClientBuilder::try_from(config))
             .map_err(|error| Failure::usage(format!("the kubeconfig cannot be used: {error}")))?;
         Ok(client.with_layer(&warnings::print_layer()).build())
     }

@@ -16,7 +16,7 @@ use crate::cli::{ClusterArgs, DoctorArgs};
 use crate::connect::Cluster;
 use crate::{Failure, output};
 
-use check::Outcome;
+pub use check::{Check, Outcome};
 
 /// Client and namespace of the checks.
 struct CheckContext {
@@ -24,13 +24,9 @@ struct CheckContext {
     namespace: String,
 }
 
-/// Runs every check and prints one line for each; fails when one failed.
-pub async fn run(cluster_args: &ClusterArgs, args: &DoctorArgs) -> Result<(), Failure> {
-    let cluster = Cluster::load(cluster_args)?;
-    let context = CheckContext {
-        client: cluster.client().await?,
-        namespace: cluster.namespace,
-    };
+/// Runs every check.
+pub async fn check_all(client: Client, namespace: String) -> Vec<Check> {
+    let context = CheckContext { client, namespace };
     let mut checks = Vec::new();
     let (reachable, skew) = cluster::check_api_server(&context).await;
     let reachable_api = reachable.outcome != Outcome::Fail;
@@ -45,11 +41,18 @@ pub async fn run(cluster_args: &ClusterArgs, args: &DoctorArgs) -> Result<(), Fa
         checks.extend(objects::check_all(&context).await);
         checks.push(mirrors::check(&context).await);
     }
+    checks
+}
+
+/// Runs every check and prints one line for each; fails when one failed.
+pub async fn run(cluster_args: &ClusterArgs, args: &DoctorArgs) -> Result<(), Failure> {
+    let cluster = Cluster::load(cluster_args)?;
+    let checks = check_all(cluster.client().await?, cluster.namespace.clone()).await;
     let count = |outcome: Outcome| checks.iter().filter(|check| check.outcome == outcome).count();
     let failed = count(Outcome::Fail);
     if args.output.is_some() {
         output::json(&json!({
-            "namespace": context.namespace,
+            "namespace": cluster.namespace,
             "checks": checks,
             "failed": failed,
         }))?;

@@ -13,15 +13,79 @@ use trawl_artifact::annex::Annex;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::signature::TrustedKeys;
 
-use crate::cli::{ClusterArgs, DownloadArgs};
+use crate::cli::{ClusterArgs, DownloadArgs, GatewayArgs};
 use crate::connect::Cluster;
 use crate::progress::Progress;
 use crate::{Failure, output, trust};
+use trawl_view::SignatureCheck;
 use trawl_view::table::bytes;
 
-use part::PartFile;
-use token::TokenSource;
-use transfer::Document;
+pub(crate) use endpoint::check_flags;
+pub(crate) use part::PartFile;
+pub(crate) use token::TokenSource;
+
+/// Which capture is downloaded.
+pub(crate) struct CaptureRef<'a> {
+    pub namespace: &'a str,
+    pub name: &'a str,
+    /// Accept the file of a Failed capture.
+    pub partial: bool,
+}
+
+/// A download whose manifest was fetched and checked.
+pub(crate) struct Download<'a> {
+    pub manifest: Manifest,
+    pub signature: SignatureCheck,
+    document: transfer::Document,
+    endpoint: endpoint::Endpoint,
+    tokens: &'a TokenSource,
+    progress: &'a Progress,
+}
+
+impl<'a> Download<'a> {
+    /// Finds the gateway and the trusted keys, and fetches the manifest.
+    pub async fn begin(
+        args: &GatewayArgs,
+        cluster: Option<&Cluster>,
+        capture: &CaptureRef<'_>,
+        tokens: &'a TokenSource,
+        progress: &'a Progress,
+    ) -> Result<Self, Failure> {
+        let keys = trust::trusted_keys(&args.trust, cluster).await?;
+        let endpoint = endpoint::find(args, cluster, capture).await?;
+        let document =
+            transfer::document("manifest", &endpoint.manifest, &endpoint, tokens, progress).await?;
+        let manifest = check_manifest(&document.text, keys.as_ref(), capture.namespace, capture.name)?;
+        Ok(Self {
+            signature: trust::signature_check(&manifest, keys.as_ref()),
+            manifest,
+            document,
+            endpoint,
+            tokens,
+            progress,
+        })
+    }
+
+    /// The manifest as it is stored.
+    pub fn manifest_json(&self) -> &[u8] {
+        &self.document.text
+    }
+
+    /// Fetches the capture into the file that `open` returns, and checks its hash and size.
+    pub async fn capture(
+        &self,
+        open: impl FnOnce() -> Result<PartFile, Failure>,
+    ) -> Result<PartFile, Failure> {
+        transfer::capture(&self.endpoint, self.tokens, open, &self.manifest, self.progress).await
+    }
+
+    /// Fetches the annex, if the capture has one.
+    pub async fn annex(&self) -> Option<Result<Vec<u8>, Failure>> {
+        let endpoint = self.document.has_annex.then_some(&self.endpoint)?;
+        let annex = transfer::document("annex", &endpoint.annex, endpoint, self.tokens, self.progress).await;
+        Some(annex.map(|annex| annex.text))
+    }
+}
 
 /// Downloads a capture with its manifest. Both files get their names after the verification.
 pub async fn run(cluster_args: &ClusterArgs, args: DownloadArgs) -> Result<(), Failure> {
@@ -34,7 +98,8 @@ pub async fn run(cluster_args: &ClusterArgs, args: DownloadArgs) -> Result<(), F
     if !part::is_unfinished(&args.output) {
         refuse_existing("--manifest", &manifest_file)?;
     }
-    let flags_suffice = args.gateway.is_some() && (args.token_stdin || args.token_exec.is_some());
+    let flags_suffice =
+        args.gateway.url.is_some() && (args.gateway.token_stdin || args.gateway.token_exec.is_some());
     let cluster = match Cluster::load(cluster_args) {
         Ok(cluster) => Some(cluster),
         Err(_) if flags_suffice && cluster_args.namespace.is_some() => None,
@@ -45,20 +110,21 @@ pub async fn run(cluster_args: &ClusterArgs, args: DownloadArgs) -> Result<(), F
         (None, Some(namespace)) => namespace.clone(),
         (None, None) => unreachable!("the kubeconfig is only optional when the namespace is given"),
     };
-    let keys = trust::trusted_keys(&args.trust, cluster.as_ref()).await?;
-    let endpoint = endpoint::find(&args, cluster.as_ref(), &namespace, &args.name).await?;
-    let source = TokenSource::choose(&args, cluster.as_ref())?;
-
+    let tokens = TokenSource::choose(&args.gateway, cluster.as_ref())?;
+    let capture = CaptureRef {
+        namespace: &namespace,
+        name: &args.name,
+        partial: args.partial,
+    };
     let progress = Progress::bytes("downloading");
-    let Document { text, has_annex } =
-        transfer::document("manifest", &endpoint.manifest, &endpoint, &source, &progress).await?;
-    let manifest = check_manifest(&text, keys.as_ref(), &namespace, &args.name)?;
-    refuse_other(&manifest_file, &text)?;
-    let part = transfer::capture(&endpoint, &source, &args.output, &manifest, &progress).await?;
-    publish(part, &text, &manifest_file)?;
-    let signed = match keys {
-        Some(_) => "hash and signature verified",
-        None => "hash verified, signature not checked",
+    let download = Download::begin(&args.gateway, cluster.as_ref(), &capture, &tokens, &progress).await?;
+    let (manifest, text) = (&download.manifest, download.manifest_json());
+    refuse_other(&manifest_file, text)?;
+    let part = download.capture(|| PartFile::open(&args.output)).await?;
+    publish(part, text, &manifest_file)?;
+    let signed = match download.signature {
+        SignatureCheck::Verified => "hash and signature verified",
+        _ => "hash verified, signature not checked",
     };
     output::line(&format!(
         "{}: {} bytes ({}), sha256 {}, {signed}",
@@ -74,17 +140,13 @@ pub async fn run(cluster_args: &ClusterArgs, args: DownloadArgs) -> Result<(), F
             manifest.ended_at
         );
     }
-    if has_annex {
-        let annex = transfer::document("annex", &endpoint.annex, &endpoint, &source, &progress).await;
-        if let Err(failure) =
-            annex.and_then(|annex| save_annex(&annex.text, &manifest, &annex_path(&args.output)))
-        {
-            eprintln!("warning: the annex was not saved: {failure}");
-            eprintln!(
-                "  what the switch lost is also in: trawlctl capture describe {}",
-                args.name
-            );
-        }
+    let save = |annex: Vec<u8>| save_annex(&annex, manifest, &annex_path(&args.output));
+    if let Some(Err(failure)) = download.annex().await.map(|annex| annex.and_then(save)) {
+        eprintln!("warning: the annex was not saved: {failure}");
+        eprintln!(
+            "  what the switch lost is also in: trawlctl capture describe {}",
+            args.name
+        );
     }
     Ok(())
 }
@@ -152,7 +214,7 @@ fn publish(part: PartFile, text: &[u8], manifest_file: &Path) -> Result<(), Fail
 }
 
 /// Writes a file that does not exist, whole or not at all.
-fn write_new(path: &Path, text: &[u8]) -> Result<(), Failure> {
+pub(crate) fn write_new(path: &Path, text: &[u8]) -> Result<(), Failure> {
     let mut file = PartFile::open(path)?;
     if let Err(error) = file.restart().and_then(|()| file.append(text)) {
         file.discard();
@@ -178,7 +240,7 @@ fn refuse_other(manifest_file: &Path, text: &[u8]) -> Result<(), Failure> {
     refuse_existing("--manifest", manifest_file)
 }
 
-fn refuse_existing(flag: &str, path: &Path) -> Result<(), Failure> {
+pub(crate) fn refuse_existing(flag: &str, path: &Path) -> Result<(), Failure> {
     if path == Path::new("-") {
         return Err(Failure::usage(format!(
             "{flag}: `-` is no file, and only a file can be checked before it is used"

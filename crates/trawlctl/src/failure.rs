@@ -38,6 +38,11 @@ impl Failure {
         }
     }
 
+    /// What to do next.
+    pub fn advice(&self) -> Option<&str> {
+        self.hint.as_deref()
+    }
+
     /// Writes the failure to standard error and returns its exit code.
     pub fn report(&self) -> ExitCode {
         eprintln!("error: {}", self.message);

@@ -25,6 +25,7 @@ mod progress;
 mod resource;
 mod tap;
 mod trust;
+mod ui;
 mod verify;
 mod view;
 mod warnings;
@@ -50,7 +51,10 @@ pub fn main() -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return Failure::new(format!("cannot start: {error}")).report(),
     };
-    match runtime.block_on(run(cli)) {
+    let result = runtime.block_on(run(cli));
+    // Dropping it would wait for blocking work, such as a file that `ui` still reads at Ctrl-C.
+    runtime.shutdown_background();
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(),
     }
@@ -67,6 +71,7 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             CaptureCommand::Download(args) => download::run(cluster_args, *args).await,
             CaptureCommand::Verify(args) => verify::run(cluster_args, args).await,
             CaptureCommand::View(args) => view::run(&args),
+            CaptureCommand::Report(args) => ui::report::run(cluster_args, *args).await,
             CaptureCommand::Delete(args) => capture::delete(cluster_args, &args).await,
             CaptureCommand::LegalHold(args) => capture::legal_hold(cluster_args, args).await,
             CaptureCommand::Adopt(args) => capture::adopt(cluster_args, &args).await,
@@ -89,6 +94,7 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             MirrorCommand::Diff { name } => mirror::diff::run(cluster_args, &name).await,
             MirrorCommand::Check { files } => mirror::check::run(cluster_args, &files).await,
         },
+        Command::Ui(args) => ui::run(cluster_args, *args).await,
         Command::Doctor(args) => doctor::run(cluster_args, &args).await,
         Command::Lint(args) => lint::run(cluster_args, args),
         Command::Filter(FilterCommand::Explain(args)) => filter::explain(&args),

@@ -30,6 +30,21 @@ impl Progress {
         }
     }
 
+    /// Prints nothing; see [`Self::position`].
+    pub fn hidden() -> Self {
+        Self {
+            bar: Some(ProgressBar::hidden()),
+            what: "",
+            total: AtomicU64::new(0),
+            printed_tenths: AtomicU64::new(0),
+        }
+    }
+
+    /// Bytes that a bar, hidden or not, counts as done.
+    pub fn position(&self) -> u64 {
+        self.bar.as_ref().map_or(0, ProgressBar::position)
+    }
+
     /// Starts an attempt at byte `at` of `total`, if that is known.
     pub fn start(&self, at: u64, total: Option<u64>) {
         self.total.store(total.unwrap_or(0), Ordering::Relaxed);

@@ -89,7 +89,8 @@ pub fn is_stale(target: &TargetStatus, now: Timestamp) -> bool {
     now.duration_since(target.heartbeat_time.0) > STALE
 }
 
-fn interface(tap: &NetworkTap) -> Option<String> {
+/// The interface that the spec names.
+pub fn interface(tap: &NetworkTap) -> Option<String> {
     let source = tap
         .spec
         .mirror_interface
@@ -140,7 +141,8 @@ pub fn history(target: &TargetStatus) -> Option<String> {
     Some(age(target.history_from.as_ref()?.0, target.heartbeat_time.0))
 }
 
-fn disk_history(disk: &DiskHistory) -> String {
+/// Size, losses and problem of a ring on disk.
+pub fn disk_history(disk: &DiskHistory) -> String {
     let size = |count: i64| bytes(count.unsigned_abs());
     let problem = disk
         .problem

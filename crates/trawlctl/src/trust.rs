@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client};
 use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
 use trawl_artifact::signature::TrustedKeys;
+use trawl_view::SignatureCheck;
 
 use crate::Failure;
 use crate::cli::TrustArgs;
@@ -105,6 +106,15 @@ pub fn parse_manifest(bytes: &[u8], keys: Option<&TrustedKeys>) -> Result<Manife
         keys.check(&manifest).map_err(|error| error.to_string())?;
     }
     Ok(manifest)
+}
+
+/// What [`parse_manifest`] with these keys has shown of the signature.
+pub fn signature_check(manifest: &Manifest, keys: Option<&TrustedKeys>) -> SignatureCheck {
+    match (&manifest.signature, keys) {
+        (_, Some(_)) => SignatureCheck::Verified,
+        (Some(_), None) => SignatureCheck::NotChecked,
+        (None, None) => SignatureCheck::NotSigned,
+    }
 }
 
 /// Reads a file, up to the size limit of manifests.

@@ -131,7 +131,8 @@ fn problems(reference: &Reference, measured: &Measured) -> Vec<String> {
     }
 }
 
-fn compare_with_status(job: &CaptureJob, measured: &Measured) -> Vec<String> {
+/// The differences between a file and the status of its job.
+pub fn compare_with_status(job: &CaptureJob, measured: &Measured) -> Vec<String> {
     let status = job.status.clone().unwrap_or_default();
     let mut found = Vec::new();
     match &status.sha256 {

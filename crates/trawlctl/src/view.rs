@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use trawl_artifact::signature::TrustedKeys;
 use trawl_view::{Error, LoadedManifest, View};
@@ -14,51 +14,67 @@ use crate::{Failure, output, trust};
 
 /// Reads the file once and shows its content; fails if it differs from its manifest.
 pub fn run(args: &ViewArgs) -> Result<(), Failure> {
-    let manifest = load_manifest(args)?;
-    let has_manifest = manifest.is_some();
-    let mut view = read_capture(args, manifest)?;
-    add_annex(&mut view, &annex_path(&args.file));
+    let keys = trust::parse_keys(&args.manifest_key)?;
+    let manifest = find_manifest(&args.file, args.manifest.as_deref());
+    let view = read(&args.file, manifest, keys.as_ref(), &Progress::bytes("reading"))?;
     match args.output {
         Some(_) => output::json(&view.json(args.flows))?,
         None => output::line(&view.text(args.flows, !io::stdout().is_terminal()))?,
     }
+    check(&view)
+}
+
+/// Fails if the file is damaged, or differs from its manifest.
+pub fn check(view: &View) -> Result<(), Failure> {
     if view.problems().is_empty() {
         return Ok(());
     }
-    let failure = Failure::new(format!("{}: {}", file_name(args), view.problems().join("; ")));
-    Err(match has_manifest {
-        true => failure.hint("do not rely on this file; fetch it again with trawlctl capture download"),
-        false => failure,
-    })
+    let failure = Failure::new(format!("{}: {}", view.name(), view.problems().join("; ")));
+    Err(failure.hint(match view.manifest() {
+        Some(_) => "do not rely on this file; fetch it again with trawlctl capture download",
+        None => {
+            "only the packets before the error were read; copy the file again, or wait until it is complete"
+        }
+    }))
 }
 
-/// Reads the manifest of `--manifest`, or the one beside the file.
-fn load_manifest(args: &ViewArgs) -> Result<Option<LoadedManifest>, Failure> {
-    let keys: Option<TrustedKeys> = trust::parse_keys(&args.manifest_key)?;
-    let found = Some(manifest_path(&args.file)).filter(|path| args.file != Path::new("-") && path.exists());
-    let Some(path) = args.manifest.clone().or(found) else {
-        if keys.is_some() {
-            return Err(Failure::usage(
-                "--manifest-key: there is no manifest whose signature could be checked",
-            )
-            .hint("give --manifest FILE"));
-        }
-        return Ok(None);
-    };
+/// The manifest of `--manifest`, otherwise the one beside the file if there is one.
+pub fn find_manifest(file: &Path, flag: Option<&Path>) -> Option<PathBuf> {
+    let beside = || Some(manifest_path(file)).filter(|path| file != Path::new("-") && path.exists());
+    flag.map(Path::to_owned).or_else(beside)
+}
+
+/// Reads a capture file with its manifest, and the annex beside it.
+pub fn read(
+    file: &Path,
+    manifest: Option<PathBuf>,
+    keys: Option<&TrustedKeys>,
+    progress: &Progress,
+) -> Result<View, Failure> {
+    if manifest.is_none() && keys.is_some() {
+        return Err(
+            Failure::usage("--manifest-key: there is no manifest whose signature could be checked")
+                .hint("give --manifest FILE"),
+        );
+    }
+    let manifest = manifest.map(|path| load_manifest(path, keys)).transpose()?;
+    let mut view = read_capture(file, manifest, progress)?;
+    add_annex(&mut view, &annex_path(file));
+    Ok(view)
+}
+
+fn load_manifest(path: PathBuf, keys: Option<&TrustedKeys>) -> Result<LoadedManifest, Failure> {
     let bytes = trust::read_file(&path)
         .map_err(|error| Failure::usage(format!("--manifest: {}: {error}", path.display())))?;
-    let manifest = trust::parse_manifest(&bytes, keys.as_ref())
-        .map_err(|problem| Failure::new(format!("--manifest: {} is rejected: {problem}", path.display())))?;
-    let signature = match (&manifest.signature, keys) {
-        (_, Some(_)) => "signature verified",
-        (Some(_), None) => "signature not checked: give --manifest-key",
-        (None, None) => "not signed",
-    };
-    Ok(Some(LoadedManifest {
+    let manifest = trust::parse_manifest(&bytes, keys).map_err(|problem| {
+        Failure::new(format!("--manifest: {} is rejected: {problem}", path.display()))
+            .hint("check the key, or fetch both files again with trawlctl capture download")
+    })?;
+    Ok(LoadedManifest {
+        signature: trust::signature_check(&manifest, keys),
         manifest,
         path,
-        signature,
-    }))
+    })
 }
 
 /// A bad annex says nothing against the capture, so it is only a warning.
@@ -72,20 +88,16 @@ fn add_annex(view: &mut View, path: &Path) {
     }
 }
 
-fn file_name(args: &ViewArgs) -> String {
-    match args.file == Path::new("-") {
+fn read_capture(path: &Path, manifest: Option<LoadedManifest>, progress: &Progress) -> Result<View, Failure> {
+    let name = match path == Path::new("-") {
         true => "standard input".to_owned(),
-        false => args.file.display().to_string(),
-    }
-}
-
-fn read_capture(args: &ViewArgs, manifest: Option<LoadedManifest>) -> Result<View, Failure> {
-    let name = file_name(args);
+        false => path.display().to_string(),
+    };
     let fail = |error: io::Error| Failure::usage(format!("cannot read {name}: {error}"));
-    let (source, length): (Box<dyn Read>, Option<u64>) = if args.file == Path::new("-") {
+    let (source, length): (Box<dyn Read>, Option<u64>) = if path == Path::new("-") {
         (Box::new(io::stdin()), None)
     } else {
-        let file = File::open(&args.file).map_err(fail)?;
+        let file = File::open(path).map_err(fail)?;
         let meta = file.metadata().map_err(fail)?;
         if meta.is_dir() {
             return Err(Failure::usage(format!("cannot read {name}: it is a directory")));
@@ -93,14 +105,21 @@ fn read_capture(args: &ViewArgs, manifest: Option<LoadedManifest>) -> Result<Vie
         (Box::new(file), Some(meta.len()).filter(|length| *length > 0))
     };
     // A small file needs no bar.
-    let progress = Progress::bytes("reading");
     if length.is_some_and(|length| length > 64 << 20) {
         progress.start(0, length);
     }
     let view = View::read(name, source, manifest, |position| progress.set_position(position));
     progress.finish();
-    view.map_err(|error| match error {
-        Error::Read { .. } => Failure::usage(error.to_string()),
-        Error::Format { .. } => Failure::new(error.to_string()),
-    })
+    Ok(view?)
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Read { .. } => Self::usage(error.to_string()),
+            Error::Format { .. } => {
+                Self::new(error.to_string()).hint("name a pcapng or pcap file of Ethernet frames")
+            }
+        }
+    }
 }

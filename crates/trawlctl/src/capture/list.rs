@@ -43,7 +43,7 @@ struct Row {
 
 /// Jobs with only the fields of their printer columns. Whole ones are forty times as large, and take the API server ten
 /// times as long.
-async fn summaries(client: &Client, namespace: &str, fields: &str) -> kube::Result<Vec<CaptureJob>> {
+pub async fn summaries(client: &Client, namespace: &str, fields: &str) -> kube::Result<Vec<CaptureJob>> {
     let path = CaptureJob::url_path(&(), Some(namespace));
     let request = Request::new(path).list(&ListParams::default().fields(fields));
     let uri = request.map_err(kube::Error::BuildRequest)?.uri().to_string();

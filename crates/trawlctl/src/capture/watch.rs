@@ -1,8 +1,9 @@
 use futures::StreamExt;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::runtime::watcher::Event;
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client};
-use trawl_api::{CaptureJob, CaptureJobStatus, JobPhase};
+use trawl_api::{CaptureJob, CaptureJobStatus, ConditionType, JobPhase, conditions};
 
 use crate::cli::ClusterArgs;
 use crate::connect::{causes, connect};
@@ -72,11 +73,7 @@ fn describe(name: &str, status: &CaptureJobStatus) -> String {
         return format!("{name}: waiting for the operator");
     };
     let mut line = format!("{name}: {phase}");
-    let waiting = status
-        .conditions
-        .iter()
-        .find(|c| c.type_ == "TargetReady" && c.status != "True");
-    if let (JobPhase::Pending, Some(condition)) = (phase, waiting) {
+    if let Some(condition) = waiting_for(status) {
         line.push_str(&format!(" ({}: {})", condition.reason, condition.message));
     }
     if let Some(interface) = &status.resolved_interface {
@@ -92,6 +89,12 @@ fn describe(name: &str, status: &CaptureJobStatus) -> String {
         line.push_str(&format!(", {}: {}", failure.reason, failure.message));
     }
     line
+}
+
+/// The condition that keeps a capture Pending.
+pub fn waiting_for(status: &CaptureJobStatus) -> Option<&Condition> {
+    let target = conditions::find(&status.conditions, ConditionType::TargetReady);
+    target.filter(|condition| status.phase == Some(JobPhase::Pending) && condition.status != "True")
 }
 
 /// The result once the phase is terminal.

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand, ValueHint};
 use jiff::Timestamp;
 use trawl_api::{ByteSize, GoDuration, JobPhase};
 
-use super::{ListArgs, NameArgs, ObjectFormat, ReportFormat, duration, size, time_ago};
+use super::{ListArgs, NameArgs, ObjectFormat, ReportArgs, ReportFormat, duration, size, time_ago};
 
 #[derive(Debug, Subcommand)]
 pub enum CaptureCommand {
@@ -59,7 +59,7 @@ Examples:
 
   kubectl -n trawl-system create token analyst --audience trawl-artifact-gateway \\
     | trawlctl capture download manual-x7k2p -o x.pcapng --token-stdin \\
-        --gateway https://trawl.example.org --ca ca.crt"
+        --gateway https://trawl.example.org --gateway-ca ca.crt"
     )]
     Download(Box<DownloadArgs>),
     /// Verify a capture file: hash it, read every block, count, and compare with manifest or status
@@ -90,6 +90,8 @@ Examples:
   trawlctl capture view x.pcapng --flows 30
   trawlctl capture view -o json x.pcapng | jq '.flows[0]'")]
     View(ViewArgs),
+    /// Write one HTML file about a capture, for a ticket or a court
+    Report(Box<ReportArgs>),
     /// Delete captures with their files, after a confirmation
     #[command(
         visible_alias = "rm",
@@ -229,6 +231,7 @@ pub struct CreateArgs {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_arg("gateway_ca", |flag| flag.visible_alias("ca")))]
 pub struct DownloadArgs {
     /// Name of the capture
     pub name: String,
@@ -238,16 +241,24 @@ pub struct DownloadArgs {
     /// File for the manifest, which must not exist; otherwise FILE.manifest.json beside the output
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub manifest: Option<PathBuf>,
-    /// URL of the gateway; otherwise the key "url" of the ConfigMap trawl-gateway in the namespace
-    #[arg(long, value_name = "URL")]
-    pub gateway: Option<String>,
-    /// PEM bundle, the only authorities trusted for gateway and store; otherwise the key "ca.crt" of the
-    /// ConfigMap trawl-gateway, otherwise the authorities of this machine
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    pub ca: Option<PathBuf>,
     /// Accept a Failed capture, and download the packets that it has stored
     #[arg(long)]
     pub partial: bool,
+    #[command(flatten)]
+    pub gateway: GatewayArgs,
+}
+
+/// How captures are downloaded.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Gateway")]
+pub struct GatewayArgs {
+    /// URL of the gateway; otherwise the key "url" of the ConfigMap trawl-gateway in the namespace
+    #[arg(long = "gateway", value_name = "URL")]
+    pub url: Option<String>,
+    /// PEM bundle, the only authorities trusted for gateway and store; otherwise the key "ca.crt" of the
+    /// ConfigMap trawl-gateway, otherwise the authorities of this machine
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub gateway_ca: Option<PathBuf>,
     /// Read the token from standard input
     #[arg(long, conflicts_with = "token_exec")]
     pub token_stdin: bool,

@@ -21,7 +21,7 @@ pub async fn check_all(context: &CheckContext) -> Vec<Check> {
             return vec![Check::warn(
                 ADDRESS,
                 failure.to_string(),
-                "without it, trawlctl capture download needs --gateway and --ca",
+                "without it, trawlctl capture download needs --gateway and --gateway-ca",
             )];
         }
     };

@@ -7,8 +7,9 @@ use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
+use super::CaptureRef;
 use crate::Failure;
-use crate::cli::DownloadArgs;
+use crate::cli::GatewayArgs;
 use crate::connect::{Cluster, causes};
 
 /// ConfigMap in the namespace with the URL of the gateway.
@@ -26,28 +27,26 @@ pub struct Endpoint {
 
 /// From the flags, or from the ConfigMap where flags are absent.
 pub async fn find(
-    args: &DownloadArgs,
+    args: &GatewayArgs,
     cluster: Option<&Cluster>,
-    namespace: &str,
-    name: &str,
+    capture: &CaptureRef<'_>,
 ) -> Result<Endpoint, Failure> {
-    let (base, ca) = match (&args.gateway, cluster) {
+    let CaptureRef {
+        namespace,
+        name,
+        partial,
+    } = *capture;
+    let (base, ca) = match (&args.url, cluster) {
         (Some(url), _) => (url.clone(), None),
         (None, Some(cluster)) => read_config_map(cluster.client().await?, namespace).await?,
         (None, None) => return Err(Failure::usage("--gateway is needed without a kubeconfig")),
     };
-    let ca = match &args.ca {
-        Some(path) => Some(
-            std::fs::read(path)
-                .map_err(|error| Failure::usage(format!("--ca: cannot read {}: {error}", path.display())))?,
-        ),
-        None => ca,
-    };
+    let ca = read_ca(args)?.or(ca);
     let authorities = ca.map(|pem| authorities(&pem)).transpose()?;
     let base = parse_base(&base)?;
     let url = |leaf| {
         let mut url = capture_url(&base, namespace, name, leaf)?;
-        url.set_query(args.partial.then_some("partial=true"));
+        url.set_query(partial.then_some("partial=true"));
         Ok::<_, Failure>(url)
     };
     Ok(Endpoint {
@@ -56,6 +55,20 @@ pub async fn find(
         annex: url("annex")?,
         authorities,
     })
+}
+
+/// Checks the flags that name the gateway, without any request.
+pub fn check_flags(args: &GatewayArgs) -> Result<(), Failure> {
+    args.url.as_deref().map(parse_base).transpose()?;
+    read_ca(args)?.map(|pem| authorities(&pem)).transpose().map(drop)
+}
+
+fn read_ca(args: &GatewayArgs) -> Result<Option<Vec<u8>>, Failure> {
+    let read = |path: &std::path::PathBuf| {
+        std::fs::read(path)
+            .map_err(|error| Failure::usage(format!("--gateway-ca: cannot read {}: {error}", path.display())))
+    };
+    args.gateway_ca.as_ref().map(read).transpose()
 }
 
 /// Base URL and authorities of the gateway, from the ConfigMap.
@@ -73,7 +86,7 @@ async fn read_config_map(
     namespace: &str,
 ) -> Result<(String, Option<Vec<u8>>), Failure> {
     let maps: Api<ConfigMap> = Api::namespaced(client, namespace);
-    let advice = "give --gateway URL and --ca FILE, or ask the administrator for the ConfigMap trawl-gateway \
+    let advice = "give --gateway URL and --gateway-ca FILE, or ask the administrator for the ConfigMap trawl-gateway \
                   with the keys url and ca.crt";
     let found = maps.get_opt(DISCOVERY).await.map_err(|error| {
         let what = format!(
@@ -127,7 +140,7 @@ fn capture_url(base: &Url, namespace: &str, name: &str, leaf: &str) -> Result<Ur
 
 fn authorities(pem: &[u8]) -> Result<Vec<Certificate>, Failure> {
     let bad = |problem: &str| {
-        Failure::usage(format!("--ca: {problem}"))
+        Failure::usage(format!("--gateway-ca: {problem}"))
             .hint("it must be a file of one or more BEGIN CERTIFICATE blocks")
     };
     // reqwest accepts certificates here that rustls refuses later.

@@ -31,7 +31,7 @@ pub fn client_trusting(authorities: Option<&[Certificate]>) -> Result<Client, Fa
     }
     builder.build().map_err(|error| {
         Failure::usage(format!(
-            "--ca: the authorities cannot be used: {}",
+            "--gateway-ca: the authorities cannot be used: {}",
             causes(&error.without_url())
         ))
     })

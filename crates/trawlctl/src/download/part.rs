@@ -64,16 +64,34 @@ impl PartFile {
             Failure::usage(format!("{} is in use by another download", path.display()))
                 .hint("wait for it, or choose another --output")
         })?;
-        let mut part = Self {
-            file: File::from(fd),
-            path: path.clone(),
-            output: output.into(),
+        let mut part = Self::new(File::from(fd), path.clone(), output.into());
+        part.resume().map_err(fail)?;
+        Ok(part)
+    }
+
+    /// A file in the directory for temporary files that has no name, so that nothing is left after a crash.
+    pub fn unnamed() -> Result<Self, Failure> {
+        let file = tempfile::tempfile().map_err(|error| {
+            Failure::new(format!("cannot create a temporary file: {error}"))
+                .hint("set TMPDIR to a writable directory with space for the capture")
+        })?;
+        Ok(Self::new(file, PathBuf::new(), PathBuf::new()))
+    }
+
+    fn new(file: File, path: PathBuf, output: PathBuf) -> Self {
+        Self {
+            file,
+            path,
+            output,
             hash: Sha256::new(),
             len: 0,
             resumed_bytes: 0,
-        };
-        part.resume().map_err(fail)?;
-        Ok(part)
+        }
+    }
+
+    /// The file, to be read from its start.
+    pub fn into_file(mut self) -> io::Result<File> {
+        self.file.rewind().map(|()| self.file)
     }
 
     /// Hashes the bytes of an earlier run.

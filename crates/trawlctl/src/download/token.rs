@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::Failure;
-use crate::cli::DownloadArgs;
+use crate::cli::GatewayArgs;
 use crate::connect::Cluster;
 
 /// Longest token and longest output of a command, in bytes.
@@ -71,7 +71,7 @@ pub enum TokenSource {
 
 impl TokenSource {
     /// By the flags, otherwise the exec plugin of the kubeconfig. Reads standard input.
-    pub fn choose(args: &DownloadArgs, cluster: Option<&Cluster>) -> Result<Self, Failure> {
+    pub fn choose(args: &GatewayArgs, cluster: Option<&Cluster>) -> Result<Self, Failure> {
         if args.token_stdin {
             return Ok(Self::Given(read_stdin()?));
         }

@@ -1,6 +1,5 @@
 //! Transfers with retries, and the check of hash and size.
 
-use std::path::Path;
 use std::time::Duration;
 
 use reqwest::{Client, Response, StatusCode, Url, header};
@@ -75,16 +74,16 @@ impl Retries {
     }
 }
 
-/// Downloads the capture of `manifest` into the unfinished file of `output`, and checks its hash and size.
+/// Downloads the capture of `manifest` into the file that `open` returns, and checks its hash and size.
 pub async fn capture(
     endpoint: &Endpoint,
     source: &TokenSource,
-    output: &Path,
+    open: impl FnOnce() -> Result<PartFile, Failure>,
     manifest: &Manifest,
     progress: &Progress,
 ) -> Result<PartFile, Failure> {
     let client = https::client(endpoint)?;
-    let mut part = PartFile::open(output)?;
+    let mut part = open()?;
     let wanted = &manifest.sha256;
     if let Err(failure) = fetch(&client, endpoint, source, &mut part, wanted, progress).await {
         part.discard_if_empty();
@@ -200,7 +199,7 @@ fn unreachable_gateway(error: reqwest::Error) -> TransferError {
         describe_error(error)
     ));
     let hint = if connect {
-        "check --gateway and --ca, and that this machine may connect to it"
+        "check --gateway and --gateway-ca, and that this machine may connect to it"
     } else {
         "try again later"
     };

@@ -1,15 +1,18 @@
 //! `trawlctl policy test`: what policies would have made of recorded events, by the engine of the worker.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 use jiff::Timestamp;
-use serde_json::json;
+use serde::Serialize;
+use serde_json::Value;
 use trawl_events::category::known_category;
 use trawl_events::event::{Event, EventKind};
 use trawl_events::hubble::{self, Message};
+use trawl_events::observation::Flow;
 use trawl_events::{Format, Normalized, Normalizer, Observation, Origin, Rejection};
 use trawl_lifecycle::policy::{Engine, Outcome, Policy, ResolvedTap, file};
 
@@ -21,65 +24,76 @@ const MAX_LINE_BYTES: u64 = 1 << 20;
 const TAP: &str = "recorded";
 const OUT_OF_ORDER: &str = "out of order";
 
+/// What became of one line.
+#[derive(Debug, Serialize)]
+pub struct Finding {
+    pub line: u64,
+    pub outcome: &'static str,
+    pub reason: String,
+    /// `None` for a line that reached no policy.
+    #[serde(flatten)]
+    pub decision: Option<Decision>,
+}
+
+/// An event before one policy.
+#[derive(Debug, Serialize)]
+pub struct Decision {
+    pub time: Timestamp,
+    pub event: String,
+    pub flow: Option<Flow>,
+    pub policy: String,
+    /// Of the capture.
+    pub filter: Option<String>,
+    #[serde(skip)]
+    pub is_captured: bool,
+}
+
+/// The counts of a whole run.
+#[derive(Debug, Default)]
+pub struct Totals {
+    pub lines: u64,
+    /// Outcomes and other results by name.
+    counts: BTreeMap<&'static str, u64>,
+}
+
+/// Policies on one tap, all armed.
+pub struct Policies {
+    engine: Engine,
+    /// What is surprising about them.
+    pub notes: Vec<String>,
+}
+
 struct DryRun<'a> {
-    args: &'a DryRunArgs,
+    report: &'a mut dyn FnMut(Finding) -> Result<(), Failure>,
     engine: Engine,
     normalizer: Normalizer,
-    /// Of the line that is read.
-    number: u64,
     /// The time of the newest event, which is the clock of the hourly limit.
     now: Timestamp,
-    /// Outcomes and other results by name.
-    totals: BTreeMap<&'static str, u64>,
+    totals: Totals,
 }
 
 pub fn run(args: &DryRunArgs) -> Result<(), Failure> {
-    let mut run = DryRun {
-        args,
-        engine: load(&args.filename)?,
-        normalizer: Normalizer::new(Origin::local(TAP, TAP)),
-        number: 0,
-        now: Timestamp::UNIX_EPOCH,
-        totals: BTreeMap::new(),
-    };
+    let invalid = |problem: String| Failure::usage(format!("{}: {problem}", args.filename.display()));
+    let documents = crate::lint::manifests::read(&args.filename)?.map_err(invalid)?;
+    let policies = Policies::new(documents).map_err(invalid)?;
+    policies.notes.iter().for_each(|note| eprintln!("{note}"));
     let unreadable = |error: io::Error| {
         Failure::usage(format!(
             "--events: cannot read {}: {error}",
             args.events.display()
         ))
     };
-    let mut lines = open(&args.events).map_err(unreadable)?;
-    let mut line = Vec::new();
-    while (&mut lines)
-        .take(MAX_LINE_BYTES)
-        .read_until(b'\n', &mut line)
-        .map_err(unreadable)?
-        > 0
-    {
-        run.number += 1;
-        if line.len() as u64 == MAX_LINE_BYTES && !line.ends_with(b"\n") {
-            lines.skip_until(b'\n').map_err(unreadable)?;
-            run.note("Malformed", "longer than 1 MiB")?;
-        } else if !line.trim_ascii().is_empty() {
-            run.read(line.trim_ascii())?;
-        }
-        line.clear();
+    let events = open(&args.events).map_err(unreadable)?;
+    let totals = policies.evaluate(events, unreadable, &mut |finding| match args.output {
+        _ if args.captures && !finding.is_captured() => Ok(()),
+        Some(_) => output::line(&serde_json::json!(finding).to_string()),
+        None => output::line(&finding.text()),
+    })?;
+    eprintln!("{totals}");
+    if let Some(warning) = totals.warning() {
+        eprintln!("warning: {warning}");
     }
-    let totals: String = run
-        .totals
-        .iter()
-        .map(|(name, count)| format!(", {name} {count}"))
-        .collect();
-    eprintln!("lines {}{totals}", run.number);
-    if run.totals.contains_key(OUT_OF_ORDER) {
-        eprintln!(
-            "warning: events that are out of order count as arriving late, which changes thresholds and hourly limit; sort them by time"
-        );
-    }
-    if Outcome::NAMES.iter().any(|name| run.totals.contains_key(name)) {
-        return Ok(());
-    }
-    Err(Failure::new("no line is an event for these policies").hint("SuricataAlert needs Suricata's eve.json, and HubbleDrop the output of: hubble observe --type drop -o jsonpb"))
+    totals.check()
 }
 
 fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
@@ -89,27 +103,135 @@ fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
     })
 }
 
-fn load(path: &Path) -> Result<Engine, Failure> {
-    let invalid = |problem: String| Failure::usage(format!("{}: {problem}", path.display()));
-    let documents = crate::lint::manifests::read(path)?.map_err(invalid)?;
-    let mut policies = file::policies(documents, &ResolvedTap::on_node(TAP, TAP)).map_err(invalid)?;
-    for Policy { reference, spec, .. } in &mut policies {
-        let name = &reference.name;
-        if !std::mem::replace(&mut spec.armed, true) {
-            eprintln!("policy {name} is not armed; this is what it would do if it were");
+impl Policies {
+    /// The policies among `documents`.
+    pub fn new(documents: Vec<Value>) -> Result<Self, String> {
+        let mut policies = file::policies(documents, &ResolvedTap::on_node(TAP, TAP))?;
+        let mut notes = Vec::new();
+        for Policy { reference, spec, .. } in &mut policies {
+            let name = &reference.name;
+            if !std::mem::replace(&mut spec.armed, true) {
+                notes.push(format!(
+                    "policy {name} is not armed; this is what it would do if it were"
+                ));
+            }
+            let categories = spec
+                .trigger
+                .suricata_alert
+                .iter()
+                .flat_map(|alerts| &alerts.categories);
+            for unknown in categories.filter(|category| known_category(category).is_none()) {
+                notes.push(format!(
+                    "warning: policy {name}: Suricata ships with no category {unknown:?}"
+                ));
+            }
         }
-        let categories = spec
-            .trigger
-            .suricata_alert
-            .iter()
-            .flat_map(|alerts| &alerts.categories);
-        for unknown in categories.filter(|category| known_category(category).is_none()) {
-            eprintln!("warning: policy {name}: Suricata ships with no category {unknown:?}");
-        }
+        let mut engine = Engine::default();
+        engine.set_policies(policies);
+        Ok(Self { engine, notes })
     }
-    let mut engine = Engine::default();
-    engine.set_policies(policies);
-    Ok(engine)
+
+    /// Reads `events` to their end, and passes each finding to `report`.
+    pub fn evaluate(
+        self,
+        mut events: impl BufRead,
+        unreadable: impl Fn(io::Error) -> Failure,
+        report: &mut dyn FnMut(Finding) -> Result<(), Failure>,
+    ) -> Result<Totals, Failure> {
+        let mut run = DryRun {
+            report,
+            engine: self.engine,
+            normalizer: Normalizer::new(Origin::local(TAP, TAP)),
+            now: Timestamp::UNIX_EPOCH,
+            totals: Totals::default(),
+        };
+        let mut line = Vec::new();
+        while (&mut events)
+            .take(MAX_LINE_BYTES)
+            .read_until(b'\n', &mut line)
+            .map_err(&unreadable)?
+            > 0
+        {
+            run.totals.lines += 1;
+            if line.len() as u64 == MAX_LINE_BYTES && !line.ends_with(b"\n") {
+                events.skip_until(b'\n').map_err(&unreadable)?;
+                run.note("Malformed", "longer than 1 MiB")?;
+            } else if !line.trim_ascii().is_empty() {
+                run.read(line.trim_ascii())?;
+            }
+            line.clear();
+        }
+        Ok(run.totals)
+    }
+}
+
+impl Finding {
+    pub fn is_captured(&self) -> bool {
+        self.decision
+            .as_ref()
+            .is_some_and(|decision| decision.is_captured)
+    }
+
+    fn text(&self) -> String {
+        let Self {
+            line,
+            outcome,
+            reason,
+            ..
+        } = self;
+        let Some(
+            decision @ Decision {
+                time, event, policy, ..
+            },
+        ) = &self.decision
+        else {
+            return format!("{line:>6}  {outcome:<11}  {reason}");
+        };
+        let filter = match decision.is_captured {
+            true => format!(", filter: {}", decision.filter.as_deref().unwrap_or("none")),
+            false => String::new(),
+        };
+        let flow = decision.flow_text();
+        format!("{line:>6}  {outcome:<11}  {time:.3}  {event}  {flow}  {policy}: {reason}{filter}")
+    }
+}
+
+impl Decision {
+    pub fn flow_text(&self) -> String {
+        self.flow
+            .as_ref()
+            .map_or_else(|| "no addresses".into(), ToString::to_string)
+    }
+}
+
+impl Totals {
+    fn count(&mut self, name: &'static str) {
+        *self.counts.entry(name).or_default() += 1;
+    }
+
+    /// Why the result may differ from what the policies did.
+    pub fn warning(&self) -> Option<&'static str> {
+        self.counts.contains_key(OUT_OF_ORDER).then_some(
+            "events that are out of order count as arriving late, which changes thresholds and hourly limit; sort them by time",
+        )
+    }
+
+    /// Fails if no event reached a policy.
+    pub fn check(&self) -> Result<(), Failure> {
+        if Outcome::NAMES.iter().any(|name| self.counts.contains_key(name)) {
+            return Ok(());
+        }
+        Err(Failure::new("no line is an event for these policies").hint("SuricataAlert needs Suricata's eve.json, and HubbleDrop the output of: hubble observe --type drop -o jsonpb"))
+    }
+}
+
+impl fmt::Display for Totals {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "lines {}", self.lines)?;
+        self.counts
+            .iter()
+            .try_for_each(|(name, count)| write!(f, ", {name} {count}"))
+    }
 }
 
 impl DryRun<'_> {
@@ -140,7 +262,7 @@ impl DryRun<'_> {
             Ok(Some(event)) => self.decide(event),
             // The log of a sensor has its own messages too.
             Ok(None) | Err(Rejection::Unsupported | Rejection::Field("event_type")) => {
-                *self.totals.entry("neither alert nor drop").or_default() += 1;
+                self.totals.count("neither alert nor drop");
                 Ok(())
             }
             Err(rejection) => self.note("Malformed", &rejection.to_string()),
@@ -149,7 +271,7 @@ impl DryRun<'_> {
 
     fn decide(&mut self, mut event: Event) -> Result<(), Failure> {
         if self.now.duration_since(event.time).as_mins() > 0 {
-            *self.totals.entry(OUT_OF_ORDER).or_default() += 1;
+            self.totals.count(OUT_OF_ORDER);
         }
         self.now = self.now.max(event.time);
         event.observed_at = self.now;
@@ -157,59 +279,58 @@ impl DryRun<'_> {
             return self.note("Repeated", "the event of an earlier line");
         };
         for (policy, outcome) in outcomes {
-            *self.totals.entry(outcome.name()).or_default() += 1;
-            self.print(&event, &policy, &outcome)?;
+            self.add(
+                outcome.name(),
+                outcome.to_string(),
+                Some(decision(&event, &policy, &outcome)),
+            )?;
         }
         Ok(())
     }
 
-    fn print(&self, event: &Event, policy: &Policy, outcome: &Outcome) -> Result<(), Failure> {
-        let job = match outcome {
-            Outcome::Created(job) => Some(&job.spec),
-            _ if self.args.captures => return Ok(()),
-            _ => None,
-        };
-        let cause = match &event.kind {
-            EventKind::Alert { signature, .. } => {
-                let category = signature.category.as_str();
-                let category = known_category(category).map_or(category, |known| known.short_name);
-                format!(
-                    "rule {}, severity {}, {category:?}",
-                    signature.rule_id,
-                    signature.severity.get()
-                )
-            }
-            EventKind::Drop(packet) => packet.reason.as_str().into(),
-        };
-        let (number, name, policy) = (self.number, outcome.name(), &policy.reference.name);
-        if self.args.output.is_some() {
-            let record = json!({
-                "line": number, "time": event.time, "event": cause, "flow": event.flow, "policy": policy,
-                "outcome": name, "reason": outcome.to_string(), "filter": job.and_then(|job| job.filter.as_ref()),
-            });
-            return output::line(&record.to_string());
-        }
-        let flow = event
-            .flow
-            .as_ref()
-            .map_or_else(|| "no addresses".into(), ToString::to_string);
-        let filter = job
-            .map(|job| format!(", filter: {}", job.filter.as_deref().unwrap_or("none")))
-            .unwrap_or_default();
-        output::line(&format!(
-            "{number:>6}  {name:<11}  {:.3}  {cause}  {flow}  {policy}: {outcome}{filter}",
-            event.time
-        ))
+    fn note(&mut self, name: &'static str, reason: &str) -> Result<(), Failure> {
+        self.add(name, reason.into(), None)
     }
 
-    fn note(&mut self, name: &'static str, reason: &str) -> Result<(), Failure> {
-        *self.totals.entry(name).or_default() += 1;
-        match (self.args.captures, self.args.output) {
-            (true, _) => Ok(()),
-            (_, Some(_)) => {
-                output::line(&json!({"line": self.number, "outcome": name, "reason": reason}).to_string())
-            }
-            (_, None) => output::line(&format!("{:>6}  {name:<11}  {reason}", self.number)),
+    fn add(
+        &mut self,
+        outcome: &'static str,
+        reason: String,
+        decision: Option<Decision>,
+    ) -> Result<(), Failure> {
+        self.totals.count(outcome);
+        (self.report)(Finding {
+            line: self.totals.lines,
+            outcome,
+            reason,
+            decision,
+        })
+    }
+}
+
+fn decision(event: &Event, policy: &Policy, outcome: &Outcome) -> Decision {
+    let job = match outcome {
+        Outcome::Created(job) => Some(&job.spec),
+        _ => None,
+    };
+    let cause = match &event.kind {
+        EventKind::Alert { signature, .. } => {
+            let category = signature.category.as_str();
+            let category = known_category(category).map_or(category, |known| known.short_name);
+            format!(
+                "rule {}, severity {}, {category:?}",
+                signature.rule_id,
+                signature.severity.get()
+            )
         }
+        EventKind::Drop(packet) => packet.reason.as_str().into(),
+    };
+    Decision {
+        time: event.time,
+        event: cause,
+        flow: event.flow.clone(),
+        policy: policy.reference.name.clone(),
+        filter: job.and_then(|job| job.filter.clone()),
+        is_captured: job.is_some(),
     }
 }

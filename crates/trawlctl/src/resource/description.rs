@@ -10,35 +10,66 @@ const MAX_VALUE_BYTES: usize = 2048;
 const VALUES_AT: usize = 18;
 
 /// Lines of names and values, in groups.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Description {
-    lines: Vec<String>,
-    in_section: bool,
+    /// The first one has no name.
+    sections: Vec<Section>,
+    conditions: Vec<ConditionLine>,
     now: Timestamp,
+}
+
+#[derive(Debug, Default)]
+pub struct Section {
+    pub name: Option<String>,
+    /// Names with their values.
+    pub fields: Vec<(String, String)>,
+}
+
+#[derive(Debug)]
+pub struct ConditionLine {
+    pub condition: Condition,
+    /// Whether it is of an older generation.
+    pub is_stale: bool,
+}
+
+impl ConditionLine {
+    /// The message, with a note if it is stale.
+    pub fn message(&self) -> String {
+        let stale = if self.is_stale {
+            " (of an older generation)"
+        } else {
+            ""
+        };
+        format!("{}{stale}", self.condition.message)
+    }
 }
 
 impl Description {
     /// An empty sheet that is read at `now`.
     pub fn new(now: Timestamp) -> Self {
         Self {
+            sections: vec![Section::default()],
+            conditions: Vec::new(),
             now,
-            ..Self::default()
         }
     }
 
     /// Starts the section `name`.
     pub fn section(&mut self, name: &str) -> &mut Self {
-        self.lines.push(format!("{name}:"));
-        self.in_section = true;
+        self.sections.push(Section {
+            name: Some(name.into()),
+            fields: Vec::new(),
+        });
         self
     }
 
     /// Adds a name with its value. Control characters are removed from the value.
     pub fn field(&mut self, name: &str, value: impl ToString) -> &mut Self {
-        let name = format!("{}{name}:", if self.in_section { "  " } else { "" });
-        let value = clean(&value.to_string(), MAX_VALUE_BYTES);
-        self.lines
-            .push(format!("{name:<VALUES_AT$} {value}").trim_end().to_owned());
+        if let Some(section) = self.sections.last_mut() {
+            section
+                .fields
+                .push((name.into(), clean(&value.to_string(), MAX_VALUE_BYTES)));
+        }
         self
     }
 
@@ -60,37 +91,48 @@ impl Description {
         self.optional(name, text)
     }
 
-    /// Adds a line to a section.
-    pub fn line(&mut self, text: &str) -> &mut Self {
-        self.lines.push(format!("  {}", clean(text, MAX_VALUE_BYTES)));
+    /// Adds the conditions, which come last; those of an older generation are marked.
+    pub fn conditions(&mut self, conditions: &[Condition], generation: Option<i64>) -> &mut Self {
+        self.conditions
+            .extend(conditions.iter().map(|condition| ConditionLine {
+                is_stale: condition.observed_generation != generation,
+                condition: condition.clone(),
+            }));
         self
     }
 
-    /// Adds the conditions; those of an older generation are marked.
-    pub fn conditions(&mut self, conditions: &[Condition], generation: Option<i64>) -> &mut Self {
-        if conditions.is_empty() {
-            return self;
-        }
-        self.section("Conditions");
-        for c in conditions {
-            let stale = match c.observed_generation == generation {
-                true => "",
-                false => " (of an older generation)",
-            };
-            self.line(
-                format!(
-                    "{:<20} {:<8} {:<20} {}{stale}",
-                    c.type_, c.status, c.reason, c.message
-                )
-                .trim_end(),
-            );
-        }
-        self
+    pub fn sections(&self) -> &[Section] {
+        &self.sections
+    }
+
+    pub fn condition_lines(&self) -> &[ConditionLine] {
+        &self.conditions
     }
 
     /// All lines.
     pub fn text(&self) -> String {
-        self.lines.join("\n")
+        let mut lines = Vec::new();
+        for Section { name, fields } in &self.sections {
+            lines.extend(name.iter().map(|name| format!("{name}:")));
+            let indent = if name.is_some() { "  " } else { "" };
+            for (name, value) in fields {
+                lines.push(format!("{:<VALUES_AT$} {value}", format!("{indent}{name}:")));
+            }
+        }
+        if !self.conditions.is_empty() {
+            lines.push("Conditions:".into());
+        }
+        for line in &self.conditions {
+            let Condition {
+                type_,
+                status,
+                reason,
+                ..
+            } = &line.condition;
+            let text = format!("{type_:<20} {status:<8} {reason:<20} {}", line.message());
+            lines.push(format!("  {}", clean(&text, MAX_VALUE_BYTES)));
+        }
+        Vec::from_iter(lines.iter().map(|line| line.trim_end())).join("\n")
     }
 }
 

@@ -1,6 +1,7 @@
 //! The command line against a real API server and a gateway in front of it.
 
 mod objects;
+mod ui;
 
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;

@@ -24,7 +24,7 @@ async fn ask(site: &Site, args: &[&str]) -> Finished {
     command::run(command).await
 }
 
-async fn create<K>(site: &Site, object: Value)
+pub async fn create<K>(site: &Site, object: Value)
 where
     K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
         + Clone
@@ -37,7 +37,7 @@ where
     api.create(&PostParams::default(), &object).await.expect("create");
 }
 
-async fn status<K>(site: &Site, name: &str, status: Value)
+pub async fn status<K>(site: &Site, name: &str, status: Value)
 where
     K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
         + Clone
@@ -51,7 +51,7 @@ where
         .expect("status");
 }
 
-fn tap() -> Value {
+pub fn tap() -> Value {
     json!({
         "apiVersion": "trawl.cloud/v1alpha1", "kind": "NetworkTap", "metadata": {"name": "north-south"},
         "spec": {"mode": "Passive", "type": "MirrorInterface",
@@ -61,7 +61,7 @@ fn tap() -> Value {
     })
 }
 
-fn policy() -> Value {
+pub fn policy() -> Value {
     json!({
         "apiVersion": "trawl.cloud/v1alpha1", "kind": "CapturePolicy", "metadata": {"name": "on-alert"},
         "spec": {"tapRef": {"name": "north-south"}, "armed": false,
@@ -70,7 +70,7 @@ fn policy() -> Value {
     })
 }
 
-fn mirror() -> Value {
+pub fn mirror() -> Value {
     json!({
         "apiVersion": "trawl.cloud/v1alpha1", "kind": "PortMirror", "metadata": {"name": "uplink"},
         "spec": {"provider": "MikroTikRouterOS7", "deviceRef": {"name": "switch"}, "sources": ["ether1"], "target": "ether9"},

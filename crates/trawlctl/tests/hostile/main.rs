@@ -237,7 +237,9 @@ async fn a_redirect_is_followed_once_and_only_to_https() {
 async fn a_gateway_that_is_not_trusted_is_told_nothing() {
     let gateway = FakeServer::start(|_| answer(200, &[], "")).await;
     let other = FakeServer::start(|_| answer(200, &[], "")).await;
-    download(&gateway.url(), &other.ca).await.must_fail("--ca");
+    download(&gateway.url(), &other.ca)
+        .await
+        .must_fail("--gateway-ca");
     download(&gateway.url().replace("https:", "http:"), &gateway.ca)
         .await
         .must_fail("must begin with https://");

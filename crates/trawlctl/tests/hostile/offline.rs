@@ -1,6 +1,7 @@
 //! Commands that need no cluster, on files that are right, wrong, or meant to harm.
 
 mod policy;
+mod ui;
 mod view;
 
 use std::fs;

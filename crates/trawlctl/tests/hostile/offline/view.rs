@@ -14,16 +14,16 @@ use super::call;
 use crate::trawlctl;
 
 /// Begin of the capture, in nanoseconds since the epoch.
-const START: u64 = 1_700_000_000_000_000_000;
+pub const START: u64 = 1_700_000_000_000_000_000;
 
-fn block(kind: u32, body: &[u8]) -> Vec<u8> {
+pub fn block(kind: u32, body: &[u8]) -> Vec<u8> {
     let mut body = body.to_vec();
     body.resize(body.len().next_multiple_of(4), 0);
     let length = (body.len() as u32 + 12).to_le_bytes();
     [&kind.to_le_bytes()[..], &length, &body, &length].concat()
 }
 
-fn option(code: u16, value: &[u8]) -> Vec<u8> {
+pub fn option(code: u16, value: &[u8]) -> Vec<u8> {
     let mut bytes = [code.to_le_bytes(), (value.len() as u16).to_le_bytes()].concat();
     bytes.extend(value);
     bytes.resize(bytes.len().next_multiple_of(4), 0);
@@ -31,7 +31,7 @@ fn option(code: u16, value: &[u8]) -> Vec<u8> {
 }
 
 /// A file as captured writes it, with the comments of a runner.
-fn head(comments: &[&str]) -> Vec<u8> {
+pub fn head(comments: &[&str]) -> Vec<u8> {
     let mut section = [&0x1A2B_3C4D_u32.to_le_bytes()[..], &[1, 0, 0, 0], &[0xff; 8]].concat();
     for comment in comments {
         section.extend(option(1, comment.as_bytes()));
@@ -42,7 +42,7 @@ fn head(comments: &[&str]) -> Vec<u8> {
     [block(0x0A0D_0D0A, &section), block(1, &interface)].concat()
 }
 
-fn packet(time: u64, frame: &[u8], kept: usize) -> Vec<u8> {
+pub fn packet(time: u64, frame: &[u8], kept: usize) -> Vec<u8> {
     let kept = &frame[..kept.min(frame.len())];
     let mut body = Vec::new();
     for word in [
@@ -59,7 +59,7 @@ fn packet(time: u64, frame: &[u8], kept: usize) -> Vec<u8> {
 }
 
 /// A frame of flow `number`, there or back.
-fn frame(number: u16, back: bool, payload: usize) -> Vec<u8> {
+pub fn frame(number: u16, back: bool, payload: usize) -> Vec<u8> {
     let ([a, b], ports) = (
         [[10, 0, 0, (number % 200) as u8], [192, 168, 0, 1]],
         [40_000 + number, 443],

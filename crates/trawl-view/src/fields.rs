@@ -1,0 +1,345 @@
+//! What is known of a capture file, in words: the same for the terminal and the browser.
+
+use jiff::Timestamp;
+use trawl_artifact::manifest::{LossBalance, Manifest};
+use trawl_artifact::text::clean;
+use trawl_artifact::verify::timestamp;
+
+use crate::View;
+use crate::table::{bytes, duration_ns, or_dash};
+
+/// Longest value, in bytes.
+const MAX_VALUE: usize = 2048;
+/// Longest text from the file that is shown, in bytes.
+const MAX_TEXT: usize = 300;
+/// Prefix of the comments that Trawl writes.
+const COMMENT_PREFIX: &str = "trawl ";
+
+/// A name with one or more lines, which have no control characters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Field {
+    pub name: &'static str,
+    pub values: Vec<String>,
+}
+
+impl View {
+    /// Who requested the capture, why, where, and its window.
+    pub fn request_fields(&self) -> Vec<Field> {
+        let mut fields = Vec::new();
+        match self.manifest() {
+            Some(manifest) => with_manifest(&mut fields, self, manifest),
+            None => without_manifest(&mut fields, self),
+        }
+        fields
+    }
+
+    /// Size and hash of the file, and whether it matches its manifest.
+    pub fn file_fields(&self) -> Vec<Field> {
+        let mut fields = Vec::new();
+        file(&mut fields, self);
+        fields
+    }
+
+    /// What the sensor and the switch lost.
+    pub fn loss_fields(&self) -> Vec<Field> {
+        let mut fields = Vec::new();
+        losses(&mut fields, self);
+        if let Some(annex) = &self.annex {
+            let source = format!(
+                "from the annex, which is not signed; PortMirror {}",
+                annex.port_mirror
+            );
+            field(&mut fields, "Switch", annex.mirror_loss.to_string());
+            field(&mut fields, "", source);
+        }
+        fields
+    }
+
+    /// Time of the packet that caused the event, otherwise of the event or the request; in nanoseconds since the epoch.
+    pub fn trigger_ns(&self) -> Option<u64> {
+        self.trigger_packet_ns().or_else(|| event_time_ns(self))
+    }
+
+    pub(crate) fn trigger_packet_ns(&self) -> Option<u64> {
+        let mut comments = self.tally.comments.iter();
+        comments
+            .find(|(_, text)| text.starts_with(trawl_artifact::trigger_packet::COMMENT))?
+            .0
+    }
+}
+
+/// Time of the event or of the request, in nanoseconds since the epoch.
+pub fn event_time_ns(view: &View) -> Option<u64> {
+    let manifest = &view.claim.as_ref()?.manifest;
+    let from = u64::try_from(manifest.requested_from.as_nanosecond()).ok()?;
+    // The lead of an event lies before it, that of a request after it.
+    let lead_ms = trawl_comment(view, "trigger").map_or(0, |_| manifest.bounds.lead_ms);
+    from.checked_add(
+        manifest
+            .bounds
+            .pre_trigger_ms
+            .checked_add(lead_ms)?
+            .checked_mul(1_000_000)?,
+    )
+}
+
+/// Adds a field; without a name, a line to the last one.
+fn field(fields: &mut Vec<Field>, name: &'static str, value: impl AsRef<str>) {
+    let value = clean(value.as_ref(), MAX_VALUE);
+    match fields.last_mut() {
+        Some(last) if name.is_empty() => last.values.push(value),
+        _ => fields.push(Field {
+            name,
+            values: vec![value],
+        }),
+    }
+}
+
+fn with_manifest(fields: &mut Vec<Field>, view: &View, manifest: &Manifest) {
+    let job = &manifest.job;
+    field(
+        fields,
+        "Capture",
+        format!("{}/{} (uid {})", job.namespace, job.name, job.uid),
+    );
+    field(fields, "Requester", or_dash(trawl_comment(view, "requester")));
+    reasons(fields, view);
+    field(
+        fields,
+        "Where",
+        format!(
+            "tap {}, node {}, interface {}, mode {}, stamps {}",
+            manifest.tap.name, manifest.node, manifest.interface, manifest.mode, manifest.clock_source
+        ),
+    );
+    field(fields, "Filter", filter(manifest));
+    let asked = Timestamp::as_nanosecond(manifest.requested_from);
+    let covered = Timestamp::as_nanosecond(manifest.covered_from);
+    let late = match u64::try_from(covered - asked) {
+        Ok(ns @ 1_000_000..) => format!(
+            "{} later: the history did not reach back further",
+            duration_ns(ns)
+        ),
+        _ => "the same".into(),
+    };
+    field(
+        fields,
+        "Window",
+        format!(
+            "requested from {} on, until {} after the trigger or {}",
+            manifest.requested_from,
+            duration_ns(manifest.bounds.duration_ms.saturating_mul(1_000_000)),
+            bytes(manifest.bounds.max_size_bytes)
+        ),
+    );
+    if manifest.covers_nothing() {
+        return field(
+            fields,
+            "",
+            "nothing is covered: the window was over before the history began",
+        );
+    }
+    field(
+        fields,
+        "",
+        format!("covered from {} ({late})", manifest.covered_from),
+    );
+    let until = manifest.covered_until();
+    let lasted = until.as_nanosecond() - manifest.covered_from.as_nanosecond();
+    field(
+        fields,
+        "",
+        format!(
+            "until {}, {} in all; stopped by {}, {}",
+            until,
+            duration_ns(u64::try_from(lasted).unwrap_or(0)),
+            manifest.stop_reason,
+            manifest.outcome
+        ),
+    );
+    if let Some(disk) = &manifest.disk {
+        let from_disk = format!(
+            "{} packets until {}; lost there {}",
+            disk.packets, disk.until, disk.lost
+        );
+        field(fields, "From disk", from_disk);
+        disk.shortfalls()
+            .for_each(|shortfall| field(fields, "", shortfall));
+        for gap in &disk.gaps {
+            field(fields, "", format!("gap from {} until {}", gap.from, gap.until));
+        }
+    }
+}
+
+fn without_manifest(fields: &mut Vec<Field>, view: &View) {
+    let file = &view.measured.salvageable;
+    let job = trawl_comment(view, "CaptureJob");
+    field(fields, "Capture", job.unwrap_or_else(|| "not in the file".into()));
+    field(fields, "Requester", or_dash(trawl_comment(view, "requester")));
+    reasons(fields, view);
+    let names: Vec<String> = file
+        .interfaces
+        .iter()
+        .map(|interface| or_dash(interface.name.clone()))
+        .collect();
+    let tap = trawl_comment(view, "NetworkTap").map_or(String::new(), |tap| format!("tap {tap}, "));
+    let node = trawl_comment(view, "node").map_or(String::new(), |node| format!("node {node}, "));
+    field(
+        fields,
+        "Where",
+        format!(
+            "{tap}{node}interface {}",
+            or_dash(Some(names.join(", ")).filter(|n| !n.is_empty()))
+        ),
+    );
+    field(
+        fields,
+        "Manifest",
+        "none: the request is unknown, and nothing is compared",
+    );
+}
+
+/// Comments of the file and of packets that name the reason of the capture.
+fn reasons(fields: &mut Vec<Field>, view: &View) {
+    let told = ["CaptureJob", "NetworkTap", "node", "requester"];
+    let mut name = "Why";
+    for comment in &view.measured.salvageable.comments {
+        let ours = comment.strip_prefix(COMMENT_PREFIX);
+        if ours.is_some_and(|ours| told.iter().any(|word| ours.starts_with(&format!("{word} ")))) {
+            continue;
+        }
+        field(fields, name, clean(ours.unwrap_or(comment), MAX_TEXT));
+        name = "";
+    }
+    for (time, comment) in &view.tally.comments {
+        let at = time.and_then(timestamp);
+        field(
+            fields,
+            name,
+            format!("packet of {}: {}", or_dash(at), clean(comment, MAX_TEXT)),
+        );
+        name = "";
+    }
+    if name == "Why" {
+        let words = match view.claim {
+            Some(_) => "on request; no event",
+            None => "not in the file",
+        };
+        field(fields, name, words);
+    }
+}
+
+/// Value of `word` in the comments of Trawl.
+fn trawl_comment(view: &View, word: &str) -> Option<String> {
+    let comments = &view.measured.salvageable.comments;
+    comments.iter().find_map(|comment| {
+        let rest = comment
+            .strip_prefix(COMMENT_PREFIX)?
+            .strip_prefix(word)?
+            .strip_prefix(' ')?;
+        Some(clean(rest, MAX_TEXT))
+    })
+}
+
+fn filter(manifest: &Manifest) -> String {
+    let Some(filter) = &manifest.filter else {
+        return "none: everything".into();
+    };
+    let Some(expansion) = &manifest.expansion else {
+        return filter.clone();
+    };
+    let added = expansion.additions();
+    match added.is_empty() {
+        true => filter.clone(),
+        false => format!("{filter} (and {})", added.join(", ")),
+    }
+}
+
+fn file(fields: &mut Vec<Field>, view: &View) {
+    let (count, measured) = (view.tally.count, &view.measured);
+    let cut = match view.tally.cut {
+        0 => String::new(),
+        cut => format!(" ({cut} of them cut)"),
+    };
+    field(
+        fields,
+        "File",
+        format!(
+            "{} packets{cut}, {} on the wire; {} bytes ({}) in the file",
+            count.packets,
+            bytes(count.bytes),
+            measured.size_bytes,
+            bytes(measured.size_bytes)
+        ),
+    );
+    field(fields, "SHA-256", &measured.sha256);
+    if let Some(claim) = &view.claim {
+        let agrees = match view.problems.is_empty() {
+            true => "the file matches it",
+            false => "THE FILE DIFFERS FROM IT",
+        };
+        let truncated = match claim.manifest.truncated {
+            true => "; what was written was cut to its whole packets",
+            false => "",
+        };
+        field(
+            fields,
+            "Manifest",
+            format!(
+                "{}: {agrees}{truncated}; {}",
+                claim.path.display(),
+                claim.signature
+            ),
+        );
+    }
+}
+
+fn losses(fields: &mut Vec<Field>, view: &View) {
+    let balance = view.claim.as_ref().map(|claim| &claim.manifest.loss_balance);
+    match balance {
+        Some(Some(balance)) => balanced(fields, balance),
+        Some(None) => field(fields, "Losses", "not reported: the capture did not end normally"),
+        None if view.statistics.is_empty() => field(fields, "Losses", "not in the file"),
+        None => {
+            for (number, words) in view.statistics.iter().enumerate() {
+                let name = if number == 0 { "Losses" } else { "" };
+                field(fields, name, clean(words.trim(), MAX_TEXT));
+            }
+        }
+    }
+}
+
+fn balanced(fields: &mut Vec<Field>, b: &LossBalance) {
+    let measured = |count: Option<u64>| or_dash(count).replace('-', "not measured");
+    let duplicates = b.duplicates.map(|n| format!(", duplicates dropped {n}"));
+    field(
+        fields,
+        "Losses",
+        format!(
+            "seen {} = matched {} + filtered {} + lost in history {}; written {}{}",
+            b.seen,
+            b.matched,
+            b.filtered,
+            b.lost_history,
+            b.written,
+            duplicates.unwrap_or_default()
+        ),
+    );
+    field(
+        fields,
+        "",
+        format!(
+            "lost before it was seen: receive ring {}, NIC {}; lost while writing {}",
+            measured(b.lost_ring),
+            measured(b.lost_nic),
+            b.lost_writer
+        ),
+    );
+    if b.lost_ring.is_none() || b.lost_nic.is_none() {
+        field(
+            fields,
+            "",
+            "not measured: nothing counts there, so packets may have been lost without a trace",
+        );
+    }
+}

@@ -1,0 +1,73 @@
+//! The largest flows as the cells of a table.
+
+use crate::table::{bytes, or_dash};
+use crate::{View, flow};
+
+/// The largest flows, and what the table leaves out.
+#[derive(Debug)]
+pub struct FlowTable {
+    /// One cell for each of [`Self::COLUMNS`].
+    pub rows: Vec<Vec<String>>,
+    pub notes: Vec<String>,
+}
+
+impl FlowTable {
+    pub const COLUMNS: [&str; 7] = [
+        "Proto",
+        "First sender",
+        "Other end",
+        "Packets",
+        "Bytes",
+        "First",
+        "Last",
+    ];
+}
+
+impl View {
+    /// The `most` largest flows. Their times count from the first packet.
+    pub fn flows(&self, most: usize) -> FlowTable {
+        let flows = &self.tally.flows;
+        let (top, others) = flows.largest(most);
+        // The verifier reads no pcap files.
+        let first = self.measured.salvageable.first_packet_ns;
+        let start = first.or_else(|| Some(self.tally.timeline.slices()?.start_ns));
+        let seconds = |ns: Option<u64>| {
+            let since = ns
+                .zip(start)
+                .map(|(ns, start)| i128::from(ns) - i128::from(start));
+            or_dash(since.map(|ns| format!("{:+.3}s", ns as f64 / 1e9)))
+        };
+        let rows: Vec<Vec<String>> = top
+            .iter()
+            .map(|found| {
+                vec![
+                    found.key.protocol_name().into_owned(),
+                    flow::format_endpoint(found.initiator),
+                    flow::format_endpoint(found.key.peer(found.initiator)),
+                    found.count.packets.to_string(),
+                    bytes(found.count.bytes),
+                    seconds(found.first_ns),
+                    seconds(found.last_ns),
+                ]
+            })
+            .collect();
+        let mut notes = Vec::new();
+        if others.packets > 0 {
+            let rest = flows
+                .number()
+                .map_or("too many to count".to_owned(), |n| (n - top.len()).to_string());
+            notes.push(format!(
+                "other flows ({rest}): {} packets, {}",
+                others.packets,
+                bytes(others.bytes)
+            ));
+        }
+        if flows.uncertain() > 0 {
+            notes.push(format!(
+                "more flows than are kept: a flow above may have up to {} more than is shown",
+                bytes(flows.uncertain())
+            ));
+        }
+        FlowTable { rows, notes }
+    }
+}

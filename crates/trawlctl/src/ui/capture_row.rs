@@ -1,0 +1,166 @@
+//! What the list keeps of each capture: a fraction of the object.
+
+use std::cmp::Reverse;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::{Api, Client, ResourceExt};
+use trawl_api::names::REQUESTER_ANNOTATION;
+use trawl_api::{
+    CaptureJob, ConditionType, FailureReason, ImmutablePolicyReference, JobPhase, adopted_uid, conditions,
+};
+use trawl_lifecycle::policy::drill;
+
+use super::watch::CacheEntry;
+
+/// Captures on one page.
+pub const PAGE_SIZE: usize = 50;
+/// Objects that are read at the same time for the first page.
+const CONCURRENT_READS: usize = 8;
+
+pub struct CaptureRow {
+    pub name: String,
+    pub resource_version: Option<String>,
+    pub created: Timestamp,
+    pub tap: String,
+    pub requester: Option<String>,
+    pub policy: Option<ImmutablePolicyReference>,
+    pub is_drill: bool,
+    pub why: String,
+    pub filter: Option<String>,
+    /// Of the event or the request.
+    pub trigger_time: Timestamp,
+    /// The requested window around it, in words.
+    pub window: String,
+    pub size: Option<u64>,
+    pub phase: Option<JobPhase>,
+    pub failure: Option<FailureReason>,
+    /// What the switch lost.
+    pub mirror: Option<Box<Condition>>,
+    /// All that can be searched for, in lower case.
+    search_text: String,
+}
+
+impl CacheEntry for CaptureRow {
+    type Object = CaptureJob;
+
+    fn new(job: CaptureJob, _previous: Option<&Self>, _now: Timestamp) -> Self {
+        let (name, why, created) = (job.name_any(), why(&job), created(&job));
+        let (requester, is_drill) = (
+            job.annotations().get(REQUESTER_ANNOTATION).cloned(),
+            drill::is_drill(&job),
+        );
+        let (spec, status) = (job.spec, job.status.unwrap_or_default());
+        let policy = spec.policy_ref;
+        let failure = status.failure.map(|failure| failure.reason);
+        let flow = spec.trigger.as_ref().and_then(|trigger| trigger.flow.as_ref());
+        let moment = spec
+            .trigger
+            .as_ref()
+            .map(|trigger| &trigger.event_time)
+            .or(status.requested_at.as_ref());
+        let trigger_time = moment.map_or(created, |time| time.0);
+        let before = spec
+            .pre_trigger
+            .map(|time| format!("{time} before, "))
+            .unwrap_or_default();
+        let (time, window) = (
+            trigger_time.to_string(),
+            format!("{before}{} after", spec.duration),
+        );
+        let words = [
+            Some(time.as_str()),
+            Some(&window),
+            Some(name.as_str()),
+            Some(&why),
+            Some(&spec.tap_ref.name),
+            spec.target_node.as_deref(),
+            requester.as_deref(),
+            policy.as_ref().map(|policy| policy.name.as_str()),
+            spec.filter.as_deref(),
+            flow.and_then(|flow| flow.source_ip.as_deref()),
+            flow.and_then(|flow| flow.destination_ip.as_deref()),
+            status.phase.map(JobPhase::as_str),
+            failure.map(FailureReason::as_str),
+            status.sha256.as_deref(),
+        ];
+        let search_text = Vec::from_iter(words.into_iter().flatten())
+            .join(" ")
+            .to_lowercase();
+        Self {
+            trigger_time,
+            window,
+            resource_version: job.metadata.resource_version,
+            tap: spec.tap_ref.name,
+            filter: spec.filter.filter(|text| !text.is_empty()),
+            size: status.size_bytes.and_then(|size| size.try_into().ok()),
+            phase: status.phase,
+            mirror: conditions::find(&status.conditions, ConditionType::MirrorComplete)
+                .cloned()
+                .map(Box::new),
+            name,
+            created,
+            requester,
+            policy,
+            is_drill,
+            why,
+            failure,
+            search_text,
+        }
+    }
+
+    /// The newest captures and the newest of those in progress. A list of 10,000 whole objects takes many seconds.
+    async fn preview(client: &Client, namespace: &str) -> kube::Result<Option<(Vec<CaptureJob>, usize)>> {
+        let mut all = crate::capture::summaries(client, namespace, "").await?;
+        if all.len() <= PAGE_SIZE {
+            return Ok(None);
+        }
+        all.sort_by_key(|job| Reverse(created(job)));
+        let running = all[PAGE_SIZE..]
+            .iter()
+            .filter(|job| is_in_progress(job.status.as_ref().and_then(|status| status.phase)));
+        let names = Vec::from_iter(
+            all[..PAGE_SIZE]
+                .iter()
+                .chain(running.take(PAGE_SIZE))
+                .map(ResourceExt::name_any),
+        );
+        let api = &Api::<CaptureJob>::namespaced(client.clone(), namespace);
+        let reads = stream::iter(names).map(|name| async move { api.get_opt(&name).await });
+        // Without the permission to get jobs, there is no preview.
+        let jobs: Option<Vec<_>> = reads.buffer_unordered(CONCURRENT_READS).try_collect().await.ok();
+        Ok(jobs.map(|jobs| (jobs.into_iter().flatten().collect(), all.len())))
+    }
+}
+
+impl CaptureRow {
+    /// Whether it has all of these words, which are in lower case.
+    pub fn matches(&self, words: &[&str]) -> bool {
+        words.iter().all(|word| self.search_text.contains(word))
+    }
+}
+
+pub fn is_in_progress(phase: Option<JobPhase>) -> bool {
+    !phase.is_some_and(JobPhase::is_terminal)
+}
+
+pub fn created(job: &CaptureJob) -> Timestamp {
+    job.creation_timestamp().map(|time| time.0).unwrap_or_default()
+}
+
+/// The cause of a capture in a few words.
+pub fn why(job: &CaptureJob) -> String {
+    let trigger = job.spec.trigger.as_ref();
+    match trigger.map(|trigger| (&trigger.suricata, &trigger.hubble)) {
+        _ if drill::is_drill(job) => "Drill".into(),
+        Some((Some(alert), _)) => format!(
+            "Alert {}: {}",
+            alert.rule_id,
+            alert.message.as_deref().unwrap_or("no message")
+        ),
+        Some((_, Some(drop))) => format!("Dropped flow: {}", drop.drop_reason),
+        _ if adopted_uid(&job.metadata).is_some() => "Adopted from the store".into(),
+        _ => "On request".into(),
+    }
+}

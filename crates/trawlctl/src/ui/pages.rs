@@ -1,0 +1,15 @@
+//! The content of each page: functions from objects and a time to HTML.
+
+pub mod capture;
+pub mod captures;
+mod chain;
+pub mod describe;
+pub mod dry_run;
+pub mod evidence;
+pub mod health;
+mod losses;
+pub mod now;
+pub mod policies;
+pub mod report;
+mod tap_diagram;
+mod timeline;

@@ -1,0 +1,110 @@
+//! The page of one capture: its evidence, and the buttons to read and save it.
+
+use jiff::Timestamp;
+use kube::ResourceExt;
+use maud::{Markup, html};
+use trawl_api::{CaptureJob, JobPhase};
+use trawl_view::table::bytes;
+
+use super::captures;
+
+use super::evidence::Evidence;
+use crate::Failure;
+use crate::progress::Progress;
+use crate::ui::capture_row::{is_in_progress, why};
+use crate::ui::download::{FileState, has_artifact};
+use crate::ui::html::{self, Level, notice};
+use crate::ui::ledger::Records;
+
+const IN_THE_FILE: &str = "Timeline, losses, flows and protocols are in the capture file";
+
+/// `token_error` says why nothing can be downloaded.
+pub fn of_job(
+    job: &CaptureJob,
+    packets: &FileState,
+    token_error: Option<&Failure>,
+    records: &Records,
+    now: Timestamp,
+) -> Markup {
+    let view = match packets {
+        FileState::Read(view) if has_artifact(job) => Some(&**view),
+        _ => None,
+    };
+    let status = job.status.as_ref();
+    html! {
+        p { (captures::phase(status.and_then(|status| status.phase))) " · " (why(job)) }
+        div {
+            @if let Some(failure) = status.and_then(|status| status.failure.as_ref()) {
+                (notice(Level::Bad, &format!("{} while {}:", failure.reason, failure.failed_phase), html! { (failure.message) }))
+            }
+            @if let Some(condition) = status.and_then(crate::capture::waiting_for) {
+                (notice(Level::Warn, &format!("Waiting, {}:", condition.reason), html! { (condition.message) }))
+            }
+        }
+        div { (file_state(job, packets, token_error)) }
+        form.actions method="post" { @if has_artifact(job) && token_error.is_none() { (buttons(job, packets)) } }
+        (Evidence { job: Some(job), view, records, now }.content())
+    }
+}
+
+pub fn of_file(packets: &FileState, records: &Records, now: Timestamp) -> Markup {
+    html! {
+        @match packets {
+            FileState::Read(view) => {
+                form.actions action="report" { button { "Save report" } }
+                (Evidence { job: None, view: Some(view), records, now }.content())
+            }
+            FileState::Failed(failure) => (html::failure(failure)),
+            FileState::Reading(progress) => (reading(progress)),
+            FileState::NotRead => {}
+        }
+        p.muted { "This page reads the file again whenever it changes." }
+    }
+}
+
+pub fn download_failed(name: &str, failure: &Failure) -> Markup {
+    html! { (html::failure(failure)) p { a href=(html::link("capture", name)) { "Back to " (name) } } }
+}
+
+/// Why the content of the file is not shown.
+fn file_state(job: &CaptureJob, packets: &FileState, token_error: Option<&Failure>) -> Markup {
+    let missing = |why: &str, details| notice(Level::Unknown, &format!("{IN_THE_FILE}, {why}."), details);
+    let phase = job.status.as_ref().and_then(|status| status.phase);
+    match (packets, token_error) {
+        _ if is_in_progress(phase) => missing("which is not stored yet", html! {}),
+        _ if phase == Some(JobPhase::Expired) => missing("which was deleted after its retention", html! {}),
+        _ if !has_artifact(job) => missing("and none was stored", html! {}),
+        (_, Some(failure)) => missing(
+            "which cannot be downloaded",
+            html! { p { (html::capitalized(&failure.to_string())) ". Restart trawlctl ui with a source of tokens." } p.muted { (html::capitalized(failure.advice().unwrap_or_default())) } },
+        ),
+        (FileState::NotRead, _) => missing(
+            "which was not read yet",
+            html! { "Reading it is a download, and the audit ledger records it." },
+        ),
+        (FileState::Reading(progress), _) => reading(progress),
+        (FileState::Failed(failure), _) => html::failure(failure),
+        (FileState::Read(_), _) => html! {},
+    }
+}
+
+fn reading(progress: &Progress) -> Markup {
+    notice(
+        Level::Info,
+        "Reading the file…",
+        html! { (bytes(progress.position())) " so far." },
+    )
+}
+
+fn buttons(job: &CaptureJob, packets: &FileState) -> Markup {
+    let button = |action, label: &str, is_primary| {
+        html! { button.primary[is_primary] formaction=(html::link(action, &job.name_any())) { (label) } }
+    };
+    let is_read = matches!(packets, FileState::Read(_));
+    html! {
+        @if matches!(packets, FileState::NotRead | FileState::Failed(_)) { (button("read", "Read the packets", true)) }
+        (button("download", "Download pcapng", is_read))
+        (button("manifest", "Download manifest", false))
+        @if is_read { (button("report", "Save report", false)) }
+    }
+}

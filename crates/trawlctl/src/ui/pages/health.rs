@@ -1,0 +1,44 @@
+//! The page Health: the checks of `trawlctl doctor`.
+
+use jiff::Timestamp;
+use maud::{Markup, html};
+use trawl_view::table::age;
+
+use crate::doctor::{Check, Outcome};
+use crate::ui::html::{self, Level, badge};
+
+/// The worst first.
+const OUTCOMES: [(Outcome, Level, &str); 4] = [
+    (Outcome::Fail, Level::Bad, "failed"),
+    (Outcome::Warn, Level::Warn, "warning"),
+    (Outcome::Skip, Level::Unknown, "not checked"),
+    (Outcome::Ok, Level::Good, "ok"),
+];
+
+pub fn content(checks: Option<&(Vec<Check>, Timestamp)>, now: Timestamp) -> Markup {
+    let Some((checks, ended)) = checks else {
+        return html::notice(Level::Unknown, "The checks are running…", html! {});
+    };
+    let of = |outcome| checks.iter().filter(move |check| check.outcome == outcome);
+    let rows = html! {
+        @for (outcome, level, word) in OUTCOMES {
+            @for check in of(outcome) {
+                tr {
+                    th scope="row" { (check.name) }
+                    td { (badge(level, word)) }
+                    td.prose { (check.found) @if let Some(advice) = &check.advice { small { (advice) } } }
+                }
+            }
+        }
+    };
+    let table = html! {
+        p.muted { "As " code { "trawlctl doctor" } " found it " (age(*ended, now)) " ago, with your permissions, and for the gateway that the cluster names." }
+        (html::table("checks", "Checks", &["Check", "Result", "What was found, and what to do"], rows))
+    };
+    html! {
+        dl.tiles {
+            @for (outcome, _, word) in OUTCOMES { div.card { dt { (html::capitalized(word)) } dd { (of(outcome).count()) } } }
+        }
+        (html::section("Checks", table))
+    }
+}
