@@ -30,16 +30,16 @@ denied_probe() {
 JSON
 }
 
-# analyst_kubeconfig: a person who may ask for captures and download them, and no more.
-analyst_kubeconfig() (
+# user_kubeconfig NAME ROLE: a person who has this role, and no other.
+user_kubeconfig() (
   umask 077
-  kube create serviceaccount demo-analyst >&2
-  kube create rolebinding demo-analyst --role=trawl-analyst --serviceaccount="$NAMESPACE:demo-analyst" >&2
-  kube create token demo-analyst >"$S/analyst.token"
-  kube config view --raw --minify -o json | jq --rawfile token "$S/analyst.token" '
-    .users = [{name: "demo-analyst", user: {token: ($token | rtrimstr("\n"))}}]
-    | .contexts[0].context.user = "demo-analyst"'
-  rm -f "$S/analyst.token"
+  kube create serviceaccount "$1" >&2
+  kube create rolebinding "$1" --role="$2" --serviceaccount="$NAMESPACE:$1" >&2
+  kube create token "$1" >"$S/user.token"
+  kube config view --raw --minify -o json | jq --arg name "$1" --rawfile token "$S/user.token" '
+    .users = [{name: $name, user: {token: ($token | rtrimstr("\n"))}}]
+    | .contexts[0].context.user = $name'
+  rm -f "$S/user.token"
 )
 
 # show_conditions KIND/NAME: what the status claims, and why.

@@ -1,8 +1,9 @@
 # shellcheck shell=bash
-# Debian packages per area, and the checks for Rust and Go, which are expected to be there already.
+# Debian packages per area, and the checks for Rust, Go and Node.js, which are expected to be there already.
 
 RUST_NEEDED=1.92
 GO_NEEDED=1.26
+NODE_NEEDED=20
 
 # The tools of the scripts themselves.
 PACKAGES_base=(ca-certificates curl iproute2 jq openssl procps util-linux)
@@ -26,6 +27,7 @@ PACKAGES_switch=(openssh-client python3-paramiko python3-pip)
 PACKAGES_nix=(debian-archive-keyring git nix-bin perl)
 # UEFI firmware, and what signs an image and copies files to it.
 PACKAGES_appliance=(fdisk kmod mtools ovmf python3 sbsigntool)
+PACKAGES_browser=(chromium fonts-dejavu-core fonts-liberation)
 PACKAGES_lint=(shellcheck)
 
 # packages_of AREA...: the lists that an area needs.
@@ -36,6 +38,7 @@ packages_of() {
       control-plane | s3) printf '%s\n' "${PACKAGES_base[@]}" ;;
       cluster) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_node[@]}" ;;
       unit) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_lint[@]}" ;;
+      browser) printf '%s\n' "${PACKAGES_browser[@]}" ;;
       nix | appliance) printf '%s\n' "${PACKAGES_nix[@]}" ;;&
       appliance) printf '%s\n' "${PACKAGES_appliance[@]}" "${PACKAGES_vm[@]}"; packages_of test-cluster ;;
       switch | api | test-cluster | all) printf '%s\n' "${PACKAGES_switch[@]}" ;;&
@@ -122,6 +125,12 @@ require_go() {
   [ -n "$(type -P go)" ] || { [ ! -x /usr/local/go/bin/go ] || PATH=/usr/local/go/bin:$PATH; }
   found=$(go env GOVERSION 2>/dev/null) || true
   require_version Go "${found#go}" $GO_NEEDED "install it and put go on PATH" go
+}
+
+require_node() {
+  local found=
+  found=$(node --version 2>/dev/null) || true
+  require_version Node.js "${found#v}" $NODE_NEEDED "install it with npm, and put both on PATH" node
 }
 
 # target_directory: where cargo puts what it builds.

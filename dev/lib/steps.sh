@@ -56,6 +56,7 @@ Everything keeps running. In another shell:
   $TRAWLCTL capture create --tap $TAP --filter 'udp port 53' --duration 10s --wait
   $TRAWLCTL capture download NAME -o dns.pcapng \\
     --token-exec '$KUBECTL -n $NAMESPACE create token demo-analyst --audience trawl-artifact-gateway'
+  $TRAWLCTL ui --token-exec '$KUBECTL -n $NAMESPACE create token demo-analyst --audience trawl-artifact-gateway'
 Suricata's rules, reloaded when they change: $DATA_DIR/rules
 The captures of this run: $S/*.pcapng
 Stop it all with: ${TRAWL_DEV_STATE:+TRAWL_DEV_STATE=$TRAWL_DEV_STATE }dev/demo cluster --down
