@@ -109,14 +109,26 @@ pub async fn selected<K: Printable>(
     namespace: &str,
     fields: &str,
 ) -> Result<Vec<K>, kube::Error> {
+    let mut found = Vec::new();
+    for_each(client, namespace, fields, |object| found.push(object)).await?;
+    Ok(found)
+}
+
+/// Visits those that a field selector matches, with one page in memory at a time.
+pub async fn for_each<K: Printable>(
+    client: &Client,
+    namespace: &str,
+    fields: &str,
+    mut visit: impl FnMut(K),
+) -> Result<(), kube::Error> {
     let api: Api<K> = Api::namespaced(client.clone(), namespace);
-    let (mut found, mut page) = (Vec::new(), ListParams::default().fields(fields).limit(PAGE));
+    let mut page = ListParams::default().fields(fields).limit(PAGE);
     loop {
         let list = api.list(&page).await?;
-        found.extend(list.items);
+        list.items.into_iter().for_each(&mut visit);
         match list.metadata.continue_.filter(|token| !token.is_empty()) {
             Some(token) => page = page.continue_token(&token),
-            None => return Ok(found),
+            None => return Ok(()),
         }
     }
 }

@@ -40,11 +40,19 @@ pub async fn check_all(context: &CheckContext) -> Vec<Check> {
             Err(error) => Check::of_error(POLICIES, "the policies", &error),
         },
     );
-    match resource::all::<CaptureJob>(&context.client, &context.namespace).await {
-        Ok(jobs) => checks.extend([
-            check_stuck(&jobs, now),
-            check_retention(&jobs, now),
-            check_ledger(&jobs),
+    // 10,000 whole jobs take 200 MB.
+    let (mut suspects, mut total) = (Vec::new(), 0);
+    let visit = |job: CaptureJob| {
+        total += 1;
+        if is_stuck(&job, now) || is_kept_late(&job, LATE, now) || waits_for_ledger(&job) {
+            suspects.push(job);
+        }
+    };
+    match resource::for_each(&context.client, &context.namespace, "", visit).await {
+        Ok(()) => checks.extend([
+            check_stuck(&suspects, total, now),
+            check_retention(&suspects, now),
+            check_ledger(&suspects),
         ]),
         Err(error) => checks.push(Check::of_error(CAPTURES, "the captures", &error)),
     }
@@ -124,14 +132,14 @@ fn check_taps(taps: &[NetworkTap], now: Timestamp) -> Check {
     Check::ok(TAPS, format!("all {} are Active, with fresh reports", taps.len()))
 }
 
-fn check_stuck(jobs: &[CaptureJob], now: Timestamp) -> Check {
+fn check_stuck(jobs: &[CaptureJob], total: usize, now: Timestamp) -> Check {
     let late: Vec<String> = jobs
         .iter()
         .filter(|job| is_stuck(job, now))
         .map(ResourceExt::name_any)
         .collect();
     if late.is_empty() {
-        return Check::ok(CAPTURES, format!("none of {} is stuck", jobs.len()));
+        return Check::ok(CAPTURES, format!("none of {total} is stuck"));
     }
     Check::fail(
         CAPTURES,
@@ -159,23 +167,26 @@ fn is_past(then: Timestamp, by: Duration, now: Timestamp) -> bool {
     Duration::try_from(now.duration_since(then)).is_ok_and(|ago| ago > by)
 }
 
+/// Whether the artifact is still stored `limit` after its deadline.
+fn is_kept_late(job: &CaptureJob, limit: Duration, now: Timestamp) -> bool {
+    let Some(status) = &job.status else {
+        return false;
+    };
+    // A failed capture may have a partial artifact; the status names an artifact after its deletion, too.
+    let ended = matches!(status.phase, Some(JobPhase::Completed | JobPhase::Failed));
+    let gone = status.conditions.iter().any(|c| {
+        c.type_ == ConditionType::RetentionEnforced.as_str() && c.reason == Reason::Expired.as_str()
+    });
+    let deadline = status.retention_deadline.as_ref();
+    ended
+        && !gone
+        && status.artifact.is_some()
+        && deadline.is_some_and(|deadline| is_past(deadline.0, limit, now))
+}
+
 fn check_retention(jobs: &[CaptureJob], now: Timestamp) -> Check {
     let past = |limit: Duration| -> Vec<String> {
-        let late = jobs.iter().filter(|job| {
-            let Some(status) = &job.status else {
-                return false;
-            };
-            // A failed capture may have a partial artifact; the status names an artifact after its deletion, too.
-            let ended = matches!(status.phase, Some(JobPhase::Completed | JobPhase::Failed));
-            let gone = status.conditions.iter().any(|c| {
-                c.type_ == ConditionType::RetentionEnforced.as_str() && c.reason == Reason::Expired.as_str()
-            });
-            let deadline = status.retention_deadline.as_ref();
-            ended
-                && !gone
-                && status.artifact.is_some()
-                && deadline.is_some_and(|deadline| is_past(deadline.0, limit, now))
-        });
+        let late = jobs.iter().filter(|job| is_kept_late(job, limit, now));
         late.map(ResourceExt::name_any).collect()
     };
     let advice = "see the condition RetentionEnforced: trawlctl capture describe NAME; may the operator delete in the \
@@ -196,16 +207,16 @@ fn check_retention(jobs: &[CaptureJob], now: Timestamp) -> Check {
     Check::ok(RETENTION, "no capture is kept past its deadline")
 }
 
+fn waits_for_ledger(job: &CaptureJob) -> bool {
+    let mut conditions = job.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|c| c.reason == Reason::AuditUnavailable.as_str())
+}
+
 /// Finds captures that wait for the audit ledger, which only the operator can reach.
 fn check_ledger(jobs: &[CaptureJob]) -> Check {
     let held: Vec<String> = jobs
         .iter()
-        .filter(|job| {
-            let conditions = job.status.iter().flat_map(|status| &status.conditions);
-            conditions
-                .into_iter()
-                .any(|c| c.reason == Reason::AuditUnavailable.as_str())
-        })
+        .filter(|job| waits_for_ledger(job))
         .map(ResourceExt::name_any)
         .collect();
     if held.is_empty() {
@@ -264,7 +275,7 @@ mod tests {
             ("2026-03-01T00:00:00Z", json!({"phase": "Failed"}), Outcome::Ok),
         ] {
             assert_eq!(
-                check_stuck(&[job(created, status.clone())], now).outcome,
+                check_stuck(&[job(created, status.clone())], 1, now).outcome,
                 expected,
                 "{created} {status}"
             );
@@ -273,7 +284,7 @@ mod tests {
         going.metadata.deletion_timestamp = Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(
             "2026-03-02T11:00:00Z".parse().expect("time"),
         ));
-        assert_eq!(check_stuck(&[going], now).outcome, Outcome::Fail);
+        assert_eq!(check_stuck(&[going], 1, now).outcome, Outcome::Fail);
     }
 
     #[test]
