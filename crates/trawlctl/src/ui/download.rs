@@ -4,9 +4,10 @@ use std::fs::File;
 use std::sync::Arc;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use kube::ResourceExt;
 use tokio::time::timeout;
-use trawl_api::{CaptureJob, JobPhase, capture_uid};
+use trawl_api::{CaptureJob, CaptureJobStatus, JobPhase, capture_uid};
 use trawl_view::{LoadedManifest, View};
 
 use crate::Failure;
@@ -33,12 +34,23 @@ pub struct Downloader {
     tokens: TokenSource,
 }
 
-/// Whether the store has a file of this job, by its status.
-pub fn has_artifact(job: &CaptureJob) -> bool {
-    let is_stored = |status: &trawl_api::CaptureJobStatus| {
-        status.artifact.is_some() && matches!(status.phase, Some(JobPhase::Completed | JobPhase::Failed))
+/// Whether the gateway has a file of this job, by its status.
+pub fn has_artifact(job: &CaptureJob, now: Timestamp) -> bool {
+    let is_stored = |status: &CaptureJobStatus| {
+        status.artifact.is_some() && status.phase.is_some_and(JobPhase::is_terminal)
     };
-    job.status.as_ref().is_some_and(is_stored)
+    job.status.as_ref().is_some_and(is_stored) && !is_expired(job, now)
+}
+
+/// A Failed capture keeps its phase after its retention.
+pub fn is_expired(job: &CaptureJob, now: Timestamp) -> bool {
+    job.status.as_ref().is_some_and(|status| {
+        status.phase == Some(JobPhase::Expired)
+            || status
+                .retention_deadline
+                .as_ref()
+                .is_some_and(|deadline| deadline.0 <= now)
+    })
 }
 
 pub fn file_name(job: &CaptureJob) -> String {

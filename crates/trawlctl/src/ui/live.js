@@ -57,7 +57,7 @@ pause.onclick = () => {
   pause.textContent = isPaused ? "Resume updates" : "Pause updates";
   connect();
 };
-// Firefox ends the connection when a download begins.
+// A browser may end the connection when a download begins.
 document.addEventListener("submit", () => setTimeout(connect, 1000));
 document.addEventListener("visibilitychange", connect);
 connect();

@@ -14,7 +14,7 @@ use kube::config::Kubeconfig;
 use reqwest::Method;
 use serde_json::{Value, json};
 use trawl_api::{CaptureJob, CapturePolicy, NetworkTap, PortMirror};
-use trawl_fixtures::capture::{PUBLIC_KEY, pcapng};
+use trawl_fixtures::capture::{PUBLIC_KEY, manifest, pcapng, signed_json};
 use trawl_testbed::gateway::{Run, Site, kubeconfig_path};
 use trawl_testbed::stored_job::create_stored_job;
 use trawl_testbed::tcp_proxy::{Link, TcpProxy};
@@ -32,6 +32,25 @@ async fn start(site: &Site, kubeconfig: &Path, args: &[&str]) -> Result<TestUi> 
         .args(["-n", &site.namespace, "ui", "--no-browser"])
         .args(args);
     TestUi::start(command).await
+}
+
+/// Downloads as `ana`, and reads the ledger of the gateway.
+async fn start_with_gateway(site: &Site) -> Result<TestUi> {
+    let (exec, _) = token_file(site, "ana").await;
+    let (gateway, ca) = (site.gateway.url(), site.certificates.ca.display().to_string());
+    let ledger = ledger_file(site);
+    let flags = [
+        ["--gateway", &gateway],
+        ["--gateway-ca", &ca],
+        ["--manifest-key", PUBLIC_KEY],
+        ["--token-exec", &exec],
+        ["--file", &ledger],
+    ];
+    start(site, &kubeconfig_path(), &flags.concat()).await
+}
+
+fn ledger_file(site: &Site) -> String {
+    site.dir.path().join("ledger/ledger.jsonl").display().to_string()
 }
 
 /// A proxy before the API server, and a kubeconfig that uses it.
@@ -237,23 +256,11 @@ async fn only_a_post_downloads_and_the_gateway_decides_each_time() -> Result<()>
     site.analyst("ana").await;
     site.stranger("eve").await;
     let uid = site.ready("x", &content).await;
-    let (exec, _) = token_file(&site, "ana").await;
-    let (gateway, ca) = (site.gateway.url(), site.certificates.ca.display().to_string());
-    let flags = [
-        "--gateway",
-        &gateway,
-        "--gateway-ca",
-        &ca,
-        "--manifest-key",
-        PUBLIC_KEY,
-        "--token-exec",
-        &exec,
-    ];
-    let ui = start(&site, &kubeconfig_path(), &flags).await?;
+    let ui = start_with_gateway(&site).await?;
     let post = async |action: &str| ui.request(Method::POST, &format!("{action}?name=x")).send().await;
     let mut page = ui.live("capture?name=x").await?;
     page.until(
-        &["not read yet", "Ledger records are not available."],
+        &["not read yet", "This ledger has no record of the capture."],
         &["Verified."],
     )
     .await?;
@@ -286,12 +293,11 @@ async fn only_a_post_downloads_and_the_gateway_decides_each_time() -> Result<()>
             .await?
             .contains("capturejobs/download")
     );
+    page.until(&["artifact.download", ":ana<", ":eve<", "denied"], &[])
+        .await?;
     site.status("x", json!({"phase": "Expired"})).await;
-    page.until(
-        &["deleted after its retention"],
-        &["Verified.", "Download pcapng"],
-    )
-    .await?;
+    page.until(&["whose retention is over"], &["Verified.", "Download pcapng"])
+        .await?;
     Ok(())
 }
 
@@ -371,5 +377,68 @@ async fn adoption_is_not_shown_as_the_request() -> Result<()> {
         &[">Requested</span>", "On request"],
     )
     .await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failed_capture_is_shown_as_partial_until_its_deadline() -> Result<()> {
+    let (site, content) = (Site::new(Run::Library).await, pcapng(10));
+    site.analyst("ana").await;
+    let uid = site.ready("x", &content).await;
+    let (mut manifest, mut failed) = (
+        manifest(&site.namespace, "x", &uid, &content),
+        site.completed(&uid, &content),
+    );
+    manifest.outcome = trawl_api::Outcome::Failed;
+    std::fs::write(
+        site.object_path(&uid).with_file_name("manifest.json"),
+        signed_json(manifest),
+    )?;
+    (failed["phase"], failed["conditions"][0]["type"]) = ("Failed".into(), "ArtifactVerified".into());
+    site.status("x", failed).await;
+    let ui = start_with_gateway(&site).await?;
+    ui.request(Method::POST, "read?name=x").send().await?;
+    let mut page = ui.live("capture?name=x").await?;
+    page.until(&["Verified.", "Partial."], &[]).await?;
+    // A Failed capture keeps its phase, and names its artifact after the deletion, too.
+    site.status("x", json!({"retentionDeadline": "2020-01-01T00:00:00Z"}))
+        .await;
+    page.until(
+        &["whose retention is over"],
+        &["Verified.", "Download pcapng", "Kept until</span>"],
+    )
+    .await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn exec_plugin_runs_again_after_its_token_is_refused() -> Result<()> {
+    let site = Site::new(Run::Library).await;
+    create::<NetworkTap>(&site, tap()).await;
+    site.stranger("ana").await;
+    site.may_ask_for_captures("ana").await;
+    let (path, credential) = (
+        site.kubeconfig_of("ana").await,
+        site.dir.path().join("credential.json"),
+    );
+    let (mut kubeconfig, version) = (
+        json!(Kubeconfig::read_from(&path)?),
+        "client.authentication.k8s.io/v1",
+    );
+    let log_in = |token: &Value| {
+        std::fs::write(
+            &credential,
+            json!({"apiVersion": version, "kind": "ExecCredential", "status": {"token": token}}).to_string(),
+        )
+    };
+    let exec = json!({"exec": {"apiVersion": version, "command": "cat", "args": [credential], "interactiveMode": "Never"}});
+    let user = std::mem::replace(&mut kubeconfig["users"][0]["user"], exec);
+    std::fs::write(&path, kubeconfig.to_string())?;
+    log_in(&"expired".into())?;
+    let ui = start(&site, &path, &[]).await?;
+    let mut page = ui.live("").await?;
+    page.until(&["may have expired"], &[]).await?;
+    log_in(&user["token"])?;
+    page.until(&["north-south"], &["expired"]).await?;
     Ok(())
 }

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use kube::ResourceExt;
 use maud::{Markup, html};
-use trawl_api::{CaptureJob, JobPhase};
+use trawl_api::CaptureJob;
 use trawl_view::table::bytes;
 
 use super::captures;
@@ -12,7 +12,7 @@ use super::evidence::Evidence;
 use crate::Failure;
 use crate::progress::Progress;
 use crate::ui::capture_row::{is_in_progress, why};
-use crate::ui::download::{FileState, has_artifact};
+use crate::ui::download::{FileState, has_artifact, is_expired};
 use crate::ui::html::{self, Level, notice};
 use crate::ui::ledger::Records;
 
@@ -27,7 +27,7 @@ pub fn of_job(
     now: Timestamp,
 ) -> Markup {
     let view = match packets {
-        FileState::Read(view) if has_artifact(job) => Some(&**view),
+        FileState::Read(view) if has_artifact(job, now) => Some(&**view),
         _ => None,
     };
     let status = job.status.as_ref();
@@ -41,8 +41,8 @@ pub fn of_job(
                 (notice(Level::Warn, &format!("Waiting, {}:", condition.reason), html! { (condition.message) }))
             }
         }
-        div { (file_state(job, packets, token_error)) }
-        form.actions method="post" { @if has_artifact(job) && token_error.is_none() { (buttons(job, packets)) } }
+        div { (file_state(job, packets, token_error, now)) }
+        form.actions method="post" { @if has_artifact(job, now) && token_error.is_none() { (buttons(job, packets)) } }
         (Evidence { job: Some(job), view, records, now }.content())
     }
 }
@@ -67,13 +67,18 @@ pub fn download_failed(name: &str, failure: &Failure) -> Markup {
 }
 
 /// Why the content of the file is not shown.
-fn file_state(job: &CaptureJob, packets: &FileState, token_error: Option<&Failure>) -> Markup {
+fn file_state(
+    job: &CaptureJob,
+    packets: &FileState,
+    token_error: Option<&Failure>,
+    now: Timestamp,
+) -> Markup {
     let missing = |why: &str, details| notice(Level::Unknown, &format!("{IN_THE_FILE}, {why}."), details);
     let phase = job.status.as_ref().and_then(|status| status.phase);
     match (packets, token_error) {
         _ if is_in_progress(phase) => missing("which is not stored yet", html! {}),
-        _ if phase == Some(JobPhase::Expired) => missing("which was deleted after its retention", html! {}),
-        _ if !has_artifact(job) => missing("and none was stored", html! {}),
+        _ if is_expired(job, now) => missing("whose retention is over", html! {}),
+        _ if !has_artifact(job, now) => missing("and none was stored", html! {}),
         (_, Some(failure)) => missing(
             "which cannot be downloaded",
             html! { p { (html::capitalized(&failure.to_string())) ". Restart trawlctl ui with a source of tokens." } p.muted { (html::capitalized(failure.advice().unwrap_or_default())) } },

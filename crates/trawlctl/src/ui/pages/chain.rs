@@ -4,11 +4,12 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use maud::{Markup, html};
 use trawl_api::names::REQUESTER_ANNOTATION;
-use trawl_api::{CaptureJob, JobPhase, LegalHold, adopted_uid};
+use trawl_api::{CaptureJob, LegalHold, adopted_uid};
 use trawl_audit::{Decision, Record};
 
 use super::evidence::Evidence;
 use crate::ui::capture_row::{created, why};
+use crate::ui::download::is_expired;
 use crate::ui::html::{self, Level, badge, notice};
 use crate::ui::ledger::Records;
 
@@ -18,7 +19,7 @@ pub fn content(evidence: &Evidence<'_>) -> Markup {
         ol.chain {
             @if let Some(job) = job { (request(job)) } @else { (step(Level::Unknown, "Request", None, html! { "The CaptureJob is not available without a cluster; see what the file says above." })) }
             (capture(evidence))
-            @if let Some(job) = job { (storage(job)) }
+            @if let Some(job) = job { (storage(job, evidence.now)) }
             @match (evidence.view, evidence.verification()) {
                 (Some(view), Some((level, title, _))) => (step(level, "Read on this machine", None, html! { (title) " " (hash(&view.measured().sha256)) })),
                 _ => (step(Level::Unknown, "Not read on this machine", None, html! { "Neither hash nor signature was checked here." })),
@@ -95,7 +96,7 @@ fn capture(evidence: &Evidence<'_>) -> Markup {
     }
 }
 
-fn storage(job: &CaptureJob) -> Markup {
+fn storage(job: &CaptureJob, now: Timestamp) -> Markup {
     let Some((status, artifact)) = job
         .status
         .as_ref()
@@ -103,8 +104,8 @@ fn storage(job: &CaptureJob) -> Markup {
     else {
         return step(Level::Unknown, "No verified file is stored", None, html! {});
     };
-    let retention = if status.phase == Some(JobPhase::Expired) {
-        "Deleted after its deadline"
+    let retention = if is_expired(job, now) {
+        "Retention ended"
     } else {
         "Kept until"
     };

@@ -245,7 +245,7 @@ async fn save_manifest(cluster: AppState, job: CaptureJob) -> Result<Response, F
 }
 
 async fn save_report(cluster: AppState, job: CaptureJob) -> Result<Response, Failure> {
-    let (FileState::Read(view), true) = (cluster.packets(&job), has_artifact(&job)) else {
+    let (FileState::Read(view), true) = (cluster.packets(&job), has_artifact(&job, Timestamp::now())) else {
         return Ok(to_capture(&job.name_any()));
     };
     let report = report::render(Some(&job), &view, &cluster.ledger).await?;

@@ -265,6 +265,13 @@ async fn cut_file_is_explained_and_the_page_recovers() -> Result<()> {
     page.until(&["No such file"], &[]).await?;
     fs::write(&file, &whole)?;
     page.until(&["Verified."], &[]).await?;
+    let alone = file.with_file_name("alone.pcapng");
+    fs::write(&alone, &whole[..whole.len() - 30])?;
+    let html = report(&alone, &[]).await.1.expect("report");
+    assert!(
+        html.contains("ends in the middle of a block") && html.contains("copy the file again"),
+        "{html}"
+    );
     let page = show(&file, OTHER_KEY).await?.page("").await?;
     assert!(
         page.contains("not trusted here") && !page.contains("Verified."),
