@@ -14,8 +14,8 @@ use super::*;
 const CAPTURES: usize = 10_000;
 const TAPS: usize = 64;
 const MINUTES: usize = 60;
-/// The first minutes, in which the caches and the allocator reach their size.
-const WARM_UP: usize = 10;
+/// The first minutes, in which memory rises in a few steps of 2 MiB.
+const WARM_UP: usize = 30;
 
 async fn start_release(site: &Site) -> Result<TestUi> {
     let mut command = isolated(&var("TRAWLCTL")?);
@@ -62,7 +62,7 @@ async fn first_page_is_fast_and_memory_stays_flat() -> Result<()> {
         median(&memory[MINUTES - 10..]),
     );
     println!("memory: {early} KiB after the warm-up, {late} KiB at the end");
-    ensure!(late <= early + early / 10, "memory grows");
+    ensure!(late <= early + early / 50, "memory grows");
     ensure!(slowest < Duration::from_secs(1), "a first page took {slowest:?}");
     Ok(())
 }
