@@ -7,7 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
-use trawl_api::{CapturePolicy, TriggerType};
+use trawl_api::{CapturePolicy, PolicyPhase, TriggerType};
 
 use crate::admission::retrying;
 use crate::cli::ClusterArgs;
@@ -37,6 +37,15 @@ pub async fn arm(cluster_args: &ClusterArgs, name: &str, armed: bool) -> Result<
     let done = retrying(async || policies.patch(name, &params, &Patch::Merge(&patch)).await).await;
     done.map_err(|error| api_failure(&format!("policy \"{name}\" was not {word}"), &namespace, &error))?;
     output::line(&format!("{}/{name} {word}", CapturePolicy::PREFIX))
+}
+
+/// The phase, unless it is of an older spec.
+pub fn current_phase(policy: &CapturePolicy) -> Option<PolicyPhase> {
+    policy
+        .status
+        .as_ref()
+        .filter(|status| status.observed_generation == policy.metadata.generation)?
+        .phase
 }
 
 impl Printable for CapturePolicy {

@@ -12,6 +12,7 @@ use trawl_lifecycle::timing::Timing;
 
 use super::CheckContext;
 use super::check::Check;
+use crate::policy::current_phase;
 use crate::{resource, tap};
 
 const TAPS: &str = "taps";
@@ -40,7 +41,7 @@ pub async fn check_all(context: &CheckContext) -> Vec<Check> {
             Err(error) => Check::of_error(POLICIES, "the policies", &error),
         },
     );
-    // 10,000 whole jobs take 200 MB.
+    // Keeps only the jobs that a check reports: 10,000 whole ones take 200 MB.
     let (mut suspects, mut total) = (Vec::new(), 0);
     let visit = |job: CaptureJob| {
         total += 1;
@@ -62,11 +63,7 @@ pub async fn check_all(context: &CheckContext) -> Vec<Check> {
 fn check_policies(policies: &[CapturePolicy]) -> Check {
     let armed = || policies.iter().filter(|policy| policy.spec.armed);
     let works = |policy: &CapturePolicy| {
-        let status = policy
-            .status
-            .as_ref()
-            .filter(|status| status.observed_generation == policy.metadata.generation);
-        status.is_some_and(|status| status.phase == Some(PolicyPhase::Armed))
+        current_phase(policy) == Some(PolicyPhase::Armed)
             && drill::last_result(policy).is_none_or(|result| result.problem.is_none())
     };
     let failing: Vec<_> = armed()

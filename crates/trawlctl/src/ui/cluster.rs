@@ -57,7 +57,7 @@ struct FetchedJob {
 
 struct OpenCapture {
     uid: Option<String>,
-    packets: Mutex<FileState>,
+    file_state: Mutex<FileState>,
     records: Cached<Records>,
 }
 
@@ -151,21 +151,21 @@ impl LiveCluster {
             .await
     }
 
-    pub fn packets(&self, job: &CaptureJob) -> FileState {
-        self.open(job).packets.lock().clone()
+    pub fn file_state(&self, job: &CaptureJob) -> FileState {
+        self.open(job).file_state.lock().clone()
     }
 
     /// Begins to read the file of a capture, unless that is in progress, and waits a little for it.
     pub async fn read_packets(&self, job: CaptureJob) -> Result<(), Failure> {
         let (downloader, cluster) = (self.downloader.clone()?, self.connection.reload()?);
         let (open, progress) = (self.open(&job), Arc::new(Progress::hidden()));
-        match &mut *open.packets.lock() {
+        match &mut *open.file_state.lock() {
             FileState::Reading(_) | FileState::Read(_) => return Ok(()),
-            packets => *packets = FileState::Reading(progress.clone()),
+            file_state => *file_state = FileState::Reading(progress.clone()),
         }
         let task = tokio::spawn(async move {
             let view = downloader.view(&cluster, &job, &progress).await;
-            *open.packets.lock() =
+            *open.file_state.lock() =
                 view.map_or_else(FileState::Failed, |view| FileState::Read(Arc::new(view)));
         });
         let _ = timeout(PAGE_TIMEOUT, task).await;
@@ -181,14 +181,14 @@ impl LiveCluster {
         let open = known.unwrap_or_else(|| {
             Arc::new(OpenCapture {
                 uid,
-                packets: Mutex::default(),
+                file_state: Mutex::default(),
                 records: Cached::new(ledger::MAX_AGE),
             })
         });
         // Reading a capture again costs a download, so those that were only looked at displace none that was read.
         let (mut read, mut others) = (0, 0);
         for index in (0..all.len()).rev() {
-            let count = match *all[index].packets.lock() {
+            let count = match *all[index].file_state.lock() {
                 FileState::Reading(_) => continue,
                 FileState::Read(_) => &mut read,
                 _ => &mut others,

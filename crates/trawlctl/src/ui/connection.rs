@@ -33,7 +33,7 @@ pub struct Connection {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NoData {
     Loading,
-    /// By RBAC; with the words of the API server.
+    /// RBAC denies the request. Holds the message of the API server.
     Denied(String),
     Failed(Failure),
 }

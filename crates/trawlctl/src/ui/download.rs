@@ -42,7 +42,7 @@ pub fn has_artifact(job: &CaptureJob, now: Timestamp) -> bool {
     job.status.as_ref().is_some_and(is_stored) && !is_expired(job, now)
 }
 
-/// A Failed capture keeps its phase after its retention.
+/// Whether the retention is over. The phase does not tell: a Failed capture never becomes Expired.
 pub fn is_expired(job: &CaptureJob, now: Timestamp) -> bool {
     job.status.as_ref().is_some_and(|status| {
         status.phase == Some(JobPhase::Expired)

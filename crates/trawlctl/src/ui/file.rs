@@ -26,7 +26,7 @@ pub struct CaptureFile {
 #[derive(Clone)]
 struct Content {
     version: Version,
-    packets: FileState,
+    file_state: FileState,
     /// Of this version, which may be another capture than the one before.
     records: Arc<Cached<Records>>,
 }
@@ -91,7 +91,7 @@ impl CaptureFile {
                 .map_or_else(
                     || Content {
                         version,
-                        packets: tokio::task::block_in_place(|| source.read()),
+                        file_state: tokio::task::block_in_place(|| source.read()),
                         records: Arc::new(Cached::new(ledger::MAX_AGE)),
                     },
                     Arc::unwrap_or_clone,
@@ -101,7 +101,7 @@ impl CaptureFile {
         let Some(content) = self.content.get(refresh).await else {
             return reading;
         };
-        let manifest = match &content.packets {
+        let manifest = match &content.file_state {
             FileState::Read(view) => view.manifest(),
             _ => None,
         };
@@ -113,7 +113,7 @@ impl CaptureFile {
             .ledger
             .cached(manifest.map(RecordFilter::of_manifest), &content.records)
             .await;
-        (content.packets.clone(), records)
+        (content.file_state.clone(), records)
     }
 }
 

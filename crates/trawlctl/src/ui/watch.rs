@@ -28,7 +28,7 @@ pub trait CacheEntry: Sized + Send + Sync + 'static {
 
     fn new(object: Self::Object, previous: Option<&Self>, now: Timestamp) -> Self;
 
-    /// What is worth keeping while the watch is down.
+    /// Returns the entry to keep while the watch is down; `None` drops it.
     fn interrupted(&self, _now: Timestamp) -> Option<Self> {
         None
     }
@@ -128,7 +128,7 @@ impl<T: CacheEntry> WatchCache<T> {
         while let Some(event) = events
             .try_next()
             .await
-            .map_err(|error| explain(connection, error))?
+            .map_err(|error| handle_watch_error(connection, error))?
         {
             match event {
                 Event::Init => listed.clear(),
@@ -166,7 +166,7 @@ impl<T: CacheEntry> WatchCache<T> {
     }
 }
 
-fn explain(connection: &Connection, error: watcher::Error) -> NoData {
+fn handle_watch_error(connection: &Connection, error: watcher::Error) -> NoData {
     use watcher::Error::*;
     match error {
         InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error) => {

@@ -21,12 +21,12 @@ const IN_THE_FILE: &str = "Timeline, losses, flows and protocols are in the capt
 /// `token_error` says why nothing can be downloaded.
 pub fn of_job(
     job: &CaptureJob,
-    packets: &FileState,
+    file_state: &FileState,
     token_error: Option<&Failure>,
     records: &Records,
     now: Timestamp,
 ) -> Markup {
-    let view = match packets {
+    let view = match file_state {
         FileState::Read(view) if has_artifact(job, now) => Some(&**view),
         _ => None,
     };
@@ -41,15 +41,15 @@ pub fn of_job(
                 (notice(Level::Warn, &format!("Waiting, {}:", condition.reason), html! { (condition.message) }))
             }
         }
-        div { (file_state(job, packets, token_error, now)) }
-        form.actions method="post" { @if has_artifact(job, now) && token_error.is_none() { (buttons(job, packets)) } }
+        div { (missing_content(job, file_state, token_error, now)) }
+        form.actions method="post" { @if has_artifact(job, now) && token_error.is_none() { (buttons(job, file_state)) } }
         (Evidence { job: Some(job), view, records, now }.content())
     }
 }
 
-pub fn of_file(packets: &FileState, records: &Records, now: Timestamp) -> Markup {
+pub fn of_file(file_state: &FileState, records: &Records, now: Timestamp) -> Markup {
     html! {
-        @match packets {
+        @match file_state {
             FileState::Read(view) => {
                 form.actions action="report" { button { "Save report" } }
                 (Evidence { job: None, view: Some(view), records, now }.content())
@@ -67,15 +67,15 @@ pub fn download_failed(name: &str, failure: &Failure) -> Markup {
 }
 
 /// Why the content of the file is not shown.
-fn file_state(
+fn missing_content(
     job: &CaptureJob,
-    packets: &FileState,
+    file_state: &FileState,
     token_error: Option<&Failure>,
     now: Timestamp,
 ) -> Markup {
     let missing = |why: &str, details| notice(Level::Unknown, &format!("{IN_THE_FILE}, {why}."), details);
     let phase = job.status.as_ref().and_then(|status| status.phase);
-    match (packets, token_error) {
+    match (file_state, token_error) {
         _ if is_in_progress(phase) => missing("which is not stored yet", html! {}),
         _ if is_expired(job, now) => missing("whose retention is over", html! {}),
         _ if !has_artifact(job, now) => missing("and none was stored", html! {}),
@@ -101,13 +101,13 @@ fn reading(progress: &Progress) -> Markup {
     )
 }
 
-fn buttons(job: &CaptureJob, packets: &FileState) -> Markup {
+fn buttons(job: &CaptureJob, file_state: &FileState) -> Markup {
     let button = |action, label: &str, is_primary| {
         html! { button.primary[is_primary] formaction=(html::link(action, &job.name_any())) { (label) } }
     };
-    let is_read = matches!(packets, FileState::Read(_));
+    let is_read = matches!(file_state, FileState::Read(_));
     html! {
-        @if matches!(packets, FileState::NotRead | FileState::Failed(_)) { (button("read", "Read the packets", true)) }
+        @if matches!(file_state, FileState::NotRead | FileState::Failed(_)) { (button("read", "Read the packets", true)) }
         (button("download", "Download pcapng", is_read))
         (button("manifest", "Download manifest", false))
         @if is_read { (button("report", "Save report", false)) }

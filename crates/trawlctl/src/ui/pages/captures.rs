@@ -61,7 +61,7 @@ pub fn newest_first(listing: &Listing<CaptureRow>, wanted: impl Fn(&CaptureRow) 
     rows
 }
 
-/// Says so while only some captures are loaded.
+/// Shows a notice while only some captures are loaded.
 pub fn incomplete(listing: &Listing<CaptureRow>) -> Markup {
     html! {
         @if let Some(all) = listing.total_while_loading {

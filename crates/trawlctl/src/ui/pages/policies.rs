@@ -6,6 +6,7 @@ use maud::{Markup, html};
 use trawl_api::{CapturePolicy, PolicyPhase};
 use trawl_lifecycle::policy::drill;
 
+use crate::policy::current_phase;
 use crate::resource::Printable;
 use crate::ui::capture_row::CaptureRow;
 use crate::ui::chart;
@@ -48,15 +49,6 @@ pub fn content(
 /// The ID of a policy's part of the page.
 pub fn anchor(policy: &CapturePolicy) -> String {
     format!("policy-{}", policy.name_any())
-}
-
-/// The phase, unless it is of an older spec.
-pub fn current_phase(policy: &CapturePolicy) -> Option<PolicyPhase> {
-    policy
-        .status
-        .as_ref()
-        .filter(|status| status.observed_generation == policy.metadata.generation)?
-        .phase
 }
 
 pub fn phase(policy: &CapturePolicy) -> Markup {

@@ -14,7 +14,7 @@ use trawl_api::{
 use trawl_view::table::{age, si};
 
 use super::now::Objects;
-use super::policies;
+use crate::policy::current_phase;
 use crate::ui::capture_row::{CaptureRow, is_in_progress};
 use crate::ui::connection::NoData;
 use crate::ui::decisions::PolicyHistory;
@@ -342,7 +342,7 @@ fn missed_events(tap: &str, policies: &Snapshot<PolicyHistory>) -> Result<(Level
     // A policy without its source of events counts none of them.
     let is_counting = |policy: &&CapturePolicy| {
         matches!(
-            policies::current_phase(policy),
+            current_phase(policy),
             Some(PolicyPhase::Armed | PolicyPhase::RateLimited)
         )
     };

@@ -176,11 +176,11 @@ async fn capture_page(cluster: AppState, PageQuery { name, .. }: PageQuery) -> P
     }
     let (status, content) = match cluster.job(&name).await {
         Ok(Some(job)) => {
-            let (records, packets) = (cluster.records(&job).await, cluster.packets(&job));
+            let (records, file_state) = (cluster.records(&job).await, cluster.file_state(&job));
             let token_error = cluster.downloader.as_ref().err();
             (
                 StatusCode::OK,
-                capture::of_job(&job, &packets, token_error, &records, Timestamp::now()),
+                capture::of_job(&job, &file_state, token_error, &records, Timestamp::now()),
             )
         }
         Ok(None) => (StatusCode::NOT_FOUND, describe::not_found::<CaptureJob>()),
@@ -245,7 +245,8 @@ async fn save_manifest(cluster: AppState, job: CaptureJob) -> Result<Response, F
 }
 
 async fn save_report(cluster: AppState, job: CaptureJob) -> Result<Response, Failure> {
-    let (FileState::Read(view), true) = (cluster.packets(&job), has_artifact(&job, Timestamp::now())) else {
+    let (FileState::Read(view), true) = (cluster.file_state(&job), has_artifact(&job, Timestamp::now()))
+    else {
         return Ok(to_capture(&job.name_any()));
     };
     let report = report::render(Some(&job), &view, &cluster.ledger).await?;

@@ -28,10 +28,10 @@ async fn page(State(file): State<Arc<CaptureFile>>, headers: HeaderMap) -> Respo
 }
 
 async fn render(file: Arc<CaptureFile>) -> Page {
-    let (packets, records) = file.content().await;
+    let (file_state, records) = file.content().await;
     Page::new(
         file.name(),
-        capture::of_file(&packets, &records, Timestamp::now()),
+        capture::of_file(&file_state, &records, Timestamp::now()),
     )
 }
 
