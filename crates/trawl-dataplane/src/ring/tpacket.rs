@@ -43,6 +43,8 @@ fn blocks_per_queue(history_bytes: u64, queues: usize) -> (usize, usize) {
     let history = usize::try_from(history_bytes).unwrap_or(usize::MAX) / BLOCK_BYTES;
     let blocks = ((history + RESERVE) / queues).clamp(MIN_BLOCKS, i32::MAX as usize / 2);
     let reserve = (RESERVE / queues).max(WANTED_RESERVE).min(blocks / 2);
+    // The kernel looks a quarter of the ring ahead, and must not find the oldest block there: see `queue`.
+    let reserve = reserve - usize::from(reserve == blocks / 4);
     (blocks - reserve, reserve)
 }
 
@@ -239,5 +241,11 @@ mod tests {
         assert_eq!(blocks_per_queue(64 << 20, 64), (5, 5));
         assert_eq!(blocks_per_queue(0, 1), (64, 64));
         assert_eq!(blocks_per_queue(0, 64), (4, 4));
+    }
+
+    #[test]
+    fn the_reserve_is_never_a_quarter_of_the_ring() {
+        assert_eq!(blocks_per_queue(48 << 20, 1), (385, 127));
+        assert_eq!(blocks_per_queue(64 << 20, 5), (97, 31));
     }
 }

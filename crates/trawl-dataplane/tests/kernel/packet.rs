@@ -1,5 +1,6 @@
 //! What only AF_PACKET does.
 
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use trawl_control::CaptureMode;
 use trawl_dataplane::ring::RingOptions;
 use trawl_dataplane::ring::queue::{Position, Queue};
@@ -69,5 +70,60 @@ fn captures_loopback_frames_once_and_sent_frames_too() {
         assert!(numbers == (0..200).collect::<Vec<_>>());
         let third = queue.seek(seen[150].stamp_ns);
         assert!(third.number <= 150);
+    }
+}
+
+/// Frames that arrive on one CPU while another hands a block over. With 48 MiB, the reserve would be exactly a quarter
+/// of the ring.
+#[test]
+fn a_full_history_loses_no_frames_that_arrive_on_two_cpus() {
+    // Both senders together fill less than half of the reserve.
+    const BURST: u64 = 2000;
+    for history_bytes in [64 << 20, 48 << 20] {
+        let _network = enter_network();
+        let mut opened = node(&history(history_bytes));
+        let (queue, one) = (&mut opened.queues[0], frame(0, 1500));
+        let send_on = |cpu, far: &PacketSender| {
+            let mut cpus = CpuSet::new();
+            cpus.set(cpu);
+            sched_setaffinity(None, &cpus).unwrap();
+            (0..BURST).for_each(|_| far.send(&one).unwrap());
+        };
+        let allowed = sched_getaffinity(None).unwrap();
+        let cpus = (0..CpuSet::MAX_CPU).filter(|cpu| allowed.is_set(*cpu));
+        let senders = Vec::from_iter(cpus.take(2).map(|cpu| (cpu, far_sender())));
+        let mut lost_after = |rounds| {
+            for _ in 0..rounds {
+                std::thread::scope(|scope| {
+                    for (cpu, far) in &senders {
+                        scope.spawn(|| send_on(*cpu, far));
+                    }
+                });
+                while queue.receive().unwrap().frames > 0 {}
+            }
+            queue.losses().unwrap().ring.unwrap()
+        };
+        // While the history fills, the kernel's look ahead passes the oldest block once.
+        let while_filling = lost_after(30);
+        assert_eq!(lost_after(100), while_filling, "with {history_bytes} bytes");
+    }
+}
+
+#[test]
+fn the_kernel_does_not_overwrite_the_history_of_a_reader_that_stands_still() {
+    // Before and after the first block was recycled.
+    for sent in [1000, 30_000] {
+        let _network = enter_network();
+        let mut opened = node(&history(8 << 20));
+        let queue = &mut opened.queues[0];
+        receive_while(queue, send(0..sent, 1000));
+        let before = rest(queue, &mut Position::default());
+        let (far, other) = (far_sender(), frame(u32::MAX, 1500));
+        (0..40_000).for_each(|_| far.send(&other).unwrap());
+        assert!(queue.losses().unwrap().ring > Some(0));
+        assert!(
+            rest(queue, &mut Position::default()) == before,
+            "after {sent} frames"
+        );
     }
 }

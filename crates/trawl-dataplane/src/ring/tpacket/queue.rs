@@ -1,4 +1,8 @@
 //! One `TPACKET_V3` ring. Filled blocks stay in the history until the kernel needs them.
+//!
+//! The kernel fills blocks in order and stops at the first with `TP_STATUS_USER`, so only the oldest block of the
+//! history keeps that status. The others must not: the kernel tests for room without a lock, a quarter of the ring
+//! ahead. If that block is in use it tests the current one, and drops a frame while another CPU is handing that over.
 
 use std::io;
 use std::mem::offset_of;
@@ -77,7 +81,7 @@ impl MappedRing {
         (number % self.blocks as u64) as usize * BLOCK_BYTES
     }
 
-    /// The status word of a block. The block belongs to this process while `TP_STATUS_USER` is set.
+    /// The status word of a block. The kernel sets `TP_STATUS_USER` when it has filled the block.
     fn status(&self, number: u64) -> &AtomicU32 {
         let field =
             offset_of!(libc::tpacket_block_desc, hdr) + offset_of!(libc::tpacket_hdr_v1, block_status);
@@ -86,13 +90,17 @@ impl MappedRing {
         unsafe { AtomicU32::from_ptr(self.base.as_ptr().add(self.place(number) + field).cast()) }
     }
 
+    fn set_status(&self, number: u64, status: u32) {
+        self.status(number).store(status, Ordering::Release);
+    }
+
     /// The bytes of a block.
     ///
     /// # Safety
-    /// The block belongs to this process: its status was read as such, and it has not been released.
+    /// The block belongs to this process: it was read as filled, and has not been released.
     unsafe fn block(&mut self, number: u64) -> &mut [u8] {
-        // SAFETY: inside the mapping. The kernel does not write a block of this process, and `self` is borrowed
-        // mutably.
+        // SAFETY: inside the mapping. The kernel does not get past the oldest block of this process, and `self` is
+        // borrowed mutably.
         unsafe { std::slice::from_raw_parts_mut(self.base.as_ptr().add(self.place(number)), BLOCK_BYTES) }
     }
 }
@@ -232,6 +240,9 @@ impl PacketQueue {
             frames: u64::from(read_header.frames),
             bytes: block::wire_bytes(block, &read_header),
         };
+        if self.blocks.len() > 0 {
+            self.map.set_status(number, libc::TP_STATUS_KERNEL);
+        }
         self.blocks
             .push(arrived.frames, read_header.first, read_header.last_ns);
         arrived
@@ -242,9 +253,11 @@ impl PacketQueue {
         while self.blocks.len() > kept
             && let Some(number) = self.blocks.pop()
         {
-            self.map
-                .status(number)
-                .store(libc::TP_STATUS_KERNEL, Ordering::Release);
+            // In this order, so that the kernel always has a block to stop at.
+            if self.blocks.len() > 0 {
+                self.map.set_status(number + 1, libc::TP_STATUS_USER);
+            }
+            self.map.set_status(number, libc::TP_STATUS_KERNEL);
         }
     }
 
