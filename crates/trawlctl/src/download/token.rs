@@ -2,11 +2,13 @@
 
 use std::fmt;
 use std::io::{IsTerminal, Read};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use kube::config::ExecConfig;
 use serde::Deserialize;
 use serde_json::json;
+use tokio::io::AsyncReadExt;
+use tokio::process::Command;
 
 use crate::Failure;
 use crate::cli::GatewayArgs;
@@ -96,9 +98,7 @@ impl TokenSource {
             }
             Self::Plugin(config) => ("the exec plugin of the kubeconfig", plugin_command(config)?),
         };
-        let run = tokio::task::spawn_blocking(move || output_of(name, command));
-        run.await
-            .map_err(|error| Failure::new(format!("{name} could not be run: {error}")))?
+        output_of(name, command).await
     }
 }
 
@@ -142,21 +142,27 @@ fn plugin_command(config: &ExecConfig) -> Result<Command, Failure> {
     Ok(command)
 }
 
-fn output_of(name: &str, mut command: Command) -> Result<Token, Failure> {
+async fn output_of(name: &str, mut command: Command) -> Result<Token, Failure> {
     command
         .stdin(Stdio::inherit())
         .stdout(Stdio::piped())
-        .stderr(Stdio::inherit());
+        .stderr(Stdio::inherit())
+        .kill_on_drop(true);
     let mut child = command
         .spawn()
         .map_err(|error| Failure::new(format!("{name} could not be started: {error}")))?;
     let mut text = String::new();
     let read = match child.stdout.take() {
-        Some(out) => out.take(MAX_TOKEN_BYTES as u64 + 1024).read_to_string(&mut text),
+        Some(out) => {
+            out.take(MAX_TOKEN_BYTES as u64 + 1024)
+                .read_to_string(&mut text)
+                .await
+        }
         None => Ok(0),
     };
     let status = child
         .wait()
+        .await
         .map_err(|error| Failure::new(format!("{name}: {error}")))?;
     if !status.success() {
         return Err(Failure::new(format!("{name} failed: {status}")).hint("run it by itself to see why"));
@@ -167,6 +173,10 @@ fn output_of(name: &str, mut command: Command) -> Result<Token, Failure> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use tokio::time::{sleep, timeout};
+
     use super::*;
 
     #[test]
@@ -212,6 +222,16 @@ mod tests {
             .await
             .expect("token");
         assert_eq!(token.expose(), "abc");
+    }
+
+    #[tokio::test]
+    async fn command_ends_when_nobody_waits_for_its_token() {
+        let directory = tempfile::tempdir().expect("directory");
+        let late = directory.path().join("late");
+        let source = TokenSource::Shell(format!("sleep 2; touch {}", late.display()));
+        assert!(timeout(Duration::from_millis(200), source.token()).await.is_err());
+        sleep(Duration::from_secs(3)).await;
+        assert!(!late.exists());
     }
 
     #[test]
