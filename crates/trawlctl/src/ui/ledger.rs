@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use trawl_api::{CaptureJob, adopted_uid};
 use trawl_artifact::manifest::Manifest;
-use trawl_audit::{Bucket, Record};
+use trawl_audit::{Bucket, Record, time_of};
 
 use super::cached::Cached;
 use super::capture_row::created;
@@ -45,11 +45,18 @@ pub enum Records {
     /// Without a job or a manifest, nothing says which records belong to a file.
     NoManifest,
     Loading,
-    Failed(Failure),
+    Failed(Failure, Scan),
     Read {
         records: Vec<Record>,
         at: Timestamp,
     },
+}
+
+/// How far a ledger was read, and what was found.
+#[derive(Clone, Debug, Default)]
+pub struct Scan {
+    records: Vec<Record>,
+    until: Option<Timestamp>,
 }
 
 impl RecordFilter {
@@ -123,48 +130,65 @@ impl Ledger {
         records.map_or(Records::Loading, Arc::unwrap_or_clone)
     }
 
-    /// Reads the records of a capture; from a bucket, only those that came after `previous`.
+    /// Reads the records of a capture; from a bucket, only those that `previous` has not reached.
     pub async fn read(self, filter: Option<RecordFilter>, previous: Option<Arc<Records>>) -> Records {
         let (source, filter) = match (self.0, filter) {
             (None, _) => return Records::NotConfigured,
             (_, None) => return Records::NoManifest,
             (Some(source), Some(filter)) => (source, filter),
         };
-        let at = Timestamp::now();
-        let found = match &*source {
-            LedgerSource::File(path) => tokio::task::block_in_place(|| read_file(path, &filter)),
-            LedgerSource::Bucket(bucket) => read_bucket(bucket, &filter, previous.as_deref()).await,
+        let (at, mut scan) = (Timestamp::now(), Scan::default());
+        let result = match &*source {
+            LedgerSource::File(path) => tokio::task::block_in_place(|| read_file(path, &filter, &mut scan)),
+            LedgerSource::Bucket(bucket) => {
+                scan = previous.as_deref().map(Records::scan).unwrap_or_default();
+                read_bucket(bucket, &filter, &mut scan).await
+            }
         };
-        match found {
-            Ok(records) if records.len() <= MAX_RECORDS => Records::Read { records, at },
-            Ok(_) => Records::Failed(
-                Failure::new(format!("the capture has more than {MAX_RECORDS} ledger records"))
-                    .hint("see them with trawlctl audit list"),
-            ),
-            Err(error) => Records::Failed(
-                Failure::new(format!("the ledger cannot be read: {error}"))
-                    .hint("run trawlctl audit verify with the same flags"),
-            ),
+        let failure = match result {
+            Ok(()) if scan.records.len() <= MAX_RECORDS => {
+                return Records::Read {
+                    records: scan.records,
+                    at,
+                };
+            }
+            Ok(()) => Failure::new(format!("the capture has more than {MAX_RECORDS} ledger records"))
+                .hint("see them with trawlctl audit list"),
+            Err(error) => Failure::new(format!("the ledger cannot be read: {error}"))
+                .hint("run trawlctl audit verify with the same flags"),
+        };
+        Records::Failed(failure, scan)
+    }
+}
+
+impl Records {
+    fn scan(&self) -> Scan {
+        match self {
+            Self::Read { records, at } => Scan {
+                records: records.clone(),
+                until: Some(*at),
+            },
+            Self::Failed(_, scan) => scan.clone(),
+            Self::NotConfigured | Self::NoManifest | Self::Loading => Scan::default(),
         }
     }
 }
 
-type ReadResult = Result<Vec<Record>, Box<dyn std::error::Error + Send + Sync>>;
+type ReadResult = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 
-fn read_file(path: &std::path::Path, filter: &RecordFilter) -> ReadResult {
-    let (file, mut records) = (BufReader::new(std::fs::File::open(path)?), Vec::new());
-    trawl_audit::read_records(file, &mut |record| filter.add(&mut records, record))?;
-    Ok(records)
+fn read_file(path: &std::path::Path, filter: &RecordFilter, scan: &mut Scan) -> ReadResult {
+    let file = BufReader::new(std::fs::File::open(path)?);
+    trawl_audit::read_records(file, &mut |record| filter.add(&mut scan.records, record))?;
+    Ok(())
 }
 
-async fn read_bucket(bucket: &Bucket, filter: &RecordFilter, previous: Option<&Records>) -> ReadResult {
-    let (mut records, since) = match previous {
-        Some(Records::Read { records, at }) => (records.clone(), Some(*at - CLOCK_SKEW)),
-        _ => (Vec::new(), filter.since),
-    };
-    let mut newer = bucket.records(since)?;
+async fn read_bucket(bucket: &Bucket, filter: &RecordFilter, scan: &mut Scan) -> ReadResult {
+    let resume_at = scan.until.and_then(|until| until.checked_sub(CLOCK_SKEW).ok());
+    let (started, mut newer) = (Timestamp::now(), bucket.records(resume_at.or(filter.since))?);
     while let Some(record) = newer.try_next().await? {
-        filter.add(&mut records, record);
+        // Records may still be added behind one that was claimed by a clock that is ahead.
+        scan.until = scan.until.max(time_of(&record.ledger_key).min(Some(started)));
+        filter.add(&mut scan.records, record);
     }
-    Ok(records)
+    Ok(())
 }

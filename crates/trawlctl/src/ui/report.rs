@@ -56,7 +56,7 @@ pub(super) async fn render(
         .map(RecordFilter::of_job)
         .or_else(|| view.manifest().map(RecordFilter::of_manifest));
     let records = ledger.clone().read(filter, None).await;
-    if let Records::Failed(failure) = records {
+    if let Records::Failed(failure, _) = records {
         return Err(failure);
     }
     let evidence = Evidence {

@@ -1,11 +1,13 @@
 //! A ledger in a bucket and in a file, with read-only credentials.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use trawl_audit::{Action, Actor, Decision, Entry, Ledger as _, LocalLedger, ObjectLedger, Record, Resource};
 use trawl_config::store::{StoreBackend, StoreConfig};
+use trawl_fixtures::capture::{manifest, pcapng, signed_json};
 use trawl_store::Store;
 use trawl_testbed::command::{self, Finished};
 use trawl_testbed::gateway::s3::S3;
+use trawl_testbed::ui::TestUi;
 
 use crate::trawlctl;
 
@@ -73,7 +75,7 @@ impl Bucket {
         Self { s3, name }
     }
 
-    async fn fill(&self, keys: &[&str]) -> Vec<Record> {
+    fn ledger(&self, clock: fn() -> Timestamp) -> ObjectLedger {
         let StoreBackend::S3(mut at) = self.s3.config.backend.clone() else {
             unreachable!("it is S3");
         };
@@ -83,8 +85,11 @@ impl Bucket {
             backend: StoreBackend::S3(at),
         };
         let store = Store::open(&config, &self.s3.credentials("root")).expect("store");
-        let ledger = ObjectLedger::new(store, "test", 1, Timestamp::now);
-        let mut records = Vec::new();
+        ObjectLedger::new(store, "test", 1, clock)
+    }
+
+    async fn fill(&self, keys: &[&str]) -> Vec<Record> {
+        let (ledger, mut records) = (self.ledger(Timestamp::now), Vec::new());
         for key in keys {
             records.push(ledger.commit(entry(key)).await.expect("kept"));
         }
@@ -92,8 +97,13 @@ impl Bucket {
     }
 
     async fn audit(&self, more: &[&str]) -> Finished {
+        command::run(self.trawlctl(&[&["audit"], more].concat())).await
+    }
+
+    /// The program with these arguments, and those that name this bucket.
+    fn trawlctl(&self, args: &[&str]) -> std::process::Command {
         let mut command = trawlctl();
-        command.arg("audit").args(more);
+        command.args(args);
         command.args([
             "--endpoint",
             &get("S3_ENDPOINT"),
@@ -103,7 +113,7 @@ impl Bucket {
             &get("S3_CA"),
         ]);
         command.arg("--credentials-dir").arg(self.s3.credentials("root"));
-        command::run(command).await
+        command
     }
 
     /// Where the server keeps an object.
@@ -156,6 +166,35 @@ async fn audit_verify_names_changed_and_removed_records_in_a_bucket() {
             .contains(&format!("{}: does not follow", records[3].ledger_key)),
         "{broken:?}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ui_resumes_reading_a_bucket_after_an_error() -> anyhow::Result<()> {
+    let (bucket, directory, content) = (Bucket::new(), tempfile::tempdir()?, pcapng(10));
+    let file = directory.path().join("x.pcapng");
+    std::fs::write(&file, &content)?;
+    let manifest = signed_json(manifest("ns", "x", "uid", &content));
+    std::fs::write(file.with_added_extension("manifest.json"), manifest)?;
+    let commit = async |user: &str, clock| {
+        let mut entry = entry(user);
+        entry.actor.username = user.into();
+        (entry.resource.namespace, entry.resource.uid) = ("ns".into(), "uid".into());
+        anyhow::Ok(bucket.file(&bucket.ledger(clock).commit(entry).await?.ledger_key))
+    };
+    let first = commit("ana", || Timestamp::now() - SignedDuration::from_mins(40)).await?;
+    commit("ben", || Timestamp::now() - SignedDuration::from_mins(20)).await?;
+    let last = commit("cleo", Timestamp::now).await?;
+    let record = std::fs::read_to_string(&last)?;
+    std::fs::write(&last, record.replace('{', "["))?;
+    let ui = TestUi::start(bucket.trawlctl(&["ui", "--no-browser", &file.to_string_lossy()])).await?;
+    let mut page = ui.live("").await?;
+    page.until(&["ledger cannot be read"], &[">ana<"]).await?;
+    // A reader that starts over would not find this one again.
+    std::fs::remove_file(first)?;
+    std::fs::write(&last, record)?;
+    page.until(&[">ana<", ">ben<", ">cleo<"], &["cannot be read"])
+        .await?;
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

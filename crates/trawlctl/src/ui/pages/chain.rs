@@ -127,7 +127,7 @@ fn ledger(records: &Records) -> Markup {
         }),
         Records::NoManifest => missing(html! { "Without a manifest, nothing says which capture this is." }),
         Records::Loading => missing(html! { "The ledger is still being read." }),
-        Records::Failed(failure) => html::failure(failure),
+        Records::Failed(failure, _) => html::failure(failure),
         Records::Read { records, .. } if records.is_empty() => notice(
             Level::Warn,
             "This ledger has no record of the capture.",
