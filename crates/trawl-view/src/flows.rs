@@ -97,13 +97,17 @@ impl Flows {
     /// The largest by bytes, equal ones in a fixed order; then the sum of all others.
     pub fn largest(&self, most: usize) -> (Vec<Flow>, Count) {
         let mut all: Vec<Flow> = self.table.values().copied().collect();
-        all.sort_unstable_by_key(|flow| (std::cmp::Reverse(flow.count.bytes), flow.key));
+        let rank = |flow: &Flow| (std::cmp::Reverse(flow.count.bytes), flow.key);
+        if most < all.len() {
+            all.select_nth_unstable_by_key(most, rank);
+        }
         let mut others = self.rest;
         for flow in all.iter().skip(most) {
             others.packets += flow.count.packets;
             others.bytes += flow.count.bytes;
         }
         all.truncate(most);
+        all.sort_unstable_by_key(rank);
         (all, others)
     }
 
