@@ -168,10 +168,7 @@ pub fn phase(job: &CaptureJob) -> Option<JobPhase> {
 }
 
 pub fn is_terminal(job: &CaptureJob) -> bool {
-    matches!(
-        phase(job),
-        Some(JobPhase::Completed | JobPhase::Failed | JobPhase::Expired)
-    )
+    phase(job).is_some_and(JobPhase::is_terminal)
 }
 
 /// Status and reason of a condition.

@@ -28,10 +28,9 @@ pub struct JobHistory {
 impl JobHistory {
     /// Phases after the end; only `Expired` after `Completed` is allowed and left out.
     pub fn phases_after_end(&self) -> &[JobPhase] {
-        use JobPhase::{Completed, Expired, Failed};
-        let ended = |p: &JobPhase| matches!(p, Completed | Failed | Expired);
-        let at = self.phases.iter().position(ended).unwrap_or(self.phases.len());
-        match &self.phases[at..] {
+        use JobPhase::{Completed, Expired};
+        let ended = self.phases.iter().position(|phase| phase.is_terminal());
+        match &self.phases[ended.unwrap_or(self.phases.len())..] {
             [Completed, Expired, rest @ ..] | [_, rest @ ..] => rest,
             [] => &[],
         }
