@@ -1,11 +1,13 @@
 //! Status of a CaptureJob.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use trawl_artifact::outcome::{FailureReason, Outcome, StopReason};
 
 use crate::common::LocalRef;
+use crate::conditions::{self, ConditionType, Reason};
 
 /// Progress of the capture. Pending: not started. Capturing: packets are being captured. Storing: the file is being
 /// stored and verified. Completed: the stored file was read again and verified. Failed: there is no complete artifact.
@@ -93,6 +95,20 @@ pub struct CaptureJobStatus {
     /// RetentionEnforced. A condition that is missing or of an older generation is stale.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
+}
+
+impl CaptureJobStatus {
+    /// Whether the retention is over, by the operator's clock or by `now`. The phase alone does not tell: a Failed
+    /// capture never becomes Expired.
+    pub fn is_past_retention(&self, now: Timestamp) -> bool {
+        let downloadable = conditions::find(&self.conditions, ConditionType::Downloadable);
+        self.phase == Some(JobPhase::Expired)
+            || downloadable.is_some_and(|condition| condition.reason == Reason::Expired.as_str())
+            || self
+                .retention_deadline
+                .as_ref()
+                .is_some_and(|deadline| deadline.0 <= now)
+    }
 }
 
 /// A verified artifact in the store.

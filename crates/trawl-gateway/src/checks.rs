@@ -7,7 +7,7 @@ use k8s_openapi::api::authorization::v1::SubjectAccessReviewStatus;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::names::GATEWAY_AUDIENCE;
-use trawl_api::{CaptureJob, ConditionType, JobPhase, Outcome, Reason, conditions};
+use trawl_api::{CaptureJob, ConditionType, JobPhase, Outcome, conditions};
 use trawl_artifact::keys;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::signature::TrustedKeys;
@@ -94,11 +94,7 @@ pub fn artifact(
     let generation = job.metadata.generation.unwrap_or_default();
     let status = job.status.clone().unwrap_or_default();
     let deadline = status.retention_deadline.as_ref().map(|time| time.0);
-    let expired = status
-        .conditions
-        .iter()
-        .any(|c| c.type_ == ConditionType::Downloadable.as_str() && c.reason == Reason::Expired.as_str());
-    if status.phase == Some(JobPhase::Expired) || expired || deadline.is_some_and(|d| d <= now) {
+    if status.is_past_retention(now) {
         return Err(ApiError::new(
             ErrorCode::Expired,
             "the retention period of this capture has ended",

@@ -7,12 +7,11 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Api, Client, ResourceExt};
 use trawl_api::names::REQUESTER_ANNOTATION;
-use trawl_api::{
-    CaptureJob, ConditionType, FailureReason, ImmutablePolicyReference, JobPhase, adopted_uid, conditions,
-};
+use trawl_api::{CaptureJob, ConditionType, ImmutablePolicyReference, JobPhase, adopted_uid, conditions};
 use trawl_lifecycle::policy::drill;
 
 use super::watch::CacheEntry;
+use crate::capture::waiting_for;
 
 /// Captures on one page.
 pub const PAGE_SIZE: usize = 50;
@@ -35,7 +34,8 @@ pub struct CaptureRow {
     pub window: String,
     pub size: Option<u64>,
     pub phase: Option<JobPhase>,
-    pub failure: Option<FailureReason>,
+    /// Why it has Failed, or is still Pending.
+    pub reason: Option<String>,
     /// What the switch lost.
     pub mirror: Option<Box<Condition>>,
     /// All that can be searched for, in lower case.
@@ -53,7 +53,8 @@ impl CacheEntry for CaptureRow {
         );
         let (spec, status) = (job.spec, job.status.unwrap_or_default());
         let policy = spec.policy_ref;
-        let failure = status.failure.map(|failure| failure.reason);
+        let failure = status.failure.as_ref().map(|failure| failure.reason.to_string());
+        let reason = failure.or_else(|| Some(waiting_for(&status)?.reason.clone()));
         let flow = spec.trigger.as_ref().and_then(|trigger| trigger.flow.as_ref());
         let moment = spec
             .trigger
@@ -82,7 +83,7 @@ impl CacheEntry for CaptureRow {
             flow.and_then(|flow| flow.source_ip.as_deref()),
             flow.and_then(|flow| flow.destination_ip.as_deref()),
             status.phase.map(JobPhase::as_str),
-            failure.map(FailureReason::as_str),
+            reason.as_deref(),
             status.sha256.as_deref(),
         ];
         let search_text = Vec::from_iter(words.into_iter().flatten())
@@ -105,7 +106,7 @@ impl CacheEntry for CaptureRow {
             policy,
             is_drill,
             why,
-            failure,
+            reason,
             search_text,
         }
     }

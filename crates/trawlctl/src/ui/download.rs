@@ -42,15 +42,10 @@ pub fn has_artifact(job: &CaptureJob, now: Timestamp) -> bool {
     job.status.as_ref().is_some_and(is_stored) && !is_expired(job, now)
 }
 
-/// Whether the retention is over. The phase does not tell: a Failed capture never becomes Expired.
 pub fn is_expired(job: &CaptureJob, now: Timestamp) -> bool {
-    job.status.as_ref().is_some_and(|status| {
-        status.phase == Some(JobPhase::Expired)
-            || status
-                .retention_deadline
-                .as_ref()
-                .is_some_and(|deadline| deadline.0 <= now)
-    })
+    job.status
+        .as_ref()
+        .is_some_and(|status| status.is_past_retention(now))
 }
 
 pub fn file_name(job: &CaptureJob) -> String {

@@ -381,6 +381,43 @@ async fn adoption_is_not_shown_as_the_request() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn lists_say_why_a_capture_is_pending() -> Result<()> {
+    let site = Site::new(Run::Library).await;
+    let job = json!({"metadata": {"name": "x"},
+        "spec": {"tapRef": {"name": "t"}, "targetNode": "n1", "duration": "1s", "maxSize": "1Mi"}});
+    create::<CaptureJob>(&site, job).await;
+    let waiting = json!({"type": "TargetReady", "status": "False", "reason": "TapNotActive", "message": "",
+        "lastTransitionTime": "2020-01-01T00:00:00Z"});
+    site.status("x", json!({"phase": "Pending", "conditions": [waiting]}))
+        .await;
+    let ui = start(&site, &kubeconfig_path(), &[]).await?;
+    for page in ["", "captures?q=tapnotactive"] {
+        ui.live(page)
+            .await?
+            .until(&["<small>TapNotActive</small>"], &[])
+            .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn capture_that_the_operator_has_expired_is_not_offered() -> Result<()> {
+    let site = Site::new(Run::Library).await;
+    site.analyst("ana").await;
+    site.ready("x", &pcapng(10)).await;
+    let ui = start_with_gateway(&site).await?;
+    let mut page = ui.live("capture?name=x").await?;
+    page.until(&["Download pcapng"], &[]).await?;
+    // By the clock of this machine, its deadline is still ahead.
+    let expired = json!({"type": "Downloadable", "status": "False", "reason": "Expired", "message": "",
+        "lastTransitionTime": "2020-01-01T00:00:00Z"});
+    site.status("x", json!({"conditions": [expired]})).await;
+    page.until(&["whose retention is over"], &["Download pcapng"])
+        .await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn failed_capture_is_shown_as_partial_until_its_deadline() -> Result<()> {
     let (site, content) = (Site::new(Run::Library).await, pcapng(10));
     site.analyst("ana").await;

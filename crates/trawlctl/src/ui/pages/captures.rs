@@ -76,7 +76,7 @@ pub fn table(rows: &[&CaptureRow]) -> Markup {
         @for row in rows {
             tr id={ "capture-" (row.name) } {
                 th.prose scope="row" { a href=(html::link("capture", &row.name)) { (row.name) } small { "on " (row.tap) } }
-                td { (phase(row.phase)) @if let Some(reason) = row.failure { small { (reason) } } }
+                td { (phase(row.phase)) @if let Some(reason) = &row.reason { small { (reason) } } }
                 td.prose {
                     @match (&row.policy, &row.requester) {
                         (Some(policy), _) => { "Policy " (policy.name) }

@@ -8,8 +8,8 @@ use kube::ResourceExt;
 use maud::{Markup, html};
 use trawl_api::names::PORT_MIRROR_ANNOTATION;
 use trawl_api::{
-    AnalyzerStatus, CapturePolicy, Duplication, NetworkTap, PolicyPhase, PortMirror, TapPhase, TapType,
-    TargetStatus,
+    AnalyzerStatus, CapturePolicy, Duplication, JobPhase, NetworkTap, PolicyPhase, PortMirror, TapPhase,
+    TapType, TargetStatus,
 };
 use trawl_view::table::{age, si};
 
@@ -50,7 +50,7 @@ impl<'a> Activity<'a> {
             let activity = all.entry(row.tap.as_str()).or_default();
             let is_recent = now.duration_since(row.created) < SignedDuration::from_hours(1);
             activity.last_hour += usize::from(is_recent);
-            activity.failed_last_hour += usize::from(is_recent && row.failure.is_some());
+            activity.failed_last_hour += usize::from(is_recent && row.phase == Some(JobPhase::Failed));
             activity.in_progress += usize::from(is_in_progress(row.phase));
             if row.mirror.is_some() && activity.measured.is_none_or(|known| known.created < row.created) {
                 activity.measured = Some(row);
