@@ -76,7 +76,7 @@ fn captures_loopback_frames_once_and_sent_frames_too() {
 /// Frames that arrive on one CPU while another hands a block over. With 48 MiB, the reserve would be exactly a quarter
 /// of the ring.
 #[test]
-fn a_full_history_loses_no_frames_that_arrive_on_two_cpus() {
+fn full_history_loses_no_frames_from_two_cpus() {
     // Both senders together fill less than half of the reserve.
     const BURST: u64 = 2000;
     for history_bytes in [64 << 20, 48 << 20] {
@@ -110,7 +110,7 @@ fn a_full_history_loses_no_frames_that_arrive_on_two_cpus() {
 }
 
 #[test]
-fn the_kernel_does_not_overwrite_the_history_of_a_reader_that_stands_still() {
+fn flood_does_not_overwrite_the_history_of_a_stalled_reader() {
     // Before and after the first block was recycled.
     for sent in [1000, 30_000] {
         let _network = enter_network();

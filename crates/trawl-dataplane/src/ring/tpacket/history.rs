@@ -34,6 +34,11 @@ pub(super) struct BlockHistory {
 }
 
 impl BlockHistory {
+    /// Number of the oldest block.
+    pub fn head(&self) -> u64 {
+        self.head
+    }
+
     /// Number of the block that the kernel fills next.
     pub fn tail(&self) -> u64 {
         self.head + self.held.len() as u64

@@ -1,8 +1,7 @@
 //! One `TPACKET_V3` ring. Filled blocks stay in the history until the kernel needs them.
 //!
-//! The kernel fills blocks in order and stops at the first with `TP_STATUS_USER`, so only the oldest block of the
-//! history keeps that status. The others must not: the kernel tests for room without a lock, a quarter of the ring
-//! ahead. If that block is in use it tests the current one, and drops a frame while another CPU is handing that over.
+//! The kernel fills blocks in order and stops at the first that has `TP_STATUS_USER`. Only two blocks of the history
+//! keep that status: see [`PacketQueue::update_status`].
 
 use std::io;
 use std::mem::offset_of;
@@ -17,7 +16,7 @@ use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
 
 use super::block::{self, Packet, RESERVE};
 use super::history::{BlockHistory, hint};
-use super::{BLOCK_BYTES, accept_frames};
+use super::{BLOCK_BYTES, accept_frames, look_ahead};
 use crate::clock;
 use crate::ring::memory::{FrameMemory, HeldBuffer};
 use crate::ring::queue::{Frame, HistoryState, Losses, Position, Queue, ReceivedTotals, VisitTotals};
@@ -112,8 +111,8 @@ impl Drop for MappedRing {
     }
 }
 
-/// An edge-triggered epoll descriptor on the socket. The socket itself stays readable while the newest block is kept
-/// in the history, so polling it would never sleep.
+/// An edge-triggered epoll descriptor on the socket. The socket itself stays readable while the newest block has
+/// `TP_STATUS_USER`, so polling it might never sleep.
 #[derive(Debug)]
 struct ArrivalEvents(OwnedFd);
 
@@ -240,12 +239,25 @@ impl PacketQueue {
             frames: u64::from(read_header.frames),
             bytes: block::wire_bytes(block, &read_header),
         };
-        if self.blocks.len() > 0 {
-            self.map.set_status(number, libc::TP_STATUS_KERNEL);
-        }
         self.blocks
             .push(arrived.frames, read_header.first, read_header.last_ns);
+        self.update_status(number);
         arrived
+    }
+
+    /// Sets the status of a block of the history.
+    ///
+    /// Since Linux 5.3, `__packet_rcv_has_room` drops a frame without taking the lock when two blocks are in use: the
+    /// current one and the one a quarter of the ring ahead. The current one also looks so while another CPU retires it.
+    /// Therefore the history must look free, except for its oldest block, where the kernel has to stop, and the block
+    /// a quarter after that, which keeps dropping cheap once it has stopped.
+    fn update_status(&self, number: u64) {
+        let (oldest, ahead) = (self.blocks.head(), look_ahead(self.map.blocks) as u64);
+        if number == oldest || number == oldest + ahead {
+            self.map.set_status(number, libc::TP_STATUS_USER);
+        } else {
+            self.map.set_status(number, libc::TP_STATUS_KERNEL);
+        }
     }
 
     /// Returns the oldest blocks to the kernel until only `kept` are left.
@@ -253,9 +265,12 @@ impl PacketQueue {
         while self.blocks.len() > kept
             && let Some(number) = self.blocks.pop()
         {
-            // In this order, so that the kernel always has a block to stop at.
-            if self.blocks.len() > 0 {
-                self.map.set_status(number + 1, libc::TP_STATUS_USER);
+            // Before the release, so that the kernel always has a block to stop at.
+            let ahead = number + look_ahead(self.map.blocks) as u64;
+            for changed in [number + 1, ahead, ahead + 1] {
+                if changed < self.blocks.tail() {
+                    self.update_status(changed);
+                }
             }
             self.map.set_status(number, libc::TP_STATUS_KERNEL);
         }
