@@ -3,20 +3,20 @@
 
 FAILED=0 BACKGROUND=''
 
-# run_step LABEL COMMAND...: shows the output as it comes; a failed step does not end the run. Its telling lines are kept
-# in $REPORT.failures, since those of the next steps bury them.
+# run_step LABEL COMMAND...: shows the output as it comes; a failed step does not end the run. An excerpt of a failed step
+# goes to $REPORT.failures, for the end of the run.
 run_step() {
-  local label=$1 start result=passed; shift; start=$(now_ms)
+  local label=$1 start result=passed output; shift; start=$(now_ms) output=$(mktemp -p "$WORK")
   say "$label: $*"
   # Not a pipeline, which would wait for a process that a failed step has left behind.
-  (cd "$TRAWL_REPO" && "$@") > >(tee "$WORK/step") 2>&1 || result=FAILED FAILED=$((FAILED + 1))
-  [ $result = passed ] || { echo "== $label"; sleep 1; failure_excerpt "$WORK/step"; } >>"$REPORT.failures"
+  (cd "$TRAWL_REPO" && "$@") > >(tee "$output") 2>&1 || result=FAILED FAILED=$((FAILED + 1))
+  [ $result = passed ] || { sleep 1; printf '== %s\n%s\n' "$label" "$(failure_excerpt "$output")" >>"$REPORT.failures"; }
   printf '%-34s %-7s %9s\n' "$label" $result "$(seconds_since "$start")" >>"$REPORT"
 }
 
 # failure_excerpt FILE: the first lines that name a failure, and the last of all.
 failure_excerpt() {
-  { grep -a -E -m 5 -A 3 'FAIL|panicked at|^(Error|error)|^not ok' "$1" || true; echo ...; tail -n 10 "$1"; } | cut -c 1-400
+  { grep -a -E -m 5 -A 4 'FAIL(ED:| )|^---- .* stdout|^error|^not ok' "$1" || true; echo ...; tail -n 10 "$1"; } | cut -c 1-400
 }
 
 # start_background [--idle] AREA...: in a dev/test of their own. With --idle they get only the time that nothing else wants.
