@@ -142,6 +142,7 @@ fn plugin_command(config: &ExecConfig) -> Result<Command, Failure> {
     Ok(command)
 }
 
+/// Dropping this kills the command, but not its children: in a process group of their own they could not prompt.
 async fn output_of(name: &str, mut command: Command) -> Result<Token, Failure> {
     command
         .stdin(Stdio::inherit())

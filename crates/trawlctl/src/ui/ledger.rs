@@ -186,7 +186,7 @@ async fn read_bucket(bucket: &Bucket, filter: &RecordFilter, scan: &mut Scan) ->
     let resume_at = scan.until.and_then(|until| until.checked_sub(CLOCK_SKEW).ok());
     let (started, mut newer) = (Timestamp::now(), bucket.records(resume_at.or(filter.since))?);
     while let Some(record) = newer.try_next().await? {
-        // Records may still be added behind one that was claimed by a clock that is ahead.
+        // A writer whose clock is ahead must not move this into the future.
         scan.until = scan.until.max(time_of(&record.ledger_key).min(Some(started)));
         filter.add(&mut scan.records, record);
     }
