@@ -216,9 +216,9 @@ fn publish(part: PartFile, text: &[u8], manifest_file: &Path) -> Result<(), Fail
 /// Writes a file that does not exist, whole or not at all.
 pub(crate) fn write_new(path: &Path, text: &[u8]) -> Result<(), Failure> {
     let mut file = PartFile::open(path)?;
-    if let Err(error) = file.restart().and_then(|()| file.append(text)) {
+    if let Err(failure) = file.restart().and_then(|()| file.append(text)) {
         file.discard();
-        return Err(Failure::new(format!("cannot write {}: {error}", path.display())));
+        return Err(failure.hint("free disk space, then run the same command again"));
     }
     file.publish()
 }

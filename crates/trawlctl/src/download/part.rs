@@ -1,7 +1,7 @@
 //! The unfinished file `<output>.part`: private, locked, and hashed while it grows.
 
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, Mode, OFlags, RenameFlags};
@@ -119,21 +119,36 @@ impl PartFile {
     }
 
     /// Appends; after an error `bytes` are not counted.
-    pub fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all(bytes)?;
+    pub fn append(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        self.file
+            .write_all(bytes)
+            .map_err(|error| self.write_failure(&error))?;
         self.hash.update(bytes);
         self.len += bytes.len() as u64;
         Ok(())
     }
 
     /// Empties the file.
-    pub fn restart(&mut self) -> io::Result<()> {
-        self.file.set_len(0)?;
-        self.file.seek(SeekFrom::Start(0))?;
+    pub fn restart(&mut self) -> Result<(), Failure> {
+        let emptied = self.file.set_len(0).and_then(|()| self.file.rewind());
+        emptied.map_err(|error| self.write_failure(&error))?;
         self.hash = Sha256::new();
         self.len = 0;
         self.resumed_bytes = 0;
         Ok(())
+    }
+
+    fn write_failure(&self, error: &io::Error) -> Failure {
+        if self.path.as_os_str().is_empty() {
+            let directory = std::env::temp_dir();
+            return Failure::new(format!(
+                "cannot write a temporary file in {}: {error}",
+                directory.display()
+            ))
+            .hint("free space there, or start trawlctl with another TMPDIR");
+        }
+        Failure::new(format!("cannot write {}: {error}", self.output.display()))
+            .hint("free disk space, then run the same command to resume")
     }
 
     /// SHA-256 so far, in lower-case hex.
@@ -290,6 +305,23 @@ mod tests {
         std::fs::create_dir(&path).expect("directory");
         assert!(PartFile::open(&output).is_err(), "a directory");
         assert_eq!(std::fs::read(&victim).expect("victim"), b"v");
+    }
+
+    #[test]
+    fn full_disk_is_resumable_only_with_a_named_file() {
+        let (_dir, output, _) = place();
+        for (part, advice) in [
+            (PartFile::open(&output), "resume"),
+            (PartFile::unnamed(), "TMPDIR"),
+        ] {
+            let mut part = part.expect("part");
+            part.file = File::options().write(true).open("/dev/full").expect("device");
+            let failure = part.append(b"a").expect_err("full");
+            assert!(
+                failure.advice().is_some_and(|text| text.ends_with(advice)),
+                "{failure:?}"
+            );
+        }
     }
 
     #[test]

@@ -92,7 +92,7 @@ pub async fn capture(
     if part.sha256() != *wanted && part.is_resumed() {
         // The earlier download was of another capture.
         progress.note("the unfinished file held other bytes; starting over");
-        part.restart().map_err(|error| write_failure(&error))?;
+        part.restart()?;
         fetch(&client, endpoint, source, &mut part, wanted, progress).await?;
     }
     progress.finish();
@@ -218,7 +218,7 @@ async fn receive(
     let total = match response.status() {
         StatusCode::OK => {
             if part.len() > 0 {
-                part.restart().map_err(|error| write_failure(&error))?;
+                part.restart()?;
             }
             response.content_length()
         }
@@ -236,7 +236,7 @@ async fn receive(
             if total == Some(part.len()) {
                 return Ok(());
             }
-            part.restart().map_err(|error| write_failure(&error))?;
+            part.restart()?;
             return Err(TransferError::retryable(
                 "the unfinished file is longer than the capture; starting over",
             ));
@@ -260,7 +260,7 @@ async fn receive(
                 if part.len() + chunk.len() as u64 > total.unwrap_or(MAX_BYTES).min(MAX_BYTES) {
                     return Err(too_large().into());
                 }
-                part.append(&chunk).map_err(|error| write_failure(&error))?;
+                part.append(&chunk)?;
                 progress.set_position(part.len());
             }
             Ok(None) => break,
@@ -280,11 +280,6 @@ async fn receive(
 
 fn too_large() -> Failure {
     Failure::new("the server sends more than a capture can be (1 GiB), or more than it announced")
-}
-
-fn write_failure(error: &std::io::Error) -> Failure {
-    Failure::new(format!("cannot write the file: {error}"))
-        .hint("free disk space, then run the same command to resume")
 }
 
 fn range_header(response: &Response) -> Option<&str> {
