@@ -10,6 +10,7 @@ run_step() {
   say "$label: $*"
   # Not a pipeline, which would wait for a process that a failed step has left behind.
   (cd "$TRAWL_REPO" && "$@") > >(tee "$output") 2>&1 || result=FAILED FAILED=$((FAILED + 1))
+  # The pause lets tee write the last lines.
   [ $result = passed ] || { sleep 1; printf '== %s\n%s\n' "$label" "$(failure_excerpt "$output")" >>"$REPORT.failures"; }
   printf '%-34s %-7s %9s\n' "$label" $result "$(seconds_since "$start")" >>"$REPORT"
 }

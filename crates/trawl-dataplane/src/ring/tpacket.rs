@@ -38,9 +38,9 @@ const MIN_BLOCKS: usize = 8;
 /// Each thread uses up a block in 20 to 40 ms however little arrives: with 64 of them the history would last 0.1 s.
 const MAX_MIRROR_THREADS: u32 = 8;
 
-/// How far beyond its current block the kernel tests for room, in a ring of so many blocks.
-fn look_ahead(blocks: usize) -> usize {
-    blocks / 4
+/// Distance in blocks from the kernel's current block to the one that `__packet_rcv_has_room` checks first.
+fn room_check_offset(ring_blocks: usize) -> usize {
+    ring_blocks / 4
 }
 
 /// Blocks of the history and of the kernel's reserve, for one of `queues` queues that share the memory.
@@ -48,8 +48,8 @@ fn blocks_per_queue(history_bytes: u64, queues: usize) -> (usize, usize) {
     let history = usize::try_from(history_bytes).unwrap_or(usize::MAX) / BLOCK_BYTES;
     let blocks = ((history + RESERVE) / queues).clamp(MIN_BLOCKS, i32::MAX as usize / 2);
     let reserve = (RESERVE / queues).max(WANTED_RESERVE).min(blocks / 2);
-    // Otherwise the kernel would look at the oldest block of the history, which is always in use.
-    let reserve = reserve - usize::from(reserve == look_ahead(blocks));
+    // Keeps the kernel's room check off the oldest block of the history, which always has `TP_STATUS_USER`.
+    let reserve = reserve - usize::from(reserve == room_check_offset(blocks));
     (blocks - reserve, reserve)
 }
 

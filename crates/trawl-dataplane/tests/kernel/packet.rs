@@ -73,8 +73,8 @@ fn captures_loopback_frames_once_and_sent_frames_too() {
     }
 }
 
-/// Frames that arrive on one CPU while another hands a block over. With 48 MiB, the reserve would be exactly a quarter
-/// of the ring.
+/// Sends on two CPUs, so that frames arrive on one while the other retires a block. With 48 MiB, the reserve would be
+/// exactly a quarter of the ring.
 #[test]
 fn full_history_loses_no_frames_from_two_cpus() {
     // Both senders together fill less than half of the reserve.
@@ -103,7 +103,7 @@ fn full_history_loses_no_frames_from_two_cpus() {
             }
             queue.losses().unwrap().ring.unwrap()
         };
-        // While the history fills, the kernel's look ahead passes the oldest block once.
+        // While the history fills, the kernel's room check passes the oldest block once.
         let while_filling = lost_after(30);
         assert_eq!(lost_after(100), while_filling, "with {history_bytes} bytes");
     }

@@ -142,7 +142,8 @@ fn plugin_command(config: &ExecConfig) -> Result<Command, Failure> {
     Ok(command)
 }
 
-/// Dropping this kills the command, but not its children: in a process group of their own they could not prompt.
+/// Runs the command and parses its output as a token. Kills the command when the future is dropped, but not its
+/// children: that needs a process group, in which they could not prompt on the terminal.
 async fn output_of(name: &str, mut command: Command) -> Result<Token, Failure> {
     command
         .stdin(Stdio::inherit())

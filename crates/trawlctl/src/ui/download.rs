@@ -39,10 +39,10 @@ pub fn has_artifact(job: &CaptureJob, now: Timestamp) -> bool {
     let is_stored = |status: &CaptureJobStatus| {
         status.artifact.is_some() && status.phase.is_some_and(JobPhase::is_terminal)
     };
-    job.status.as_ref().is_some_and(is_stored) && !is_expired(job, now)
+    job.status.as_ref().is_some_and(is_stored) && !is_past_retention(job, now)
 }
 
-pub fn is_expired(job: &CaptureJob, now: Timestamp) -> bool {
+pub fn is_past_retention(job: &CaptureJob, now: Timestamp) -> bool {
     job.status
         .as_ref()
         .is_some_and(|status| status.is_past_retention(now))

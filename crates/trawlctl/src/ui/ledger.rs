@@ -45,16 +45,16 @@ pub enum Records {
     /// Without a job or a manifest, nothing says which records belong to a file.
     NoManifest,
     Loading,
-    Failed(Failure, Scan),
+    Failed(Failure, Checkpoint),
     Read {
         records: Vec<Record>,
         at: Timestamp,
     },
 }
 
-/// How far a ledger was read, and what was found.
+/// Where reading a bucket resumes, and the records found until there.
 #[derive(Clone, Debug, Default)]
-pub struct Scan {
+pub struct Checkpoint {
     records: Vec<Record>,
     until: Option<Timestamp>,
 }
@@ -137,18 +137,20 @@ impl Ledger {
             (_, None) => return Records::NoManifest,
             (Some(source), Some(filter)) => (source, filter),
         };
-        let (at, mut scan) = (Timestamp::now(), Scan::default());
+        let (at, mut checkpoint) = (Timestamp::now(), Checkpoint::default());
         let result = match &*source {
-            LedgerSource::File(path) => tokio::task::block_in_place(|| read_file(path, &filter, &mut scan)),
+            LedgerSource::File(path) => {
+                tokio::task::block_in_place(|| read_file(path, &filter, &mut checkpoint))
+            }
             LedgerSource::Bucket(bucket) => {
-                scan = previous.as_deref().map(Records::scan).unwrap_or_default();
-                read_bucket(bucket, &filter, &mut scan).await
+                checkpoint = previous.as_deref().map(Records::checkpoint).unwrap_or_default();
+                read_bucket(bucket, &filter, &mut checkpoint).await
             }
         };
         let failure = match result {
-            Ok(()) if scan.records.len() <= MAX_RECORDS => {
+            Ok(()) if checkpoint.records.len() <= MAX_RECORDS => {
                 return Records::Read {
-                    records: scan.records,
+                    records: checkpoint.records,
                     at,
                 };
             }
@@ -157,38 +159,42 @@ impl Ledger {
             Err(error) => Failure::new(format!("the ledger cannot be read: {error}"))
                 .hint("run trawlctl audit verify with the same flags"),
         };
-        Records::Failed(failure, scan)
+        Records::Failed(failure, checkpoint)
     }
 }
 
 impl Records {
-    fn scan(&self) -> Scan {
+    fn checkpoint(&self) -> Checkpoint {
         match self {
-            Self::Read { records, at } => Scan {
+            Self::Read { records, at } => Checkpoint {
                 records: records.clone(),
                 until: Some(*at),
             },
-            Self::Failed(_, scan) => scan.clone(),
-            Self::NotConfigured | Self::NoManifest | Self::Loading => Scan::default(),
+            Self::Failed(_, checkpoint) => checkpoint.clone(),
+            Self::NotConfigured | Self::NoManifest | Self::Loading => Checkpoint::default(),
         }
     }
 }
 
 type ReadResult = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 
-fn read_file(path: &std::path::Path, filter: &RecordFilter, scan: &mut Scan) -> ReadResult {
+fn read_file(path: &std::path::Path, filter: &RecordFilter, checkpoint: &mut Checkpoint) -> ReadResult {
     let file = BufReader::new(std::fs::File::open(path)?);
-    trawl_audit::read_records(file, &mut |record| filter.add(&mut scan.records, record))?;
+    trawl_audit::read_records(file, &mut |record| filter.add(&mut checkpoint.records, record))?;
     Ok(())
 }
 
-async fn read_bucket(bucket: &Bucket, filter: &RecordFilter, scan: &mut Scan) -> ReadResult {
-    let resume_at = scan.until.and_then(|until| until.checked_sub(CLOCK_SKEW).ok());
+async fn read_bucket(bucket: &Bucket, filter: &RecordFilter, checkpoint: &mut Checkpoint) -> ReadResult {
+    let resume_at = checkpoint
+        .until
+        .and_then(|until| until.checked_sub(CLOCK_SKEW).ok());
     let (started, mut newer) = (Timestamp::now(), bucket.records(resume_at.or(filter.since))?);
     while let Some(record) = newer.try_next().await? {
-        // A writer whose clock is ahead must not move this into the future.
-        scan.until = scan.until.max(time_of(&record.ledger_key).min(Some(started)));
-        filter.add(&mut scan.records, record);
+        // A writer whose clock is ahead must not move the checkpoint into the future.
+        checkpoint.until = checkpoint
+            .until
+            .max(time_of(&record.ledger_key).min(Some(started)));
+        filter.add(&mut checkpoint.records, record);
     }
     Ok(())
 }

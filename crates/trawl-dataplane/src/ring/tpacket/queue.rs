@@ -16,7 +16,7 @@ use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
 
 use super::block::{self, Packet, RESERVE};
 use super::history::{BlockHistory, hint};
-use super::{BLOCK_BYTES, accept_frames, look_ahead};
+use super::{BLOCK_BYTES, accept_frames, room_check_offset};
 use crate::clock;
 use crate::ring::memory::{FrameMemory, HeldBuffer};
 use crate::ring::queue::{Frame, HistoryState, Losses, Position, Queue, ReceivedTotals, VisitTotals};
@@ -252,8 +252,8 @@ impl PacketQueue {
     /// Therefore the history must look free, except for its oldest block, where the kernel has to stop, and the block
     /// a quarter after that, which keeps dropping cheap once it has stopped.
     fn update_status(&self, number: u64) {
-        let (oldest, ahead) = (self.blocks.head(), look_ahead(self.map.blocks) as u64);
-        if number == oldest || number == oldest + ahead {
+        let (oldest, offset) = (self.blocks.head(), room_check_offset(self.map.blocks) as u64);
+        if number == oldest || number == oldest + offset {
             self.map.set_status(number, libc::TP_STATUS_USER);
         } else {
             self.map.set_status(number, libc::TP_STATUS_KERNEL);
@@ -265,9 +265,9 @@ impl PacketQueue {
         while self.blocks.len() > kept
             && let Some(number) = self.blocks.pop()
         {
-            // Before the release, so that the kernel always has a block to stop at.
-            let ahead = number + look_ahead(self.map.blocks) as u64;
-            for changed in [number + 1, ahead, ahead + 1] {
+            // Moves both `TP_STATUS_USER` marks on before the release, so that the kernel always has a block to stop at.
+            let second_mark = number + room_check_offset(self.map.blocks) as u64;
+            for changed in [number + 1, second_mark, second_mark + 1] {
                 if changed < self.blocks.tail() {
                     self.update_status(changed);
                 }

@@ -12,7 +12,7 @@ use super::evidence::Evidence;
 use crate::Failure;
 use crate::progress::Progress;
 use crate::ui::capture_row::{is_in_progress, why};
-use crate::ui::download::{FileState, has_artifact, is_expired};
+use crate::ui::download::{FileState, has_artifact, is_past_retention};
 use crate::ui::html::{self, Level, notice};
 use crate::ui::ledger::Records;
 
@@ -77,7 +77,7 @@ fn missing_content(
     let phase = job.status.as_ref().and_then(|status| status.phase);
     match (file_state, token_error) {
         _ if is_in_progress(phase) => missing("which is not stored yet", html! {}),
-        _ if is_expired(job, now) => missing("whose retention is over", html! {}),
+        _ if is_past_retention(job, now) => missing("whose retention is over", html! {}),
         _ if !has_artifact(job, now) => missing("and none was stored", html! {}),
         (_, Some(failure)) => missing(
             "which cannot be downloaded",

@@ -9,7 +9,7 @@ use trawl_audit::{Decision, Record};
 
 use super::evidence::Evidence;
 use crate::ui::capture_row::{created, why};
-use crate::ui::download::is_expired;
+use crate::ui::download::is_past_retention;
 use crate::ui::html::{self, Level, badge, notice};
 use crate::ui::ledger::Records;
 
@@ -104,7 +104,7 @@ fn storage(job: &CaptureJob, now: Timestamp) -> Markup {
     else {
         return step(Level::Unknown, "No verified file is stored", None, html! {});
     };
-    let retention = if is_expired(job, now) {
+    let retention = if is_past_retention(job, now) {
         "Retention ended"
     } else {
         "Kept until"
