@@ -1,4 +1,4 @@
-//! Data that the tests of several crates share.
+//! Data and helpers that the tests of several crates share.
 //!
 //! It stays small on purpose: a test that needs a table of API objects does not compile a Kubernetes client for it. Servers
 //! and clients for tests are in `trawl-testbed`.
@@ -7,3 +7,5 @@
 pub mod capture;
 pub mod cases;
 pub mod oci;
+pub mod process;
+pub mod wait;
