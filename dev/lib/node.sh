@@ -88,6 +88,8 @@ evictionHard: {memory.available: 100Mi, nodefs.available: 1%, imagefs.available:
 syncFrequency: 10s
 # Faults kill programs over and over; the ordinary pause after a crash would soon be five minutes.
 crashLoopBackOff: {maxContainerRestartPeriod: 1s}
+# Kubernetes before 1.35 needs the gate for that setting.
+featureGates: {$(at_least "$(reported_version kubelet "${TOOL[kubelet]}")" v1.35 || echo KubeletCrashLoopBackOffMax: true)}
 YAML
 }
 

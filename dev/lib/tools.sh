@@ -1,7 +1,9 @@
 # shellcheck shell=bash
 # Finds or builds the Go programs of dev/toolchain: one go.mod per group, one cache directory per build recipe.
 
-TOOL_CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/trawl
+# shellcheck source=prebuilt.sh
+. "$DEV_DIR/lib/prebuilt.sh"
+
 KUBERNETES_TOOLS=(etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy kubectl)
 # DWARF would triple memory and time of the link and these are not debugged here; two jobs keep the peak below 2.5 GB.
 GO_BUILD_FLAGS=(-p 2 -trimpath -gcflags=all=-dwarf=false)
@@ -68,11 +70,21 @@ tool_package() {
   esac
 }
 
+# is_prebuilt NAME: whether it comes from conda-forge. etcd never does, since conda-forge's is too old for Kubernetes.
+is_prebuilt() {
+  [ "$1" != etcd ] && [ "$(tool_group "$1")" = kubernetes ] && [ "${TRAWL_KUBERNETES:-prebuilt}" = prebuilt ] && has_micromamba
+}
+
 # find_tool NAME: prints the path of a usable binary, or fails.
 find_tool() {
   local found cached
   if [ -n "${TRAWL_BIN_DIR:-}" ] && [ -x "$TRAWL_BIN_DIR/$1" ]; then
     echo "$TRAWL_BIN_DIR/$1"; return 0
+  fi
+  if is_prebuilt "$1"; then
+    found=$(prebuilt kubernetes-{server,node,client}="$PREBUILT_KUBERNETES") ||
+      die "installing Kubernetes $PREBUILT_KUBERNETES failed; set TRAWL_KUBERNETES=source to build it from Go modules"
+    echo "$found/$1"; return 0
   fi
   if found=$(type -P "$1") && [ "$(reported_version "$1" "$found")" = "$(tool_version "$1")" ]; then
     echo "$found"; return 0
@@ -90,7 +102,7 @@ build_tools() (
   flock -n 7 || { say "another run builds the $group tools; waiting for it"; flock 7; }
   for name; do [ -x "$target/$name" ] || wanted+=("$name"); done
   [ ${#wanted[@]} -gt 0 ] || exit 0
-  if [ "$group" = kubernetes ] && [ ! -x "$target/kube-apiserver" ]; then
+  if [[ " ${wanted[*]} " == *' kube-apiserver '* ]]; then
     say "the first build of Kubernetes $(tool_version kubelet) takes about 10 minutes on 2 cores; it is kept in $target"
   fi
   work=$(mktemp -d "$target/.build.XXXXXX"); trap 'rm -rf "$work"' EXIT
@@ -111,6 +123,7 @@ declare -gA TOOL
 need_tools() {
   local name group
   local -A missing=()
+  [[ ${TRAWL_KUBERNETES:-prebuilt} =~ ^(prebuilt|source)$ ]] || die "TRAWL_KUBERNETES='$TRAWL_KUBERNETES': use prebuilt or source"
   for name; do
     group=$(tool_group "$name") || exit
     find_tool "$name" >/dev/null || missing[$group]+=" $name"

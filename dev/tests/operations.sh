@@ -3,11 +3,11 @@
 # docs/backup.md says. 'dev/test operations' starts cluster and store, and loads the images.
 set -euo pipefail
 PROGRAM=operations
-for lib in ../lib/common ../lib/overlay ../lib/analyst ../lib/operations checks; do
+for lib in ../lib/common ../lib/prebuilt ../lib/overlay ../lib/analyst ../lib/operations checks; do
   # shellcheck disable=SC1090 # our own libraries
   . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
 done
-command -v helm >/dev/null || die "helm is not in PATH: install Helm 3.17 or newer"
+need_helm
 
 NAMESPACE=sensors WORK=$(mktemp -d) SECOND=${NODE_NAME#node-}-2
 trap 'rm -rf "$WORK"' EXIT
