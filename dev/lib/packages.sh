@@ -28,7 +28,7 @@ PACKAGES_nix=(debian-archive-keyring git nix-bin perl)
 # UEFI firmware, and what signs an image and copies files to it.
 PACKAGES_appliance=(fdisk kmod mtools ovmf python3 sbsigntool)
 PACKAGES_browser=(chromium fonts-dejavu-core fonts-liberation)
-PACKAGES_lint=(shellcheck)
+PACKAGES_lint=(git shellcheck)
 
 # packages_of AREA...: the lists that an area needs.
 packages_of() {
@@ -38,6 +38,7 @@ packages_of() {
       control-plane | s3) printf '%s\n' "${PACKAGES_base[@]}" ;;
       cluster) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_node[@]}" ;;
       unit) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_lint[@]}" ;;
+      python) printf '%s\n' python3-pip ;;
       browser) printf '%s\n' "${PACKAGES_browser[@]}" ;;
       nix | appliance) printf '%s\n' "${PACKAGES_nix[@]}" ;;&
       appliance) printf '%s\n' "${PACKAGES_appliance[@]}" "${PACKAGES_vm[@]}"; packages_of test-cluster ;;

@@ -1,0 +1,33 @@
+#!/usr/bin/env bash
+# dev/lint accepts good files, and names the fault of a bad one in each language.
+set -euo pipefail
+PROGRAM=dev/tests/linters.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../lib/common.sh"
+. "$DEV_DIR/tests/checks.sh"
+
+work=$(mktemp -d); trap 'rm -rf "$work"' EXIT
+cd "$work"
+git init --quiet
+mkdir tests program
+printf 'def double(n: int) -> int:\n    return 2 * n\n' >source.py
+printf 'def double(n):\n    return 2 * n\n' >tests/untyped.py
+printf 'console.log(1);\n' >script.js
+printf 'package main\n\nfunc main() {}\n' >program/main.go
+install -D /dev/stdin vm-tests/stand-in/machine.py <<<'import os'
+succeeds "good files, untyped tests and exempt files pass" "$DEV_DIR/lint" .
+
+# rejects LAW FILE CONTENT PATTERN
+rejects() {
+  local output
+  printf '%b' "$3" >"$2"; chmod +x "$2"
+  if ! output=$("$DEV_DIR/lint" . 2>&1) && grep -q "$4" <<<"$output"; then pass "$1"; else fail "$1" "$output"; fi
+  rm "$2"
+}
+rejects "an unused import in a Python test fails" tests/new.py 'import os\n' F401
+rejects "Python source without types fails" new.py 'def f(n):\n    return n\n' no-untyped-def
+rejects "a Python script without a suffix is checked" tool '#!/usr/bin/env python3\nimport os\n' F401
+rejects "an undefined name in JavaScript fails" new.js 'missing();\n' no-undef
+rejects "Go that is not formatted fails" program/new.go 'package  main\n' 'not formatted'
+rejects "a wrong format string in Go fails" program/new.go 'package main\n\nimport "fmt"\n\nfunc f() { fmt.Printf("%d", "") }\n' 'wrong type'
+echo "$PASSED passed, $FAILED failed"
+[ "$FAILED" = 0 ]
