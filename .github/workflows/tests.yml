@@ -1,37 +1,66 @@
-# The same script that runs everywhere else. Clusters need root, network namespaces and mounts: hence the privileges.
+# Every change gets the tier 'ci', and main gets the tier 'full' once a week. Clusters need root, network namespaces and
+# mounts: hence the privileges.
 name: tests
 
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 1 * * 6"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
+env:
+  TIER: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 'ci' || 'full' }}
+
 jobs:
   all:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 90 || 360 }}
     container:
       image: debian:12
       # containerd lays its images over each other, which a container's own root does not allow.
       options: --privileged --volume /mnt:/var/tmp
     steps:
-      - run: apt-get update && apt-get install --yes --no-install-recommends build-essential ca-certificates curl git
+      - run: apt-get update && apt-get install --yes --no-install-recommends build-essential bzip2 ca-certificates curl git
       - uses: actions/checkout@v4
+        with:
+          # The test of an upgrade builds an old commit.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-go@v5
         with:
           go-version-file: dev/toolchain/kubernetes/go.mod
           cache: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
       - uses: dtolnay/rust-toolchain@stable
         with:
           components: clippy, rustfmt
-      # Kubernetes, etcd and the S3 server, built from their modules: keyed by what decides their bytes.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      # Debian has no Fluent Bit.
+      - if: env.TIER == 'full'
+        uses: actions/checkout@v4
+        with:
+          repository: fluent/fluent-bit
+          ref: v5.1.0
+          path: target/fluent-bit
+      - if: env.TIER == 'full'
+        run: |
+          apt-get install --yes --no-install-recommends bison cmake flex libssl-dev libyaml-dev pkg-config
+          cmake -S target/fluent-bit -B target/fluent-bit/build
+          cmake --build target/fluent-bit/build --parallel "$(nproc)" --target install
+      # Kubernetes, etcd and the S3 server: keyed by what decides their bytes.
       - uses: actions/cache@v4
         with:
           path: |
             ~/.cache/trawl
             !~/.cache/trawl/cargo-*
-          key: tools-${{ hashFiles('dev/toolchain/**', 'dev/lib/tools.sh') }}
-      - run: bash .ci/run
+          key: tools-${{ env.TIER }}-${{ hashFiles('dev/toolchain/**', 'dev/lib/tools.sh', 'dev/lib/prebuilt.sh') }}
+      - run: bash .ci/run "$TIER"

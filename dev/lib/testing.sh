@@ -1,36 +1,84 @@
 # shellcheck shell=bash
-# Runs the steps of the test areas, keeps the logs of those that failed, and reports on all of them in the file $REPORT.
+# Runs the steps of the test areas. Results go to $RESULTS/steps, and the time of each test to $RESULTS/tests.
 
 FAILED=0 BACKGROUND=''
+# Seconds that the processes of a step have to end by themselves after it.
+LEFTOVER_GRACE=10
 
-# run_step LABEL COMMAND...: shows the output as it comes; a failed step does not end the run. An excerpt of a failed step
-# goes to $REPORT.failures, for the end of the run.
+# run_step LABEL COMMAND...: shows the output as it comes. A step fails with its command, or when it leaves a process behind.
+# A failed step does not end the run; an excerpt of its output goes to $RESULTS/failures.
 run_step() {
-  local label=$1 start result=passed output; shift; start=$(now_ms) output=$(mktemp -p "$WORK")
+  local label=$1 start result=passed output mark; shift; start=$(now_ms) output=$(mktemp -p "$WORK")
+  mark=TRAWL_TEST_STEP_${output##*.}
   say "$label: $*"
-  # Not a pipeline, which would wait for a process that a failed step has left behind.
-  (cd "$TRAWL_REPO" && "$@") > >(tee "$output") 2>&1 || result=FAILED FAILED=$((FAILED + 1))
-  # The pause lets tee write the last lines.
-  [ $result = passed ] || { sleep 1; printf '== %s\n%s\n' "$label" "$(failure_excerpt "$output")" >>"$REPORT.failures"; }
-  printf '%-34s %-7s %9s\n' "$label" $result "$(seconds_since "$start")" >>"$REPORT"
+  # Not a pipeline, which would wait for a process that the step has left behind.
+  exec 6> >(tee "$output")
+  local tee=$!
+  (cd "$TRAWL_REPO" && export "$mark=1" && "$@") >&6 2>&6 6>&- || result=FAILED
+  end_leftovers "$mark" >&6 || result=FAILED
+  exec 6>&-
+  timeout 5 tail --sleep-interval=0.05 --pid=$tee -f /dev/null || true
+  test_times "$output" >>"$RESULTS/tests"
+  if [ $result = FAILED ]; then
+    FAILED=$((FAILED + 1))
+    printf '== %s\n%s\n' "$label" "$(failure_excerpt "$output")" >>"$RESULTS/failures"
+    cp "$output" "$RESULTS/${label//[^a-zA-Z0-9]/-}.log"
+  fi
+  report_step "$label" $result "$(seconds_since "$start")"
 }
+
+# gate_step LABEL COMMAND...: a step whose failure ends the run.
+gate_step() {
+  local before=$FAILED
+  run_step "$@"
+  [ "$FAILED" = "$before" ] || exit 1
+}
+
+# set_up LABEL COMMAND...: a timed step that runs in this shell and may leave servers running. Its failure ends the area.
+set_up() {
+  local start; start=$(now_ms)
+  SETTING_UP=$1
+  "${@:2}"
+  SETTING_UP=''
+  report_step "$1" ready "$(seconds_since "$start")"
+}
+
+# report_step LABEL RESULT REMARK
+report_step() { printf '%-42s %-7s %9s\n' "$@" >>"$RESULTS/steps"; }
+
+# marked_processes NAME: the pids that have inherited this variable.
+marked_processes() { grep -lsxzF "$1=1" /proc/[0-9]*/environ | cut -d/ -f3 || true; }
+
+# end_leftovers NAME: names and kills the processes with this variable that outlive the grace. Fails if there were any.
+end_leftovers() {
+  local pids deadline=$((SECONDS + LEFTOVER_GRACE))
+  while mapfile -t pids < <(marked_processes "$1"); [ ${#pids[@]} -gt 0 ]; do
+    if [ $SECONDS -ge $deadline ]; then
+      ps -o pid=,args= -p "${pids[*]}" | sed 's/^ */FAILED: left behind: /'
+      kill -KILL "${pids[@]}" 2>/dev/null
+      return 1
+    fi
+    sleep 0.1
+  done
+}
+
+# test_times FILE: seconds and name of each test in the output of nextest.
+test_times() { sed -nE 's/^ +PASS \[ *([0-9.]+)s\] +(\([^)]*\) )?(.*)/\1\t\3/p' "$1"; }
 
 # failure_excerpt FILE: the first lines that name a failure, and the last of all.
 failure_excerpt() {
-  { grep -a -E -m 5 -A 4 'FAIL(ED:| )|^---- .* stdout|^error|^not ok' "$1" || true; echo ...; tail -n 10 "$1"; } | cut -c 1-400
+  { grep -a -E -m 8 -A 4 'FAIL(ED:| )|panicked at|^ *[Ee]rror|^not ok' "$1" || true; echo ...; tail -n 10 "$1"; } | cut -c 1-400
 }
 
-# start_background [--idle] AREA...: in a dev/test of their own. With --idle they get only the time that nothing else wants.
+# start_background COMMAND...: runs it beside the caller, with a state root of its own. Its output is shown when it has ended.
 start_background() {
-  local priority=()
-  # A session is a group for the scheduler, with a priority of its own.
-  [ "$1" != --idle ] || { shift; priority=(chrt --idle 0 sh -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec "$@"' -); }
-  say "meanwhile, with their output at the end: $*"
-  TRAWL_TEST_REPORT=$REPORT setsid "${priority[@]}" "$DEV_DIR/test" "$@" >"$WORK/background" 2>&1 &
+  say "meanwhile, with the output at the end: $*"
+  set -m
+  TRAWL_DEV_STATE=$TRAWL_DEV_STATE.b "$@" >"$WORK/background" 2>&1 </dev/null &
   BACKGROUND=$!
+  set +m
 }
 
-# wait_for_background: ends this run too if that one has stopped early.
 wait_for_background() {
   local rc=0
   wait "$BACKGROUND" || rc=$?
@@ -43,11 +91,12 @@ stop_background() { [ -z "$BACKGROUND" ] || { kill -- "-$BACKGROUND"; wait_for_b
 
 # save_logs: before 'down' deletes them.
 save_logs() {
-  local d
-  for d in "$TRAWL_DEV_STATE"/*/logs; do
+  local d name
+  for d in "$TRAWL_DEV_STATE"/*/{logs,node/log-pods}; do
     [ -d "$d" ] || continue
-    mkdir -p "$LOG_DIR/$(basename "${d%/logs}")"
-    cp -a "$d/." "$LOG_DIR/$(basename "${d%/logs}")/"
+    name=${d#"$TRAWL_DEV_STATE"/}
+    mkdir -p "$RESULTS/logs/$name"
+    cp -a "$d/." "$RESULTS/logs/$name/" || true
   done
 }
 
@@ -61,4 +110,53 @@ down_all() {
     "$DEV_DIR/$kind" down --name "$(basename "$d")" || say "could not bring down the $kind $(basename "$d")"
   done
   rmdir "$TRAWL_DEV_STATE" 2>/dev/null || true
+}
+
+# run_areas AREA...: each by its function area_NAME, in a shell of its own, so that a failed set-up ends that area only.
+# With RESUME set, it skips the areas that the file $PASSED_AREAS lists. It adds those that pass.
+run_areas() {
+  local area earlier
+  for area; do
+    if [ -n "$RESUME" ] && earlier=$(sed -n "s/^$area //p" "$PASSED_AREAS" | tail -n 1 | grep .); then
+      report_step "$area" earlier "$earlier"
+      continue
+    fi
+    # A command in a condition would run without 'set -e'.
+    set +e
+    (run_area "$area")
+    set -e
+  done
+}
+
+# run_area AREA: in a shell that ends with it.
+run_area() {
+  set -e
+  AREA=$1 FAILED=0 SETTING_UP=''
+  trap 'end_area "$AREA" $?' EXIT
+  trap 'exit 130' INT
+  trap 'exit 143' TERM
+  "area_${AREA//-/_}"
+}
+
+# end_area AREA EXIT-CODE
+end_area() {
+  if [ "$2" != 0 ]; then
+    FAILED=$((FAILED + 1))
+    report_step "${SETTING_UP:-$1}" FAILED "exit $2"
+  fi
+  [ "$FAILED" != 0 ] || echo "$1 $REVISION, $(date +%F)" >>"$PASSED_AREAS"
+  faults_clear
+  down_all
+}
+
+# print_results: the failures, the slowest tests and the steps.
+print_results() {
+  [ ! -e "$RESULTS/failures" ] || { say "from the steps that failed:"; cat "$RESULTS/failures"; }
+  if [ -s "$RESULTS/tests" ]; then
+    sort -rn -o "$RESULTS/tests" "$RESULTS/tests"
+    printf '\nThe slowest of %d tests:\n' "$(wc -l <"$RESULTS/tests")"
+    awk -F '\t' 'NR <= 15 { printf "%7.1f s  %s\n", $1, $2 }' "$RESULTS/tests"
+  fi
+  echo
+  cat "$RESULTS/steps"
 }

@@ -1,0 +1,193 @@
+# shellcheck shell=bash
+# What each area of dev/test runs. With SHORT set, as in the default tier and in 'ci', an area leaves its slow parts to 'full'.
+
+# Rows of the fault table that run with the area 'cluster': the first list also in 'ci'.
+SHORT_FAULTS=('runner killed while it captures' 'stored and changed before' 'operator killed before Storing' 'tap: sensor killed'
+  'policy: worker killed after the job of a drop')
+FAULTS=("${SHORT_FAULTS[@]}" 'runner killed between two parts' 'stored and gone before' 'job deleted while Capturing'
+  'captured killed while it captures' 'operator killed before Capturing' 'store killed before the upload' 'gateway killed before'
+  'tap: Suricata stopped' 'tap: interface removed' 'tap: log volume of Zeek' 'tap: image without' 'tap: name of a feed'
+  'tap: upstream rules' 'policy: ledger refuses')
+
+# nextest ARGUMENT...: over the workspace. A filter that selects no test fails.
+nextest() { cargo nextest run --workspace --locked --color never "$@"; }
+
+start_control_plane() {
+  "$DEV_DIR/control-plane" up --name "$1"
+  TRAWL_TEST_KUBECONFIG=$("$DEV_DIR/control-plane" kubeconfig --name "$1")
+  TRAWL_KUBECTL=$("$DEV_DIR/tool" kubectl)
+  export TRAWL_TEST_KUBECONFIG TRAWL_KUBECTL
+}
+
+start_s3() {
+  "$DEV_DIR/s3" up --name store
+  export_settings "$DEV_DIR/s3" env --name store
+}
+
+# start_installation s3|directory [OPTION...]: an installation on a cluster of its own, and its settings for the tests.
+start_installation() {
+  local programs
+  programs=$(test_programs)
+  start_cluster "test-$1"
+  start_store "$1"
+  start_hubble
+  load_images "$WORK/images-$1" "$programs"
+  install_trawl "${@:2}"
+  export_test_environment "$programs"
+}
+
+# start_empty_cluster NAME: with a store and the images, for a test that installs Trawl by itself.
+start_empty_cluster() {
+  local programs
+  programs=$(test_programs)
+  start_cluster "$1"
+  start_store s3
+  load_images "$WORK/images" "$programs"
+  TRAWL_KUBECTL=$("$DEV_DIR/tool" kubectl)
+  export TRAWL_KUBECTL TRAWLCTL=$programs/trawlctl TRAWL_IMAGES=$IMAGES_DIR
+}
+
+# run_faults LABEL [WORDS...]: all rows of the table, or those whose names hold one of the words.
+run_faults() {
+  faults_prepare "$WORK/faults-tls"
+  run_step "$1" cargo test --workspace --test faults -- "${@:2}"
+  faults_clear
+}
+
+# demo [cluster]: with the programs that the tests have compiled.
+demo() {
+  cargo build --workspace --bins --example view && dev/demo "$@" --binaries "$(target_directory)/debug"
+}
+
+# The next three take the function that runs a step, since they are also the gate of every tier.
+lint_steps() {
+  "$1" "lint: format" cargo fmt --all --check
+  "$1" "lint: format of the fuzz targets" cargo fmt --manifest-path crates/trawl-testbed/fuzz/Cargo.toml --check
+  "$1" "lint: shell" "$DEV_DIR/tests/shellcheck.sh"
+  "$1" "lint: Python, JavaScript, Go" "$DEV_DIR/lint"
+  "$1" "lint: clippy" cargo clippy --workspace --all-targets --locked -- -D warnings
+}
+
+build_steps() { "$1" build build_tests; }
+
+unit_steps() {
+  "$1" unit nextest --lib --bins
+  "$1" "unit: docs, dependencies, signals" nextest --test docs --test dependencies --test signals
+  "$1" "unit: compatibility" compatibility_tests
+}
+
+build_tests() { cargo build --workspace --locked --bins --tests; }
+compatibility_tests() { test_programs >/dev/null && nextest --test surface --test stored; }
+
+run_gate() {
+  lint_steps gate_step
+  build_steps gate_step
+  unit_steps gate_step
+}
+
+area_lint() { lint_steps run_step; }
+area_unit() { unit_steps run_step; }
+area_build() {
+  build_steps run_step
+  run_step "build: static programs" static_programs
+}
+
+area_api() {
+  set_up "api: servers" start_control_plane api
+  # The estimator is compiled from the Go modules of Kubernetes.
+  [ -n "$SHORT" ] || run_step "api: cost of the validation rules" "$DEV_DIR/bench" crd
+  run_step api nextest --profile servers --test api
+}
+
+area_store() {
+  set_up "store: API server" start_control_plane store-api
+  set_up "store: S3 server" start_s3
+  run_step store nextest --profile servers --test store
+}
+
+area_switch() {
+  run_step "switch: drivers" nextest --profile servers --test switch
+  run_step "switch: real clients" "$DEV_DIR/tests/routeros-clients.sh"
+}
+
+area_hubble() {
+  set_up "hubble: programs" need_tools hubble-relay hubble-peer
+  run_step hubble nextest --profile servers --test hubble relay::
+}
+
+area_cilium() {
+  set_up "cilium: programs" cargo build --workspace --test hubble --bin trawl-captured
+  run_step cilium "$DEV_DIR/tests/cilium.sh" cargo test --offline --workspace --test hubble agent::
+}
+
+area_cluster() {
+  set_up "cluster: installation with S3" start_installation s3 --port-mirror
+  run_step "cluster: S3" nextest --profile cluster --test cluster -- --skip disk_history::
+  run_step "cluster: browser" "$DEV_DIR/tests/browser.sh"
+  if [ -n "$SHORT" ]; then run_faults "cluster: faults" "${SHORT_FAULTS[@]}"; else run_faults "cluster: faults" "${FAULTS[@]}"; fi
+  [ "$FAILED" != 0 ] || record_tested_versions
+  [ -z "$SHORT" ] || return 0
+  down_all
+  # This installation lacks the component port-mirror, and has disk-history.
+  set_up "cluster: installation with a directory" start_installation directory --disk-history
+  run_step "cluster: directory" nextest --profile cluster --test cluster happy:: bounds:: disk_history:: port_mirror::admission
+}
+
+area_faults() {
+  set_up "faults: installation" start_installation s3
+  run_faults faults
+}
+
+area_slow() {
+  set_up "slow: installation" start_installation s3 --port-mirror --disk-history
+  run_step slow nextest --profile cluster --test cluster --test-threads 1 --run-ignored only
+}
+
+area_browser() {
+  set_up "browser: installation" start_installation s3 --port-mirror
+  run_step browser "$DEV_DIR/tests/browser.sh"
+}
+
+area_ui_load() {
+  set_up "ui-load: release build" cargo build --release --locked -p trawlctl
+  set_up "ui-load: servers" start_control_plane api
+  TRAWLCTL=$(target_directory)/release/trawlctl run_step ui-load cargo test --workspace --test api -- --ignored --nocapture ui::load::
+}
+
+area_operations() {
+  set_up "operations: cluster" start_empty_cluster operations
+  run_step operations "$DEV_DIR/tests/operations.sh"
+}
+
+area_upgrade() {
+  set_up "upgrade: cluster" start_empty_cluster upgrade
+  run_step upgrade "$DEV_DIR/tests/upgrade.sh"
+}
+
+area_nix() {
+  if [ -n "$SHORT" ]; then
+    run_step "nix: without mutations" "$DEV_DIR/nix-check" --no-mutations --except sources
+  else
+    run_step nix "$DEV_DIR/nix-check" --except sources
+  fi
+}
+
+area_dev() {
+  run_step "dev: demo" demo
+  run_step "dev: alerts" "$DEV_DIR/tests/rules.sh"
+  run_step "dev: test runner" "$DEV_DIR/tests/runner.sh"
+  [ -z "$SHORT" ] || return 0
+  run_step "dev: demo cluster" demo cluster
+  run_step "dev: linters" "$DEV_DIR/tests/linters.sh"
+  run_step "dev: clusters" "$DEV_DIR/tests/cluster-lifecycle.sh"
+  run_step "dev: proof" "$DEV_DIR/tests/proof.sh"
+}
+
+area_kernel() { run_step kernel nextest --profile kernel --test kernel; }
+area_hostile() { run_step hostile nextest --profile servers --test hostile; }
+area_vm() { run_step vm vm-tests/zero-copy; }
+area_appliance() { run_step appliance vm-tests/appliance; }
+area_fuzz() { run_step fuzz "$DEV_DIR/fuzz"; }
+area_same_hash() { run_step same-hash "$DEV_DIR/tests/same-hash.sh"; }
+area_logging() { run_step logging "$DEV_DIR/tests/fluent-bit.sh"; }
+area_sources() { run_step sources "$DEV_DIR/nix-check" sources; }

@@ -1,0 +1,45 @@
+#!/usr/bin/env bash
+# The runner of dev/test, with areas made up here: the gate, failed set-ups, leftover processes, times, and resuming.
+set -euo pipefail
+PROGRAM=dev/tests/runner.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../lib/common.sh"
+. "$DEV_DIR/tests/checks.sh"
+
+WORK=$(mktemp -d); trap 'rm -rf "$WORK"' EXIT
+export DEV_DIR WORK RESULTS=$WORK/results PASSED_AREAS=$WORK/passed
+
+# run SCRIPT: in a new run, whose output goes to $WORK/output.
+run() {
+  rm -rf "$RESULTS"; mkdir "$RESULTS"
+  bash -euo pipefail -c 'for lib in common testing faults; do . "$DEV_DIR/lib/$lib.sh"; done
+    TRAWL_REPO=$WORK TRAWL_DEV_STATE=$WORK/state REVISION=abc RESUME="" LEFTOVER_GRACE=1
+    area_good() { run_step good true; }
+    area_bad() { run_step bad false; run_step after true; }
+    area_broken() { set_up servers start_servers; run_step never true; }
+    start_servers() { false; true; }
+    '"$1" >"$WORK/output" 2>&1 || true
+}
+results() { awk '{ print $1, $2 }' "$RESULTS/steps" | paste -sd,; }
+
+run 'gate_step first true; gate_step second false; gate_step third true'
+equal "the first failure of the gate ends the run" "$(results)" "first passed,second FAILED"
+
+run 'run_areas bad broken good'
+equal "a failed step ends nothing, and a failed set-up only its area" "$(results)" "bad FAILED,after passed,servers FAILED,good passed"
+run 'RESUME=1; run_areas bad broken good'
+equal "a resumed run skips only the areas that passed" "$(results)" "bad FAILED,after passed,servers FAILED,good earlier"
+check "it names the commit on which they passed" '^good +earlier +abc, ' cat "$RESULTS/steps"
+
+run 'start_background run_areas bad; run_areas good; wait_for_background'
+check "a failure in the background is reported" '^bad +FAILED' cat "$RESULTS/steps"
+
+run 'leave() { setsid sleep 600 & echo $! >pid; }; run_step leaky leave'
+equal "a step that leaves a process behind fails" "$(results)" "leaky FAILED"
+check "the process is named" 'left behind: [0-9]+ sleep 600' cat "$RESULTS/failures"
+has_ended() { ! grep -qs '^State:.[^Z]' "/proc/$(<"$WORK/pid")/status"; }
+succeeds "the process is ended" eventually 10 has_ended
+
+run 'run_step times printf "        PASS [%s] (1/2) crate %s\n" "   0.500s" quick "  12.000s" slow; print_results'
+equal "the slowest test is listed first" "$(grep -A 1 '^The slowest of 2 tests' "$WORK/output" | tail -n 1 | xargs)" "12.0 s crate slow"
+echo "$PASSED passed, $FAILED failed"
+[ "$FAILED" = 0 ]
