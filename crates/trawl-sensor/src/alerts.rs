@@ -12,10 +12,8 @@ use tokio_util::sync::CancellationToken;
 use trawl_events::push::{Acknowledgement, MAX_BATCH_BYTES, PATH, count_lines};
 use trawl_spool::Spool;
 
-use crate::worker::{RETRY_INTERVAL, WorkerClient};
-
-/// Time for the last alerts when the sensor stops.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
+use crate::Timing;
+use crate::worker::WorkerClient;
 
 /// What became of the alerts since the sensor started.
 #[derive(Clone, Debug, Default)]
@@ -78,21 +76,24 @@ impl AlertQueue {
     }
 
     /// Pushes until `stop`, and once more. `worker` is the directory with address, CA and token, which are renewed.
-    pub async fn push_to_worker(&self, worker: &Path, stop: &CancellationToken) {
+    pub async fn push_to_worker(&self, worker: &Path, timing: Timing, stop: &CancellationToken) {
         let mut worker = WorkerClient::new(worker);
         let push = async {
             loop {
                 match self.drain(&mut worker).await {
                     Ok(()) => self.added.notified().await,
                     Err(error) => {
-                        self.set_failing(error.root_cause().to_string());
-                        sleep(RETRY_INTERVAL).await;
+                        self.set_failing(error.root_cause().to_string(), timing.worker_retry);
+                        sleep(timing.worker_retry).await;
                     }
                 }
             }
         };
         stop.run_until_cancelled(push).await;
-        if !matches!(timeout(DRAIN_TIMEOUT, self.drain(&mut worker)).await, Ok(Ok(()))) {
+        if !matches!(
+            timeout(timing.drain_timeout, self.drain(&mut worker)).await,
+            Ok(Ok(()))
+        ) {
             let bytes = self.spool.lock().used_bytes();
             tracing::warn!(
                 bytes,
@@ -101,11 +102,15 @@ impl AlertQueue {
         }
     }
 
-    fn set_failing(&self, error: String) {
+    fn set_failing(&self, error: String, retry: Duration) {
         self.state.send_modify(|state| {
             let (_, last) = state.failing.get_or_insert((Instant::now(), String::new()));
             if *last != error {
-                tracing::warn!(error, "cannot push alerts to the worker; retrying every 2 s");
+                tracing::warn!(
+                    error,
+                    "cannot push alerts to the worker; retrying every {} s",
+                    retry.as_secs_f64()
+                );
                 *last = error;
             }
         });

@@ -87,9 +87,10 @@ pub async fn run(
         sensor.volumes.clone(),
         stop.clone(),
     );
+    let timing = sensor.timing;
     let refresh = on_thread(async move || {
         stopping
-            .run_until_cancelled(content::run(&pod, &analyzer, &volumes, &publish_content))
+            .run_until_cancelled(content::run(&pod, &analyzer, &volumes, timing, &publish_content))
             .await;
     });
 

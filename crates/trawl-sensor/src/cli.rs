@@ -15,6 +15,7 @@ use trawl_serve::metrics::Metrics;
 use trawl_serve::signals::ShutdownSignals;
 use trawl_serve::tasks::Tasks;
 
+use crate::Timing;
 use crate::sensor::{READY, Sensor};
 
 /// Time after SIGTERM for the analyzers to exit, and for their last records and the last report.
@@ -119,6 +120,7 @@ async fn run(args: RunArgs) -> anyhow::Result<()> {
         captured: trawl_control::Client::new(&args.socket).with_answer_timeout(Duration::from_secs(15)),
         readiness: Readiness::waiting_for(&[READY]),
         metrics: Metrics::default(),
+        timing: Timing::default(),
     };
     health::start(
         args.health_listen,

@@ -1,4 +1,4 @@
-//! Reports to the API server when something has changed, and every 30 s. A failed write is repeated.
+//! Reports to the API server when something has changed, and at the heartbeat interval. A failed write is repeated.
 
 use std::time::Duration;
 
@@ -8,18 +8,13 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use trawl_api::{AnalyzerState, AnalyzerStatus, TargetStatus};
 
+use crate::Timing;
 use crate::health::Health;
 use crate::interface::InterfaceState;
 use crate::metrics::SensorMetrics;
 use crate::report::Reporter;
 use crate::sensor::States;
 
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
-/// Shortest pause between two reports that differ only in a reason, which can hold changing numbers.
-const REASON_INTERVAL: Duration = Duration::from_secs(5);
-/// How long the first report of a tap waits for starting analyzers, so that the tap goes from Pending to Active.
-const START_GRACE: Duration = Duration::from_secs(15);
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 /// Beyond this difference from the API server's clock, the node's clock is wrong. Longer than any request.
 const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(30);
@@ -28,6 +23,7 @@ pub struct Heartbeat {
     reporter: Reporter,
     states: States,
     metrics: SensorMetrics,
+    timing: Timing,
     /// The entry of the sensor before this one.
     previous: Option<TargetStatus>,
     started: Instant,
@@ -38,11 +34,12 @@ pub struct Heartbeat {
 }
 
 impl Heartbeat {
-    pub fn new(reporter: Reporter, states: States, metrics: SensorMetrics) -> Self {
+    pub fn new(reporter: Reporter, states: States, metrics: SensorMetrics, timing: Timing) -> Self {
         Self {
             reporter,
             states,
             metrics,
+            timing,
             previous: None,
             started: Instant::now(),
             clock_skew: None,
@@ -57,13 +54,13 @@ impl Heartbeat {
             self.previous = loop {
                 match request("read the NetworkTap", self.reporter.reported_target()).await {
                     Some(previous) => break previous,
-                    None => sleep(Duration::from_secs(1)).await,
+                    None => sleep(self.timing.resume_retry).await,
                 }
             };
             let _ = resume.send(self.previous.clone());
             loop {
                 self.report().await;
-                sleep(CHECK_INTERVAL).await;
+                sleep(self.timing.report_check).await;
             }
         };
         stop.run_until_cancelled(reports).await;
@@ -141,7 +138,9 @@ impl Heartbeat {
                 .analyzers
                 .iter()
                 .any(|a| a.state == Some(AnalyzerState::Starting));
-            return !is_starting || self.previous.is_some() || self.started.elapsed() >= START_GRACE;
+            return !is_starting
+                || self.previous.is_some()
+                || self.started.elapsed() >= self.timing.start_grace;
         };
         let significant_fields = |a: &AnalyzerStatus| {
             (
@@ -154,10 +153,11 @@ impl Heartbeat {
             )
         };
         let pairs = || written.analyzers.iter().zip(&target.analyzers);
-        at.elapsed() >= HEARTBEAT_INTERVAL
+        at.elapsed() >= self.timing.heartbeat_interval
             || (written.packets_observed > 0) != (target.packets_observed > 0)
             || pairs().any(|(old, new)| significant_fields(old) != significant_fields(new))
-            || at.elapsed() >= REASON_INTERVAL && pairs().any(|(old, new)| old.reason != new.reason)
+            || at.elapsed() >= self.timing.reason_interval
+                && pairs().any(|(old, new)| old.reason != new.reason)
     }
 }
 

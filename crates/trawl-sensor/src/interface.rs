@@ -1,4 +1,4 @@
-//! Keeps the interface attached, and polls captured every second.
+//! Keeps the interface attached, and polls captured for its state and counters.
 
 use std::time::Duration;
 
@@ -13,8 +13,6 @@ use trawl_control::client::{Attachment, ClientError};
 use crate::health::{Health, attach_request, identity};
 use crate::sensor::{READY, Sensor};
 use crate::totals::{CounterEpoch, RunningTotals, Totals};
-
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The result of the last poll.
 #[derive(Clone, Debug, Default)]
@@ -76,10 +74,11 @@ impl<'a> Interface<'a> {
 
     /// Waits for the next poll, or until captured closes the connection.
     async fn pause(&mut self) {
+        let interval = self.sensor.timing.interface_poll;
         let Some(connection) = &mut self.connection else {
-            return sleep(POLL_INTERVAL).await;
+            return sleep(interval).await;
         };
-        if let Ok(error) = timeout(POLL_INTERVAL, connection.closed()).await {
+        if let Ok(error) = timeout(interval, connection.closed()).await {
             tracing::warn!(%error, "captured closed the attachment; attaching again");
             self.connection = None;
             // A restarted daemon is not available at once.

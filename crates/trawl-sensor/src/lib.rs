@@ -28,6 +28,9 @@ mod metrics;
 mod orders;
 mod report;
 pub mod sensor;
+mod timing;
 mod totals;
 mod traffic;
 mod worker;
+
+pub use timing::Timing;

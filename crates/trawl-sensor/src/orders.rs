@@ -10,12 +10,13 @@ use crate::alerts::AlertState;
 use crate::drill;
 use crate::holds::Holds;
 use crate::sensor::Sensor;
-use crate::worker::{RETRY_INTERVAL, WorkerClient};
+use crate::worker::WorkerClient;
 
 /// Runs until it is dropped.
 pub async fn run(sensor: &Sensor, holds: &Holds, alerts: &watch::Receiver<AlertState>) {
     let mut worker = WorkerClient::new(&sensor.volumes.worker());
     let (mut poll, mut drills, mut last_error) = (Poll::default(), FuturesUnordered::new(), None);
+    let retry = sensor.timing.worker_retry;
     loop {
         poll.lost_alerts = recent_losses(&alerts.borrow());
         let body = serde_json::json!(poll).to_string();
@@ -29,11 +30,15 @@ pub async fn run(sensor: &Sensor, holds: &Holds, alerts: &watch::Receiver<AlertS
         };
         let error = answer.as_ref().err().map(|error| error.root_cause().to_string());
         if error.is_some() && error != last_error {
-            tracing::warn!(error, "cannot ask the worker for orders; retrying every 2 s");
+            tracing::warn!(
+                error,
+                "cannot ask the worker for orders; retrying every {} s",
+                retry.as_secs_f64()
+            );
         }
         last_error = error;
         let Ok(orders) = answer else {
-            tokio::time::sleep(RETRY_INTERVAL).await;
+            tokio::time::sleep(retry).await;
             continue;
         };
         poll.drills.clear();

@@ -21,8 +21,8 @@ use crate::holds::Holds;
 use crate::init::state_directory;
 use crate::interface::{Interface, InterfaceState};
 use crate::metrics::SensorMetrics;
-use crate::orders;
 use crate::report::Reporter;
+use crate::{Timing, orders};
 
 /// Component of the sensor in its readiness. Analyzers are none: captures do not depend on them.
 pub const READY: &str = "interface";
@@ -37,6 +37,7 @@ pub struct Sensor {
     pub captured: trawl_control::Client,
     pub readiness: Readiness,
     pub metrics: Metrics,
+    pub timing: Timing,
 }
 
 /// What the tasks have published last.
@@ -95,17 +96,18 @@ impl Sensor {
         let analyzers: Vec<_> = analyzers.collect();
         let (queue, worker, stop_pushing) =
             (alerts.clone(), self.volumes.worker(), analyzers_stopped.clone());
+        let timing = self.timing;
         tokio::try_join!(
             then_cancel(stop, &stopping),
             async { then_cancel(try_join_all(analyzers), &analyzers_stopped).await? },
             async { Ok(analyzers_stopped.run_until_cancelled(for_policies).await) },
-            on_thread(async move || queue.push_to_worker(&worker, &stop_pushing).await),
+            on_thread(async move || queue.push_to_worker(&worker, timing, &stop_pushing).await),
             then_cancel(
                 Interface::new(&self, interface, previous).run(&analyzers_stopped),
                 &detached
             ),
             async {
-                Heartbeat::new(reporter, states.clone(), metrics)
+                Heartbeat::new(reporter, states.clone(), metrics, timing)
                     .run(send_previous, &detached)
                     .await;
                 Ok(())

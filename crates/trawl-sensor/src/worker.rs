@@ -11,8 +11,6 @@ use serde::de::DeserializeOwned;
 use trawl_api::names::WORKER_AUDIENCE;
 use trawl_config::volumes::{WORKER_ADDRESS, WORKER_CA, WORKER_TOKEN};
 
-/// Pause after a request that failed.
-pub const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// The Service gives each connection to any replica, and only one of them leads.

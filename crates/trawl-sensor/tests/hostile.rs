@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
+use trawl_sensor::Timing;
 use trawl_sensor::alerts::AlertQueue;
 use trawl_serve::tls;
 
@@ -49,10 +50,14 @@ async fn alerts_stay_in_the_spool_until_all_are_acknowledged() {
     let (queue, stop) = (open(), CancellationToken::new());
     queue.add(b"after it\n");
     queue.add(b"too\nmany\n");
-    // A stopped queue tries once.
+    // A stopped queue tries once, and a busy machine must not cut that attempt short.
+    let timing = Timing {
+        drain_timeout: Duration::from_secs(60),
+        ..Timing::default()
+    };
     stop.cancel();
     for _ in 0..=responses.len() {
-        queue.push_to_worker(root.path(), &stop).await;
+        queue.push_to_worker(root.path(), timing, &stop).await;
     }
     assert_eq!(*received.lock(), ["before a restart\nafter it\n"; 4]);
     let state = queue.subscribe().borrow().clone();

@@ -10,10 +10,8 @@ use trawl_content::{Applied, Content, Sources};
 use trawl_supervisor::ClientError;
 
 use super::program::Program;
+use crate::Timing;
 use crate::init::state_directory;
-
-const MIN_BACKOFF: Duration = Duration::from_secs(2);
-const MAX_BACKOFF: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Debug, Default)]
 pub struct ContentState {
@@ -49,6 +47,7 @@ pub async fn run(
     sensor: &SensorSpec,
     spec: &AnalyzerSpec,
     volumes: &Volumes,
+    timing: Timing,
     state: &watch::Sender<ContentState>,
 ) {
     let program = Program::new(spec, volumes);
@@ -67,7 +66,7 @@ pub async fn run(
     publish(&content, None);
     let (interval, mut backoff) = (
         Duration::from_secs(sensor.content.refresh_seconds.into()),
-        MIN_BACKOFF,
+        timing.content_backoff,
     );
     loop {
         let refresh = content.refresh(Instant::now()).await;
@@ -78,10 +77,10 @@ pub async fn run(
         }
         if refresh.should_retry {
             sleep(backoff.min(interval)).await;
-            backoff = MAX_BACKOFF.min(backoff * 2);
+            backoff = timing.max_content_backoff.min(backoff * 2);
         } else {
             sleep(interval).await;
-            backoff = MIN_BACKOFF;
+            backoff = timing.content_backoff;
         }
     }
 }

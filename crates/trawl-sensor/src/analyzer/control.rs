@@ -1,7 +1,7 @@
 //! Gathers the facts about an analyzer, and applies what the [`Monitor`] decides.
 
 use std::io;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tokio::sync::watch;
@@ -21,7 +21,6 @@ use crate::logs::LogState;
 use crate::report::counter;
 use crate::sensor::{Sensor, States};
 
-const TICK: Duration = Duration::from_millis(250);
 /// Longest `reason` in the status.
 const MAX_REASON_BYTES: usize = 256;
 
@@ -46,7 +45,12 @@ impl<'a> Control<'a> {
         content: watch::Receiver<ContentState>,
         logs: watch::Receiver<LogState>,
     ) -> Self {
-        let monitor = Monitor::new(program.spec.name, program.spec.threads, Instant::now());
+        let monitor = Monitor::new(
+            program.spec.name,
+            program.spec.threads,
+            sensor.timing,
+            Instant::now(),
+        );
         Self {
             sensor,
             program,
@@ -71,7 +75,7 @@ impl<'a> Control<'a> {
                 let action = self.monitor.decide(&facts);
                 report.send_modify(|report| self.update(report, &facts));
                 self.apply(action, &facts).await;
-                tokio::time::sleep(TICK).await;
+                tokio::time::sleep(self.sensor.timing.analyzer_check).await;
             }
         };
         tokio::select! {

@@ -1,7 +1,6 @@
 //! Keeps a feed of captured open in the network namespace of the pod.
 
 use std::fs::File;
-use std::time::Duration;
 
 use jiff::Timestamp;
 use tokio::sync::watch;
@@ -11,8 +10,6 @@ use trawl_control::client::FeedGuard;
 use crate::health::identity;
 use crate::interface::InterfaceState;
 use crate::sensor::Sensor;
-
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum FeedState {
@@ -42,7 +39,7 @@ pub async fn request_with_retry(
             Err(error) => error.to_string(),
         };
         state.send_replace(FeedState::Closed(problem));
-        tokio::time::sleep(RETRY_INTERVAL).await;
+        tokio::time::sleep(sensor.timing.feed_retry).await;
     }
 }
 

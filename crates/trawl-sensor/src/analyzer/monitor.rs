@@ -12,15 +12,10 @@ use trawl_control::FeedStatus;
 
 use super::content::ContentState;
 use super::feed::FeedState;
+use crate::Timing;
 use crate::alerts::AlertState;
 use crate::logs::LogState;
 use losses::Losses;
-
-/// Time without statistics after which an analyzer is restarted.
-const MAX_SILENCE: Duration = Duration::from_secs(40);
-/// After running for so long, its next failure counts as a first one.
-const STABLE_AFTER: Duration = Duration::from_secs(60);
-const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 /// All that is known about an analyzer at one moment.
 #[derive(Clone, Debug)]
@@ -68,6 +63,7 @@ struct Failure {
 #[derive(Debug)]
 pub struct Monitor {
     analyzer: Analyzer,
+    timing: Timing,
     /// For several threads of Suricata the kernel holds fragments back, so a host could make it look stalled.
     counts_every_packet: bool,
     created: Instant,
@@ -82,9 +78,10 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    pub fn new(analyzer: Analyzer, threads: u32, now: Instant) -> Self {
+    pub fn new(analyzer: Analyzer, threads: u32, timing: Timing, now: Instant) -> Self {
         Self {
             analyzer,
+            timing,
             counts_every_packet: analyzer == Analyzer::Zeek || threads == 1,
             created: now,
             started: None,
@@ -135,7 +132,7 @@ impl Monitor {
         let limit = match (reported, self.analyzer) {
             // It loads its rules first.
             (None, Analyzer::Suricata) => Duration::from_secs(900),
-            _ => MAX_SILENCE,
+            _ => self.timing.max_silence,
         };
         // By the clock of the log reader: while that is behind, statistics may be waiting.
         if f.logs
@@ -150,7 +147,7 @@ impl Monitor {
         let Some(reported) = reported else {
             return Action::Wait;
         };
-        if reported - *self.ready.get_or_insert(reported) >= STABLE_AFTER {
+        if reported - *self.ready.get_or_insert(reported) >= self.timing.stable_after {
             self.consecutive_failures = 0;
         }
         Action::Maintain
@@ -166,7 +163,8 @@ impl Monitor {
     }
 
     fn is_backing_off(&self, now: Instant) -> bool {
-        let backoff = MAX_BACKOFF.min(Duration::from_millis(500 << self.consecutive_failures.min(8)));
+        let doubled = self.timing.restart_backoff * (1 << self.consecutive_failures.min(8)) / 2;
+        let backoff = doubled.min(self.timing.max_restart_backoff);
         self.last_failure
             .as_ref()
             .is_some_and(|failure| now - failure.at < backoff)

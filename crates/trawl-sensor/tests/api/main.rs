@@ -6,18 +6,34 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use support::{Captured, Script, TestCluster, eventually};
+use support::{Captured, Script, TestCluster};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use trawl_config::pods::{SensorProblem, SensorProblemKind};
 use trawl_config::volumes::Volumes;
 use trawl_control::Counters;
 use trawl_control::client::Client;
+use trawl_fixtures::wait;
+use trawl_sensor::Timing;
 use trawl_sensor::sensor::Sensor;
 use trawl_serve::health::Readiness;
 
+/// Short pauses, but no periodic heartbeat: every report has a change as its cause.
+fn short_timers() -> Timing {
+    Timing {
+        heartbeat_interval: Duration::MAX,
+        report_check: Duration::from_millis(20),
+        interface_poll: Duration::from_millis(20),
+        ..Timing::default()
+    }
+}
+
 /// A sensor as `cli` builds it, and the way to stop it.
-fn start_sensor(cluster: &TestCluster, pod: &str) -> (Readiness, CancellationToken, JoinHandle<()>) {
+fn start_sensor(
+    cluster: &TestCluster,
+    pod: &str,
+    timing: Timing,
+) -> (Readiness, CancellationToken, JoinHandle<()>) {
     let readiness = Readiness::waiting_for(&[trawl_sensor::sensor::READY]);
     let sensor = Sensor {
         spec: cluster.spec.clone(),
@@ -28,6 +44,7 @@ fn start_sensor(cluster: &TestCluster, pod: &str) -> (Readiness, CancellationTok
         captured: Client::new(cluster.socket()),
         readiness: readiness.clone(),
         metrics: Default::default(),
+        timing,
     };
     let stop = CancellationToken::new();
     let stopped = stop.clone();
@@ -52,11 +69,11 @@ fn script(attached_ns: u64, packets: u64, dropped_ring: Option<u64>) -> Arc<Mute
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_totals_and_problems_and_detaches_at_the_end() {
-    let cluster = TestCluster::new("all").await;
+    let cluster = TestCluster::new().await;
     let first = Captured::start(&cluster.socket(), script(1, 10, None));
-    let (readiness, stop, task) = start_sensor(&cluster, "pod-1");
+    let (readiness, stop, task) = start_sensor(&cluster, "pod-1", short_timers());
 
-    let target = eventually("the first report", async || cluster.target().await).await;
+    let target = wait::until_some("the first report", async || cluster.target().await).await;
     assert_eq!((target.packets_observed, target.bytes_observed), (10, Some(600)));
     assert_eq!(target.kernel_drops, None, "not measured is absent");
     assert_eq!((target.analyzers.len(), target.analyzers[0].healthy), (1, false));
@@ -68,7 +85,7 @@ async fn reports_totals_and_problems_and_detaches_at_the_end() {
             .contains("set analyzers.zeek.image")
     );
     assert!(target.reporter_instance.starts_with("pod-1/") && target.last_packet_time.is_some());
-    let note = eventually("the mode", async || cluster.note().await).await;
+    let note = wait::until_some("the mode", async || cluster.note().await).await;
     assert_eq!((note.pod.as_str(), note.mode.as_deref()), ("pod-1", Some("copy")));
     assert_eq!(note.refusals, ["zero-copy: not offered"]);
     assert!(readiness.problems().is_empty());
@@ -78,7 +95,7 @@ async fn reports_totals_and_problems_and_detaches_at_the_end() {
     let missing = script(2, 0, Some(0));
     missing.lock().unwrap().missing = true;
     let second = Captured::start(&cluster.socket(), missing.clone());
-    let problem = eventually("the problem", async || {
+    let problem = wait::until_some("the problem", async || {
         cluster
             .note()
             .await?
@@ -105,7 +122,7 @@ async fn reports_totals_and_problems_and_detaches_at_the_end() {
             dropped_nic: None,
         };
     }
-    let target = eventually("the report after the restart", async || {
+    let target = wait::until_some("the report after the restart", async || {
         cluster.target().await.filter(|t| t.packets_observed > 10)
     })
     .await;
@@ -115,11 +132,13 @@ async fn reports_totals_and_problems_and_detaches_at_the_end() {
     // captured itself opens an interface again that has a problem. The sensor only reports it.
     missing.lock().unwrap().problem = Some("mirror0 is down".into());
     let other = |p: &SensorProblem| p.kind == SensorProblemKind::Other;
-    eventually("the problem of the interface", async || {
+    wait::until_some("the problem of the interface", async || {
         cluster.note().await?.problem.filter(other)
     })
     .await;
-    tokio::time::sleep(Duration::from_secs(4)).await;
+    let polls = async || missing.lock().unwrap().polls;
+    let before = polls().await;
+    wait::until("further polls", polls, |polls| *polls >= before + 20).await;
     {
         let mut script = missing.lock().unwrap();
         assert_eq!((script.attached, script.detached), (1, 0));
@@ -141,8 +160,8 @@ async fn reports_totals_and_problems_and_detaches_at_the_end() {
     let busy = script(later, 1, None);
     busy.lock().unwrap().active_captures = 1;
     let third = Captured::start(&cluster.socket(), busy.clone());
-    let (_, stop, task) = start_sensor(&cluster, "pod-2");
-    let target = eventually("the new pod's report", async || {
+    let (_, stop, task) = start_sensor(&cluster, "pod-2", short_timers());
+    let target = wait::until_some("the new pod's report", async || {
         cluster
             .target()
             .await
@@ -158,5 +177,29 @@ async fn reports_totals_and_problems_and_detaches_at_the_end() {
         "a running capture outlives the sensor"
     );
     third.kill().await;
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn heartbeat_reports_counters_while_nothing_else_changes() {
+    let cluster = TestCluster::new().await;
+    let script = script(1, 10, None);
+    let captured = Captured::start(&cluster.socket(), script.clone());
+    let timing = Timing {
+        heartbeat_interval: Duration::from_millis(200),
+        ..short_timers()
+    };
+    let (_, stop, task) = start_sensor(&cluster, "pod-1", timing);
+    let reported = async || cluster.target().await.map(|target| target.packets_observed);
+    for packets in [10, 11, 12] {
+        script.lock().unwrap().counters.packets = packets;
+        wait::until("a heartbeat", reported, |found| {
+            *found == Some(packets.cast_signed())
+        })
+        .await;
+    }
+    stop.cancel();
+    task.await.expect("the sensor ends");
+    captured.kill().await;
     cluster.end().await;
 }

@@ -2,13 +2,11 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{DeleteParams, PostParams};
-use kube::config::{KubeConfigOptions, Kubeconfig};
-use kube::{Api, Client, Config, ResourceExt};
+use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 use trawl_api::{NetworkTap, TargetStatus};
 use trawl_config::analyzers::AnalyzerSettings;
@@ -20,7 +18,7 @@ use trawl_control::{
     AttachmentStatus, CaptureMode, Counters, DaemonStatus, ErrorCode, ErrorReply, InterfaceSpec, Reply,
     RequestBody, Source, TapIdentity,
 };
-use trawl_kube::apply::apply;
+use trawl_testbed::gateway::new_namespace;
 
 /// What the daemon answers.
 #[derive(Default)]
@@ -33,6 +31,10 @@ pub struct Script {
     pub attached: u32,
     pub detached: u32,
     pub active_captures: u32,
+    /// Requests for the status.
+    pub polls: u32,
+    /// The tap that was attached last.
+    pub tap: Option<TapIdentity>,
 }
 
 /// The daemon. Dropping it closes all connections, as a killed one does.
@@ -69,11 +71,6 @@ impl Captured {
 }
 
 fn answer(script: &mut Script, body: RequestBody) -> Reply {
-    let tap = TapIdentity {
-        namespace: "n".into(),
-        name: "mirror".into(),
-        uid: "?".into(),
-    };
     match body {
         RequestBody::Attach(_) if script.missing => Reply::Error(ErrorReply {
             code: ErrorCode::InterfaceUnavailable,
@@ -82,26 +79,29 @@ fn answer(script: &mut Script, body: RequestBody) -> Reply {
         }),
         RequestBody::Attach(attach) => {
             script.attached += 1;
+            script.tap = Some(attach.tap.clone());
             Reply::Attached(attachment(script, attach.tap))
         }
         RequestBody::Detach(_) => {
             script.detached += 1;
             Reply::Detached
         }
-        RequestBody::Status => Reply::Status(DaemonStatus {
-            daemon_version: "test".into(),
-            started_at_ns: script.started_ns,
-            attachments: vec![attachment(script, tap)],
-            features: vec![],
-        }),
+        RequestBody::Status => {
+            script.polls += 1;
+            Reply::Status(DaemonStatus {
+                daemon_version: "test".into(),
+                started_at_ns: script.started_ns,
+                attachments: Vec::from_iter(script.tap.clone().map(|tap| attachment(script, tap))),
+                features: vec![],
+            })
+        }
         RequestBody::Capture(_) | RequestBody::Feed(_) | RequestBody::Hold(_) => {
             unreachable!("no analyzer runs")
         }
     }
 }
 
-fn attachment(script: &Script, mut tap: TapIdentity) -> AttachmentStatus {
-    tap.uid = UID.lock().unwrap().clone();
+fn attachment(script: &Script, tap: TapIdentity) -> AttachmentStatus {
     AttachmentStatus {
         tap,
         source: Source::MirrorInterface(InterfaceSpec {
@@ -129,9 +129,6 @@ fn attachment(script: &Script, mut tap: TapIdentity) -> AttachmentStatus {
     }
 }
 
-/// UID of the tap of the one test that runs at a time.
-static UID: Mutex<String> = Mutex::new(String::new());
-
 /// A namespace with a tap, and the ConfigMap that the operator creates for it.
 pub struct TestCluster {
     pub client: Client,
@@ -141,15 +138,8 @@ pub struct TestCluster {
 }
 
 impl TestCluster {
-    pub async fn new(name: &str) -> Self {
-        let client = client().await;
-        install_crd(&client).await;
-        let namespace = format!("trawl-se-{}-{name}", std::process::id());
-        let object = serde_json::from_value(json!({"metadata": {"name": namespace}})).unwrap();
-        Api::<Namespace>::all(client.clone())
-            .create(&PostParams::default(), &object)
-            .await
-            .expect("a namespace");
+    pub async fn new() -> Self {
+        let (_, client, namespace) = new_namespace().await;
         let tap = json!({"metadata": {"name": "mirror"}, "apiVersion": "trawl.cloud/v1alpha1", "kind": "NetworkTap",
             "spec": {"mode": "Passive", "type": "MirrorInterface", "mirrorInterface": {"interface": "mirror0",
                 "promiscuous": true, "nodeSelector": {"matchLabels": {"a": "b"}}},
@@ -162,7 +152,6 @@ impl TestCluster {
             .await
             .expect("the tap is accepted");
         let uid = tap.uid().unwrap();
-        *UID.lock().unwrap() = uid.clone();
         let notes = serde_json::from_value(json!({"metadata": {"name": tap_objects_name(&uid)}})).unwrap();
         let configs = Api::<ConfigMap>::namespaced(client.clone(), &namespace);
         configs
@@ -220,56 +209,4 @@ impl TestCluster {
             .delete(&self.namespace, &how)
             .await;
     }
-}
-
-pub async fn eventually<T>(what: &str, look: impl AsyncFn() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = look().await {
-            return found;
-        }
-        assert!(
-            start.elapsed() < Duration::from_secs(20),
-            "{what} did not come in 20 s"
-        );
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
-async fn client() -> Client {
-    let path = std::env::var("TRAWL_TEST_KUBECONFIG")
-        .expect("TRAWL_TEST_KUBECONFIG must name a kubeconfig of a real API server: run dev/test api");
-    trawl_kube::client::install_crypto();
-    let kubeconfig = Kubeconfig::read_from(path).expect("the kubeconfig can be read");
-    let options = KubeConfigOptions::default();
-    let config = Config::from_custom_kubeconfig(kubeconfig, &options)
-        .await
-        .expect("the kubeconfig is complete");
-    Client::try_from(config).expect("a client")
-}
-
-async fn install_crd(client: &Client) {
-    let api: Api<CustomResourceDefinition> = Api::all(client.clone());
-    let path = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../crds/trawl.cloud_networktaps.yaml"
-    );
-    let text = std::fs::read_to_string(path).expect("the generated CRD");
-    let crd: serde_json::Value = serde_saphyr::from_str(&text).expect("YAML");
-    apply(&api, "trawl-test", "networktaps.trawl.cloud", &crd)
-        .await
-        .expect("the CRD is accepted");
-    eventually("the CRD to be established", async || {
-        let conditions = api
-            .get("networktaps.trawl.cloud")
-            .await
-            .ok()?
-            .status?
-            .conditions?;
-        conditions
-            .iter()
-            .any(|c| c.type_ == "Established" && c.status == "True")
-            .then_some(())
-    })
-    .await;
 }
