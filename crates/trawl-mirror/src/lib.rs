@@ -10,10 +10,12 @@
 #![forbid(unsafe_code)]
 
 mod audit;
+pub mod cli;
 mod metrics;
 mod reconcile;
 mod sampler;
 mod task;
+mod timing;
 mod watches;
 
 use std::collections::BTreeMap;
@@ -32,6 +34,7 @@ use trawl_kube::events::Events;
 use trawl_kube::lease::{Candidate, Fence, fenced};
 
 pub use metrics::MirrorMetrics;
+pub use timing::Timing;
 
 /// Name of the Lease of the election.
 const LEASE: &str = "trawl-mirror";
@@ -45,6 +48,7 @@ pub struct Settings {
     pub resync: Duration,
     /// Time for one command to a device.
     pub device_timeout: Duration,
+    pub timing: Timing,
 }
 
 /// One period in which this replica leads.
@@ -79,8 +83,8 @@ impl Term {
 }
 
 /// Reconciles the PortMirrors in the namespace of `client` whenever this replica leads, until `stop`. The next leader
-/// finishes a change that is under way.
-pub async fn run(client: Client, candidate: Candidate, settings: Settings, stop: impl Future<Output = ()>) {
+/// finishes a change that is under way. `identity` is unique among the replicas.
+pub async fn run(client: Client, identity: String, settings: Settings, stop: impl Future<Output = ()>) {
     let stop = stop.shared();
     let term = |fence: Fence| {
         let (client, stop) = (fenced(client.clone(), fence.clone()), stop.clone());
@@ -106,6 +110,10 @@ pub async fn run(client: Client, candidate: Candidate, settings: Settings, stop:
         }
     };
     let following = || settings.metrics.set_leading(false);
+    let candidate = Candidate {
+        identity,
+        lease_timing: settings.timing.lease,
+    };
     candidate
         .run(
             &client,

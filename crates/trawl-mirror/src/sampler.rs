@@ -4,7 +4,6 @@
 //! ends, which spares etcd a write every few seconds.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -22,10 +21,8 @@ use trawl_routeros::Driver;
 use crate::Term;
 use crate::reconcile::Reconciliation;
 
-const INTERVAL: Duration = Duration::from_secs(5);
 /// After a capture has begun or ended, this many samples are taken at a short interval, and published.
 const BURST_SAMPLES: u8 = 3;
-const BURST_INTERVAL: Duration = Duration::from_secs(1);
 /// Samples of one PortMirror, and of all together: a ConfigMap holds 1 MiB, and a sample takes up to 130 bytes.
 const MAX_SAMPLES: usize = 600;
 const MAX_TOTAL_SAMPLES: usize = 6000;
@@ -89,11 +86,12 @@ impl<'a> Sampler<'a> {
 
     /// Returns when the device fails or has drifted. Can be cancelled at any time.
     pub async fn run_until_drift(&mut self, capture: &Notify) {
+        let timing = self.term.settings.timing;
         loop {
             let interval = if self.burst_left > 0 {
-                BURST_INTERVAL
+                timing.burst_interval
             } else {
-                INTERVAL
+                timing.sample_interval
             };
             tokio::select! {
                 biased;

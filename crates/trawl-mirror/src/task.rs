@@ -11,15 +11,9 @@ use trawl_api::{PortMirror, Reason};
 use trawl_kube::apply::is_conflict;
 use trawl_kube::watch::ObjectWatch;
 
-use crate::Term;
 use crate::reconcile::{Reconciliation, reconcile};
 use crate::sampler::Sampler;
-
-/// Doubled after each failure in a row.
-const FIRST_BACKOFF: Duration = Duration::from_secs(1);
-/// Longest backoff where a retry adds nothing to the ledger or to the log of the device.
-const MAX_BACKOFF: Duration = Duration::from_secs(30);
-const CONFLICT_BACKOFF: Duration = Duration::from_millis(100);
+use crate::{Settings, Term};
 
 #[derive(Default)]
 pub struct Signals {
@@ -36,42 +30,43 @@ pub async fn run(term: Arc<Term>, mirror: Arc<PortMirror>, signals: Arc<Signals>
         mirror.uid().unwrap_or_default(),
         term.settings.resync,
     );
+    let timing = term.settings.timing;
     // By name, because the Role allows no other Secrets. The first event is the Secret as it is.
     let mut secret = ObjectWatch::default();
     secret.add::<Secret>(term.api(), &mirror.spec.device_ref.name);
-    secret.changed(FIRST_BACKOFF).await;
-    let (mut sampler, mut backoff) = (Sampler::new(&term, &name), FIRST_BACKOFF);
+    secret.changed(timing.first_backoff).await;
+    let (mut sampler, mut backoff) = (Sampler::new(&term, &name), timing.first_backoff);
     loop {
         let max_backoff = match reconcile(&term, &uid).await {
             Ok(None) => return sampler.unpublish().await,
             Ok(Some(done)) => {
-                let max_backoff = max_backoff(&done, resync);
+                let max_backoff = max_backoff(&done, &term.settings);
                 sampler.reconciled(done);
                 max_backoff
             }
-            Err(error) if is_conflict(&error) => Some(CONFLICT_BACKOFF),
+            Err(error) if is_conflict(&error) => Some(timing.conflict_backoff),
             Err(error) => {
                 tracing::warn!(portmirror = name, %error, "cannot reconcile; retrying");
-                Some(MAX_BACKOFF)
+                Some(timing.max_backoff)
             }
         };
         let due = Instant::now() + max_backoff.map_or(resync, |max| backoff.min(max).min(resync));
-        backoff = max_backoff.map_or(FIRST_BACKOFF, |_| (backoff * 2).min(resync));
+        backoff = max_backoff.map_or(timing.first_backoff, |_| (backoff * 2).min(resync));
         tokio::select! {
             () = sleep_until(due) => {}
             () = sampler.run_until_drift(&signals.capture) => {}
-            () = signals.changed.notified() => backoff = FIRST_BACKOFF,
-            () = secret.changed(Duration::MAX) => backoff = FIRST_BACKOFF,
+            () = signals.changed.notified() => backoff = timing.first_backoff,
+            () = secret.changed(Duration::MAX) => backoff = timing.first_backoff,
         }
     }
 }
 
 /// `None` when there is nothing to retry.
-fn max_backoff(done: &Reconciliation<'_>, resync: Duration) -> Option<Duration> {
+fn max_backoff(done: &Reconciliation<'_>, settings: &Settings) -> Option<Duration> {
     match done.reason() {
         Reason::MirrorConfigured => None,
-        Reason::DeviceRefused | Reason::DeviceUnsupported | Reason::MirrorDrifted => Some(resync),
-        _ if done.facts.attempt.is_some() => Some(resync),
-        _ => Some(MAX_BACKOFF),
+        Reason::DeviceRefused | Reason::DeviceUnsupported | Reason::MirrorDrifted => Some(settings.resync),
+        _ if done.facts.attempt.is_some() => Some(settings.resync),
+        _ => Some(settings.timing.max_backoff),
     }
 }

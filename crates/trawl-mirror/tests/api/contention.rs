@@ -1,7 +1,8 @@
 //! Several PortMirrors for one device.
 
+use jiff::Timestamp;
 use trawl_api::PortMirror;
-use trawl_testbed::objects::wait_until;
+use trawl_testbed::tcp_proxy::{Link, TcpProxy};
 
 use crate::support::*;
 
@@ -39,14 +40,24 @@ async fn losers_make_no_device_call_and_take_over_in_turn() -> Result<()> {
 
 #[tokio::test]
 async fn interleaved_loser_with_the_same_secret_makes_no_device_call() -> Result<()> {
-    let site = Site::new(&[], &[]).await?;
+    let site = Site::new(&[], &["--device-timeout-seconds=60"]).await?;
+    // The first read hangs until the test breaks its connection.
+    let proxy = TcpProxy::start(site.switch.ssh, Vec::new(), None).await;
+    let mut secret = site.secret(SSH);
+    let address = proxy.url().replace("https://", "");
+    secret
+        .string_data
+        .get_or_insert_default()
+        .insert("address".into(), address);
+    site.put_secret(secret).await?;
     // SSH logs in once for each reconciliation that reaches the device.
     site.switch.device().fault = Some((Trigger::Read(0), Fault::Hang));
     site.apply("first", SSH, json!({})).await?;
     site.wait_for_device("the first read", |device| device.fault.is_none())
-        .await?;
+        .await;
     // Within one second the UID would decide.
-    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    let created = Timestamp::now().as_second();
+    wait::until_true("the next second", async || Timestamp::now().as_second() > created).await;
     site.apply("second", SSH, json!({"sources": ["ether5"]})).await?;
     site.wait("second", Error, "DeviceReachable=Unknown DeviceConflict")
         .await?;
@@ -54,6 +65,9 @@ async fn interleaved_loser_with_the_same_secret_makes_no_device_call() -> Result
         site.api::<PortMirror>().get("second").await?.metadata.finalizers,
         None
     );
+    proxy.set(Link::Down);
+    site.wait("first", Error, "DeviceUnreachable").await?;
+    proxy.set(Link::Up);
     site.wait("first", Active, "").await?;
     // The login that stalled, and its retry.
     assert_eq!(site.switch.device().logins, 2);
@@ -77,8 +91,8 @@ async fn one_of_two_interleaved_mirrors_writes() -> Result<()> {
             site.kubectl("get portmirrors -o jsonpath='{.items[*].status.phase}'")
                 .await
         };
-        let phases = wait_until("a winner", SOON, phases, |phases| {
-            phases == "Active Error" || phases == "Error Active"
+        let phases = wait::until("a winner", phases, |phases| {
+            matches!(phases.as_deref(), Ok("Active Error" | "Error Active"))
         })
         .await?;
         assert_eq!(site.switch.device().writes.len(), 3);

@@ -1,11 +1,9 @@
 //! The counters that are published around captures.
 
-use std::time::Duration;
-
 use jiff::Timestamp;
 use trawl_lifecycle::mirror::counters::Series;
-use trawl_testbed::objects::wait_until;
 
+use crate::replica::SAMPLE_INTERVAL;
 use crate::support::*;
 
 /// What the published counters say of a capture that begins and ends around `during`.
@@ -16,14 +14,14 @@ async fn loss(site: &Site, during: impl FnOnce(&mut Device)) -> Result<String> {
     site.kubectl(&format!("annotate capturejobs --all --overwrite ended={start}"))
         .await?;
     let read = async || {
-        Ok(serde_json::from_str::<Series>(
+        anyhow::Ok(serde_json::from_str::<Series>(
             &site
                 .kubectl("get configmap trawl-mirror-counters -o jsonpath={.data.span}")
                 .await?,
         )?)
     };
-    let series = wait_until("a sample after the window", SOON, read, |series| {
-        series.extends_beyond(&window)
+    let series = wait::until("a sample after the window", read, |series| {
+        series.as_ref().is_ok_and(|series| series.extends_beyond(&window))
     })
     .await?;
     Ok(series.loss(&window).to_string())
@@ -44,9 +42,10 @@ async fn counters_tell_oversubscription_from_drift() -> Result<()> {
     let reads = site.switch.device().reads;
     site.kubectl("annotate networktaps --all trawl.cloud/port-mirror=span")
         .await?;
-    site.wait_for_device("a sample", |device| device.reads > reads)
-        .await?;
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    // A window needs a sample that ended at least a second before it.
+    let samples = 2 + (2000 / SAMPLE_INTERVAL.as_millis()) as usize;
+    site.wait_for_device("samples of two seconds", |device| device.reads >= reads + samples)
+        .await;
     assert_eq!(
         site.kubectl("get configmap trawl-mirror-counters -o jsonpath={.data}")
             .await?,

@@ -41,7 +41,7 @@ async fn kill_between_write_and_read_back_converges() -> Result<()> {
     site.switch.device().fault = Some((Trigger::AppliedWrite(2), Fault::Hang));
     site.apply("span", REST, json!({})).await?;
     site.wait_for_device("the last write", |device| device.fault.is_none())
-        .await?;
+        .await;
     site.kill();
     assert_eq!(site.ledger(), ["1 configure allowed"]);
     site.wait("span", trawl_api::MirrorPhase::Pending, "").await?;
@@ -58,7 +58,7 @@ async fn half_written_mirror_is_reverted_after_kill_edit_and_deletion() -> Resul
     site.switch.device().fault = Some((Trigger::AppliedWrite(1), Fault::Hang));
     site.apply("span", SSH, json!({})).await?;
     site.wait_for_device("the second write", |device| device.fault.is_none())
-        .await?;
+        .await;
     site.kill();
     site.apply("span", SSH, json!({"sources": ["ether5"], "target": "ether6"}))
         .await?;
@@ -79,11 +79,12 @@ async fn half_written_mirror_is_reverted_after_kill_edit_and_deletion() -> Resul
 
 #[tokio::test]
 async fn second_replica_finishes_the_change_of_a_frozen_leader() -> Result<()> {
-    let mut site = Site::new(&[], &[]).await?;
+    // The hanging write times out during the freeze, so the old leader wakes up with an outcome to record.
+    let mut site = Site::with_timers(Timers::ShortLease, &[], &["--device-timeout-seconds=5"]).await?;
     site.switch.device().fault = Some((Trigger::AppliedWrite(0), Fault::Hang));
     site.apply("span", REST, json!({})).await?;
     site.wait_for_device("the first write", |device| device.fault.is_none())
-        .await?;
+        .await;
     signal(site.replicas[0].id(), "STOP")?;
     site.start("second", &[])?;
     site.wait("span", Active, "").await?;
@@ -99,7 +100,7 @@ async fn failed_read_back_is_recorded_as_unknown_and_then_resolved() -> Result<(
     site.switch.device().fault = Some((Trigger::AppliedWrite(2), Fault::Hang));
     site.apply("span", REST, json!({})).await?;
     site.wait_for_device("the last write", |device| device.fault.is_none())
-        .await?;
+        .await;
     site.switch.device().quirks = vec![Quirk::Offline];
     let status = site
         .wait("span", Error, "MirrorConfigured=Unknown DeviceUnreachable")

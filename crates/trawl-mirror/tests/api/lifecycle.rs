@@ -7,7 +7,7 @@ use crate::support::*;
 #[tokio::test]
 async fn each_change_has_intent_and_outcome_with_both_providers() -> Result<()> {
     for provider in [REST, SSH] {
-        let site = Site::new(&[], &[]).await?;
+        let site = Site::with_timers(Timers::Default, &[], &[]).await?;
         let status = site.activate(provider).await?;
         assert_eq!(status.observed_sources, ["ether1", "ether2"]);
         assert!(
@@ -57,7 +57,7 @@ async fn former_mirror_is_recorded_before_the_first_write() -> Result<()> {
     site.switch.device().fault = Some((Trigger::Write(0), Fault::Hang));
     site.apply("span", REST, json!({})).await?;
     site.wait_for_device("the first write", |device| !device.writes.is_empty())
-        .await?;
+        .await;
     let former = "ether3 (Both) to ether4";
     assert!(site.sink.records()[0].entry.message.contains(former));
     for kind in ["events", "portmirrors"] {
@@ -86,7 +86,7 @@ async fn resync_repairs_drift_and_otherwise_writes_nothing() -> Result<()> {
         (device.export(), device.logins)
     };
     site.wait_for_device("two resyncs", |device| device.logins > logins + 2)
-        .await?;
+        .await;
     assert_eq!((site.switch.device().writes.len(), site.ledger().len()), (3, 2));
     site.switch
         .device()
@@ -95,7 +95,7 @@ async fn resync_repairs_drift_and_otherwise_writes_nothing() -> Result<()> {
         .device()
         .edit(PORT, "ether1", &[("mirror-egress", "false")]);
     site.wait_for_device("the repair", |device| device.export() == wanted)
-        .await?;
+        .await;
     site.wait_for_event("Warning MirrorDrifted core-switch").await?;
 
     site.switch.device().edit(SWITCH, "switch1", &[("rspan", "true")]);
@@ -113,7 +113,7 @@ async fn changed_secret_is_used_at_once() -> Result<()> {
     site.switch.device().keys.password += "-rotated";
     site.put_secret(site.secret(REST)).await?;
     site.wait_for_device("the repair", |device| device.routes().len() == 4)
-        .await?;
+        .await;
     site.end().await
 }
 

@@ -4,4 +4,5 @@ mod contention;
 mod counters;
 mod faults;
 mod lifecycle;
+mod replica;
 mod support;

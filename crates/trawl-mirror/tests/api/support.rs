@@ -1,6 +1,4 @@
 use std::fs::{self, File};
-use std::process::{Child, Command};
-use std::time::Duration;
 
 pub use anyhow::Result;
 use k8s_openapi::api::core::v1::Secret;
@@ -10,28 +8,37 @@ use tempfile::TempDir;
 pub use trawl_api::MirrorPhase::{Active, Degraded, Error};
 pub use trawl_api::MirrorProvider::{MikroTikRouterOS7 as REST, MikroTikRouterOS7SSH as SSH};
 use trawl_api::{MirrorPhase, MirrorProvider, PortMirror, PortMirrorStatus};
+use trawl_fixtures::process::KillOnDrop;
+pub use trawl_fixtures::wait;
 use trawl_testbed::command::shell;
 use trawl_testbed::gateway::audit_sink::Sink;
 use trawl_testbed::gateway::new_namespace;
-use trawl_testbed::objects::wait_until;
 pub use trawl_testbed::routeros::*;
 
+use crate::replica;
+pub use crate::replica::Timers;
+
 pub const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy");
-/// Far below the resync, so that what happens in this time was caused by a watch or a retry.
-pub const SOON: Duration = Duration::from_secs(60);
 
 /// A namespace with a running trawl-mirror, and a switch whose Secrets are those of the samples.
+///
+/// A wait ends long before the default resync, so what it finds was caused by a watch or a retry.
 pub struct Site {
     admin: Client,
     namespace: String,
     pub switch: StandIn,
     pub sink: Sink,
-    pub replicas: Vec<Child>,
+    pub replicas: Vec<KillOnDrop>,
+    timers: Timers,
     pub directory: TempDir,
 }
 
 impl Site {
     pub async fn new(quirks: &[Quirk], flags: &[&str]) -> Result<Self> {
+        Self::with_timers(Timers::Short, quirks, flags).await
+    }
+
+    pub async fn with_timers(timers: Timers, quirks: &[Quirk], flags: &[&str]) -> Result<Self> {
         let (mut kubeconfig, admin, namespace) = new_namespace().await;
         let directory = TempDir::new()?;
         kubeconfig.contexts[0].context.get_or_insert_default().namespace = Some(namespace.clone());
@@ -51,6 +58,7 @@ impl Site {
             switch,
             sink,
             replicas: Vec::new(),
+            timers,
             directory,
         };
         site.kubectl(&format!(
@@ -69,31 +77,29 @@ impl Site {
             .create(true)
             .append(true)
             .open(self.directory.path().join("log"))?;
-        let replica = Command::new(env!("CARGO_BIN_EXE_trawl-mirror"))
-            .args([
-                "--identity",
-                identity,
-                "--health-listen=127.0.0.1:0",
-                "--log-level=trace",
-                "--audit-url",
-                &self.sink.url,
-                "--audit-tls-dir",
-            ])
-            .arg(&self.sink.tls)
-            .args(flags)
+        let tls = self.sink.tls.to_string_lossy();
+        let common = [
+            "--identity",
+            identity,
+            "--health-listen=127.0.0.1:0",
+            "--log-level=trace",
+            "--audit-url",
+            &self.sink.url,
+            "--audit-tls-dir",
+            &tls,
+        ];
+        let mut command = replica::command(self.timers, &[&common, flags].concat())?;
+        command
             .env("KUBECONFIG", self.directory.path().join("kubeconfig"))
             .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()?;
-        self.replicas.push(replica);
+            .stderr(log);
+        self.replicas.push(KillOnDrop::spawn(&mut command));
         Ok(())
     }
 
     /// With SIGKILL.
     pub fn kill(&mut self) {
-        for mut replica in self.replicas.drain(..) {
-            let _ = replica.kill().and_then(|()| replica.wait());
-        }
+        self.replicas.clear();
     }
 
     pub fn api<K: Resource<Scope = k8s_openapi::NamespaceResourceScope, DynamicType = ()>>(&self) -> Api<K> {
@@ -161,24 +167,20 @@ impl Site {
                 .unwrap_or_default();
             Ok((conditions(&status), status))
         };
-        let is_wanted =
-            |(text, status): &(String, PortMirrorStatus)| status.phase == Some(phase) && text.contains(words);
+        let is_wanted = |found: &Result<(String, PortMirrorStatus)>| {
+            found
+                .as_ref()
+                .is_ok_and(|(text, status)| status.phase == Some(phase) && text.contains(words))
+        };
         Ok(
-            wait_until(&format!("{name} is {phase}: {words}"), SOON, read, is_wanted)
+            wait::until(&format!("{name} is {phase}: {words}"), read, is_wanted)
                 .await?
                 .1,
         )
     }
 
-    pub async fn wait_for_device(&self, what: &str, is_done: impl Fn(&Device) -> bool) -> Result<()> {
-        wait_until(
-            what,
-            SOON,
-            async || Ok(is_done(&self.switch.device())),
-            |done| *done,
-        )
-        .await
-        .map(drop)
+    pub async fn wait_for_device(&self, what: &str, is_done: impl Fn(&Device) -> bool) {
+        wait::until_true(what, async || is_done(&self.switch.device())).await;
     }
 
     /// Waits for an Event whose `type reason note` has these words.
@@ -189,9 +191,11 @@ impl Site {
             )
             .await
         };
-        wait_until(words, SOON, read, |events| events.contains(words))
-            .await
-            .map(drop)
+        wait::until(words, read, |events| {
+            events.as_ref().is_ok_and(|events| events.contains(words))
+        })
+        .await
+        .map(drop)
     }
 
     /// Waits until the finalizer is released.
