@@ -17,8 +17,6 @@ use trawl_events::observation::Tap;
 
 use crate::Refusal;
 
-/// How long a review is used for further batches, and so how long the token of a deleted pod can still push.
-const CACHE_TIME: Duration = Duration::from_secs(30);
 const REVIEW_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bounds the load that callers without a valid token put on the API server.
 const MAX_REVIEWS: usize = 4;
@@ -36,6 +34,7 @@ pub struct SensorIdentity {
 pub struct Authenticator {
     client: Client,
     namespace: String,
+    review_lifetime: Duration,
     reviews: Semaphore,
     /// Each peer waits for one review at a time, so that none can keep the others waiting.
     waiting: Mutex<HashSet<IpAddr>>,
@@ -53,11 +52,12 @@ impl Drop for Waiting<'_> {
 }
 
 impl Authenticator {
-    /// For the taps in `namespace`.
-    pub fn new(client: Client, namespace: String) -> Self {
+    /// For the taps in `namespace`. The review of a token is used again for `review_lifetime`.
+    pub fn new(client: Client, namespace: String, review_lifetime: Duration) -> Self {
         Self {
             client,
             namespace,
+            review_lifetime,
             reviews: Semaphore::new(MAX_REVIEWS),
             waiting: Mutex::default(),
             cache: Mutex::default(),
@@ -73,7 +73,7 @@ impl Authenticator {
             .cache
             .lock()
             .get(&key)
-            .filter(|(at, _)| at.elapsed() < CACHE_TIME)
+            .filter(|(at, _)| at.elapsed() < self.review_lifetime)
         {
             return Ok(sensor.clone());
         }
@@ -88,7 +88,7 @@ impl Authenticator {
         let sensor = tokio::time::timeout(REVIEW_TIMEOUT, review).await;
         let sensor = sensor.map_err(|error| Refusal::unavailable("cannot review the token", error))??;
         let mut cache = self.cache.lock();
-        cache.retain(|_, (at, _)| at.elapsed() < CACHE_TIME);
+        cache.retain(|_, (at, _)| at.elapsed() < self.review_lifetime);
         cache.insert(key, (Instant::now(), sensor.clone()));
         Ok(sensor)
     }

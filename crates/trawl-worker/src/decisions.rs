@@ -4,7 +4,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -23,11 +23,6 @@ use trawl_lifecycle::policy::{Failure, Outcome, Policy, Problem};
 
 use crate::leader::{Term, reason};
 use crate::record;
-
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-const CREATE_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long the refusal of a job stands for the further jobs of its policy: each attempt costs an audit record.
-const REFUSAL_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Events of one sender.
 pub struct Batch {
@@ -135,6 +130,7 @@ impl Decider<'_> {
     /// policy as it is then.
     async fn decide(&mut self, event: &Event, mut policy: Arc<Policy>) -> Option<Outcome> {
         let state = &self.term.worker.state;
+        let timing = &self.term.worker.timing;
         let mut attempted: Option<Box<CaptureJob>> = None;
         loop {
             let outcome = state.lock().engine.decide(event, &policy, Timestamp::now())?;
@@ -146,7 +142,7 @@ impl Decider<'_> {
                 (Outcome::Created(job), _) => job,
                 (outcome, _) => return Some(outcome),
             };
-            let error = match tokio::time::timeout(CREATE_TIMEOUT, self.create(&policy, &job)).await {
+            let error = match tokio::time::timeout(timing.create_timeout, self.create(&policy, &job)).await {
                 Ok(Ok(outcome)) => return Some(outcome),
                 Ok(Err(kube::Error::Api(status))) => status.message,
                 Ok(Err(error)) => error.to_string(),
@@ -158,7 +154,7 @@ impl Decider<'_> {
                 "cannot create a CaptureJob; retrying"
             );
             state.lock().dependency = Some(dependency_problem(&error));
-            tokio::time::sleep(RETRY_INTERVAL).await;
+            tokio::time::sleep(timing.create_retry).await;
             let current = state
                 .lock()
                 .engine
@@ -172,7 +168,8 @@ impl Decider<'_> {
 
     /// Orders the hold and creates the job. Returns an error only when it can be retried.
     async fn create(&mut self, policy: &Policy, job: &CaptureJob) -> kube::Result<Outcome> {
-        self.refusals.retain(|_, (at, _)| at.elapsed() < REFUSAL_BACKOFF);
+        let backoff = self.term.worker.timing.refusal_backoff;
+        self.refusals.retain(|_, (at, _)| at.elapsed() < backoff);
         if let Some((_, refusal)) = self.refusals.get(&policy.reference.uid) {
             return Ok(Outcome::Failed(refusal.clone()));
         }

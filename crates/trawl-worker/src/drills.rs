@@ -2,7 +2,6 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -27,8 +26,6 @@ use crate::authenticate::SensorIdentity;
 use crate::decisions::{Batch, submit};
 use crate::leader::{Term, reason};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Each drill starts a pod and takes a hold.
 const MAX_RUNNING: usize = 4;
 
@@ -81,14 +78,14 @@ pub async fn run(term: &Term, batches: &mpsc::Sender<Batch>) {
                         None => annotate(term, &policy, DRILL_ANNOTATION, Timestamp::now().to_string()).await,
                     }
                     // Until the watch has brought the annotation.
-                    sleep(POLL_INTERVAL).await;
+                    sleep(term.worker.timing.drill_poll).await;
                     policy.uid()
                 });
             }
         }
         tokio::select! {
             Some(uid) = running.next() => drop(busy.remove(&uid)),
-            () = sleep(POLL_INTERVAL) => {}
+            () = sleep(term.worker.timing.drill_poll) => {}
         }
     }
 }
@@ -131,7 +128,8 @@ async fn prove(
 ) -> Result<Proof, String> {
     let jobs = term.api::<CaptureJob>();
     let name = drill::job_name(id);
-    let deadline = Instant::now() + drill::TIMEOUT;
+    let timeout = term.worker.timing.drill_timeout;
+    let deadline = Instant::now() + timeout;
     let (report, mut progress) = mpsc::channel(4);
     let (mut ordered, mut step) = (None, "the sensor did not answer");
     while Instant::now() < deadline {
@@ -145,7 +143,8 @@ async fn prove(
             Ok(None) => {}
             Err(error) => tracing::warn!(job = name, %error, "cannot read the job of a drill; retrying"),
         }
-        let Ok(Some(sample)) = tokio::time::timeout(POLL_INTERVAL, progress.recv()).await else {
+        let Ok(Some(sample)) = tokio::time::timeout(term.worker.timing.drill_poll, progress.recv()).await
+        else {
             continue;
         };
         let sample = sample?;
@@ -166,7 +165,7 @@ async fn prove(
             .await;
         }
     }
-    Err(format!("timed out: {step} within {} s", drill::TIMEOUT.as_secs()))
+    Err(format!("timed out: {step} within {} s", timeout.as_secs()))
 }
 
 /// Orders the drill from the sensor that has seen the newest packet. Returns its node.
@@ -244,6 +243,6 @@ async fn annotate(term: &Term, policy: &CapturePolicy, annotation: &str, value: 
         .await
     {
         tracing::warn!(policy = policy.name_any(), annotation, %error, "cannot annotate the policy; retrying");
-        sleep(RETRY_INTERVAL).await;
+        sleep(term.worker.timing.drill_retry).await;
     }
 }

@@ -1,7 +1,5 @@
 //! Follows Hubble Relay, and stores the cursor for the next leader.
 
-use std::time::Duration;
-
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Patch, PatchParams};
@@ -15,7 +13,6 @@ use crate::leader::Term;
 
 const CONFIG_MAP: &str = "trawl-hubble-cursor";
 const KEY: &str = "cursor.json";
-const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Returns only when no Relay is configured.
 pub async fn follow(term: &Term, updates: mpsc::Sender<Update>) {
@@ -29,7 +26,7 @@ pub async fn follow(term: &Term, updates: mpsc::Sender<Update>) {
                 state.lock().sources.hubble = Err(format!("cannot read the ConfigMap {CONFIG_MAP}: {error}"));
             }
         }
-        tokio::time::sleep(RETRY_INTERVAL).await;
+        tokio::time::sleep(term.worker.timing.cursor_retry).await;
     };
     state.lock().cursor = Some(cursor.clone());
     let widest_window = || {

@@ -13,7 +13,7 @@ use axum::{Json, Router};
 use jiff::Timestamp;
 use tokio::sync::{Semaphore, mpsc};
 use trawl_events::push::{self, Acknowledgement, MAX_BATCH_BYTES};
-use trawl_lifecycle::policy::orders::{self, NumberedOrder, POLL_TIME, Poll};
+use trawl_lifecycle::policy::orders::{self, NumberedOrder, Poll};
 use trawl_lifecycle::policy::sources::Source;
 
 use crate::authenticate::{Authenticator, SensorIdentity};
@@ -85,7 +85,7 @@ async fn send_orders(
         worker.report_drill_sample(&sensor, report);
     }
     tokio::select! {
-        orders = tokio::time::timeout(POLL_TIME, worker.orders.next(&sensor, poll.after)) => Ok(Json(orders.unwrap_or_default())),
+        orders = tokio::time::timeout(worker.timing.poll_time, worker.orders.next(&sensor, poll.after)) => Ok(Json(orders.unwrap_or_default())),
         () = batches.closed() => Err(Refusal::NotLeading),
     }
 }

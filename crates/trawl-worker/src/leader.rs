@@ -58,7 +58,7 @@ impl Term {
             let ((send_batch, batches), (send_update, updates)) = (mpsc::channel(8), mpsc::channel(1024));
             self.worker.state.lock().batches = Some(send_batch.clone());
             let report = async {
-                status::wait_for_sources().await;
+                tokio::time::sleep(self.worker.timing.source_grace).await;
                 tokio::join!(status::run(self), drills::run(self, &send_batch))
             };
             tokio::join!(
@@ -100,7 +100,11 @@ pub async fn run(worker: Arc<Worker>, client: Client, identity: String, stop: im
         (state.batches, state.dependency, state.cursor) = (None, None, None);
         state.drills.clear();
     };
-    Candidate::new(identity.clone())
+    let candidate = Candidate {
+        identity: identity.clone(),
+        lease_timing: worker.timing.lease,
+    };
+    candidate
         .run(
             &client,
             client.default_namespace(),

@@ -26,7 +26,9 @@ pub mod record;
 mod refusal;
 mod state;
 mod status;
+mod timing;
 mod watches;
 
 pub use refusal::Refusal;
 pub use state::Worker;
+pub use timing::Timing;

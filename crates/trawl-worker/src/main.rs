@@ -15,7 +15,7 @@ use trawl_serve::metrics::Metrics;
 use trawl_serve::tasks::Tasks;
 use trawl_serve::tls;
 use trawl_worker::authenticate::Authenticator;
-use trawl_worker::{Worker, ingest, leader};
+use trawl_worker::{Timing, Worker, ingest, leader};
 
 /// Turns alerts and dropped flows into CaptureJobs, by the CapturePolicies of its namespace.
 ///
@@ -79,8 +79,10 @@ async fn main() -> anyhow::Result<()> {
         server_name: flags.hubble_server_name,
         tls_directory: flags.hubble_tls_dir,
     });
-    let worker = Worker::new(relay, &metrics);
-    let router = ingest::router(Authenticator::new(client.clone(), namespace), worker.clone());
+    let timing = Timing::default();
+    let worker = Worker::new(relay, timing, &metrics);
+    let authenticator = Authenticator::new(client.clone(), namespace, timing.review_lifetime);
+    let router = ingest::router(authenticator, worker.clone());
     let election = leader::run(worker, client, flags.identity, tasks.shutdown());
     tasks.spawn("leader election", election.map(anyhow::Ok));
     health::start(flags.health_listen, Readiness::waiting_for(&[]), metrics).await?;

@@ -9,8 +9,6 @@ use trawl_lifecycle::policy::orders::{NumberedOrder, Order};
 
 use crate::authenticate::SensorIdentity;
 
-const LIFETIME: Duration = Duration::from_secs(10);
-
 struct Entry {
     /// Microseconds since the epoch, so that the numbers of the next leader are higher.
     number: u64,
@@ -19,19 +17,28 @@ struct Entry {
     order: Order,
 }
 
-#[derive(Default)]
-pub struct Orders(watch::Sender<VecDeque<Entry>>);
+pub struct Orders {
+    entries: watch::Sender<VecDeque<Entry>>,
+    lifetime: Duration,
+}
 
 fn number_at(time: Timestamp) -> u64 {
     time.as_microsecond().unsigned_abs()
 }
 
 impl Orders {
+    pub fn new(lifetime: Duration) -> Self {
+        Self {
+            entries: watch::Sender::default(),
+            lifetime,
+        }
+    }
+
     pub fn add(&self, tap_uid: &str, node: &str, order: Order) {
         let now = Timestamp::now();
-        self.0.send_modify(|entries| {
+        self.entries.send_modify(|entries| {
             let number = number_at(now).max(entries.back().map_or(0, |last| last.number + 1));
-            entries.retain(|entry| entry.number > number_at(now - LIFETIME));
+            entries.retain(|entry| entry.number > number_at(now - self.lifetime));
             entries.push_back(Entry {
                 number,
                 tap_uid: tap_uid.into(),
@@ -44,16 +51,16 @@ impl Orders {
     /// Waits for the orders of a sensor that follow the one with the number `after`.
     pub async fn next(&self, sensor: &SensorIdentity, after: u64) -> Vec<NumberedOrder> {
         // A number that is not here is that of an expired order, or of another leader with another clock.
-        let after = if self.0.borrow().iter().any(|entry| entry.number == after) {
+        let after = if self.entries.borrow().iter().any(|entry| entry.number == after) {
             after
         } else {
             0
         };
-        let after = after.max(number_at(Timestamp::now() - LIFETIME));
+        let after = after.max(number_at(Timestamp::now() - self.lifetime));
         let is_new = |entry: &Entry| {
             entry.number > after && entry.tap_uid == sensor.tap.uid.as_str() && entry.node == sensor.node
         };
-        let mut changes = self.0.subscribe();
+        let mut changes = self.entries.subscribe();
         let Ok(entries) = changes.wait_for(|entries| entries.iter().any(is_new)).await else {
             return Vec::new();
         };

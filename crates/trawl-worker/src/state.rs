@@ -14,6 +14,7 @@ use trawl_lifecycle::policy::status::PolicyFacts;
 use trawl_lifecycle::policy::{Engine, Problem};
 use trawl_serve::metrics::Metrics;
 
+use crate::Timing;
 use crate::decisions::Batch;
 use crate::drills::RunningDrill;
 use crate::metrics::WorkerMetrics;
@@ -22,6 +23,7 @@ use crate::orders::Orders;
 /// One replica.
 pub struct Worker {
     pub(crate) relay: Option<RelayConfig>,
+    pub(crate) timing: Timing,
     pub(crate) state: Mutex<State>,
     pub(crate) orders: Orders,
     pub(crate) metrics: WorkerMetrics,
@@ -46,11 +48,12 @@ pub(crate) struct State {
 }
 
 impl Worker {
-    pub fn new(relay: Option<RelayConfig>, metrics: &Metrics) -> Arc<Self> {
+    pub fn new(relay: Option<RelayConfig>, timing: Timing, metrics: &Metrics) -> Arc<Self> {
         Arc::new(Self {
             relay,
+            timing,
             state: Mutex::default(),
-            orders: Orders::default(),
+            orders: Orders::new(timing.order_lifetime),
             metrics: WorkerMetrics::register(metrics),
         })
     }

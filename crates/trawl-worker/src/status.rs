@@ -1,7 +1,6 @@
 //! Writes the status of every policy, and then renews the Lease that the operator's witness watches.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
@@ -20,15 +19,7 @@ use trawl_lifecycle::policy::witness;
 use crate::hubble::save_cursor;
 use crate::leader::{Term, reason};
 
-const FLUSH_INTERVAL: Duration = Duration::from_secs(15);
-/// Interval at which urgent changes are written, and a failed flush is repeated.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const CONCURRENT_WRITES: usize = 8;
-
-/// Gives sensors and Relay the time to connect to a new leader, which would report them as disconnected otherwise.
-pub async fn wait_for_sources() {
-    sleep(Duration::from_secs(3)).await;
-}
 
 pub async fn run(term: &Term) {
     let mut due = Instant::now();
@@ -36,9 +27,9 @@ pub async fn run(term: &Term) {
         if Instant::now() < due {
             flush(term, Changes::Urgent).await;
         } else if flush(term, Changes::All).await && renew_lease(term).await {
-            due = Instant::now() + FLUSH_INTERVAL;
+            due = Instant::now() + term.worker.timing.flush_interval;
         }
-        sleep(CHECK_INTERVAL).await;
+        sleep(term.worker.timing.status_check).await;
     }
 }
 

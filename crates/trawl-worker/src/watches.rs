@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
@@ -15,9 +14,6 @@ use trawl_lifecycle::policy::{Policy, ResolvedTap};
 
 use crate::leader::Term;
 use crate::state::State;
-
-/// Least time between two updates of the engine, so that a burst of status writes causes few of them.
-const DEBOUNCE: Duration = Duration::from_millis(100);
 
 /// Never returns. Reports to `listed` once the engine has all objects.
 pub async fn run(term: &Term, listed: oneshot::Sender<()>) {
@@ -42,7 +38,7 @@ pub async fn run(term: &Term, listed: oneshot::Sender<()>) {
         loop {
             changed.notified().await;
             update();
-            tokio::time::sleep(DEBOUNCE).await;
+            tokio::time::sleep(term.worker.timing.debounce).await;
         }
     };
     tokio::join!(watch, update, watch_jobs(term, &jobs_listed));
