@@ -1,0 +1,117 @@
+//! What a sensor learns and reports when it asks for orders.
+
+use kube::ResourceExt;
+use kube::api::{Patch, PatchParams};
+use trawl_api::CapturePolicy;
+use trawl_api::names::DRILL_ANNOTATION;
+use trawl_lifecycle::policy::drill;
+use trawl_lifecycle::policy::orders::{DrillReport, Order, Poll};
+
+use crate::support::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn waiting_poll_gets_the_hold_of_a_new_job() -> Result<()> {
+    let (site, sensor) = Site::new().await?;
+    let worker = Replica::start(
+        &site,
+        "first",
+        Timing {
+            poll_time: NEVER,
+            ..short_timers()
+        },
+    )
+    .await?;
+    worker.push(&sensor, "").await?;
+    let push = async {
+        // The policy is Armed once the worker has the poll.
+        site.wait_for_status("Armed", |status| status.phase == Some(PolicyPhase::Armed))
+            .await?;
+        worker.push(&sensor, &sensor.alert(1)).await
+    };
+    let poll = Poll::default();
+    let (orders, _) = tokio::try_join!(worker.poll(&sensor, &poll), push)?;
+    let [(_, Order::Hold(held))] = &orders[..] else {
+        panic!("{orders:?}")
+    };
+    let job = &site.jobs().await?[0];
+    assert_eq!(
+        (held.name_any(), &held.spec.filter),
+        (job.name_any(), &job.spec.filter)
+    );
+    site.end().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn order_is_repeated_to_its_own_sensor_until_confirmed() -> Result<()> {
+    let (site, sensor) = Site::new().await?;
+    let worker = site.start_leader(&sensor, short_timers()).await?;
+    let other = site.add_tap("other").await?;
+    worker.push(&sensor, &sensor.alert(1)).await?;
+    let orders = worker.poll(&sensor, &Poll::default()).await?;
+    assert_eq!(orders.len(), 1);
+    assert_eq!(worker.poll(&sensor, &Poll::default()).await?, orders);
+    assert_eq!(worker.poll(&other, &Poll::default()).await?, []);
+    let confirmed = Poll {
+        after: orders[0].0,
+        ..Poll::default()
+    };
+    assert_eq!(worker.poll(&sensor, &confirmed).await?, []);
+    site.end().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn alerts_that_a_sensor_lost_are_shown_as_a_gap() -> Result<()> {
+    let (site, sensor) = Site::new().await?;
+    let worker = site.start_leader(&sensor, short_timers()).await?;
+    worker
+        .poll(
+            &sensor,
+            &Poll {
+                lost_alerts: 7,
+                ..Poll::default()
+            },
+        )
+        .await?;
+    let status = site
+        .wait_for_status("the gap", |status| conditions(status).contains("SourceGap"))
+        .await?;
+    assert!(conditions(&status).contains("lost 7 alerts"), "{status:?}");
+    site.end().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn drill_is_ordered_and_its_failure_is_recorded() -> Result<()> {
+    let (site, sensor) = Site::new().await?;
+    let worker = site.start_leader(&sensor, short_timers()).await?;
+    let policies = site.api::<CapturePolicy>();
+    let request = Patch::Merge(json!({"metadata": {"annotations": {DRILL_ANNOTATION: "now"}}}));
+    policies.patch(POLICY, &PatchParams::default(), &request).await?;
+    let poll = async || worker.poll(&sensor, &Poll::default()).await.ok()?.pop();
+    let (after, order) = wait::until_some("the order", poll).await;
+    let Order::Drill { id, policy } = order else {
+        panic!("{order:?}")
+    };
+    assert_eq!(policy.name_any(), POLICY);
+
+    let problem = "the tap has no traffic";
+    let report = DrillReport {
+        id: id.clone(),
+        sample: Err(problem.into()),
+    };
+    worker
+        .poll(
+            &sensor,
+            &Poll {
+                after,
+                drills: vec![report],
+                ..Poll::default()
+            },
+        )
+        .await?;
+    let result = wait::until_some("the result", async || {
+        drill::last_result(&policies.get(POLICY).await.ok()?)
+    })
+    .await;
+    assert_eq!((result.id, result.problem.as_deref()), (id, Some(problem)));
+    site.end().await
+}
