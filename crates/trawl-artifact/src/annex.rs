@@ -11,7 +11,7 @@ pub const MAX_ANNEX_BYTES: u64 = 16 * 1024;
 
 /// What the sensor could not know when it signed the manifest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct Annex {
     schema: String,
     /// Of the capture file.
@@ -32,7 +32,7 @@ pub enum MirrorLoss {
 
 /// Frames between two samples that enclose the window, whatever the filter of the capture.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct FrameCounts {
     pub from: Timestamp,
     pub until: Timestamp,
@@ -63,7 +63,7 @@ impl Annex {
         }
     }
 
-    /// Parses the annex of the capture file with this SHA-256.
+    /// Parses the annex of the capture file with this SHA-256. Ignores unknown fields.
     pub fn from_json(bytes: &[u8], sha256: &str) -> Result<Self, AnnexError> {
         let annex = Some(bytes)
             .filter(|bytes| bytes.len() as u64 <= MAX_ANNEX_BYTES)
@@ -156,6 +156,14 @@ mod tests {
             let text = sent_of_a_million(sent).to_string();
             assert!(text.contains(&format!(": {percent} % of")), "{text}");
         }
+    }
+
+    #[test]
+    fn unknown_fields_are_ignored() {
+        let annex = Annex::new("aa", "span", sent_of_a_million(5));
+        let text = String::from_utf8(annex.to_json()).expect("text");
+        let later = text.replace('{', "{\"later\": 1,");
+        assert_eq!(Annex::from_json(later.as_bytes(), "aa").expect("annex"), annex);
     }
 
     #[test]

@@ -11,7 +11,7 @@ pub const MANIFEST_SCHEMA: &str = "trawl.capture-manifest/v1";
 pub const MAX_MANIFEST_BYTES: u64 = 256 * 1024;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct Manifest {
     pub schema: String,
     pub job: ObjectIdentity,
@@ -57,9 +57,16 @@ pub struct Manifest {
     /// Signature of all other fields; see [`crate::signature`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signature: Option<Signature>,
+    /// Keeps unknown fields for the signature and for [`Manifest::to_json`].
+    #[serde(skip)]
+    pub stored: StoredText,
 }
 
-/// Signature of a manifest.
+/// The JSON of a manifest whose fields do not reproduce it, because a later version has added some. Else empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StoredText(Option<Box<[u8]>>);
+
+/// Signature of a manifest. Unknown fields are refused here, because nothing would cover them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Signature {
@@ -70,7 +77,7 @@ pub struct Signature {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct ObjectIdentity {
     pub namespace: String,
     pub name: String,
@@ -79,7 +86,7 @@ pub struct ObjectIdentity {
 
 /// How a filter was expanded: explains why a packet is missing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct FilterExpansion {
     /// The filter with every test written out in full.
     pub normalized: String,
@@ -118,7 +125,7 @@ impl FilterExpansion {
 
 /// A usual expansion that was left out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct LeftOut {
     /// vlanTags, laterFragments, ip6ExtensionHeaders, erspan or tunnels.
     pub layer: String,
@@ -126,7 +133,7 @@ pub struct LeftOut {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct Bounds {
     pub duration_ms: u64,
     pub max_size_bytes: u64,
@@ -143,7 +150,7 @@ fn is_zero(number: &u64) -> bool {
 
 /// `seen = matched + filtered + lostHistory`, `matched = written + duplicates + lostWriter`. `None` is "not measured".
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct LossBalance {
     pub seen: u64,
     pub matched: u64,
@@ -173,7 +180,7 @@ impl LossBalance {
 
 /// The part of the window that was read from disk. Its losses are of all flows, and are included in `lostHistory`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct DiskPart {
     /// The seam: earlier packets are from disk, the others from memory.
     pub until: Timestamp,
@@ -188,7 +195,7 @@ pub struct DiskPart {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct CutOff {
     /// So much of each flow was stored.
     pub flow_bytes: u64,
@@ -197,7 +204,7 @@ pub struct CutOff {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct Gap {
     pub from: Timestamp,
     pub until: Timestamp,
@@ -226,7 +233,7 @@ impl DiskPart {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct Versions {
     pub runner: String,
     pub captured: String,
@@ -249,19 +256,32 @@ pub enum ManifestError {
 }
 
 impl Manifest {
-    /// Parses a manifest. Refuses unknown fields, contradictions, and more than [`MAX_MANIFEST_BYTES`].
+    /// Parses a manifest. Keeps unknown fields. Refuses repeated fields, contradictions, and more than [`MAX_MANIFEST_BYTES`].
     pub fn from_json(bytes: &[u8]) -> Result<Self, ManifestError> {
         let length = bytes.len() as u64;
         if length > MAX_MANIFEST_BYTES {
             return Err(ManifestError::TooLarge(length));
         }
-        let manifest: Self = serde_json::from_slice(bytes)?;
+        let mut manifest: Self = serde_json::from_slice(bytes)?;
         manifest.check()?;
+        if serde_json::from_slice::<serde_json::Value>(bytes)? != serde_json::to_value(&manifest)? {
+            manifest.stored = StoredText(Some(bytes.into()));
+        }
         Ok(manifest)
     }
 
-    /// The JSON to store, after the checks of [`Manifest::from_json`].
+    /// The JSON that this was parsed from, if it has unknown fields and no field was changed since.
+    pub(crate) fn stored_text(&self) -> Option<&[u8]> {
+        let text = self.stored.0.as_deref()?;
+        (Self::from_json(text).ok()? == *self).then_some(text)
+    }
+
+    /// The JSON to store, after the checks of [`Manifest::from_json`]. It has the unknown fields of a parsed manifest
+    /// unless that was changed.
     pub fn to_json(&self) -> Result<Vec<u8>, ManifestError> {
+        if let Some(text) = self.stored_text() {
+            return Ok(text.into());
+        }
         self.check()?;
         let mut bytes = serde_json::to_vec_pretty(self)?;
         bytes.push(b'\n');
@@ -400,6 +420,7 @@ pub(crate) mod tests {
                 captured: "0.1.0".into(),
             },
             signature: None,
+            stored: StoredText::default(),
         }
     }
 
@@ -464,7 +485,6 @@ pub(crate) mod tests {
             Err(ManifestError::TooLarge(_))
         ));
         for wrong in [
-            text.replacen('{', "{\"extra\": 1,", 1),
             text.replacen('{', "{\"node\": \"other\",", 1),
             text.replace("  \"node\": \"node-1\",\n", ""),
             text.clone() + "{}",

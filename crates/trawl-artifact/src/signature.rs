@@ -1,13 +1,14 @@
 //! Ed25519 signatures of manifests.
 //!
-//! The signed message is [`DOMAIN`] and the output of [`Manifest::to_json`] without the signature. This form is unique,
-//! because readers refuse unknown fields.
+//! The signed message is [`DOMAIN`] and the output of [`Manifest::to_json`] without the signature. A reader cannot
+//! write fields that it does not know, so for a manifest that has some it cuts the signature out of the stored text.
+//! The signature must therefore stay the last field, in the layout that it has now.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 
-use crate::manifest::{Manifest, ManifestError, Signature};
+use crate::manifest::{Manifest, ManifestError, Signature, StoredText};
 
 /// Prefix of the signed message, so that no other signed document can pass for a manifest.
 pub const DOMAIN: &[u8] = b"trawl.capture-manifest/v1 signature\n";
@@ -83,11 +84,12 @@ impl SigningKey {
         STANDARD.encode(self.0.public_key())
     }
 
-    /// Signs the manifest, and replaces an existing signature.
+    /// Signs the manifest, and replaces an existing signature. Drops unknown fields.
     ///
     /// # Errors
     /// The manifest contradicts itself.
     pub fn sign(&self, manifest: &mut Manifest) -> Result<(), SignatureError> {
+        manifest.stored = StoredText::default();
         let message = message(manifest)?;
         manifest.signature = Some(Signature {
             public_key: self.public_key(),
@@ -129,8 +131,11 @@ impl TrustedKeys {
         let key = self.0.iter().find(|key| key[..] == named[..]);
         let key = UnparsedPublicKey::new(&ED25519, key.ok_or(SignatureError::Unknown)?);
         let value = STANDARD.decode(&signature.value).unwrap_or_default();
-        key.verify(&message(manifest)?, &value)
-            .map_err(|_| SignatureError::Wrong)
+        let message = match manifest.stored_text() {
+            Some(text) => stored_message(text, signature).ok_or(SignatureError::Wrong)?,
+            None => message(manifest)?,
+        };
+        key.verify(&message, &value).map_err(|_| SignatureError::Wrong)
     }
 }
 
@@ -161,9 +166,19 @@ fn is_weak(key: &[u8; 32]) -> bool {
 fn message(manifest: &Manifest) -> Result<Vec<u8>, ManifestError> {
     let bare = Manifest {
         signature: None,
+        stored: StoredText::default(),
         ..manifest.clone()
     };
     Ok([DOMAIN, &bare.to_json()?].concat())
+}
+
+/// The message of a stored manifest: every byte before its signature. `None` unless the signature ends the text.
+fn stored_message(text: &[u8], Signature { public_key, value }: &Signature) -> Option<Vec<u8>> {
+    let end = format!(
+        ",\n  \"signature\": {{\n    \"publicKey\": \"{public_key}\",\n    \"value\": \"{value}\"\n  }}\n}}"
+    );
+    let fields = text.trim_ascii().strip_suffix(end.as_bytes())?;
+    Some([DOMAIN, fields, b"\n}\n"].concat())
 }
 
 #[cfg(test)]
@@ -214,6 +229,77 @@ MC4CAQAwBQYDK2VwBCIEIP13aGx74e+Xcoz+MFFKrWpXr9vc7euBtMYCZMlVteh0
         let mut lying = signed();
         lying.signature.as_mut().unwrap().public_key = "GWJBQlvMvzQPLXPRr3stT5n6GsF0lP6NKzUfHFJqQyo=".into();
         assert!(matches!(others.check(&lying), Err(SignatureError::Wrong)));
+    }
+
+    /// Puts a field that no version has first into the object that `opening` begins.
+    fn with_field(text: &str, opening: &str) -> String {
+        text.replacen(opening, &format!("{opening}\n  \"later\": [1],"), 1)
+    }
+
+    /// As a later version stores it, with a new field at the top and one in `bounds`.
+    fn signed_by_a_later_version() -> String {
+        let bare = String::from_utf8(manifest().to_json().unwrap()).unwrap();
+        let bare = with_field(&with_field(&bare, "{"), "\"bounds\": {");
+        let key = SigningKey::from_pem(PEM).unwrap();
+        let value = STANDARD.encode(key.0.sign(&[DOMAIN, bare.as_bytes()].concat()));
+        let fields = bare.strip_suffix("\n}\n").unwrap();
+        format!(
+            "{fields},\n  \"signature\": {{\n    \"publicKey\": \"{PUBLIC}\",\n    \"value\": \"{value}\"\n  }}\n}}\n"
+        )
+    }
+
+    fn check_text(text: &str) -> Result<(), SignatureError> {
+        TrustedKeys::parse(&[PUBLIC])?.check(&Manifest::from_json(text.as_bytes())?)
+    }
+
+    #[test]
+    fn signed_unknown_fields_verify_and_are_written_again() {
+        let text = signed_by_a_later_version();
+        check_text(&text).unwrap();
+        check_text(text.trim_end()).unwrap();
+        let manifest = Manifest::from_json(text.as_bytes()).unwrap();
+        assert_eq!(manifest.to_json().unwrap(), text.as_bytes());
+    }
+
+    #[test]
+    fn signature_covers_unknown_fields() {
+        let current = String::from_utf8(signed().to_json().unwrap()).unwrap();
+        let later = signed_by_a_later_version();
+        for changed in [
+            with_field(&current, "{"),
+            with_field(&current, "\"job\": {"),
+            current.replace("\n}\n", ",\n  \"later\": 1\n}\n"),
+            later.replace("\n}\n", ",\n  \"last\": 1\n}\n"),
+            with_field(&later, "{"),
+            later.replacen("[1]", "[2]", 1),
+            later.replacen("\n  \"later\": [1],", "", 1),
+            later.replace("\n  \"later\": [1],", ""),
+            later.replace("node-1", "node-2"),
+        ] {
+            let result = check_text(&changed);
+            assert!(
+                matches!(result, Err(SignatureError::Wrong)),
+                "{result:?}: {changed}"
+            );
+        }
+        // The signature cannot cover itself.
+        let result = check_text(&with_field(&current, "\"signature\": {"));
+        assert!(matches!(result, Err(SignatureError::Manifest(_))), "{result:?}");
+    }
+
+    #[test]
+    fn stored_text_does_not_vouch_for_changed_fields() {
+        let trusted = TrustedKeys::parse(&[PUBLIC]).unwrap();
+        let mut manifest = Manifest::from_json(signed_by_a_later_version().as_bytes()).unwrap();
+        manifest.packet_count += 1;
+        assert!(matches!(trusted.check(&manifest), Err(SignatureError::Wrong)));
+        SigningKey::from_pem(PEM).unwrap().sign(&mut manifest).unwrap();
+        check_text(str::from_utf8(&manifest.to_json().unwrap()).unwrap()).unwrap();
+    }
+
+    #[test]
+    fn reformatted_manifest_without_unknown_fields_verifies() {
+        check_text(&serde_json::json!(signed()).to_string()).unwrap();
     }
 
     /// Whether a signature made without the private key is valid for one of 200 messages.

@@ -1,6 +1,8 @@
 //! Capture files, and the signed manifests that a runner leaves beside them.
 
-use trawl_artifact::manifest::{Bounds, LossBalance, MANIFEST_SCHEMA, Manifest, ObjectIdentity, Versions};
+use trawl_artifact::manifest::{
+    Bounds, LossBalance, MANIFEST_SCHEMA, Manifest, ObjectIdentity, StoredText, Versions,
+};
 use trawl_artifact::outcome::{Outcome, StopReason};
 use trawl_artifact::signature::SigningKey;
 use trawl_artifact::verify::{Verifier, timestamp};
@@ -115,6 +117,7 @@ pub fn manifest(namespace: &str, name: &str, uid: &str, file: &[u8]) -> Manifest
             captured: "0.1.0".into(),
         },
         signature: None,
+        stored: StoredText::default(),
     }
 }
 

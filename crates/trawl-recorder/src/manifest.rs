@@ -81,6 +81,7 @@ pub(crate) fn build(
             captured: run.captured_version.clone(),
         },
         signature: None,
+        stored: manifest::StoredText::default(),
     }
 }
 

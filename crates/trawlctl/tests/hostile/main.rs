@@ -293,7 +293,10 @@ async fn rejects_manifest_of_another_capture_or_installation() {
         (text(signed(&|m| m.sha256 = "0".repeat(64))), "another file"),
         (text(signed(&|m| m.size_bytes += 1)), "is not the capture"),
         (honest.clone() + &" ".repeat(256 * 1024), "larger than"),
-        (honest.replacen('{', "{\"more\": 1,", 1), "unknown field"),
+        (
+            honest.replacen('{', "{\"more\": 1,", 1),
+            "changed after it was signed",
+        ),
         ("{}".into(), "rejected"),
     ];
     for (manifest, words) in table {
