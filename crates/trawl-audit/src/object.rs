@@ -7,6 +7,7 @@
 
 mod bucket;
 mod chains;
+mod content;
 mod keys;
 mod verify;
 

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use trawl_artifact::verify::hex;
 
+use super::content;
 use crate::{Entry, Record, SCHEMA, encoding};
 
 /// Prefix of every record.
@@ -17,7 +18,7 @@ pub const CLAIM_SCHEMA: &str = "trawl.audit-claim/v1";
 const SHORT_HASH: usize = 32;
 
 /// Reserves a record's key for a stable key, and is written first. It contains the entry, so that any operator can
-/// write the record when the first one died.
+/// write the record when the first one died. Unknown fields beside the entry are refused, because no hash covers them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Claim {
@@ -45,7 +46,7 @@ impl Claim {
         let claim: Self = serde_json::from_slice(bytes).map_err(|e| format!("is no claim: {e}"))?;
         let consistent = claim.schema == CLAIM_SCHEMA
             && claim_key(&claim.entry.stable_key) == key
-            && content_hash(&claim.entry) == claim.content
+            && content::of_claim(bytes).as_ref() == Some(&claim.content)
             && is_record_key(&claim.ledger_key, &claim.entry.stable_key);
         consistent
             .then_some(claim)
@@ -150,6 +151,25 @@ mod tests {
         assert_eq!(content_hash(&first), content_hash(&later));
         later.reason.push('x');
         assert_ne!(content_hash(&first), content_hash(&later));
+    }
+
+    #[test]
+    fn claim_may_have_unknown_content_that_its_hash_covers() {
+        let mut claim = Claim::new(entry("a"), Timestamp::now());
+        let key = claim_key(&claim.entry.stable_key);
+        let extend = |json: String| json.replace("\"actor\":{", "\"later\":1,\"actor\":{\"later\":2,");
+        let parse = |json: String| Claim::parse(&key, json.as_bytes());
+        let unhashed = extend(serde_json::to_string(&claim).unwrap());
+        let timeless = Entry {
+            recorded_at: Timestamp::UNIX_EPOCH,
+            ..claim.entry.clone()
+        };
+        claim.content = encoding::sha256_hex(extend(serde_json::to_string(&timeless).unwrap()).as_bytes());
+        let later = extend(serde_json::to_string(&claim).unwrap());
+        assert_eq!(parse(later.clone()), Ok(claim));
+        assert!(parse(unhashed).is_err());
+        assert!(parse(later.replace("\"later\":2", "\"later\":3")).is_err());
+        assert!(parse(later.replacen('{', "{\"later\":1,", 1)).is_err());
     }
 
     #[test]

@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use trawl_store::{ObjectVersion, StoreError};
 
 use super::bucket::{Bucket, BucketError};
-use super::keys;
+use super::{content, keys};
 use crate::{Record, encoding};
 
 /// Claims and records that are read at the same time.
@@ -179,7 +179,7 @@ impl Verification {
                 }
             }
         };
-        let content = encoding::sha256_from_hex(&keys::content_hash(&record.entry)).unwrap_or_default();
+        let content = content::of_record(bytes).and_then(|hash| encoding::sha256_from_hex(&hash));
         let writer = *self.writers.entry(record.writer).or_insert(next);
         if let Some(hash) = keys::short_hash(&record.ledger_key) {
             self.by_key_hash.insert(hash, self.nodes.len());
@@ -189,7 +189,7 @@ impl Verification {
             hash: encoding::sha256(bytes),
             previous,
             writer,
-            content,
+            content: content.unwrap_or_default(),
             claimed: false,
         });
     }
