@@ -18,6 +18,31 @@ use crate::segment::{Segment, SegmentName};
 use crate::snapshot::Snapshot;
 
 const OWNER_FILE: &str = "tap.json";
+/// Of all files of a ring. Segments are not self-describing, so any change of their layout needs a new version.
+const FORMAT_VERSION: u32 = 1;
+
+/// What [`OWNER_FILE`] has.
+#[derive(Serialize)]
+struct OwnerFile<'a> {
+    version: u32,
+    #[serde(flatten)]
+    owner: &'a RingOwner,
+}
+
+/// Fails for a ring of another format, whose segments would pass for empty ones and be deleted. A ring that states no
+/// version is of the first.
+pub(crate) fn check_version(directory: &Path) -> io::Result<()> {
+    let bytes = fs::read(directory.join(OWNER_FILE)).unwrap_or_default();
+    let file: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
+    match file.get("version") {
+        Some(version) if *version != FORMAT_VERSION => Err(io::Error::other(format!(
+            "the ring has format version {version}, and this trawl-captured supports only version {FORMAT_VERSION}; \
+             upgrade trawl-captured, or delete {}",
+            directory.display()
+        ))),
+        _ => Ok(()),
+    }
+}
 
 /// Whose ring it is. Not the UID: a tap that is created again continues its ring.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -41,7 +66,10 @@ impl RingOwner {
         }
         Directory::create(directory)?;
         let mut file = create_private_file(&directory.join(OWNER_FILE))?;
-        file.write_all(&serde_json::to_vec(self)?)?;
+        file.write_all(&serde_json::to_vec(&OwnerFile {
+            version: FORMAT_VERSION,
+            owner: self,
+        })?)?;
         file.sync_all()
     }
 
@@ -178,8 +206,9 @@ impl StoredRing {
     /// read. Changes no file.
     ///
     /// # Errors
-    /// The directory cannot be read, or its newest segment has another key.
+    /// The directory cannot be read, the ring has another format version, or its newest segment has another key.
     pub fn snapshot(&self, key: Option<EncryptionKey>, known: &Snapshot) -> io::Result<Snapshot> {
+        check_version(&self.directory)?;
         let load = |name: SegmentName| {
             let place = known.segments.binary_search_by_key(&name, |segment| segment.name);
             let sealed = place

@@ -10,7 +10,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use trawl_control::DiskHistoryStatus;
 
 use crate::SECOND_NS;
-use crate::directory::RingOwner;
+use crate::directory::{RingOwner, check_version};
 use crate::encryption::EncryptionKey;
 use crate::segment::{Segment, SegmentName};
 use crate::snapshot::Snapshot;
@@ -228,7 +228,9 @@ impl DiskRing {
         Ok(())
     }
 
+    /// Fails for a ring of another format version, and so keeps recovery, expiry and writers from its files.
     pub(crate) fn create_directory(&self) -> io::Result<()> {
+        check_version(&self.directory)?;
         let owner = self.owner.lock().clone();
         owner.map_or(Ok(()), |owner| owner.write(&self.directory))
     }
