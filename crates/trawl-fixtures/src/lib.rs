@@ -8,4 +8,6 @@ pub mod capture;
 pub mod cases;
 pub mod oci;
 pub mod process;
+pub mod stored;
+pub mod unique;
 pub mod wait;

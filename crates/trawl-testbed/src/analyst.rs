@@ -80,6 +80,7 @@ pub async fn download(cluster: &Cluster, job: &CaptureJob, out: &Path) -> Result
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
+        .kill_on_drop(true)
         .spawn()?;
     child
         .stdin

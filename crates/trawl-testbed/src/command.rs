@@ -3,6 +3,8 @@
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use tokio::io::AsyncWriteExt;
+
 /// Exit code and output of a program.
 #[derive(Debug)]
 pub struct Finished {
@@ -29,6 +31,7 @@ pub async fn shell(script: &str) -> anyhow::Result<String> {
     let output = tokio::process::Command::new("bash")
         .args(["-ec", script])
         .stdin(Stdio::null())
+        .kill_on_drop(true)
         .output()
         .await?;
     anyhow::ensure!(
@@ -62,25 +65,23 @@ pub async fn run_with_input(command: Command, input: &str) -> Finished {
     finish(command, Some(input.to_owned())).await
 }
 
-async fn finish(mut command: Command, input: Option<String>) -> Finished {
-    let run = tokio::task::spawn_blocking(move || {
-        if input.is_some() {
-            command.stdin(Stdio::piped());
-        }
-        let mut child = command
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("start");
+async fn finish(command: Command, input: Option<String>) -> Finished {
+    let mut command = tokio::process::Command::from(command);
+    if input.is_some() {
+        command.stdin(Stdio::piped());
+    }
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.kill_on_drop(true).spawn().expect("start");
+    let run = async move {
         if let (Some(input), Some(mut stdin)) = (input, child.stdin.take()) {
-            std::io::Write::write_all(&mut stdin, input.as_bytes()).expect("standard input");
+            // A program that refuses its arguments ends without reading; its exit code tells.
+            let _ = stdin.write_all(input.as_bytes()).await;
         }
-        child.wait_with_output().expect("output")
-    });
+        child.wait_with_output().await.expect("output")
+    };
     let output = tokio::time::timeout(Duration::from_secs(90), run)
         .await
-        .expect("an end in time")
-        .expect("run");
+        .expect("an end in time");
     Finished {
         code: output.status.code().expect("exit code"),
         out: String::from_utf8(output.stdout).expect("text"),

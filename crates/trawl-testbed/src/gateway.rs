@@ -9,10 +9,9 @@ pub mod s3;
 
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use k8s_openapi::api::core::v1::Namespace;
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
+use kube::api::{DeleteParams, PostParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config};
 use serde_json::json;
@@ -43,8 +42,6 @@ pub struct Site {
     pub gateway: Gateway,
     tokens: Mutex<Vec<String>>,
 }
-
-static NEXT: AtomicU32 = AtomicU32::new(0);
 
 impl Site {
     /// A site on the directory store.
@@ -154,39 +151,12 @@ pub async fn new_namespace() -> (Kubeconfig, Client, String) {
     let options = KubeConfigOptions::default();
     let config = Config::from_custom_kubeconfig(kubeconfig.clone(), &options).await;
     let admin = Client::try_from(config.expect("TRAWL_TEST_KUBECONFIG")).expect("client");
-    apply_crds(&admin).await;
-    let namespace = format!(
-        "site-{}-{}",
-        std::process::id(),
-        NEXT.fetch_add(1, Ordering::Relaxed)
-    );
+    crate::crds::install(&admin).await;
+    let namespace = trawl_fixtures::unique::name("site");
     let wanted = serde_json::from_value(json!({"metadata": {"name": namespace}})).expect("namespace");
     Api::<Namespace>::all(admin.clone())
         .create(&PostParams::default(), &wanted)
         .await
         .expect("namespace");
     (kubeconfig, admin, namespace)
-}
-
-async fn apply_crds(admin: &Client) {
-    use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition as Crd;
-    let crds: Api<Crd> = Api::all(admin.clone());
-    for plural in ["capturejobs", "networktaps", "capturepolicies", "portmirrors"] {
-        let path =
-            Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../crds/trawl.cloud_{plural}.yaml"));
-        let text = std::fs::read_to_string(&path).expect("generated CRD");
-        let crd: serde_json::Value = serde_saphyr::from_str(&text).expect("CRD");
-        let name = format!("{plural}.trawl.cloud");
-        // The same owner as in the other tests of this API server: two owners would conflict over a changed definition.
-        let force = PatchParams::apply("trawl-api-tests").force();
-        crds.patch(&name, &force, &Patch::Apply(&crd))
-            .await
-            .expect("apply CRD");
-        let established = kube::runtime::conditions::is_crd_established();
-        let wait = kube::runtime::wait::await_condition(crds.clone(), &name, established);
-        tokio::time::timeout(std::time::Duration::from_secs(30), wait)
-            .await
-            .expect("CRD in time")
-            .expect("CRD");
-    }
 }

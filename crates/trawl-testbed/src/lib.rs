@@ -6,6 +6,7 @@ pub mod analyst;
 pub mod capture_files;
 pub mod cluster;
 pub mod command;
+pub mod crds;
 pub mod gateway;
 pub mod hubble;
 pub mod interpose;

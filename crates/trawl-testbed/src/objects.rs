@@ -1,9 +1,9 @@
 //! Creates taps and CaptureJobs as a user does, and checks what is left of them.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Pod, ServiceAccount};
@@ -12,6 +12,7 @@ use kube::api::{DeleteParams, ListParams, PostParams};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::json;
 use trawl_api::{CaptureJob, JobPhase, NetworkTap};
+use trawl_fixtures::wait::Wait;
 
 pub const NAMESPACE: &str = "trawl-system";
 
@@ -137,18 +138,11 @@ fn described(request: &JobRequest<'_>, metadata: serde_json::Value) -> Result<Ca
 pub async fn wait_until<T: std::fmt::Debug>(
     what: &str,
     within: Duration,
-    mut read: impl AsyncFnMut() -> Result<T>,
+    read: impl AsyncFnMut() -> Result<T>,
     done: impl Fn(&T) -> bool,
 ) -> Result<T> {
-    let end = Instant::now() + within;
-    loop {
-        let last = read().await;
-        match last {
-            Ok(value) if done(&value) => return Ok(value),
-            last if Instant::now() > end => bail!("{what}: not within {within:?}; last seen {last:?}"),
-            _ => tokio::time::sleep(Duration::from_millis(100)).await,
-        }
-    }
+    let wait = Wait::new(what).within(within).every(Duration::from_millis(100));
+    wait.until(read, |last| last.as_ref().is_ok_and(&done)).await?
 }
 
 /// Waits for a job to satisfy `done`.

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
+use trawl_fixtures::wait::Wait;
 
 use crate::command::shell;
-use crate::objects::wait_until;
 
 /// Long enough for a machine that is emulated.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -122,15 +122,9 @@ fn check(what: &str, holds: bool, found: impl std::fmt::Debug) -> Result<()> {
 
 /// Repeats a script until it succeeds, and returns its output.
 async fn eventually(what: &str, script: &str) -> Result<String> {
-    let attempt = async || {
-        let result = shell(script).await;
-        // The programs of the script take the CPU from what it waits for.
-        if result.is_err() {
-            tokio::time::sleep(Duration::from_secs(2)).await;
-        }
-        result
-    };
-    let output = wait_until(what, TIMEOUT, attempt, |_| true).await?;
+    // Seldom, because the programs of the script take the CPU from what it waits for.
+    let wait = Wait::new(what).within(TIMEOUT).every(Duration::from_secs(2));
+    let output = wait.until(async || shell(script).await, Result::is_ok).await??;
     println!("ok   {what}");
     Ok(output)
 }

@@ -6,6 +6,7 @@ mod burst;
 use std::path::Path;
 
 use serde_json::{Value, json};
+use trawl_fixtures::{unique, wait};
 use trawl_testbed::gateway::jobs::sha256;
 use trawl_testbed::gateway::{self, Run, Site};
 
@@ -42,16 +43,12 @@ async fn api_error(response: reqwest::Response) -> (u16, String, Option<String>)
 /// The answer of a health endpoint, after the first readiness check.
 async fn health(site: &Site, leaf: &str) -> (u16, String) {
     let url = format!("http://{}/{leaf}", site.gateway.health.expect("health endpoints"));
-    for _ in 0..100 {
-        if let Ok(answer) = reqwest::get(&url).await {
-            let (status, text) = (answer.status().as_u16(), answer.text().await.expect("text"));
-            if !text.contains("not ready yet") {
-                return (status, text);
-            }
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-    }
-    panic!("{url} is not ready");
+    wait::until_some(&format!("{url} has checked its readiness"), async || {
+        let answer = reqwest::get(&url).await.ok()?;
+        let (status, text) = (answer.status().as_u16(), answer.text().await.expect("text"));
+        (!text.contains("not ready yet")).then_some((status, text))
+    })
+    .await
 }
 
 fn plain(status: u16, code: &str) -> (u16, String, Option<String>) {
@@ -312,7 +309,7 @@ async fn floods_without_a_valid_token_lock_out_no_analyst() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unavailable_api_server_is_reported_as_an_outage() {
     use trawl_config::store::{DirectoryConfig, StoreBackend, StoreConfig};
-    let gone = gateway::process::free_address();
+    let gone = unique::address();
     let dir = tempfile::tempdir().expect("directory");
     let backend = StoreBackend::Directory(DirectoryConfig {
         path: dir.path().display().to_string(),

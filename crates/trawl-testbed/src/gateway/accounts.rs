@@ -1,6 +1,7 @@
 //! ServiceAccounts, their rights, and tokens by TokenRequest.
 
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
+use k8s_openapi::api::authorization::v1::SubjectAccessReview;
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
 use kube::api::{DeleteParams, PostParams};
@@ -9,6 +10,7 @@ use kube::{Api, Client, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use trawl_fixtures::wait;
 
 use super::{AUDIENCE, Site};
 
@@ -110,6 +112,7 @@ pub async fn gateway_kubeconfig(
         "subjects": [{"kind": "ServiceAccount", "name": "gateway", "namespace": namespace}],
     });
     create(&Api::<ClusterRoleBinding>::all(admin.clone()), binding).await;
+    wait_until_allowed(admin, namespace, "gateway", &rules[0]).await;
     let token = request_token(admin, namespace, "gateway", None).await;
     if let (Some(server), Some(cluster)) = (server, kubeconfig.clusters[0].cluster.as_mut()) {
         cluster.server = Some(server.to_owned());
@@ -154,6 +157,28 @@ async fn bind_as(admin: &Client, namespace: &str, role: &str, account: &str, rul
         "subjects": [{"kind": "ServiceAccount", "name": account, "namespace": namespace}],
     });
     create(&bindings, binding).await;
+    wait_until_allowed(admin, namespace, account, &rules[0]).await;
+}
+
+/// Waits until the authorizer, which learns of roles and bindings by a watch, grants the first verb of `rule`.
+async fn wait_until_allowed(admin: &Client, namespace: &str, account: &str, rule: &Value) {
+    let resource = rule["resources"][0].as_str().expect("resource");
+    let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
+    let review = json!({"metadata": {}, "spec": {
+        "user": format!("system:serviceaccount:{namespace}:{account}"),
+        "resourceAttributes": {"namespace": namespace, "verb": rule["verbs"][0], "group": rule["apiGroups"][0],
+            "resource": resource, "subresource": subresource},
+    }});
+    let review = serde_json::from_value(review).expect("review");
+    let reviews: Api<SubjectAccessReview> = Api::all(admin.clone());
+    wait::until_true(&format!("{account} has its role"), async || {
+        let answer = reviews.create(&PostParams::default(), &review).await;
+        answer
+            .expect("review")
+            .status
+            .is_some_and(|status| status.allowed)
+    })
+    .await;
 }
 
 async fn create<K>(api: &Api<K>, object: Value)

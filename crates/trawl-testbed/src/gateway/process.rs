@@ -2,12 +2,13 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 use trawl_config::store::StoreConfig;
 use trawl_fixtures::capture::PUBLIC_KEY;
+use trawl_fixtures::process::KillOnDrop;
+use trawl_fixtures::{unique, wait};
 
 use super::accounts::GatewayIdentity;
 use super::audit_sink::Sink;
@@ -38,21 +39,6 @@ pub struct Gateway {
 enum Instance {
     Program { child: KillOnDrop, log: PathBuf },
     InProcess(Running),
-}
-
-/// Ends the program also when its test panics.
-struct KillOnDrop(Child);
-
-impl KillOnDrop {
-    fn wait(&mut self) -> std::io::Result<std::process::ExitStatus> {
-        self.0.wait()
-    }
-}
-
-impl Drop for KillOnDrop {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-    }
 }
 
 impl Gateway {
@@ -91,13 +77,11 @@ impl Gateway {
                 String::new()
             }
             Instance::Program { mut child, log } => {
-                let pid = i32::try_from(child.0.id()).expect("pid");
+                let pid = i32::try_from(child.id()).expect("pid");
                 let pid = rustix::process::Pid::from_raw(pid).expect("pid");
                 rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("SIGTERM");
-                let status = tokio::task::spawn_blocking(move || child.wait())
-                    .await
-                    .expect("wait")
-                    .expect("wait");
+                let status =
+                    wait::until_some("the gateway ends", async || child.try_wait().expect("wait")).await;
                 assert!(status.success(), "the gateway ended with {status}");
                 std::fs::read_to_string(log).expect("log")
             }
@@ -126,8 +110,9 @@ async fn start_program(
 ) -> Gateway {
     let (config_path, log) = (dir.join("trawl.yaml"), dir.join("gateway.log"));
     std::fs::write(&config_path, config.to_string()).expect("config");
-    let health = free_address();
-    let child = Command::new(program)
+    let health = unique::address();
+    let mut command = Command::new(program);
+    command
         .arg("--config")
         .arg(config_path)
         .arg("--credentials-dir")
@@ -145,48 +130,31 @@ async fn start_program(
         .env("KUBECONFIG", dir.join(KUBECONFIG))
         .env("RUST_LOG", "trace")
         .stdout(Stdio::null())
-        .stderr(std::fs::File::create(&log).expect("log"))
-        .spawn()
-        .expect("start the gateway");
-    let mut child = KillOnDrop(child);
-    let deadline = Instant::now() + Duration::from_secs(20);
-    loop {
-        if let Some(address) = listening(&log) {
-            return Gateway {
-                address,
-                health: Some(health),
-                sink,
-                instance: Instance::Program { child, log },
-            };
-        }
-        let text = || std::fs::read_to_string(&log).unwrap_or_default();
+        .stderr(std::fs::File::create(&log).expect("log"));
+    let mut child = KillOnDrop::spawn(&mut command);
+    let read = async || {
+        let text = std::fs::read_to_string(&log).unwrap_or_default();
         assert!(
-            child.0.try_wait().expect("wait").is_none(),
-            "the gateway ended: {}",
-            text()
+            child.try_wait().expect("wait").is_none(),
+            "the gateway ended: {text}"
         );
-        assert!(
-            Instant::now() < deadline,
-            "the gateway does not listen: {}",
-            text()
-        );
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        text
+    };
+    let text = wait::until("the gateway listens", read, |text| listening(text).is_some()).await;
+    Gateway {
+        address: listening(&text).expect("address"),
+        health: Some(health),
+        sink,
+        instance: Instance::Program { child, log },
     }
-}
-
-/// An address that was free a moment ago.
-pub fn free_address() -> SocketAddr {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("port");
-    listener.local_addr().expect("address")
 }
 
 fn digest(name: &str) -> String {
     format!("localhost/trawl/{name}@sha256:{}", "0".repeat(64))
 }
 
-fn listening(log: &Path) -> Option<SocketAddr> {
-    let text = std::fs::read_to_string(log).ok()?;
-    let lines = text
+fn listening(log: &str) -> Option<SocketAddr> {
+    let lines = log
         .lines()
         .filter_map(|line| serde_json::from_str::<Value>(line).ok());
     let line = lines.into_iter().find(|line| line["message"] == "listening")?;

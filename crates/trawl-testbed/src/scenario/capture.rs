@@ -4,7 +4,7 @@ use std::os::unix::fs::MetadataExt;
 
 use anyhow::{Context, Result};
 use tokio::process::Command;
-use trawl_control::{AttachmentStatus, Client, DEFAULT_SOCKET};
+use trawl_control::{AttachmentStatus, Client, DEFAULT_SOCKET, DiskHistoryStatus};
 
 use super::{MirrorLink, TIMEOUT, check, eventually};
 use crate::command::shell;
@@ -57,9 +57,19 @@ pub async fn run(link: &MirrorLink, mode: Option<&str>, has_disk_history: bool) 
         )?;
     }
 
-    // Until the packets are on disk, if there is one.
-    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
-    let disk = attached().await?.disk_history;
+    let now_ns = u64::try_from(jiff::Timestamp::now().as_nanosecond())?;
+    let read = async || Ok(attached().await?.disk_history);
+    let is_written = |disk: &Option<DiskHistoryStatus>| {
+        disk.as_ref()
+            .is_none_or(|disk| disk.recorded.is_some_and(|period| period.until_ns > now_ns))
+    };
+    let disk = wait_until(
+        "the packets are on disk, if there is one",
+        TIMEOUT,
+        read,
+        is_written,
+    )
+    .await?;
     let socket_directory = || std::fs::metadata("/run/trawl").map(|found| found.ino());
     let before = socket_directory()?;
     shell("systemctl kill --signal=KILL trawl-captured").await?;
