@@ -29,12 +29,14 @@ lint:
 unit CRATE:
     cargo test -p {{CRATE}} --lib --bins
 
-# Write CRDs and generated documentation anew
+# Write CRDs and generated documentation anew, and record additions to the public surface
 generate:
     cargo run -p trawl-api --bin crdgen -- crds --webhooks deploy/base/webhooks.yaml --reference docs/api.md --conditions docs/conditions.md
     cargo run -p trawl-operator -- config reference >docs/configuration.md
     cargo run -p trawl-events --example schema >docs/observation.schema.json
     dev/nix-check --write
+    cargo build --workspace --bins
+    TRAWL_RECORD_SURFACE=1 cargo test --workspace --test surface
 
 # The programs, optimized
 build:

@@ -1,0 +1,119 @@
+//! Fields of JSON output, from the source that prints them: many commands need a cluster, a bucket or a daemon to run.
+//!
+//! The tables say where the output of a command is made. The fields are read from there.
+
+use anyhow::{Result, ensure};
+
+use crate::list::{self, Entries};
+use crate::serde_types::Types;
+use crate::source::{self, regex};
+
+/// Output that is a serialized type: command with JSON path, file below `crates/`, type.
+#[rustfmt::skip]
+const TYPES: [(&str, &str, &str); 15] = [
+    ("trawl-captured check ", "trawl-captured/src/check.rs", "Report"),
+    ("trawl-captured history find ", "trawl-captured/src/history/find.rs", "Report"),
+    ("trawl-captured history list []", "trawl-captured/src/history/list.rs", "Row"),
+    ("trawl-captured status ", "trawl-control/src/client.rs", "DaemonStatus"),
+    ("trawl-captured watch ", "trawl-captured/src/view.rs", "Row"),
+    ("trawl-gateway error ", "trawl-gateway/src/error.rs", "ErrorBody"),
+    ("trawl-traffic send ", "trawl-traffic/src/cli/send.rs", "Report"),
+    ("trawl-traffic verify ", "trawl-traffic/src/verify/report.rs", "Report"),
+    // What trawl-standalone writes beside a capture, and the gateway serves.
+    ("manifest ", "trawl-artifact/src/manifest.rs", "Manifest"),
+    ("annex ", "trawl-artifact/src/annex.rs", "Annex"),
+    ("trawlctl audit list ", "trawl-audit/src/record.rs", "Record"),
+    ("trawlctl doctor .checks[]", "trawlctl/src/doctor/check.rs", "Check"),
+    ("trawlctl filter explain .expansion", "trawl-filter/src/expansion.rs", "Expansion"),
+    ("trawlctl lint .documents[]", "trawlctl/src/lint.rs", "DocumentReport"),
+    ("trawlctl policy test ", "trawlctl/src/policy/dry_run.rs", "Finding"),
+];
+
+/// Output that is made by `json!({..})`: file below `crates/`, command, and the JSON path of each call in the file.
+#[rustfmt::skip]
+const LITERALS: [(&str, &str, &[&str]); 8] = [
+    ("trawl-view/src/report.rs", "trawlctl capture view", &[".flows[]", ".protocols[]", "", ".packetComments[]", ".timeline"]),
+    ("trawlctl/src/audit.rs", "trawlctl audit verify", &["(file) ", "(bucket) .findings[]", "(bucket) "]),
+    ("trawlctl/src/doctor.rs", "trawlctl doctor", &[""]),
+    ("trawlctl/src/filter/explain.rs", "trawlctl filter explain", &[""]),
+    ("trawlctl/src/filter/test.rs", "trawlctl filter test", &["", ".shown[].tests[]", ".shown[]"]),
+    ("trawlctl/src/lint.rs", "trawlctl lint", &[""]),
+    ("trawlctl/src/output.rs", "trawlctl KIND list", &[""]),
+    ("trawlctl/src/verify.rs", "trawlctl capture verify", &[""]),
+];
+
+/// The fields of all outputs in the tables.
+pub fn entries() -> Result<Entries> {
+    let mut types = Types::load("Serialize")?;
+    for (path, file, name) in TYPES {
+        types.add(path, &format!("crates/{file}"), name)?;
+    }
+    let mut entries = types.entries;
+    for (file, command, paths) in LITERALS {
+        let code = source::rust(&format!("crates/{file}"))?;
+        let calls: Vec<_> = code.match_indices("json!({").map(|(at, _)| &code[at..]).collect();
+        ensure!(
+            calls.len() == paths.len(),
+            "{file} has {} calls of json!; give each its path in LITERALS",
+            calls.len()
+        );
+        for (call, path) in calls.into_iter().zip(paths) {
+            entries.extend(
+                keys(call)
+                    .iter()
+                    .map(|key| format!("{command} {path}{key}: field")),
+            );
+        }
+    }
+    Ok(entries)
+}
+
+/// The paths of the keys of the `json!` call that `code` begins with, without those of calls inside it.
+fn keys(code: &str) -> Vec<String> {
+    let token = regex(r#""(\w+)":\s*(\{)?|"(?:[^"\\]|\\.)*"|[{}]"#);
+    // For each open brace, the path of its object; `None` for a block of Rust.
+    let mut open = Vec::<Option<String>>::new();
+    let mut keys = Vec::new();
+    for token in token.captures_iter(code) {
+        match (token.get(1), &token[0]) {
+            (Some(name), _) => {
+                let key = open
+                    .last()
+                    .and_then(Option::as_ref)
+                    .map(|path| format!("{path}.{}", name.as_str()));
+                keys.extend(key.clone());
+                open.extend(token.get(2).map(|_| key));
+            }
+            (_, "{") => open.push(open.is_empty().then(String::new)),
+            (_, "}") if open.len() == 1 => break,
+            (_, "}") => open.truncate(open.len() - 1),
+            _ => {}
+        }
+    }
+    keys
+}
+
+#[test]
+fn every_command_with_json_output_has_recorded_fields() -> Result<()> {
+    // They print resources, whose fields are in the CRDs.
+    let prints_resources =
+        regex(r"^trawlctl (capture create|(capture|tap|policy|mirror) (list|describe|status))$");
+    let fields = entries()?;
+    let mut commands = 0;
+    for entry in list::read("commands")? {
+        let command = [" --json: flag", " --output: value json"]
+            .iter()
+            .find_map(|flag| entry.strip_suffix(flag));
+        if let Some(command) = command.filter(|command| !prints_resources.is_match(command)) {
+            commands += 1;
+            ensure!(
+                fields
+                    .iter()
+                    .any(|field| field.starts_with(&format!("{command} "))),
+                "{command} prints JSON; add its source to TYPES or LITERALS"
+            );
+        }
+    }
+    ensure!(commands > 0, "found no command with JSON output");
+    Ok(())
+}
