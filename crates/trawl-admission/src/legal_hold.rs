@@ -78,7 +78,7 @@ pub fn validate_restored(job: &Value, findings: &mut Findings) {
 
 /// Refuses the deletion of a job whose hold has not ended.
 pub fn refuse_deletion(request: &Request, job: &Value, findings: &mut Findings) {
-    let hold = text(job).and_then(|text| LegalHold::parse(text).ok());
+    let hold = text(job).and_then(LegalHold::parse_stored);
     if let Some(LegalHold { until, .. }) = hold.filter(|hold| request.now < hold.until) {
         let message = format!(
             "the capture is held until {until:.0}, and cannot be deleted; have the hold lifted first"

@@ -34,7 +34,7 @@ pub enum LegalHoldError {
 }
 
 impl LegalHold {
-    /// Parses the annotation.
+    /// Parses the annotation of a request.
     pub fn parse(text: &str) -> Result<Self, LegalHoldError> {
         let hold: Self = serde_json::from_str(text).map_err(|_| LegalHoldError::Form)?;
         let reason = &hold.reason;
@@ -44,13 +44,37 @@ impl LegalHold {
         Ok(hold)
     }
 
+    /// Parses an annotation that was admitted. Ignores the fields of later versions, so that a downgrade lifts no hold.
+    pub fn parse_stored(text: &str) -> Option<Self> {
+        let mut fields: serde_json::Map<_, _> = serde_json::from_str(text).ok()?;
+        fields.retain(|name, _| ["by", "reason", "until"].contains(&name.as_str()));
+        Self::parse(&serde_json::Value::Object(fields).to_string()).ok()
+    }
+
     /// The hold of a CaptureJob, whether it has ended or not.
     pub fn of(metadata: &ObjectMeta) -> Option<Self> {
-        Self::parse(metadata.annotations.as_ref()?.get(LEGAL_HOLD_ANNOTATION)?).ok()
+        Self::parse_stored(metadata.annotations.as_ref()?.get(LEGAL_HOLD_ANNOTATION)?)
     }
 
     /// The value of the annotation.
     pub fn to_annotation(&self) -> String {
         serde_json::json!(self).to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_field_is_refused_but_lifts_no_stored_hold() {
+        let text = r#"{"by":"alice","reason":"case 17","until":"2030-01-01T00:00:00Z","later":1}"#;
+        assert_eq!(LegalHold::parse(text), Err(LegalHoldError::Form));
+        let metadata = ObjectMeta {
+            annotations: Some([(LEGAL_HOLD_ANNOTATION.into(), text.into())].into()),
+            ..ObjectMeta::default()
+        };
+        let known = LegalHold::parse(&text.replace(r#","later":1"#, "")).expect("a hold");
+        assert_eq!(LegalHold::of(&metadata), Some(known));
     }
 }
