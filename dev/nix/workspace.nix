@@ -18,6 +18,7 @@ let
       ../../deploy
       ../../dev/analyzers
       ../../docs
+      ../../images/disk.nix
       ../../images/examples
       ../../rustfmt.toml
     ];

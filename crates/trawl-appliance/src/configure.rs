@@ -113,6 +113,9 @@ fn k3s(configuration: &Configuration, mode: Option<Mode>) -> String {
 }
 
 #[cfg(test)]
+mod stored;
+
+#[cfg(test)]
 mod tests {
     use super::*;
     use crate::configuration::tests::joining;

@@ -5,6 +5,8 @@ mod captured;
 mod cli;
 mod directory;
 mod eve_log;
+#[cfg(test)]
+mod stored;
 
 use std::io::Write;
 use std::sync::Arc;

@@ -1,0 +1,43 @@
+apiVersion: config.trawl.cloud/v1
+namespace: trawl-system
+images:
+  runner: >-
+    registry.example/trawl/runner@sha256:abababababababababababababababababababababababababababababababab
+  reporter: >-
+    registry.example/trawl/reporter@sha256:abababababababababababababababababababababababababababababababab
+  sensor: >-
+    registry.example/trawl/sensor@sha256:abababababababababababababababababababababababababababababababab
+captured:
+  socketDir: /run/trawl
+capture:
+  filterTunnels: true
+store:
+  profile: evidence
+  backend:
+    s3:
+      endpoint: https://s3.example:9000
+      bucket: trawl-captures
+      region: us-east-1
+      pathStyle: true
+      allowHttp: false
+secrets:
+  runner: trawl-store-runner
+signing:
+  secret: trawl-manifest-key
+  publicKeys:
+  - UyhsTJ6AQz9yPYBIDBsMxadfwAGL6TNALoUIX13i+28=
+audit:
+  directory: /var/lib/trawl/audit
+  s3:
+    endpoint: https://s3.example:9000
+    bucket: trawl-ledger
+    region: us-east-1
+    pathStyle: true
+    allowHttp: false
+  lockDays: 400
+retention:
+  ceiling: 14d
+  administrators:
+  - trawl:retention-administrators
+worker:
+  serviceAccount: trawl-worker

@@ -1,0 +1,71 @@
+apiVersion: config.trawl.cloud/v1
+namespace: trawl-system
+images:
+  runner: >-
+    registry.example/trawl/runner@sha256:abababababababababababababababababababababababababababababababab
+  reporter: >-
+    registry.example/trawl/reporter@sha256:abababababababababababababababababababababababababababababababab
+  sensor: >-
+    registry.example/trawl/sensor@sha256:abababababababababababababababababababababababababababababababab
+  pullSecrets:
+  - registry
+captured:
+  socketDir: /run/trawl
+capture:
+  filterTunnels: true
+  dropDuplicates: false
+store:
+  profile: evidence
+  backend:
+    directory:
+      path: /var/lib/trawl/captures
+secrets:
+  runner: trawl-store-runner
+signing:
+  secret: trawl-manifest-key
+  publicKeys:
+  - UyhsTJ6AQz9yPYBIDBsMxadfwAGL6TNALoUIX13i+28=
+audit:
+  directory: /var/lib/trawl/audit
+  lockDays: 400
+retention:
+  ceiling: 14d
+  administrators:
+  - trawl:retention-administrators
+webhooks: {}
+worker:
+  serviceAccount: trawl-worker
+analyzers:
+  suricata:
+    image: >-
+      registry.example/suricata@sha256:abababababababababababababababababababababababababababababababab
+    command:
+    - suricata
+    configDirectory: /etc/suricata
+    logDirectory: /var/log/suricata
+    upstream:
+      directory:
+        path: /var/lib/trawl/rules
+  zeek:
+    image: >-
+      registry.example/zeek@sha256:abababababababababababababababababababababababababababababababab
+    command:
+    - zeek
+    configDirectory: /etc/zeek
+    logDirectory: /var/log/zeek
+    upstream:
+      archive:
+        url: https://rules.example/scripts.tar.gz
+        sha256: abababababababababababababababababababababababababababababababab
+content:
+  refreshSeconds: 21600
+  maxMiB: 256
+  layout: /var/lib/trawl/overlays
+  registrySecret: registry
+sensor:
+  cpuRequestMillis: 50
+  memoryRequestMiB: 32
+  memoryLimitMiB: 256
+  logVolumeMiB: 64
+  spoolMiB: 256
+  stateDirectory: /var/lib/trawl/sensor

@@ -1,0 +1,99 @@
+//! Captures with their manifests and annexes.
+
+use std::fs::{self, File};
+use std::path::PathBuf;
+
+use serde_json::{Value, json};
+use trawl_artifact::annex::Annex;
+use trawl_artifact::keys::{annex_key, capture_key, manifest_key};
+use trawl_artifact::manifest::Manifest;
+use trawl_fixtures::capture::PUBLIC_KEY;
+use trawl_fixtures::stored::{self, assert_whole};
+use trawl_pcapng::PacketReader;
+
+use crate::{VERSIONS, run, trawlctl};
+
+const NAMESPACE: &str = "trawl-system";
+const UID: &str = "22222222-2222-4222-8222-222222222222";
+
+/// Where today's keys say that an object is.
+fn object(version: &str, key: fn(&str, &str) -> String) -> PathBuf {
+    stored::path(version).join("store").join(key(NAMESPACE, UID))
+}
+
+fn verify_command() -> String {
+    format!("capture verify capture.pcapng --manifest manifest.json --manifest-key {PUBLIC_KEY}")
+}
+
+#[test]
+fn captures_verify_and_have_every_packet() {
+    // The cut-off of the history has taken frames 18 and 19 of the second.
+    let frames = [Vec::from_iter(0..10), (0..18).chain(20..25).collect()];
+    for (version, numbers) in VERSIONS.into_iter().zip(frames) {
+        let file = object(version, capture_key);
+        let report = &trawlctl(file.parent().unwrap(), &verify_command())[0];
+        let expected = json!({"verified": true, "signatureChecked": true, "packetCount": numbers.len()});
+        assert_whole(report, &expected);
+
+        let mut reader = PacketReader::open(File::open(file).unwrap()).unwrap();
+        let packets = std::iter::from_fn(|| reader.next_packet().unwrap()).map(|packet| packet.data);
+        assert_eq!(
+            Vec::from_iter(packets),
+            Vec::from_iter(numbers.into_iter().map(stored::frame))
+        );
+    }
+}
+
+#[test]
+fn every_field_of_a_manifest_is_read() {
+    for version in VERSIONS {
+        let bytes = fs::read(object(version, manifest_key)).unwrap();
+        let manifest = Manifest::from_json(&bytes).unwrap();
+        assert_whole(&json!(manifest), &serde_json::from_slice(&bytes).unwrap());
+        assert_eq!(manifest.to_json().unwrap(), bytes);
+        assert!(manifest.belongs_to(NAMESPACE, UID));
+    }
+}
+
+#[test]
+fn changed_manifests_do_not_verify() {
+    for version in VERSIONS {
+        let directory = tempfile::tempdir().unwrap();
+        fs::copy(
+            object(version, capture_key),
+            directory.path().join("capture.pcapng"),
+        )
+        .unwrap();
+        let text = fs::read_to_string(object(version, manifest_key)).unwrap();
+        for changed in [
+            text.replace("sensor-1", "sensor-2"),
+            text.replacen('{', "{\"later\": 1,", 1),
+        ] {
+            fs::write(directory.path().join("manifest.json"), changed).unwrap();
+            let output = run(directory.path(), &verify_command());
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            assert!(
+                !output.status.success() && stderr.contains("changed after it was signed"),
+                "{stderr}"
+            );
+        }
+    }
+}
+
+#[test]
+fn every_field_of_an_annex_is_read() {
+    let manifest = Manifest::from_json(&fs::read(object("b9d0b08", manifest_key)).unwrap()).unwrap();
+    for (file, meaning) in [
+        (object("b9d0b08", annex_key), "oversubscribed: 12 % of the frames"),
+        (stored::path("b9d0b08/annex-complete.json"), "counted no loss"),
+        (
+            stored::path("b9d0b08/annex-not-measured.json"),
+            "not measured: the counters",
+        ),
+    ] {
+        let bytes = fs::read(file).unwrap();
+        let annex = Annex::from_json(&bytes, &manifest.sha256).unwrap();
+        assert_whole(&json!(annex), &serde_json::from_slice::<Value>(&bytes).unwrap());
+        assert!(annex.mirror_loss.to_string().contains(meaning), "{annex:?}");
+    }
+}
