@@ -34,7 +34,7 @@ pub async fn run(term: Arc<Term>, mirror: Arc<PortMirror>, signals: Arc<Signals>
     // By name, because the Role allows no other Secrets. The first event is the Secret as it is.
     let mut secret = ObjectWatch::default();
     secret.add::<Secret>(term.api(), &mirror.spec.device_ref.name);
-    secret.changed(timing.first_backoff).await;
+    secret.changed(timing.secret_wait).await;
     let (mut sampler, mut backoff) = (Sampler::new(&term, &name), timing.first_backoff);
     loop {
         let max_backoff = match reconcile(&term, &uid).await {

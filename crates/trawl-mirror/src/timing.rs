@@ -9,6 +9,8 @@ use trawl_kube::lease::LeaseTiming;
 pub struct Timing {
     /// The timeouts of the leader election.
     pub lease: LeaseTiming,
+    /// How long the first reconciliation waits for the watch of the Secret. A watch that starts later causes a second one.
+    pub secret_wait: Duration,
     /// Pause after a failed reconciliation; doubled after each failure in a row.
     pub first_backoff: Duration,
     /// Longest backoff where a retry adds nothing to the ledger or to the log of the device.
@@ -25,6 +27,7 @@ impl Default for Timing {
     fn default() -> Self {
         Self {
             lease: LeaseTiming::default(),
+            secret_wait: Duration::from_secs(1),
             first_backoff: Duration::from_secs(1),
             max_backoff: Duration::from_secs(30),
             conflict_backoff: Duration::from_millis(100),

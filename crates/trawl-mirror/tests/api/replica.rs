@@ -54,6 +54,8 @@ async fn process_with_short_timers() -> Result<()> {
         return Ok(());
     };
     let mut timing = Timing {
+        // Longer than the default: some tests count the logins, and a late watch would add one.
+        secret_wait: Duration::from_secs(5),
         first_backoff: Duration::from_millis(200),
         max_backoff: Duration::from_secs(2),
         sample_interval: SAMPLE_INTERVAL,
