@@ -26,9 +26,9 @@ async fn losers_make_no_device_call_and_take_over_in_turn() -> Result<()> {
             None
         );
     }
-    site.delete("same-secret").await?;
+    site.delete(&["same-secret"]).await?;
     assert_eq!(site.switch.device().connections, connections);
-    site.delete("span").await?;
+    site.delete(&["span"]).await?;
     assert_eq!(
         site.wait("same-address", Active, "it mirrored nothing")
             .await?
@@ -71,7 +71,7 @@ async fn interleaved_loser_with_the_same_secret_makes_no_device_call() -> Result
     site.wait("first", Active, "").await?;
     // The login that stalled, and its retry.
     assert_eq!(site.switch.device().logins, 2);
-    site.delete("second").await?;
+    site.delete(&["second"]).await?;
     site.end().await
 }
 
@@ -88,16 +88,20 @@ async fn one_of_two_interleaved_mirrors_writes() -> Result<()> {
         let other = json!({"sources": ["ether5", "ether6"], "deviceRef": {"name": "core-switch"}});
         tokio::try_join!(site.apply("a", REST, json!({})), site.apply("b", REST, other))?;
         let phases = async || {
-            site.kubectl("get portmirrors -o jsonpath='{.items[*].status.phase}'")
-                .await
+            let mirrors = site.mirrors().await?.into_iter();
+            anyhow::Ok(Vec::from_iter(mirrors.filter_map(|mirror| mirror.status?.phase)))
         };
         let phases = wait::until("a winner", phases, |phases| {
-            matches!(phases.as_deref(), Ok("Active Error" | "Error Active"))
+            matches!(phases.as_deref(), Ok([Active, Error] | [Error, Active]))
         })
         .await?;
         assert_eq!(site.switch.device().writes.len(), 3);
-        site.delete(if phases == "Error Active" { "a b" } else { "b a" })
-            .await?;
+        site.delete(if phases[0] == Error {
+            &["a", "b"]
+        } else {
+            &["b", "a"]
+        })
+        .await?;
         site.switch.device().writes.clear();
     }
     site.end().await

@@ -1,6 +1,7 @@
 //! The counters that are published around captures.
 
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::ConfigMap;
 use trawl_lifecycle::mirror::counters::Series;
 
 use crate::replica::SAMPLE_INTERVAL;
@@ -14,11 +15,9 @@ async fn loss(site: &Site, during: impl FnOnce(&mut Device)) -> Result<String> {
     site.kubectl(&format!("annotate capturejobs --all --overwrite ended={start}"))
         .await?;
     let read = async || {
-        anyhow::Ok(serde_json::from_str::<Series>(
-            &site
-                .kubectl("get configmap trawl-mirror-counters -o jsonpath={.data.span}")
-                .await?,
-        )?)
+        let map: ConfigMap = site.api().get("trawl-mirror-counters").await?;
+        let published = map.data.unwrap_or_default().remove("span");
+        anyhow::Ok(serde_json::from_str::<Series>(&published.unwrap_or_default())?)
     };
     let series = wait::until("a sample after the window", read, |series| {
         series.as_ref().is_ok_and(|series| series.extends_beyond(&window))

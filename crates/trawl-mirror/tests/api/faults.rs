@@ -64,7 +64,7 @@ async fn half_written_mirror_is_reverted_after_kill_edit_and_deletion() -> Resul
         .await?;
     site.kubectl("delete portmirror span --wait=false").await?;
     site.start("first", &[])?;
-    site.delete("span").await?;
+    site.delete(&["span"]).await?;
     assert_eq!(
         site.ledger(),
         [
@@ -89,7 +89,7 @@ async fn second_replica_finishes_the_change_of_a_frozen_leader() -> Result<()> {
     site.start("second", &[])?;
     site.wait("span", Active, "").await?;
     signal(site.replicas[0].id(), "CONT")?;
-    site.delete("span").await?;
+    site.delete(&["span"]).await?;
     assert_eq!((site.switch.device().writes.len(), site.ledger().len()), (6, 6));
     site.end().await
 }
@@ -155,7 +155,7 @@ async fn mirror_that_could_write_nothing_is_deleted_at_once() -> Result<()> {
             .observed_sources,
         ["ether1"]
     );
-    site.delete("span").await?;
+    site.delete(&["span"]).await?;
     site.switch
         .device()
         .edit(PORT, "ether1", &[("mirror-egress", "false")]);

@@ -34,7 +34,7 @@ async fn each_change_has_intent_and_outcome_with_both_providers() -> Result<()> 
             ["switch1 mirror-target=ether1", "ether3 mirror-egress=true"]
         );
 
-        site.delete("span").await?;
+        site.delete(&["span"]).await?;
         assert_eq!(
             site.ledger(),
             [
@@ -152,7 +152,7 @@ async fn only_the_listed_secrets_can_be_read() -> Result<()> {
         .wait("span", Error, "add its name to the Role trawl-mirror-devices")
         .await?;
     assert!(conditions(&status).contains("DeviceReachable=Unknown CredentialMissing"));
-    site.delete("span").await?;
+    site.delete(&["span"]).await?;
     assert_eq!(site.switch.device().connections, 0);
     site.end().await
 }

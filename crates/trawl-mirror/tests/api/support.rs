@@ -1,8 +1,8 @@
 use std::fs::{self, File};
 
 pub use anyhow::Result;
-use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client, Resource};
+use k8s_openapi::api::core::v1::{ConfigMap, Event, Namespace, Secret};
+use kube::{Api, Client, Resource, ResourceExt};
 pub use serde_json::{Value, json};
 use tempfile::TempDir;
 pub use trawl_api::MirrorPhase::{Active, Degraded, Error};
@@ -10,6 +10,7 @@ pub use trawl_api::MirrorProvider::{MikroTikRouterOS7 as REST, MikroTikRouterOS7
 use trawl_api::{MirrorPhase, MirrorProvider, PortMirror, PortMirrorStatus};
 use trawl_fixtures::process::KillOnDrop;
 pub use trawl_fixtures::wait;
+use trawl_kube::apply::is_not_found;
 use trawl_testbed::command::shell;
 use trawl_testbed::gateway::audit_sink::Sink;
 use trawl_testbed::gateway::new_namespace;
@@ -186,10 +187,13 @@ impl Site {
     /// Waits for an Event whose `type reason note` has these words.
     pub async fn wait_for_event(&self, words: &str) -> Result<()> {
         let read = async || {
-            self.kubectl(
-                r#"get events -o jsonpath='{range .items[*]}{.type} {.reason} {.message}{"\n"}{end}'"#,
-            )
-            .await
+            let events = self.api::<Event>().list(&Default::default()).await?;
+            let line = |event: Event| {
+                [event.type_, event.reason, event.message]
+                    .map(Option::unwrap_or_default)
+                    .join(" ")
+            };
+            anyhow::Ok(Vec::from_iter(events.into_iter().map(line)).join("\n"))
         };
         wait::until(words, read, |events| {
             events.as_ref().is_ok_and(|events| events.contains(words))
@@ -198,13 +202,26 @@ impl Site {
         .map(drop)
     }
 
-    /// Waits until the finalizer is released.
-    pub async fn delete(&self, name: &str) -> Result<()> {
-        self.kubectl(&format!(
-            "delete portmirror {name} --ignore-not-found --timeout=60s"
-        ))
-        .await
-        .map(drop)
+    pub async fn mirrors(&self) -> Result<Vec<PortMirror>> {
+        Ok(self.api().list(&Default::default()).await?.items)
+    }
+
+    /// Deletes these mirrors if they exist, then waits until their finalizers are released.
+    pub async fn delete(&self, names: &[&str]) -> Result<()> {
+        for name in names {
+            match self.api::<PortMirror>().delete(name, &Default::default()).await {
+                Err(error) if is_not_found(&error) => {}
+                deleted => drop(deleted?),
+            }
+        }
+        for name in names {
+            let read = async || self.api::<PortMirror>().get_opt(name).await;
+            wait::until(&format!("{name} is gone"), read, |found| {
+                matches!(found, Ok(None))
+            })
+            .await?;
+        }
+        Ok(())
     }
 
     /// Number of the change, action and decision of each record.
@@ -225,18 +242,23 @@ impl Site {
 
     /// Deletes all mirrors, which must leave the switch clean, and searches all output for secrets.
     pub async fn end(self) -> Result<()> {
-        self.delete("--all").await?;
+        let names = Vec::from_iter(self.mirrors().await?.iter().map(ResourceExt::name_any));
+        self.delete(&Vec::from_iter(names.iter().map(String::as_str)))
+            .await?;
         assert_eq!(self.switch.device().export(), [""; 0]);
-        let objects = self.kubectl("get events,configmaps -o json").await?;
+        let events = self.api::<Event>().list(&Default::default()).await?;
+        let maps = self.api::<ConfigMap>().list(&Default::default()).await?;
+        let objects = json!([events.items, maps.items]);
         assert!(self.log().contains("became the leader"));
         self.switch.device().keys.assert_not_in(&format!(
             "{objects} {} {:?}",
             self.log(),
             self.sink.records()
         ));
-        self.kubectl(&format!("delete namespace {} --wait=false", self.namespace))
-            .await
-            .map(drop)
+        Api::<Namespace>::all(self.admin.clone())
+            .delete(&self.namespace, &Default::default())
+            .await?;
+        Ok(())
     }
 
     fn log(&self) -> String {
