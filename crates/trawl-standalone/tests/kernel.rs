@@ -10,9 +10,10 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::signature::TrustedKeys;
+use trawl_fixtures::wait::blocking;
 use trawl_testbed::capture_files::numbers;
 use trawl_testbed::policy::frame_from;
-use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace, wait_until};
+use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_trawl-standalone");
 const USER: u32 = 65532;
@@ -63,7 +64,7 @@ impl Machine {
     }
 
     fn wait_printed(&self, words: &str) {
-        wait_until(words, || {
+        blocking::until_true(words, || {
             fs::read_to_string(self.path("log")).unwrap().contains(words)
         });
     }
@@ -133,7 +134,7 @@ fn one_command_captures_through_rotation_and_enforces_retention() {
         || trawl_testbed::node::processes("trawl-captured", machine.root.path().to_str().unwrap()).len();
     assert_eq!(daemons(), 1);
     drop(running);
-    wait_until("the end of its daemon", || daemons() == 0);
+    blocking::until_true("the end of its daemon", || daemons() == 0);
 
     let path = machine.files(".state/jobs", ".json").remove(0);
     let mut job: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();

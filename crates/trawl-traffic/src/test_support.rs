@@ -8,7 +8,6 @@ use std::os::fd::AsFd;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
@@ -18,8 +17,6 @@ use crate::sender::packet::PacketSender;
 pub const NEAR: &str = "near0";
 /// The end of a veth pair that frames are sent into.
 pub const FAR: &str = "far0";
-
-const WAIT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A network namespace, deleted on drop.
 #[derive(Debug)]
@@ -170,19 +167,4 @@ pub fn run(command: &[&str]) -> String {
         String::from_utf8_lossy(&output.stderr)
     );
     String::from_utf8_lossy(&output.stdout).into_owned()
-}
-
-/// Waits until a condition holds.
-///
-/// # Panics
-/// When it does not hold after 15 seconds.
-pub fn wait_until(condition: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(
-            began.elapsed() < WAIT_TIMEOUT,
-            "timed out waiting until {condition}"
-        );
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }

@@ -3,10 +3,12 @@
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use serde_json::Value;
+use trawl_fixtures::process::KillOnDrop;
+use trawl_fixtures::wait::Wait;
 use trawl_traffic::frame::Shape;
 use trawl_traffic::sender::broadcast::BroadcastSender;
 use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace, run};
@@ -57,7 +59,7 @@ impl TestNetwork {
             "root",
             "-w",
         ]);
-        let mut child = command.arg(&file).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = KillOnDrop::spawn(command.arg(&file).stderr(Stdio::piped()));
         let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
         assert!(lines.next().unwrap().unwrap().contains("listening on"));
         std::thread::spawn(move || lines.for_each(drop));
@@ -93,15 +95,17 @@ impl TestNetwork {
     }
 }
 
-struct Receiver(Child, PathBuf);
+struct Receiver(KillOnDrop, PathBuf);
 
 impl Receiver {
-    /// Waits until the file has so many packets, at most 10 s, and verifies it.
+    /// Waits until the file has so many packets, and verifies it.
     fn finish(mut self, packets: u64, expectations: &Expectations) -> Report {
-        let began = Instant::now();
-        while verified(&self.1, expectations).packets < packets && began.elapsed() < Duration::from_secs(10) {
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        let wait = Wait::new("tcpdump has all packets").every(Duration::from_millis(50));
+        // The report of the caller says more about missing packets than a timeout does.
+        let _ = wait.until_blocking(
+            || verified(&self.1, expectations).packets,
+            |found| *found >= packets,
+        );
         rustix::process::kill_process(
             rustix::process::Pid::from_child(&self.0),
             rustix::process::Signal::INT,

@@ -8,8 +8,8 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Serialize;
 use serde_json::Value;
+use trawl_fixtures::wait::blocking;
 use trawl_traffic::frame::{NEEDLE_PORT, Shape};
-use trawl_traffic::test_support::wait_until;
 
 use crate::daemon::{Daemon, Listen};
 use crate::network::{BenchNetwork, RECEIVING_CORE, SENDING_CORE};
@@ -232,7 +232,7 @@ impl Case<'_> {
                 .stderr(Stdio::null())
                 .spawn()?,
         );
-        wait_until("Suricata has started", || {
+        blocking::until_true("Suricata has started", || {
             fs::read_to_string(path("console")).is_ok_and(|log| log.contains("Engine started"))
         });
         Ok(suricata)

@@ -35,11 +35,7 @@ async fn attach_reports_problems_and_survives_a_restart_of_the_daemon() {
     attach.wait_for("attaching near0 again");
     let _daemon = host.daemon();
     let client = host.client();
-    let began = std::time::Instant::now();
-    while attached(&client).await.is_none() {
-        assert!(began.elapsed().as_secs() < 20, "it is not attached again");
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-    }
+    wait::until_some("it is attached again", async || attached(&client).await).await;
     attach.signal(Signal::TERM);
     let (code, printed) = attach.finish();
     assert_eq!(code, Some(0), "{printed}");
@@ -61,15 +57,7 @@ async fn another_history_size_takes_effect_when_nothing_uses_the_attachment() {
     let second = client.attach(request(32)).await.unwrap();
     assert_eq!((budget(&first), budget(&second)), (Some(16), Some(16)));
     drop((first, second));
-    let began = std::time::Instant::now();
-    loop {
-        // The daemon may not have seen yet that both have disconnected.
-        let third = client.attach(request(32)).await.unwrap();
-        if budget(&third) == Some(32) {
-            break;
-        }
-        assert!(began.elapsed().as_secs() < 10, "the size is still the old one");
-        drop(third);
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-    }
+    // The daemon may not have seen yet that both have disconnected.
+    let third = async || budget(&client.attach(request(32)).await.unwrap());
+    wait::until("the size is the new one", third, |mib| *mib == Some(32)).await;
 }

@@ -91,12 +91,12 @@ async fn window_without_packets_ends_in_time_with_valid_file() {
         let _daemon = host.daemon();
         let client = host.client();
         let _attachment = attach(&client, source).await;
-        let began = std::time::Instant::now();
         let running = start(&client, capture("t", "tcp", 300), host.path("empty"))
             .await
             .unwrap();
-        let (ended, packets) = running.ended().await;
-        assert!(began.elapsed() < Duration::from_secs(4), "{:?}", began.elapsed());
+        let ended = tokio::time::timeout(wait::TIMEOUT, running.ended()).await;
+        let (ended, packets) = ended.expect("it ends although no later packet comes");
+        assert_eq!(ended.ended_at_ns - ended.started_at_ns, 300_000_000);
         assert_eq!((ended.stop_reason, packets.len()), (StopReason::Duration, 0));
         assert_eq!(ended.first_packet_ns, None);
         let printed = run(&["capinfos", "-c", host.path("empty").to_str().unwrap()]);

@@ -103,7 +103,7 @@ async fn renamed_or_moved_interface_serves_its_new_user() {
             assert!(ended.message.unwrap().contains(words));
             let problem = status_of(&client, "t").await.problem.unwrap();
             assert!(problem.contains(words), "{problem}");
-            wait_until("its new user has it alone", || {
+            blocking::until_true("its new user has it alone", || {
                 !user.shell("ip link show lan0").contains("prog/xdp")
             });
             let dump = user.tcpdump("lan0", &user.path("dump"));
@@ -334,11 +334,10 @@ async fn repeated_requests_leave_a_refused_interface_alone() {
     }
     assert_eq!(changes.finish(), "");
     drop(queues);
-    let began = std::time::Instant::now();
-    while client.attach(request()).await.is_err() {
-        assert!(began.elapsed().as_secs() < 20, "it is never attached");
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
+    let attempt = async || client.attach(request()).await.map(drop);
+    wait::until("it is attached", attempt, Result::is_ok)
+        .await
+        .unwrap();
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The commands for one machine without a cluster: record, watch, check.
 
+use std::io::{BufRead, BufReader};
 use std::process::Output;
 use std::time::Duration;
 
@@ -32,7 +33,7 @@ async fn recording_by_the_daemon_includes_its_history() {
         for i in 0..500 {
             far.send(&frame(i, 53, 200)).unwrap();
         }
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        wait_for_frames(&client, 500).await;
         let arguments = ["--pre", "1m", "--duration", "1s", "--filter", "udp", "-o", "f"];
         let recording = Recording::start(&host, &arguments);
         recording.wait_for("records into f");
@@ -211,16 +212,22 @@ async fn watching_goes_on_when_the_interface_is_created_again() {
     command
         .args(["watch", "--interface", NEAR, "--socket"])
         .arg(host.socket());
-    let watch = Recording::spawn(&host, command);
+    let mut watch = Recording::spawn(&host, command);
     watch.wait_for("attached by the daemon");
+    let mut rows = BufReader::new(watch.child.stdout.take().unwrap()).lines();
+    let mut next_row_has_problem = || {
+        let row = rows.next().unwrap().unwrap();
+        assert!(!row.contains("nothing is attached"), "{row}");
+        row.contains("PROBLEM")
+    };
     host.ip(&["link", "del", NEAR]);
-    wait_for(&client, "it is gone", |s| s.problem.is_some()).await;
+    blocking::until_true("the problem is shown", &mut next_row_has_problem);
     host.add_link();
-    wait_for(&client, "it is open again", |s| s.problem.is_none()).await;
-    tokio::time::sleep(Duration::from_millis(2500)).await;
-    watch.signal(Signal::INT);
-    let (_, printed) = watch.finish();
-    assert!(!printed.contains("nothing is attached"), "{printed}");
+    for _ in 0..2 {
+        blocking::until("the new interface is shown", &mut next_row_has_problem, |has| {
+            !has
+        });
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -232,7 +239,7 @@ async fn recording_says_what_it_has_when_the_daemon_is_killed() {
     recording.wait_for("records into f");
     // The header is in the file before the client is told of the start.
     let _traffic = Traffic::start(&host, 1000);
-    wait_until("it has packets", || {
+    blocking::until_true("it has packets", || {
         host.path("f").metadata().is_ok_and(|file| file.len() > 20_000)
     });
     drop(daemon);
@@ -326,19 +333,11 @@ async fn nic_repairs_are_reported_and_reverted_on_detach_and_shutdown() {
     let _attachment = attach(&client, mirror(NEAR)).await;
     // A setting that another program changed back is reported, and not reverted.
     host.shell(&format!("ethtool -K {NEAR} rxvlan on"));
-    let began = std::time::Instant::now();
-    loop {
-        let now = status_of(&client, "t").await;
-        if now
-            .nic
-            .iter()
-            .any(|v| v.item == "rxVlan" && v.state == trawl_control::NicState::Wrong)
-        {
-            break;
-        }
-        assert!(began.elapsed() < Duration::from_secs(15), "{:?}", now.nic);
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    wait_for(&client, "the setting is reported", |now| {
+        let mut verdicts = now.nic.iter();
+        verdicts.any(|v| v.item == "rxVlan" && v.state == trawl_control::NicState::Wrong)
+    })
+    .await;
     daemon.signal(Signal::TERM);
     assert!(daemon.0.wait().unwrap().success());
     assert_eq!(features(), before);

@@ -56,8 +56,7 @@ async fn lost_share(request: u64) -> f64 {
     let neighbours: Vec<_> = (0..2 * cpus).map(busy).collect();
     let sent = send_like_a_wire(&host, Duration::from_secs(2));
     drop(neighbours);
-    // So that the last frames are received.
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    wait_for_frames(&client, sent).await;
     running.cancel.cancel().unwrap();
     let ended = running.summary().await;
     let written = ended.packets;

@@ -22,10 +22,7 @@ async fn disconnect_ends_only_the_capture_of_that_client() {
         wait_for(&client, "the packet arrived", |s| s.counters.packets == 1).await;
         drop(left.replies);
         wait_for(&client, "one capture is left", |s| s.active_captures == 1).await;
-        wait_until("the file is finished", || {
-            std::fs::metadata(host.path("left")).unwrap().len() > 0
-        });
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        blocking::until_true("the file is finished", || is_finished(&host.path("left")));
         assert_eq!(packets_of(&host.path("left")).len(), 1);
         assert_eq!(other.ended().await.0.stop_reason, StopReason::Duration);
     }
@@ -65,7 +62,7 @@ async fn killed_daemon_leaves_no_xdp_program_and_restart_attaches() {
         "a capture whose daemon died is no success"
     );
     held.closed().await;
-    wait_until("the program is gone", || xdp_programs(&host) == 0);
+    blocking::until_true("the program is gone", || xdp_programs(&host) == 0);
     let _daemon = host.daemon();
     let held = attach(&client, mirror(NEAR)).await;
     assert_eq!(held.status().mode, trawl_control::CaptureMode::Copy);
@@ -135,15 +132,15 @@ async fn mirror_interface_serves_one_tap_and_node_interface_many() {
     }
     // An attachment without clients is replaced at once.
     drop(held);
-    tokio::time::sleep(Duration::from_millis(200)).await;
-    let second = client
-        .attach(Attach {
-            history_bytes: None,
-            tap: tap("second"),
-            source: mirror(NEAR),
-        })
-        .await
-        .unwrap();
+    let request = Attach {
+        history_bytes: None,
+        tap: tap("second"),
+        source: mirror(NEAR),
+    };
+    // The daemon must see the disconnect first. An attachment that is not replaced stays for 30 s.
+    let wait = Wait::new("the attachment is replaced").within(Duration::from_secs(20));
+    let second = wait.until(async || client.attach(request.clone()).await, Result::is_ok);
+    let second = second.await.unwrap().unwrap();
     assert_eq!(client.status().await.unwrap().attachments.len(), 1);
     let a = client
         .attach(Attach {

@@ -60,7 +60,7 @@ async fn feed_ends_when_the_mtu_of_its_tap_is_raised() {
             .await
             .unwrap();
         host.ip(&["link", "set", NEAR, "mtu", "9000"]);
-        let closed = tokio::time::timeout(std::time::Duration::from_secs(20), fed.closed());
+        let closed = tokio::time::timeout(wait::TIMEOUT, fed.closed());
         let reason = closed.await.unwrap().to_string();
         assert!(reason.contains("raised from 1500 to 9000"), "{reason}");
     }

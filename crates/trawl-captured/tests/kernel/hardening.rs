@@ -25,7 +25,7 @@ fn documented() -> BTreeSet<String> {
 fn traced(file: &Path) -> BTreeSet<String> {
     // Without `-D` the tracer would be the process that gets the signals; with it, it ends a moment later.
     let read = || std::fs::read_to_string(file).unwrap_or_default();
-    wait_until("strace has written what it counted", || read().contains("total"));
+    blocking::until_true("strace has written what it counted", || read().contains("total"));
     let names = |line: &str| line.split_whitespace().next().unwrap_or_default().to_owned();
     let is_call =
         |name: &String| !name.is_empty() && !name.starts_with('-') && name != "syscall" && name != "total";

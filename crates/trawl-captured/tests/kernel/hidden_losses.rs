@@ -50,7 +50,7 @@ async fn capture_fails_when_its_interface_was_away_unnoticed() {
 async fn frames_are_lost_while_the_interface_has_another_name() {
     for source in both_sources() {
         let host = TestHost::new();
-        let _daemon = host.daemon();
+        let daemon = host.daemon();
         let client = host.client();
         let _attachment = attach(&client, source).await;
         let rename = |from, to| {
@@ -62,8 +62,15 @@ async fn frames_are_lost_while_the_interface_has_another_name() {
         wait_for(&client, "they are received", |s| s.counters.packets == 20).await;
         rename(NEAR, "lan0");
         wait_for(&client, "it is released", |s| s.closed).await;
-        // Until the rings are closed and the far end has noticed the link.
-        tokio::time::sleep(Duration::from_millis(1500)).await;
+        blocking::until_true(
+            "the rings are closed and the far end has noticed the link",
+            || {
+                let links = host.shell("ip -o link");
+                links.matches("state UP").count() == 2
+                    && !links.contains("xdp")
+                    && !has_packet_ring(daemon.0.id())
+            },
+        );
         host.send_flows(30);
         rename("lan0", NEAR);
         let counters = wait_for(&client, "it is reopened", |s| !s.closed).await.counters;

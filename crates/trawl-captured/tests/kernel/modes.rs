@@ -13,20 +13,24 @@ use crate::support::*;
 /// Longer than losses must last before the modes are compared.
 const LASTING: Duration = Duration::from_secs(8);
 
-/// Sends frames of 1500 bytes as fast as possible until it is dropped. On a veth they cost AF_XDP's copy mode several
-/// times as much as AF_PACKET.
+/// Sends frames until it is dropped: as fast as possible while AF_PACKET receives, and at most 32,000 a second
+/// otherwise. So the traffic decides the comparison, and not which mode is faster on this machine.
 struct Flood(Arc<AtomicBool>);
 
 impl Flood {
-    fn start(host: &TestHost) -> Self {
+    fn start(host: &TestHost, daemon: &Daemon) -> Self {
         let (far, stop) = (host.sender(FAR), Arc::new(AtomicBool::new(false)));
         let stopped = Arc::clone(&stop);
+        let daemon = daemon.0.id();
         std::thread::spawn(move || {
             // So that other programs decide nothing.
             rustix::process::setpriority_process(None, -15).unwrap();
-            let large = frame(1, 53, 1500);
+            let small = frame(1, 53, 60);
             while !stopped.load(Ordering::Relaxed) {
-                far.send_batch(&[&large[..]; 64]).unwrap();
+                far.send_batch(&[&small[..]; 32]).unwrap();
+                if !has_packet_ring(daemon) {
+                    std::thread::sleep(Duration::from_millis(1));
+                }
             }
         });
         Self(stop)
@@ -55,27 +59,22 @@ fn explains(status: &AttachmentStatus, text: &str) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn traffic_decides_between_copy_mode_and_af_packet() {
     let host = TestHost::new();
-    let (_node, _daemon) = prioritized_daemon(&host, &[]);
+    let (_node, daemon) = prioritized_daemon(&host, &[]);
     let client = host.client();
-    let mut attachment = attach(&client, mirror(NEAR)).await;
+    let attachment = attach(&client, mirror(NEAR)).await;
     assert_eq!(attachment.status().mode, CaptureMode::Copy);
     assert!(explains(attachment.status(), "af-packet: not compared"));
 
-    let flood = Flood::start(&host);
-    let began = Instant::now();
-    // More than once when something else had the CPU while AF_PACKET received.
-    while attachment.status().mode != CaptureMode::AfPacket {
-        assert!(
-            began.elapsed() < Duration::from_secs(90),
-            "{:?}",
-            attachment.status()
-        );
+    let flood = Flood::start(&host, &daemon);
+    // The daemon counts for 30 ms whether a comparison is worthwhile. A sender without a CPU can miss that.
+    let reopen = async || {
         client.detach(tap("t")).await.unwrap();
-        attachment = attach(&client, mirror(NEAR)).await;
-    }
+        attach(&client, mirror(NEAR)).await.status().clone()
+    };
+    let status = wait::until("AF_PACKET is chosen", reopen, |s| s.mode == CaptureMode::AfPacket).await;
     drop(flood);
-    println!("{:?}", attachment.status().mode_refusals);
-    assert!(explains(attachment.status(), " packets/s, af-packet "));
+    println!("{:?}", status.mode_refusals);
+    assert!(explains(&status, " packets/s, af-packet "));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -153,11 +152,14 @@ async fn lasting_loss_compares_the_modes_once_no_feed_runs() {
     let status = status_of(&client, "t").await;
     assert_eq!((status.rebinds(), status.feeds.len()), (0, 1));
     drop(fed);
-    let began = Instant::now();
-    while status_of(&client, "t").await.rebinds() == 0 {
-        assert!(began.elapsed() < 4 * LASTING, "the modes are not compared");
-        overflow_ring(&host, &daemon, Duration::from_secs(1));
-    }
+    wait::until_true("the modes are compared", async || {
+        let is_reopened = status_of(&client, "t").await.rebinds() > 0;
+        if !is_reopened {
+            overflow_ring(&host, &daemon, Duration::from_secs(1));
+        }
+        is_reopened
+    })
+    .await;
     let after = status_of(&client, "t").await;
     assert!(after.counters.dropped_ring > status.counters.dropped_ring);
 }

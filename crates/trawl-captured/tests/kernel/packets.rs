@@ -159,15 +159,7 @@ async fn reports_actual_capture_mode_and_refusals_of_better_ones() {
     );
     assert!(!held.status().mode_proved);
     host.sender(FAR).send(&frame(1, 53, 100)).unwrap();
-    let mut proved = false;
-    for _ in 0..100 {
-        proved = status_of(&client, "t").await.mode_proved;
-        if proved {
-            break;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-    }
-    assert!(proved);
+    wait_for(&client, "the mode is proved", |s| s.mode_proved).await;
     // Frames that need several buffers change nothing about that; an interface without XDP leaves the generic mode.
     host.ip(&["link", "add", "bridge0", "type", "bridge"]);
     host.ip(&["link", "set", "bridge0", "up"]);

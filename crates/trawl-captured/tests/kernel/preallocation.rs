@@ -25,7 +25,7 @@ async fn space_is_allocated_within_the_size_limit_and_freed() {
         let file = path.metadata().unwrap();
         (file.len() >> 20, (file.blocks() * 512) >> 20)
     };
-    wait_until("the packets are written", || size_and_space_mib().0 >= 5);
+    blocking::until_true("the packets are written", || size_and_space_mib().0 >= 5);
     assert_eq!(size_and_space_mib(), (5, 7));
     running.cancel.cancel().unwrap();
     assert_eq!(running.ended().await.1.len(), 3600);

@@ -36,7 +36,7 @@ async fn daemon_keeps_four_capabilities_and_can_gain_none() {
         let process = daemon.0.id();
         for set in ["CapEff", "CapPrm"] {
             // A writer does without any; every other thread has the four and no more.
-            wait_until("the writer has given up what it had", || {
+            blocking::until_true("the writer has given up what it had", || {
                 sets(process, set).contains(&0)
             });
             let threads = sets(process, set);

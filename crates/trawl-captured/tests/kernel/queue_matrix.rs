@@ -44,7 +44,7 @@ async fn captures_every_frame(queues: u32, mtu: usize, backend: &str) {
         far.send(&frame).unwrap();
         sent_bytes += frame.len() as u64;
         if (number + 1) % BURST == 0 {
-            wait_until(&format!("{case}: frame {number} is written"), || {
+            blocking::until_true(&format!("{case}: frame {number} is written"), || {
                 running.path.metadata().unwrap().len() >= sent_bytes
             });
         }

@@ -108,7 +108,7 @@ async fn a_busy_queue_loses_nothing_beside_a_silent_one() {
                 if number % 100 == 0 {
                     let written = || path.metadata().unwrap().len();
                     let sent = u64::from(number) * 1400;
-                    wait_until("the history has room", || sent < written() + HISTORY / 8);
+                    blocking::until_true("the history has room", || sent < written() + HISTORY / 8);
                 }
             }
         });

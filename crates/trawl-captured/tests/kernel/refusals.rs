@@ -1,8 +1,8 @@
 use std::fs::File;
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
-use std::time::Duration;
 
+use trawl_control::server::REPLY_DEADLINE;
 use trawl_control::{Attach, Capture, ErrorCode, ErrorReply, Reply, Request, RequestBody};
 
 use crate::support::*;
@@ -10,7 +10,7 @@ use crate::support::*;
 /// What the daemon answers to raw bytes.
 fn answer(host: &TestHost, bytes: &[u8]) -> ErrorReply {
     let mut stream = UnixStream::connect(host.socket()).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    stream.set_read_timeout(Some(wait::TIMEOUT)).unwrap();
     stream.write_all(bytes).unwrap();
     let mut reply = Vec::new();
     stream.read_to_end(&mut reply).unwrap();
@@ -181,7 +181,7 @@ async fn reports_covered_start_when_history_is_shorter_than_requested() {
         let client = host.client();
         let held = attach(&client, source).await;
         host.sender(FAR).send(&frame(7, 53, 100)).unwrap();
-        tokio::time::sleep(Duration::from_millis(600)).await;
+        wait_for_frames(&client, 1).await;
         let request = Capture {
             pre_trigger_ms: 300_000,
             ..capture("t", "", 500)
@@ -254,7 +254,7 @@ async fn clients_that_never_read_delay_no_other_client() {
     for i in 0..64 {
         let connect = || async { UnixStream::connect(host.socket()).unwrap() };
         let file = File::create_new(host.path(&format!("s{i}"))).unwrap();
-        let request = RequestBody::Capture(capture("t", "", 20_000));
+        let request = RequestBody::Capture(capture("t", "", 600_000));
         silent.push(ask_and_never_read(connect().await, request, &file).await);
         let request = RequestBody::Feed(trawl_control::Feed {
             tap: tap("t"),
@@ -262,41 +262,24 @@ async fn clients_that_never_read_delay_no_other_client() {
         });
         silent.push(ask_and_never_read(connect().await, request, &namespace).await);
     }
-    let began = std::time::Instant::now();
-    loop {
-        let status = status_of(&client, "t").await;
-        if status.active_captures == 64 && status.feeds.len() == 64 {
-            break;
-        }
-        assert!(
-            began.elapsed() < Duration::from_secs(30),
-            "{} captures",
-            status.active_captures
-        );
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    let began = std::time::Instant::now();
-    client.status().await.unwrap();
-    assert!(began.elapsed() < Duration::from_secs(1), "{:?}", began.elapsed());
+    wait_for(&client, "all are served", |s| {
+        s.active_captures == 64 && s.feeds.len() == 64
+    })
+    .await;
+    // A daemon that waits for a client that never reads waits for this long.
+    let impatient = host.client().with_answer_timeout(REPLY_DEADLINE);
+    impatient.status().await.unwrap();
     let refused = start(&client, capture("t", "", 500), host.path("one-more"))
         .await
         .map(|_| ())
         .unwrap_err();
     assert_eq!(refused.code, ErrorCode::TooManyCaptures);
     drop(silent);
-    let began = std::time::Instant::now();
-    loop {
-        let status = status_of(&client, "t").await;
-        if status.active_captures == 0 && status.feeds.is_empty() {
-            break;
-        }
-        assert!(
-            began.elapsed() < Duration::from_secs(30),
-            "peers that hung up are let go"
-        );
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    wait_until("the interfaces of the feeds are gone", || {
+    wait_for(&client, "peers that hung up are let go", |s| {
+        s.active_captures == 0 && s.feeds.is_empty()
+    })
+    .await;
+    blocking::until_true("the interfaces of the feeds are gone", || {
         !host.shell("ip -o link").contains("trawlf")
     });
 }
@@ -317,7 +300,7 @@ async fn invalid_messages_are_refused_and_disturb_no_other_client() {
     let _daemon = host.daemon();
     let client = host.client();
     let _attachment = attach(&client, node(NEAR)).await;
-    let running = start(&client, capture("t", "", 1_500), host.path("f"))
+    let running = start(&client, capture("t", "", 600_000), host.path("f"))
         .await
         .unwrap();
     let codes = [
@@ -365,17 +348,15 @@ async fn invalid_messages_are_refused_and_disturb_no_other_client() {
             stream
         })
         .collect();
-    let began = std::time::Instant::now();
     client.status().await.unwrap();
-    assert!(
-        began.elapsed() < Duration::from_secs(1),
-        "slow peers held up {:?}",
-        began.elapsed()
-    );
+    let unanswered = rustix::io::ioctl_fionread(&slow[0]).unwrap() == 0;
+    assert!(unanswered, "the status waited until a slow peer was dropped");
     host.sender(FAR).send(&frame(1, 53, 100)).unwrap();
+    wait_for_frames(&client, 1).await;
+    running.cancel.cancel().unwrap();
     assert_eq!(running.ended().await.1.len(), 1);
     let mut last = slow.into_iter().next().unwrap();
-    last.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    last.set_read_timeout(Some(wait::TIMEOUT)).unwrap();
     let mut reply = Vec::new();
     last.read_to_end(&mut reply).unwrap();
     assert!(!reply.is_empty(), "a slow peer hears why it is dropped");

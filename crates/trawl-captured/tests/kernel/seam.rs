@@ -52,8 +52,7 @@ async fn random_triggers_under_load(source: Source) {
             windows.push((started.covered_from_ns..end_ns, packets));
         }
     }
-    load.stop();
-    tokio::time::sleep(Duration::from_millis(100)).await;
+    wait_for_frames(&client, load.stop().into()).await;
     everything.cancel.cancel().unwrap();
     let (ended, all) = everything.ended().await;
     assert_eq!(
@@ -100,7 +99,7 @@ async fn reports_start_before_history_and_keeps_the_rest_whole() {
         let client = host.client();
         let _attachment = attach(&client, source).await;
         let load = Load::start(&host, 20_000);
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        wait_for_frames(&client, 6_000).await;
         let request = Capture {
             pre_trigger_ms: 300_000,
             ..capture("t", "", 200)

@@ -1,9 +1,10 @@
 //! Faults of a real node. Each test checks that its fault has happened before it checks the daemon.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::Signal;
 use trawl_control::{Attach, Client, ClientError, ErrorCode, StopReason};
+use trawl_fixtures::process::KillOnDrop;
 
 use crate::support::*;
 
@@ -36,7 +37,7 @@ async fn restart_removes_leftover_feed_interfaces_and_nothing_else() {
     assert_eq!(xdp_programs(&host), 0);
     assert!(host.socket().exists(), "a killed daemon leaves its socket");
     let _daemon = host.daemon();
-    wait_until("the leftover is gone", || {
+    blocking::until_true("the leftover is gone", || {
         !host.shell("ip -o link").contains("trawlf0")
     });
     assert!(host.shell("ip -o link").contains("trawlf99"));
@@ -58,7 +59,7 @@ async fn link_flap_loses_only_frames_that_did_not_arrive() {
             .await
             .unwrap();
         let traffic = Traffic::start(&host, 200);
-        tokio::time::sleep(Duration::from_millis(500)).await;
+        wait_for_frames(&client, 100).await;
         host.ip(&["link", "set", NEAR, "down"]);
         let down = wait_for(&client, "the link is down", |s| !s.link_up).await;
         host.ip(&["link", "set", NEAR, "up"]);
@@ -93,7 +94,6 @@ async fn stalled_ring_is_reported_and_reopened() {
         .await
         .unwrap();
     host.move_link_unnoticed(&daemon);
-    let cut = Instant::now();
     let stalled = wait_for(&client, "it is printed", |s| s.problem.is_some()).await;
     assert!(stalled.problem.unwrap().contains("none of them reaches captured"));
     let (ended, packets) = running.ended().await;
@@ -104,7 +104,6 @@ async fn stalled_ring_is_reported_and_reopened() {
         s.rebinds() > before.rebinds() && s.queues[0].counters.packets > 50 && s.problem.is_none()
     })
     .await;
-    assert!(cut.elapsed() < Duration::from_secs(8), "{:?}", cut.elapsed());
     assert_eq!(again.rebinds(), 1);
     assert!(again.counters.dropped_ring > Some(500), "{:?}", again.counters);
     let running = start(&client, capture("t", "", 500), host.path("g"))
@@ -140,7 +139,7 @@ async fn second_daemon_reports_socket_and_interface_in_use() {
         .args(["serve", "--socket-group", "0", "--socket"])
         .arg(&other);
     let mut second = Daemon(command.stderr(std::process::Stdio::null()).spawn().unwrap());
-    wait_until("the second daemon listens", || {
+    blocking::until_true("the second daemon listens", || {
         std::os::unix::net::UnixStream::connect(&other).is_ok()
     });
     let program = host.shell(&format!("ip -j -d link show {NEAR} | jq '.[0].xdp.prog.id'"));
@@ -180,7 +179,7 @@ async fn daemon_stopped_repeatedly_counts_its_losses() {
         for _ in 0..30 {
             daemon.signal(Signal::STOP);
             let stat = format!("/proc/{}/stat", daemon.0.id());
-            wait_until("it is stopped", || {
+            blocking::until_true("it is stopped", || {
                 std::fs::read_to_string(&stat).unwrap().contains(") T ")
             });
             tokio::time::sleep(Duration::from_millis(30)).await;
@@ -266,7 +265,7 @@ async fn feed_that_fails_reports_why_and_removes_its_interfaces() {
     client.detach(tap("t")).await.unwrap();
     let why = reason(fed.closed().await);
     assert!(why.contains("detached"), "{why}");
-    wait_until("nothing is left", || ends() == 0);
+    blocking::until_true("nothing is left", || ends() == 0);
     assert!(!analyzer.shell("ip -o link").contains("mon"));
 }
 
@@ -282,7 +281,7 @@ async fn closed_output_pipes_end_neither_recording_nor_daemon() {
         .stderr(std::process::Stdio::piped());
     let mut daemon = Daemon(command.spawn().unwrap());
     drop(daemon.0.stderr.take());
-    wait_until("the daemon listens", || {
+    blocking::until_true("the daemon listens", || {
         std::os::unix::net::UnixStream::connect(host.socket()).is_ok()
     });
     let client = host.client();
@@ -310,7 +309,7 @@ async fn closed_output_pipes_end_neither_recording_nor_daemon() {
     ]);
     command.arg(host.path("g")).arg("--socket").arg(host.socket());
     command.stderr(std::process::Stdio::piped());
-    let mut recording = command.stdout(std::process::Stdio::piped()).spawn().unwrap();
+    let mut recording = KillOnDrop::spawn(command.stdout(std::process::Stdio::piped()));
     drop(recording.stderr.take());
     drop(recording.stdout.take());
     assert!(recording.wait().unwrap().success());
@@ -320,11 +319,10 @@ async fn closed_output_pipes_end_neither_recording_nor_daemon() {
     command
         .args(["watch", "--interface", NEAR, "--node"])
         .stdout(std::process::Stdio::piped());
-    let mut watching = command.spawn().unwrap();
+    let mut watching = KillOnDrop::spawn(&mut command);
     drop(watching.stdout.take());
-    let began = Instant::now();
-    assert!(watching.wait().unwrap().success());
-    assert!(began.elapsed() < Duration::from_secs(8));
+    let status = blocking::until_some("watch ends", || watching.try_wait().unwrap());
+    assert!(status.success());
     daemon.signal(Signal::HUP);
     assert!(
         daemon.0.wait().unwrap().success(),

@@ -1,7 +1,7 @@
 //! Outputs on full and on frozen file systems.
 
 use std::os::unix::fs::MetadataExt;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use trawl_control::{Capture, StopReason};
 
@@ -65,7 +65,7 @@ async fn blocked_output_affects_only_its_capture_and_counts_losses() {
             .await
             .unwrap();
         // The writer must have begun before the file system is frozen.
-        wait_until("it has begun", || {
+        blocking::until_true("it has begun", || {
             std::fs::metadata(disk.0.join("f")).unwrap().len() > 0
         });
         let frozen = disk.freeze();
@@ -82,9 +82,8 @@ async fn blocked_output_affects_only_its_capture_and_counts_losses() {
             s.counters.packets + s.counters.dropped_ring.unwrap() >= u64::from(SENT)
         })
         .await;
-        let began = Instant::now();
+        // The file system stays frozen, so a daemon that waited for it would never answer.
         client.status().await.unwrap();
-        assert!(began.elapsed() < Duration::from_secs(1));
         fine.cancel.cancel().unwrap();
         stuck.cancel.cancel().unwrap();
         let (ended, packets) = fine.ended().await;
@@ -176,6 +175,6 @@ async fn small_disk_is_not_allocated_ahead() {
     let large = frame(1, 53, 1500);
     host.sender(FAR).send_batch(&vec![&large[..]; 3600]).unwrap();
     let file = || running.path.metadata().unwrap();
-    wait_until("the packets are written", || file().len() > 5 << 20);
+    blocking::until_true("the packets are written", || file().len() > 5 << 20);
     assert!(file().blocks() * 512 < 6 << 20);
 }

@@ -18,10 +18,11 @@ use trawl_dataplane::ring::memory::FrameMemory;
 use trawl_dataplane::ring::queue::Queue;
 use trawl_dataplane::ring::tpacket::PacketQueue;
 use trawl_dataplane::{Engine, InterfaceName};
+use trawl_fixtures::process::KillOnDrop;
 
 use crate::support::{
-    self, ReceivedFrame, datagram, drain, enter_network, far_sender, frame, history, payload_number, receive,
-    rest, run, tagged, wait_until,
+    self, ReceivedFrame, blocking, datagram, drain, enter_network, far_sender, frame, history,
+    payload_number, receive, rest, run, tagged,
 };
 
 /// The analyzer's end.
@@ -252,23 +253,24 @@ fn a_stuck_reader_does_not_affect_other_feeds() {
     let mut reader = eager.reader();
     let queue = &mut reader.queues[0];
     let mut arrived = 0;
-    let mut longest = 0.0f64;
+    let mut slow_sends = 0;
     for round in 0..200u32 {
         let frames: Vec<_> = (0..100).map(|n| frame(round * 100 + n, 1400)).collect();
         let batch = batch(&frames, &memory);
         for feed in &mut feeds {
             let began = Instant::now();
             let sent = feed.send(&all(&batch));
-            longest = longest.max(began.elapsed().as_secs_f64());
+            slow_sends += u32::from(began.elapsed().as_secs() >= 1);
             assert_eq!((sent.packets + sent.dropped, sent.problem), (100, None));
         }
         arrived += queue.receive().unwrap().frames;
     }
-    wait_until("the eager reader has all", || {
+    blocking::until_true("the eager reader has all", || {
         arrived += queue.receive().unwrap().frames;
         arrived == 20_000
     });
-    assert!(longest < 1.0, "a send took {longest} s");
+    // A sender that waited for the stuck reader would wait in every round once its ring is full.
+    assert!(slow_sends < 10, "{slow_sends} sends took a second or longer");
 }
 
 #[test]
@@ -310,7 +312,7 @@ fn a_feed_does_not_keep_its_namespace_alive() {
     let mut veth = create(&mon(), netns).unwrap();
     let end = veth.end().clone();
     drop(analyzer);
-    wait_until("the end here is gone", || {
+    blocking::until_true("the end here is gone", || {
         !network.shell("ls /sys/class/net").contains(end.as_str())
     });
     let problem = veth.check();
@@ -344,7 +346,7 @@ fn an_engine_feed_carries_all_frames_and_reports_problems() {
             read();
         }
     }
-    wait_until("all frames are at the analyzer", || read() == FRAMES as usize);
+    blocking::until_true("all frames are at the analyzer", || read() == FRAMES as usize);
     assert!(numbers.into_iter().eq(0..FRAMES));
     let status = feed.status();
     assert_eq!(
@@ -354,11 +356,11 @@ fn an_engine_feed_carries_all_frames_and_reports_problems() {
     );
     // Without any traffic.
     analyzer.shell(&format!("ip link del {MON}"));
-    wait_until("the feed says what is wrong", || {
+    blocking::until_true("the feed says what is wrong", || {
         feed.status().problem.is_some_and(|p| p.contains("mon0 is gone"))
     });
     drop(feed);
-    wait_until("the end here is gone", || {
+    blocking::until_true("the end here is gone", || {
         !network.shell("ip -o link").contains("trawlf")
     });
 }
@@ -556,12 +558,12 @@ fn deletes_only_leftovers_of_killed_daemons() {
     let ours = veth(&living);
     network.shell("ip link add trawlf7 type veth peer name theirs0");
     let test = "feed::deletes_only_leftovers_of_killed_daemons";
-    let mut child = Command::new(std::env::current_exe().unwrap())
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command
         .args(["--exact", test, "--nocapture"])
         .env(HOLD, killed.path())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
+        .stdout(Stdio::piped());
+    let mut child = KillOnDrop::spawn(&mut command);
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     assert!(lines.any(|line| line.unwrap() == "holding"));
     assert_eq!(

@@ -104,7 +104,7 @@ fn check_feed(to: &str, header_bytes: usize) {
     let queue = &mut reader.queues[0];
     hosts.transfer(to.parse().unwrap());
     let (mut payloads, mut at, mut frames) = (BTreeMap::new(), Position::default(), 0);
-    wait_until("the analyzer has the whole stream", || {
+    blocking::until_true("the analyzer has the whole stream", || {
         queue.receive().unwrap();
         frames += queue
             .visit(&mut at, u64::MAX, &mut |frame| {

@@ -6,6 +6,8 @@ use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities};
 use trawl_control::{CaptureMode, NicState, NicVerdict};
 use trawl_dataplane::nic::{self, Purpose, Repairs};
 use trawl_dataplane::{InterfaceName, MirrorInterface};
+use trawl_fixtures::process::KillOnDrop;
+use trawl_fixtures::wait::blocking;
 
 use crate::support::{NEAR, NetworkNamespace, enter_network, enter_network_with, far_sender};
 
@@ -168,16 +170,6 @@ fn disables_offloads_and_restores_them_on_undo() {
     assert_eq!(ethtool(&network, NEAR), before);
 }
 
-/// Killed when the test ends, even by a panic.
-struct Monitor(std::process::Child);
-
-impl Drop for Monitor {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 #[test]
 fn disables_all_offloads_in_one_request() {
     let network = enter_network();
@@ -185,11 +177,11 @@ fn disables_all_offloads_in_one_request() {
     let log = tempfile::NamedTempFile::new().unwrap();
     let mut command = network.command("ip");
     command.args(["monitor", "link"]).stdout(log.reopen().unwrap());
-    let _monitor = Monitor(command.spawn().unwrap());
+    let _monitor = KillOnDrop::spawn(&mut command);
     // The monitor reports changes in their order.
     let changes_before = |mark: u32| {
         let printed = || std::fs::read_to_string(log.path()).unwrap();
-        crate::support::wait_until("the monitor reports the mark", || {
+        blocking::until_true("the monitor reports the mark", || {
             network.shell(&format!("ip link set far0 mtu 1500; ip link set far0 mtu {mark}"));
             printed().contains(&format!("mtu {mark} "))
         });
@@ -381,7 +373,7 @@ fn explains_an_address_from_a_mirrored_router_advertisement() {
     network.shell("sysctl -qw net.ipv6.conf.near0.accept_ra=2 net.ipv6.conf.near0.disable_ipv6=0");
     network.shell("ip link set near0 down; ip link set near0 up");
     let far = far_sender();
-    crate::support::wait_until("there is an address", || {
+    blocking::until_true("there is an address", || {
         far.send(&router_advertisement()).unwrap();
         network.shell("ip -6 addr show dev near0").contains("2001:db8:7:")
     });

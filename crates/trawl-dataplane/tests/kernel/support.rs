@@ -11,8 +11,9 @@ use trawl_dataplane::ring::tpacket::{self, PacketQueue};
 use trawl_dataplane::ring::xdp::{self, XdpQueue};
 use trawl_dataplane::ring::{OpenRings, RingOptions};
 use trawl_dataplane::{MirrorInterface, NodeInterface, OpenError};
+pub use trawl_fixtures::wait::blocking;
 use trawl_traffic::sender::packet::PacketSender;
-pub use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace, run, wait_until};
+pub use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace, run};
 
 /// Creates a namespace with a veth pair, [`NEAR`] and [`FAR`], and moves this thread into it.
 pub fn enter_network() -> NetworkNamespace {
@@ -38,6 +39,7 @@ pub fn send(numbers: Range<u32>, length: usize) -> Sending {
     const AHEAD: u64 = 2000;
     let (far, received) = (far_sender(), Arc::new(AtomicU64::new(0)));
     let receiver = Arc::clone(&received);
+    let frames = numbers.len() as u64;
     let thread = std::thread::spawn(move || {
         for (sent, number) in (0..).zip(numbers) {
             while sent > receiver.load(Ordering::Relaxed) + AHEAD {
@@ -46,7 +48,11 @@ pub fn send(numbers: Range<u32>, length: usize) -> Sending {
             far.send(&frame(number, length)).unwrap();
         }
     });
-    Sending { thread, received }
+    Sending {
+        thread,
+        frames,
+        received,
+    }
 }
 
 /// Sends numbered frames of many flows from another thread.
@@ -141,7 +147,7 @@ pub fn received(frame: &Frame<'_>) -> ReceivedFrame {
 /// Receives until so many frames have arrived; their bytes as the ring tells them.
 pub fn receive(queue: &mut impl Queue, frames: u64) -> u64 {
     let (mut arrived, mut bytes) = (0, 0);
-    wait_until("the frames have arrived", || {
+    blocking::until_true("the frames have arrived", || {
         let more = queue.receive().unwrap();
         (arrived, bytes) = (arrived + more.frames, bytes + more.bytes);
         arrived >= frames
@@ -158,12 +164,20 @@ pub fn receive_while(queue: &mut impl Queue, sending: Sending) -> u64 {
         sending.received.store(frames, Ordering::Relaxed);
     }
     sending.thread.join().unwrap();
-    frames + drain(queue)
+    let rest = || {
+        frames += drain(queue);
+        frames + queue.losses().unwrap().ring.unwrap_or(0)
+    };
+    blocking::until("all frames are received or lost", rest, |counted| {
+        *counted >= sending.frames
+    });
+    frames
 }
 
 /// A sender under way.
 pub struct Sending {
     thread: JoinHandle<()>,
+    frames: u64,
     received: Arc<AtomicU64>,
 }
 

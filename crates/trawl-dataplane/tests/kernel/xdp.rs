@@ -138,7 +138,7 @@ fn a_frame_without_socket_passes_on_unchanged() {
     send_flows(1000).join().unwrap();
     let mut passed = Vec::new();
     let (mut taken, mut places) = (0, vec![Position::default(); beside.queues.len()]);
-    wait_until("every frame is in one of both places", || {
+    blocking::until_true("every frame is in one of both places", || {
         taken += opened.queues[0].receive().unwrap().frames;
         for (queue, at) in beside.queues.iter_mut().zip(&mut places) {
             queue.receive().unwrap();
@@ -271,7 +271,7 @@ fn receives_once_a_link_that_was_down_is_up() {
     let set = |wanted: &str, state: &str| {
         network.ip(&["link", "set", NEAR, wanted]);
         let read = format!("cat /sys/class/net/{FAR}/operstate");
-        wait_until("the other end notices it", || {
+        blocking::until_true("the other end notices it", || {
             network.shell(&read).trim() == state
         });
     };

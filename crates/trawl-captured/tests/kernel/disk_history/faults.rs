@@ -295,18 +295,20 @@ async fn daemon_killed_at_every_step_leaves_all_that_it_had_reported() {
             history_bytes: None,
         };
         let (_attachment, mut reported) = (client.attach(request).await, None);
-        for round in 0.. {
+        let is_killed = async || {
             let Ok(mut status) = client.status().await else {
-                break;
+                return true;
             };
-            assert!(round < 1000, "{call} {when} is never reached");
             reported = status
                 .attachments
                 .pop()
                 .and_then(|own| own.disk_history?.recorded)
                 .or(reported);
-            sleep(Duration::from_millis(20)).await;
-        }
+            false
+        };
+        let reached = format!("{call} {when} is reached");
+        let wait = Wait::new(&reached).every(Duration::from_millis(20));
+        wait.until(is_killed, |killed| *killed).await.unwrap();
         daemon.0.wait().unwrap();
         let disk = disk_part(&host, &directory, &["--from=-1h", "--to=-3s", "--filter=port 99"]);
         assert!(
@@ -369,7 +371,7 @@ async fn deleted_directory_and_link_down_leave_gaps_and_pass() {
     let down_ns = realtime_ns();
     sleep(Duration::from_secs(2)).await;
     host.ip(&["link", "set", NEAR, "up"]);
-    wait_until("the link takes frames", || far.send(&frame(1, 53, 100)).is_ok());
+    blocking::until_true("the link takes frames", || far.send(&frame(1, 53, 100)).is_ok());
     wait_until_written(&client, realtime_ns()).await;
     let stored = segments(&directory);
     fs::write(stored[0].with_file_name("tap.json"), "damaged").unwrap();

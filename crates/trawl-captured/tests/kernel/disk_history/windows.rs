@@ -1,9 +1,7 @@
 //! A capture from disk, memory and the wire has the same packets as one that ran all the time.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use tokio::time::sleep;
 use trawl_control::{Hold, Source};
 
 use super::*;
@@ -75,8 +73,7 @@ async fn random_windows(host: TestHost, source: Source) {
             ));
         }
     }
-    load.stop();
-    sleep(Duration::from_millis(100)).await;
+    wait_for_frames(&client, load.stop().into()).await;
     let all = finish_live(live).await;
     for (window, filter, seen, got) in windows {
         let inside = sorted(all.iter().filter(|packet| window.contains(&packet.stamp_ns)));

@@ -18,6 +18,19 @@ pub fn packets_of(path: &Path) -> Vec<Packet> {
     read(path, 1)
 }
 
+/// Whether a file has its statistics block, which is written last.
+pub fn is_finished(path: &Path) -> bool {
+    let Ok(mut reader) = PcapNgReader::new(File::open(path).unwrap()) else {
+        return false;
+    };
+    while let Some(Ok(block)) = reader.next_block() {
+        if matches!(block, Block::InterfaceStatistics(_)) {
+            return true;
+        }
+    }
+    false
+}
+
 fn read(path: &Path, expected_statistics: usize) -> Vec<Packet> {
     let mut reader = PcapNgReader::new(File::open(path).unwrap()).unwrap();
     let (mut packets, mut statistics) = (Vec::new(), 0);

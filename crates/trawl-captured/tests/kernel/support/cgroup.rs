@@ -5,6 +5,9 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use trawl_fixtures::wait::Wait;
 
 /// A cgroup, removed on drop. Its processes must have ended.
 pub struct Cgroup(PathBuf);
@@ -106,11 +109,7 @@ impl Cgroup {
 impl Drop for Cgroup {
     fn drop(&mut self) {
         // Busy for a moment after its last process was waited for.
-        for _ in 0..100 {
-            if fs::remove_dir(&self.0).is_ok() {
-                return;
-            }
-            std::thread::sleep(std::time::Duration::from_millis(20));
-        }
+        let wait = Wait::new("the cgroup is removed").within(Duration::from_secs(5));
+        let _ = wait.until_blocking(|| fs::remove_dir(&self.0), Result::is_ok);
     }
 }

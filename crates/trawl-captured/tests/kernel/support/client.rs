@@ -2,12 +2,13 @@
 
 use std::fs::File;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use trawl_control::{
     Attach, Attachment, AttachmentStatus, CancelHandle, Capture, ChecksumAlgorithm, Client, ClientError,
     Ended, ErrorReply, Feed, InterfaceSpec, Replies, Reply, Source, Started, TapIdentity,
 };
+use trawl_fixtures::wait::Wait;
 use trawl_traffic::test_support::NEAR;
 
 use super::{Packet, check_file};
@@ -145,18 +146,18 @@ pub async fn wait_for(
     condition: &str,
     holds: impl Fn(&AttachmentStatus) -> bool,
 ) -> AttachmentStatus {
-    let began = Instant::now();
-    loop {
-        let status = status_of(client, "t").await;
-        if holds(&status) {
-            return status;
-        }
-        assert!(
-            began.elapsed() < Duration::from_secs(30),
-            "timed out waiting until {condition}: {status:?}"
-        );
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let wait = Wait::new(condition).every(Duration::from_millis(20));
+    wait.until(async || status_of(client, "t").await, holds)
+        .await
+        .unwrap()
+}
+
+/// Waits until tap `t` has received this many frames, or has counted them as lost.
+pub async fn wait_for_frames(client: &Client, sent: u64) {
+    wait_for(client, &format!("{sent} frames are counted"), |status| {
+        status.counters.packets + status.counters.dropped_ring.unwrap_or(0) >= sent
+    })
+    .await;
 }
 
 /// The status of a tap's attachment.

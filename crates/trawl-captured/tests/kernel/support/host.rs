@@ -9,8 +9,10 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 use trawl_control::Client;
+use trawl_fixtures::process::KillOnDrop;
+use trawl_fixtures::wait::blocking;
 use trawl_traffic::sender::packet::PacketSender;
-use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace, wait_until};
+use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace};
 
 use super::frame_of_flow;
 
@@ -36,7 +38,8 @@ impl TestHost {
         Self::new().exclusively()
     }
 
-    /// Waits until no other host exists.
+    /// Waits until no other host exists, in any process. New hosts overtake this wait, so the test runner should start
+    /// no other test meanwhile.
     pub fn exclusively(self) -> Self {
         self.lock.lock().unwrap();
         self
@@ -155,7 +158,7 @@ impl TestHost {
     pub fn start_daemon(&self, mut command: Command) -> Daemon {
         let log = File::create(self.path("daemon.log")).unwrap();
         let mut daemon = Daemon(command.stderr(log).spawn().unwrap());
-        wait_until("the daemon listens", || {
+        blocking::until_true("the daemon listens", || {
             if let Some(status) = daemon.0.try_wait().unwrap() {
                 let log = std::fs::read_to_string(self.path("daemon.log")).unwrap();
                 panic!("the daemon ended with {status}: {log}");
@@ -173,7 +176,7 @@ impl TestHost {
             // In immediate mode each slot of the ring holds a whole snaplen: with the default there are only 256.
             .args(["-s", "4096", "-B", "65536", "-w"])
             .arg(file);
-        let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = KillOnDrop::spawn(command.stderr(Stdio::piped()));
         let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
         let first = lines.next().unwrap().unwrap();
         assert!(first.contains("listening on"), "{first}");
@@ -196,7 +199,7 @@ pub fn receive_thread_status(daemon: &Daemon, name: &str) -> Vec<String> {
     let read = |path: PathBuf| std::fs::read_to_string(path).unwrap_or_default();
     let mut statuses: Vec<String> = vec![];
     // A thread has its name some time after its start.
-    wait_until("a receive thread runs", || {
+    blocking::until_true("a receive thread runs", || {
         let all = std::fs::read_dir(&tasks).unwrap();
         let all = all.map(|task| task.unwrap().path());
         let receivers = all.filter(|task| read(task.join("comm")).starts_with("trawl-rx-"));
@@ -240,6 +243,14 @@ pub fn xdp_programs(host: &TestHost) -> usize {
         .count()
 }
 
+/// Whether an AF_PACKET socket receives in the network namespace of a process.
+pub fn has_packet_ring(process: u32) -> bool {
+    let sockets = std::fs::read_to_string(format!("/proc/{process}/net/packet")).unwrap_or_default();
+    // The fourth column is the protocol. A socket that only sends has none.
+    let mut protocols = sockets.lines().filter_map(|line| line.split_whitespace().nth(3));
+    protocols.any(|protocol| protocol == "0003")
+}
+
 /// Id of the XDP program on an interface.
 pub fn program_of(host: &TestHost, interface: &str) -> u32 {
     let id = host.shell(&format!("ip -j -d link show {interface} | jq '.[0].xdp.prog.id'"));
@@ -271,7 +282,7 @@ impl Drop for Daemon {
     }
 }
 
-pub struct Tcpdump(Child, PathBuf);
+pub struct Tcpdump(KillOnDrop, PathBuf);
 
 impl Tcpdump {
     /// Returns its packets once it has `count` of them.
@@ -287,7 +298,7 @@ impl Tcpdump {
             }
             packets
         };
-        wait_until("tcpdump has all packets", || read(&self.1).len() >= count);
+        blocking::until_true("tcpdump has all packets", || read(&self.1).len() >= count);
         kill_process(Pid::from_child(&self.0), Signal::INT).unwrap();
         self.0.wait().unwrap();
         read(&self.1)

@@ -1,40 +1,43 @@
 //! Watches an interface as `ip monitor` does.
 
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 
-use trawl_traffic::test_support::wait_until;
+use trawl_fixtures::process::KillOnDrop;
+use trawl_fixtures::wait::blocking;
 
 use super::TestHost;
 
 /// Prints each change of an interface: of its offloads, its flags, promiscuous mode and XDP programs.
-pub struct LinkMonitor {
-    monitor: Child,
+pub struct LinkMonitor<'a> {
+    _monitor: KillOnDrop,
+    host: &'a TestHost,
+    interface: &'a str,
     output: PathBuf,
-    /// What it had printed when the test began to watch.
+    /// The number of lines that it had printed when the test began to watch.
     before: usize,
 }
 
-impl LinkMonitor {
-    pub fn start(host: &TestHost, interface: &str) -> Self {
+impl<'a> LinkMonitor<'a> {
+    pub fn start(host: &'a TestHost, interface: &'a str) -> Self {
         let output = host.path("link-changes");
         let mut command = host.command("ip");
-        command.args(["monitor", "link", "dev", interface]);
+        command.args(["-oneline", "monitor", "link", "dev", interface]);
         command
             .stdout(std::fs::File::create(&output).unwrap())
             .stderr(Stdio::null());
         let mut this = Self {
-            monitor: command.spawn().unwrap(),
+            _monitor: KillOnDrop::spawn(&mut command),
+            host,
+            interface,
             output,
             before: 0,
         };
-        wait_until("changes are printed", || {
+        blocking::until_true("changes are printed", || {
             host.ip(&["link", "set", interface, "alias", "watched"]);
             !this.printed().is_empty()
         });
-        // The changes of the loop above may still be on their way.
-        std::thread::sleep(std::time::Duration::from_millis(300));
-        this.before = this.printed().len();
+        this.before = this.mark("101") + 1;
         this
     }
 
@@ -42,11 +45,24 @@ impl LinkMonitor {
         std::fs::read_to_string(&self.output).unwrap()
     }
 
+    /// Changes the group, and returns the index of the line that reports it. All earlier changes are printed by then.
+    fn mark(&self, group: &str) -> usize {
+        self.host.ip(&["link", "set", self.interface, "group", group]);
+        blocking::until_some("the new group is printed", || {
+            self.printed()
+                .lines()
+                .position(|line| line.contains(&format!("group {group} ")))
+        })
+    }
+
     /// Returns what has changed since the start.
-    pub fn finish(mut self) -> String {
-        std::thread::sleep(std::time::Duration::from_millis(300));
-        self.monitor.kill().unwrap();
-        self.monitor.wait().unwrap();
-        self.printed().split_off(self.before)
+    pub fn finish(self) -> String {
+        let end = self.mark("102");
+        let printed = self.printed();
+        printed
+            .split_inclusive('\n')
+            .take(end)
+            .skip(self.before)
+            .collect()
     }
 }

@@ -6,7 +6,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use rustix::process::{Pid, Signal, kill_process};
-use trawl_traffic::test_support::{NEAR, wait_until};
+use trawl_fixtures::wait::blocking;
+use trawl_traffic::test_support::NEAR;
 
 use super::{PROGRAM, TestHost};
 
@@ -39,7 +40,7 @@ impl Recording {
 
     /// Waits until its standard error contains this text.
     pub fn wait_for(&self, text: &str) {
-        wait_until(&format!("it prints {text:?}"), || {
+        blocking::until_true(&format!("it prints {text:?}"), || {
             std::fs::read_to_string(&self.log).unwrap().contains(text)
         });
     }

@@ -24,6 +24,8 @@ pub fn as_user(host: &TestHost, groups: &[u32], capabilities: &[&str]) -> Comman
     // Above the usual limit locked memory needs IPC_LOCK.
     command.args(["--memlock=65536", "setpriv"]);
     command.args([format!("--reuid={USER}"), format!("--regid={USER}")]);
+    // Changing the user clears the signal that ends the program with its test.
+    command.arg("--pdeathsig=keep");
     if groups.is_empty() {
         command.arg("--clear-groups");
     } else {
