@@ -1,6 +1,9 @@
 //! Every decision is in the audit ledger before the caller gets an answer.
 
+use std::time::Duration;
+
 use trawl_audit::{Action, Decision};
+use trawl_fixtures::wait::Wait;
 use trawl_testbed::gateway::Site;
 
 use crate::{GATEWAY, api_error};
@@ -55,14 +58,9 @@ async fn downloads_are_unavailable_without_the_audit_ledger() {
     site.ready("good", b"bytes").await;
     site.gateway.sink.stop();
     // A connection that is open already may answer one more request.
-    let waits = async {
-        while site.ask("good", &ana).await.status() != 503 {
-            tokio::time::sleep(std::time::Duration::from_millis(300)).await;
-        }
-    };
-    tokio::time::timeout(std::time::Duration::from_secs(15), waits)
-        .await
-        .expect("503");
+    let wait = Wait::new("downloads are unavailable").every(Duration::from_millis(300));
+    let status = async || site.ask("good", &ana).await.status();
+    wait.until(status, |status| *status == 503).await.unwrap();
     let kept = site.gateway.sink.records().len();
     let (status, code, retry) = api_error(site.ask("good", &ana).await).await;
     assert_eq!((status, code.as_str()), (503, "Unavailable"));

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
@@ -20,6 +19,7 @@ use trawl_artifact::outcome::{Outcome, StopReason};
 use trawl_artifact::progress::{
     CaptureEnded, CaptureResult, CaptureStarted, FilterVerdict, ProgressBody, ProgressWriter,
 };
+use trawl_fixtures::{unique, wait};
 use trawl_reporter::Arguments;
 use trawl_serve::logs::LogArgs;
 
@@ -42,26 +42,24 @@ impl TestCluster {
             .await
             .unwrap();
         let admin = Client::try_from(config.clone()).unwrap();
-        let crd: CustomResourceDefinition = serde_saphyr::from_str(CRD).unwrap();
+        // Untyped, so that it equals what other tests apply: a changed CRD would end their watches.
+        let crd: serde_json::Value = serde_saphyr::from_str(CRD).unwrap();
         let crds: Api<CustomResourceDefinition> = Api::all(admin.clone());
-        let crd_name = crd.metadata.name.clone().unwrap();
         let parameters = PatchParams::apply("trawl-tests").force();
-        crds.patch(&crd_name, &parameters, &Patch::Apply(&crd))
+        crds.patch("capturejobs.trawl.cloud", &parameters, &Patch::Apply(&crd))
             .await
             .unwrap();
-        let namespace = format!("reporter-{name}-{}", std::process::id());
+        let namespace = unique::name(&format!("reporter-{name}"));
         let space = serde_json::from_value(json!({"metadata": {"name": namespace}})).unwrap();
         Api::<Namespace>::all(admin.clone())
             .create(&PostParams::default(), &space)
             .await
             .unwrap();
         let jobs: Api<CaptureJob> = Api::namespaced(admin.clone(), &namespace);
-        for _ in 0..100 {
-            if jobs.list(&Default::default()).await.is_ok() {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+        let list = async || jobs.list(&Default::default()).await.map(drop);
+        wait::until("CaptureJobs are served", list, Result::is_ok)
+            .await
+            .unwrap();
         Self {
             config,
             admin,
@@ -100,15 +98,14 @@ impl TestCluster {
         self.jobs.get(job).await.unwrap().status.unwrap_or_default()
     }
 
-    /// Waits up to 10 s for the status of job `mine`.
+    /// Waits for the status of job `mine`.
     pub async fn until(&self, wanted: impl Fn(&CaptureJobStatus) -> bool) {
-        for _ in 0..200 {
-            if wanted(&self.status("mine").await) {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        panic!("status after 10 s: {:?}", self.status("mine").await);
+        wait::until(
+            "the status of the job",
+            async || self.status("mine").await,
+            wanted,
+        )
+        .await;
     }
 
     pub async fn apply_as_operator(&self, job: &str, status: serde_json::Value) -> kube::Result<CaptureJob> {
@@ -176,11 +173,7 @@ impl TestCluster {
             config.cluster_url.host().unwrap().to_owned(),
             config.cluster_url.port_u16().unwrap(),
         );
-        let reserved = TcpListener::bind("127.0.0.1:0")
-            .await
-            .unwrap()
-            .local_addr()
-            .unwrap();
+        let reserved = unique::address();
         config.cluster_url = format!("https://{reserved}").parse().unwrap();
         config.tls_server_name = Some(host.clone());
         let closed = ClosedPort(Arc::new(Notify::new()));

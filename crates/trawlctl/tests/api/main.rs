@@ -7,10 +7,13 @@ use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, BufReader};
 use trawl_fixtures::capture::{PUBLIC_KEY, pcapng};
+use trawl_fixtures::process::KillOnDrop;
+use trawl_fixtures::wait;
 use trawl_testbed::command::{self, isolated};
 use trawl_testbed::gateway::jobs::sha256;
 use trawl_testbed::gateway::{Run, Site, kubeconfig_path};
@@ -170,12 +173,10 @@ async fn resumes_download_of_a_killed_process() {
     let output = site.dir.path().join("good.pcapng");
     let part = site.dir.path().join("good.pcapng.part");
     let slow = TcpProxy::start(site.gateway.address, Vec::new(), Some(Duration::from_millis(20))).await;
-    let mut child = download(&site, &slow.url(), "good", &output, &exec)
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("start");
-    wait_until(|| part.metadata().is_ok_and(|meta| meta.len() > 200_000)).await;
+    let mut first = download(&site, &slow.url(), "good", &output, &exec);
+    let mut child = KillOnDrop::spawn(first.stdout(Stdio::null()).stderr(Stdio::null()));
+    let length = async || part.metadata().map_or(0, |meta| meta.len());
+    wait::until("a part is written", length, |bytes| *bytes > 200_000).await;
 
     // No other user of this machine can read the token from the process.
     let proc = Path::new("/proc").join(child.id().to_string());
@@ -485,20 +486,35 @@ async fn captures_are_created_listed_and_watched_to_their_end() {
 
     for (end, code) in [("Completed", 0), ("Failed", 1)] {
         site.status(&name, json!({"phase": "Pending"})).await;
-        let watching = tokio::spawn(command::run(ask(&["capture", "watch", &name])));
-        for phase in ["Capturing", "Storing", end] {
-            tokio::time::sleep(Duration::from_millis(400)).await;
+        let mut watch = tokio::process::Command::from(ask(&["capture", "watch", &name]));
+        let mut watching = watch
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .expect("start");
+        let mut lines = BufReader::new(watching.stdout.take().expect("output")).lines();
+        let mut printed = async |words: &str| {
+            let next = async || {
+                lines
+                    .next_line()
+                    .await
+                    .expect("text")
+                    .unwrap_or_else(|| panic!("it ended before {words:?}"))
+            };
+            wait::until(words, next, |line| line.contains(words)).await;
+        };
+        printed("Pending").await;
+        for (phase, words) in [
+            ("Capturing", "Capturing"),
+            ("Storing", "Storing, 7 packets"),
+            (end, end),
+        ] {
             site.status(&name, json!({"phase": phase, "packetCount": 7}))
                 .await;
+            printed(words).await;
         }
-        let watched = tokio::time::timeout(Duration::from_secs(20), watching)
-            .await
-            .expect("an end")
-            .expect("run");
-        assert_eq!(watched.code, code, "{watched:?}");
-        for phase in ["Pending", "Capturing", "Storing, 7 packets", end] {
-            assert!(watched.out.contains(phase), "{phase}: {watched:?}");
-        }
+        let ended = wait::until_some("the watch ends", async || watching.try_wait().expect("wait")).await;
+        assert_eq!(ended.code(), Some(code), "{end}");
     }
 
     let unknown = command::run(ask(&["capture", "watch", "absent"])).await;
@@ -525,12 +541,4 @@ async fn captures_are_created_listed_and_watched_to_their_end() {
     let taps = command::run(ask(&["tap", "list"])).await;
     assert_eq!((taps.code, taps.out.as_str()), (0, ""), "{taps:?}");
     site.end().await;
-}
-
-async fn wait_until(mut done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while !done() {
-        assert!(Instant::now() < deadline, "it did not happen in time");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
 }
