@@ -1,7 +1,8 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::time::{Duration, Instant};
+
+use trawl_fixtures::wait::blocking;
 
 use crate::*;
 
@@ -43,17 +44,10 @@ fn actions_and_decisions_are_named_as_they_are_serialized() {
 
 /// Opens the ledger, after waiting for an earlier one in this process to unlock the file.
 fn open(directory: &Path) -> Result<(LocalLedger, Opened), LedgerError> {
-    let start = Instant::now();
-    loop {
-        match LocalLedger::open(directory) {
-            Err(LedgerError::Unavailable(why))
-                if why.contains("another process") && start.elapsed() < Duration::from_secs(5) =>
-            {
-                std::thread::sleep(Duration::from_millis(1));
-            }
-            other => return other,
-        }
-    }
+    blocking::until_some("the ledger is unlocked", || match LocalLedger::open(directory) {
+        Err(LedgerError::Unavailable(why)) if why.contains("another process") => None,
+        other => Some(other),
+    })
 }
 
 #[tokio::test]

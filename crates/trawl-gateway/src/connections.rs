@@ -166,6 +166,7 @@ mod tests {
 
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::{TcpSocket, TcpStream};
+    use trawl_fixtures::wait;
 
     use super::*;
 
@@ -183,7 +184,8 @@ mod tests {
             }
         };
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
-        assert!(begun.elapsed() < Duration::from_secs(20), "{:?}", begun.elapsed());
+        // Without the option, the kernel gives up after many minutes.
+        assert!(begun.elapsed() < wait::TIMEOUT, "{:?}", begun.elapsed());
     }
 
     #[tokio::test]
@@ -226,13 +228,11 @@ mod tests {
         assert_eq!(answer, "", "one too many of all");
         assert_eq!(refused.load(Ordering::SeqCst), 2);
         drop(first);
-        for _ in 0..200 {
-            if ask_from(1).await.1.starts_with("HTTP/1.1 200") {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-        panic!("the slot of a closed connection was not freed");
+        let answer = async || ask_from(1).await.1;
+        wait::until("the slot of a closed connection is freed", answer, |answer| {
+            answer.starts_with("HTTP/1.1 200")
+        })
+        .await;
     }
 
     #[test]

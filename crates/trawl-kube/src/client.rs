@@ -97,17 +97,13 @@ mod tests {
             let columns: Vec<_> = line.split_whitespace().collect();
             columns[1] == local && columns[5].starts_with("02:")
         };
-        for _ in 0..100 {
-            if std::fs::read_to_string("/proc/net/tcp")
+        trawl_fixtures::wait::until_true("the connection has a keepalive timer", async || {
+            std::fs::read_to_string("/proc/net/tcp")
                 .unwrap()
                 .lines()
                 .any(has_timer)
-            {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        panic!("the connection has no keepalive timer");
+        })
+        .await;
     }
 
     #[tokio::test]

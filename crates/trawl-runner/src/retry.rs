@@ -167,7 +167,7 @@ mod tests {
         (attempts, result)
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn retries_only_retryable_errors_until_the_budget_is_spent() {
         let (mut retry, _signal) = retry(1_700);
         let begun = Instant::now();
@@ -187,7 +187,7 @@ mod tests {
         assert_eq!((attempts, failure.is_err()), (1, true));
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn retries_a_refused_credential_for_a_while() {
         let denied = || Err(StoreError::Denied { what: "x".into() });
         let (mut retry, _signal) = retry(60_000);
@@ -200,7 +200,7 @@ mod tests {
         assert_eq!(retry.denied_since, None);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn deadline_ends_an_attempt_that_never_completes() {
         let (mut retry, _signal) = retry(300);
         let begun = Instant::now();
@@ -209,7 +209,7 @@ mod tests {
         assert!(begun.elapsed() >= Duration::from_millis(300));
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn sigterm_brings_the_deadline_forward() {
         let (mut retry, signal) = retry(60_000);
         retry.time_after_sigterm = Duration::from_millis(900);
@@ -229,7 +229,7 @@ mod tests {
         );
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn time_after_sigterm_counts_from_the_signal() {
         let (mut retry, signal) = retry(60_000);
         retry.time_after_sigterm = Duration::from_millis(500);

@@ -1,6 +1,5 @@
-use std::time::Duration;
-
 use tokio::io::AsyncReadExt;
+use trawl_fixtures::wait;
 
 use super::*;
 
@@ -11,9 +10,13 @@ async fn supervisor() -> (tempfile::TempDir, Client) {
     tokio::spawn(
         async move { serve(&socket, &socket.with_file_name("scratch"), std::future::pending()).await },
     );
-    while client.status().await.is_err() {
-        tokio::task::yield_now().await;
-    }
+    wait::until(
+        "the supervisor listens",
+        async || client.status().await,
+        Result::is_ok,
+    )
+    .await
+    .unwrap();
     (directory, client)
 }
 
@@ -22,15 +25,11 @@ fn shell(script: &str) -> Vec<String> {
 }
 
 async fn next_state(client: &Client) -> ProcessStatus {
-    loop {
-        match client.status().await.unwrap().unwrap() {
-            ProcessStatus {
-                state: ProcessState::Running,
-                ..
-            } => tokio::time::sleep(Duration::from_millis(10)).await,
-            status => return status,
-        }
-    }
+    let status = async || client.status().await.unwrap().unwrap();
+    wait::until("it no longer runs", status, |status| {
+        status.state != ProcessState::Running
+    })
+    .await
 }
 
 #[tokio::test]

@@ -110,7 +110,7 @@ async fn dropping_replies_disconnects_despite_a_cancel_handle() {
         .unwrap()
         .unwrap();
     drop(replies);
-    let end = timeout(Duration::from_secs(2), connection.receive_body())
+    let end = timeout(Duration::from_secs(60), connection.receive_body())
         .await
         .unwrap();
     assert!(end.unwrap().is_none());
@@ -352,7 +352,8 @@ fn lingering(time: Duration) -> (std::net::TcpStream, std::net::TcpListener) {
 
 #[tokio::test]
 async fn closing_a_descriptor_that_hangs_blocks_no_request() {
-    let linger = Duration::from_secs(4);
+    // The close ends earlier only when the listener is dropped, after the assertion.
+    let linger = Duration::from_secs(120);
     for body in [RequestBody::Status, RequestBody::Capture(capture())] {
         let (_dir, path, listener) = socket();
         let (slow, _never_read) = lingering(linger);

@@ -12,14 +12,12 @@ use std::time::Duration;
 
 use trawl_control::{Checksum, ChecksumAlgorithm, Ended};
 use trawl_filter::{Filter, FilterError};
+use trawl_fixtures::wait::{TIMEOUT, blocking};
 
 use super::*;
 use crate::buffers::batch::BatchedPacket;
 use crate::feed::SendReport;
 use wire::{Wire, WireQueue};
-
-/// Far more than is needed, for a machine under load.
-const DEADLINE: Duration = Duration::from_secs(60);
 
 fn filter(text: &str) -> Filter {
     loop {
@@ -124,7 +122,7 @@ fn begin(engine: &Engine, spec: CaptureSpec) -> Capturing {
 impl Capturing {
     /// The summary and the packets, checked against each other.
     fn end(self) -> (Ended, Vec<Read>) {
-        let ended = self.ended.recv_timeout(Duration::from_secs(20)).expect("it ends");
+        let ended = self.ended.recv_timeout(TIMEOUT).expect("it ends");
         let bytes = content(&self.file);
         assert_eq!(bytes.len() as u64, ended.bytes);
         let checksum = Checksum::of(&bytes, ended.checksum.algorithm());
@@ -143,15 +141,6 @@ impl Capturing {
             );
         }
         (ended, packets)
-    }
-}
-
-/// Waits until something holds.
-fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = std::time::Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < DEADLINE, "waited in vain until {what}");
-        std::thread::sleep(Duration::from_millis(1));
     }
 }
 

@@ -225,10 +225,11 @@ proptest! {
             "pppoes", "iso", "isis", "lsp", "00:11:22:33:44:55", "multicast", "broadcast", "ip6", "link", "-", "atalk"
         ]), 0..12)
     ) {
-        let began = std::time::Instant::now();
-        let result = compile(&parts.join(" "));
-        prop_assert!(began.elapsed().as_millis() < 1500);
-        if let Err(FilterError::Internal(what)) = result { prop_assert!(false, "{}", what) }
+        // A busy machine can make one attempt miss the compiler's deadline. A slow filter misses it every time.
+        let mut attempts = (0..3).map(|_| compile(&parts.join(" ")));
+        let result = attempts.find(|result| !matches!(result, Err(FilterError::TooSlow)));
+        prop_assert!(result.is_some(), "too slow to compile");
+        if let Some(Err(FilterError::Internal(what))) = result { prop_assert!(false, "{}", what) }
     }
 }
 

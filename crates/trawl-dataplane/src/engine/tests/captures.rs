@@ -13,6 +13,16 @@ fn engine(queues: usize, budget: u64, max_held: usize) -> (Engine, Vec<Arc<Wire>
     (Engine::start(opened(queues.collect())).unwrap(), wires)
 }
 
+/// Waits until a running capture has written this many packets.
+fn wait_for_written(capture: &Capturing, packets: u64) {
+    let what = format!("{packets} packets are written");
+    blocking::until(
+        &what,
+        || capture.running.written().0,
+        |written| *written >= packets,
+    );
+}
+
 fn numbers(packets: &[Read]) -> Vec<u64> {
     packets.iter().map(Read::number).collect()
 }
@@ -25,10 +35,10 @@ fn frames_of_all_queues_arrive_in_one_file_in_order() {
         wires.iter().for_each(|w| w.send(100));
         std::thread::sleep(Duration::from_millis(1));
     }
-    wait_until("all has arrived", || engine.counters().packets == 4000);
+    blocking::until_true("all has arrived", || engine.counters().packets == 4000);
     wires[0].send(1000);
-    wait_until("more has arrived", || engine.counters().packets == 5000);
-    std::thread::sleep(Duration::from_millis(300));
+    blocking::until_true("more has arrived", || engine.counters().packets == 5000);
+    wait_for_written(&capture, 1);
     engine.end_captures("enough");
     let (ended, packets) = capture.end();
     assert_eq!(ended.balance.seen, 5000);
@@ -64,10 +74,10 @@ fn a_feed_with_one_output_gets_frames_of_all_queues_in_order() {
         wires[round % 3].send(100);
         std::thread::sleep(Duration::from_millis(1));
     }
-    wait_until("all has arrived", || engine.counters().packets == 3000);
-    wait_until("it is sent while the feed runs", || stamps.lock().len() > 1000);
+    blocking::until_true("all has arrived", || engine.counters().packets == 3000);
+    blocking::until_true("it is sent while the feed runs", || stamps.lock().len() > 1000);
     engine.stop("done");
-    wait_until("the feed has ended", || feed.has_ended());
+    blocking::until_true("the feed has ended", || feed.has_ended());
     let stamps = stamps.lock();
     assert_eq!(stamps.len(), 3000);
     assert!(stamps.is_sorted());
@@ -115,9 +125,9 @@ fn captures_with_equal_filters_get_the_same_packets() {
         })
         .collect();
     wires[0].send(FRAMES);
-    wait_until("all has arrived", || engine.counters().packets == FRAMES);
+    blocking::until_true("all has arrived", || engine.counters().packets == FRAMES);
     let ids: Vec<_> = all.iter().map(|c| c.running.id).collect();
-    std::thread::sleep(Duration::from_millis(300));
+    all.iter().for_each(|capture| wait_for_written(capture, 1));
     ids.iter()
         .for_each(|id| engine.cancel(*id, StopReason::Cancelled, None));
     for (i, capture) in all.into_iter().enumerate() {
@@ -134,15 +144,19 @@ fn captures_with_equal_filters_get_the_same_packets() {
         assert_eq!(ended.balance.seen, FRAMES);
     }
     assert_eq!(engine.active_captures(), 0);
-    wait_until("all buffers are back", || wires[0].held.load(Relaxed) == 0);
+    blocking::until_true("all buffers are back", || wires[0].held.load(Relaxed) == 0);
 }
 
 #[test]
 fn captures_a_past_window_from_the_history_at_once() {
     let (engine, wires) = engine(1, 1000, 64);
     wires[0].send(2000);
-    wait_until("all has arrived", || engine.counters().packets == 2000);
-    std::thread::sleep(Duration::from_millis(250));
+    blocking::until_true("all has arrived", || engine.counters().packets == 2000);
+    blocking::until_true("the history is reported", || {
+        engine
+            .history()
+            .is_some_and(|history| history.complete_from_ns == wires[0].stamp(1000))
+    });
     let capture = begin(
         &engine,
         CaptureSpec {
@@ -170,10 +184,10 @@ fn captures_a_past_window_from_the_history_at_once() {
 fn reports_the_covered_start_when_the_history_is_shorter() {
     let (engine, wires) = engine(1, 1000, 0);
     wires[0].send(3000);
-    wait_until("all has arrived", || engine.counters().packets == 3000);
+    blocking::until_true("all has arrived", || engine.counters().packets == 3000);
     // Beside traffic the oldest frames are left out.
     let quiet_ns = wires[0].stamp(3000) + 100_000_000;
-    wait_until("the link is quiet", || clock::realtime_ns() > quiet_ns);
+    blocking::until_true("the link is quiet", || clock::realtime_ns() > quiet_ns);
     let capture = begin(
         &engine,
         CaptureSpec {
@@ -184,9 +198,9 @@ fn reports_the_covered_start_when_the_history_is_shorter() {
     );
     assert_eq!(capture.running.requested_from_ns, wires[0].stamp(490));
     assert_eq!(capture.running.covered_from_ns, wires[0].stamp(2000));
-    wait_until("it has come out of the way", || capture.running.written().0 > 500);
+    blocking::until_true("it has come out of the way", || capture.running.written().0 > 500);
     wires[0].send(100);
-    wait_until("all has arrived", || engine.counters().packets == 3100);
+    blocking::until_true("all has arrived", || engine.counters().packets == 3100);
     engine.stop("done");
     let (ended, packets) = capture.end();
     assert_eq!(numbers(&packets), (2000..3100).collect::<Vec<_>>());
@@ -264,7 +278,7 @@ fn a_slow_feed_loses_only_its_own_frames() {
         wires[0].send(FRAMES / 60);
         std::thread::sleep(Duration::from_millis(1));
     }
-    wait_until("the quick one has everything", || {
+    blocking::until_true("the quick one has everything", || {
         quick.lock().len() as u64 == FRAMES
     });
     let all: Vec<_> = (0..FRAMES).map(wire::bytes_of).collect();
@@ -272,11 +286,11 @@ fn a_slow_feed_loses_only_its_own_frames() {
     assert_eq!(handle.status().packets, FRAMES);
     assert_eq!(engine.feeds().len(), 2);
     drop((handle, lazy));
-    std::thread::sleep(Duration::from_millis(300));
+    wait_for_written(&capture, FRAMES);
     engine.cancel(capture.running.id, StopReason::Cancelled, None);
     assert_eq!(capture.end().1.len() as u64, FRAMES);
-    wait_until("the feeds are over", || engine.feeds().is_empty());
-    wait_until("all buffers are back", || wires[0].held.load(Relaxed) == 0);
+    blocking::until_true("the feeds are over", || engine.feeds().is_empty());
+    blocking::until_true("all buffers are back", || wires[0].held.load(Relaxed) == 0);
 }
 
 #[test]
@@ -290,7 +304,7 @@ fn each_queue_has_a_sender_when_there_are_as_many_outputs() {
     let feed = engine.feed("two".into(), outputs.into()).unwrap();
     wires[0].send(100);
     wires[1].send(30);
-    wait_until("everything was sent", || feed.status().packets == 130);
+    blocking::until_true("everything was sent", || feed.status().packets == 130);
     assert_eq!(collected.map(|c| c.lock().len()), [100, 30]);
 }
 
@@ -312,9 +326,9 @@ fn held_buffers_return_after_a_sender_or_writer_panicked() {
         wires[0].send(50);
         std::thread::sleep(Duration::from_millis(1));
     }
-    wait_until("the feed has ended", || feed.has_ended());
+    blocking::until_true("the feed has ended", || feed.has_ended());
     engine.end_captures("enough");
-    wait_until("all buffers are back", || wires[0].held.load(Relaxed) == 0);
+    blocking::until_true("all buffers are back", || wires[0].held.load(Relaxed) == 0);
 }
 
 #[test]
@@ -331,12 +345,12 @@ fn a_blocked_writer_loses_only_its_own_packets() {
         wires[0].send(FRAMES / 60);
         std::thread::sleep(Duration::from_millis(1));
     }
-    wait_until("all has arrived", || engine.counters().packets == FRAMES);
-    std::thread::sleep(Duration::from_millis(300));
+    blocking::until_true("all has arrived", || engine.counters().packets == FRAMES);
+    wait_for_written(&capture, FRAMES);
     engine.cancel(capture.running.id, StopReason::Cancelled, None);
     assert_eq!(capture.end().0.packets, FRAMES);
     drop(unread);
-    let ended = ended.recv_timeout(DEADLINE).unwrap();
+    let ended = ended.recv_timeout(TIMEOUT).unwrap();
     assert_eq!(ended.stop_reason, StopReason::Error);
     assert!(ended.message.unwrap().contains("Broken pipe"));
     let b = ended.balance;
@@ -348,12 +362,10 @@ fn a_blocked_writer_loses_only_its_own_packets() {
 fn counts_ring_losses_since_the_start_of_the_window() {
     let (engine, wires) = engine(1, 100, 0);
     wires[0].lost.store(7, Relaxed);
-    wait_until("it is sampled", || engine.counters().dropped_ring == Some(7));
+    blocking::until_true("it is sampled", || engine.counters().dropped_ring == Some(7));
     let capture = begin(&engine, spec(""));
-    std::thread::sleep(Duration::from_millis(300));
     wires[0].lost.store(10, Relaxed);
-    std::thread::sleep(Duration::from_millis(300));
+    blocking::until_true("it is reported", || engine.counters().dropped_ring == Some(10));
     engine.cancel(capture.running.id, StopReason::Cancelled, None);
     assert_eq!(capture.end().0.balance.lost_ring, Some(3));
-    wait_until("it is reported", || engine.counters().dropped_ring == Some(10));
 }

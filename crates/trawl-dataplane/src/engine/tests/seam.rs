@@ -157,7 +157,7 @@ impl Harness {
     fn finish(mut self) -> Vec<TestCapture> {
         while !self.poll_once() {}
         let captures = std::mem::take(&mut self.captures);
-        wait_until("all captures have ended and all buffers are back", || {
+        blocking::until_true("all captures have ended and all buffers are back", || {
             self.receive_loop.poll_once(u64::MAX);
             self.receive_loop.is_idle() && self.wire.held.load(Ordering::Relaxed) == 0
         });
@@ -167,7 +167,7 @@ impl Harness {
 
 impl TestCapture {
     fn check(self, sent: u64) {
-        let ended = self.ended.recv_timeout(DEADLINE).expect("it ends");
+        let ended = self.ended.recv_timeout(TIMEOUT).expect("it ends");
         let packets = read(&content(&self.file));
         let numbers: Vec<_> = packets.iter().map(Read::number).collect();
         let b = ended.balance;
@@ -235,7 +235,7 @@ fn a_backward_clock_step_ends_captures_and_resets_the_history() {
     h.receive_loop.check_clock_step(stamp(50) - HOUR_NS);
     assert!(h.receive_loop.is_idle());
     let capture = h.captures.pop().unwrap();
-    let ended = capture.ended.recv_timeout(DEADLINE).expect("it ends");
+    let ended = capture.ended.recv_timeout(TIMEOUT).expect("it ends");
     assert_eq!(
         (ended.stop_reason, ended.ended_at_ns),
         (StopReason::Error, stamp(50))
@@ -250,7 +250,7 @@ fn a_backward_clock_step_ends_captures_and_resets_the_history() {
     let after = h.receive_loop.poll_once(stamp(2000));
     assert!(after || h.receive_loop.is_idle());
     let capture = h.captures.pop().unwrap();
-    let _ = capture.ended.recv_timeout(DEADLINE).expect("it ends");
+    let _ = capture.ended.recv_timeout(TIMEOUT).expect("it ends");
     let numbers: Vec<_> = read(&content(&capture.file)).iter().map(Read::number).collect();
     assert_eq!(numbers, (60..65).collect::<Vec<_>>(), "nothing from before");
 }
