@@ -95,16 +95,17 @@ fn keys(code: &str) -> Vec<String> {
 
 #[test]
 fn every_command_with_json_output_has_recorded_fields() -> Result<()> {
-    // They print resources, whose fields are in the CRDs.
-    let prints_resources =
-        regex(r"^trawlctl (capture create|(capture|tap|policy|mirror) (list|describe|status))$");
+    // These print resources, whose fields are in the CRDs, or are former names of commands in the tables.
+    let listed_elsewhere = regex(
+        r"^trawlctl (capture create|(capture|tap|policy|mirror) (list|describe))$|^trawl-testbed (traffic|verify)$",
+    );
     let fields = entries()?;
     let mut commands = 0;
     for entry in list::read("commands")? {
         let command = [" --json: flag", " --output: value json"]
             .iter()
             .find_map(|flag| entry.strip_suffix(flag));
-        if let Some(command) = command.filter(|command| !prints_resources.is_match(command)) {
+        if let Some(command) = command.filter(|command| !listed_elsewhere.is_match(command)) {
             commands += 1;
             ensure!(
                 fields
