@@ -112,7 +112,7 @@ async fn leader_renews_the_lease_that_the_operator_watches() -> Result<()> {
             .spec?
             .renew_time
     };
-    let first = wait::until_some("the Lease", &renewal).await;
-    wait::until("a renewal", &renewal, |time| time.as_ref() > Some(&first)).await;
+    let first = wait::until_some("the Lease", renewal).await;
+    wait::until("a renewal", renewal, |time| time.as_ref() > Some(&first)).await;
     site.end().await
 }

@@ -16,12 +16,13 @@ async fn next_leader_continues_counts_and_cooldowns() -> Result<()> {
     };
     timing.lease.lease_duration = NEVER;
     // Also the time for the release.
-    timing.lease.retry_period = LeaseTiming::default().retry_period;
+    timing.lease.retry_period = Duration::from_secs(5);
     let first = site.start_leader(&sensor, timing).await?;
     let second = Replica::start(&site, "second", short_timers()).await?;
     first.push(&sensor, &sensor.alert(1)).await?;
     site.wait_for_status("one capture", |status| status.total_captures == Some(1))
         .await?;
+    site.wait_for_watch().await?;
     first.push(&sensor, &sensor.alert(1)).await?;
     let (status, _) = second.try_push(Some(&sensor.token), &sensor.alert(2)).await?;
     assert_eq!(status, StatusCode::MISDIRECTED_REQUEST);

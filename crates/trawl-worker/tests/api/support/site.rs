@@ -234,6 +234,18 @@ impl Site {
         Ok(())
     }
 
+    /// Waits until the leader has seen the stored status, so that its next write meets no conflict. Its watch reports
+    /// that write before the policy that is created here.
+    pub async fn wait_for_watch(&self) -> Result<()> {
+        let mut later = sample("capturepolicy-suricata")?;
+        later["metadata"]["name"] = json!("later");
+        later["spec"]["tapRef"]["name"] = json!("missing");
+        self.create::<CapturePolicy>(later).await?;
+        let status = async || self.api::<CapturePolicy>().get("later").await.ok()?.status;
+        wait::until_some("the status of a later policy", status).await;
+        Ok(())
+    }
+
     pub async fn jobs(&self) -> Result<Vec<CaptureJob>> {
         Ok(self.api().list(&Default::default()).await?.items)
     }
