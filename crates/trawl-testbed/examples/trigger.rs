@@ -1,4 +1,5 @@
 //! `dev/bench trigger`: the time from an event to its job and to its download, and what a hold saves under load.
+//! Also the time from a packet to its observation, and from the request for a tap to `Active`.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +15,7 @@ use trawl_testbed::cluster::Cluster;
 use trawl_testbed::hubble::TestHubble;
 use trawl_testbed::objects::{self, JobRequest};
 use trawl_testbed::policy::{TestPolicy, begins_before, completed_file};
-use trawl_testbed::tap::{TRUE_WITHIN, TestTap};
+use trawl_testbed::tap::{ALERT_PORT, TRUE_WITHIN, TestTap};
 use trawl_testbed::traffic::{Sender, frame};
 
 const RUNS: u16 = 20;
@@ -75,6 +76,53 @@ async fn latency(policy: &TestPolicy<'_>, source: &str, first_port: u16) -> Resu
         .map(|times| format!("{:.2} s, {:.2} s", percentile(times, 50), percentile(times, 95)));
     println!("| {source} | {job} | {download} |");
     Ok(json!({"source": source, "toJob": to_job, "toDownload": to_download}))
+}
+
+/// Prints one row of the table of taps.
+fn tap_row(span: &str, mut seconds: Vec<f64>) -> Value {
+    let [p50, p95] = [50, 95].map(|percent| percentile(&mut seconds, percent));
+    println!("| {span} ({}) | {p50:.2} s | {p95:.2} s |", seconds.len());
+    json!({"span": span, "seconds": seconds})
+}
+
+/// From the stamp of a packet to the time at which the container runtime read its alert.
+async fn packet_to_observation(cluster: &Cluster) -> Result<Value> {
+    const ALERTS: u16 = 2 * RUNS;
+    let tap = TestTap::start(cluster, "alert").await?;
+    for number in 0..u64::from(ALERTS) {
+        tap.send(number..number + 1, ALERT_PORT).await?;
+        // No multiple of an interval at which the sensor polls.
+        tokio::time::sleep(Duration::from_millis(37)).await;
+    }
+    tap.wait_observations("signature", ALERT_PORT, ALERTS.into())
+        .await?;
+    let mut seconds = Vec::new();
+    for (printed, alert) in tap.observations("signature")? {
+        let stamp = alert["event_time"].as_str().context("no time")?.parse()?;
+        seconds.push(printed.duration_since(stamp).as_secs_f64());
+    }
+    Ok(tap_row("a packet, its alert on standard output", seconds))
+}
+
+/// Two taps at a time on one node, each created and changed once.
+async fn request_to_active(cluster: &Cluster) -> Result<Value> {
+    let cycles = async |numbers: std::ops::Range<u16>| {
+        let mut seconds = Vec::new();
+        for number in numbers {
+            let created = Instant::now();
+            let tap = TestTap::start(cluster, &format!("c{number}")).await?;
+            let updated = Instant::now();
+            tap.update(json!({"zeek": {"enabled": false}})).await?;
+            tap.wait_active().await?;
+            seconds.extend([updated - created, updated.elapsed()].map(|time| time.as_secs_f64()));
+        }
+        anyhow::Ok(seconds)
+    };
+    let (first, second) = tokio::try_join!(cycles(0..RUNS / 2), cycles(RUNS / 2..RUNS))?;
+    Ok(tap_row(
+        "creating or changing a tap, `Active`",
+        [first, second].concat(),
+    ))
 }
 
 /// Sends frames that no filter matches until the result is dropped.
@@ -146,11 +194,16 @@ async fn saved_by_hold(policy: &TestPolicy<'_>, per_second: u16) -> Result<Value
 #[tokio::main]
 async fn main() -> Result<()> {
     let (cluster, hubble) = (Cluster::from_env().await?, TestHubble::from_env()?);
+    println!("| from, to | p50 | p95 |\n|---|---|---|");
+    let taps = [
+        packet_to_observation(&cluster).await?,
+        request_to_active(&cluster).await?,
+    ];
     let tap = TestTap::start(&cluster, "bench").await?;
     let on_alerts = TestPolicy::short(&tap, TriggerType::SuricataAlert, WINDOW).await?;
     let on_drops = TestPolicy::short(&tap, TriggerType::HubbleDrop, WINDOW).await?;
     println!(
-        "| source | event to CaptureJob: p50, p95 | end of the window to Downloadable: p50, p95 |\n|---|---|---|"
+        "\n| source | event to CaptureJob: p50, p95 | end of the window to Downloadable: p50, p95 |\n|---|---|---|"
     );
     let mut results = vec![
         latency(&on_alerts, "Suricata", 100).await?,
@@ -165,6 +218,7 @@ async fn main() -> Result<()> {
     for per_second in [5_000, 20_000, 50_000] {
         results.push(saved_by_hold(&on_alerts, per_second).await?);
     }
+    results.extend(taps);
     Ok(std::fs::write(
         std::env::args().nth(1).context("usage: trigger OUTPUT.json")?,
         json!(results).to_string(),
