@@ -93,8 +93,7 @@ async fn job_that_cannot_adopt_fails_and_deletes_nothing() {
             "{message}"
         );
         assert_eq!(status.runner_job_ref, None);
-        // Some sweeps.
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        cluster.wait_for_sweep().await;
         cluster.delete_capture(name).await;
     }
     assert_eq!(cluster.objects(&saved.uid().unwrap()).await, 2);

@@ -71,7 +71,7 @@ async fn condition_and_annex_say_what_the_counters_cover() {
             .delete(name, &DeleteParams::default())
             .await
             .unwrap();
-        eventually("no object is left", async || {
+        wait::until_some("no object is left", async || {
             (cluster.objects(&uid).await == 0).then_some(())
         })
         .await;

@@ -27,7 +27,7 @@ async fn new_capture_overtakes_jobs_whose_tap_does_not_exist() {
             .items
             .len()
     };
-    eventually("the first of them", async || (seen().await > 0).then_some(())).await;
+    wait::until_some("the first of them", async || (seen().await > 0).then_some(())).await;
 
     let begun = Instant::now();
     cluster.make_capture("urgent", "mirror").await;
@@ -70,7 +70,7 @@ async fn job_that_the_api_server_refuses_is_reported_at_once() {
         .create(&PostParams::default(), &serde_json::from_value(quota).unwrap())
         .await
         .unwrap();
-    eventually("the quota to count", async || {
+    wait::until_some("the quota to count", async || {
         quotas.get("no-jobs").await.ok()?.status?.used
     })
     .await;

@@ -61,7 +61,7 @@ async fn capture_completes_with_the_operators_own_numbers() {
         .duration_since(status.completed_at.unwrap().0);
     assert_eq!(kept.as_secs(), 3600);
     let events: Api<Event> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
-    eventually("an Event of each phase", async || {
+    wait::until_some("an Event of each phase", async || {
         let all = events.list(&ListParams::default()).await.ok()?.items;
         let told = |reason: &str| all.iter().any(|e| e.reason.as_deref() == Some(reason));
         (told("Pending") && told("Capturing") && told("Completed")).then_some(())
@@ -322,11 +322,11 @@ async fn identity_ends_with_its_capture_and_events_say_what_happened() {
             .may(&account, "patch", "trawl.cloud", "capturejobs/status", "done")
             .await
     };
-    eventually("its rights to end", async || (!may_report().await).then_some(())).await;
+    wait::until_some("its rights to end", async || (!may_report().await).then_some(())).await;
 
     let events: Api<Event> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     let completed = ListParams::default().fields("regarding.name=done,reason=Completed");
-    let note = eventually("the Event", async || {
+    let note = wait::until_some("the Event", async || {
         events.list(&completed).await.ok()?.items.pop()?.note
     })
     .await;

@@ -34,7 +34,7 @@ async fn deleted_capture_leaves_nothing_behind() {
         .delete("gone", &DeleteParams::default())
         .await
         .unwrap();
-    eventually("the capture to be gone", async || {
+    wait::until_some("the capture to be gone", async || {
         cluster
             .captures()
             .get_opt("gone")
@@ -48,7 +48,7 @@ async fn deleted_capture_leaves_nothing_behind() {
     assert_eq!(cluster.objects(&uid).await, 0, "no object");
     let accounts: Api<ServiceAccount> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     let name = capture_objects_name(&uid);
-    eventually("its account to be collected", async || {
+    wait::until_some("its account to be collected", async || {
         accounts.get_opt(&name).await.ok()?.is_none().then_some(())
     })
     .await;
@@ -80,8 +80,10 @@ async fn restarts_in_every_phase_create_one_job() {
     tokio::time::sleep(Duration::from_millis(30)).await;
     cluster.restart_operator().await;
     let status = cluster.until_phase("often", JobPhase::Completed).await;
-    cluster.restart_operator().await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    cluster.kill_operator().await;
+    let rounds = cluster.rounds(Rounds::Retention);
+    cluster.start_operator();
+    cluster.wait_for_rounds(Rounds::Retention, rounds + 1).await;
     let jobs = cluster.jobs_of(&uid).await;
     assert_eq!((jobs.len(), jobs[0].uid()), (1, first), "one Job, the first one");
     let later = cluster.captures().get("often").await.unwrap();
@@ -106,7 +108,8 @@ async fn deleted_job_is_not_created_again() {
         .unwrap();
     let status = cluster.until_phase("lost", JobPhase::Failed).await;
     assert_eq!(status.failure.unwrap().reason, FailureReason::InternalError);
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    // Retention begins when the capture controller has nothing left to do.
+    cluster.wait_for_rounds(Rounds::Retention, 1).await;
     assert!(cluster.jobs_of(&uid).await.is_empty());
     cluster.end().await;
 }
@@ -136,7 +139,7 @@ async fn foreign_job_of_the_same_name_is_never_adopted() {
         .delete("foreign", &DeleteParams::default())
         .await
         .unwrap();
-    eventually("the capture to be gone", async || {
+    wait::until_some("the capture to be gone", async || {
         cluster
             .captures()
             .get_opt("foreign")
@@ -165,7 +168,7 @@ async fn status_of_a_deleted_job_never_reaches_its_namesake() {
         .delete("namesake", &DeleteParams::default())
         .await
         .unwrap();
-    let new = eventually("the namesake", async || {
+    let new = wait::until_some("the namesake", async || {
         let gone = cluster.captures().get_opt("namesake").await.ok()?.is_none();
         if gone {
             Some(cluster.make_capture("namesake", "no-tap").await)

@@ -1,8 +1,12 @@
 //! Leader election among several operators.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
 use k8s_openapi::api::coordination::v1::Lease;
+use kube::Client;
+use kube::client::Body;
 use tokio_util::sync::CancellationToken;
 use trawl_kube::lease::Candidate;
 use trawl_kube::lease::LeaseTiming;
@@ -20,13 +24,24 @@ const LEASE_TIMING: LeaseTiming = LeaseTiming {
     retry_period: Duration::from_millis(300),
 };
 
+/// Longer than any wait of a test, so that only a Lease that was given back changes hands.
+const LONG_LEASE: LeaseTiming = LeaseTiming {
+    lease_duration: Duration::from_secs(3600),
+    renew_deadline: Duration::from_secs(1800),
+    // A renewal that is under way at the stop can make the release conflict.
+    renew_interval: Duration::from_secs(900),
+    request_timeout: Duration::from_secs(30),
+    // Also the time that the release may take.
+    retry_period: Duration::from_secs(3),
+};
+
 struct Replica {
     stop: CancellationToken,
     task: tokio::task::JoinHandle<()>,
 }
 
 impl Replica {
-    fn start(cluster: &mut TestCluster, identity: &str) -> Self {
+    fn start(cluster: &mut TestCluster, identity: &str, lease_timing: LeaseTiming) -> Self {
         let stop = CancellationToken::new();
         let (stopped, client) = (stop.clone(), cluster.operator_client.clone());
         // One ledger for both, as they would share one bucket.
@@ -35,7 +50,7 @@ impl Replica {
         let make = move |fence| parts.context(ledger.clone()).with_fence(fence);
         let candidate = Candidate {
             identity: identity.into(),
-            lease_timing: LEASE_TIMING,
+            lease_timing,
         };
         let task = tokio::spawn(run_when_leading(
             client,
@@ -50,13 +65,24 @@ impl Replica {
     }
 }
 
+/// A client that counts its requests for Leases.
+fn counting_lease_requests(client: Client, requests: Arc<AtomicU32>) -> Client {
+    let namespace = client.default_namespace().to_owned();
+    let service = tower::service_fn(move |request: http::Request<Body>| {
+        requests.fetch_add(request.uri().path().contains("/leases").into(), Ordering::SeqCst);
+        let client = client.clone();
+        async move { client.send(request).await }
+    });
+    Client::new(service, namespace)
+}
+
 async fn holder(cluster: &TestCluster) -> Option<String> {
     let leases: Api<Lease> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
     leases.get_opt(LEASE).await.unwrap()?.spec?.holder_identity
 }
 
 async fn until_held_by(cluster: &TestCluster, identity: &str) {
-    eventually(&format!("{identity} to lead"), async || {
+    wait::until_some(&format!("{identity} to lead"), async || {
         (holder(cluster).await.as_deref() == Some(identity)).then_some(())
     })
     .await;
@@ -66,9 +92,9 @@ async fn until_held_by(cluster: &TestCluster, identity: &str) {
 async fn another_replica_takes_over_when_the_leader_stops_or_dies() {
     let mut cluster = TestCluster::new().await;
     cluster.kill_operator().await;
-    let first = Replica::start(&mut cluster, "first");
+    let first = Replica::start(&mut cluster, "first", LONG_LEASE);
     until_held_by(&cluster, "first").await;
-    let second = Replica::start(&mut cluster, "second");
+    let second = Replica::start(&mut cluster, "second", LONG_LEASE);
     cluster.live_tap("mirror").await;
     let uid = cluster.make_capture("one", "mirror").await.uid().unwrap();
     cluster
@@ -77,24 +103,23 @@ async fn another_replica_takes_over_when_the_leader_stops_or_dies() {
     assert_eq!(cluster.jobs_of(&uid).await.len(), 1);
     assert_eq!(holder(&cluster).await.as_deref(), Some("first"));
 
-    let begun = Instant::now();
     first.stop.cancel();
     first.task.await.expect("it ends by itself");
     until_held_by(&cluster, "second").await;
-    assert!(
-        begun.elapsed() < LEASE_TIMING.lease_duration,
-        "a Lease that was given back is not waited for"
-    );
     cluster.report("one", started()).await;
     cluster.until_phase("one", JobPhase::Capturing).await;
 
-    let third = Replica::start(&mut cluster, "third");
-    second.task.abort();
+    second.stop.cancel();
+    second.task.await.expect("it ends by itself");
+    let dying = Replica::start(&mut cluster, "dying", LEASE_TIMING);
+    until_held_by(&cluster, "dying").await;
     let begun = Instant::now();
+    let third = Replica::start(&mut cluster, "third", LONG_LEASE);
+    dying.task.abort();
     until_held_by(&cluster, "third").await;
     let took = begun.elapsed();
     assert!(
-        took >= Duration::from_secs(2),
+        took >= LEASE_TIMING.lease_duration,
         "the dead one's time was waited for: {took:?}"
     );
     cluster.make_capture("two", "mirror").await;
@@ -111,7 +136,9 @@ async fn another_replica_takes_over_when_the_leader_stops_or_dies() {
 async fn a_replica_that_lost_its_lease_writes_nothing() {
     let mut cluster = TestCluster::new().await;
     cluster.kill_operator().await;
-    let first = Replica::start(&mut cluster, "first");
+    let requests = Arc::default();
+    cluster.operator_client = counting_lease_requests(cluster.operator_client.clone(), Arc::clone(&requests));
+    let first = Replica::start(&mut cluster, "first", LEASE_TIMING);
     until_held_by(&cluster, "first").await;
     cluster.live_tap("mirror").await;
     // Somebody else has it now, though nobody works.
@@ -120,9 +147,14 @@ async fn a_replica_that_lost_its_lease_writes_nothing() {
         json!({"spec": {"holderIdentity": "stranger", "leaseDurationSeconds": 3600}}),
     );
     leases.patch(LEASE, &Default::default(), &stranger).await.unwrap();
-    tokio::time::sleep(LEASE_TIMING.renew_deadline + Duration::from_secs(1)).await;
+    wait::until_true("it no longer leads", async || {
+        cluster.registry.text().contains("trawl_leading 0")
+    })
+    .await;
     let uid = cluster.make_capture("idle", "mirror").await.uid().unwrap();
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    let before = requests.load(Ordering::SeqCst);
+    let attempts = async || requests.load(Ordering::SeqCst) - before;
+    wait::until("it tries to lead again, six times", attempts, |count| *count >= 6).await;
     let job = cluster.captures().get("idle").await.unwrap();
     assert_eq!(
         (job.status.clone(), job.finalizers().len()),

@@ -15,6 +15,7 @@ fn waits(status: &trawl_api::CaptureJobStatus) -> bool {
 async fn transitions_wait_for_the_ledger_and_resume() {
     let mut cluster = TestCluster::new().await;
     cluster.timing.job_requeue = Duration::from_secs(1);
+    cluster.timing.audit_retry = Duration::from_secs(1);
     cluster.restart_operator().await;
     cluster.live_tap("mirror").await;
 
@@ -23,7 +24,7 @@ async fn transitions_wait_for_the_ledger_and_resume() {
     let uid = job.uid().unwrap();
     let held = cluster.until("held", "AuditUnavailable", waits).await;
     assert_eq!(held.phase, None);
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    cluster.wait_for_new_round(Rounds::Capture).await;
     assert!(cluster.jobs_of(&uid).await.is_empty(), "no Job without a record");
     cluster.lose_ledger(false);
     cluster
@@ -66,6 +67,7 @@ async fn transitions_wait_for_the_ledger_and_resume() {
 async fn stored_capture_reports_an_unavailable_ledger_once() {
     let mut cluster = TestCluster::new().await;
     cluster.timing.job_requeue = Duration::from_secs(1);
+    cluster.timing.audit_retry = Duration::from_secs(1);
     cluster.restart_operator().await;
     cluster.live_tap("mirror").await;
     let job = cluster.make_capture("held", "mirror").await;
@@ -85,7 +87,10 @@ async fn stored_capture_reports_an_unavailable_ledger_once() {
     cluster.until("held", "AuditUnavailable", waits).await;
     let version = async || cluster.captures().get("held").await.unwrap().resource_version();
     let first = version().await;
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    // Three for each of the two captures.
+    cluster
+        .wait_for_rounds(Rounds::Capture, cluster.rounds(Rounds::Capture) + 6)
+        .await;
     assert_eq!(version().await, first, "nothing new is said");
     cluster.lose_store(false);
     cluster.lose_ledger(false);
@@ -97,6 +102,7 @@ async fn stored_capture_reports_an_unavailable_ledger_once() {
 async fn a_deleted_captures_objects_stay_until_their_deletion_is_recorded() {
     let mut cluster = TestCluster::new().await;
     cluster.timing.job_requeue = Duration::from_secs(1);
+    cluster.timing.audit_retry = Duration::from_secs(1);
     cluster.restart_operator().await;
     cluster.live_tap("mirror").await;
     let job = cluster.make_capture("kept", "mirror").await;
@@ -110,15 +116,16 @@ async fn a_deleted_captures_objects_stay_until_their_deletion_is_recorded() {
     cluster.report("kept", result(&claims)).await;
     cluster.until_phase("kept", JobPhase::Completed).await;
     cluster.lose_ledger(true);
+    let failed = cluster.rounds(Rounds::FailedCapture);
     cluster
         .captures()
         .delete("kept", &DeleteParams::default())
         .await
         .unwrap();
-    tokio::time::sleep(Duration::from_secs(4)).await;
+    cluster.wait_for_rounds(Rounds::FailedCapture, failed + 1).await;
     assert_eq!(cluster.objects(&uid).await, 2, "evidence goes on the record only");
     cluster.lose_ledger(false);
-    eventually("the capture to be gone", async || {
+    wait::until_some("the capture to be gone", async || {
         cluster
             .captures()
             .get_opt("kept")
@@ -149,7 +156,7 @@ async fn deletion_of_an_unreported_capture_is_recorded() {
     cluster.upload(&job, &file, &claims).await;
     let captures = cluster.captures();
     captures.delete("early", &DeleteParams::default()).await.unwrap();
-    eventually("the capture to be gone", async || {
+    wait::until_some("the capture to be gone", async || {
         captures.get_opt("early").await.ok()?.is_none().then_some(())
     })
     .await;

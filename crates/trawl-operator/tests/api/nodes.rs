@@ -18,7 +18,7 @@ async fn capture_on_a_dead_node_times_out() {
     cluster.kubelet.die();
     let slack = i64::try_from(cluster.timing.capture_overhead.as_secs()).unwrap();
     cluster.clock.store(slack - 60, Ordering::SeqCst);
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    cluster.wait_for_new_round(Rounds::Capture).await;
     let status = cluster.captures().get("dead").await.unwrap().status.unwrap();
     assert_eq!(status.phase, Some(JobPhase::Capturing), "there is time left");
     cluster.clock.store(slack + 10, Ordering::SeqCst);
@@ -54,7 +54,7 @@ async fn failing_job_on_a_dead_node_does_not_wait_for_its_pod() {
         .delete(&pod.name_any(), &DeleteParams::default())
         .await
         .unwrap();
-    eventually("the Job to be failing", async || {
+    wait::until_some("the Job to be failing", async || {
         let jobs = cluster.jobs_of(&uid).await;
         let conditions = jobs.first()?.status.as_ref()?.conditions.clone()?;
         let is = |type_: &str| conditions.iter().any(|c| c.type_ == type_ && c.status == "True");
@@ -77,7 +77,7 @@ async fn failing_job_on_a_dead_node_does_not_wait_for_its_pod() {
         .delete("evicted", &DeleteParams::default())
         .await
         .unwrap();
-    eventually("the capture to be gone", async || {
+    wait::until_some("the capture to be gone", async || {
         cluster
             .captures()
             .get_opt("evicted")

@@ -1,7 +1,7 @@
 //! Operators as processes of their own: stopped, continued, and told to end.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -25,7 +25,7 @@ impl Operator {
         let file = directory.join("trawl.yaml");
         // JSON is YAML.
         std::fs::write(&file, serde_json::to_string(&config).unwrap()).unwrap();
-        let health = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let health = trawl_fixtures::unique::address();
         let process = Command::new(env!("CARGO_BIN_EXE_trawl-operator"))
             .arg("--config")
             .arg(&file)
@@ -78,7 +78,7 @@ impl Drop for Operator {
 
 async fn until_held_by(cluster: &TestCluster, identity: &str) {
     let leases: Api<Lease> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
-    eventually(&format!("{identity} to lead"), async || {
+    wait::until_some(&format!("{identity} to lead"), async || {
         let lease = leases.get_opt(LEASE).await.ok()??;
         (lease.spec?.holder_identity.as_deref() == Some(identity)).then_some(())
     })
@@ -115,23 +115,29 @@ async fn paused_leader_writes_nothing_after_it_lost_the_lease() {
     for name in ["before", "meanwhile"] {
         cluster.until_phase(name, JobPhase::Capturing).await;
     }
-    eventually("the first to notice", async || {
+    wait::until_some("the first to notice", async || {
         first.log().contains("lost the leadership").then_some(())
     })
     .await;
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    wait::until_true("the first has stopped its controllers", async || {
+        first.measures("trawl_leading 0")
+    })
+    .await;
     assert_eq!(first.records(), records, "it decided nothing more");
     assert_eq!(cluster.jobs_of(&job.uid().unwrap()).await.len(), 1);
     assert!(first.measures("trawl_leading 0") && second.measures("trawl_leading 1"));
 
-    second.signal("TERM");
     let begun = std::time::Instant::now();
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    second.signal("TERM");
+    tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(second.measures("trawl_leading 1"), "it serves on after SIGTERM");
-    let ended = tokio::task::spawn_blocking(move || (second.process.wait().unwrap(), second));
-    let (status, second) = ended.await.unwrap();
-    assert!(status.success(), "{}", second.log());
-    assert!(begun.elapsed() < Duration::from_secs(15));
+    let status = wait::until_some("the second to end", async || second.process.try_wait().unwrap()).await;
+    let log = second.log();
+    assert!(status.success() && !log.contains("did not end in time"), "{log}");
+    assert!(
+        begun.elapsed() >= Duration::from_secs(3),
+        "it ended before its shutdown delay"
+    );
     until_held_by(&cluster, "first").await;
     drop(first);
     cluster.end().await;

@@ -48,7 +48,7 @@ async fn change(cluster: &TestCluster, retention: &str) {
 async fn artifact_is_deleted_after_its_deadline_and_not_before() {
     let (cluster, uid) = completed("1h").await;
     cluster.clock.store(HOUR - 60, Ordering::SeqCst);
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    cluster.wait_for_new_round(Rounds::Retention).await;
     assert_eq!(cluster.objects(&uid).await, 2, "its time is not over");
     cluster.clock.store(HOUR + 1, Ordering::SeqCst);
     let status = cluster.until_phase("kept", JobPhase::Expired).await;
@@ -95,7 +95,7 @@ async fn changed_retention_is_enforced() {
         })
         .await;
     cluster.clock.store(3 * HOUR, Ordering::SeqCst);
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    cluster.wait_for_new_round(Rounds::Retention).await;
     assert_eq!(cluster.objects(&uid).await, 2);
     change(&cluster, "1h").await;
     let status = cluster.until_phase("kept", JobPhase::Expired).await;

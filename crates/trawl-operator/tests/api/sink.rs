@@ -9,12 +9,13 @@ use kube::api::PostParams;
 use serde_json::json;
 use tokio::sync::oneshot;
 use trawl_audit::{Action, Actor, Decision, Entry, Ledger as _, LocalLedger, Resource, SinkClient};
+use trawl_fixtures::wait;
 use trawl_operator::audit::sink::{Sink, serve};
 use trawl_operator::certificates::audit_sink::Settings;
 use trawl_operator::certificates::rotation::RotationTiming;
 use trawl_serve::health::Readiness;
 
-use crate::support::test_cluster::{TestCluster, eventually};
+use crate::support::test_cluster::TestCluster;
 
 fn download(key: &str) -> Entry {
     Entry {
@@ -83,14 +84,14 @@ async fn clients_commit_through_every_replica_while_certificates_rotate() {
         let (tell, told) = oneshot::channel::<std::net::SocketAddr>();
         let up = move |address| tell.send(address).expect("told");
         tokio::spawn(serve(sink, up, std::future::pending()));
-        let address = tokio::time::timeout(Duration::from_secs(20), told).await;
+        let address = tokio::time::timeout(wait::TIMEOUT, told).await;
         urls.push(format!(
             "https://localhost:{}",
             address.expect("in time").expect("an address").port()
         ));
     }
     let files = tempfile::tempdir().expect("a directory");
-    let first = eventually("the gateway's certificate", async || {
+    let first = wait::until_some("the gateway's certificate", async || {
         mount(&secrets, files.path()).await
     })
     .await;

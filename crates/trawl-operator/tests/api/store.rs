@@ -37,7 +37,7 @@ async fn mismatching_artifact_fails_the_capture_and_is_deleted() {
     assert_eq!(status.failure.unwrap().reason, FailureReason::ArtifactMismatch);
     assert!(!is_true(&status.conditions, ConditionType::Downloadable, 1));
     let uid = job.uid().unwrap();
-    eventually("the wrong objects to be gone", async || {
+    wait::until_some("the wrong objects to be gone", async || {
         (cluster.objects(&uid).await == 0).then_some(())
     })
     .await;
@@ -83,7 +83,7 @@ async fn unsigned_changed_or_foreign_manifest_is_refused() {
         assert_eq!(failure.reason, FailureReason::ArtifactMismatch, "{name}");
         assert!(failure.message.contains(expected), "{name}: {}", failure.message);
         let uid = job.uid().unwrap();
-        eventually("the wrong objects to be gone", async || {
+        wait::until_some("the wrong objects to be gone", async || {
             (cluster.objects(&uid).await == 0).then_some(())
         })
         .await;
@@ -109,7 +109,7 @@ async fn partial_artifact_is_kept_but_not_downloadable() {
     assert_eq!(status.packet_count, Some(3));
     assert!(status.artifact.is_some() && status.retention_deadline.is_some());
     assert!(!is_true(&status.conditions, ConditionType::Downloadable, 1));
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    cluster.wait_for_rounds(Rounds::Retention, 1).await;
     assert_eq!(
         cluster.objects(&job.uid().unwrap()).await,
         2,
@@ -165,23 +165,24 @@ async fn finalizer_stays_while_the_store_is_unreachable() {
         .upload(&job, &file, &manifest(&job, &file, Outcome::Succeeded))
         .await;
     cluster.lose_store(true);
+    let failed = cluster.rounds(Rounds::FailedCapture);
     cluster
         .captures()
         .delete("held", &DeleteParams::default())
         .await
         .unwrap();
     let uid = job.uid().unwrap();
-    eventually("its Job to be gone", async || {
+    wait::until_some("its Job to be gone", async || {
         cluster.jobs_of(&uid).await.is_empty().then_some(())
     })
     .await;
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    cluster.wait_for_rounds(Rounds::FailedCapture, failed + 1).await;
     assert!(
         cluster.captures().get_opt("held").await.unwrap().is_some(),
         "its objects may still be there"
     );
     cluster.lose_store(false);
-    eventually("the capture to be gone", async || {
+    wait::until_some("the capture to be gone", async || {
         cluster
             .captures()
             .get_opt("held")

@@ -7,6 +7,7 @@ pub mod kubelet;
 pub mod manifest;
 pub mod operator;
 pub mod prelude;
+pub mod rounds;
 pub mod server_certificate;
 pub mod test_cluster;
 

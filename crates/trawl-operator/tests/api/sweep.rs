@@ -10,7 +10,7 @@ use crate::support::prelude::*;
 async fn sweep_deletes_only_late_uploads() {
     let mut cluster = TestCluster::new().await;
     cluster.timing.sweep_interval = Duration::from_millis(500);
-    cluster.timing.sweep_grace = Duration::from_secs(3);
+    cluster.timing.sweep_grace = Duration::from_secs(1);
     cluster.restart_operator().await;
     cluster.live_tap("mirror").await;
 
@@ -51,11 +51,11 @@ async fn sweep_deletes_only_late_uploads() {
     cluster.upload(&running, &file, &claims).await;
 
     for uid in [late, &failed] {
-        eventually("the orphans to be gone", async || {
+        wait::until_some("the orphans to be gone", async || {
             (cluster.objects(uid).await == 0).then_some(())
         })
         .await;
-        eventually("the records of it", async || {
+        wait::until_some("the records of it", async || {
             let all = cluster.recorded(uid).into_iter();
             let steps: Vec<_> = all
                 .filter(|r| r.0 == Action::ArtifactExpire)
@@ -65,7 +65,7 @@ async fn sweep_deletes_only_late_uploads() {
         })
         .await;
     }
-    tokio::time::sleep(Duration::from_secs(5)).await;
+    cluster.wait_for_sweep().await;
     for uid in [kept.uid().unwrap(), running.uid().unwrap(), foreign.into()] {
         assert_eq!(
             cluster.objects(&uid).await,
@@ -89,13 +89,14 @@ async fn sweep_deletes_nothing_when_too_many_captures_are_unknown() {
         store.put_if_absent(&key, Bytes::from_static(b"x")).await.unwrap();
     }
     cluster.start_operator();
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    let unclaimed = async || cluster.metrics.unclaimed.get();
+    wait::until("a sweep has left all alone", unclaimed, |count| *count == 51).await;
     assert_eq!(cluster.objects(&uid(0)).await, 1, "the CaptureJobs may be lost");
     store
         .delete(&capture_key(&cluster.namespace, &uid(50)))
         .await
         .unwrap();
-    eventually("the rest to be swept", async || {
+    wait::until_some("the rest to be swept", async || {
         (cluster.objects(&uid(0)).await == 0).then_some(())
     })
     .await;

@@ -152,7 +152,7 @@ async fn armed_policy_is_told_that_no_worker_ever_ran() {
         .create(&PostParams::default(), &serde_json::from_value(policy).unwrap())
         .await
         .unwrap();
-    let status = eventually("the witness", async || policies.get("alone").await.ok()?.status).await;
+    let status = wait::until_some("the witness", async || policies.get("alone").await.ok()?.status).await;
     assert_eq!(status.phase, Some(trawl_api::PolicyPhase::Degraded));
     assert!(
         status.conditions[0].message.contains("has not reported yet"),

@@ -1,7 +1,7 @@
 //! Watches that die without an error, as behind a lost NAT entry.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use futures::{StreamExt, TryStreamExt, future, stream};
 use http::{Request, Response};
@@ -11,17 +11,34 @@ use kube::client::Body;
 
 use crate::support::prelude::*;
 
-/// A client whose open watches go silent, and never end, when `epoch` changes.
-fn silenced_by(client: Client, epoch: Arc<AtomicU32>) -> Client {
+/// The state of the watches of one client.
+#[derive(Default)]
+struct Watches {
+    /// Open watches go silent, and never end, when this changes.
+    epoch: AtomicU32,
+    /// Whether a watch of CaptureJobs was opened, and whether one has lost an event.
+    is_open: AtomicBool,
+    has_lost: AtomicBool,
+}
+
+fn silenced_by(client: Client, watches: Arc<Watches>) -> Client {
     let service = tower::service_fn(move |request: Request<Body>| {
-        let (client, epoch) = (client.clone(), epoch.clone());
+        let (client, watches) = (client.clone(), watches.clone());
         async move {
             let is_watch = request
                 .uri()
                 .query()
                 .is_some_and(|query| query.contains("watch=true"));
-            let opened = epoch.load(Ordering::SeqCst);
-            let is_alive = move || !is_watch || epoch.load(Ordering::SeqCst) == opened;
+            let of_captures = is_watch && request.uri().path().ends_with("/capturejobs");
+            let opened = watches.epoch.load(Ordering::SeqCst);
+            watches.is_open.fetch_or(of_captures, Ordering::SeqCst);
+            let is_alive = move || {
+                let is_alive = !is_watch || watches.epoch.load(Ordering::SeqCst) == opened;
+                watches
+                    .has_lost
+                    .fetch_or(of_captures && !is_alive, Ordering::SeqCst);
+                is_alive
+            };
             let (head, body) = client.send(request).await?.into_parts();
             let frames = body.into_data_stream().map_ok(hyper::body::Frame::data);
             let frames = frames
@@ -41,18 +58,20 @@ fn silenced_by(client: Client, epoch: Arc<AtomicU32>) -> Client {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn capture_is_seen_within_30_seconds_after_watches_went_silent() {
+async fn capture_is_seen_soon_after_watches_went_silent() {
     let mut cluster = TestCluster::new().await;
-    let epoch = Arc::new(AtomicU32::new(0));
-    cluster.operator_client = silenced_by(cluster.operator_client.clone(), epoch.clone());
+    let watches = Arc::new(Watches::default());
+    cluster.operator_client = silenced_by(cluster.operator_client.clone(), watches.clone());
     cluster.restart_operator().await;
     cluster.live_tap("mirror").await;
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    epoch.fetch_add(1, Ordering::SeqCst);
-    let begun = std::time::Instant::now();
+    wait::until_true("CaptureJobs are watched", async || {
+        watches.is_open.load(Ordering::SeqCst)
+    })
+    .await;
+    watches.epoch.fetch_add(1, Ordering::SeqCst);
     cluster.make_capture("unseen", "mirror").await;
+    // A watch is renewed after 20 s. With kube's default of 295 s, this wait would time out.
     cluster.until("unseen", "a phase", |s| s.phase.is_some()).await;
-    let seconds = begun.elapsed().as_secs();
-    assert!((5..30).contains(&seconds), "{seconds} s");
+    assert!(watches.has_lost.load(Ordering::SeqCst), "no watch was silenced");
     cluster.end().await;
 }

@@ -15,14 +15,13 @@ use tokio_util::sync::CancellationToken;
 use trawl_api::webhooks::{HOOKED, Purpose};
 use trawl_audit::Record;
 use trawl_config::installation::Installation;
-use trawl_fixtures::cases;
+use trawl_fixtures::{cases, unique, wait};
 use trawl_operator::certificates::rotation::RotationTiming;
 use trawl_operator::certificates::webhook::Settings;
 use trawl_operator::webhook::{Certificates, READY, Setup, serve};
 use trawl_serve::health::Readiness;
 
-use super::operator::{configuration, forget, install_crds, installation, kubeconfig, operator_client};
-use super::test_cluster::eventually;
+use super::operator::{configuration, forget, installation, kubeconfig, operator_client};
 
 /// Group that may do everything with the four kinds; it stands for RBAC, which these tests are not about.
 pub const EVERYBODY: &str = "trawl-test-everybody";
@@ -79,7 +78,7 @@ impl Hooks {
     async fn at(namespace: String, operator: Option<Client>) -> Self {
         let kubeconfig = kubeconfig().await;
         let admin = Client::try_from(kubeconfig.clone()).expect("a client");
-        install_crds(&admin).await;
+        trawl_testbed::crds::install(&admin).await;
         let outside = format!("{namespace}-outside");
         // A cluster has made its own namespace and identity.
         let missing: &[&String] = if operator.is_some() {
@@ -104,7 +103,7 @@ impl Hooks {
         config.audit.directory = directory.path().to_str().expect("UTF-8").into();
         let hooks = Self {
             ledger: directory.path().join("ledger.jsonl"),
-            listen: free_address(),
+            listen: unique::address(),
             admin,
             namespace,
             outside,
@@ -239,7 +238,7 @@ impl Hooks {
     /// Serves the webhooks, and waits until the API server gets answers.
     pub async fn start(&mut self) {
         self.serve();
-        eventually("the webhooks to answer", async || {
+        wait::until_some("the webhooks to answer", async || {
             let parts = self.readiness.problems();
             let answered = self.admin().create_with(&tap("probe"), "dryRun=All").await;
             (parts.is_empty() && !matches!(&answered, Err(r) if r.code == 500)).then_some(())
@@ -450,11 +449,6 @@ pub fn named(sample: &str, name: &str) -> Value {
     let mut object = cases::sample(sample);
     object["metadata"]["name"] = name.into();
     object
-}
-
-fn free_address() -> SocketAddr {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    listener.local_addr().expect("its address")
 }
 
 async fn send(client: &Client, method: &str, path: &str, body: Option<&Value>) -> Result<Value, Refusal> {

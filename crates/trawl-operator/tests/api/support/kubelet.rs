@@ -9,6 +9,7 @@ use kube::api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, PostPa
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 use trawl_api::names::{CAPTURE_JOB_UID_LABEL, TAP_UID_LABEL};
+use trawl_fixtures::wait;
 
 /// A node that is Ready, and the task that starts its pods.
 pub struct Kubelet {
@@ -87,18 +88,12 @@ impl Kubelet {
     /// The capture's pod, once the Job controller has made it.
     pub async fn capture_pod(&self, uid: &str) -> Pod {
         let selected = ListParams::default().labels(&format!("{CAPTURE_JOB_UID_LABEL}={uid}"));
-        for _ in 0..100 {
+        wait::until_some(&format!("a pod of capture {uid} is scheduled"), async || {
             let pods = self.pods().list(&selected).await.expect("pods can be listed");
-            if let Some(pod) = pods
-                .items
-                .into_iter()
+            pods.into_iter()
                 .find(|p| p.spec.as_ref().is_some_and(|s| s.node_name.is_some()))
-            {
-                return pod;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        panic!("no pod of capture {uid} was scheduled to {}", self.node);
+        })
+        .await
     }
 
     /// Stops responding: its pods neither end nor disappear.

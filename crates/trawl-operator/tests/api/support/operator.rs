@@ -3,16 +3,12 @@
 use k8s_openapi::api::authentication::v1::TokenRequest;
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, TypeMeta};
 use kube::config::{AuthInfo, KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config};
 use serde_json::json;
 use trawl_config::installation::{Captured, Images, Installation, StoreSecrets};
 use trawl_config::store::{DirectoryConfig, StoreBackend, StoreConfig};
-use trawl_kube::apply::apply;
-
-use super::test_cluster::eventually;
 
 /// Cluster-wide rights of the operator; each cluster has its own copy of them.
 const CLUSTER_RIGHTS: [&str; 3] = [
@@ -109,30 +105,6 @@ pub async fn forget(admin: &Client, namespace: &str) {
             .delete(&name, &how)
             .await;
         let _ = Api::<ClusterRole>::all(admin.clone()).delete(&name, &how).await;
-    }
-}
-
-pub async fn install_crds(client: &Client) {
-    let api: Api<CustomResourceDefinition> = Api::all(client.clone());
-    for kind in ["networktaps", "capturepolicies", "capturejobs", "portmirrors"] {
-        let path = format!(
-            "{}/../../crds/trawl.cloud_{kind}.yaml",
-            env!("CARGO_MANIFEST_DIR")
-        );
-        let text = std::fs::read_to_string(&path).expect("the generated CRD");
-        let crd: serde_json::Value = serde_saphyr::from_str(&text).expect("YAML");
-        let name = format!("{kind}.trawl.cloud");
-        apply(&api, "trawl-test", &name, &crd)
-            .await
-            .expect("the CRD is accepted");
-        eventually("the CRD to be established", async || {
-            let conditions = api.get(&name).await.ok()?.status?.conditions?;
-            conditions
-                .iter()
-                .any(|c| c.type_ == "Established" && c.status == "True")
-                .then_some(())
-        })
-        .await;
     }
 }
 

@@ -10,10 +10,11 @@ pub use trawl_api::conditions::{ConditionType, is_true};
 pub use trawl_api::{FailureReason, JobPhase, Outcome};
 pub use trawl_config::pods::capture_objects_name;
 pub use trawl_fixtures::capture::{pcapng, sign};
+pub use trawl_fixtures::wait;
 
 pub use super::TestCluster;
 pub use super::manifest::manifest;
-pub use super::test_cluster::eventually;
+pub use super::rounds::Rounds;
 pub use trawl_artifact::manifest::Manifest;
 
 /// The reporter's part of the status of a running capture.

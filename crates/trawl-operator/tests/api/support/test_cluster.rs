@@ -2,8 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU32, Ordering};
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use bytes::Bytes;
 use k8s_openapi::api::authorization::v1::SubjectAccessReview;
@@ -21,22 +20,21 @@ use trawl_artifact::manifest::Manifest;
 use trawl_audit::Ledger;
 use trawl_config::installation::Installation;
 use trawl_config::pods::{RunnerSpec, capture_objects_name, tap_objects_name};
+use trawl_fixtures::{unique, wait};
 use trawl_kube::apply::{apply, apply_status};
 use trawl_lifecycle::timing::Timing;
 use trawl_operator::context::Context;
 use trawl_operator::controllers::run;
+use trawl_operator::metrics::Metrics;
 use trawl_serve::health::Readiness;
 use trawl_store::Store;
 
 use super::kubelet::Kubelet;
-use super::operator::{forget, install_crds, installation, kubeconfig, operator_client};
-
-static NEXT: AtomicU32 = AtomicU32::new(0);
+use super::operator::{forget, installation, kubeconfig, operator_client};
 
 /// A unique name.
 pub fn fresh_name() -> String {
-    let n = NEXT.fetch_add(1, Ordering::Relaxed);
-    format!("trawl-op-{}-{n}", std::process::id())
+    unique::name("trawl-op")
 }
 
 pub struct TestCluster {
@@ -51,6 +49,9 @@ pub struct TestCluster {
     pub timing: Timing,
     pub config: Installation,
     pub operator_client: Client,
+    /// Shared by all operators that run in this process for this cluster.
+    pub metrics: Metrics,
+    pub registry: trawl_serve::metrics::Metrics,
     ledger: Option<Arc<dyn Ledger>>,
     operator: Option<(CancellationToken, tokio::task::JoinHandle<()>)>,
 }
@@ -61,6 +62,7 @@ pub struct Parts {
     config: Installation,
     timing: Timing,
     clock: Arc<AtomicI64>,
+    metrics: Metrics,
 }
 
 impl Parts {
@@ -76,6 +78,7 @@ impl Parts {
             self.timing,
         )
         .with_clock(Arc::new(now))
+        .with_metrics(self.metrics.clone())
     }
 }
 
@@ -84,7 +87,7 @@ impl TestCluster {
     pub async fn new() -> Self {
         let kubeconfig = kubeconfig().await;
         let client = Client::try_from(kubeconfig.clone()).expect("a client");
-        install_crds(&client).await;
+        trawl_testbed::crds::install(&client).await;
         let name = fresh_name();
         let meta = ObjectMeta {
             name: Some(name.clone()),
@@ -107,6 +110,7 @@ impl TestCluster {
         config.audit.directory = ledger_dir.path().join("ledger").to_str().expect("UTF-8").into();
         std::fs::create_dir(&config.audit.directory).expect("a directory");
         let timing = Timing::default();
+        let registry = trawl_serve::metrics::Metrics::default();
         let mut cluster = Self {
             node: name.clone(),
             namespace: name,
@@ -118,6 +122,8 @@ impl TestCluster {
             timing,
             config,
             operator_client,
+            metrics: Metrics::new(&registry),
+            registry,
             ledger: None,
             operator: None,
         };
@@ -152,6 +158,7 @@ impl TestCluster {
             config: self.config.clone(),
             timing: self.timing,
             clock: self.clock.clone(),
+            metrics: self.metrics.clone(),
         }
     }
 
@@ -266,7 +273,7 @@ impl TestCluster {
         let name = tap_objects_name(&tap.uid().expect("a UID"));
         let selected =
             ListParams::default().labels(&format!("trawl.cloud/tap-uid={}", tap.uid().expect("a UID")));
-        let pod = eventually("the sensor's pod", async || {
+        let pod = wait::until_some("the sensor's pod", async || {
             self.kubelet
                 .pods()
                 .list(&selected)
@@ -307,24 +314,15 @@ impl TestCluster {
         what: &str,
         done: impl Fn(&NetworkTapStatus) -> bool,
     ) -> NetworkTapStatus {
-        let start = Instant::now();
-        loop {
-            let status = self
-                .taps()
+        let status = async || {
+            self.taps()
                 .get(name)
                 .await
                 .expect("the tap")
                 .status
-                .unwrap_or_default();
-            if done(&status) {
-                return status;
-            }
-            assert!(
-                start.elapsed() < Duration::from_secs(40),
-                "tap {name}: {what} did not come: {status:#?}"
-            );
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+                .unwrap_or_default()
+        };
+        wait::until(&format!("tap {name}: {what}"), status, done).await
     }
 
     pub async fn make_capture(&self, name: &str, tap: &str) -> CaptureJob {
@@ -364,24 +362,15 @@ impl TestCluster {
         what: &str,
         done: impl Fn(&CaptureJobStatus) -> bool,
     ) -> CaptureJobStatus {
-        let start = Instant::now();
-        loop {
-            let status = self
-                .captures()
+        let status = async || {
+            self.captures()
                 .get(name)
                 .await
                 .expect("the capture")
                 .status
-                .unwrap_or_default();
-            if done(&status) {
-                return status;
-            }
-            assert!(
-                start.elapsed() < Duration::from_secs(40),
-                "capture {name}: {what} did not come: {status:#?}"
-            );
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+                .unwrap_or_default()
+        };
+        wait::until(&format!("capture {name}: {what}"), status, done).await
     }
 
     pub async fn until_phase(&self, name: &str, phase: JobPhase) -> CaptureJobStatus {
@@ -420,7 +409,7 @@ impl TestCluster {
             .delete(name, &DeleteParams::default())
             .await
             .expect("it may be deleted");
-        eventually("the capture to be gone", async || {
+        wait::until_some("the capture to be gone", async || {
             self.captures().get_opt(name).await.ok()?.is_none().then_some(())
         })
         .await;
@@ -485,7 +474,7 @@ impl TestCluster {
         }
         let (all, how) = (ListParams::default(), DeleteParams::default());
         let _ = self.captures().delete_collection(&how, &all).await;
-        eventually("all captures to be gone", async || {
+        wait::until_some("all captures to be gone", async || {
             self.captures()
                 .list(&all)
                 .await
@@ -499,7 +488,7 @@ impl TestCluster {
         let _ = Api::<Namespace>::all(self.client.clone())
             .delete(&self.namespace, &how)
             .await;
-        eventually("all pods to be gone", async || {
+        wait::until_some("all pods to be gone", async || {
             self.kubelet
                 .pods()
                 .list(&all)
@@ -512,19 +501,5 @@ impl TestCluster {
         .await;
         self.kubelet.stop().await;
         forget(&self.client, &self.namespace).await;
-    }
-}
-
-pub async fn eventually<T>(what: &str, look: impl AsyncFn() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = look().await {
-            return found;
-        }
-        assert!(
-            start.elapsed() < Duration::from_secs(40),
-            "timed out after 40 s: {what}"
-        );
-        tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

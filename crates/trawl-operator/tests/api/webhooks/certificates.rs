@@ -8,10 +8,10 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use trawl_fixtures::wait;
 use trawl_operator::certificates::rotation::RotationTiming;
 
 use crate::support::hooks::{Hooks, say, tap};
-use crate::support::test_cluster::eventually;
 
 /// Creates and deletes without a break, and remembers every refusal.
 struct Load {
@@ -63,7 +63,7 @@ impl Load {
     /// Waits for more requests to have gone through.
     async fn more(&self) {
         let seen = self.done.load(Ordering::Relaxed);
-        eventually("more requests", async || {
+        wait::until_some("more requests", async || {
             (self.done.load(Ordering::Relaxed) > seen + 20).then_some(())
         })
         .await;
@@ -95,7 +95,7 @@ async fn no_request_fails_while_the_webhook_certificate_rotates() {
     assert!(!first.is_empty());
     assert_eq!(hooks.bundle().await, first);
     let load = Load::start(&hooks);
-    let second = eventually("another certificate", async || {
+    let second = wait::until_some("another certificate", async || {
         let now = secret(&hooks, "ca.crt").await;
         (now != first).then_some(now)
     })
@@ -119,11 +119,11 @@ async fn a_replaced_configuration_gets_its_ca_bundle_back() {
     let mut hooks = Hooks::new().await;
     let bundle = hooks.bundle().await;
     hooks.forget_bundles().await;
-    eventually("the bundle to be back", async || {
+    wait::until_some("the bundle to be back", async || {
         (hooks.bundle().await == bundle).then_some(())
     })
     .await;
-    eventually("answers", async || {
+    wait::until_some("answers", async || {
         hooks.analyst().create(&tap("back")).await.ok()
     })
     .await;
@@ -192,7 +192,7 @@ async fn changed_certificate_files_are_reloaded_and_invalid_ones_ignored() {
     let mut before = hooks.presented().await;
 
     swap(at, "..2", &authority.pair());
-    before = eventually("the swapped pair", async || {
+    before = wait::until_some("the swapped pair", async || {
         let now = hooks.presented().await;
         (now != before).then_some(now)
     })
@@ -208,7 +208,7 @@ async fn changed_certificate_files_are_reloaded_and_invalid_ones_ignored() {
     load.more().await;
     std::fs::remove_file(at.join("tls.key")).unwrap();
     std::fs::write(at.join("tls.key"), key).unwrap();
-    eventually("the written pair", async || {
+    wait::until_some("the written pair", async || {
         (hooks.presented().await != before).then_some(())
     })
     .await;

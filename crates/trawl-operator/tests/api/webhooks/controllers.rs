@@ -31,7 +31,7 @@ async fn webhooks_record_only_the_acts_of_people() {
         .delete("hooked", &DeleteParams::default())
         .await
         .unwrap();
-    eventually("the capture to be gone", async || {
+    wait::until_some("the capture to be gone", async || {
         let left = cluster.captures().get_opt("hooked").await.ok()?;
         left.is_none().then_some(())
     })

@@ -295,7 +295,7 @@ async fn with_a_client_authority_only_its_clients_are_heard() {
     let mut hooks = Hooks::installed().await;
     hooks.config.webhooks.client_ca_pem = Some(authority.pem());
     hooks.serve();
-    crate::support::test_cluster::eventually("the listener", async || {
+    trawl_fixtures::wait::until_some("the listener", async || {
         hooks.readiness.problems().is_empty().then_some(())
     })
     .await;

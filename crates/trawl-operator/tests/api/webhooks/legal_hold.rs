@@ -46,7 +46,7 @@ async fn held_capture_outlives_its_retention_until_the_hold_is_lifted() {
             .unwrap();
     }
     let (counsel, carol) = (hooks.user("counsel", &[]), hooks.user("carol", &[]));
-    eventually("the roles to count", async || carol.get(&object).await.ok()).await;
+    wait::until_some("the roles to count", async || carol.get(&object).await.ok()).await;
 
     let refusal = carol.replace(&object).await.unwrap_err();
     assert!(
@@ -68,7 +68,7 @@ async fn held_capture_outlives_its_retention_until_the_hold_is_lifted() {
     assert_eq!(carol.delete(&object).await.unwrap_err().code, 403);
 
     cluster.clock.store(2 * 3600, Ordering::SeqCst);
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    cluster.wait_for_new_round(Rounds::Retention).await;
     let status = cluster.until_phase("kept", JobPhase::Completed).await;
     assert!(is_true(&status.conditions, ConditionType::Downloadable, 1));
     assert_eq!(cluster.objects(&uid).await, 2);

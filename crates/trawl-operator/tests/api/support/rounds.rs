@@ -1,0 +1,65 @@
+//! Counts the work of the operator, so that a test can check that nothing happens after the operator had the chance.
+
+use bytes::Bytes;
+use trawl_artifact::keys::capture_key;
+use trawl_fixtures::{unique, wait};
+
+use super::TestCluster;
+
+/// A kind of reconciliation.
+#[derive(Clone, Copy, Debug)]
+pub enum Rounds {
+    /// Of CaptureJobs that are unfinished or being deleted.
+    Capture,
+    /// Those of them that ended with an error.
+    FailedCapture,
+    /// Of settled CaptureJobs.
+    Retention,
+}
+
+impl TestCluster {
+    /// The reconciliations that all operators of this cluster have finished.
+    pub fn rounds(&self, kind: Rounds) -> u64 {
+        let labels = match kind {
+            Rounds::Capture => r#"kind="CaptureJob""#,
+            Rounds::FailedCapture => r#"kind="CaptureJob",result="error""#,
+            Rounds::Retention => r#"kind="Retention""#,
+        };
+        let prefix = format!("trawl_reconcile_total{{{labels}");
+        let text = self.registry.text();
+        let samples = text.lines().filter(|line| line.starts_with(&prefix));
+        samples
+            .map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap())
+            .sum()
+    }
+
+    /// Waits until [`Self::rounds`] has reached `total`.
+    pub async fn wait_for_rounds(&self, kind: Rounds, total: u64) {
+        let what = format!("{total} rounds of {kind:?}");
+        wait::until(&what, async || self.rounds(kind), |done| *done >= total).await;
+    }
+
+    /// Waits for a whole round of the only CaptureJob. The first one that ends may have begun earlier.
+    pub async fn wait_for_new_round(&self, kind: Rounds) {
+        self.wait_for_rounds(kind, self.rounds(kind) + 2).await;
+    }
+
+    /// Waits for a whole sweep that began at least a grace period from now.
+    pub async fn wait_for_sweep(&self) {
+        // The sweep that deletes the first orphan has ended when the second is gone.
+        for _ in 0..2 {
+            let uid = unique::name("orphan");
+            let key = capture_key(&self.namespace, &uid);
+            self.store()
+                .put_if_absent(&key, Bytes::from_static(b"x"))
+                .await
+                .expect("an orphan is stored");
+            wait::until(
+                "the orphan is swept",
+                async || self.objects(&uid).await,
+                |left| *left == 0,
+            )
+            .await;
+        }
+    }
+}
