@@ -5,6 +5,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use trawl_audit::{Action, Actor, Decision, Entry, Ledger, LedgerError, LocalLedger, Resource, verify};
+use trawl_fixtures::process::KillOnDrop;
+use trawl_fixtures::wait::blocking;
 
 const CHILD: &str = "TRAWL_AUDIT_TEST_CHILD";
 
@@ -47,16 +49,16 @@ async fn acknowledged_records_survive_a_killed_process() {
     }
     let directory = tempfile::tempdir().unwrap();
     for round in 0..5 {
-        let mut child = Command::new(std::env::current_exe().unwrap())
+        let mut command = Command::new(std::env::current_exe().unwrap());
+        command
             .args([
                 "--exact",
                 "--nocapture",
                 "acknowledged_records_survive_a_killed_process",
             ])
             .env(CHILD, directory.path())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+            .stdout(Stdio::piped());
+        let mut child = KillOnDrop::spawn(&mut command);
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
         let mut acknowledged = Vec::new();
         while acknowledged.len() < 50 + round * 17 {
@@ -80,10 +82,9 @@ async fn acknowledged_records_survive_a_killed_process() {
         assert_eq!(verify(&opened.path).unwrap().records, opened.report.records);
         drop(ledger);
         // The writer thread unlocks the file a moment later.
-        while let Err(LedgerError::Unavailable(_)) = LocalLedger::open(directory.path()) {
-            std::thread::sleep(std::time::Duration::from_millis(5));
-        }
-        std::thread::sleep(std::time::Duration::from_millis(50));
+        let file = std::fs::File::open(&opened.path).unwrap();
+        blocking::until("the ledger is unlocked", || file.try_lock(), Result::is_ok).unwrap();
+        file.unlock().unwrap();
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -14,6 +14,8 @@ use trawl_config::store::{DirectoryConfig, StoreBackend, StoreConfig};
 use trawl_testbed::gateway::in_process::{self, Certificates, Running};
 
 const PATH: &str = "/api/v1/namespaces/trawl-system/capturejobs/x/download";
+/// The gateway closes a connection whose request is unfinished after 20 s.
+const BEFORE_REQUEST_TIMEOUT: Duration = Duration::from_secs(18);
 
 /// A gateway before an API server that is not there: nothing here comes as far.
 struct Site {
@@ -79,14 +81,12 @@ impl Site {
         connector.connect(name, tcp).await.expect("TLS")
     }
 
-    /// Somebody who behaves is answered at once.
+    /// A well-formed request is answered.
     async fn serves_others(&self) {
-        let began = Instant::now();
         let url = format!("https://{}{PATH}", self.address());
         let answer = self.certificates.client().get(url).send().await.expect("answer");
         assert_eq!(answer.status(), 401);
         assert!(answer.headers().contains_key("x-request-id"));
-        assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
     }
 }
 
@@ -130,6 +130,16 @@ async fn unfinished_requests_time_out_without_blocking_others() {
         }
     });
     site.serves_others().await;
+    for stream in [&silent, &half, stalled.get_ref().0] {
+        let ready = stream
+            .ready(Interest::READABLE | Interest::WRITABLE)
+            .await
+            .expect("state");
+        assert!(
+            !ready.is_read_closed(),
+            "the answer waited until an unfinished request had timed out"
+        );
+    }
     let limit = Duration::from_secs(40);
     let ends = async {
         rest(&mut silent, 4096).await;
@@ -171,7 +181,7 @@ async fn http_2_is_not_offered() {
     assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"http/1.1"[..]));
     let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     stream.write_all(preface).await.expect("write");
-    let answer = tokio::time::timeout(Duration::from_secs(5), rest(&mut stream, 4096)).await;
+    let answer = tokio::time::timeout(BEFORE_REQUEST_TIMEOUT, rest(&mut stream, 4096)).await;
     let answer = answer.expect("the end of the connection");
     assert!(
         answer.is_empty() || answer.starts_with("HTTP/1.1 400"),
@@ -234,7 +244,7 @@ async fn responds_before_the_request_body() {
         let mut stream = site.connect().await;
         let head = format!("{method} {PATH} HTTP/1.1\r\nhost: x\r\ncontent-length: 1099511627776\r\n\r\n");
         stream.write_all(head.as_bytes()).await.expect("write");
-        let answer = tokio::time::timeout(Duration::from_secs(5), rest(&mut stream, 12)).await;
+        let answer = tokio::time::timeout(BEFORE_REQUEST_TIMEOUT, rest(&mut stream, 12)).await;
         let answer = answer.expect("an answer before the body");
         assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{answer}");
     }

@@ -210,10 +210,7 @@ async fn a_missing_object_is_not_found() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unavailable_store_is_an_outage_with_retry_after() {
-    let gone = std::net::TcpListener::bind("127.0.0.1:0")
-        .expect("port")
-        .local_addr()
-        .expect("address");
+    let gone = trawl_fixtures::unique::address();
     for (endpoint, duty) in [(Some(format!("https://{gone}")), "gateway"), (None, "runner")] {
         let s3 = S3::from_env(endpoint.clone());
         let dir = tempfile::tempdir().expect("directory");

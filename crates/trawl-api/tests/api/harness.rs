@@ -1,8 +1,6 @@
 //! A client of the real API server, the definitions installed, and a namespace for each test.
 
 use std::future::Future;
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use http::{Method, Request};
 use kube::config::{KubeConfigOptions, Kubeconfig};
@@ -10,6 +8,7 @@ use kube::{Client, Config};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use trawl_api::{CaptureJob, CapturePolicy, FieldProblem, NetworkTap, PortMirror};
+use trawl_fixtures::{unique, wait};
 
 /// A namespace on the API server.
 #[derive(Clone)]
@@ -28,21 +27,17 @@ pub struct Refusal {
 }
 
 /// Runs `body` in a namespace of its own and removes the namespace whatever happens.
-pub async fn in_namespace<F: Future<Output = ()> + Send + 'static>(body: impl FnOnce(Api) -> F) {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
+pub async fn in_namespace<F: Future<Output = ()> + 'static>(body: impl FnOnce(Api) -> F) {
     let client = connect().await;
     install(&client).await;
-    let namespace = format!(
-        "trawl-api-{}-{}",
-        std::process::id(),
-        NEXT.fetch_add(1, Ordering::Relaxed)
-    );
+    let namespace = unique::name("trawl-api");
     let api = Api { client, namespace };
     let object = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": api.namespace}});
     api.send(Method::POST, "/api/v1/namespaces", Some(&object))
         .await
         .expect("a namespace");
-    let outcome = tokio::spawn(body(api.clone())).await;
+    let tasks = tokio::task::LocalSet::new();
+    let outcome = tasks.run_until(tasks.spawn_local(body(api.clone()))).await;
     let path = format!("/api/v1/namespaces/{}", api.namespace);
     let removed = api.send(Method::DELETE, &path, None).await;
     if let Err(panic) = outcome {
@@ -78,34 +73,28 @@ async fn install(client: &Client) {
         )
         .await
         .expect("the definition installs");
-        for attempt in 0.. {
+        let conditions = async || {
             let crd = api
                 .send(Method::GET, &path, None)
                 .await
                 .expect("the definition is there");
-            let conditions = crd["status"]["conditions"]
+            crd["status"]["conditions"]
                 .as_array()
                 .cloned()
-                .unwrap_or_default();
-            if let Some(bad) = conditions
-                .iter()
-                .find(|c| c["type"] == "NonStructuralSchema" && c["status"] == "True")
-            {
-                panic!("{} is not structural: {bad}", definition.name);
-            }
-            if conditions
-                .iter()
-                .any(|c| c["type"] == "Established" && c["status"] == "True")
-            {
-                break;
-            }
-            assert!(
-                attempt < 200,
-                "{} was not established: {conditions:?}",
-                definition.name
-            );
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+                .unwrap_or_default()
+        };
+        let is_true = |c: &Value, type_: &str| c["type"] == type_ && c["status"] == "True";
+        wait::until(
+            &format!("{} is established", definition.name),
+            conditions,
+            |conditions| {
+                if let Some(bad) = conditions.iter().find(|c| is_true(c, "NonStructuralSchema")) {
+                    panic!("{} is not structural: {bad}", definition.name);
+                }
+                conditions.iter().any(|c| is_true(c, "Established"))
+            },
+        )
+        .await;
     }
 }
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use serde_json::{Value, json};
+use trawl_fixtures::wait;
 
 use crate::harness::{Api, in_namespace};
 
@@ -111,13 +111,8 @@ async fn install(api: &Api) {
     }
     // The authorizer learns of bindings by watching; the last one it learns of is the last one made.
     let (_, last, _) = ROLES[ROLES.len() - 1];
-    for attempt in 0.. {
-        if allowed(api, last, "get", ("trawl.cloud", "networktaps", "", "x")).await {
-            return;
-        }
-        assert!(attempt < 200, "the authorizer never saw the binding of {last}");
-        tokio::time::sleep(Duration::from_millis(25)).await;
-    }
+    let is_seen = async || allowed(api, last, "get", ("trawl.cloud", "networktaps", "", "x")).await;
+    wait::until_true("the authorizer sees the last binding", is_seen).await;
 }
 
 /// A name that no other test binds anything to.

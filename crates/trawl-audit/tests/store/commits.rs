@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use jiff::Timestamp;
 use trawl_audit::{Decision, Entry, Ledger as _, LedgerError, ObjectLedger, Record};
+use trawl_fixtures::wait;
 use trawl_store::StoreError;
 
 use crate::test_bucket::{TestBucket, entry};
@@ -167,16 +168,16 @@ async fn a_commit_continues_after_its_caller_timed_out() {
         let given_up = ledger.commit(entry(&n.to_string()));
         let _ = tokio::time::timeout(std::time::Duration::from_millis(n), given_up).await;
     }
-    for _ in 0..100 {
+    let read = async || {
         let report = test_bucket.bucket().verify(Timestamp::now()).await.unwrap();
         assert_eq!(report.found, 0, "{:?}", report.findings);
-        // The first may have been given up before it began.
-        if report.unfinished == 0 && report.records >= 19 {
-            return;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-    }
-    panic!("not all of them were finished");
+        report
+    };
+    // The first may have been given up before it began.
+    wait::until("all are finished", read, |report| {
+        report.unfinished == 0 && report.records >= 19
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,14 +14,16 @@ use crate::support::Fixture;
 /// Of the user `trawl` with the password `secret`.
 const HTPASSWD: &str = "trawl:$2b$04$3dIuRR3lizcpOxriQJZPquuWKdu4ycCSOoDE./7MMssDKvGFm3Ysy";
 
-/// A fixture with a trusted certificate for `localhost`, and a port.
+/// A fixture with a trusted certificate for `localhost`, and a port that stays reserved when its listener is dropped.
 async fn with_certificate() -> (Fixture, TcpListener, u16) {
     let mut f = Fixture::new();
     let issued = rcgen::generate_simple_self_signed(["localhost".into()]).unwrap();
     fs::write(f.path("tls.crt"), issued.cert.pem()).unwrap();
     fs::write(f.path("tls.key"), issued.signing_key.serialize_pem()).unwrap();
     f.sources.settings.ca_pem = Some(issued.cert.pem());
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(trawl_fixtures::unique::address())
+        .await
+        .unwrap();
     let port = listener.local_addr().unwrap().port();
     (f, listener, port)
 }

@@ -14,6 +14,7 @@ use trawl_config::pods::{ObjectIdentity, RunnerSpec};
 use trawl_config::store::{DirectoryConfig, StoreBackend, StoreConfig};
 use trawl_control::ErrorCode;
 use trawl_fixtures::capture::{PRIVATE_KEY, PUBLIC_KEY};
+use trawl_fixtures::wait;
 use trawl_runner::{Settings, SigtermTime, run};
 
 use crate::fake_captured::{self, Scenario};
@@ -295,8 +296,9 @@ async fn stores_a_cancelled_capture_and_fails() {
     let job = TestJob::new();
     job.serve(Scenario::UntilCancelled);
     let signal = job.signal.clone();
+    let started = job.path("progress/02-started.json");
     tokio::spawn(async move {
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        wait::until_true("the capture has started", async move || started.exists()).await;
         signal.send(Some(Instant::now())).unwrap();
     });
     assert_eq!(job.run().await, 13);
@@ -318,20 +320,21 @@ async fn stores_a_cancelled_capture_and_fails() {
 
 #[tokio::test]
 async fn cancellation_before_the_start_fails_at_once() {
-    let job = TestJob::new();
+    let job = TestJob {
+        start_budget: Duration::from_secs(3600),
+        ..TestJob::new()
+    };
     job.signal.send_replace(Some(Instant::now()));
-    assert_eq!(
-        tokio::time::timeout(Duration::from_secs(2), job.run())
-            .await
-            .unwrap(),
-        13
-    );
+    assert_eq!(tokio::time::timeout(wait::TIMEOUT, job.run()).await.unwrap(), 13);
     job.assert_failed(13, FailureReason::CaptureFailed);
 }
 
 #[tokio::test]
 async fn waits_for_captured_that_starts_late_or_restarts() {
-    let job = TestJob::new();
+    let job = TestJob {
+        start_budget: wait::TIMEOUT,
+        ..TestJob::new()
+    };
     let socket = job.path("captured.sock");
     tokio::spawn(async move {
         tokio::time::sleep(Duration::from_millis(700)).await;

@@ -2,13 +2,15 @@
 
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus};
-use std::time::{Duration, Instant};
+use std::process::{Command, ExitStatus};
+use std::time::Duration;
 
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::progress::{ProgressReader, RECORD_FILES};
 use trawl_artifact::signature::{SigningKey, TrustedKeys};
 use trawl_artifact::{Verifier, keys};
+use trawl_fixtures::process::KillOnDrop;
+use trawl_fixtures::wait::Wait;
 
 use crate::fake_captured::{self, Scenario};
 
@@ -16,7 +18,7 @@ use crate::fake_captured::{self, Scenario};
 struct RunnerProcess {
     root: tempfile::TempDir,
     key: SigningKey,
-    runner: Child,
+    runner: KillOnDrop,
 }
 
 impl RunnerProcess {
@@ -42,7 +44,8 @@ impl RunnerProcess {
             "store": {"profile": "local", "backend": {"directory": {"path": root.path().join("store")}}},
         });
         let path = |name: &str| root.path().join(name);
-        let runner = Command::new(env!("CARGO_BIN_EXE_trawl-runner"))
+        let mut command = Command::new(env!("CARGO_BIN_EXE_trawl-runner"));
+        command
             .arg("--spec")
             .arg(spec.to_string())
             .arg("--socket")
@@ -54,20 +57,23 @@ impl RunnerProcess {
             .arg("--credentials-dir")
             .arg(path("none"))
             .arg("--signing-key")
-            .arg(path("private-key.pem"))
-            .spawn()
-            .unwrap();
+            .arg(path("private-key.pem"));
+        let runner = KillOnDrop::spawn(&mut command);
         Self { root, key, runner }
     }
 
     /// Kills the runner as soon as `file` exists. It may have ended by itself by then.
     async fn kill_at(&mut self, file: &Path) -> ExitStatus {
-        let limit = Instant::now() + Duration::from_secs(60);
-        while !file.exists() {
-            assert!(Instant::now() < limit, "{} was not written", file.display());
-            assert!(self.runner.try_wait().unwrap().is_none(), "ended too early");
-            tokio::time::sleep(Duration::from_micros(200)).await;
-        }
+        let is_written = async || {
+            // In this order, because the runner may write the file and end between the two checks.
+            let has_ended = self.runner.try_wait().unwrap().is_some();
+            let exists = file.exists();
+            assert!(exists || !has_ended, "ended too early");
+            exists
+        };
+        let what = format!("{} is written", file.display());
+        let wait = Wait::new(&what).every(Duration::from_micros(200));
+        wait.until(is_written, |written| *written).await.unwrap();
         self.runner.kill().unwrap();
         self.runner.wait().unwrap()
     }

@@ -11,6 +11,7 @@ use axum::response::Response;
 use tokio::time::Instant;
 use trawl_artifact::outcome::{FailureReason, StopReason};
 use trawl_config::store::{S3Config, StoreBackend};
+use trawl_fixtures::wait;
 
 use crate::fake_captured::Scenario;
 use crate::job::TestJob;
@@ -140,9 +141,8 @@ async fn sigterm_does_not_stop_a_running_upload() {
     let signal = job.signal.clone();
     let puts = Arc::clone(&server.puts);
     tokio::spawn(async move {
-        while !puts.lock().unwrap().iter().any(|key| key.contains("job-uid")) {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        let has_begun = async move || puts.lock().unwrap().iter().any(|key| key.contains("job-uid"));
+        wait::until_true("the upload has begun", has_begun).await;
         signal.send(Some(Instant::now())).unwrap();
     });
     let code = job.run().await;
@@ -177,7 +177,8 @@ async fn upload_budget_ends_requests_that_are_never_answered() {
     job.serve(Scenario::Succeeds { packets: 3 });
     let begun = std::time::Instant::now();
     assert_eq!(job.run().await, 15);
-    assert!(begun.elapsed() < Duration::from_secs(10));
+    // The store's own timeout would end the request after 60 s.
+    assert!(begun.elapsed() < Duration::from_secs(60));
     let result = job.assert_failed(15, FailureReason::UploadFailed);
     assert!(result.message.unwrap().contains("upload budget is spent"));
 }

@@ -167,10 +167,10 @@ async fn sends_large_files_in_one_request_without_conditional_multipart() {
     assert!(!tag.contains('-'), "{tag} is the tag of a multipart upload");
     // Other tests use the same probe object.
     let mut left = unfinished(trawl_store::PROBE_KEY).await;
-    for _ in 0..50 {
-        tokio::time::sleep(Duration::from_millis(100)).await;
+    let still_left = async || {
         let now = unfinished(trawl_store::PROBE_KEY).await;
         left.retain(|id| now.contains(id));
-    }
-    assert_eq!(left, [""; 0]);
+        left.clone()
+    };
+    trawl_fixtures::wait::until("the probe's uploads are aborted", still_left, Vec::is_empty).await;
 }

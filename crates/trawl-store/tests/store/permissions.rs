@@ -4,11 +4,7 @@ use super::*;
 
 #[tokio::test]
 async fn every_request_to_a_missing_server_is_unreachable() {
-    let port = std::net::TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port();
+    let port = trawl_fixtures::unique::address().port();
     let config = S3Config {
         endpoint: format!("https://127.0.0.1:{port}"),
         ..s3_config()

@@ -2,12 +2,13 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
 use tokio::process::Command;
 use trawl_api::{CaptureJob, JobPhase};
+use trawl_fixtures::wait::Wait;
 use trawl_testbed::capture_files;
 use trawl_testbed::cluster::var;
 use trawl_testbed::objects::{self, NAMESPACE};
@@ -155,7 +156,8 @@ pub async fn delete_and_check(
     }
     let pods = installation.recorder.history(&subject.uid).pods;
     let work = |pod: &String| installation.state.join("node/kubelet/pods").join(pod);
-    if !eventually(|| pods.iter().all(|pod| !work(pod).exists())).await {
+    let is_left = async || pods.iter().any(|pod| work(pod).exists());
+    if soon("no work files").until(is_left, |left| !left).await.is_err() {
         violations.push("work files on the node".into());
     }
     violations
@@ -164,15 +166,11 @@ pub async fn delete_and_check(
 /// Checks that node and store hold nothing while no capture runs.
 pub async fn check_leaks(installation: &Installation) -> Vec<String> {
     let mut violations = Vec::new();
-    let end = Instant::now() + SOON;
-    let held = loop {
-        match installation.open_captures().await {
-            Ok(0) => break None,
-            other if Instant::now() > end => break Some(format!("captured holds {other:?}")),
-            _ => tokio::time::sleep(Duration::from_millis(200)).await,
-        }
-    };
-    violations.extend(held);
+    let open = async || installation.open_captures().await;
+    let closed = soon("captured holds no capture")
+        .until(open, |open| matches!(open, Ok(0)))
+        .await;
+    violations.extend(closed.err().map(|timeout| timeout.to_string()));
     let parts = installation.store_root.join(".sgwtmp/multipart");
     let left = files_below(&parts);
     if !left.is_empty() {
@@ -244,19 +242,12 @@ async fn left_in_store(installation: &Installation, uid: &str) -> Vec<PathBuf> {
         );
         all
     };
-    eventually(|| of_uid().is_empty()).await;
+    let _ = soon("no files").until(async || of_uid(), Vec::is_empty).await;
     of_uid()
 }
 
-async fn eventually(holds: impl Fn() -> bool) -> bool {
-    let end = Instant::now() + SOON;
-    while !holds() {
-        if Instant::now() > end {
-            return false;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    true
+fn soon(what: &str) -> Wait<'_> {
+    Wait::new(what).within(SOON).every(Duration::from_millis(200))
 }
 
 fn files_below(path: &Path) -> Vec<PathBuf> {

@@ -5,6 +5,7 @@ pub mod table;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use jiff::Timestamp;
 use tokio::time::sleep;
 use trawl_api::{DropPoint, PolicyPhase};
 use trawl_testbed::command::{KUBECTL, shell};
@@ -160,16 +161,15 @@ impl Scene<'_> {
             }
             PolicyFault::CreationDenied => {
                 self.trigger_into(&POLICY_JOB, Action::Refuse(422), 1).await?;
-                // Until the worker's backoff is over.
-                sleep(Duration::from_secs(1)).await;
                 self.shows("Accepted", "was not captured: cannot create the job")
                     .await
             }
             PolicyFault::FlushRefused => {
-                let _refusing = self
+                let refusing = self
                     .trigger_into(&POLICY_STATUS, Action::Refuse(500), u64::MAX)
                     .await?;
-                sleep(Duration::from_secs(3)).await;
+                let hits = async || Ok(refusing.rule.hits());
+                wait_until("a refused retry", TRUE_WITHIN, hits, |hits| *hits > 1).await?;
                 Ok("status writes were refused".into())
             }
             PolicyFault::LedgerRefuses => {
@@ -300,8 +300,7 @@ impl Scene<'_> {
     }
 
     async fn break_hubble(&self, fault: PolicyFault) -> Result<String> {
-        // Until the worker has a watermark.
-        sleep(Duration::from_secs(4)).await;
+        wait_for_watermark().await?;
         self.hubble.run("kill relay").await?;
         self.shows("SourceDisconnected", "Hubble Relay").await?;
         self.trigger().await?;
@@ -325,4 +324,20 @@ impl Scene<'_> {
         self.hubble.run("up").await?;
         self.shows("SourceGap", words).await
     }
+}
+
+/// Waits until the worker has stored a Hubble cursor that is later than now.
+async fn wait_for_watermark() -> Result<()> {
+    let now = Timestamp::now();
+    let script = format!(r"{KUBECTL} get configmap trawl-hubble-cursor -o 'jsonpath={{.data.cursor\.json}}'");
+    let newest = async || {
+        let cursor: serde_json::Value = serde_json::from_str(&shell(&script).await?)?;
+        let nodes = cursor["nodes"].as_object().context("no nodes")?.values();
+        Ok(nodes
+            .filter_map(|node| node["watermark"].as_str()?.parse::<Timestamp>().ok())
+            .max())
+    };
+    wait_until("a watermark", TRUE_WITHIN, newest, |newest| *newest > Some(now))
+        .await
+        .map(drop)
 }

@@ -6,6 +6,7 @@ use anyhow::{Context, Result, bail};
 use kube::ResourceExt;
 use kube::api::DeleteParams;
 use trawl_api::CaptureJob;
+use trawl_fixtures::wait::Wait;
 use trawl_testbed::interpose::{Action, Verdict};
 use trawl_testbed::node;
 use trawl_testbed::objects::{self, JobRequest};
@@ -306,13 +307,12 @@ pub async fn kill(installation: &Installation, component: Component, target: &Su
     for pid in &pids {
         node::signal(*pid, "KILL")?;
     }
-    let end = Instant::now() + Duration::from_secs(10);
-    while pids.iter().any(|pid| node::state(*pid).is_some()) {
-        if Instant::now() > end {
-            bail!("{pids:?} did not die");
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    let states = async || Vec::from_iter(pids.iter().filter_map(|pid| node::state(*pid)));
+    let what = format!("{pids:?} have died");
+    Wait::new(&what)
+        .every(Duration::from_millis(5))
+        .until(states, Vec::is_empty)
+        .await?;
     if component == Component::Captured {
         installation.forget_socket();
     }

@@ -1,13 +1,14 @@
 //! Faults that need steps of their own.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use k8s_openapi::api::batch::v1::Job;
 use kube::Api;
 use kube::api::{DeleteParams, PostParams};
 use serde_json::json;
+use trawl_fixtures::wait::Wait;
 use trawl_testbed::interpose::{Action, Side, Verdict};
 use trawl_testbed::objects::{self, NAMESPACE};
 
@@ -150,19 +151,16 @@ async fn full_disk(installation: &Installation, target: &Subject) -> Result<Stri
 
 /// The volume's path on the node, as soon as the kubelet has made it.
 async fn work_volume(installation: &Installation, target: &Subject, within: Duration) -> Result<String> {
-    let end = Instant::now() + within;
-    loop {
-        for pod in installation.recorder.history(&target.uid).pods {
-            let below = format!("pods/{pod}/volumes/kubernetes.io~empty-dir/work");
-            if installation.state.join("node/kubelet").join(&below).exists() {
-                return Ok(format!("/var/lib/kubelet/{below}"));
-            }
-        }
-        if Instant::now() > end {
-            bail!("the kubelet made no work volume");
-        }
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    }
+    let find = async || {
+        let pods = installation.recorder.history(&target.uid).pods.into_iter();
+        pods.map(|pod| format!("pods/{pod}/volumes/kubernetes.io~empty-dir/work"))
+            .find(|below| installation.state.join("node/kubelet").join(below).exists())
+    };
+    let wait = Wait::new("the kubelet makes the work volume")
+        .within(within)
+        .every(Duration::from_millis(2));
+    let below = wait.until(find, Option::is_some).await?.unwrap_or_default();
+    Ok(format!("/var/lib/kubelet/{below}"))
 }
 
 /// Runs a command in the mount namespace of the node.
