@@ -51,7 +51,7 @@ pub fn nixos_options() -> Result<Entries> {
         entries.insert(format!("{option}: default {default}"));
         match kind.strip_prefix("one of ") {
             Some(values) => {
-                entries.extend(values.split(", ").map(|value| format!("{option}: value {value}")))
+                entries.extend(values.split(", ").map(|value| format!("{option}: value {value}")));
             }
             None => entries.extend([format!("{option}: type {kind}")]),
         }

@@ -66,7 +66,7 @@ async fn crash_before_the_acknowledgement_creates_no_second_job() -> Result<()> 
     let unanswered = async {
         // Answered only if a busy machine has cost the replica its Lease.
         let _ = first.push(&sensor, &batch).await;
-        std::future::pending().await
+        std::future::pending::<()>().await;
     };
     tokio::select! {
         () = unanswered => {}
