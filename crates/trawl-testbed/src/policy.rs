@@ -50,6 +50,8 @@ impl<'a> TestPolicy<'a> {
             TriggerType::HubbleDrop => include_str!("../../../deploy/samples/capturepolicy-hubble.yaml"),
         })?;
         change(&mut policy["spec"]);
+        // Tests on different taps run side by side.
+        policy["metadata"]["name"] = format!("{}-{trigger:?}", tap.name).to_lowercase().into();
         let api = Api::<CapturePolicy>::namespaced(tap.cluster.client.clone(), NAMESPACE);
         let policy = api
             .create(&Default::default(), &serde_json::from_value(policy)?)

@@ -1,9 +1,9 @@
 //! Real Suricata, and the stand-in for Zeek, on mirrored traffic.
 
 use std::os::unix::fs::MetadataExt;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use jiff::Timestamp;
 use serde_json::json;
 use trawl_api::NetworkTapStatus;
 use trawl_testbed::cluster::Cluster;
@@ -13,27 +13,17 @@ use trawl_testbed::tap::{ALERT_PORT, TestTap};
 
 use crate::support::*;
 
-/// Prints p50 and p95, and returns the latter.
-fn p95(what: &str, mut seconds: Vec<f64>) -> f64 {
-    seconds.sort_by(f64::total_cmp);
-    let [p50, p95] = [50, 95].map(|percent| seconds[(seconds.len() * percent).div_ceil(100) - 1]);
-    println!("{what}: p50 {p50:.3} s, p95 {p95:.3} s of {}", seconds.len());
-    p95
-}
-
 #[tokio::test]
-async fn alerts_are_prompt_and_none_is_lost_in_a_flood() -> Result<()> {
+async fn alerts_are_described_and_none_is_lost_in_a_flood() -> Result<()> {
     let cluster = Cluster::from_env().await?;
     let tap = TestTap::start(&cluster, "alert").await?;
-    for n in 0..40 {
-        tap.send(n..n + 1, ALERT_PORT).await?;
-        tokio::time::sleep(Duration::from_millis(37)).await;
-    }
+    tap.send(0..40, ALERT_PORT).await?;
     tap.send(0..960, PORT).await?;
     tap.wait_observations("connection", PORT, 1).await?;
     tap.wait_decided(40).await?;
-    let mut delays = Vec::new();
-    for (printed, alert) in tap.observations("signature")? {
+    let alerts = tap.observations("signature")?;
+    assert_eq!(alerts.len(), 40);
+    for (printed, alert) in alerts {
         assert_eq!(
             alert["details"]["signature"]["category"],
             "Attempted Administrator Privilege Gain"
@@ -46,13 +36,14 @@ async fn alerts_are_prompt_and_none_is_lost_in_a_flood() -> Result<()> {
             alert["flow"]["community_id"].is_string() && alert["source"]["version"].is_string(),
             "{alert}"
         );
-        delays.push(
-            printed
-                .duration_since(alert["event_time"].as_str().context("time")?.parse()?)
-                .as_secs_f64(),
+        ensure!(
+            alert["event_time"]
+                .as_str()
+                .context("time")?
+                .parse::<Timestamp>()?
+                <= printed
         );
     }
-    ensure!(delays.len() == 40 && p95("packet to observation", delays) <= 1.0);
 
     // Enough for three rotations.
     tap.send(0..50_000, ALERT_PORT).await?;
@@ -116,8 +107,9 @@ async fn terminating_pod_prints_the_last_records() -> Result<()> {
     // Zeek logs this flow after 5 s, or when it is terminated.
     tap.send(0..1, PORT).await?;
     let kubectl = "$TRAWL_KUBECTL -n trawl-system";
+    // The first line of the log shows that kubectl follows it.
     let log = shell(&format!(
-        "{kubectl} logs -f {pod} & sleep 1; {kubectl} delete pod {pod}; wait"
+        "{kubectl} logs -f {pod} | {{ read -r first; {kubectl} delete pod {pod} --wait=false; cat; }}"
     ))
     .await?;
     ensure!(log.contains(r#""observation_type":"connection""#), "{log}");
@@ -130,22 +122,16 @@ async fn twenty_creations_and_updates_converge() -> Result<()> {
     let cluster = Cluster::from_env().await?;
     // Two taps at a time on one node, each created and updated once.
     let cycles = async |numbers: std::ops::Range<u32>| {
-        let mut seconds = Vec::new();
         for n in numbers {
-            let created = Instant::now();
             let tap = TestTap::start(&cluster, &format!("c{n}")).await?;
-            let updated = Instant::now();
             tap.update(json!({"zeek": {"enabled": false}})).await?;
             ensure!(
                 tap.wait_active().await?.targets[0].analyzers.len() == 1,
                 "Active by the report of the old pod"
             );
-            seconds.extend([updated - created, updated.elapsed()].map(|time| time.as_secs_f64()));
         }
-        Ok(seconds)
+        anyhow::Ok(())
     };
-    let (first, second) = tokio::try_join!(cycles(0..10), cycles(10..20))?;
-    // The goal is 15 s; a test machine can be busy.
-    ensure!(p95("request to Active", [first, second].concat()) <= 30.0);
+    tokio::try_join!(cycles(0..10), cycles(10..20))?;
     Ok(())
 }

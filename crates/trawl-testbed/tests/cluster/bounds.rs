@@ -74,7 +74,7 @@ async fn the_duration_bound_ends_the_capture_while_traffic_goes_on() -> Result<(
 #[tokio::test]
 async fn snaplen_keeps_the_first_bytes_of_each_packet() -> Result<()> {
     let cluster = cluster().await?;
-    let mut request = request(&cluster, Some(FILTER), "3s", "1Mi");
+    let mut request = request(&cluster, Some(FILTER), WINDOW, "1Mi");
     request.snaplen = 64;
     let job = start(&cluster, &request).await?;
     Sender::open(&cluster.mirror_peer)?.send_numbered(0..50, PORT, 500, Duration::from_millis(1))?;

@@ -12,7 +12,7 @@ use crate::support::*;
 #[tokio::test]
 async fn downloaded_capture_holds_exactly_the_filtered_packets() -> Result<()> {
     let cluster = cluster().await?;
-    let job = start(&cluster, &request(&cluster, Some(FILTER), "5s", "50Mi")).await?;
+    let job = start(&cluster, &request(&cluster, Some(FILTER), WINDOW, "50Mi")).await?;
     send_pairs(&cluster, 500, 300)?;
     let job = complete(&cluster, &job).await?;
     assert!(
@@ -61,7 +61,7 @@ async fn downloaded_capture_holds_exactly_the_filtered_packets() -> Result<()> {
 async fn pre_trigger_capture_holds_packets_sent_before_the_request() -> Result<()> {
     let cluster = cluster().await?;
     send_pairs(&cluster, 300, 200)?;
-    let mut request = request(&cluster, Some(FILTER), "2s", "50Mi");
+    let mut request = request(&cluster, Some(FILTER), WINDOW, "50Mi");
     request.pre_trigger = Some("1m");
     let job = start(&cluster, &request).await?;
     Sender::open(&cluster.mirror_peer)?.send_numbered(300..400, PORT, 200, Duration::ZERO)?;
@@ -130,7 +130,7 @@ async fn node_interface_is_captured_without_cutting_off_the_node() -> Result<()>
         reports,
     )
     .await?;
-    let mut request = request(&cluster, Some("udp dst port 7003"), "3s", "1Mi");
+    let mut request = request(&cluster, Some("udp dst port 7003"), WINDOW, "1Mi");
     request.tap = name;
     let job = start(&cluster, &request).await?;
     let socket = UdpSocket::bind((var("HOST_IP")?, 0))?;

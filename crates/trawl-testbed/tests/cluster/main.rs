@@ -1,6 +1,7 @@
 //! An installation on a real cluster: real API server, kubelet, containerd, kernel and store.
 //!
-//! `dev/test cluster` brings everything up, sets the environment and runs these one at a time.
+//! `dev/test cluster` brings everything up, sets the environment and runs these three at a time. A new test that
+//! shares something with others needs a group in `.config/nextest.toml`.
 
 mod analyzers;
 mod bounds;

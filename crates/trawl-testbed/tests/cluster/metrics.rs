@@ -5,6 +5,7 @@ use std::fs;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use trawl_testbed::cluster::Cluster;
 use trawl_testbed::objects;
 use trawl_testbed::tap::ALERT_PORT;
 use trawl_testbed::traffic::{Sender, frame};
@@ -59,30 +60,35 @@ fn documented(program: &str) -> Result<Families> {
         .collect())
 }
 
+fn compare_with_documentation(cluster: &Cluster, program: &str, pid: u32) -> Result<()> {
+    let network = format!("--net=/proc/{pid}/ns/net");
+    let curl = ["curl", "-sS", "--noproxy", "*", "http://127.0.0.1:8081/metrics"];
+    let answer = Command::new("nsenter").arg(network).args(curl).output()?;
+    let page = String::from_utf8(answer.stdout)?;
+    ensure!(page.ends_with("# EOF\n"), "{program}: {page}");
+    for secret in [TAP, FILTER, cluster.node.as_str(), cluster.mirror_iface.as_str()] {
+        assert!(!page.contains(secret), "{program} measures {secret} by name");
+    }
+    let [found, documented] = [families(&page)?, documented(program)?].map(|mut families| {
+        // Absent without a proof. The test of drills reads it.
+        families.remove("trawl_policy_oldest_proof_timestamp_seconds");
+        // Absent without the component. Its tests read them.
+        families.retain(|name, _| !name.starts_with("trawl_sensor_disk_history"));
+        families
+    });
+    ensure!(found == documented, "found {found:?}, documented {documented:?}");
+    Ok(())
+}
+
 #[tokio::test]
 async fn every_program_measures_what_the_documentation_says_and_nothing_else() -> Result<()> {
     let (cluster, job, running) = with_everything_running().await?;
     send_pairs(&cluster, 10, 100)?;
     Sender::open(&cluster.mirror_peer)?.send(&frame(0, ALERT_PORT, 100))?;
-    // The sensor looks once a second.
-    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
     for program in ["operator", "gateway", "sensor", "worker", "mirror"] {
-        let network = format!("--net=/proc/{}/ns/net", running[program]);
-        let curl = ["curl", "-sS", "--noproxy", "*", "http://127.0.0.1:8081/metrics"];
-        let answer = Command::new("nsenter").arg(network).args(curl).output()?;
-        let page = String::from_utf8(answer.stdout)?;
-        ensure!(page.ends_with("# EOF\n"), "{program}: {page}");
-        for secret in [TAP, FILTER, cluster.node.as_str(), cluster.mirror_iface.as_str()] {
-            ensure!(!page.contains(secret), "{program} measures {secret} by name");
-        }
-        let [found, documented] = [families(&page)?, documented(program)?].map(|mut families| {
-            // Absent without a proof. The test of drills reads it.
-            families.remove("trawl_policy_oldest_proof_timestamp_seconds");
-            // Absent without the component. Its tests read them.
-            families.retain(|name, _| !name.starts_with("trawl_sensor_disk_history"));
-            families
-        });
-        assert_eq!(found, documented, "{program}");
+        // Some families get their first sample from the packets above.
+        let compare = async || compare_with_documentation(&cluster, program, running[program]);
+        objects::wait_until(program, SOON, compare, |()| true).await?;
     }
     objects::delete_job(&cluster.client, &job).await
 }

@@ -2,6 +2,7 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use kube::api::ListParams;
 use trawl_api::{CaptureJob, FailureReason, JobPhase};
 use trawl_testbed::objects::{self, JobRequest};
 
@@ -14,11 +15,9 @@ fn failure(job: &CaptureJob) -> Option<FailureReason> {
 #[tokio::test]
 async fn invalid_filter_is_denied_without_repeating_it() -> Result<()> {
     let cluster = cluster().await?;
-    let before = objects::jobs(&cluster.client)
-        .list(&Default::default())
-        .await?
-        .items
-        .len();
+    let of_tap = ListParams::default().fields(&format!("spec.tapRef.name={TAP}"));
+    let count = async || anyhow::Ok(objects::jobs(&cluster.client).list(&of_tap).await?.items.len());
+    let before = count().await?;
     for filter in [
         "host 10.0.0.1 and and",
         "host www.example.com",
@@ -30,12 +29,7 @@ async fn invalid_filter_is_denied_without_repeating_it() -> Result<()> {
         assert!(refusal.contains("spec.filter: "), "{refusal}");
         assert!(!refusal.contains(filter), "the refusal echoes the filter");
     }
-    let after = objects::jobs(&cluster.client)
-        .list(&Default::default())
-        .await?
-        .items
-        .len();
-    assert_eq!(after, before, "nothing was created");
+    assert_eq!(count().await?, before, "nothing was created");
     Ok(())
 }
 
@@ -108,7 +102,7 @@ async fn capture_on_a_missing_interface_fails_without_an_artifact() -> Result<()
 #[tokio::test]
 async fn a_file_damaged_after_completion_is_refused_by_the_download() -> Result<()> {
     let cluster = cluster().await?;
-    let job = start(&cluster, &request(&cluster, Some(FILTER), "2s", "1Mi")).await?;
+    let job = start(&cluster, &request(&cluster, Some(FILTER), WINDOW, "1Mi")).await?;
     send_pairs(&cluster, 30, 100)?;
     let job = complete(&cluster, &job).await?;
     let file = stored_file(&job)?;

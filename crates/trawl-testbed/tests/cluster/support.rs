@@ -13,6 +13,8 @@ pub const TAP: &str = "cluster-test-mirror";
 pub const PORT: u16 = 7001;
 pub const OTHER_PORT: u16 = 7002;
 pub const FILTER: &str = "udp dst port 7001";
+/// The duration of a capture that must still run when the test has seen it start, also on a loaded machine.
+pub const WINDOW: &str = "8s";
 /// Generous: a loaded machine is slow, a wrong state machine never arrives.
 pub const SOON: Duration = Duration::from_secs(120);
 
