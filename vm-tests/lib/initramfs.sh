@@ -20,9 +20,9 @@ static_programs() {
   local target=x86_64-unknown-linux-gnu directory
   directory=$(cargo metadata --format-version 1 --no-deps --locked | jq -r .target_directory)/$target
   libpcap_alone "$directory/libpcap" >&2 || die "Debian's libpcap.a is not as expected"
-  LIBPCAP_LIBDIR=$directory/libpcap RUSTFLAGS='-C target-feature=+crt-static' cargo build --release --locked --target $target \
+  LIBPCAP_LIBDIR=$directory/libpcap RUSTFLAGS='-C target-feature=+crt-static' cargo build --profile demo --locked --target $target \
     -p trawl-captured --bin trawl-captured -p trawl-traffic --bin trawl-traffic >&2 || die "the static programs were not built; cargo's message is above"
-  echo "$directory/release"
+  echo "$directory/demo"
 }
 
 # make_initramfs FILE PROGRAMS: everything the machine will have.
