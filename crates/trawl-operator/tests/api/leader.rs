@@ -111,10 +111,12 @@ async fn another_replica_takes_over_when_the_leader_stops_or_dies() {
 
     second.stop.cancel();
     second.task.await.expect("it ends by itself");
+    assert_eq!(holder(&cluster).await, None, "given back");
+
     let dying = Replica::start(&mut cluster, "dying", LEASE_TIMING);
     until_held_by(&cluster, "dying").await;
     let begun = Instant::now();
-    let third = Replica::start(&mut cluster, "third", LONG_LEASE);
+    let third = Replica::start(&mut cluster, "third", LEASE_TIMING);
     dying.task.abort();
     until_held_by(&cluster, "third").await;
     let took = begun.elapsed();
@@ -128,7 +130,6 @@ async fn another_replica_takes_over_when_the_leader_stops_or_dies() {
         .await;
     third.stop.cancel();
     third.task.await.expect("it ends by itself");
-    assert_eq!(holder(&cluster).await, None, "given back");
     cluster.end().await;
 }
 
