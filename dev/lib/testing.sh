@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Runs the steps of the test areas. Results go to $RESULTS/steps, and the time of each test to $RESULTS/tests.
 
-FAILED=0 BACKGROUND=''
+FAILED=0
 # Seconds that the processes of a step have to end by themselves after it.
 LEFTOVER_GRACE=10
 
@@ -69,25 +69,6 @@ test_times() { sed -nE 's/^ +PASS \[ *([0-9.]+)s\] +(\([^)]*\) )?(.*)/\1\t\3/p' 
 failure_excerpt() {
   { grep -a -E -m 8 -A 4 'FAIL(ED:| )|panicked at|^ *[Ee]rror|^not ok' "$1" || true; echo ...; tail -n 10 "$1"; } | cut -c 1-400
 }
-
-# start_background COMMAND...: runs it beside the caller, with a state root of its own. Its output is shown when it has ended.
-start_background() {
-  say "meanwhile, with the output at the end: $*"
-  set -m
-  TRAWL_DEV_STATE=$TRAWL_DEV_STATE.b "$@" >"$WORK/background" 2>&1 </dev/null &
-  BACKGROUND=$!
-  set +m
-}
-
-wait_for_background() {
-  local rc=0
-  wait "$BACKGROUND" || rc=$?
-  BACKGROUND=''
-  cat "$WORK/background"
-  return $rc
-}
-
-stop_background() { [ -z "$BACKGROUND" ] || { kill -- "-$BACKGROUND"; wait_for_background; } || true; }
 
 # save_logs: before 'down' deletes them.
 save_logs() {

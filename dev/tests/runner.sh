@@ -30,9 +30,6 @@ run 'RESUME=1; run_areas bad broken good'
 equal "a resumed run skips only the areas that passed" "$(results)" "bad FAILED,after passed,servers FAILED,good earlier"
 check "it names the commit on which they passed" '^good +earlier +abc, ' cat "$RESULTS/steps"
 
-run 'start_background run_areas bad; run_areas good; wait_for_background'
-check "a failure in the background is reported" '^bad +FAILED' cat "$RESULTS/steps"
-
 run 'leave() { setsid sleep 600 & echo $! >pid; }; run_step leaky leave'
 equal "a step that leaves a process behind fails" "$(results)" "leaky FAILED"
 check "the process is named" 'left behind: [0-9]+ sleep 600' cat "$RESULTS/failures"
