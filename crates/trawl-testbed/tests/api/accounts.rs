@@ -27,14 +27,16 @@ fn apply(manifest: &str) -> Result<String> {
 
 /// Whether a policy lets this account, in a pod on the node `n1`, make the request. Nothing is changed.
 fn may(account: &str, request: &[&str]) -> Result<bool> {
-    let user = format!("--as=system:serviceaccount:{NAMESPACE}:trawl-{account}");
-    let caller = [
-        "-n",
-        NAMESPACE,
-        &user,
-        "--as-group=system:masters",
-        "--as-user-extra=authentication.kubernetes.io/node-name=n1",
-    ];
+    // kubectl 1.33 has no flag for the extra fields of a user, so they go into a kubeconfig.
+    let mut config: Value =
+        serde_json::from_str(&kubectl(&["config", "view", "--raw", "--flatten", "-o=json"])?)?;
+    let user = &mut config["users"][0]["user"];
+    user["as"] = format!("system:serviceaccount:{NAMESPACE}:trawl-{account}").into();
+    user["as-groups"] = json!(["system:masters"]);
+    user["as-user-extra"] = json!({"authentication.kubernetes.io/node-name": ["n1"]});
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, config.to_string())?;
+    let caller = ["-n", NAMESPACE, "--kubeconfig", text(file.path())?];
     match kubectl(&[&caller, request, &["--dry-run=server"]].concat()) {
         Ok(_) => Ok(true),
         Err(error) if error.to_string().contains("resulted in error") => Err(error),
