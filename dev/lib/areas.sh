@@ -9,8 +9,24 @@ FAULTS=("${SHORT_FAULTS[@]}" 'runner killed between two parts' 'stored and gone 
   'tap: Suricata stopped' 'tap: interface removed' 'tap: log volume of Zeek' 'tap: image without' 'tap: name of a feed'
   'tap: upstream rules' 'policy: ledger refuses')
 
+# Patterns of the tests that SHORT leaves out, because they take long.
+SLOW_TESTS=(
+  # store
+  ten_thousand_records one_gigabyte_is_verified deletes_more_versions_than_one_page upload_may_take_long
+  # api
+  '^cel::kube_cel_and' '^crashes::capture_ends_once' newest_captures_are_shown_while
+  # kernel
+  '^disk_history::faults::(disk_|read_errors|power_loss|daemon_killed)' '^disk_history::windows::(live_packets|slow_read)'
+  # cluster
+  '^two_nodes::' '^policies::(storm_of|flow_within_one_node|pre_trigger_of_zero)' '^content::(bad_overlay|suricata_update)'
+)
+
 # nextest ARGUMENT...: over the workspace. A filter that selects no test fails.
-nextest() { cargo nextest run --workspace --locked --color never "$@"; }
+nextest() {
+  local filter=()
+  [ -z "$SHORT" ] || filter=(--filterset "not (binary(/^(store|api|kernel|cluster)$/) & test(/$(IFS='|'; echo "${SLOW_TESTS[*]}")/))")
+  cargo nextest run --workspace --locked --color never "${filter[@]}" "$@"
+}
 
 start_control_plane() {
   "$DEV_DIR/control-plane" up --name "$1"
@@ -123,10 +139,13 @@ area_cilium() {
 area_cluster() {
   set_up "cluster: installation with S3" start_installation s3 --port-mirror
   run_step "cluster: S3" nextest --profile cluster --test cluster -- --skip disk_history::
+  if [ -n "$SHORT" ]; then
+    run_faults "cluster: faults" "${SHORT_FAULTS[@]}"
+    return
+  fi
   run_step "cluster: browser" "$DEV_DIR/tests/browser.sh"
-  if [ -n "$SHORT" ]; then run_faults "cluster: faults" "${SHORT_FAULTS[@]}"; else run_faults "cluster: faults" "${FAULTS[@]}"; fi
+  run_faults "cluster: faults" "${FAULTS[@]}"
   [ "$FAILED" != 0 ] || record_tested_versions
-  [ -z "$SHORT" ] || return 0
   down_all
   # This installation lacks the component port-mirror, and has disk-history.
   set_up "cluster: installation with a directory" start_installation directory --disk-history
@@ -151,7 +170,7 @@ area_browser() {
 area_ui_load() {
   set_up "ui-load: release build" cargo build --release --locked -p trawlctl
   set_up "ui-load: servers" start_control_plane api
-  TRAWLCTL=$(target_directory)/release/trawlctl run_step ui-load cargo test --workspace --test api -- --ignored --nocapture ui::load::
+  TRAWLCTL=$(target_directory)/release/trawlctl run_step ui-load nextest --profile hours --test api --run-ignored only --no-capture ui::load::
 }
 
 area_operations() {

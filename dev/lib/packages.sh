@@ -3,7 +3,7 @@
 
 RUST_NEEDED=1.92
 GO_NEEDED=1.26
-NODE_NEEDED=20
+NODE_NEEDED=20.19
 
 # The tools of the scripts themselves.
 PACKAGES_base=(ca-certificates curl iproute2 jq openssl procps util-linux)

@@ -96,7 +96,7 @@ down_all() {
 # run_areas AREA...: each by its function area_NAME, in a shell of its own, so that a failed set-up ends that area only.
 # With RESUME set, it skips the areas that the file $PASSED_AREAS lists. It adds those that pass.
 run_areas() {
-  local area earlier
+  local area earlier rc
   for area; do
     if [ -n "$RESUME" ] && earlier=$(sed -n "s/^$area //p" "$PASSED_AREAS" | tail -n 1 | grep .); then
       report_step "$area" earlier "$earlier"
@@ -105,7 +105,10 @@ run_areas() {
     # A command in a condition would run without 'set -e'.
     set +e
     (run_area "$area")
+    rc=$?
     set -e
+    # After SIGKILL the area could neither report nor clean up.
+    [ $rc != 137 ] || end_area "$area" $rc
   done
 }
 
@@ -114,9 +117,11 @@ run_area() {
   set -e
   AREA=$1 FAILED=0 SETTING_UP=''
   trap 'end_area "$AREA" $?' EXIT
+  trap 'exit 129' HUP
   trap 'exit 130' INT
   trap 'exit 143' TERM
   "area_${AREA//-/_}"
+  [ "$FAILED" != 0 ] || echo "$AREA $REVISION, $(date +%F)" >>"$PASSED_AREAS"
 }
 
 # end_area AREA EXIT-CODE
@@ -125,7 +130,6 @@ end_area() {
     FAILED=$((FAILED + 1))
     report_step "${SETTING_UP:-$1}" FAILED "exit $2"
   fi
-  [ "$FAILED" != 0 ] || echo "$1 $REVISION, $(date +%F)" >>"$PASSED_AREAS"
   faults_clear
   down_all
 }

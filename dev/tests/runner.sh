@@ -30,6 +30,11 @@ run 'RESUME=1; run_areas bad broken good'
 equal "a resumed run skips only the areas that passed" "$(results)" "bad FAILED,after passed,servers FAILED,good earlier"
 check "it names the commit on which they passed" '^good +earlier +abc, ' cat "$RESULTS/steps"
 
+for signal in HUP KILL; do
+  run "area_hit() { kill -$signal \$BASHPID; }; run_areas hit; RESUME=1; run_areas hit"
+  equal "an area that SIG$signal ends has failed, and is not skipped later" "$(results)" "hit FAILED,hit FAILED"
+done
+
 run 'leave() { setsid sleep 600 & echo $! >pid; }; run_step leaky leave'
 equal "a step that leaves a process behind fails" "$(results)" "leaky FAILED"
 check "the process is named" 'left behind: [0-9]+ sleep 600' cat "$RESULTS/failures"
