@@ -260,6 +260,7 @@ fn a_stuck_reader_does_not_affect_other_feeds() {
         for feed in &mut feeds {
             let began = Instant::now();
             let sent = feed.send(&all(&batch));
+            assert!(began.elapsed().as_secs() < 5, "a send has waited for a reader");
             slow_sends += u32::from(began.elapsed().as_secs() >= 1);
             assert_eq!((sent.packets + sent.dropped, sent.problem), (100, None));
         }

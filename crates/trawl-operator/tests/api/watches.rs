@@ -70,8 +70,10 @@ async fn capture_is_seen_soon_after_watches_went_silent() {
     .await;
     watches.epoch.fetch_add(1, Ordering::SeqCst);
     cluster.make_capture("unseen", "mirror").await;
-    // A watch is renewed after 20 s. With kube's default of 295 s, this wait would time out.
+    let begun = std::time::Instant::now();
     cluster.until("unseen", "a phase", |s| s.phase.is_some()).await;
+    // This bounds a timer, not a speed: a watch is renewed after 20 s, where kube's default is 295 s.
+    assert!(begun.elapsed().as_secs() < 40, "{:?}", begun.elapsed());
     assert!(watches.has_lost.load(Ordering::SeqCst), "no watch was silenced");
     cluster.end().await;
 }

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use crate::support::hooks::{Hooks, named, say};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn concurrent_admissions_are_answered_in_time_and_recorded_once() {
+async fn concurrent_admissions_are_all_answered_and_recorded_once() {
     let hooks = Hooks::new().await;
     // Connections and caches are warm before the clock runs.
     hooks

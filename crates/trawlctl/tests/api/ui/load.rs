@@ -17,7 +17,7 @@ const MINUTES: usize = 60;
 /// The first minutes, in which memory rises in a few steps of 2 MiB.
 const WARM_UP: usize = 30;
 /// Such steps come from the allocator and can also come later, by chance. A leak rises steadily, or in more steps.
-const LATE_STEPS: usize = 2;
+const LATE_STEPS: usize = 1;
 const MAX_STEP_KIB: u64 = 3 * 1024;
 
 async fn start_release(site: &Site) -> Result<TestUi> {
