@@ -44,18 +44,14 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      # Debian has no Fluent Bit.
-      - if: env.TIER == 'full'
-        uses: actions/checkout@v4
-        with:
-          repository: fluent/fluent-bit
-          ref: v5.1.0
-          path: target/fluent-bit
+      # Debian has no Fluent Bit, so this is the package of its makers.
       - if: env.TIER == 'full'
         run: |
-          apt-get install --yes --no-install-recommends bison cmake flex libssl-dev libyaml-dev pkg-config
-          cmake -S target/fluent-bit -B target/fluent-bit/build
-          cmake --build target/fluent-bit/build --parallel "$(nproc)" --target install
+          curl -fsS -o /etc/apt/keyrings/fluent-bit.asc https://packages.fluentbit.io/fluentbit.key
+          echo 'deb [signed-by=/etc/apt/keyrings/fluent-bit.asc] https://packages.fluentbit.io/debian/bookworm bookworm main' \
+            >/etc/apt/sources.list.d/fluent-bit.list
+          apt-get update && apt-get install --yes --no-install-recommends fluent-bit
+          echo /opt/fluent-bit/bin >>"$GITHUB_PATH"
       # Kubernetes, etcd and the S3 server: keyed by what decides their bytes.
       - uses: actions/cache@v4
         with:
