@@ -1,31 +1,48 @@
 # shellcheck shell=bash
 # Runs the steps of the test areas. Results go to $RESULTS/steps, and the time of each test to $RESULTS/tests.
 
-FAILED=0
+FAILED=0 FAILED_AREAS=0 STEP_OUTPUT=''
 # Seconds that the processes of a step have to end by themselves after it.
 LEFTOVER_GRACE=10
+
+# lock_results: for as long as this shell runs. Another run would delete the results.
+lock_results() {
+  exec 5>"$RESULTS.lock"
+  flock -n 5 || die "another run of the same tests is using $RESULTS; wait for it, or set another CARGO_TARGET_DIR"
+}
 
 # run_step LABEL COMMAND...: shows the output as it comes. A step fails with its command, or when it leaves a process behind.
 # A failed step does not end the run; an excerpt of its output goes to $RESULTS/failures.
 run_step() {
-  local label=$1 start result=passed output mark; shift; start=$(now_ms) output=$(mktemp -p "$WORK")
-  mark=TRAWL_TEST_STEP_${output##*.}
-  say "$label: $*"
+  local result=passed
+  STEP_LABEL=$1 STEP_START=$(now_ms) STEP_OUTPUT=$(mktemp -p "$WORK"); shift
+  STEP_MARK=TRAWL_TEST_STEP_${STEP_OUTPUT##*.}
+  say "$STEP_LABEL: $*"
   # Not a pipeline, which would wait for a process that the step has left behind.
-  exec 6> >(tee "$output")
-  local tee=$!
-  (cd "$TRAWL_REPO" && export "$mark=1" && "$@") >&6 2>&6 6>&- || result=FAILED
-  end_leftovers "$mark" >&6 || result=FAILED
+  exec 6> >(trap '' HUP INT TERM; tee "$STEP_OUTPUT")
+  STEP_TEE=$!
+  (cd "$TRAWL_REPO" && export "$STEP_MARK=1" && "$@") >&6 2>&6 5>&- 6>&- || result=FAILED
+  end_step $result
+}
+
+# end_step passed|FAILED
+end_step() {
+  local result=$1 label=$STEP_LABEL output=$STEP_OUTPUT
+  STEP_OUTPUT=''
+  end_leftovers "$STEP_MARK" >&6 || result=FAILED
   exec 6>&-
-  timeout 5 tail --sleep-interval=0.05 --pid=$tee -f /dev/null || true
+  timeout 5 tail --sleep-interval=0.05 --pid="$STEP_TEE" -f /dev/null || true
   test_times "$output" >>"$RESULTS/tests"
-  if [ $result = FAILED ]; then
+  if [ "$result" = FAILED ]; then
     FAILED=$((FAILED + 1))
     printf '== %s\n%s\n' "$label" "$(failure_excerpt "$output")" >>"$RESULTS/failures"
     cp "$output" "$RESULTS/${label//[^a-zA-Z0-9]/-}.log"
   fi
-  report_step "$label" $result "$(seconds_since "$start")"
+  report_step "$label" "$result" "$(seconds_since "$STEP_START")"
 }
+
+# end_interrupted_step: if a signal has come during one.
+end_interrupted_step() { [ -z "$STEP_OUTPUT" ] || end_step FAILED; }
 
 # gate_step LABEL COMMAND...: a step whose failure ends the run.
 gate_step() {
@@ -94,44 +111,50 @@ down_all() {
 }
 
 # run_areas AREA...: each by its function area_NAME, in a shell of its own, so that a failed set-up ends that area only.
-# With RESUME set, it skips the areas that the file $PASSED_AREAS lists. It adds those that pass.
+# With RESUME set, it skips the areas that the file $PASSED_AREAS lists. It adds those that pass, and counts the
+# others in FAILED_AREAS.
 run_areas() {
   local area earlier rc
   for area; do
-    if [ -n "$RESUME" ] && earlier=$(sed -n "s/^$area //p" "$PASSED_AREAS" | tail -n 1 | grep .); then
+    if [ -n "$RESUME" ] && earlier=$(sed -nE "s/^$area (.+, [0-9]{4}-[0-9]{2}-[0-9]{2})$/\1/p" "$PASSED_AREAS" | tail -n 1 | grep .); then
       report_step "$area" earlier "$earlier"
       continue
     fi
     # A command in a condition would run without 'set -e'.
     set +e
-    (run_area "$area")
+    (run_area "$area") 5>&-
     rc=$?
     set -e
+    [ $rc = 0 ] || FAILED_AREAS=$((FAILED_AREAS + 1))
     # After SIGKILL the area could neither report nor clean up.
-    [ $rc != 137 ] || end_area "$area" $rc
+    [ $rc != 137 ] || (AREA=$area FINISHED=''; end_area $rc) || true
   done
 }
 
 # run_area AREA: in a shell that ends with it.
 run_area() {
   set -e
-  AREA=$1 FAILED=0 SETTING_UP=''
-  trap 'end_area "$AREA" $?' EXIT
+  AREA=$1 FAILED=0 SETTING_UP='' FINISHED=''
+  trap 'end_area $?' EXIT
   trap 'exit 129' HUP
   trap 'exit 130' INT
   trap 'exit 143' TERM
   "area_${AREA//-/_}"
+  FINISHED=1
   [ "$FAILED" != 0 ] || echo "$AREA $REVISION, $(date +%F)" >>"$PASSED_AREAS"
 }
 
-# end_area AREA EXIT-CODE
+# end_area EXIT-CODE: ends the shell, with 0 only if the area has reached its end without a failure.
 end_area() {
-  if [ "$2" != 0 ]; then
+  set +e
+  end_interrupted_step
+  if [ -z "$FINISHED" ]; then
     FAILED=$((FAILED + 1))
-    report_step "${SETTING_UP:-$1}" FAILED "exit $2"
+    report_step "${SETTING_UP:-$AREA}" FAILED "exit $1"
   fi
   faults_clear
   down_all
+  exit $((FAILED > 0))
 }
 
 # print_results: the failures, the slowest tests and the steps.

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # The runner of dev/test, with areas made up here: the gate, failed set-ups, leftover processes, times, and resuming.
+# shellcheck disable=SC2016 # the scripts in single quotes are for the inner shell
 set -euo pipefail
 PROGRAM=dev/tests/runner.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../lib/common.sh"
@@ -30,16 +31,34 @@ run 'RESUME=1; run_areas bad broken good'
 equal "a resumed run skips only the areas that passed" "$(results)" "bad FAILED,after passed,servers FAILED,good earlier"
 check "it names the commit on which they passed" '^good +earlier +abc, ' cat "$RESULTS/steps"
 
-for signal in HUP KILL; do
+echo 'bad garbage' >>"$PASSED_AREAS"
+run 'RESUME=1; run_areas bad'
+equal "a damaged record skips nothing" "$(results)" "bad FAILED,after passed"
+
+for signal in HUP KILL PIPE USR1; do
   run "area_hit() { kill -$signal \$BASHPID; }; run_areas hit; RESUME=1; run_areas hit"
   equal "an area that SIG$signal ends has failed, and is not skipped later" "$(results)" "hit FAILED,hit FAILED"
 done
+
+run 'area_hit() { exit 0; }; run_areas hit'
+equal "an area that exits before its end has failed" "$(results)" "hit FAILED"
+
+run 'report_step() { :; }; run_areas good bad broken; echo "failed areas: $FAILED_AREAS"'
+check "failures count even when they cannot be written down" '^failed areas: 2$' cat "$WORK/output"
+
+run 'lock_results; (lock_results; echo second) || true; echo first'
+equal "a second run with the same results is refused" "$(grep -xE 'first|second' "$WORK/output")" first
 
 run 'leave() { setsid sleep 600 & echo $! >pid; }; run_step leaky leave'
 equal "a step that leaves a process behind fails" "$(results)" "leaky FAILED"
 check "the process is named" 'left behind: [0-9]+ sleep 600' cat "$RESULTS/failures"
 has_ended() { ! grep -qs '^State:.[^Z]' "/proc/$(<"$WORK/pid")/status"; }
 succeeds "the process is ended" eventually 10 has_ended
+
+run 'area_hit() { local area=$BASHPID; run_step hit interrupt; }
+  interrupt() { echo so far; setsid sleep 600 & echo $! >pid; kill -TERM $area; }; run_areas hit'
+succeeds "the processes of an interrupted step are ended" eventually 10 has_ended
+check "its output is kept" 'so far' cat "$RESULTS/hit.log"
 
 run 'run_step times printf "        PASS [%s] (1/2) crate %s\n" "   0.500s" quick "  12.000s" slow; print_results'
 equal "the slowest test is listed first" "$(grep -A 1 '^The slowest of 2 tests' "$WORK/output" | tail -n 1 | xargs)" "12.0 s crate slow"
