@@ -29,5 +29,6 @@ rejects "a Python script without a suffix is checked" tool '#!/usr/bin/env pytho
 rejects "an undefined name in JavaScript fails" new.js 'missing();\n' no-undef
 rejects "Go that is not formatted fails" program/new.go 'package  main\n' 'not formatted'
 rejects "a wrong format string in Go fails" program/new.go 'package main\n\nimport "fmt"\n\nfunc f() { fmt.Printf("%d", "") }\n' 'wrong type'
+rejects "a work tree whose files cannot be listed fails" .git/index junk 'cannot list'
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]
