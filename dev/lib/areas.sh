@@ -90,6 +90,7 @@ unit_steps() {
   "$1" unit nextest --lib --bins
   "$1" "unit: docs, dependencies, signals" nextest --test docs --test dependencies --test signals
   "$1" "unit: compatibility" compatibility_tests
+  [ -n "$SHORT" ] || "$1" "unit: examples in comments" cargo test --workspace --locked --doc
 }
 
 build_tests() { cargo build --workspace --locked --bins --tests; }
@@ -133,7 +134,7 @@ area_hubble() {
 
 area_cilium() {
   set_up "cilium: programs" cargo build --workspace --test hubble --bin trawl-captured
-  run_step cilium "$DEV_DIR/tests/cilium.sh" cargo test --offline --workspace --test hubble agent::
+  run_step cilium "$DEV_DIR/tests/cilium.sh" cargo nextest run --offline --workspace --color never --test-threads 1 --test hubble agent::
 }
 
 area_cluster() {
@@ -145,11 +146,11 @@ area_cluster() {
   fi
   run_step "cluster: browser" "$DEV_DIR/tests/browser.sh"
   run_faults "cluster: faults" "${FAULTS[@]}"
-  [ "$FAILED" != 0 ] || record_tested_versions
   down_all
   # This installation lacks the component port-mirror, and has disk-history.
   set_up "cluster: installation with a directory" start_installation directory --disk-history
   run_step "cluster: directory" nextest --profile cluster --test cluster happy:: bounds:: disk_history:: port_mirror::admission
+  [ "$FAILED" != 0 ] || record_tested_versions
 }
 
 area_faults() {

@@ -50,7 +50,7 @@ packages_of() {
       kernel | hostile | cilium) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" ;;
       bench) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_peers[@]}" suricata ;;
       vm) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_vm[@]}" kmod ;;
-      dev) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_node[@]}" "${PACKAGES_lint[@]}" ;;
+      dev) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_node[@]}" "${PACKAGES_lint[@]}" ;;
       demo) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_office[@]}" suricata ;;
       test-cluster | all)
         printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_node[@]}" "${PACKAGES_analyzers[@]}" "${PACKAGES_office[@]}" ;;
