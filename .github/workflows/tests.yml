@@ -60,3 +60,8 @@ jobs:
             !~/.cache/trawl/cargo-*
           key: tools-${{ env.TIER }}-${{ hashFiles('dev/toolchain/**', 'dev/lib/tools.sh', 'dev/lib/prebuilt.sh') }}
       - run: bash .ci/run "$TIER"
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: results
+          path: ~/.cache/trawl/cargo-*/dev-test
