@@ -121,32 +121,17 @@ async fn full_disk(installation: &Installation, target: &Subject) -> Result<Stri
             &inside,
         ],
     )?;
-    // The kubelet takes the volume away as soon as the pod has ended: its fill is looked at while there is one.
-    let api = objects::jobs(&installation.cluster.client);
-    let mut room = String::new();
-    loop {
-        if let Ok(now) = in_node(
-            installation,
-            &["stat", "--file-system", "--format=%a of %b blocks", &inside],
-        ) {
-            // Full once is enough.
-            if !room.starts_with("0 of") {
-                room = now.trim().to_owned();
-            }
-        }
-        let job = api.get(&target.name).await?;
-        if objects::is_terminal(&job) {
-            let message = job
-                .status
-                .and_then(|s| Some(s.failure?.message))
-                .unwrap_or_default();
-            if !room.starts_with("0 of") {
-                bail!("the volume was never full: {room} free; {message}");
-            }
-            return Ok(format!("{room} free; {message}"));
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
+    // The volume is full only for a moment, until the partial write is cut off. So the kernel's error is the proof.
+    let (client, within) = (&installation.cluster.client, Duration::from_secs(300));
+    let job = objects::wait_for_job(client, &target.name, "its end", within, objects::is_terminal).await?;
+    let message = job
+        .status
+        .and_then(|s| Some(s.failure?.message))
+        .unwrap_or_default();
+    if !message.contains("No space left on device") {
+        bail!("the volume was never full: {message}");
     }
+    Ok(message)
 }
 
 /// The volume's path on the node, as soon as the kubelet has made it.
