@@ -40,6 +40,12 @@ pub async fn run(installation: &Installation, index: usize, row: &'static Row) -
     let mut outcome = Outcome::new(row.name, format!("{:?}", row.component));
     if let Err(error) = run_steps(installation, index, row, &mut outcome).await {
         outcome.violations.push(brief(&error));
+        // A server that stays down would fail all later rows too.
+        if row.alone
+            && let Err(error) = installation.repair(row.component).await
+        {
+            outcome.violations.push(brief(&error));
+        }
     }
     outcome.seconds = begun.elapsed().as_secs_f64();
     outcome
