@@ -15,7 +15,7 @@ use trawl_testbed::objects::{self, NAMESPACE};
 use crate::installation::{ActiveRule, Installation};
 use crate::invariants;
 use crate::points::{Exchange, JOB_MADE, MANIFEST_READ};
-use crate::run::{Subject, capturing, kill};
+use crate::run::{Subject, capturing, ended, kill};
 use crate::table::{Component, Fault, Row, Special};
 
 /// The exchange at which the fault is injected, if any.
@@ -122,11 +122,9 @@ async fn full_disk(installation: &Installation, target: &Subject) -> Result<Stri
         ],
     )?;
     // The volume is full only for a moment, until the partial write is cut off. So the kernel's error is the proof.
-    let (client, within) = (&installation.cluster.client, Duration::from_secs(300));
-    let job = objects::wait_for_job(client, &target.name, "its end", within, objects::is_terminal).await?;
-    let message = job
-        .status
-        .and_then(|s| Some(s.failure?.message))
+    let message = ended(installation, target)
+        .await?
+        .and_then(|job| Some(job.status?.failure?.message))
         .unwrap_or_default();
     if !message.contains("No space left on device") {
         bail!("the volume was never full: {message}");
