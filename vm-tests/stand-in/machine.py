@@ -99,7 +99,8 @@ class Machine:
             command = ["setpriv", "--pdeathsig=KILL", *shlex.split(os.environ["QEMU"]), *" ".join(flags).split()]
             self.process = subprocess.Popen(command, cwd=self.directory, stdin=subprocess.DEVNULL)
             connection, _ = listener.accept()
-        connection.settimeout(TIMEOUT)
+        # Longer than a scenario waits, so that its own message says what it waited for.
+        connection.settimeout(2 * TIMEOUT)
         self.shell, self.is_ready = connection.makefile("rw"), False
 
     def succeed(self, command):

@@ -60,8 +60,10 @@ pub async fn run(link: &MirrorLink, mode: Option<&str>, has_disk_history: bool) 
     let now_ns = u64::try_from(jiff::Timestamp::now().as_nanosecond())?;
     let read = async || Ok(attached().await?.disk_history);
     let is_written = |disk: &Option<DiskHistoryStatus>| {
-        disk.as_ref()
-            .is_none_or(|disk| disk.recorded.is_some_and(|period| period.until_ns > now_ns))
+        // A history with a problem, such as a missing partition, records nothing.
+        disk.as_ref().is_none_or(|disk| {
+            disk.problem.is_some() || disk.recorded.is_some_and(|period| period.until_ns > now_ns)
+        })
     };
     let disk = wait_until(
         "the packets are on disk, if there is one",
