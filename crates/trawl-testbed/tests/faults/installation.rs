@@ -281,7 +281,12 @@ impl Installation {
         let path = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("../../dev")
             .join(script);
+        // dev/test ends what carries the mark of a step when the step is over. These servers belong to the area.
+        let unmarked =
+            std::env::vars_os().filter(|(name, _)| !name.as_encoded_bytes().starts_with(b"TRAWL_TEST_STEP_"));
         let out = Command::new(path)
+            .env_clear()
+            .envs(unmarked)
             .args(["up", "--name", name])
             .stdin(Stdio::null())
             .output()

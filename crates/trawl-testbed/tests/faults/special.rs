@@ -10,7 +10,7 @@ use kube::api::{DeleteParams, PostParams};
 use serde_json::json;
 use trawl_fixtures::wait::Wait;
 use trawl_testbed::interpose::{Action, Side, Verdict};
-use trawl_testbed::objects::{self, NAMESPACE};
+use trawl_testbed::objects::NAMESPACE;
 
 use crate::installation::{ActiveRule, Installation};
 use crate::invariants;
