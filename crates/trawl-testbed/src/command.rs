@@ -42,6 +42,12 @@ pub async fn shell(script: &str) -> anyhow::Result<String> {
     Ok(String::from_utf8(output.stdout)?.trim().into())
 }
 
+/// Does what [`shell`] does, for a script that restarts servers of the installation. `dev/test` would take them for
+/// leftovers of the step if they carried its mark; it brings them down with the area.
+pub async fn shell_outliving_step(script: &str) -> anyhow::Result<String> {
+    shell(&format!("unset \"${{!TRAWL_TEST_STEP_@}}\"; {script}")).await
+}
+
 /// Runs a program, which must succeed, and returns its output. Blocks.
 pub fn output(program: &str, arguments: &[&str]) -> anyhow::Result<String> {
     let output = isolated(program)

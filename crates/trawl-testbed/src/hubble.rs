@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use trawl_api::DropPoint;
 
 use crate::cluster::var;
-use crate::command::shell;
+use crate::command::{shell, shell_outliving_step};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../dev/hubble");
 /// The port of the datagrams that are reported as denied.
@@ -40,7 +40,12 @@ impl TestHubble {
 
     /// Runs a command of the script, such as `kill relay` or `up`.
     pub async fn run(&self, command: &str) -> Result<String> {
-        shell(&format!("{SCRIPT} {command} --name {}", self.name)).await
+        let script = format!("{SCRIPT} {command} --name {}", self.name);
+        if self.is_own {
+            shell(&script).await
+        } else {
+            shell_outliving_step(&script).await
+        }
     }
 
     /// Has the node report `count` frames of [`crate::policy::frame_from`] as denied.

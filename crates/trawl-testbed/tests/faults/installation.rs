@@ -12,6 +12,7 @@ use kube::{Client, ResourceExt};
 use tokio::process::Command;
 use trawl_control::Client as Captured;
 use trawl_testbed::cluster::{Cluster, var};
+use trawl_testbed::command::shell_outliving_step;
 use trawl_testbed::interpose::{
     Action, Proxy, Redirect, Rule, SocketProxy, Upstream, Verdict, caller_by_access_key, caller_by_token,
 };
@@ -278,22 +279,7 @@ impl Installation {
             Component::Kubelet | Component::ApiServer | Component::Etcd | Component::Node => "cluster",
             _ => return Ok(()),
         };
-        let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../../dev")
-            .join(script);
-        // dev/test ends what carries the mark of a step when the step is over. These servers belong to the area.
-        let unmarked =
-            std::env::vars_os().filter(|(name, _)| !name.as_encoded_bytes().starts_with(b"TRAWL_TEST_STEP_"));
-        let out = Command::new(path)
-            .env_clear()
-            .envs(unmarked)
-            .args(["up", "--name", name])
-            .stdin(Stdio::null())
-            .output()
-            .await?;
-        if !out.status.success() {
-            bail!("dev/{script} up: {}", String::from_utf8_lossy(&out.stderr));
-        }
+        shell_outliving_step(&format!("../../dev/{script} up --name {name}")).await?;
         Ok(())
     }
 
