@@ -35,6 +35,12 @@ echo 'bad garbage' >>"$PASSED_AREAS"
 run 'RESUME=1; run_areas bad'
 equal "a damaged record skips nothing" "$(results)" "bad FAILED,after passed"
 
+record=$WORK/target/dev-test/full.passed
+mkdir -p "${record%/*}"; echo 'hostile abc, 2026-01-01' >"$record"
+check "a part of 'full' reads the record of the whole" '^hostile +earlier +abc, ' \
+  env CARGO_TARGET_DIR="$WORK/target" "$DEV_DIR/test" full --resume hostile
+succeeds "and leaves it for the other parts" grep -q '^hostile ' "$record"
+
 for signal in HUP KILL PIPE USR1; do
   run "area_hit() { kill -$signal \$BASHPID; }; run_areas hit; RESUME=1; run_areas hit"
   equal "an area that SIG$signal ends has failed, and is not skipped later" "$(results)" "hit FAILED,hit FAILED"
