@@ -5,6 +5,7 @@
 
 use std::fs::File;
 use std::os::fd::AsFd;
+use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread::JoinHandle;
@@ -31,13 +32,11 @@ impl NetworkNamespace {
     /// Without root, and when `ip` fails.
     #[must_use]
     pub fn new() -> Self {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
         assert!(
             rustix::process::geteuid().is_root(),
             "this test needs root and network namespaces: run dev/test kernel"
         );
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let name = format!("trawl-{}-{number}", std::process::id());
+        let name = unused_namespace_name();
         run(&["ip", "netns", "add", &name]);
         let namespace = Self { name };
         namespace.shell("echo 1 > /proc/sys/net/ipv6/conf/default/disable_ipv6");
@@ -144,6 +143,19 @@ impl Default for NetworkNamespace {
 impl Drop for NetworkNamespace {
     fn drop(&mut self) {
         let _ = Command::new("ip").args(["netns", "del", &self.name]).status();
+    }
+}
+
+/// A name that no network namespace has, not even one that a killed run has left under the same pid.
+#[must_use]
+pub fn unused_namespace_name() -> String {
+    static NEXT: AtomicU32 = AtomicU32::new(0);
+    loop {
+        let number = NEXT.fetch_add(1, Ordering::Relaxed);
+        let name = format!("trawl-{}-{number}", std::process::id());
+        if !Path::new("/run/netns").join(&name).exists() {
+            return name;
+        }
     }
 }
 

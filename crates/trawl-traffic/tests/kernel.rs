@@ -277,3 +277,14 @@ fn replays_file_with_original_timing_or_at_a_rate() {
         assert!(report.is_good(), "{how}: {report}");
     }
 }
+
+#[test]
+fn namespace_that_a_killed_run_left_under_this_pid_is_passed_over() {
+    let first = NetworkNamespace::new();
+    let (stem, number) = first.name().rsplit_once('-').unwrap();
+    let stale = format!("{stem}-{}", number.parse::<u32>().unwrap() + 1);
+    run(&["ip", "netns", "add", &stale]);
+    let second = std::panic::catch_unwind(NetworkNamespace::new);
+    run(&["ip", "netns", "del", &stale]);
+    assert_ne!(second.unwrap().name(), stale);
+}

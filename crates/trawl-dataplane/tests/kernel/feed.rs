@@ -5,7 +5,6 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::os::fd::{AsFd, OwnedFd};
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
 use rustix::thread::{
@@ -19,6 +18,7 @@ use trawl_dataplane::ring::queue::Queue;
 use trawl_dataplane::ring::tpacket::PacketQueue;
 use trawl_dataplane::{Engine, InterfaceName};
 use trawl_fixtures::process::KillOnDrop;
+use trawl_traffic::test_support::unused_namespace_name;
 
 use crate::support::{
     self, ReceivedFrame, blocking, datagram, drain, enter_network, far_sender, frame, history,
@@ -50,9 +50,7 @@ pub struct Analyzer(String);
 
 impl Analyzer {
     pub fn new() -> Self {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let name = format!("trawl-feed-{}-{number}", std::process::id());
+        let name = unused_namespace_name();
         run(&["ip", "netns", "add", &name]);
         Self(name)
     }
