@@ -12,7 +12,8 @@ export DEV_DIR WORK RESULTS=$WORK/results PASSED_AREAS=$WORK/passed
 # run SCRIPT: in a new run, whose output goes to $WORK/output.
 run() {
   rm -rf "$RESULTS"; mkdir "$RESULTS"
-  bash -euo pipefail -c 'for lib in common testing faults; do . "$DEV_DIR/lib/$lib.sh"; done
+  # A signal that the caller ignores, as nohup does with SIGHUP, would stay ignored.
+  env --default-signal bash -euo pipefail -c 'for lib in common testing faults; do . "$DEV_DIR/lib/$lib.sh"; done
     TRAWL_REPO=$WORK TRAWL_DEV_STATE=$WORK/state REVISION=abc RESUME="" LEFTOVER_GRACE=1
     area_good() { run_step good true; }
     area_bad() { run_step bad false; run_step after true; }
