@@ -59,7 +59,7 @@ pub async fn run(link: &MirrorLink, mode: Option<&str>, has_disk_history: bool) 
 
     let now_ns = u64::try_from(jiff::Timestamp::now().as_nanosecond())?;
     let read = async || Ok(attached().await?.disk_history);
-    let is_written = |disk: &Option<DiskHistoryStatus>| {
+    let is_written_or_broken = |disk: &Option<DiskHistoryStatus>| {
         // A history with a problem, such as a missing partition, records nothing.
         disk.as_ref().is_none_or(|disk| {
             disk.problem.is_some() || disk.recorded.is_some_and(|period| period.until_ns > now_ns)
@@ -69,7 +69,7 @@ pub async fn run(link: &MirrorLink, mode: Option<&str>, has_disk_history: bool) 
         "the packets are on disk, if there is one",
         TIMEOUT,
         read,
-        is_written,
+        is_written_or_broken,
     )
     .await?;
     let socket_directory = || std::fs::metadata("/run/trawl").map(|found| found.ino());

@@ -286,7 +286,7 @@ impl Installation {
     /// Loads the images into a node that was created again.
     pub async fn load_images(&self) -> Result<()> {
         let name = self.cluster.node_netns.trim_start_matches("trawl-node-");
-        let mut load = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../dev/cluster"));
+        let mut load = Command::new("../../dev/cluster");
         load.args(["load", "--name", name]).stdin(Stdio::null());
         for file in std::fs::read_dir(var("TRAWL_IMAGES")?)? {
             let path = file?.path();
