@@ -179,18 +179,17 @@ impl Inner {
                 Err(error) => return Err(missing(error)),
             }
         }
-        let (record, size) = self.write(&claim).await?;
-        let stored = self
-            .bucket
-            .store
-            .head(&claim.ledger_key)
-            .await
-            .map_err(unavailable)?;
-        if stored.size != size {
-            let why = format!("{} has another size than what was written", claim.ledger_key);
+        self.write(&claim).await
+    }
+
+    /// Fails unless the store has an object of this size.
+    async fn confirm(&self, key: &str, size: usize) -> Result<(), LedgerError> {
+        let stored = self.bucket.store.head(key).await.map_err(unavailable)?;
+        if stored.size != size as u64 {
+            let why = format!("{key} has another size than what was written");
             return Err(LedgerError::Unavailable(why));
         }
-        Ok(record)
+        Ok(())
     }
 
     /// Creates the claim for the stable key of `entry`, or reads the existing one; returns whether it is new.
@@ -216,8 +215,8 @@ impl Inner {
     }
 
     /// Creates the record that `claim` describes and continues a chain with it, or reads the record when another
-    /// operator created it first. Returns its size in bytes too.
-    async fn write(&self, claim: &Claim) -> Result<(Record, u64), LedgerError> {
+    /// operator created it first.
+    async fn write(&self, claim: &Claim) -> Result<Record, LedgerError> {
         let mut slot = self.chains.lock_slot().await;
         let newest = self.bucket.newest_hash((self.now)());
         let chain = self.chains.take_or_begin(&mut slot, newest);
@@ -230,7 +229,11 @@ impl Inner {
             .store
             .put_locked_if_absent(key, bytes.clone(), self.locked_until());
         match put.await {
-            Ok(_) => slot.put_back(chain.after(&bytes)),
+            Ok(_) => {
+                // A chain that went on from a record which the store has lost would look tampered with for ever.
+                self.confirm(key, bytes.len()).await?;
+                slot.put_back(chain.after(&bytes));
+            }
             Err(StoreError::AlreadyExists { .. }) => {
                 let (existing, stored) = self.bucket.record(key).await.map_err(missing)?;
                 // Equal bytes are our own, written by a try whose response was lost.
@@ -239,12 +242,12 @@ impl Inner {
                 } else {
                     chain
                 });
-                return Ok((check_content(existing, claim)?, stored.len() as u64));
+                return check_content(existing, claim);
             }
             // The record may or may not exist, so the chain must end here.
             Err(error) => return Err(not_created(error)),
         }
-        Ok((record, bytes.len() as u64))
+        Ok(record)
     }
 
     fn locked_until(&self) -> Timestamp {
