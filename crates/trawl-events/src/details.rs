@@ -4,8 +4,9 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::metadata::RuleMetadata;
 use crate::observation::object;
-use crate::text::{Text, TextList};
+use crate::text::{MAX_ITEMS, Text, TextList};
 use crate::values::Severity;
 
 macro_rules! observation_types {
@@ -73,6 +74,8 @@ object! {
         packet_digest: Text<16>,
         /// Id of the drill that made the alert up. Such an alert goes to the worker only.
         drill: Text<32>,
+        /// The `metadata` of the rule, such as `cve` and `mitre_technique_id`.
+        metadata: RuleMetadata,
     }
 }
 
@@ -88,6 +91,9 @@ object! {
         source_packets: u64,
         destination_packets: u64,
         missed_bytes: u64,
+        /// The `zeek_uid` of each tunnel that carried the connection.
+        #[schemars(length(max = MAX_ITEMS))]
+        tunnel_parents: Vec<Text<64>>,
     }
 }
 
@@ -111,6 +117,14 @@ object! {
         status_code: u64,
         request_bytes: u64,
         response_bytes: u64,
+        /// Host and port that a CONNECT request asked for.
+        connect_target: Text,
+        /// The `file_id` of each file in the request.
+        #[schemars(length(max = MAX_ITEMS))]
+        request_file_ids: Vec<Text<64>>,
+        /// The `file_id` of each file in the response.
+        #[schemars(length(max = MAX_ITEMS))]
+        response_file_ids: Vec<Text<64>>,
     }
 }
 
@@ -126,6 +140,11 @@ object! {
         validation_status: Text,
         /// Fingerprints of the server's chain. TLS 1.3 hides it.
         certificate_fingerprints: TextList,
+        /// Fingerprints of the client's chain. TLS 1.3 hides it.
+        #[schemars(length(max = MAX_ITEMS))]
+        client_certificate_fingerprints: Vec<Text<128>>,
+        /// The last TLS alert of the connection, such as `unknown_ca`.
+        last_alert: Text<64>,
     }
 }
 
@@ -146,7 +165,7 @@ object! {
 }
 
 object! {
-    /// A file in a connection (files.log). It has no hashes when a part is known to be missing.
+    /// A file in a connection (files.log). It has no hashes when it timed out or a part is known to be missing.
     File {
         file_id: Text<64>,
     } optional {
@@ -155,6 +174,12 @@ object! {
         mime_type: Text<128>,
         seen_bytes: u64,
         total_bytes: u64,
+        /// Bytes of the file that Zeek did not see, for example because packets were lost.
+        missing_bytes: u64,
+        /// Whether Zeek stopped waiting for the rest of the file.
+        timed_out: bool,
+        /// True when the source of the flow sent the file (an upload), false for a download.
+        from_source: bool,
         md5: Text<32>,
         sha1: Text<40>,
         /// Only when a script of the content has Zeek compute it.
@@ -164,12 +189,25 @@ object! {
 
 object! {
     /// What a script of Zeek found worth attention (notice.log).
-    Notice { name: Text, } optional { message: Text<1024>, source_ip: crate::values::Address, }
+    Notice {
+        name: Text,
+    } optional {
+        message: Text<1024>,
+        /// Zeek's `sub`, such as the subject of an invalid certificate.
+        detail: Text<1024>,
+        source_ip: crate::values::Address,
+    }
 }
 
 object! {
     /// A violation of a protocol (weird.log, or an anomaly of Suricata).
-    Weird { name: Text, } optional { layer: Text<64>, }
+    Weird {
+        name: Text,
+    } optional {
+        layer: Text<64>,
+        /// Zeek's `addl`, such as the unknown method of an HTTP request.
+        detail: Text,
+    }
 }
 
 object! {

@@ -1,10 +1,11 @@
 //! Finds observations that a mirror which sends packets twice may have caused.
 
 use std::collections::HashMap;
-use std::hash::BuildHasher;
+use std::hash::{BuildHasher, Hash, Hasher};
 
 use jiff::{SignedDuration, Timestamp};
 
+use crate::details::Details;
 use crate::observation::Observation;
 
 /// Longest time between reading an observation and reading its duplicate.
@@ -16,7 +17,7 @@ pub const MAX_ENTRIES: usize = 100_000;
 /// The recent observations of one analyzer of one tap on one node.
 #[derive(Default)]
 pub struct DuplicateDetector {
-    /// Event time and time of reading, by the hash of type and flow.
+    /// Event time and time of reading, by the hash of type, flow and subject.
     recent: HashMap<u64, (Timestamp, Timestamp)>,
 }
 
@@ -39,11 +40,10 @@ impl DuplicateDetector {
             flow.source.min(flow.destination),
             flow.source.max(flow.destination),
         );
-        let key = self
-            .recent
-            .hasher()
-            .hash_one((observation.observation_type, &flow.protocol, ends));
-        let previous = self.recent.insert(key, (time, now));
+        let mut key = self.recent.hasher().build_hasher();
+        (observation.observation_type, &flow.protocol, ends).hash(&mut key);
+        hash_subject(&observation.details, &mut key);
+        let previous = self.recent.insert(key.finish(), (time, now));
         previous
             .is_some_and(|(earlier, read)| is_recent(read) && time.duration_since(earlier).abs() <= TOLERANCE)
     }
@@ -51,5 +51,19 @@ impl DuplicateDetector {
     #[cfg(test)]
     pub fn entries(&self) -> usize {
         self.recent.len()
+    }
+}
+
+/// Hashes what tells apart the records that one flow can have at one time, such as the A and AAAA queries of a resolver.
+/// Results and counters are left out, because they can differ between a packet and its copy.
+fn hash_subject(details: &Details, key: &mut impl Hasher) {
+    match details {
+        Details::Signature(alert) => (alert.generator_id, alert.rule_id, &alert.host, &alert.path).hash(key),
+        Details::Dns(dns) => (&dns.query, &dns.query_type).hash(key),
+        Details::Http(http) => (&http.method, &http.host, &http.path).hash(key),
+        Details::File(file) => file.file_id.hash(key),
+        Details::Notice(notice) => (&notice.name, &notice.message).hash(key),
+        Details::Weird(weird) => (&weird.name, &weird.detail).hash(key),
+        Details::Connection(_) | Details::Tls(_) | Details::Certificate(_) | Details::ClusterFlow(_) => {}
     }
 }

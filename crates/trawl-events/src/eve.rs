@@ -24,7 +24,7 @@ pub fn parse(line: &str) -> Result<Record, Rejection> {
         _ => return Err(Rejection::Unsupported),
     };
     Ok(Record::Event {
-        time,
+        time: Some(time),
         flow: flow(&record)?,
         details,
     })
@@ -81,6 +81,7 @@ fn signature(record: &Fields) -> Result<Signature, Rejection> {
         path: http.and_then(|http| http_path(&http.if_valid::<Cow<str>>("url")?)),
         packet_digest: packet_digest(record),
         drill: record.if_valid("trawl_drill"),
+        metadata: alert.if_valid("metadata"),
     })
 }
 
@@ -107,6 +108,7 @@ fn anomaly(anomaly: &Fields) -> Result<Weird, Rejection> {
     Ok(Weird {
         name: anomaly.optional("event")?.unwrap_or_else(|| "unknown".into()),
         layer: anomaly.optional("app_proto")?.or(anomaly.optional("type")?),
+        detail: None,
     })
 }
 

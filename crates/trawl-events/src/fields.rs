@@ -44,6 +44,11 @@ impl<'a> Fields<'a> {
         ))
     }
 
+    /// Names and values, in the order of the line.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, Raw<'a>)> {
+        self.0.iter().map(|(name, raw)| (name.as_ref(), *raw))
+    }
+
     /// The value of a field that may be absent.
     pub fn optional<T: Decode<'a>>(&self, name: &'static str) -> Result<Option<T>, Rejection> {
         let mut values = self.0.iter().filter(|(key, _)| key == name).map(|(_, raw)| *raw);

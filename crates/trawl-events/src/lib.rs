@@ -13,6 +13,7 @@ pub mod event;
 mod fields;
 pub mod gap;
 pub mod hubble;
+pub mod metadata;
 mod normalizer;
 pub mod observation;
 pub mod push;

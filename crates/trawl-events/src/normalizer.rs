@@ -165,7 +165,7 @@ impl Normalizer {
 
     fn wrap(&mut self, record: Record, line: &[u8], now: Timestamp) -> Result<Normalized, Rejection> {
         let (event_time, flow, details) = match record {
-            Record::Event { time, flow, details } => (time, flow, details),
+            Record::Event { time, flow, details } => (time.unwrap_or(now), flow, details),
             Record::Statistics(statistics) => return Ok(Normalized::Statistics(statistics)),
             Record::Header => return Ok(Normalized::Header),
         };

@@ -71,7 +71,8 @@ pub enum SchemaVersion {
     V1Alpha1,
 }
 
-/// Present when the same source observed the same type between the same endpoints at most 1 ms apart.
+/// Present when the same source observed the same rule, query, request, file or name between the same endpoints at
+/// most 1 ms apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Duplication {
     Suspected,

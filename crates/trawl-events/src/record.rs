@@ -11,7 +11,8 @@ use crate::observation::Flow;
 )]
 pub(crate) enum Record {
     Event {
-        time: Timestamp,
+        /// `None` stands for the time of reading.
+        time: Option<Timestamp>,
         flow: Option<Flow>,
         details: Details,
     },

@@ -12,6 +12,9 @@ use crate::duplicates::{DuplicateDetector, MAX_ENTRIES};
 use crate::observation::{Source, SourceKind, Tap, Target};
 use crate::*;
 
+mod duplicates;
+mod typed_logs;
+
 const NOW: Timestamp = Timestamp::constant(1_800_000_000, 0);
 const LOGS: [&str; 8] = ["conn", "dns", "http", "ssl", "x509", "files", "notice", "weird"];
 
@@ -87,6 +90,12 @@ fn zeek(directory: &str, log: &str) -> Vec<Value> {
         .map(|line| normalize(&mut format, &line).expect(&line))
         .filter(|v| !v.is_null())
         .collect()
+}
+
+/// A record of Zeek about one connection, with these further fields.
+fn zeek_line(fields: &str) -> String {
+    let id = r#""id.orig_h":"10.77.0.10","id.orig_p":40001,"id.resp_h":"10.77.0.20","id.resp_p":80"#;
+    format!(r#"{{"ts":1797519945.5,"uid":"C1",{id},{fields}}}"#)
 }
 
 fn alert_with(old: &str, new: &str) -> Result<Value, Rejection> {
@@ -272,6 +281,7 @@ fn zeek_formats_and_time_stamps_give_the_same_observations() {
             "/id",
             "/flow/zeek_uid",
             "/details/file/file_id",
+            "/details/http/response_file_ids",
             "/details/connection/duration_seconds",
         ] {
             observation.pointer_mut(pointer).map(Value::take);
@@ -339,7 +349,7 @@ fn tsv_row_needs_its_header_and_a_valid_time() {
         "1970-01-01T00:00:01.5Z"
     );
     assert_eq!(normalize(&mut format, "1.5\tx\ty"), Err(Rejection::Syntax));
-    for time in ["0", "0.0", "-1.5", "NaN", "inf", "1e300", "-", ""] {
+    for time in ["-1.5", "NaN", "inf", "1e300", "-", ""] {
         assert_eq!(
             normalize(&mut format, format!("{time}\tx")),
             Err(Rejection::Field("ts")),

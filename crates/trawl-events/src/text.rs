@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub const MAX_ITEMS: usize = 32;
 
 /// At most `MAX` bytes, with spaces in place of control characters.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "String")]
 pub struct Text<const MAX: usize = 256>(String);
 
@@ -68,4 +68,15 @@ pub(crate) fn http_path(target: &str) -> Option<Text<1024>> {
     };
     let path = path.split(['?', '#', ';']).next()?;
     path.starts_with('/').then(|| path.into())
+}
+
+/// The host and port of the target of a CONNECT request, or of what follows the scheme of a URL.
+pub(crate) fn authority(target: &str) -> &str {
+    let authority = target.split(['/', '?', '#']).next().unwrap_or_default();
+    authority.rsplit('@').next().unwrap_or_default()
+}
+
+/// Free text in which scripts and analyzers may quote traffic, without the secrets that can be recognized.
+pub(crate) fn sanitized<const MAX: usize>(text: &Text<2048>) -> Text<MAX> {
+    trawl_artifact::sanitize::sanitize(text.as_str()).into()
 }

@@ -21,3 +21,11 @@ pub fn from_number(text: &str) -> Option<Timestamp> {
     };
     Timestamp::from_microsecond(micros).ok().filter(|_| micros > 0)
 }
+
+/// Whether a time stamp is the epoch, in any of Zeek's formats.
+pub fn is_zero(text: &str) -> bool {
+    text.parse::<f64>().is_ok_and(|number| number == 0.0)
+        || text
+            .parse::<Timestamp>()
+            .is_ok_and(|time| time == Timestamp::UNIX_EPOCH)
+}

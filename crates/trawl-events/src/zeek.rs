@@ -2,15 +2,19 @@
 
 use std::borrow::Cow;
 
+use jiff::Timestamp;
+
 use crate::details::{Certificate, Connection, Details, Dns, File, Http, Notice, Tls, Weird};
-use crate::fields::Fields;
+use crate::fields::{Fields, Raw};
 use crate::observation::{Endpoint, Flow};
 use crate::record::{Record, Rejection, Statistics};
-use crate::text::{Text, http_path};
-use crate::values::Address;
+use crate::text::{Text, authority, http_path, sanitized};
+use crate::time;
+use crate::values::{Address, Protocol};
 
 /// Most bytes of the names of all columns, which are kept for as long as their file is read.
 const MAX_HEADER_BYTES: usize = 4096;
+const IPPROTO_SCTP: u8 = 132;
 
 /// Parses a line of the log named `log`. A header line sets `columns`.
 pub fn parse(log: &str, columns: &mut Vec<String>, line: &str) -> Result<Record, Rejection> {
@@ -41,10 +45,25 @@ pub fn parse(log: &str, columns: &mut Vec<String>, line: &str) -> Result<Record,
     };
     let record = fields()?;
     Ok(Record::Event {
-        time: record.required("ts")?,
+        time: event_time(&record)?,
         flow: flow(&record)?,
         details: details(&record)?,
     })
+}
+
+/// Zeek's clock stands at 0 until the first packet, for example in `zeek_init`.
+fn event_time(record: &Fields) -> Result<Option<Timestamp>, Rejection> {
+    let is_zero =
+        |(name, Raw::Json(text) | Raw::Tsv(text))| name == "ts" && time::is_zero(text.trim_matches('"'));
+    match record.required("ts") {
+        Err(_) if record.iter().any(is_zero) => Ok(None),
+        time => time.map(Some),
+    }
+}
+
+/// A list that is left out when it is empty, as most are.
+fn items<const MAX: usize>(record: &Fields, name: &'static str) -> Option<Vec<Text<MAX>>> {
+    record.if_valid(name).filter(|items: &Vec<_>| !items.is_empty())
 }
 
 fn flow(record: &Fields) -> Result<Option<Flow>, Rejection> {
@@ -59,7 +78,10 @@ fn flow(record: &Fields) -> Result<Option<Flow>, Rejection> {
     let name = record.optional::<Cow<str>>("proto")?;
     let protocol: Option<Text<32>> = match name.as_deref() {
         Some("icmp") if source.get().is_ipv6() => Some("icmp6".into()),
-        Some("unknown_transport") => record.if_valid::<u8>("ip_proto").map(|n| n.to_string().into()),
+        Some("unknown_transport") => record.if_valid::<u8>("ip_proto").map(|number| match number {
+            IPPROTO_SCTP => Protocol::Sctp.word().into(),
+            _ => number.to_string().into(),
+        }),
         name => name.map(Text::from),
     };
     // For ICMP these fields hold type and code. weird.log names the analyzer and no protocol.
@@ -91,6 +113,7 @@ fn connection(record: &Fields) -> Result<Details, Rejection> {
         source_packets: record.optional("orig_pkts")?,
         destination_packets: record.optional("resp_pkts")?,
         missed_bytes: record.optional("missed_bytes")?,
+        tunnel_parents: items(record, "tunnel_parents"),
     }))
 }
 
@@ -104,16 +127,22 @@ fn dns(record: &Fields) -> Result<Details, Rejection> {
 }
 
 fn http(record: &Fields) -> Result<Details, Rejection> {
+    let method: Option<Text<32>> = record.optional("method")?;
+    let target: Option<Cow<str>> = record.optional("uri")?;
+    let is_connect = method.as_ref().is_some_and(|method| method.as_str() == "CONNECT");
     Ok(Details::Http(Http {
-        method: record.optional("method")?,
+        method,
         host: record.optional("host")?,
-        path: record
-            .optional::<Cow<str>>("uri")?
-            .and_then(|target| http_path(&target)),
+        path: target.as_deref().and_then(http_path),
         user_agent: record.optional("user_agent")?,
         status_code: record.optional("status_code")?,
         request_bytes: record.optional("request_body_len")?,
         response_bytes: record.optional("response_body_len")?,
+        connect_target: target
+            .filter(|_| is_connect)
+            .map(|target| authority(&target).into()),
+        request_file_ids: items(record, "orig_fuids"),
+        response_file_ids: items(record, "resp_fuids"),
     }))
 }
 
@@ -126,6 +155,8 @@ fn tls(record: &Fields) -> Result<Details, Rejection> {
         resumed: record.optional("resumed")?,
         validation_status: record.optional("validation_status")?,
         certificate_fingerprints: record.optional("cert_chain_fps")?,
+        client_certificate_fingerprints: items(record, "client_cert_chain_fps"),
+        last_alert: record.if_valid("last_alert"),
     }))
 }
 
@@ -144,8 +175,11 @@ fn certificate(record: &Fields) -> Result<Details, Rejection> {
 
 fn file(record: &Fields) -> Result<Details, Rejection> {
     let (seen_bytes, total_bytes) = (record.optional("seen_bytes")?, record.optional("total_bytes")?);
+    let (missing_bytes, timed_out) = (record.if_valid("missing_bytes"), record.if_valid("timedout"));
     // When the end of a file was lost, Zeek reports no missing bytes and the hashes of the part.
-    let is_whole = total_bytes.is_none() || total_bytes == seen_bytes;
+    let is_whole = (total_bytes.is_none() || total_bytes == seen_bytes)
+        && missing_bytes.unwrap_or(0) == 0
+        && timed_out != Some(true);
     Ok(Details::File(File {
         file_id: record.required("fuid")?,
         protocol: record.optional("source")?,
@@ -153,6 +187,9 @@ fn file(record: &Fields) -> Result<Details, Rejection> {
         mime_type: record.optional("mime_type")?,
         seen_bytes,
         total_bytes,
+        missing_bytes,
+        timed_out,
+        from_source: record.if_valid("is_orig"),
         md5: record.optional("md5")?.filter(|_| is_whole),
         sha1: record.optional("sha1")?.filter(|_| is_whole),
         sha256: record.optional("sha256")?.filter(|_| is_whole),
@@ -160,11 +197,11 @@ fn file(record: &Fields) -> Result<Details, Rejection> {
 }
 
 fn notice(record: &Fields) -> Result<Details, Rejection> {
-    let message = record.optional::<Text<2048>>("msg")?;
     Ok(Details::Notice(Notice {
         name: record.required("note")?,
         // Scripts quote URLs.
-        message: message.map(|message| trawl_artifact::sanitize::sanitize(message.as_str()).into()),
+        message: record.optional("msg")?.as_ref().map(sanitized),
+        detail: record.if_valid("sub").as_ref().map(sanitized),
         source_ip: record.optional("src")?,
     }))
 }
@@ -173,6 +210,7 @@ fn weird(record: &Fields) -> Result<Details, Rejection> {
     Ok(Details::Weird(Weird {
         name: record.required("name")?,
         layer: record.optional("source")?,
+        detail: record.if_valid("addl").as_ref().map(sanitized),
     }))
 }
 
