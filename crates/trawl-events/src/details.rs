@@ -46,11 +46,15 @@ observation_types! {
     Notice = "notice",
     Weird = "weird",
     ClusterFlow = "cluster_flow",
+    Log = "log",
 }
 
 impl ObservationType {
     pub(crate) fn needs_flow(self) -> bool {
-        !matches!(self, Self::Certificate | Self::File | Self::Notice | Self::Weird)
+        !matches!(
+            self,
+            Self::Certificate | Self::File | Self::Notice | Self::Weird | Self::Log
+        )
     }
 }
 
@@ -218,5 +222,20 @@ object! {
         drop_reason: Text<128>,
         source_namespace: Text,
         destination_namespace: Text,
+    }
+}
+
+object! {
+    /// A record of a further Zeek log or EVE type that the tap retains.
+    Log {
+        /// The Zeek log or EVE event type, such as `ssh`.
+        name: Text<64>,
+        /// The fields that are not in the envelope, under the analyzer's names. About 4 KiB at most.
+        fields: serde_json::Map<String, serde_json::Value>,
+    } optional {
+        /// True when a limit shortened or removed a field.
+        truncated: bool,
+        /// True when a field was shortened or removed because it may hold credentials or payload.
+        redacted: bool,
     }
 }

@@ -64,6 +64,7 @@ fn hash_subject(details: &Details, key: &mut impl Hasher) {
         Details::File(file) => file.file_id.hash(key),
         Details::Notice(notice) => (&notice.name, &notice.message).hash(key),
         Details::Weird(weird) => (&weird.name, &weird.detail).hash(key),
+        Details::Log(log) => (&log.name, &log.fields).hash(key),
         Details::Connection(_) | Details::Tls(_) | Details::Certificate(_) | Details::ClusterFlow(_) => {}
     }
 }

@@ -1,19 +1,25 @@
-//! Parses Suricata's EVE, versions 7 and 8: alerts, anomalies and statistics.
+//! Parses Suricata's EVE, versions 7 and 8: alerts, anomalies, statistics and the retained further types.
+
+mod blindness;
 
 use std::borrow::Cow;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use jiff::Timestamp;
 use trawl_artifact::trigger_packet;
 
+pub use self::blindness::Blindness;
 use crate::details::{Details, Signature, Weird};
+use crate::extra_logs::Retained;
+use crate::extra_logs::bounded::LogBuilder;
 use crate::fields::Fields;
-use crate::observation::{Endpoint, Flow};
+use crate::observation::{Endpoint, Flow, SourceKind};
 use crate::record::{Record, Rejection, Statistics};
 use crate::text::{Text, http_path};
 use crate::time;
 use crate::values::{Protocol, Severity};
 
-pub fn parse(line: &str) -> Result<Record, Rejection> {
+pub fn parse(line: &str, retained: &Retained) -> Result<Record, Rejection> {
     let record = Fields::from_json(line)?;
     let time =
         time::from_iso(&record.required::<Cow<str>>("timestamp")?).ok_or(Rejection::Field("timestamp"))?;
@@ -21,6 +27,7 @@ pub fn parse(line: &str) -> Result<Record, Rejection> {
         "alert" => Details::Signature(signature(&record)?),
         "anomaly" => Details::Weird(anomaly(&record.required("anomaly")?)?),
         "stats" => return statistics(&record.required("stats")?).map(Record::Statistics),
+        name if retained.includes(name, &[]) => return Ok(extra_log(name, time, &record, retained)),
         _ => return Err(Rejection::Unsupported),
     };
     Ok(Record::Event {
@@ -28,6 +35,31 @@ pub fn parse(line: &str) -> Result<Record, Rejection> {
         flow: flow(&record)?,
         details,
     })
+}
+
+fn extra_log(name: &str, time: Timestamp, record: &Fields, retained: &Retained) -> Record {
+    const IN_FLOW: [&str; 6] = [
+        "src_ip",
+        "src_port",
+        "dest_ip",
+        "dest_port",
+        "proto",
+        "community_id",
+    ];
+    let flow = flow(record).ok().flatten();
+    let mut log = LogBuilder::new(SourceKind::Suricata, name, retained.sensitive);
+    for (field, raw) in record.iter() {
+        let is_in_envelope =
+            matches!(field, "timestamp" | "event_type") || flow.is_some() && IN_FLOW.contains(&field);
+        if !is_in_envelope {
+            log.add(field, raw, "");
+        }
+    }
+    Record::Event {
+        time: Some(time),
+        flow,
+        details: Details::Log(log.finish()),
+    }
 }
 
 fn flow(record: &Fields) -> Result<Option<Flow>, Rejection> {
@@ -120,7 +152,7 @@ fn statistics(stats: &Fields) -> Result<Statistics, Rejection> {
             .map_or(Ok(None), |capture| capture.optional(name))
     };
     let detect: Option<Fields> = stats.if_valid("detect");
-    let engines: Option<Vec<Fields>> = detect.and_then(|detect| detect.if_valid("engines"));
+    let engines: Option<Vec<Fields>> = detect.as_ref().and_then(|detect| detect.if_valid("engines"));
     let rules = |name| engines.as_ref()?.first()?.if_valid(name);
     Ok(Statistics {
         packets: counter("kernel_packets")?,
@@ -128,5 +160,6 @@ fn statistics(stats: &Fields) -> Result<Statistics, Rejection> {
         uptime: Some(stats.required("uptime")?),
         rules_loaded: rules("rules_loaded"),
         rules_failed: rules("rules_failed"),
+        blindness: Blindness::from_stats(stats, detect.as_ref()),
     })
 }

@@ -10,6 +10,7 @@ pub mod drop_reason;
 mod duplicates;
 mod eve;
 pub mod event;
+mod extra_logs;
 mod fields;
 pub mod gap;
 pub mod hubble;
@@ -25,6 +26,8 @@ mod time;
 pub mod values;
 mod zeek;
 
+pub use eve::Blindness;
+pub use extra_logs::{DEFAULT_ZEEK_LOGS, Retained};
 pub use normalizer::{Counters, Format, Normalized, Normalizer, Origin};
 pub use observation::Observation;
 pub use record::{Rejection, Statistics};

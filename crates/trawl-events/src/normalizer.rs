@@ -7,6 +7,7 @@ use sha2::{Digest, Sha256};
 
 use crate::details::{Details, ObservationType};
 use crate::duplicates::DuplicateDetector;
+use crate::extra_logs::Retained;
 use crate::observation::{
     Duplication, ID_DIGITS, Observation, SchemaVersion, Source, SourceKind, Tap, Target,
 };
@@ -17,10 +18,11 @@ use crate::{eve, zeek};
 #[derive(Clone, Debug)]
 pub enum Format {
     Eve,
-    /// `columns` are those of the header of a TSV file.
+    /// `columns` and their `types` are those of the header of a TSV file.
     Zeek {
         log: String,
         columns: Vec<String>,
+        types: Vec<String>,
     },
 }
 
@@ -30,6 +32,7 @@ impl Format {
         Self::Zeek {
             log: log.into(),
             columns: Vec::new(),
+            types: Vec::new(),
         }
     }
 
@@ -39,14 +42,14 @@ impl Format {
             .lines()
             .take_while(|line| line.starts_with('#'))
         {
-            let _ = self.parse(line);
+            let _ = self.parse(line, &Retained::default());
         }
     }
 
-    fn parse(&mut self, line: &str) -> Result<Record, Rejection> {
+    fn parse(&mut self, line: &str, retained: &Retained) -> Result<Record, Rejection> {
         match self {
-            Self::Eve => eve::parse(line),
-            Self::Zeek { log, columns } => zeek::parse(log, columns, line),
+            Self::Eve => eve::parse(line, retained),
+            Self::Zeek { log, columns, types } => zeek::parse(log, columns, types, line, retained),
         }
     }
 }
@@ -83,7 +86,7 @@ impl Origin {
 /// What became of the lines so far. Header lines are not counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// Observations and statistics.
+    /// Observations, statistics, capture losses and diagnostics.
     pub accepted: u64,
     pub unsupported: u64,
     pub malformed: u64,
@@ -104,6 +107,17 @@ pub struct Counters {
 pub enum Normalized {
     Observation(Observation),
     Statistics(Statistics),
+    /// Of the TCP acknowledgements that Zeek saw since its previous such record, `gaps` were for data that it missed.
+    CaptureLoss {
+        gaps: u64,
+        acks: u64,
+    },
+    /// A warning or an error of Zeek: location and kind, at most 512 bytes, without the values that Zeek appends.
+    Diagnostic {
+        is_error: bool,
+        message: String,
+    },
+    /// A line of a header or footer, or a message of Zeek that only informs.
     Header,
 }
 
@@ -112,6 +126,7 @@ pub struct Normalizer {
     pub origin: Origin,
     pub counters: Counters,
     duplicates: DuplicateDetector,
+    retained: Retained,
 }
 
 impl Normalizer {
@@ -120,7 +135,14 @@ impl Normalizer {
             origin,
             counters: Counters::default(),
             duplicates: DuplicateDetector::default(),
+            retained: Retained::default(),
         }
+    }
+
+    /// Chooses the further logs that become observations.
+    #[must_use]
+    pub fn retaining(self, retained: Retained) -> Self {
+        Self { retained, ..self }
     }
 
     /// Normalizes a line, without its newline, that was read at `now`. Invalid UTF-8 becomes U+FFFD.
@@ -136,7 +158,7 @@ impl Normalizer {
         // The strict check is several times faster.
         let text = str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Cow::Borrowed);
         let result = format
-            .parse(&text)
+            .parse(&text, &self.retained)
             .and_then(|record| self.wrap(record, line, now));
         self.count(&result);
         result
@@ -167,6 +189,10 @@ impl Normalizer {
         let (event_time, flow, details) = match record {
             Record::Event { time, flow, details } => (time.unwrap_or(now), flow, details),
             Record::Statistics(statistics) => return Ok(Normalized::Statistics(statistics)),
+            Record::CaptureLoss { gaps, acks } => return Ok(Normalized::CaptureLoss { gaps, acks }),
+            Record::Diagnostic { is_error, message } => {
+                return Ok(Normalized::Diagnostic { is_error, message });
+            }
             Record::Header => return Ok(Normalized::Header),
         };
         let Origin { source, tap, target } = self.origin.clone();
@@ -203,7 +229,9 @@ impl Normalizer {
                     counters.by_severity[usize::from(alert.severity.get() - 1)] += 1;
                 }
             }
-            Ok(Normalized::Statistics(_)) => counters.accepted += 1,
+            Ok(
+                Normalized::Statistics(_) | Normalized::CaptureLoss { .. } | Normalized::Diagnostic { .. },
+            ) => counters.accepted += 1,
             Ok(Normalized::Header) => {}
             Err(Rejection::Unsupported) => counters.unsupported += 1,
             Err(_) => counters.malformed += 1,

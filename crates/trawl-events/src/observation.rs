@@ -59,7 +59,7 @@ object! {
         observation_type: ObservationType,
         details: Details,
     } optional {
-        /// Absent for certificates, and for files, notices and weirds that belong to no flow.
+        /// Absent for certificates, and for files, notices, weirds and logs that belong to no flow.
         flow: Flow,
         duplication: Duplication,
     }

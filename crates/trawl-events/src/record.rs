@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 
 use crate::details::Details;
+use crate::eve::Blindness;
 use crate::observation::Flow;
 
 #[expect(
@@ -17,7 +18,15 @@ pub(crate) enum Record {
         details: Details,
     },
     Statistics(Statistics),
-    /// A line of the header or footer of a file.
+    CaptureLoss {
+        gaps: u64,
+        acks: u64,
+    },
+    Diagnostic {
+        is_error: bool,
+        message: String,
+    },
+    /// A line of the header or footer of a file, or one that only informs.
     Header,
 }
 
@@ -32,6 +41,7 @@ pub struct Statistics {
     pub uptime: Option<u64>,
     pub rules_loaded: Option<u64>,
     pub rules_failed: Option<u64>,
+    pub blindness: Blindness,
 }
 
 /// Why a line is no observation. Never repeats its content.

@@ -13,6 +13,8 @@ use crate::observation::{Source, SourceKind, Tap, Target};
 use crate::*;
 
 mod duplicates;
+mod extra_logs;
+mod health;
 mod typed_logs;
 
 const NOW: Timestamp = Timestamp::constant(1_800_000_000, 0);
@@ -68,7 +70,15 @@ fn conforms(value: &Value) -> Result<(), String> {
 
 /// An observation, packets and drops of statistics, or null for a header.
 fn normalize(format: &mut Format, line: impl AsRef<[u8]>) -> Result<Value, Rejection> {
-    Ok(match normalizer().normalize(format, line.as_ref(), NOW)? {
+    normalize_with(normalizer(), format, line)
+}
+
+fn normalize_with(
+    mut normalizer: Normalizer,
+    format: &mut Format,
+    line: impl AsRef<[u8]>,
+) -> Result<Value, Rejection> {
+    Ok(match normalizer.normalize(format, line.as_ref(), NOW)? {
         Normalized::Observation(observation) => {
             let value = json!(observation);
             conforms(&value).unwrap();
@@ -79,6 +89,8 @@ fn normalize(format: &mut Format, line: impl AsRef<[u8]>) -> Result<Value, Rejec
             value
         }
         Normalized::Statistics(statistics) => json!([statistics.packets, statistics.drops]),
+        Normalized::CaptureLoss { gaps, acks } => json!({"gaps": gaps, "acks": acks}),
+        Normalized::Diagnostic { message, .. } => json!(message),
         Normalized::Header => Value::Null,
     })
 }
@@ -326,7 +338,7 @@ fn zeek_statistics_come_from_stats_and_not_from_capture_loss() {
     let loss = &lines("zeek/json-epoch/capture_loss.log")[0];
     assert_eq!(
         normalize(&mut Format::zeek("capture_loss"), loss),
-        Err(Rejection::Unsupported)
+        Ok(json!({"gaps": 0, "acks": 145}))
     );
 }
 

@@ -1,12 +1,16 @@
 //! Parses the logs of Zeek, in JSON or in TSV with the default separators.
 
+mod reporter;
+
 use std::borrow::Cow;
 
 use jiff::Timestamp;
 
 use crate::details::{Certificate, Connection, Details, Dns, File, Http, Notice, Tls, Weird};
+use crate::extra_logs::bounded::LogBuilder;
+use crate::extra_logs::{DEFAULT_ZEEK_LOGS, Retained};
 use crate::fields::{Fields, Raw};
-use crate::observation::{Endpoint, Flow};
+use crate::observation::{Endpoint, Flow, SourceKind};
 use crate::record::{Record, Rejection, Statistics};
 use crate::text::{Text, authority, http_path, sanitized};
 use crate::time;
@@ -16,14 +20,23 @@ use crate::values::{Address, Protocol};
 const MAX_HEADER_BYTES: usize = 4096;
 const IPPROTO_SCTP: u8 = 132;
 
-/// Parses a line of the log named `log`. A header line sets `columns`.
-pub fn parse(log: &str, columns: &mut Vec<String>, line: &str) -> Result<Record, Rejection> {
+/// Parses a line of the log named `log`. A header line sets `columns` or their `types`.
+pub fn parse(
+    log: &str,
+    columns: &mut Vec<String>,
+    types: &mut Vec<String>,
+    line: &str,
+    retained: &Retained,
+) -> Result<Record, Rejection> {
     if let Some(header) = line.strip_prefix('#') {
-        if let Some(names) = header
-            .strip_prefix("fields\t")
-            .filter(|names| names.len() <= MAX_HEADER_BYTES)
+        let split = |list: &str| list.split('\t').map(str::to_owned).collect();
+        match header
+            .split_once('\t')
+            .filter(|(_, list)| list.len() <= MAX_HEADER_BYTES)
         {
-            *columns = names.split('\t').map(str::to_owned).collect();
+            Some(("fields", names)) => (*columns, *types) = (split(names), Vec::new()),
+            Some(("types", names)) => *types = split(names),
+            _ => {}
         }
         return Ok(Record::Header);
     }
@@ -41,6 +54,11 @@ pub fn parse(log: &str, columns: &mut Vec<String>, line: &str) -> Result<Record,
         "notice" => notice,
         "weird" => weird,
         "stats" => return statistics(&fields()?),
+        "capture_loss" => return capture_loss(&fields()?),
+        "reporter" => return reporter::parse(&fields()?),
+        _ if retained.includes(log, DEFAULT_ZEEK_LOGS) => {
+            return Ok(extra_log(log, &fields()?, columns, types, retained));
+        }
         _ => return Err(Rejection::Unsupported),
     };
     let record = fields()?;
@@ -48,6 +66,47 @@ pub fn parse(log: &str, columns: &mut Vec<String>, line: &str) -> Result<Record,
         time: event_time(&record)?,
         flow: flow(&record)?,
         details: details(&record)?,
+    })
+}
+
+/// Scripts define these logs freely, so a time or flow that cannot be read stays among the fields.
+fn extra_log(
+    name: &str,
+    record: &Fields,
+    columns: &[String],
+    types: &[String],
+    retained: &Retained,
+) -> Record {
+    const IN_FLOW: [&str; 8] = [
+        "uid",
+        "id.orig_h",
+        "id.orig_p",
+        "id.resp_h",
+        "id.resp_p",
+        "proto",
+        "community_id",
+        "vlan",
+    ];
+    let (time, flow) = (record.if_valid("ts"), flow(record).ok().flatten());
+    let mut log = LogBuilder::new(SourceKind::Zeek, name, retained.sensitive);
+    for (field, raw) in record.iter() {
+        let is_in_envelope = time.is_some() && field == "ts" || flow.is_some() && IN_FLOW.contains(&field);
+        if !is_in_envelope {
+            let column = columns.iter().zip(types).find(|(column, _)| *column == field);
+            log.add(field, raw, column.map_or("", |(_, type_)| type_));
+        }
+    }
+    Record::Event {
+        time,
+        flow,
+        details: Details::Log(log.finish()),
+    }
+}
+
+fn capture_loss(record: &Fields) -> Result<Record, Rejection> {
+    Ok(Record::CaptureLoss {
+        gaps: record.required("gaps")?,
+        acks: record.required("acks")?,
     })
 }
 

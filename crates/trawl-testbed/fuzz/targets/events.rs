@@ -1,11 +1,12 @@
 //! Any bytes as a response of Relay, and as lines of Hubble and Suricata: every job that policies make of them is valid.
+//! The same bytes as further logs and as reporter.log give bounded results.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use serde_json::json;
 use trawl_events::event::Event;
 use trawl_events::hubble::{Message, parse_line};
-use trawl_events::{Format, Normalized, Normalizer, Origin};
+use trawl_events::{Format, Normalized, Normalizer, Origin, Retained};
 use trawl_lifecycle::policy::orders::{NumberedOrder, Poll};
 use trawl_lifecycle::policy::{Engine, Outcome, Policy, ResolvedTap, file};
 
@@ -18,7 +19,26 @@ fn policy(name: &str, trigger: serde_json::Value) -> Policy {
     Policy::new(&object, Ok(ResolvedTap::on_node("t", "n"))).unwrap()
 }
 
+fn check_extra_logs(bytes: &[u8], sensitive: bool) {
+    let logs = Some(vec!["*".into()]);
+    let mut normalizer = Normalizer::new(Origin::local("t", "n")).retaining(Retained { logs, sensitive });
+    let zeek = ["ftp", "intel", "own", "reporter", "capture_loss"].map(Format::zeek);
+    for mut format in zeek.into_iter().chain([Format::Eve]) {
+        for line in bytes.split(|byte| *byte == b'\n') {
+            match normalizer.normalize(&mut format, line, jiff::Timestamp::MAX) {
+                Ok(Normalized::Observation(found)) => assert!(json!(found).to_string().len() < 12 << 10),
+                Ok(Normalized::Diagnostic { message, .. }) => {
+                    assert!(message.len() <= 512 && !message.contains(char::is_control));
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
 fuzz_target!(|bytes: &[u8]| {
+    check_extra_logs(bytes, false);
+    check_extra_logs(bytes, true);
     let _ = serde_json::from_slice::<Poll>(bytes);
     let _ = serde_json::from_slice::<Vec<NumberedOrder>>(bytes);
     let _ = serde_json::from_slice(bytes)

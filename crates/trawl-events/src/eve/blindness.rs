@@ -1,0 +1,67 @@
+//! The counters by which Suricata shows that it received traffic and did not inspect it.
+
+use crate::fields::Fields;
+
+/// Totals since Suricata started. `None` is "not reported".
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Blindness {
+    /// Packets that got no TCP session, at `stream.memcap`.
+    pub session_memcap: Option<u64>,
+    /// Segments that were not stored, at `stream.reassembly.memcap` or, rarely, at a stream's `max-regions`.
+    pub segment_memcap: Option<u64>,
+    /// Packets that got no flow, at `flow.memcap`.
+    pub flow_memcap: Option<u64>,
+    /// Live flows that were reused for new ones, at `flow.memcap`.
+    pub flow_evicted: Option<u64>,
+    /// Times that the flow engine entered its emergency mode.
+    pub emergencies: Option<u64>,
+    /// Times that it left the mode.
+    pub emergencies_over: Option<u64>,
+    /// Fragments that were not stored, at `defrag.memcap` or `defrag.max-frags`.
+    pub defrag_memcap: Option<u64>,
+    /// Gaps in reassembled TCP streams.
+    pub reassembly_gaps: Option<u64>,
+    /// All TCP sessions, as a measure for the other counters.
+    pub tcp_sessions: Option<u64>,
+    /// Alerts beyond `packet-alert-max` for one packet.
+    pub alert_queue_overflow: Option<u64>,
+}
+
+impl Blindness {
+    pub(super) fn from_stats(stats: &Fields, detect: Option<&Fields>) -> Self {
+        let [tcp, flow, defrag] = ["tcp", "flow", "defrag"].map(|name| stats.if_valid::<Fields>(name));
+        let (tcp, flow, defrag) = (tcp.as_ref(), flow.as_ref(), defrag.as_ref());
+        Self {
+            session_memcap: sum(tcp, &["ssn_memcap_drop"]),
+            // A stream's buffer that cannot grow at the cap counts as a failed insert, and not as a memcap drop.
+            segment_memcap: sum(
+                tcp,
+                &[
+                    "segment_memcap_drop",
+                    "insert_data_normal_fail",
+                    "insert_data_overlap_fail",
+                ],
+            ),
+            // When no flow can be reused, Suricata 7 counts only `get_used_failed`, and Suricata 8 counts both.
+            flow_memcap: sum(flow, &["memcap"]).max(sum(flow, &["get_used_failed"])),
+            flow_evicted: sum(flow, &["get_used"]),
+            emergencies: sum(flow, &["emerg_mode_entered"]),
+            emergencies_over: sum(flow, &["emerg_mode_over"]),
+            // Suricata 8 replaced the first by the other two.
+            defrag_memcap: sum(
+                defrag,
+                &["max_frag_hits", "max_trackers_reached", "max_frags_reached"],
+            ),
+            reassembly_gaps: sum(tcp, &["reassembly_gap"]),
+            tcp_sessions: sum(tcp, &["sessions"]),
+            alert_queue_overflow: sum(detect, &["alert_queue_overflow"]),
+        }
+    }
+}
+
+fn sum(section: Option<&Fields>, names: &[&'static str]) -> Option<u64> {
+    names
+        .iter()
+        .filter_map(|name| section?.if_valid(name))
+        .reduce(u64::saturating_add)
+}

@@ -1,0 +1,127 @@
+//! Logs and EVE types without a type of their own.
+
+use super::*;
+
+fn read(logs: &[&str], sensitive: bool, mut format: Format, line: &str) -> Result<Value, Rejection> {
+    let logs = Some(logs.iter().map(|&log| log.into()).collect());
+    normalize_with(
+        normalizer().retaining(Retained { logs, sensitive }),
+        &mut format,
+        line,
+    )
+}
+
+#[test]
+fn default_log_has_the_same_fields_in_json_and_tsv() {
+    for directory in ["json-epoch", "tsv"] {
+        let ssh = zeek(directory, "ssh").remove(0);
+        let fields = json!({"version": 2, "auth_attempts": 0, "client": "SSH-2.0-test_1.0", "server": "SSH-2.0-OpenSSH_9.2p1 Debian-2"});
+        assert_eq!(ssh["details"], json!({"log": {"name": "ssh", "fields": fields}}));
+        assert!(ssh["flow"]["zeek_uid"].is_string());
+    }
+}
+
+#[test]
+fn only_retained_logs_are_parsed_and_typed_logs_keep_their_type() {
+    assert_eq!(
+        read(&[], false, Format::zeek("ssh"), "{"),
+        Err(Rejection::Unsupported)
+    );
+    assert_eq!(
+        read(&["ssh"], false, Format::zeek("ssh"), "{"),
+        Err(Rejection::Syntax)
+    );
+    let dns = read(
+        &["dns", "*"],
+        false,
+        Format::zeek("dns"),
+        &zeek_line(r#""query":"a""#),
+    );
+    assert_eq!(dns.unwrap()["observation_type"], "dns");
+}
+
+#[test]
+fn secrets_in_zeek_logs_pass_only_when_asked_for() {
+    for (log, fields, expected) in [
+        (
+            "ftp",
+            r#""command":"PASS","arg":"s3cr3t","password":"s3cr3t""#,
+            json!({"command": "PASS"}),
+        ),
+        (
+            "ftp",
+            r#""arg":"ftp://u:s3cr3t@h/a""#,
+            json!({"arg": "ftp://h/a"}),
+        ),
+        (
+            "snmp",
+            r#""version":"2c","community":"s3cr3t","added":"s3cr3t""#,
+            json!({"version": "2c"}),
+        ),
+        (
+            "redis",
+            r#""cmd.name":"AUTH","cmd.value":"s3cr3t""#,
+            json!({"cmd.name": "AUTH"}),
+        ),
+        (
+            "intel",
+            r#""seen.indicator":"h/a?s3cr3t","file_desc":"s3cr3t""#,
+            json!({"seen.indicator": "h/a"}),
+        ),
+        (
+            "own",
+            r#""userPassword":"s3cr3t","post_body":"s3cr3t","a":"see http://h/?s3cr3t""#,
+            json!({"a": "see http://h/"}),
+        ),
+    ] {
+        let body = |sensitive| {
+            read(&["*"], sensitive, Format::zeek(log), &zeek_line(fields)).unwrap()["details"]["log"].take()
+        };
+        assert_eq!(
+            body(false),
+            json!({"name": log, "fields": expected, "redacted": true})
+        );
+        assert_eq!(
+            body(true)["fields"].to_string().matches("s3cr3t").count(),
+            fields.matches("s3cr3t").count()
+        );
+    }
+}
+
+#[test]
+fn secrets_in_eve_pass_only_when_asked_for() {
+    let all = |sensitive| -> Value {
+        lines("eve/protocols.json")
+            .iter()
+            .map(|line| read(&["*"], sensitive, Format::Eve, line).unwrap())
+            .collect()
+    };
+    assert!(!all(false).to_string().contains("s3cr3t"));
+    assert_eq!(all(false)[2]["details"]["log"]["fields"]["http"]["url"], "/a.txt");
+    assert_eq!(
+        all(false)[2]["flow"]["community_id"],
+        all(false)[0]["flow"]["community_id"]
+    );
+    assert_eq!(
+        all(true)[6]["details"]["log"]["fields"]["ftp"]["command_data"],
+        "s3cr3t"
+    );
+}
+
+#[test]
+fn large_record_is_bounded_and_marked() {
+    let wide: Value = (0..500)
+        .map(|n| (format!("f{n}"), json!("\"".repeat(100))))
+        .collect();
+    let deep = (0..50).fold(json!(1), |inner, _| json!({"a": [inner]}));
+    for record in [
+        wide,
+        deep,
+        json!({"a": vec![1; 33]}),
+        json!({"a": "ä".repeat(9000)}),
+    ] {
+        let log =
+            read(&["*"], true, Format::zeek("own"), &record.to_string()).unwrap()["details"]["log"].take();
+        assert!(log["truncated"] == true && log.to_string().len() < 4300, "{log}");
+    }
+}
