@@ -6,10 +6,6 @@ use crate::details::Details;
 use crate::eve::Blindness;
 use crate::observation::Flow;
 
-#[expect(
-    clippy::large_enum_variant,
-    reason = "nearly every line is an event, and none is kept"
-)]
 pub(crate) enum Record {
     Event {
         /// `None` stands for the time of reading.
