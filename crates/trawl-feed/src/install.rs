@@ -1,0 +1,44 @@
+//! Writes the preloaded library, and names the variables with which a program uses it.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use crate::preload::{PROBE_VARIABLE, SOCKET_VARIABLE};
+
+/// File name of the library.
+pub const LIBRARY: &str = "libtrawl-feed.so";
+/// What the library writes in the working directory of a program that is run with [`probe_environment`], if that program
+/// can read a feed.
+pub const PROBE_FILE: &str = "can-read-feed";
+const BYTES: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/libtrawl-feed.so"));
+
+/// Writes the library into a directory, and returns its path. Programs that have loaded an earlier copy keep that.
+///
+/// # Errors
+/// It cannot be written.
+pub fn install_library(directory: &Path) -> io::Result<PathBuf> {
+    let path = directory.join(LIBRARY);
+    let partial = path.with_extension("partial");
+    fs::write(&partial, BYTES)?;
+    fs::set_permissions(&partial, fs::Permissions::from_mode(0o755))?;
+    fs::rename(partial, &path)?;
+    Ok(path)
+}
+
+/// The variables with which a program reads the feed of the relay at `socket`.
+pub fn environment(library: &Path, socket: &Path) -> Vec<(String, String)> {
+    with_library(library, SOCKET_VARIABLE, socket)
+}
+
+/// The variables with which any run of a program tells whether it loads both the library and a shared libpcap.
+pub fn probe_environment(library: &Path) -> Vec<(String, String)> {
+    with_library(library, PROBE_VARIABLE, Path::new(PROBE_FILE))
+}
+
+fn with_library(library: &Path, name: &std::ffi::CStr, value: &Path) -> Vec<(String, String)> {
+    vec![
+        ("LD_PRELOAD".into(), library.display().to_string()),
+        (name.to_string_lossy().into(), value.display().to_string()),
+    ]
+}
