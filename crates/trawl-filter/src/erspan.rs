@@ -13,7 +13,11 @@ pub fn mirrored_frame(frame: &[u8]) -> Option<&[u8]> {
     let (GRE, at) = Layers::of(frame)?.transport(frame)? else {
         return None;
     };
-    let gre = GreHeader::at(frame, at)?;
+    frame_behind(frame, &GreHeader::at(frame, at)?)
+}
+
+/// The mirrored frame behind a GRE header.
+pub(crate) fn frame_behind<'a>(frame: &'a [u8], gre: &GreHeader) -> Option<&'a [u8]> {
     let header = match gre.protocol {
         TYPE_1_OR_2 if !gre.has_sequence => 0,
         TYPE_1_OR_2 if version(frame, gre.end)? == 1 => 8,

@@ -10,6 +10,7 @@
 
 mod analysis;
 mod compile;
+mod conversation;
 mod deadline;
 mod disassembly;
 mod equivalence;
@@ -33,6 +34,7 @@ mod tunnel;
 mod view;
 
 pub use compile::{COMPILE_DEADLINE, compile, compile_with};
+pub use conversation::{Conversation, Datagram, Fragment, Segment, Tcp};
 pub use error::FilterError;
 pub use erspan::mirrored_frame;
 pub use expansion::{Compiled, Expansion, Layer, LeftOut, Options, Warning};

@@ -6,6 +6,7 @@
 
 pub mod capture_file;
 mod cli;
+pub mod conversation;
 mod datagram;
 pub mod frame;
 pub mod numbered;
