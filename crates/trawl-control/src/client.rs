@@ -1,7 +1,8 @@
 //! The client. Every wait has a deadline, so that a daemon that hangs never blocks its clients.
 
 use std::io;
-use std::os::fd::AsFd;
+use std::net::IpAddr;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use tokio::time::timeout;
 use crate::connection::{Connection, ConnectionError};
 use crate::messages::{
     Attach, AttachmentStatus, Capture, DaemonStatus, Detach, ErrorReply, Feed, FeedStatus, Hold,
-    PROTOCOL_VERSION, Reply, Request, RequestBody, TapIdentity,
+    PROTOCOL_VERSION, Reply, Request, RequestBody, SharedFeed, TapIdentity,
 };
 
 /// Default timeout of one reply. Opening an interface may retry a busy queue for seconds.
@@ -151,7 +152,7 @@ impl Client {
         output: impl AsFd,
     ) -> Result<(Replies, CancelHandle), ClientError> {
         let connection = self
-            .send_request_with_fd(RequestBody::Capture(request), output)
+            .send_request_with_fds(RequestBody::Capture(request), &[output.as_fd()])
             .await?;
         let stream = connection
             .stream()
@@ -182,6 +183,18 @@ impl Client {
         }
     }
 
+    /// Returns source and destination of some recent packets of a tap.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn sample_addresses(&self, tap: TapIdentity) -> Result<Vec<[IpAddr; 2]>, ClientError> {
+        let mut connection = self.send_request(RequestBody::SampleAddresses(tap)).await?;
+        match self.receive_reply(&mut connection).await? {
+            Reply::Addresses(addresses) => Ok(addresses),
+            _ => Err(ClientError::Unexpected),
+        }
+    }
+
     /// Makes captured send a copy of everything that an attachment receives into `namespace`, a descriptor of a network
     /// namespace (of `/proc/self/ns/net`, for example). Keep the returned guard for as long as the feed is needed.
     ///
@@ -189,7 +202,7 @@ impl Client {
     /// See [`ClientError`].
     pub async fn feed(&self, request: Feed, namespace: impl AsFd) -> Result<FeedGuard, ClientError> {
         let mut connection = self
-            .send_request_with_fd(RequestBody::Feed(request), namespace)
+            .send_request_with_fds(RequestBody::Feed(request), &[namespace.as_fd()])
             .await?;
         match self.receive_reply(&mut connection).await? {
             Reply::Fed(status) => Ok(FeedGuard { connection, status }),
@@ -197,18 +210,45 @@ impl Client {
         }
     }
 
-    /// Sends a request with its descriptor. A refusal arrives as the first reply.
-    async fn send_request_with_fd(
+    /// Makes captured write a copy of what an attachment receives into rings. `memory` is that for the packets, and that for
+    /// the cursors. Also returns the doorbell of each ring.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn shared_feed(
+        &self,
+        request: SharedFeed,
+        memory: [BorrowedFd<'_>; 2],
+    ) -> Result<(FeedGuard, Vec<OwnedFd>), ClientError> {
+        let (rings, mut doorbells) = (request.rings as usize, Vec::new());
+        let body = RequestBody::SharedFeed(request);
+        let mut connection = self.send_request_with_fds(body, &memory).await?;
+        loop {
+            match (
+                self.receive_reply(&mut connection).await?,
+                connection.take_fds().pop(),
+            ) {
+                (Reply::Doorbell, Some(fd)) if doorbells.len() < rings => doorbells.push(fd.take()),
+                (Reply::Fed(status), None) if doorbells.len() == rings => {
+                    return Ok((FeedGuard { connection, status }, doorbells));
+                }
+                _ => return Err(ClientError::Unexpected),
+            }
+        }
+    }
+
+    /// Sends a request with its descriptors. A refusal arrives as the first reply.
+    async fn send_request_with_fds(
         &self,
         body: RequestBody,
-        fd: impl AsFd,
+        fds: &[BorrowedFd<'_>],
     ) -> Result<Connection, ClientError> {
         let connection = self.connect().await?;
         let message = Request {
             version: PROTOCOL_VERSION,
             body,
         };
-        let sent = connection.send_with_fd(&message, fd.as_fd());
+        let sent = connection.send_with_fds(&message, fds);
         timeout(self.reply_timeout, sent)
             .await
             .map_err(|_| ClientError::TimedOut(self.reply_timeout))??;
@@ -355,7 +395,7 @@ impl Drop for Replies {
 /// Cancels a capture. May be cloned into a signal handler; dropping it changes nothing.
 #[derive(Clone, Debug)]
 pub struct CancelHandle {
-    stream: Arc<std::os::fd::OwnedFd>,
+    stream: Arc<OwnedFd>,
 }
 
 impl CancelHandle {

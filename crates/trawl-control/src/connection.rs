@@ -1,4 +1,4 @@
-//! One connection: messages in both directions, with at most one file descriptor per message.
+//! One connection: messages in both directions, with their file descriptors.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -76,7 +76,7 @@ impl Connection {
     /// # Errors
     /// The message is too large, or the socket failed.
     pub async fn send<T: Serialize + Message>(&self, message: &T) -> Result<(), ConnectionError> {
-        self.send_bytes(&codec::encode(message)?, None)
+        self.send_bytes(&codec::encode(message)?, &[])
             .await
             .map_err(Into::into)
     }
@@ -90,7 +90,19 @@ impl Connection {
         message: &T,
         fd: BorrowedFd<'_>,
     ) -> Result<(), ConnectionError> {
-        self.send_bytes(&codec::encode(message)?, Some(fd))
+        self.send_with_fds(message, &[fd]).await
+    }
+
+    /// Sends one message with up to four file descriptors.
+    ///
+    /// # Errors
+    /// As [`Connection::send`].
+    pub async fn send_with_fds<T: Serialize + Message>(
+        &self,
+        message: &T,
+        fds: &[BorrowedFd<'_>],
+    ) -> Result<(), ConnectionError> {
+        self.send_bytes(&codec::encode(message)?, fds)
             .await
             .map_err(Into::into)
     }
@@ -133,17 +145,17 @@ impl Connection {
         }
     }
 
-    async fn send_bytes(&self, bytes: &[u8], mut fd: Option<BorrowedFd<'_>>) -> io::Result<()> {
+    async fn send_bytes(&self, bytes: &[u8], mut fds: &[BorrowedFd<'_>]) -> io::Result<()> {
         let mut rest = bytes;
         while !rest.is_empty() {
             self.stream.writable().await?;
             let sent = self
                 .stream
-                .try_io(Interest::WRITABLE, || send_from(self.stream.as_fd(), rest, fd));
+                .try_io(Interest::WRITABLE, || send_from(self.stream.as_fd(), rest, fds));
             match sent {
                 Ok(n) => {
                     rest = &rest[n..];
-                    fd = None;
+                    fds = &[];
                 }
                 Err(e) if matches!(e.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {}
                 Err(e) => return Err(e),
@@ -153,11 +165,10 @@ impl Connection {
     }
 }
 
-fn send_from(socket: BorrowedFd<'_>, bytes: &[u8], fd: Option<BorrowedFd<'_>>) -> io::Result<usize> {
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+fn send_from(socket: BorrowedFd<'_>, bytes: &[u8], fds: &[BorrowedFd<'_>]) -> io::Result<usize> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(MAX_FDS))];
     let mut control = SendAncillaryBuffer::new(&mut space);
-    let fds: Vec<_> = fd.into_iter().collect();
-    if !fds.is_empty() && !control.push(SendAncillaryMessage::ScmRights(&fds)) {
+    if !fds.is_empty() && !control.push(SendAncillaryMessage::ScmRights(fds)) {
         return Err(io::Error::other("no room for the descriptor"));
     }
     let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;

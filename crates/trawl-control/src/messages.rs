@@ -1,6 +1,7 @@
 //! The messages. Names of fields and variants are the wire format: `camelCase` JSON; requests with unknown fields are refused.
 
 mod disk_history;
+mod feed;
 mod status;
 
 use std::fmt;
@@ -9,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::checksum::{Checksum, ChecksumAlgorithm};
 pub use disk_history::*;
+pub use feed::*;
 pub use status::*;
 
 /// Version of every request; the daemon refuses any other.
@@ -65,8 +67,13 @@ pub enum RequestBody {
     /// is sent with this message as one `SCM_RIGHTS` descriptor (of `/proc/self/ns/net`, for example). The feed lives as
     /// long as the connection.
     Feed(Feed),
+    /// The same into rings in shared memory. Two descriptors are sent with this message: the memory for the packets, and
+    /// that for the readers' cursors. Only for daemons with [`Feature::SharedFeed`].
+    SharedFeed(SharedFeed),
     /// Start a capture whose file comes later. Idempotent. Only for daemons with [`Feature::Hold`].
     Hold(Hold),
+    /// Return the addresses of some recent packets of a tap. Only for daemons with [`Feature::SampleAddresses`].
+    SampleAddresses(TapIdentity),
 }
 
 /// A capture whose packets wait in memory, so that the history may be recycled. The first `Capture` with the same filter,
@@ -127,16 +134,6 @@ pub struct Attach {
     pub history_bytes: Option<u64>,
 }
 
-/// A copy of a tap's traffic for one analyzer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Feed {
-    /// The attachment to read from.
-    pub tap: TapIdentity,
-    /// Name of the interface to make in the namespace, where it must be free; 1 to 15 bytes.
-    pub interface: String,
-}
-
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Detach {
@@ -183,7 +180,8 @@ pub struct Capture {
 
 /// A reply of captured. `Attach` is answered by `Attached` (the connection then stays open), `Detach` by `Detached`,
 /// `Status` by `Status`, `Capture` by `FilterAccepted`, `Started`, `Progress`..., `Ended`, `Feed` by `Fed` (the connection then
-/// stays open), `Hold` by `Held`. `Error` ends any of them.
+/// stays open), `SharedFeed` by a `Doorbell` for each ring and `Fed`, `Hold` by `Held`, `SampleAddresses` by `Addresses`.
+/// `Error` ends any of them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", content = "value")]
 pub enum Reply {
@@ -195,8 +193,12 @@ pub enum Reply {
     /// About once a second.
     Progress(Progress),
     Ended(Ended),
+    /// Carries the descriptor by which the reader of the next ring is woken.
+    Doorbell,
     Fed(FeedStatus),
     Held,
+    /// Source and destination of each packet.
+    Addresses(Vec<[std::net::IpAddr; 2]>),
     Error(ErrorReply),
 }
 

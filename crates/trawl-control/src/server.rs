@@ -220,7 +220,7 @@ fn peer_of(stream: &UnixStream) -> io::Result<Peer> {
 pub async fn receive_request(
     connection: &mut Connection,
     deadline: Duration,
-) -> Result<Option<(RequestBody, Option<PeerFd>)>, ErrorReply> {
+) -> Result<Option<(RequestBody, Vec<PeerFd>)>, ErrorReply> {
     let body = match timeout(deadline, connection.receive_body()).await {
         Err(_) => {
             let limit = deadline.as_secs_f32();
@@ -243,12 +243,18 @@ pub async fn receive_request(
         Ok(Ok(Some(body))) => body,
     };
     let request = read_request(&body)?;
-    let mut fds = connection.take_fds();
+    let fds = connection.take_fds();
     match (&request, fds.len()) {
-        (RequestBody::Capture(_) | RequestBody::Feed(_), 1) => Ok(Some((request, fds.pop()))),
+        (RequestBody::Capture(_) | RequestBody::Feed(_), 1) | (RequestBody::SharedFeed(_), 2) => {
+            Ok(Some((request, fds)))
+        }
+        (RequestBody::SharedFeed(_), n) => Err(ErrorReply::new(
+            ErrorCode::MissingDescriptor,
+            format!("a shared feed carries exactly 2 descriptors of memory (SCM_RIGHTS); {n} came"),
+        )),
         (RequestBody::Capture(_), n) => Err(missing_descriptor("a capture", "output", n)),
         (RequestBody::Feed(_), n) => Err(missing_descriptor("a feed", "network namespace", n)),
-        (_, 0) => Ok(Some((request, None))),
+        (_, 0) => Ok(Some((request, fds))),
         (_, n) => Err(malformed(
             None,
             format!("only a capture or a feed carries a descriptor; {n} came"),

@@ -1,6 +1,6 @@
 //! Validates requests. Clients validate before they send, and the daemon before it opens anything.
 
-use crate::messages::{Attach, Capture, ErrorCode, ErrorReply, Hold};
+use crate::messages::{Attach, Capture, ErrorCode, ErrorReply, FeedSelection, Hold};
 
 const MAX_DURATION_MS: u64 = 3_600_000;
 const MIN_SIZE: u64 = 1 << 20;
@@ -22,6 +22,29 @@ pub const MAX_HOLDS: usize = 16;
 pub const MAX_HOLD_MS: u64 = 120_000;
 /// Longest comment, in bytes.
 pub const MAX_COMMENT_BYTES: usize = 1024;
+
+/// Bytes after which a feed may cut off a flow.
+pub const CUT_OFF_BYTES: std::ops::RangeInclusive<u64> = 1 << 10..=1 << 30;
+
+/// Validates the bounds of what a feed delivers.
+///
+/// # Errors
+/// The refusal of a cut-off outside [`CUT_OFF_BYTES`].
+pub fn validate_selection(selection: &FeedSelection) -> Result<(), ErrorReply> {
+    if selection
+        .cut_off_bytes
+        .is_some_and(|bytes| !CUT_OFF_BYTES.contains(&bytes))
+    {
+        let (least, most) = CUT_OFF_BYTES.into_inner();
+        let message = format!("cutOffBytes must be {least} to {most}");
+        return Err(ErrorReply::for_field(
+            ErrorCode::InvalidBounds,
+            "selection.cutOffBytes",
+            message,
+        ));
+    }
+    Ok(())
+}
 
 /// Validates the bounds of a capture.
 ///

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Capture, CaptureMode, DiskHistoryStatus, Source, TapIdentity};
+use super::{Capture, CaptureMode, DiskHistoryStatus, FeedStatus, Source, TapIdentity};
 use crate::checksum::ChecksumAlgorithm;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -30,6 +30,10 @@ pub enum Feature {
     Hold,
     /// `preTriggerMs` beyond 5 minutes.
     LongPreTrigger,
+    /// The request `SharedFeed`, and `selection` in feeds.
+    SharedFeed,
+    /// The request `SampleAddresses`.
+    SampleAddresses,
     /// A feature of a later version.
     #[serde(other)]
     Unknown,
@@ -192,21 +196,6 @@ pub enum NicState {
     Wrong,
     /// Could not be read; neither good nor wrong.
     Unknown,
-}
-
-/// The feed of one analyzer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct FeedStatus {
-    /// Name of the interface in the analyzer's namespace.
-    pub interface: String,
-    /// Frames sent to it.
-    pub packets: u64,
-    pub bytes: u64,
-    /// Frames dropped because the analyzer or the sending thread was too slow.
-    pub dropped: u64,
-    /// Why frames cannot be sent now.
-    pub problem: Option<String>,
 }
 
 /// Totals of an attachment since it was opened. `None` means not measured, never zero.

@@ -74,12 +74,12 @@ async fn capture_receives_summary_after_half_close() {
     let served = tokio::spawn(async move {
         let (mut connection, peer) = listener.accept().await.unwrap();
         listener.authorize(peer).unwrap();
-        let (request, fd) = receive_request(&mut connection, REQUEST_DEADLINE)
+        let (request, mut fds) = receive_request(&mut connection, REQUEST_DEADLINE)
             .await
             .unwrap()
             .unwrap();
         assert_eq!(request, RequestBody::Capture(capture()));
-        std::fs::File::from(fd.unwrap().take())
+        std::fs::File::from(fds.pop().unwrap().take())
             .write_all(b"packets")
             .unwrap();
         connection.send(&Reply::FilterAccepted).await.unwrap();
@@ -248,16 +248,14 @@ fn feed() -> Feed {
     Feed {
         tap: capture().tap,
         interface: "mirror0".into(),
+        selection: FeedSelection::default(),
     }
 }
 
 fn fed() -> FeedStatus {
     FeedStatus {
         interface: "mirror0".into(),
-        packets: 0,
-        bytes: 0,
-        dropped: 0,
-        problem: None,
+        ..FeedStatus::default()
     }
 }
 
@@ -273,7 +271,7 @@ async fn feed_lives_as_long_as_its_guard_and_reports_its_end() {
         assert_eq!(request.0, RequestBody::Feed(feed()));
         let inode = |fd: std::os::fd::BorrowedFd<'_>| rustix::fs::fstat(fd).unwrap().st_ino;
         let own = std::fs::File::open("/proc/self/ns/net").unwrap();
-        assert_eq!(inode(request.1.unwrap().as_fd()), inode(own.as_fd()));
+        assert_eq!(inode(request.1[0].as_fd()), inode(own.as_fd()));
         first.send(&Reply::Fed(fed())).await.unwrap();
         assert!(
             first.receive_body().await.unwrap().is_none(),
