@@ -2,6 +2,7 @@
 
 mod capture_set;
 mod disk_history;
+mod feeds;
 mod history_cursor;
 mod receive_loop;
 mod receiver;
@@ -16,14 +17,15 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{channel, sync_channel};
+use std::sync::mpsc::sync_channel;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use trawl_control::validation::MAX_HOLDS;
-use trawl_control::{CaptureMode, FeedStatus, HoldStatus, StopReason};
+use trawl_control::{CaptureMode, HoldStatus, StopReason};
 
+pub use self::feeds::FeedHandle;
 use self::receive_loop::{CaptureStart, Command};
 use self::receiver::{ReceiverHandle, refresh};
 use crate::buffers::merged_queues::RequestProgress;
@@ -35,8 +37,7 @@ use crate::capture::window::Window;
 use crate::capture::writer::{self, WriterConfig};
 use crate::capture::{CaptureSpec, OnEnd, RunningCapture};
 use crate::clock;
-use crate::feed::FeedOutput;
-use crate::feed::sender::{self, Feed};
+use crate::feed::sender::Feed;
 use crate::ring::queue::Queue;
 use crate::ring::{Guard, OpenRings};
 
@@ -102,39 +103,6 @@ impl std::fmt::Debug for Engine {
             .field("mode", &self.mode)
             .field("queues", &self.receivers.len())
             .finish_non_exhaustive()
-    }
-}
-
-/// A running feed. Dropping it ends the feed.
-pub struct FeedHandle {
-    feed: Arc<Feed>,
-    receivers: Arc<Vec<ReceiverHandle>>,
-}
-
-impl FeedHandle {
-    /// Packets that were sent and dropped.
-    #[must_use]
-    pub fn status(&self) -> FeedStatus {
-        self.feed.status()
-    }
-
-    /// Whether the sender has ended, because the interface was closed.
-    #[must_use]
-    pub fn has_ended(&self) -> bool {
-        self.feed.is_over()
-    }
-}
-
-impl std::fmt::Debug for FeedHandle {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("FeedHandle").field(&self.feed).finish()
-    }
-}
-
-impl Drop for FeedHandle {
-    fn drop(&mut self) {
-        self.feed.end();
-        refresh(&self.receivers);
     }
 }
 
@@ -327,40 +295,6 @@ impl Engine {
             let request = Command::ReportProgress(reader);
             receivers[queues[queue]].send(request).is_ok()
         })
-    }
-
-    /// Sends a copy of all frames that arrive from now on to `outputs`, until the handle is dropped. Each output has a
-    /// sender thread. The receive queues take turns: a single output gets all of them, in the order of their stamps, and
-    /// with one output per queue each gets its own.
-    ///
-    /// # Errors
-    /// No output was given, a sender thread could not be created, or a receive thread has ended.
-    pub fn feed(&self, name: String, outputs: Vec<Box<dyn FeedOutput>>) -> Result<FeedHandle, EngineError> {
-        if outputs.is_empty() {
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, "a feed needs an output").into());
-        }
-        let id = self.new_id();
-        let senders = outputs.len();
-        let feed = Feed::new(name, senders);
-        let handle = FeedHandle {
-            feed: Arc::clone(&feed),
-            receivers: Arc::clone(&self.receivers),
-        };
-        for (number, output) in outputs.into_iter().enumerate() {
-            let queues: Vec<_> = (number..self.receivers.len()).step_by(senders).collect();
-            let (out, batches) = channel();
-            // Before the sender starts: it may ask a queue at once.
-            for (place, queue) in queues.iter().enumerate() {
-                let out = (place, out.clone());
-                self.receivers[*queue].send(Command::Feed(id, Arc::clone(&feed), out))?;
-            }
-            let merged = (queues.len(), self.progress_requests(id, queues));
-            sender::start((Arc::clone(&feed), number), output, merged, batches)?;
-        }
-        let mut feeds = self.feeds.lock();
-        feeds.retain(|f| !f.is_over());
-        feeds.push(feed);
-        Ok(handle)
     }
 
     /// Ends a capture early. Its window ends now, and its file is finished.

@@ -1,11 +1,17 @@
-//! Analyzer feeds: a copy of all traffic, sent to an analyzer by a thread of its own.
+//! Analyzer feeds: a copy of the traffic, written into rings in shared memory or sent into a veth.
 
+pub(crate) mod direct;
 mod offload;
 mod pending;
+mod rings;
+mod router;
+mod selection;
 pub(crate) mod sender;
 pub(crate) mod sink;
 mod veth;
 
+pub use rings::RingOutput;
+pub use selection::{Selected, Selection};
 pub use veth::{FeedError, TapLink, Veth, clean_leftovers};
 
 use crate::buffers::batch::BatchedPacket;
@@ -20,6 +26,14 @@ pub trait FeedOutput: Send {
     fn check(&mut self) -> Option<String> {
         None
     }
+
+    /// Called as [`Self::check`] is. An output that holds frames back can send them here.
+    fn idle(&mut self) -> SendReport {
+        SendReport {
+            problem: self.check(),
+            ..SendReport::default()
+        }
+    }
 }
 
 /// Result of sending packets.
@@ -31,6 +45,10 @@ pub struct SendReport {
     pub bytes: u64,
     /// Frames that were dropped, mostly because the reader had no room.
     pub dropped: u64,
+    /// Frames that the filter of the feed did not match.
+    pub filtered: u64,
+    /// Frames beyond the cut-off of their flow.
+    pub cut_off: u64,
     /// The current problem, if any.
     pub problem: Option<String>,
 }

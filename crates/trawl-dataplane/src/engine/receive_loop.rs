@@ -25,6 +25,7 @@ use crate::capture::window::Window;
 use crate::capture::writer::WriterMessage;
 use crate::disk_history::sink::DiskSink;
 use crate::disk_history::writer::ToWriter;
+use crate::feed::direct::DirectFeed;
 use crate::feed::sender::{BatchSender, Feed};
 use crate::feed::sink::FeedSink;
 use crate::ring::queue::{Position, Queue, ReceivedTotals};
@@ -42,6 +43,8 @@ pub(crate) enum Command {
     Capture(Box<CaptureStart>, SyncSender<u64>),
     /// Starts a feed with this id, whose sender knows this queue by the number.
     Feed(u64, Arc<Feed>, (usize, BatchSender)),
+    /// Starts a feed whose rings this thread writes.
+    DirectFeed(Box<DirectFeed>),
     /// Starts writing the history to disk, under this id and not before this time.
     DiskHistory(u64, u64, ToWriter),
     EndDiskHistory,
@@ -74,6 +77,7 @@ pub(crate) struct ReceiveLoop<Q> {
     captures: CaptureSet,
     cursors: Vec<HistoryCursor>,
     feeds: Vec<FeedSink>,
+    direct_feeds: Vec<DirectFeed>,
     disk: Option<DiskSink>,
     samples: LossSamples,
     traffic: TrafficSampler,
@@ -109,6 +113,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
             captures: CaptureSet::new(position.1),
             cursors: Vec::new(),
             feeds: Vec::new(),
+            direct_feeds: Vec::new(),
             disk: None,
             last_tick_ns: 0,
             latest_clock_ns: 0,
@@ -216,11 +221,12 @@ impl<Q: Queue> ReceiveLoop<Q> {
 
     /// Passes new frames to live captures and feeds.
     fn deliver_arrived(&mut self) {
-        if self.captures.is_empty() && self.feeds.is_empty() {
+        if self.captures.is_empty() && self.feeds.is_empty() && self.direct_feeds.is_empty() {
             self.live = self.queue.end();
             return;
         }
         let (captures, feeds, pool) = (&mut self.captures, &mut self.feeds, &mut self.pool);
+        let direct_feeds = &mut self.direct_feeds;
         let (from, mut index) = (self.live.number, 0);
         let visited = self.queue.visit(&mut self.live, u64::MAX, &mut |frame| {
             let length = frame.len();
@@ -228,8 +234,14 @@ impl<Q: Queue> ReceiveLoop<Q> {
             for feed in feeds.iter_mut() {
                 feed.offer(frame, length, pool);
             }
+            for feed in direct_feeds.iter_mut() {
+                feed.offer(frame);
+            }
             index += 1;
         });
+        for feed in direct_feeds {
+            feed.publish(visited.overrun);
+        }
         if visited.overrun > 0 {
             self.captures.overrun(visited.overrun);
             self.feeds.iter_mut().for_each(|f| f.overrun(visited.overrun));
@@ -316,6 +328,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
                 self.feeds.push(FeedSink::new(id, feed, out, &mut self.pool));
                 self.divide_pool();
             }
+            Command::DirectFeed(feed) => self.direct_feeds.push(*feed),
             Command::EndDiskHistory => self.end_disk_history(self.latest_clock_ns),
             Command::DiskHistory(id, from_ns, out) => {
                 let from_ns = readable_from_ns(&mut self.queue, self.latest_clock_ns, false).max(from_ns);

@@ -62,6 +62,17 @@ impl Engine {
         traffic_sample::combine(self.totals().iter().map(|t| t.report().traffic))
     }
 
+    /// Source and destination of some recent packets of each queue.
+    #[must_use]
+    pub fn sampled_addresses(&self) -> Vec<[std::net::IpAddr; 2]> {
+        let totals = self.totals();
+        totals
+            .iter()
+            .flat_map(|t| t.report().traffic.addresses)
+            .flatten()
+            .collect()
+    }
+
     /// Status of the running feeds.
     #[must_use]
     pub fn feeds(&self) -> Vec<FeedStatus> {

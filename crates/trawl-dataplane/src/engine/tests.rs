@@ -16,6 +16,7 @@ use trawl_fixtures::wait::{TIMEOUT, blocking};
 
 use super::*;
 use crate::buffers::batch::BatchedPacket;
+use crate::feed::FeedOutput;
 use crate::feed::SendReport;
 use wire::{Wire, WireQueue};
 

@@ -1,8 +1,10 @@
-//! Samples the received frames several times a second: how many arrived twice, and how many are ERSPAN. To examine every
-//! frame would cost more than receiving it.
+//! Samples the received frames several times a second: how many arrived twice, how many are ERSPAN, and some of their
+//! addresses. To examine every frame would cost more than receiving it.
+
+use std::net::IpAddr;
 
 use trawl_control::TrafficSample;
-use trawl_filter::mirrored_frame;
+use trawl_filter::{Conversation, mirrored_frame};
 
 use crate::capture::recent_frames::RecentFrames;
 use crate::ring::queue::{Position, Queue};
@@ -17,12 +19,16 @@ const HALVED_AT: u64 = 16_384;
 /// What is left of the weight of a queue at the next sample: half after about seven seconds.
 const DECAY: f64 = 0.98;
 
+/// The addresses of every so many sampled frames are kept. A prime, so that it follows no pattern of the traffic.
+const ADDRESS_STEP: u64 = 7;
+
 /// The samples of one queue.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct QueueSample {
     counts: TrafficSample,
     /// Recent frames of the queue, sampled or not.
     weight: f64,
+    pub addresses: [Option<[IpAddr; 2]>; 16],
 }
 
 /// The samples of all queues, each by its share of the traffic: ERSPAN is one flow, so all of it comes to one queue. `None`
@@ -52,7 +58,11 @@ pub(super) struct TrafficSampler {
 impl TrafficSampler {
     /// Examines the newest frames. Returns the counts of all samples.
     pub fn sample(&mut self, queue: &mut impl Queue) -> QueueSample {
-        let QueueSample { counts, weight } = &mut self.sample;
+        let QueueSample {
+            counts,
+            weight,
+            addresses,
+        } = &mut self.sample;
         *weight = (*weight * DECAY).max(1.0);
         let end = queue.end().number;
         if end.saturating_sub(self.next) < MIN_FRAMES {
@@ -73,6 +83,10 @@ impl TrafficSampler {
                 counts.frames += 1;
                 counts.duplicates += u64::from(recent.is_duplicate(frame));
                 counts.erspan += u64::from(mirrored_frame(frame.bytes).is_some());
+                if counts.frames.is_multiple_of(ADDRESS_STEP) {
+                    let place = (counts.frames / ADDRESS_STEP) as usize % addresses.len();
+                    addresses[place] = Conversation::of(frame.bytes).ip_addresses();
+                }
             }
         });
         self.sample
@@ -92,6 +106,7 @@ mod tests {
                 erspan,
             },
             weight,
+            ..QueueSample::default()
         };
         let mut queues = vec![queue(0, 1000.0); 9];
         queues.extend([queue(1000, 891_000.0), QueueSample::default()]);

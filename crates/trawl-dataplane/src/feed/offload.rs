@@ -9,7 +9,37 @@ mod tests;
 pub(super) use segments::{Segment, cut};
 
 use crate::sys::sendmmsg::VnetHeader;
-use headers::Headers;
+use headers::{Headers, UDP, sum};
+
+const ETHERNET_HEADER: usize = 14;
+
+/// Passes the frames that the wire carries for this one to `each`, where no kernel finishes them. They are built in
+/// `buffer`.
+pub(super) fn finish(frame: &[u8], mtu: usize, buffer: &mut Vec<u8>, mut each: impl FnMut(&[u8])) {
+    let Some(transport) = Headers::read(frame).map(|headers| headers.transport) else {
+        return each(frame);
+    };
+    let mut emit = |parts: &mut dyn Iterator<Item = &[u8]>| {
+        buffer.clear();
+        parts.for_each(|part| buffer.extend_from_slice(part));
+        let checksum = match !sum(&buffer[transport.at..]) {
+            0 if transport.protocol == UDP => 0xffff,
+            checksum => checksum,
+        };
+        let at = transport.at + transport.checksum_offset();
+        buffer[at..at + 2].copy_from_slice(&checksum.to_be_bytes());
+        each(buffer);
+    };
+    match (frame.len() > mtu + ETHERNET_HEADER)
+        .then(|| cut(frame, mtu))
+        .flatten()
+    {
+        Some(segments) => segments
+            .iter()
+            .for_each(|segment| emit(&mut segment.parts(frame))),
+        None => emit(&mut std::iter::once(frame)),
+    }
+}
 
 /// The header with which the kernel finishes the checksum of this frame. The default when no checksum is unfinished,
 /// or when it is one that the kernel cannot finish (SCTP).

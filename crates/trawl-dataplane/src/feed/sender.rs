@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use trawl_control::FeedStatus;
+use trawl_feed::Gauge;
 
 use super::pending::PendingBatch;
-use super::{FeedOutput, SendReport};
+use super::{FeedOutput, Selection, SendReport};
 use crate::buffers::merged_queues::{MergedQueues, QueueMessage, RequestProgress};
 use crate::cpu;
 
@@ -30,6 +31,10 @@ pub(crate) struct Feed {
     packets: AtomicU64,
     bytes: AtomicU64,
     pub(super) dropped: AtomicU64,
+    /// Absent without a filter, and without a cut-off.
+    filtered: Option<AtomicU64>,
+    cut_off: Option<AtomicU64>,
+    rings: Option<Gauge>,
     /// Copied bytes on their way to the senders.
     pub(super) pending_bytes: AtomicUsize,
     /// The current problem of each sender.
@@ -37,9 +42,12 @@ pub(crate) struct Feed {
 }
 
 impl Feed {
-    pub fn new(name: String, senders: usize) -> Arc<Self> {
+    pub fn new(name: String, senders: usize, selection: &Selection, rings: Option<Gauge>) -> Arc<Self> {
         Arc::new(Self {
             name,
+            filtered: selection.filter.as_ref().map(|_| AtomicU64::new(0)),
+            cut_off: selection.cut_off_bytes.map(|_| AtomicU64::new(0)),
+            rings,
             problems: Mutex::new(vec![None; senders]),
             ..Self::default()
         })
@@ -55,24 +63,38 @@ impl Feed {
 
     pub fn status(&self) -> FeedStatus {
         let problem = self.problems.lock().iter().flatten().next().cloned();
+        let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        let packets = load(&self.packets);
         FeedStatus {
             interface: self.name.clone(),
-            packets: self.packets.load(Ordering::Relaxed),
-            bytes: self.bytes.load(Ordering::Relaxed),
-            dropped: self.dropped.load(Ordering::Relaxed),
+            packets,
+            bytes: load(&self.bytes),
+            dropped: load(&self.dropped),
             problem,
+            filtered: self.filtered.as_ref().map(load),
+            cut_off: self.cut_off.as_ref().map(load),
+            rings: self.rings.as_ref().and_then(|gauge| gauge.status(packets)),
+        }
+    }
+
+    #[inline]
+    pub(super) fn add(&self, sent: &SendReport) {
+        for (counter, count) in [
+            (Some(&self.packets), sent.packets),
+            (Some(&self.bytes), sent.bytes),
+            (Some(&self.dropped), sent.dropped),
+            (self.filtered.as_ref(), sent.filtered),
+            (self.cut_off.as_ref(), sent.cut_off),
+        ] {
+            if let (Some(counter), 1..) = (counter, count) {
+                counter.fetch_add(count, Ordering::Relaxed);
+            }
         }
     }
 
     fn count(&self, sender: usize, sent: SendReport) {
-        self.packets.fetch_add(sent.packets, Ordering::Relaxed);
-        self.bytes.fetch_add(sent.bytes, Ordering::Relaxed);
-        self.dropped.fetch_add(sent.dropped, Ordering::Relaxed);
-        self.set_problem(sender, sent.problem);
-    }
-
-    fn set_problem(&self, sender: usize, problem: Option<String>) {
-        self.problems.lock()[sender] = problem;
+        self.add(&sent);
+        self.problems.lock()[sender] = sent.problem;
     }
 }
 
@@ -92,8 +114,7 @@ impl FeedSender {
             match batches.recv_timeout(timeout.min(CHECK_INTERVAL)) {
                 Ok((queue, message)) => self.queues.receive(queue, message),
                 Err(RecvTimeoutError::Timeout) if timeout > CHECK_INTERVAL => {
-                    let problem = self.output.check();
-                    self.feed.set_problem(self.number, problem);
+                    self.feed.count(self.number, self.output.idle());
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => {

@@ -130,7 +130,7 @@ mod tests {
 
     /// Offers 4 MiB to each queue of a feed whose sender is stuck. Returns the bytes that are kept for it.
     fn backlog(queues: usize) -> usize {
-        let feed = Feed::new("stuck".into(), 1);
+        let feed = Feed::new("stuck".into(), 1, &crate::feed::Selection::default(), None);
         let (out, unread) = channel();
         let (returns, _returned) = Returns::channel(Arc::new(eventfd(0, EventfdFlags::CLOEXEC).unwrap()));
         let bytes = [0; 1500];

@@ -153,8 +153,7 @@ fn copied_frames_of_all_sizes_and_tags_arrive_unchanged() {
         SendReport {
             packets: 200,
             bytes: length,
-            dropped: 0,
-            problem: None
+            ..SendReport::default()
         }
     );
     receive(queue, 200);
@@ -325,7 +324,9 @@ fn an_engine_feed_carries_all_frames_and_reports_problems() {
     let analyzer = Analyzer::new();
     let engine = Engine::start(support::mirror(&history(16 << 20))).unwrap();
     let veth = veth(&analyzer);
-    let feed = engine.feed(MON.into(), vec![Box::new(veth)]).unwrap();
+    let feed = engine
+        .feed(MON.into(), &Default::default(), vec![Box::new(veth)])
+        .unwrap();
     let mut reader = analyzer.reader();
     let queue = &mut reader.queues[0];
     let (far, mut from, mut numbers) = (far_sender(), queue.end(), Vec::new());

@@ -58,7 +58,9 @@ fn stream() -> Vec<u8> {
 
 fn feed(engine: &Engine, analyzer: &Analyzer, tap_mtu: u32) -> FeedHandle {
     let veth = Veth::create(&mon(), analyzer.netns(), tap(tap_mtu)).unwrap();
-    engine.feed(MON.into(), vec![Box::new(veth)]).unwrap()
+    engine
+        .feed(MON.into(), &Default::default(), vec![Box::new(veth)])
+        .unwrap()
 }
 
 /// A TCP segment as an analyzer reads it.

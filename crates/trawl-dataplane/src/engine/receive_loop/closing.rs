@@ -6,6 +6,7 @@ use trawl_control::StopReason;
 
 use super::ReceiveLoop;
 use crate::clock;
+use crate::feed::direct::DirectFeed;
 use crate::ring::queue::Queue;
 
 /// Interval at which partly filled buffers are written and loss counters are read.
@@ -52,6 +53,10 @@ impl<Q: Queue> ReceiveLoop<Q> {
         self.requests.extend(self.disk.as_ref().map(|disk| disk.id));
         let traffic = self.traffic.sample(&mut self.queue);
         self.totals.report().traffic = traffic;
+        self.direct_feeds.iter_mut().for_each(|f| f.tick(now));
+        for ended in self.direct_feeds.extract_if(.., |f| f.feed.is_over()) {
+            ended.close();
+        }
         if self.feeds.iter().any(|f| f.feed.is_over()) {
             self.feeds.retain(|f| !f.feed.is_over());
             self.divide_pool();
@@ -120,6 +125,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
         self.end_captures(message, now);
         self.end_disk_history(now);
         self.feeds.iter_mut().for_each(|f| f.flush(&mut self.pool));
+        self.direct_feeds.drain(..).for_each(DirectFeed::close);
     }
 
     /// Reads the counters a last time, and passes on the frames that the writer has room for. The time of the others is not covered.

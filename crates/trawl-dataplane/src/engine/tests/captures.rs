@@ -69,7 +69,9 @@ fn a_feed_with_one_output_gets_frames_of_all_queues_in_order() {
     let (engine, wires) = engine(3, 100, 10_000);
     let stamps = Arc::default();
     let output = Box::new(Stamps(Arc::clone(&stamps)));
-    let feed = engine.feed("all".into(), vec![output]).unwrap();
+    let feed = engine
+        .feed("all".into(), &Default::default(), vec![output])
+        .unwrap();
     for round in 0..30 {
         wires[round % 3].send(100);
         std::thread::sleep(Duration::from_millis(1));
@@ -268,10 +270,18 @@ fn a_slow_feed_loses_only_its_own_frames() {
         vec![output]
     };
     let handle = engine
-        .feed("quick".into(), output(&quick, Duration::ZERO))
+        .feed(
+            "quick".into(),
+            &Default::default(),
+            output(&quick, Duration::ZERO),
+        )
         .unwrap();
     let lazy = engine
-        .feed("slow".into(), output(&slow, Duration::from_millis(300)))
+        .feed(
+            "slow".into(),
+            &Default::default(),
+            output(&slow, Duration::from_millis(300)),
+        )
         .unwrap();
     let capture = begin(&engine, spec(""));
     for _ in 0..60 {
@@ -301,7 +311,9 @@ fn each_queue_has_a_sender_when_there_are_as_many_outputs() {
         let output: Box<dyn FeedOutput> = Box::new(Collect(Arc::clone(to), Duration::ZERO));
         output
     });
-    let feed = engine.feed("two".into(), outputs.into()).unwrap();
+    let feed = engine
+        .feed("two".into(), &Default::default(), outputs.into())
+        .unwrap();
     wires[0].send(100);
     wires[1].send(30);
     blocking::until_true("everything was sent", || feed.status().packets == 130);
@@ -319,7 +331,9 @@ impl FeedOutput for Panics {
 #[test]
 fn held_buffers_return_after_a_sender_or_writer_panicked() {
     let (engine, wires) = engine(1, 100, 300);
-    let feed = engine.feed("ends".into(), vec![Box::new(Panics)]).unwrap();
+    let feed = engine
+        .feed("ends".into(), &Default::default(), vec![Box::new(Panics)])
+        .unwrap();
     let panics = Box::new(|_| panic!("the end of this capture panics"));
     engine.capture(spec(""), empty_file(), panics).unwrap();
     for _ in 0..20 {
