@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 use trawl_control::{Attach, Attachment, AttachmentStatus, Client, TapIdentity};
+use trawl_dataplane::InterfaceName;
 use trawl_serve::signals::ShutdownSignals;
 
 use crate::cli::AttachArgs;
@@ -18,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) async fn run(args: AttachArgs) -> anyhow::Result<ExitCode> {
     let mut signals = ShutdownSignals::new()?;
     let client = Client::new(&args.daemon.socket);
-    let request = request(&args);
+    let request = request_for(&args.interface, args.node, args.history);
     let first = tokio::select! {
         attached = client.attach(request.clone()) => attached?,
         () = signals.recv() => return Ok(ExitCode::SUCCESS),
@@ -35,15 +36,15 @@ pub(crate) async fn run(args: AttachArgs) -> anyhow::Result<ExitCode> {
 
 /// The kind of interface is part of the identity. Otherwise two commands that disagree about it would replace each
 /// other's attachment for ever.
-fn request(args: &AttachArgs) -> Attach {
+pub(crate) fn request_for(interface: &InterfaceName, is_node: bool, history_bytes: Option<u64>) -> Attach {
     Attach {
         tap: TapIdentity {
             namespace: "trawl-attach".into(),
-            name: args.interface.to_string(),
-            uid: if args.node { "node" } else { "mirror" }.into(),
+            name: interface.to_string(),
+            uid: if is_node { "node" } else { "mirror" }.into(),
         },
-        source: open::source(&args.interface, args.node),
-        history_bytes: args.history,
+        source: open::source(interface, is_node),
+        history_bytes,
     }
 }
 

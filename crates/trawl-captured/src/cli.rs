@@ -1,5 +1,6 @@
 //! The command line. Its help is also the manual page, so every command has examples.
 
+pub(crate) mod feed;
 pub(crate) mod history;
 
 use std::path::{Path, PathBuf};
@@ -96,6 +97,23 @@ Examples:
 
 Exit codes: 0 ended by a signal, 1 the interface could not be attached, 2 wrong usage.")]
     Attach(AttachArgs),
+    /// Run tcpdump, tshark, Suricata or another program that uses libpcap on the packets of an interface.
+    #[command(after_help = "\
+The program captures on the interface trawl0, which exists for it alone: a preloaded library reads the packets from shared \
+memory. It needs no privileges, sees the time stamps of the capture files, and goes on when the daemon restarts. A slow \
+program costs no capture a packet. The last line accounts for the packets of the feed.
+
+An interface that the daemon of this machine has attached is used as it is. Any other is attached, and without --node captured \
+TAKES EVERY FRAME AWAY from this machine. When no daemon runs, this command starts one, and then needs root.
+
+Examples:
+  trawl-captured feed -i mirror0 -- tcpdump -ni trawl0 port 53
+  trawl-captured feed -i eth0 --node --user nobody -- tshark -i trawl0
+  trawl-captured feed -i mirror0 --threads 4 --cut-off 1Mi -- \\
+    suricata --pcap=trawl0 --runmode workers --set pcap.0.interface=trawl0 --set pcap.0.threads=4
+
+Exit codes: that of the program, 1 it could not be started, 2 wrong usage.")]
+    Feed(feed::FeedArgs),
     /// List, search and export the history on disk.
     #[command(
         subcommand,

@@ -1,5 +1,5 @@
 //! The per-node capture daemon, the one privileged program of Trawl. It has no API token, no bucket credential, and
-//! reads no more of a packet than its addresses and ports.
+//! reads no more of a packet than its headers.
 #![forbid(unsafe_code)]
 
 mod attach;
@@ -8,6 +8,7 @@ mod capture;
 mod check;
 mod cli;
 mod disk_history;
+mod fed_program;
 mod feed;
 mod file_limit;
 mod filter;
@@ -83,6 +84,10 @@ pub fn run(cli: Cli) -> anyhow::Result<ExitCode> {
             on_runtime(watch::run(args, daemon))
         }
         Command::Attach(args) => on_runtime(attach::run(args)),
+        Command::Feed(args) => {
+            let daemon = LocalDaemon::new(&args.daemon.socket);
+            on_runtime(fed_program::run(args, daemon))
+        }
         Command::Status(args) => on_runtime(status::run(args)),
         Command::History(command) => history::run(&command),
         Command::Check(args) => check::run(&args),

@@ -47,7 +47,7 @@ impl LocalDaemon {
     ///
     /// # Errors
     /// A daemon may listen, and it is not known whether it has the interface: it may not be asked, or does not answer.
-    async fn attachment_of(&self, name: &InterfaceName) -> Result<Option<AttachmentStatus>, ClientError> {
+    pub async fn attachment_of(&self, name: &InterfaceName) -> Result<Option<AttachmentStatus>, ClientError> {
         let index = device::link(name).ok().flatten().map(|link| link.index);
         if self.elsewhere || index.is_none() {
             return Ok(None);

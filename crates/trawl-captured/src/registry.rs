@@ -148,6 +148,8 @@ impl Registry {
                 Feature::DropDuplicates,
                 Feature::Hold,
                 Feature::LongPreTrigger,
+                Feature::SharedFeed,
+                Feature::SampleAddresses,
             ],
         }
     }

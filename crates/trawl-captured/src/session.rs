@@ -13,7 +13,7 @@ use crate::{capture, feed, hold};
 pub(crate) async fn serve(mut connection: Connection, registry: Arc<Registry>) {
     let result = match receive_request(&mut connection, REQUEST_DEADLINE).await {
         Ok(None) => return,
-        Ok(Some((request, fd))) => answer(&mut connection, &registry, request, fd).await,
+        Ok(Some((request, fds))) => answer(&mut connection, &registry, request, fds).await,
         Err(refused) => Err(refused),
     };
     if let Err(refused) = result {
@@ -31,7 +31,7 @@ async fn answer(
     connection: &mut Connection,
     registry: &Registry,
     request: RequestBody,
-    fd: Option<PeerFd>,
+    mut fds: Vec<PeerFd>,
 ) -> Result<(), ErrorReply> {
     match request {
         RequestBody::Attach(request) => attach(connection, registry, request).await,
@@ -44,13 +44,19 @@ async fn answer(
             send_reply(connection, &Reply::Status(registry.status())).await;
             Ok(())
         }
-        RequestBody::Capture(request) => capture::serve(connection, registry, request, fd).await,
+        RequestBody::Capture(request) => capture::serve(connection, registry, request, fds.pop()).await,
         RequestBody::Hold(request) => {
             hold::place(registry, request).await?;
             send_reply(connection, &Reply::Held).await;
             Ok(())
         }
-        RequestBody::Feed(request) => feed::serve(connection, registry, request, fd).await,
+        RequestBody::SampleAddresses(tap) => {
+            let addresses = registry.available(&tap).await?.0.engine.sampled_addresses();
+            send_reply(connection, &Reply::Addresses(addresses)).await;
+            Ok(())
+        }
+        RequestBody::Feed(request) => feed::veth::serve(connection, registry, request, fds.pop()).await,
+        RequestBody::SharedFeed(request) => feed::shared::serve(connection, registry, request, fds).await,
     }
 }
 

@@ -6,10 +6,9 @@ use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
-use trawl_control::client::FeedGuard;
 use trawl_control::{
-    Attach, Attachment, AttachmentStatus, CancelHandle, Capture, ChecksumAlgorithm, Client, Feed,
-    InterfaceSpec, Replies, Reply, Source, StopReason, TapIdentity,
+    Attach, Attachment, AttachmentStatus, CancelHandle, Capture, ChecksumAlgorithm, Client, InterfaceSpec,
+    Replies, Reply, Source, StopReason, TapIdentity,
 };
 
 use crate::Outcome;
@@ -149,17 +148,6 @@ impl Daemon {
         });
         self.captures.push(running?);
         Ok(())
-    }
-
-    /// Opens a feed in the namespace of the interface.
-    pub fn feed(&self, network: &BenchNetwork, name: &str) -> Outcome<FeedGuard> {
-        let request = Feed {
-            tap: tap(),
-            interface: name.into(),
-        };
-        Ok(self
-            .runtime
-            .block_on(self.client.feed(request, network.namespace.open()))?)
     }
 
     /// The status of the interface.

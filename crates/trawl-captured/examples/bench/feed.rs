@@ -1,250 +1,171 @@
-//! `dev/bench feed`: Suricata on a feed against Suricata on the interface itself, with the configuration of a tap's pod.
+//! `dev/bench feed`: Suricata behind Trawl against Suricata on the interface itself, with the configuration of a tap's pod.
+//!
+//! Each has a link of its own, and both stay up. They get the same bursts in turn. The kernel's receiving thread, the
+//! capture daemon and Suricata share one core, and the ratio is that of their CPU time for the same packets.
 
-use std::fs;
-use std::process::{Child, Stdio};
-use std::thread::sleep;
-use std::time::Duration;
+mod hand_over;
+mod setup;
+mod workload;
 
-use rustix::process::{Pid, Signal, kill_process};
 use serde::Serialize;
-use serde_json::Value;
-use trawl_fixtures::wait::blocking;
-use trawl_traffic::frame::{NEEDLE_PORT, Shape};
 
-use crate::daemon::{Daemon, Listen};
-use crate::network::{BenchNetwork, RECEIVING_CORE, SENDING_CORE};
 use crate::{Arguments, Outcome};
+use setup::{Counts, Cpu, Setup};
+use workload::{Mix, Workload};
 
-const CONFIGURATION: &str = include_str!("../../../trawl-sensor/config/suricata.yaml");
-const FEED: &str = "suricata0";
-/// Patterns that match no packet, so that every payload is searched.
-const PATTERNS: u64 = 2000;
-/// Suricata's ring must not hide that it is too slow.
-const MIN_SECONDS: f64 = 3.0;
-/// Rules with a regular expression, which no prefilter spares a packet; Suricata's core; and the first rate to try.
-const CASES: [(u64, usize, u64); 3] = [
-    (40, SENDING_CORE, 20_000),
-    (40, RECEIVING_CORE, 20_000),
-    (0, SENDING_CORE, 150_000),
-];
+/// The share of its core that Suricata on the interface gets to use, so that neither side loses packets.
+const LOAD: f64 = 0.6;
+const CALIBRATION_RATE: u64 = 20_000;
+const CUT_OFF: &str = "16Ki";
 
-#[derive(Clone, Copy, Debug, Serialize)]
-pub struct Counts {
-    sent: u64,
-    packets: u64,
-    alerts: u64,
+#[derive(Clone, Copy, Debug)]
+pub struct Case {
+    mix: Mix,
+    bytes: usize,
+    /// Whether it has rules with a regular expression, which no prefilter spares a packet.
+    is_heavy: bool,
 }
 
-/// The median runs at one rate.
+impl Case {
+    fn name(&self) -> String {
+        let rules = if self.is_heavy { "heavy" } else { "light" };
+        format!("{}-{}-{rules}", self.mix.name(), self.bytes)
+    }
+}
+
+/// One side of a comparison.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Row {
-    suricata_shares_core_with: &'static str,
-    expressions: u64,
-    bytes: usize,
-    rate: u64,
-    direct: Counts,
-    feed: Counts,
+struct Side {
+    /// For each packet that was sent.
+    cpu_ns: Cpu,
+    #[serde(flatten)]
+    counts: Counts,
 }
 
-struct Case<'a> {
-    network: &'a BenchNetwork,
-    arguments: &'a Arguments,
-    core: usize,
-    expressions: u64,
-    bytes: usize,
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Row {
+    name: String,
+    /// Packets for each second of CPU behind Trawl, to those on the interface: the median of the rounds. For the hand-over,
+    /// to 5 million.
+    ratio: f64,
+    quartiles: [f64; 2],
+    packets_per_second: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    direct: Option<Side>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    feed: Option<Side>,
+}
+
+impl Row {
+    fn new(name: String, mut ratios: Vec<f64>, packets_per_second: u64) -> Self {
+        ratios.sort_by(f64::total_cmp);
+        let quartile = |number: usize| ratios[number * ratios.len() / 4];
+        Self {
+            name,
+            ratio: quartile(2),
+            quartiles: [quartile(1), quartile(3)],
+            packets_per_second,
+            ..Self::default()
+        }
+    }
+
+    fn print(&self) {
+        let side = |side: &Option<Side>| {
+            side.as_ref().map_or_else(String::new, |Side { cpu_ns, counts }| {
+                format!(
+                    "{:.0} + {:.0} + {:.0}, {} alerts",
+                    cpu_ns.kernel, cpu_ns.daemon, cpu_ns.suricata, counts.alerts
+                )
+            })
+        };
+        let (Self { name, ratio, .. }, [low, high]) = (self, self.quartiles);
+        let (kpps, direct, feed) = (
+            self.packets_per_second / 1000,
+            side(&self.direct),
+            side(&self.feed),
+        );
+        println!("| {name} | {kpps} | {direct} | {feed} | {ratio:.2} ({low:.2} to {high:.2}) |");
+    }
 }
 
 /// Measures and prints.
 pub fn run(arguments: &Arguments) -> Outcome<Vec<Row>> {
-    let (network, mut rows) = (&BenchNetwork::new(1, &arguments.directory)?, Vec::new());
     println!(
-        "| expressions | Suricata's core is shared with | bytes | kpps | analyzed directly | packets, feed to direct | alerts |\n|---|---|---|---|---|---|---|"
+        "| case | kpps | direct: ns of kernel + daemon + Suricata | behind Trawl | ratio (quartiles) |\n|---|---|---|---|---|"
     );
-    for &bytes in arguments.sizes.as_deref().unwrap_or(&[512]) {
-        for (expressions, core, first_rate) in CASES {
-            let neighbour = if core == SENDING_CORE {
-                "the generator"
-            } else {
-                "captured and the kernel"
-            };
-            let case = Case {
-                network,
-                arguments,
-                core,
-                expressions,
-                bytes,
-            };
-            let lossless = arguments
-                .rate
-                .map_or_else(|| case.lossless_rate(first_rate), Ok)?;
-            for rate in [lossless, 2 * lossless] {
-                let [direct, feed] = case.medians(rate)?;
-                let ratio = |count: fn(&Counts) -> u64| count(&feed) as f64 / count(&direct) as f64;
-                let (kpps, percent) = (
-                    direct.sent as f64 / case.seconds() / 1e3,
-                    direct.packets * 100 / direct.sent,
-                );
-                println!(
-                    "| {expressions} | {neighbour} | {bytes} | {kpps:.0} | {percent} % | {:.2} | {:.2} |",
-                    ratio(|c| c.packets),
-                    ratio(|c| c.alerts)
-                );
-                rows.push(Row {
-                    suricata_shares_core_with: neighbour,
-                    expressions,
-                    bytes,
-                    rate,
-                    direct,
-                    feed,
-                });
-            }
+    let sizes = arguments.sizes.as_deref().unwrap_or(&[60, 512, 1500]);
+    let mixes = sizes
+        .iter()
+        .flat_map(|&bytes| [(Mix::Udp, bytes), (Mix::Tcp, bytes)]);
+    let mixes = mixes.chain(sizes.contains(&1500).then_some((Mix::CutOff, 1500)));
+    let mut rows = Vec::new();
+    for (mix, bytes) in mixes {
+        for is_heavy in [false, true] {
+            let row = compare(Case { mix, bytes, is_heavy }, arguments)?;
+            row.print();
+            rows.push(row);
         }
+    }
+    for &bytes in sizes {
+        let row = hand_over::measure(bytes, arguments.rounds.max(1))?;
+        row.print();
+        rows.push(row);
     }
     Ok(rows)
 }
 
-impl Case<'_> {
-    fn seconds(&self) -> f64 {
-        self.arguments.seconds.max(MIN_SECONDS)
-    }
-
-    /// The highest rate at which Suricata alone analyzes 99.9 %, in one of two attempts.
-    fn lossless_rate(&self, first: u64) -> Outcome<u64> {
-        let keeps_up = |rate| {
-            Outcome::Ok(self.measure(rate, false)?.packets as f64 >= 0.999 * rate as f64 * self.seconds())
-        };
-        let (mut lossless, mut rate) = (None, first);
-        while keeps_up(rate)? || keeps_up(rate)? {
-            (lossless, rate) = (Some(rate), rate * 5 / 4);
+fn compare(case: Case, arguments: &Arguments) -> Outcome<Row> {
+    let cut_off = (case.mix == Mix::CutOff).then_some(CUT_OFF);
+    let setups = [
+        Setup::direct(case, arguments)?,
+        Setup::behind_trawl(case, arguments, cut_off)?,
+    ];
+    let mut workload = Workload::new(case.mix, case.bytes)?;
+    let mut burst = |rate: u64, seconds: f64, order: [usize; 2]| {
+        let frames = workload.next((rate as f64 * seconds) as usize);
+        let mut cpu = [Cpu::default(); 2];
+        let mut achieved = rate;
+        for side in order {
+            (cpu[side], achieved) = setups[side].analyze(&frames, rate)?;
         }
-        Ok(lossless.ok_or("Suricata loses packets at the first rate; choose one with --rate")?)
+        Outcome::Ok((cpu, achieved, frames.len() as u64))
+    };
+    // A packet costs less at a higher rate, so the rate is found in steps. They also warm both sides up.
+    let (mut rate, mut sent) = (arguments.rate.unwrap_or(CALIBRATION_RATE), 0);
+    for _ in 0..3 {
+        let (cpu, _, count) = burst(rate, arguments.seconds / 2.0, [1, 0])?;
+        rate = arguments.rate.unwrap_or((LOAD * 1e9 / cpu[0].total()) as u64);
+        sent += count;
     }
-
-    fn medians(&self, rate: u64) -> Outcome<[Counts; 2]> {
-        let mut runs = [Vec::new(), Vec::new()];
-        for _ in 0..self.arguments.rounds.max(1) {
-            runs[0].push(self.measure(rate, false)?);
-            runs[1].push(self.measure(rate, true)?);
-        }
-        Ok(runs.map(|mut runs| {
-            runs.sort_by_key(|counts| counts.packets);
-            runs[runs.len() / 2]
-        }))
+    let (mut rounds, mut achieved) = (Vec::new(), rate);
+    for round in 0..arguments.rounds.max(1) {
+        let (cpu, count);
+        (cpu, achieved, count) = burst(rate, arguments.seconds, [round % 2, 1 - round % 2])?;
+        rounds.push(cpu);
+        sent += count;
     }
-
-    fn measure(&self, rate: u64, on_feed: bool) -> Outcome<Counts> {
-        let network = self.network;
-        let daemon = on_feed
-            .then(|| Daemon::start(network, &self.arguments.captured, Listen::Mirror, &[]))
-            .transpose()?;
-        let _feed = daemon
-            .as_ref()
-            .map(|daemon| daemon.feed(network, FEED))
-            .transpose()?;
-        network.use_napi();
-        let suricata = self.start_suricata(if on_feed { FEED } else { &network.near })?;
-        network.schedule_napi_threads(true)?;
-        // Interrupt moderation, as on a NIC. Otherwise the kernel's thread preempts all others for each packet.
-        let device = format!("/sys/class/net/{}", network.near);
-        network.namespace.shell(&format!(
-            "echo 2 >{device}/napi_defer_hard_irqs; echo 100000 >{device}/gro_flush_timeout"
-        ));
-        let shape = Shape {
-            flows: 256,
-            needle_every: 1000,
-            ..Shape::default()
-        };
-        let sent = network
-            .send(
-                shape,
-                self.bytes,
-                Some(rate),
-                Duration::from_secs_f64(self.seconds()),
-            )?
-            .frames;
-        sleep(Duration::from_millis(500));
-        drop(suricata);
-
-        let mut counts = Counts {
-            sent,
-            packets: 0,
-            alerts: 0,
-        };
-        for line in fs::read_to_string(network.path("eve.json"))?.lines() {
-            let record: Value = serde_json::from_str(line)?;
-            counts.alerts += u64::from(record["event_type"] == "alert");
-            counts.packets = record["stats"]["decoder"]["udp"]
-                .as_u64()
-                .unwrap_or(counts.packets);
-        }
+    let [direct, feed] = setups.map(Setup::finish);
+    let counts = [direct?, feed?];
+    // A side that has lost packets has not paid for them.
+    let [direct_share, feed_share] =
+        counts.map(|counts| (counts.packets + counts.cut_off) as f64 / sent as f64);
+    if direct_share.min(feed_share) < 0.99 {
         eprintln!(
-            "{rate:>8}/s, {}: {counts:?}",
-            if on_feed { "feed  " } else { "direct" }
+            "{}: of the packets, {direct_share:.3} were analyzed directly and {feed_share:.3} behind Trawl",
+            case.name()
         );
-        Ok(counts)
     }
-
-    fn start_suricata(&self, interface: &str) -> Outcome<Suricata> {
-        let path = |name| self.network.path(name);
-        let rule = |sid: u64| {
-            format!(
-                "alert udp any any -> any any (content:\"{:x}\"; sid:{sid};)\n",
-                sid.wrapping_mul(0x9e37_79b9_7f4a_7c15)
-            )
-        };
-        let expression = |n| {
-            format!(
-                "alert udp any any -> any any (pcre:\"/[a-f]{{9}}={n}/\"; sid:{};)\n",
-                PATTERNS + n
-            )
-        };
-        let needle = format!("alert udp any any -> any {NEEDLE_PORT} (content:\"TRWL\"; sid:1;)\n");
-        for (name, text) in [
-            (
-                "suricata.yaml",
-                CONFIGURATION.replace("{threads}", "1").replace(FEED, interface),
-            ),
-            (
-                "rule-files.yaml",
-                "%YAML 1.1\n---\n{default-rule-path: ., rule-files: [bench.rules]}".into(),
-            ),
-            ("site.yaml", "%YAML 1.1\n---\nunix-command.enabled: no".into()),
-            (
-                "bench.rules",
-                (2..=PATTERNS)
-                    .map(rule)
-                    .chain((1..=self.expressions).map(expression))
-                    .chain([needle])
-                    .collect(),
-            ),
-            ("eve.json", String::new()),
-        ] {
-            fs::write(path(name), text)?;
-        }
-        let mut command = self.network.command_on(self.core);
-        command
-            .args(["suricata", "-c", "./suricata.yaml", "-l", ".", "--af-packet"])
-            .current_dir(path(""));
-        let suricata = Suricata(
-            command
-                .stdout(fs::File::create(path("console"))?)
-                .stderr(Stdio::null())
-                .spawn()?,
-        );
-        blocking::until_true("Suricata has started", || {
-            fs::read_to_string(path("console")).is_ok_and(|log| log.contains("Engine started"))
-        });
-        Ok(suricata)
-    }
-}
-
-/// Terminated when dropped, and so writes its last statistics.
-struct Suricata(Child);
-
-impl Drop for Suricata {
-    fn drop(&mut self) {
-        let _ = kill_process(Pid::from_child(&self.0), Signal::TERM);
-        let _ = self.0.wait();
-    }
+    let ratio = |[direct, feed]: &[Cpu; 2]| direct.total() / direct_share / (feed.total() / feed_share);
+    rounds.sort_by(|a, b| ratio(a).total_cmp(&ratio(b)));
+    let side = |number: usize| Side {
+        cpu_ns: rounds[rounds.len() / 2][number],
+        counts: counts[number],
+    };
+    Ok(Row {
+        direct: Some(side(0)),
+        feed: Some(side(1)),
+        ..Row::new(case.name(), rounds.iter().map(ratio).collect(), achieved)
+    })
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
@@ -11,9 +11,10 @@ use rustix::process::Pid;
 use rustix::thread::{CpuSet, sched_setaffinity};
 use trawl_traffic::frame::Shape;
 use trawl_traffic::numbered::{self, NumberedFrames};
-use trawl_traffic::pace::{Plan, Sent};
+use trawl_traffic::pace::{Plan, Sent, send_paced};
 use trawl_traffic::sender::broadcast::BroadcastSender;
 use trawl_traffic::sender::live;
+use trawl_traffic::sender::packet::{BATCH, PacketSender};
 use trawl_traffic::test_support::{NetworkNamespace, run};
 
 use crate::Outcome;
@@ -50,7 +51,8 @@ impl BenchNetwork {
         rustix::process::setpriority_process(None, PRIORITY)?;
         // With autogroup scheduling the nice value counts only within a session.
         let _ = std::fs::write("/proc/self/autogroup", PRIORITY.to_string());
-        let number = std::process::id() % 100_000;
+        static NETWORKS: AtomicU32 = AtomicU32::new(0);
+        let number = std::process::id() % 100_000 * 10 + NETWORKS.fetch_add(1, Ordering::Relaxed) % 10;
         let network = Self {
             directory: tempfile::tempdir_in(directory)
                 .map_err(|e| format!("cannot write to {}: {e}", directory.display()))?,
@@ -82,12 +84,8 @@ impl BenchNetwork {
 
     /// A command in the namespace, on the receiving core.
     pub fn command(&self) -> Command {
-        self.command_on(RECEIVING_CORE)
-    }
-
-    pub fn command_on(&self, core: usize) -> Command {
         let mut command = self.namespace.command("taskset");
-        command.args(["-c", &core.to_string()]);
+        command.args(["-c", &RECEIVING_CORE.to_string()]);
         command
     }
 
@@ -183,6 +181,27 @@ impl BenchNetwork {
         Ok(sender.join().map_err(|_| "the sender failed")??)
     }
 
+    /// Sends these frames from the sending core.
+    pub fn send_frames(&self, frames: &[Vec<u8>], rate: u64) -> Outcome<Sent> {
+        let far = self.far.clone();
+        let opened = self.namespace.spawn(move || PacketSender::open(&far, true));
+        let sender = opened.join().map_err(|_| "the sender failed")??;
+        let frames: Vec<&[u8]> = frames.iter().map(Vec::as_slice).collect();
+        let plan = Plan {
+            count: Some(frames.len() as u64),
+            rate: Some(rate),
+            duration: None,
+        };
+        let send = || {
+            move_to_core(SENDING_CORE)?;
+            let mut rest = &frames[..];
+            send_paced(&plan, BATCH as u32, |count| {
+                sender.send_batch(rest.split_off(..count as usize).unwrap_or_default())
+            })
+        };
+        Ok(std::thread::scope(|scope| scope.spawn(send).join()).map_err(|_| "the sender failed")??)
+    }
+
     /// Opens a generator on the calling thread, which must be in the namespace, and moves the thread to the sending core.
     fn generator(
         &self,
@@ -194,9 +213,7 @@ impl BenchNetwork {
         let (queues, from_socket) = (self.queues, self.from_socket);
         let interface = far.clone();
         move || {
-            let mut cores = CpuSet::new();
-            cores.set(SENDING_CORE);
-            sched_setaffinity(None, &cores)?;
+            move_to_core(SENDING_CORE)?;
             let flows = if queues > 1 { FLOWS } else { shape.flows };
             let shape = Shape { flows, ..shape };
             let numbered = move |time: Duration| {
@@ -229,6 +246,13 @@ impl BenchNetwork {
 
 /// Sends for a time.
 type Generator = Box<dyn Fn(Duration) -> std::io::Result<Sent>>;
+
+/// Moves the calling thread.
+pub fn move_to_core(core: usize) -> rustix::io::Result<()> {
+    let mut cores = CpuSet::new();
+    cores.set(core);
+    sched_setaffinity(None, &cores)
+}
 
 /// Moves a NAPI thread to the receiving core, with the priority of the receivers.
 fn pin(thread: Pid) -> rustix::io::Result<()> {

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use rustix::process::{Pid, Signal, kill_process};
-use trawl_control::{Attach, Capture, Feed};
+use trawl_control::{Attach, Capture};
+use trawl_feed::{Geometry, OpenFeed};
 
 use crate::support::*;
 
@@ -64,11 +65,9 @@ async fn every_system_call_is_in_the_documented_list() {
     for source in both_sources() {
         let _attachment = attach(&client, source).await;
         let namespace = analyzer.namespace.open();
-        let ask = Feed {
-            tap: tap("t"),
-            interface: "mon0".into(),
-        };
-        let fed = client.feed(ask, namespace).await.unwrap();
+        let fed = client.feed(feed("mon0"), namespace).await.unwrap();
+        let geometry = Geometry::new(2, 1 << 20).unwrap();
+        let shared = OpenFeed::request(&client, feed("rings"), geometry).await.unwrap();
         let running = start(&client, capture("t", "udp", 2_000), host.path("f"))
             .await
             .unwrap();
@@ -88,7 +87,7 @@ async fn every_system_call_is_in_the_documented_list() {
             s.feeds.iter().any(|f| f.packets > 0)
         })
         .await;
-        drop(fed);
+        drop((fed, shared));
         client.detach(tap("t")).await.unwrap();
         std::fs::remove_file(host.path("f")).unwrap();
     }

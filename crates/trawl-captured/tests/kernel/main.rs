@@ -28,6 +28,7 @@ mod readers;
 mod record;
 mod refusals;
 mod seam;
+mod shared_feed;
 mod support;
 mod survival;
 mod survival_disk;

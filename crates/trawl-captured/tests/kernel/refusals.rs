@@ -211,7 +211,7 @@ async fn invalid_feeds_are_refused_by_field() {
     let client = host.client();
     let ask = |interface: &str, tap_name: &str| trawl_control::Feed {
         tap: tap(tap_name),
-        interface: interface.into(),
+        ..feed(interface)
     };
     let namespace = host.namespace.open();
     let refused = refusal(client.feed(ask("mirror0", "t"), &namespace).await);
@@ -256,10 +256,7 @@ async fn clients_that_never_read_delay_no_other_client() {
         let file = File::create_new(host.path(&format!("s{i}"))).unwrap();
         let request = RequestBody::Capture(capture("t", "", 600_000));
         silent.push(ask_and_never_read(connect().await, request, &file).await);
-        let request = RequestBody::Feed(trawl_control::Feed {
-            tap: tap("t"),
-            interface: format!("slow{i}"),
-        });
+        let request = RequestBody::Feed(feed(&format!("slow{i}")));
         silent.push(ask_and_never_read(connect().await, request, &namespace).await);
     }
     wait_for(&client, "all are served", |s| {

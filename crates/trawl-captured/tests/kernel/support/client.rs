@@ -61,6 +61,7 @@ pub fn feed(interface: &str) -> Feed {
     Feed {
         tap: tap("t"),
         interface: interface.into(),
+        selection: Default::default(),
     }
 }
 

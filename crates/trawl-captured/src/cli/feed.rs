@@ -1,0 +1,45 @@
+//! The arguments of `trawl-captured feed`.
+
+use std::ffi::OsString;
+
+use clap::Args;
+use trawl_control::validation::CUT_OFF_BYTES;
+use trawl_dataplane::InterfaceName;
+
+use super::SocketArgs;
+use crate::fed_program::user::User;
+use crate::quantity;
+
+#[derive(Debug, Args)]
+pub(crate) struct FeedArgs {
+    /// Interface whose packets the program gets.
+    #[arg(long, short, value_name = "IF")]
+    pub interface: InterfaceName,
+    /// The machine uses this interface itself: listen beside it (AF_PACKET) instead of taking its frames.
+    #[arg(long)]
+    pub node: bool,
+    /// How many threads or processes of the program open trawl0, 1 to 64. Each gets whole conversations.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
+    pub threads: u32,
+    /// Feed only packets that match; without it, all.
+    #[arg(long, short, value_name = "EXPR")]
+    pub filter: Option<String>,
+    /// Feed only so much payload of each TCP or UDP flow, and its end: 1Ki to 1Gi.
+    #[arg(long, value_name = "SIZE", value_parser = parse_cut_off)]
+    pub cut_off: Option<u64>,
+    /// Run the program as this user of /etc/passwd, or as UID:GID. It needs no privileges.
+    #[arg(long, value_name = "USER")]
+    pub user: Option<User>,
+    #[command(flatten)]
+    pub daemon: SocketArgs,
+    /// The program and its arguments. It must capture on the interface trawl0.
+    #[arg(last = true, required = true, value_name = "PROGRAM")]
+    pub program: Vec<OsString>,
+}
+
+fn parse_cut_off(text: &str) -> Result<u64, &'static str> {
+    let bytes = quantity::parse_history_size(text).ok();
+    bytes
+        .filter(|bytes| CUT_OFF_BYTES.contains(bytes))
+        .ok_or("must be 1Ki to 1Gi, such as 64Ki")
+}
