@@ -55,13 +55,53 @@ spec:
               analyzers:
                 description: >-
                   The analyzers that process the traffic. At least one must be enabled. Both may
-                  be changed at any time; a change restarts the pods of the tap.
+                  be changed at any time. A change restarts the pods of the tap, unless it concerns
+                  only homeNetworks, externalNetworks, disabledRules, thresholds or configMap.
                 properties:
+                  externalNetworks:
+                    description: "The networks that attacks come from: EXTERNAL_NET of Suricata. With 0.0.0.0/0 and ::/0, rules also fire on traffic within the home networks. Absent: all but the home networks."
+                    items:
+                      maxLength: 49
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be an IP address or a CIDR block, such as 192.0.2.0/24 or 2001:db8::/32
+                        rule: self.matches(r'^[0-9A-Fa-f.:]+(/[0-9]{1,3})?$')
+                    maxItems: 256
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-type: set
+                  homeNetworks:
+                    description: "The networks that this site defends, as addresses or CIDR blocks: HOME_NET of Suricata, and Site::local_nets of Zeek. Most rules fire only on traffic to or from them. Absent: the private address ranges."
+                    items:
+                      maxLength: 49
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be an IP address or a CIDR block, such as 192.0.2.0/24 or 2001:db8::/32
+                        rule: self.matches(r'^[0-9A-Fa-f.:]+(/[0-9]{1,3})?$')
+                    maxItems: 256
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-type: set
                   suricata:
                     default:
                       enabled: false
                     description: "Suricata: finds signatures, and is the source of SuricataAlert triggers. Absent: disabled."
                     properties:
+                      configMap:
+                        description: "A ConfigMap in the namespace of the tap whose keys are files of rules or scripts. They are laid over customContent, and changes to them are loaded while the pod runs. Absent: none."
+                        properties:
+                          name:
+                            description: "Name of the object: a DNS subdomain of 1 to 253 characters."
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: "must be the name of an object: at most 253 lower-case letters, digits, - and ., beginning and ending with a letter or a digit"
+                              rule: >-
+                                self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                        required:
+                        - name
+                        type: object
+                        x-kubernetes-map-type: atomic
                       customContent:
                         description: "Site-specific rules or scripts, laid over the content that ships with the analyzer. Absent: none."
                         properties:
@@ -78,9 +118,52 @@ spec:
                         required:
                         - reference
                         type: object
+                      cutOff:
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: "The analyzer gets only so much payload of each TCP or UDP flow, and the end of the flow: 1Ki to 1Gi. Captures and history are not affected. Absent: it gets whole flows."
+                        pattern: >-
+                          ^\+?([0-9]{1,16}(\.[0-9]{0,6})?|\.[0-9]{1,6})([KMGTPE]i|[mkMGTPE]|[eE]\+?[0-9]{1,2})?$
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: must be a whole number of bytes from 1Ki to 1Gi, such as 64Ki or 1Mi
+                          rule: >-
+                            isQuantity(string(self)) && quantity(string(self)).compareTo(quantity('1Ki'))
+                            >= 0 && quantity(string(self)).compareTo(quantity('1Gi')) <= 0 &&
+                            quantity(string(self)).sub(int(quantity(string(self)).asApproximateFloat() +
+                            0.5)).compareTo(quantity('0')) == 0
+                      disabledRules:
+                        description: "Signature IDs of rules that are not loaded. Absent: none."
+                        items:
+                          format: int64
+                          maximum: 4294967295
+                          minimum: 1
+                          type: integer
+                        maxItems: 4096
+                        type: array
+                        x-kubernetes-list-type: set
                       enabled:
                         default: false
                         description: "Whether the analyzer runs. Absent: false."
+                        type: boolean
+                      extraLogs:
+                        description: "Further logs of Zeek or EVE types of Suricata that become observations, such as ssh or intel; \"*\" means all, and an empty list none. Absent: the most useful logs of Zeek, and no further type of Suricata."
+                        items:
+                          maxLength: 64
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be * or the name of a log without its extension, such as ssh or smb_files
+                            rule: self.matches(r'^([*]|[A-Za-z0-9_][-A-Za-z0-9_]*)$')
+                        maxItems: 128
+                        type: array
+                        x-kubernetes-list-type: set
+                      filter:
+                        description: "The analyzer gets only packets that match this BPF filter, such as \"not port 2049\". Captures and history are not affected. Absent: it gets all."
+                        maxLength: 1024
+                        type: string
+                      includeSensitiveFields:
+                        description: "Whether observations of extraLogs keep fields that can hold credentials or payload. Absent: false."
                         type: boolean
                       resources:
                         description: "CPU and memory of the analyzer on each node, as Kubernetes quantities. Required when enabled: a request and a limit of each, no request above its limit."
@@ -214,6 +297,19 @@ spec:
                             maxProperties: 16
                             type: object
                         type: object
+                      thresholds:
+                        description: "Lines of Suricata's threshold.config, such as \"suppress gen_id 1, sig_id 2008983, track by_src, ip 10.0.0.5\". Absent: none."
+                        items:
+                          maxLength: 512
+                          type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be one line of printable ASCII that begins with threshold, suppress,
+                              event_filter or rate_filter, and has no backslash
+                            rule: self.matches(r'^(threshold|suppress|event_filter|rate_filter) [ -\[\]-~]+$')
+                        maxItems: 128
+                        type: array
+                        x-kubernetes-list-type: atomic
                     type: object
                     x-kubernetes-validations:
                     - fieldPath: .resources
@@ -242,11 +338,32 @@ spec:
                     - fieldPath: .resources
                       message: "must have requests.memory no greater than limits.memory: lower the request or raise the limit"
                       rule: "!self.enabled || !has(self.resources) || !(has(self.resources.requests) && 'memory' in self.resources.requests && has(self.resources.limits) && 'memory' in self.resources.limits) || !isQuantity(string(self.resources.requests['memory'])) || !isQuantity(string(self.resources.limits['memory'])) || quantity(string(self.resources.requests['memory'])).compareTo(quantity(string(self.resources.limits['memory']))) <= 0"
+                    - fieldPath: .filter
+                      message: "must be at most 1024 bytes: name networks instead of many hosts, or use several captures"
+                      rule: "!has(self.filter) || size(bytes(self.filter)) <= 1024"
+                    - fieldPath: .filter
+                      message: "must be printable ASCII on one line: no tabs, no line breaks, no other characters"
+                      rule: "!has(self.filter) || self.filter.matches(r'^[\\x20-\\x7e]*$')"
                   zeek:
                     default:
                       enabled: false
                     description: "Zeek: writes records of connections, protocols and files. Absent: disabled."
                     properties:
+                      configMap:
+                        description: "A ConfigMap in the namespace of the tap whose keys are files of rules or scripts. They are laid over customContent, and changes to them are loaded while the pod runs. Absent: none."
+                        properties:
+                          name:
+                            description: "Name of the object: a DNS subdomain of 1 to 253 characters."
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: "must be the name of an object: at most 253 lower-case letters, digits, - and ., beginning and ending with a letter or a digit"
+                              rule: >-
+                                self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                        required:
+                        - name
+                        type: object
+                        x-kubernetes-map-type: atomic
                       customContent:
                         description: "Site-specific rules or scripts, laid over the content that ships with the analyzer. Absent: none."
                         properties:
@@ -263,9 +380,42 @@ spec:
                         required:
                         - reference
                         type: object
+                      cutOff:
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: "The analyzer gets only so much payload of each TCP or UDP flow, and the end of the flow: 1Ki to 1Gi. Captures and history are not affected. Absent: it gets whole flows."
+                        pattern: >-
+                          ^\+?([0-9]{1,16}(\.[0-9]{0,6})?|\.[0-9]{1,6})([KMGTPE]i|[mkMGTPE]|[eE]\+?[0-9]{1,2})?$
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: must be a whole number of bytes from 1Ki to 1Gi, such as 64Ki or 1Mi
+                          rule: >-
+                            isQuantity(string(self)) && quantity(string(self)).compareTo(quantity('1Ki'))
+                            >= 0 && quantity(string(self)).compareTo(quantity('1Gi')) <= 0 &&
+                            quantity(string(self)).sub(int(quantity(string(self)).asApproximateFloat() +
+                            0.5)).compareTo(quantity('0')) == 0
                       enabled:
                         default: false
                         description: "Whether the analyzer runs. Absent: false."
+                        type: boolean
+                      extraLogs:
+                        description: "Further logs of Zeek or EVE types of Suricata that become observations, such as ssh or intel; \"*\" means all, and an empty list none. Absent: the most useful logs of Zeek, and no further type of Suricata."
+                        items:
+                          maxLength: 64
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be * or the name of a log without its extension, such as ssh or smb_files
+                            rule: self.matches(r'^([*]|[A-Za-z0-9_][-A-Za-z0-9_]*)$')
+                        maxItems: 128
+                        type: array
+                        x-kubernetes-list-type: set
+                      filter:
+                        description: "The analyzer gets only packets that match this BPF filter, such as \"not port 2049\". Captures and history are not affected. Absent: it gets all."
+                        maxLength: 1024
+                        type: string
+                      includeSensitiveFields:
+                        description: "Whether observations of extraLogs keep fields that can hold credentials or payload. Absent: false."
                         type: boolean
                       resources:
                         description: "CPU and memory of the analyzer on each node, as Kubernetes quantities. Required when enabled: a request and a limit of each, no request above its limit."
@@ -427,6 +577,12 @@ spec:
                     - fieldPath: .resources
                       message: "must have requests.memory no greater than limits.memory: lower the request or raise the limit"
                       rule: "!self.enabled || !has(self.resources) || !(has(self.resources.requests) && 'memory' in self.resources.requests && has(self.resources.limits) && 'memory' in self.resources.limits) || !isQuantity(string(self.resources.requests['memory'])) || !isQuantity(string(self.resources.limits['memory'])) || quantity(string(self.resources.requests['memory'])).compareTo(quantity(string(self.resources.limits['memory']))) <= 0"
+                    - fieldPath: .filter
+                      message: "must be at most 1024 bytes: name networks instead of many hosts, or use several captures"
+                      rule: "!has(self.filter) || size(bytes(self.filter)) <= 1024"
+                    - fieldPath: .filter
+                      message: "must be printable ASCII on one line: no tabs, no line breaks, no other characters"
+                      rule: "!has(self.filter) || self.filter.matches(r'^[\\x20-\\x7e]*$')"
                 type: object
                 x-kubernetes-validations:
                 - message: "must enable at least one of suricata and zeek: a tap without an analyzer observes nothing"
@@ -793,16 +949,31 @@ spec:
                             minLength: 71
                             pattern: ^sha256:[a-f0-9]{64}$
                             type: string
+                          feed:
+                            description: How an analyzer gets its packets.
+                            enum:
+                            - SharedMemory
+                            - Veth
+                            type: string
                           feedDrops:
-                            description: "Packets lost since the sensor started between captured and the analyzer. Absent: not measured."
+                            description: "Packets lost since the sensor started between captured and the analyzer: with shared memory, because the analyzer was too slow. Absent: not measured."
                             format: int64
                             minimum: 0
                             type: integer
+                          feedLagMilliseconds:
+                            description: "Age of the oldest packet that waits for it in shared memory. Absent: not measured."
+                            format: int64
+                            minimum: 0
+                            type: integer
+                          feedReason:
+                            description: "Why its feed is a veth; at most 256 bytes. Absent: it is none."
+                            maxLength: 256
+                            type: string
                           healthy:
                             description: Whether the analyzer runs and produces records.
                             type: boolean
                           kernelDrops:
-                            description: "Packets lost since the sensor started because the analyzer was too slow, by its own statistics. Absent: not measured."
+                            description: "Packets lost since the sensor started in the socket of a veth feed, because the analyzer was too slow. Absent: not measured."
                             format: int64
                             minimum: 0
                             type: integer
@@ -810,6 +981,11 @@ spec:
                             description: "Time of its newest record. Absent: no record yet."
                             format: date-time
                             type: string
+                          memcapDrops:
+                            description: "Sessions, segments, flows and fragments that Suricata has not inspected since the sensor started, because a memory cap was reached. Absent: not measured."
+                            format: int64
+                            minimum: 0
+                            type: integer
                           name:
                             description: Name of the analyzer; the key of the list.
                             enum:
@@ -817,7 +993,17 @@ spec:
                             - Zeek
                             type: string
                           packets:
-                            description: "Packets that the analyzer has received since the sensor started, by its own statistics. Absent: not measured."
+                            description: "Packets that the analyzer has received since the sensor started, by its own account. Absent: not measured."
+                            format: int64
+                            minimum: 0
+                            type: integer
+                          packetsCutOff:
+                            description: "Packets beyond its cut-off since the sensor started; these are no loss. Absent: it has no cut-off."
+                            format: int64
+                            minimum: 0
+                            type: integer
+                          packetsFiltered:
+                            description: "Packets that its filter has kept from it since the sensor started; these are no loss. Absent: it has no filter."
                             format: int64
                             minimum: 0
                             type: integer
@@ -833,6 +1019,11 @@ spec:
                             x-kubernetes-validations:
                             - message: must be at most 256 bytes
                               rule: size(bytes(self)) <= 256
+                          reassemblyGaps:
+                            description: "Gaps in TCP streams since the sensor started, by its own statistics. Absent: not measured."
+                            format: int64
+                            minimum: 0
+                            type: integer
                           rulesLoaded:
                             description: "Number of rules that Suricata reports as loaded. Absent: not reported; Zeek has no rules."
                             format: int64
@@ -847,6 +1038,11 @@ spec:
                             - Degraded
                             - Failed
                             type: string
+                          threads:
+                            description: "Threads of Suricata or processes of Zeek that analyze packets. Absent: not decided yet."
+                            format: int64
+                            minimum: 0
+                            type: integer
                           upstreamFetchedAt:
                             description: "When the rules or scripts in use were fetched from upstream. Absent: not known."
                             format: date-time

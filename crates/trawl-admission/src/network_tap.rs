@@ -27,6 +27,12 @@ pub fn validate(object: &Value, old: Option<&Value>, findings: &mut Findings) {
                 "has no effect while the analyzer is not enabled",
             );
         }
+        let field = format!("spec.analyzers.{name}.filter");
+        if let Some(text) = analyzer.filter.as_deref().filter(|_| !findings.has(&field))
+            && let Err(error) = trawl_filter::compile(text)
+        {
+            findings.problem(field, error.to_string());
+        }
     }
 }
 

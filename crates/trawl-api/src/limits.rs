@@ -109,3 +109,16 @@ pub const MAX_REFERENCE: usize = 512;
 pub const MAX_SELECTOR: usize = 16;
 /// Most values of one expression of a node selector.
 pub const MAX_VALUES: usize = 64;
+
+/// Most home or external networks of a tap.
+pub const MAX_NETWORKS: usize = 256;
+/// Most disabled rules of a tap.
+pub const MAX_DISABLED_RULES: usize = 4096;
+/// Most thresholds of a tap.
+pub const MAX_THRESHOLDS: usize = 128;
+/// Longest threshold.
+pub const MAX_THRESHOLD: usize = 512;
+/// Most further logs of an analyzer.
+pub const MAX_EXTRA_LOGS: usize = 128;
+/// Smallest cut-off of an analyzer, in bytes. The largest is [`MAX_SIZE`].
+pub const MIN_CUT_OFF: u64 = 1 << 10;

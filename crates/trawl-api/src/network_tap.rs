@@ -6,7 +6,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::NetworkTapStatus;
+use crate::{ByteSize, LocalRef, NetworkTapStatus};
 
 /// Where to observe traffic, and which analyzers process it. Observation is passive: no field can change, delay or drop
 /// the traffic.
@@ -48,8 +48,9 @@ pub struct NetworkTapSpec {
     /// NodeInterface, forbidden otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_interface: Option<InterfaceSource>,
-    /// The analyzers that process the traffic. At least one must be enabled. Both may be changed at any time; a change
-    /// restarts the pods of the tap.
+    /// The analyzers that process the traffic. At least one must be enabled. Both may be changed at any time. A change
+    /// restarts the pods of the tap, unless it concerns only homeNetworks, externalNetworks, disabledRules, thresholds or
+    /// configMap.
     pub analyzers: AnalyzerSelection,
 }
 
@@ -99,6 +100,14 @@ pub struct AnalyzerSelection {
     /// Zeek: writes records of connections, protocols and files. Absent: disabled.
     #[serde(default)]
     pub zeek: AnalyzerConfig,
+    /// The networks that this site defends, as addresses or CIDR blocks: HOME_NET of Suricata, and Site::local_nets of
+    /// Zeek. Most rules fire only on traffic to or from them. Absent: the private address ranges.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub home_networks: Option<Vec<String>>,
+    /// The networks that attacks come from: EXTERNAL_NET of Suricata. With 0.0.0.0/0 and ::/0, rules also fire on traffic
+    /// within the home networks. Absent: all but the home networks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_networks: Option<Vec<String>>,
 }
 
 /// One analyzer.
@@ -115,17 +124,50 @@ pub struct AnalyzerConfig {
     /// Site-specific rules or scripts, laid over the content that ships with the analyzer. Absent: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub custom_content: Option<CustomContentRef>,
+    /// A ConfigMap in the namespace of the tap whose keys are files of rules or scripts. They are laid over customContent,
+    /// and changes to them are loaded while the pod runs. Absent: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub config_map: Option<LocalRef>,
+    /// Signature IDs of rules that are not loaded. Absent: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disabled_rules: Option<Vec<i64>>,
+    /// Lines of Suricata's threshold.config, such as "suppress gen_id 1, sig_id 2008983, track by_src, ip 10.0.0.5". Absent:
+    /// none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub thresholds: Option<Vec<String>>,
+    /// The analyzer gets only packets that match this BPF filter, such as "not port 2049". Captures and history are not
+    /// affected. Absent: it gets all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub filter: Option<String>,
+    /// The analyzer gets only so much payload of each TCP or UDP flow, and the end of the flow: 1Ki to 1Gi. Captures and
+    /// history are not affected. Absent: it gets whole flows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut_off: Option<ByteSize>,
+    /// Further logs of Zeek or EVE types of Suricata that become observations, such as ssh or intel; "*" means all, and an
+    /// empty list none. Absent: the most useful logs of Zeek, and no further type of Suricata.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub extra_logs: Option<Vec<String>>,
+    /// Whether observations of extraLogs keep fields that can hold credentials or payload. Absent: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub include_sensitive_fields: Option<bool>,
 }
 
 impl AnalyzerConfig {
     /// The CPU limit, rounded up to whole CPUs.
     #[must_use]
     pub fn cpu_limit(&self) -> Option<u32> {
-        let limit = self.resources.as_ref()?.limits.as_ref()?.get("cpu")?;
-        crate::quantities::nanos(&limit.0)?
-            .div_ceil(1_000_000_000)
-            .try_into()
-            .ok()
+        self.limit("cpu")?.try_into().ok()
+    }
+
+    /// The memory limit in bytes.
+    #[must_use]
+    pub fn memory_limit(&self) -> Option<u64> {
+        self.limit("memory")?.try_into().ok()
+    }
+
+    fn limit(&self, resource: &str) -> Option<u128> {
+        let limit = self.resources.as_ref()?.limits.as_ref()?.get(resource)?;
+        Some(crate::quantities::nanos(&limit.0)?.div_ceil(1_000_000_000))
     }
 }
 

@@ -163,13 +163,15 @@ pub struct AnalyzerStatus {
     /// analyzes nothing. Absent: not reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<AnalyzerState>,
-    /// Packets that the analyzer has received since the sensor started, by its own statistics. Absent: not measured.
+    /// Packets that the analyzer has received since the sensor started, by its own account. Absent: not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub packets: Option<i64>,
-    /// Packets lost since the sensor started because the analyzer was too slow, by its own statistics. Absent: not measured.
+    /// Packets lost since the sensor started in the socket of a veth feed, because the analyzer was too slow. Absent: not
+    /// measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kernel_drops: Option<i64>,
-    /// Packets lost since the sensor started between captured and the analyzer. Absent: not measured.
+    /// Packets lost since the sensor started between captured and the analyzer: with shared memory, because the analyzer
+    /// was too slow. Absent: not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feed_drops: Option<i64>,
     /// Packets that arrived on the tap since the sensor started while the analyzer was starting or down, estimated to a few seconds of
@@ -179,6 +181,32 @@ pub struct AnalyzerStatus {
     /// Number of rules that Suricata reports as loaded. Absent: not reported; Zeek has no rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rules_loaded: Option<i64>,
+    /// How it gets its packets. SharedMemory: through rings, without privileges. Veth: through an interface, as root with
+    /// NET_RAW. Absent: not decided yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub feed: Option<FeedKind>,
+    /// Why its feed is a veth; at most 256 bytes. Absent: it is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub feed_reason: Option<String>,
+    /// Threads of Suricata or processes of Zeek that analyze packets. Absent: not decided yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub threads: Option<i64>,
+    /// Age of the oldest packet that waits for it in shared memory. Absent: not measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub feed_lag_milliseconds: Option<i64>,
+    /// Packets that its filter has kept from it since the sensor started; these are no loss. Absent: it has no filter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub packets_filtered: Option<i64>,
+    /// Packets beyond its cut-off since the sensor started; these are no loss. Absent: it has no cut-off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub packets_cut_off: Option<i64>,
+    /// Sessions, segments, flows and fragments that Suricata has not inspected since the sensor started, because a memory
+    /// cap was reached. Absent: not measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memcap_drops: Option<i64>,
+    /// Gaps in TCP streams since the sensor started, by its own statistics. Absent: not measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reassembly_gaps: Option<i64>,
 }
 
 impl AnalyzerStatus {
@@ -199,9 +227,28 @@ impl AnalyzerStatus {
             feed_drops: None,
             packets_missed: None,
             rules_loaded: None,
+            feed: None,
+            feed_reason: None,
+            threads: None,
+            feed_lag_milliseconds: None,
+            packets_filtered: None,
+            packets_cut_off: None,
+            memcap_drops: None,
+            reassembly_gaps: None,
         }
     }
 }
+
+/// How an analyzer gets its packets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum FeedKind {
+    /// Rings in shared memory, which a preloaded library reads.
+    SharedMemory,
+    /// An interface in the network namespace of the pod.
+    Veth,
+}
+
+trawl_artifact::wire_names!(FeedKind: SharedMemory Veth);
 
 /// State of an analyzer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -18,6 +18,7 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-control",
     "trawl-dataplane",
     "trawl-events",
+    "trawl-feed",
     "trawl-filter",
     "trawl-fixtures",
     "trawl-history",

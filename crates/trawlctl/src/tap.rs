@@ -176,6 +176,26 @@ fn analyzer_report(description: &mut Description, analyzer: &AnalyzerStatus, is_
         .field("Kernel drops", not_measured(analyzer.kernel_drops))
         .field("Feed drops", not_measured(analyzer.feed_drops))
         .field("Missed (down)", not_measured(analyzer.packets_missed));
+    let feed = analyzer.feed.map(|kind| match &analyzer.feed_reason {
+        Some(reason) => format!("{kind} ({reason})"),
+        None => kind.to_string(),
+    });
+    for (name, value) in [
+        ("Filtered", analyzer.packets_filtered.map(|n| n.to_string())),
+        ("Cut off", analyzer.packets_cut_off.map(|n| n.to_string())),
+        ("Feed", feed),
+        (
+            "Feed lag",
+            analyzer.feed_lag_milliseconds.map(|ms| format!("{ms} ms")),
+        ),
+        ("Threads", analyzer.threads.map(|n| n.to_string())),
+        ("Memcap drops", analyzer.memcap_drops.map(|n| n.to_string())),
+        ("Stream gaps", analyzer.reassembly_gaps.map(|n| n.to_string())),
+    ] {
+        if let Some(value) = value {
+            description.field(name, value);
+        }
+    }
     if analyzer.name == AnalyzerName::Suricata {
         description.field("Rules loaded", not_measured(analyzer.rules_loaded));
     }

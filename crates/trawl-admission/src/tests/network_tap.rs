@@ -91,12 +91,20 @@ fn documented_rules_are_enforced() {
             "spec.analyzers.suricata.resources",
         ),
         (
-            resources(json!({"requests": {"memory": "1025Mi"}})),
+            resources(json!({"requests": {"memory": "2049Mi"}})),
             "spec.analyzers.suricata.resources",
         ),
         (
             analyzer(json!({"customContent": {"reference": "registry.example/rules:latest"}})),
             "spec.analyzers.suricata.customContent.reference",
+        ),
+        (
+            analyzer(json!({"filter": "port and"})),
+            "spec.analyzers.suricata.filter",
+        ),
+        (
+            json!({"analyzers": {"homeNetworks": ["10.0.0.0/33"]}}),
+            "spec.analyzers.homeNetworks[0]",
         ),
     ] {
         must_refuse_within(&rules(), &mirror(patch), field);

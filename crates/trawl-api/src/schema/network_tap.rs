@@ -15,6 +15,7 @@ pub fn overlay(root: &mut SchemaNode<'_>) {
     for analyzer in ["suricata", "zeek"] {
         self::analyzer(&mut spec.at("analyzers").at(analyzer));
     }
+    site_settings(&mut spec.at("analyzers"));
     shared::branch(&mut spec, "type", "MirrorInterface", ".mirrorInterface");
     shared::branch(&mut spec, "type", "NodeInterface", ".nodeInterface");
     spec.at("analyzers").rule(Rule::new(
@@ -104,6 +105,36 @@ fn analyzer(node: &mut SchemaNode<'_>) {
     for resource in ["cpu", "memory"] {
         amounts(node, resource);
     }
+    shared::local_ref(&mut node.at("configMap"));
+    shared::filter(node, ".filter");
+    shared::size(&mut node.at("cutOff"), "1Ki", messages::CUT_OFF);
+    node.at("extraLogs").items(0, limits::MAX_EXTRA_LOGS).is_set();
+    node.at("extraLogs.[]").form(64, LOG_NAME, messages::LOG_NAME);
+}
+
+const LOG_NAME: &str = "^([*]|[A-Za-z0-9_][-A-Za-z0-9_]*)$";
+/// The webhook reads the address itself.
+const NETWORK: &str = "^[0-9A-Fa-f.:]+(/[0-9]{1,3})?$";
+const THRESHOLD: &str = r"^(threshold|suppress|event_filter|rate_filter) [ -\[\]-~]+$";
+
+fn site_settings(analyzers: &mut SchemaNode<'_>) {
+    for field in ["homeNetworks", "externalNetworks"] {
+        let mut networks = analyzers.at(field);
+        networks.items(1, limits::MAX_NETWORKS).is_set();
+        networks.at("[]").form(49, NETWORK, messages::NETWORK);
+    }
+    analyzers
+        .at("zeek")
+        .without("disabledRules")
+        .without("thresholds");
+    let mut rules = analyzers.at("suricata.disabledRules");
+    rules.items(0, limits::MAX_DISABLED_RULES).is_set();
+    rules.at("[]").range(1, u32::MAX.into());
+    let mut thresholds = analyzers.at("suricata.thresholds");
+    thresholds.items(0, limits::MAX_THRESHOLDS).is_atomic();
+    thresholds
+        .at("[]")
+        .form(limits::MAX_THRESHOLD, THRESHOLD, messages::THRESHOLD);
 }
 
 /// Rules about one resource of an analyzer. What is no quantity is refused by the pattern and left alone here.
@@ -179,12 +210,19 @@ fn status(status: &mut SchemaNode<'_>) {
     analyzer.at("version").length(0, 64);
     shared::reported_sha256_form(&mut analyzer.at("customContentDigest"));
     analyzer.at("reason").bytes(256);
+    analyzer.at("feedReason").length(0, 256);
     for counter in [
         "packets",
         "kernelDrops",
         "feedDrops",
         "packetsMissed",
         "rulesLoaded",
+        "threads",
+        "feedLagMilliseconds",
+        "packetsFiltered",
+        "packetsCutOff",
+        "memcapDrops",
+        "reassemblyGaps",
     ] {
         analyzer.at(counter).counter();
     }

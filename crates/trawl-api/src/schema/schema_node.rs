@@ -90,6 +90,14 @@ impl<'a> SchemaNode<'a> {
         }
     }
 
+    /// Removes a property that the type has and this use of it does not.
+    pub fn without(&mut self, property: &str) -> &mut Self {
+        if let Some(properties) = self.value["properties"].as_object_mut() {
+            properties.remove(property);
+        }
+        self
+    }
+
     /// Sets a keyword.
     pub fn set(&mut self, keyword: &str, value: impl Into<Value>) -> &mut Self {
         self.value[keyword] = value.into();

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelecto
 use super::FieldProblem;
 use super::checks::{self, Problems};
 use crate::quantities::nanos;
-use crate::{AnalyzerConfig, InterfaceSource, NetworkTapSpec, TapType, limits, messages};
+use crate::{AnalyzerConfig, InterfaceSource, Network, NetworkTapSpec, TapType, limits, messages};
 
 impl NetworkTapSpec {
     /// Every rule that this spec breaks; empty when it is sound.
@@ -37,6 +37,24 @@ impl NetworkTapSpec {
         );
         analyzer(&mut problems, "spec.analyzers.suricata", suricata);
         analyzer(&mut problems, "spec.analyzers.zeek", zeek);
+        for (field, networks) in [
+            ("spec.analyzers.homeNetworks", &self.analyzers.home_networks),
+            (
+                "spec.analyzers.externalNetworks",
+                &self.analyzers.external_networks,
+            ),
+        ] {
+            if let Some(networks) = networks {
+                problems.set(field, networks, 1, limits::MAX_NETWORKS);
+                each(
+                    &mut problems,
+                    field,
+                    networks,
+                    |text| Network::parse(text).is_some(),
+                    messages::NETWORK,
+                );
+            }
+        }
         problems.into_vec()
     }
 
@@ -138,6 +156,61 @@ fn analyzer(problems: &mut Problems, field: &str, config: &AnalyzerConfig) {
             messages::PINNED,
         );
     }
+    if let Some(config_map) = &config.config_map {
+        problems.name(&format!("{field}.configMap.name"), &config_map.name);
+    }
+    problems.filter(&format!("{field}.filter"), config.filter.as_deref());
+    if let Some(size) = &config.cut_off {
+        let holds = (limits::MIN_CUT_OFF..=limits::MAX_SIZE).contains(&size.bytes());
+        problems.require_found(holds, &format!("{field}.cutOff"), size, messages::CUT_OFF);
+    }
+    let (at, logs) = (
+        format!("{field}.extraLogs"),
+        config.extra_logs.as_deref().unwrap_or_default(),
+    );
+    problems.set(&at, logs, 0, limits::MAX_EXTRA_LOGS);
+    each(problems, &at, logs, |name| is_log_name(name), messages::LOG_NAME);
+    let (at, rules) = (
+        format!("{field}.disabledRules"),
+        config.disabled_rules.as_deref().unwrap_or_default(),
+    );
+    problems.set(&at, rules, 0, limits::MAX_DISABLED_RULES);
+    let is_id = |id: &i64| (1..=u32::MAX.into()).contains(id);
+    each(problems, &at, rules, is_id, "must be from 1 to 4294967295");
+    let (at, lines) = (
+        format!("{field}.thresholds"),
+        config.thresholds.as_deref().unwrap_or_default(),
+    );
+    problems.entries(&at, lines.len(), 0, limits::MAX_THRESHOLDS);
+    each(
+        problems,
+        &at,
+        lines,
+        |line| is_threshold(line),
+        messages::THRESHOLD,
+    );
+}
+
+fn each<T>(problems: &mut Problems, field: &str, list: &[T], holds: impl Fn(&T) -> bool, message: &str) {
+    for (index, entry) in list.iter().enumerate() {
+        problems.require(holds(entry), format!("{field}[{index}]"), message);
+    }
+}
+
+fn is_log_name(name: &str) -> bool {
+    let is_plain = name
+        .bytes()
+        .all(|b| b.is_ascii_alphanumeric() || b"_-".contains(&b));
+    name == "*" || is_plain && (1..=64).contains(&name.len()) && !name.starts_with('-')
+}
+
+/// A backslash would continue the line with the next.
+fn is_threshold(line: &str) -> bool {
+    let (kind, rest) = line.split_once(' ').unwrap_or_default();
+    ["threshold", "suppress", "event_filter", "rate_filter"].contains(&kind)
+        && !rest.is_empty()
+        && line.len() <= limits::MAX_THRESHOLD
+        && rest.bytes().all(|b| matches!(b, b' '..=b'~') && b != b'\\')
 }
 
 /// A repository, with or without a registry, and a digest; no tag.

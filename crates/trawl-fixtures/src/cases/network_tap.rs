@@ -234,7 +234,7 @@ pub fn create() -> Vec<Case> {
         json!({"limits": {"memory": null}}),
         json!({"limits": null}),
         json!({"requests": {"cpu": "1001m"}}),
-        json!({"requests": {"memory": "1025Mi"}}),
+        json!({"requests": {"memory": "2049Mi"}}),
         json!({"requests": {"memory": "lots"}}),
         json!({"requests": {"memory": "-1Mi"}}),
         json!({"requests": {"cpu": -1}}),
@@ -250,7 +250,45 @@ pub fn create() -> Vec<Case> {
     ] {
         cases.extend(resources(spoiled));
     }
+    cases.extend(site_settings());
     cases
+}
+
+fn site_settings() -> [Case; 9] {
+    let analyzers = |patch: Value, field| mirror(json!({"analyzers": patch}), field);
+    let suricata = |patch: Value, field| analyzers(json!({"suricata": patch}), field);
+    [
+        analyzers(json!({"homeNetworks": []}), "spec.analyzers.homeNetworks"),
+        analyzers(
+            json!({"externalNetworks": ["any"]}),
+            "spec.analyzers.externalNetworks[0]",
+        ),
+        suricata(
+            json!({"disabledRules": [0]}),
+            "spec.analyzers.suricata.disabledRules[0]",
+        ),
+        suricata(
+            json!({"thresholds": ["suppress a\nalert b"]}),
+            "spec.analyzers.suricata.thresholds[0]",
+        ),
+        suricata(
+            json!({"thresholds": ["suppress a \\"]}),
+            "spec.analyzers.suricata.thresholds[0]",
+        ),
+        suricata(
+            json!({"configMap": {"name": "Rules"}}),
+            "spec.analyzers.suricata.configMap.name",
+        ),
+        suricata(
+            json!({"extraLogs": ["ssh.log"]}),
+            "spec.analyzers.suricata.extraLogs[0]",
+        ),
+        suricata(json!({"cutOff": "1023"}), "spec.analyzers.suricata.cutOff"),
+        suricata(
+            json!({"filter": "x".repeat(1025)}),
+            "spec.analyzers.suricata.filter",
+        ),
+    ]
 }
 
 pub fn update() -> Vec<Case> {
