@@ -12,10 +12,11 @@ use tokio::io::{AsyncReadExt, BufReader, Take};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
-use crate::protocol::{ProcessStatus, Request, receive, send};
+use crate::group::TERMINATION_GRACE;
+use crate::protocol::{Invocation, ProcessStatus, Request, receive, send};
 
-/// Long enough to terminate an analyzer.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(12);
+const TERMINATION_TIMEOUT: Duration = TERMINATION_GRACE.saturating_add(Duration::from_secs(4));
 /// Checking a large rule set on a fraction of a CPU takes minutes.
 const RUN_TIMEOUT: Duration = Duration::from_secs(900);
 
@@ -61,18 +62,28 @@ impl Client {
         Ok(self.request(Request::Status, REPLY_TIMEOUT).await?.0)
     }
 
-    /// Starts the analyzer.
-    pub async fn start(&self, command: Vec<String>, label: String) -> Result<(), ClientError> {
-        self.request(Request::Start { command, label }, REPLY_TIMEOUT)
-            .await
-            .map(|((), _)| ())
+    /// Starts the analyzer in its log directory, and one more process in each further directory.
+    pub async fn start(
+        &self,
+        command: Invocation,
+        further_directories: Vec<PathBuf>,
+        label: String,
+    ) -> Result<(), ClientError> {
+        self.request(
+            Request::Start {
+                command,
+                further_directories,
+                label,
+            },
+            TERMINATION_TIMEOUT,
+        )
+        .await
+        .map(|((), _)| ())
     }
 
-    /// Terminates the analyzer and waits for its exit.
-    pub async fn terminate(&self) -> Result<(), ClientError> {
-        self.request(Request::Terminate, REPLY_TIMEOUT)
-            .await
-            .map(|((), _)| ())
+    /// Terminates the analyzer and waits for its exit. Returns whether it had to be killed.
+    pub async fn terminate(&self) -> Result<bool, ClientError> {
+        Ok(self.request(Request::Terminate, TERMINATION_TIMEOUT).await?.0)
     }
 
     /// Deletes files and directories of the log volume.
@@ -85,7 +96,7 @@ impl Client {
     /// Runs a command to its end. Also returns the file `collect` of its working directory, limited to its length.
     pub async fn run(
         &self,
-        command: Vec<String>,
+        command: Invocation,
         collect: Option<&str>,
     ) -> Result<(ProcessStatus, Take<BufReader<UnixStream>>), ClientError> {
         let request = Request::Run {

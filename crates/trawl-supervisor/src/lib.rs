@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 mod client;
+mod group;
 pub mod install;
 mod process;
 mod protocol;
@@ -13,5 +14,5 @@ mod server;
 mod tests;
 
 pub use client::{Client, ClientError, connect_untrusted};
-pub use protocol::{Exit, Output, ProcessState, ProcessStatus, STDOUT, receive, send};
+pub use protocol::{Exit, Invocation, Output, ProcessState, ProcessStatus, STDOUT, receive, send};
 pub use server::serve;

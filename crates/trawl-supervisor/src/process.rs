@@ -11,12 +11,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpgid};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::protocol::{Exit, Output, ProcessState, ProcessStatus, STDOUT};
+use crate::protocol::{Exit, Invocation, Output, ProcessState, ProcessStatus, STDOUT};
 
-/// Time between SIGTERM and SIGKILL. Analyzers log their open connections in it.
-const TERMINATION_GRACE: Duration = Duration::from_secs(8);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const MAX_LINE_BYTES: u64 = 16 << 10;
 const MAX_ERRORS: usize = 8;
@@ -31,12 +29,12 @@ pub struct Process {
 
 impl Process {
     pub fn spawn(
-        command: &[String],
+        invocation: &Invocation,
         directory: &Path,
         label: String,
         keeps_stdout: bool,
     ) -> Result<Self, String> {
-        let (program, arguments) = command.split_first().ok_or("the command is empty")?;
+        let (program, arguments) = invocation.words.split_first().ok_or("the command is empty")?;
         let spawn = || {
             let (pipe, writer) = io::pipe()?;
             let stdout: Stdio = if keeps_stdout {
@@ -47,6 +45,7 @@ impl Process {
             let mut command = Command::new(program);
             command.args(arguments).current_dir(directory).process_group(0);
             let child = command
+                .envs(invocation.environment.iter().cloned())
                 .stdin(Stdio::null())
                 .stdout(stdout)
                 .stderr(writer)
@@ -114,13 +113,19 @@ impl Process {
         }
     }
 
-    pub async fn terminate(&mut self) {
+    pub fn ask_to_exit(&self) {
         self.signal(Signal::TERM);
         self.signal(Signal::CONT);
-        if timeout(TERMINATION_GRACE, self.wait()).await.is_err() {
+    }
+
+    /// Waits for its exit. Returns whether it had to be killed.
+    pub async fn kill_at(&mut self, deadline: Instant) -> bool {
+        let is_late = timeout_at(deadline, self.wait()).await.is_err();
+        if is_late {
             self.signal(Signal::KILL);
             self.wait().await;
         }
+        is_late
     }
 
     fn signal(&self, signal: Signal) {

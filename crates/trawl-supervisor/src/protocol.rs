@@ -1,6 +1,7 @@
 //! One request and one reply on each connection, as a line of JSON each.
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::{fmt, io};
 
 use serde::de::DeserializeOwned;
@@ -16,18 +17,39 @@ const MAX_MESSAGE_BYTES: u64 = 1 << 20;
 pub enum Request {
     /// Returns the [`ProcessStatus`] of the analyzer, unless it was never started, or terminated on request.
     Status,
-    /// Starts the analyzer in the directory of the socket, after it has terminated a running one.
-    Start { command: Vec<String>, label: String },
-    /// Returns when the analyzer has exited.
+    /// Starts the analyzer in the directory of the socket, and once more in each further one, after it has terminated a
+    /// running one.
+    Start {
+        command: Invocation,
+        further_directories: Vec<PathBuf>,
+        label: String,
+    },
+    /// Returns when the analyzer has exited: whether it had to be killed.
     Terminate,
     /// Deletes entries of the directory of the socket, whose subdirectories only the analyzer's user can change.
     Remove { names: Vec<OsString> },
     /// Runs a command in an empty directory. Returns its [`ProcessStatus`] and the length of the file `collect` there,
     /// whose bytes follow.
     Run {
-        command: Vec<String>,
+        command: Invocation,
         collect: Option<String>,
     },
+}
+
+/// A program with its arguments, and further variables for it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Invocation {
+    pub words: Vec<String>,
+    pub environment: Vec<(String, String)>,
+}
+
+impl From<Vec<String>> for Invocation {
+    fn from(words: Vec<String>) -> Self {
+        Self {
+            words,
+            environment: Vec::new(),
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

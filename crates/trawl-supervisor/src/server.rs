@@ -3,22 +3,27 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use serde::Serialize;
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::Mutex;
+use tokio::time::Instant;
 
+use crate::group::{Group, TERMINATION_GRACE};
 use crate::process::Process;
-use crate::protocol::{Request, STDOUT, receive, send};
+use crate::protocol::{Invocation, Request, STDOUT, receive, send};
 
 type Connection = BufReader<UnixStream>;
 
 struct Supervisor {
     directory: PathBuf,
     scratch: PathBuf,
-    analyzer: Mutex<Option<Process>>,
+    analyzer: Mutex<Group>,
+    is_stopping: AtomicBool,
 }
 
 /// Serves on `socket` until `stop` resolves, then terminates the analyzer. Commands are run below `scratch`.
@@ -35,6 +40,7 @@ pub async fn serve(socket: &Path, scratch: &Path, stop: impl Future<Output = ()>
         directory: socket.with_file_name(""),
         scratch: scratch.into(),
         analyzer: Mutex::default(),
+        is_stopping: AtomicBool::new(false),
     });
     tokio::pin!(stop);
     loop {
@@ -45,29 +51,58 @@ pub async fn serve(socket: &Path, scratch: &Path, stop: impl Future<Output = ()>
         tokio::spawn(supervisor.clone().answer(BufReader::new(stream)));
     }
     // The socket stays open meanwhile: when it closes, the sensor knows that the logs are complete.
-    terminate(&mut *supervisor.analyzer.lock().await).await;
-    Ok(())
+    let terminate = async {
+        supervisor
+            .analyzer
+            .lock()
+            .await
+            .terminate(TERMINATION_GRACE)
+            .await;
+        // For the answer to a sensor that has asked for the same.
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    };
+    let answer_meanwhile = async {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(supervisor.clone().answer(BufReader::new(stream)));
+        }
+        std::future::pending().await
+    };
+    supervisor.is_stopping.store(true, Ordering::Relaxed);
+    tokio::select! {
+        () = terminate => Ok(()),
+        never = answer_meanwhile => never,
+    }
 }
 
 impl Supervisor {
     async fn answer(self: Arc<Self>, mut connection: Connection) -> io::Result<()> {
         match receive(&mut connection).await? {
             Request::Status => {
-                let status = match &mut *self.analyzer.lock().await {
-                    Some(process) => Some(process.status().await),
-                    None => None,
-                };
+                let status = self.analyzer.lock().await.status().await;
                 reply(&mut connection, Ok(status)).await
             }
-            Request::Start { command, label } => {
-                let mut analyzer = self.analyzer.lock().await;
-                terminate(&mut analyzer).await;
-                let started = Process::spawn(&command, &self.directory, label, false);
-                reply(&mut connection, started.map(|process| *analyzer = Some(process))).await
+            Request::Start { .. } | Request::Run { .. } if self.is_stopping.load(Ordering::Relaxed) => Ok(()),
+            Request::Start {
+                command,
+                further_directories,
+                label,
+            } => {
+                let directories = std::iter::once(&self.directory).chain(&further_directories);
+                let directories: Vec<_> = directories.map(PathBuf::as_path).collect();
+                let started = self
+                    .analyzer
+                    .lock()
+                    .await
+                    .start(&command, &directories, &label)
+                    .await;
+                reply(&mut connection, started).await
             }
             Request::Terminate => {
-                terminate(&mut *self.analyzer.lock().await).await;
-                reply(&mut connection, Ok(())).await
+                let mut analyzer = self.analyzer.lock().await;
+                analyzer.terminate(TERMINATION_GRACE).await;
+                let was_killed = std::mem::take(&mut analyzer.was_killed);
+                drop(analyzer);
+                reply(&mut connection, Ok(was_killed)).await
             }
             Request::Remove { names } => {
                 names.iter().for_each(|name| remove(&self.directory.join(name)));
@@ -92,16 +127,10 @@ async fn reply<T: Serialize>(connection: &mut Connection, result: Result<T, Stri
     send(connection, &result).await
 }
 
-async fn terminate(analyzer: &mut Option<Process>) {
-    if let Some(mut process) = analyzer.take() {
-        process.terminate().await;
-    }
-}
-
 async fn run(
     connection: &mut Connection,
     scratch: &Path,
-    command: &[String],
+    command: &Invocation,
     collect: Option<String>,
 ) -> io::Result<()> {
     let directory = tempfile::tempdir_in(scratch)
@@ -124,7 +153,10 @@ async fn run(
     tokio::select! {
         () = process.wait() => {}
         // The sensor has timed out or restarted.
-        _ = connection.read_u8() => process.terminate().await,
+        _ = connection.read_u8() => {
+            process.ask_to_exit();
+            process.kill_at(Instant::now() + TERMINATION_GRACE).await;
+        }
     }
     let file = collect.and_then(|name| std::fs::File::open(directory.path().join(name)).ok());
     let length = file

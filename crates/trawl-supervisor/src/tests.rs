@@ -20,8 +20,8 @@ async fn supervisor() -> (tempfile::TempDir, Client) {
     (directory, client)
 }
 
-fn shell(script: &str) -> Vec<String> {
-    ["sh", "-c", script].map(String::from).into()
+fn shell(script: &str) -> Invocation {
+    Vec::from(["sh", "-c", script].map(String::from)).into()
 }
 
 async fn next_state(client: &Client) -> ProcessStatus {
@@ -36,7 +36,11 @@ async fn next_state(client: &Client) -> ProcessStatus {
 async fn reports_how_and_why_the_analyzer_exited() {
     let (_directory, client) = supervisor().await;
     client
-        .start(shell("echo fatal error >&2; echo bye; exit 3"), "first".into())
+        .start(
+            shell("echo fatal error >&2; echo bye; exit 3"),
+            vec![],
+            "first".into(),
+        )
         .await
         .unwrap();
     let status = next_state(&client).await;
@@ -51,7 +55,9 @@ async fn reports_how_and_why_the_analyzer_exited() {
             errors: vec!["fatal error".into()]
         }
     );
-    let missing = client.start(vec!["absent-program".into()], String::new()).await;
+    let missing = client
+        .start(vec!["absent-program".to_owned()].into(), vec![], String::new())
+        .await;
     assert_eq!(
         missing.unwrap_err().to_string(),
         "the image has no program absent-program"
@@ -64,12 +70,13 @@ async fn stopped_analyzer_is_noticed_and_terminates_gracefully() {
     client
         .start(
             shell("trap ': >flushed; exit' TERM; kill -STOP $$; sleep 60"),
+            vec![],
             String::new(),
         )
         .await
         .unwrap();
     assert_eq!(next_state(&client).await.state, ProcessState::Stopped);
-    client.terminate().await.unwrap();
+    assert!(!client.terminate().await.unwrap());
     assert!(directory.path().join("flushed").exists());
     assert_eq!(client.status().await.unwrap(), None);
 }
@@ -95,4 +102,45 @@ async fn link_to_another_socket_is_not_followed() {
         connect_untrusted(&link).await.unwrap_err().to_string(),
         "not a socket"
     );
+}
+
+#[tokio::test]
+async fn end_of_any_worker_is_the_end_of_the_analyzer() {
+    let ((directory, client), second) = (supervisor().await, tempfile::tempdir().unwrap());
+    std::fs::write(second.path().join("fails"), "").unwrap();
+    let command = Invocation {
+        environment: vec![("CODE".into(), "7".into())],
+        ..shell("[ -e fails ] && exit $CODE; trap ': >flushed; exit' TERM; : >ready; sleep 60 & wait")
+    };
+    client
+        .start(command, vec![second.path().into()], String::new())
+        .await
+        .unwrap();
+    assert_eq!(
+        next_state(&client).await.state,
+        ProcessState::Exited(Exit::Code(7))
+    );
+    wait::until(
+        "the first runs",
+        async || directory.path().join("ready").exists(),
+        |is| *is,
+    )
+    .await;
+    assert!(!client.terminate().await.unwrap());
+    assert!(directory.path().join("flushed").exists());
+}
+
+#[tokio::test]
+async fn analyzer_that_does_not_exit_in_time_is_reported_as_killed() {
+    let (directory, mut group) = (tempfile::tempdir().unwrap(), group::Group::default());
+    let command = shell("trap '' TERM; : >ready; sleep 60");
+    group.start(&command, &[directory.path()], "").await.unwrap();
+    wait::until(
+        "it ignores signals",
+        async || directory.path().join("ready").exists(),
+        |is| *is,
+    )
+    .await;
+    group.terminate(std::time::Duration::from_millis(50)).await;
+    assert!(group.was_killed && group.status().await.is_none());
 }
