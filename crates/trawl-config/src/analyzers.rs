@@ -35,6 +35,17 @@ pub struct AnalyzerSettings {
     pub log_directory: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upstream: Option<Upstream>,
+    pub feed: FeedSetting,
+}
+
+/// How an analyzer may get its packets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum FeedSetting {
+    /// Shared memory, unless the analyzer cannot use it.
+    Auto,
+    SharedMemory,
+    Veth,
 }
 
 /// The source of the content that all taps share.
@@ -164,6 +175,7 @@ impl AnalyzerSettings {
             config_directory: format!("/etc/{name}"),
             log_directory: format!("/var/log/{name}"),
             upstream: None,
+            feed: FeedSetting::Auto,
         }
     }
 

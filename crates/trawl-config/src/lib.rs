@@ -10,5 +10,6 @@ pub mod pods;
 pub mod reference;
 mod schema;
 pub mod signing;
+pub mod site;
 pub mod store;
 pub mod volumes;

@@ -88,11 +88,53 @@ pub struct SensorSpec {
 pub struct AnalyzerSpec {
     pub name: Analyzer,
     pub settings: AnalyzerSettings,
-    /// Threads that process packets.
+    /// Threads of Suricata, or processes of Zeek, that analyze packets.
     pub threads: u32,
     /// The tap's own content, as `repository@sha256:...`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overlay: Option<String>,
+    /// The memory limit of its container.
+    pub memory_bytes: u64,
+    /// Whether its container can read a veth feed.
+    pub has_net_raw: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub filter: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut_off_bytes: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub extra_logs: Option<Vec<String>>,
+    pub include_sensitive_fields: bool,
+}
+
+impl AnalyzerSpec {
+    /// One thread, 1 GiB, and no further settings.
+    pub fn new(name: Analyzer, settings: AnalyzerSettings) -> Self {
+        Self {
+            name,
+            settings,
+            threads: 1,
+            overlay: None,
+            memory_bytes: 1 << 30,
+            has_net_raw: false,
+            filter: None,
+            cut_off_bytes: None,
+            extra_logs: None,
+            include_sensitive_fields: false,
+        }
+    }
+
+    /// Memory for the ring of each thread. It counts for the sensor's container.
+    pub fn ring_mib(&self) -> u32 {
+        (256 / self.threads.max(1)).clamp(8, 32)
+    }
+
+    /// The numbers of the processes beside the first, each of which has a log directory of its own.
+    pub fn further_workers(&self) -> std::ops::Range<u32> {
+        match self.name {
+            Analyzer::Suricata => 1..1,
+            Analyzer::Zeek => 1..self.threads,
+        }
+    }
 }
 
 /// An analyzer. In lower case, it names its container, its volumes and its settings.

@@ -9,6 +9,10 @@ pub const ROOT: &str = "/trawl";
 /// The part of its log volume that an analyzer mounts. The root of a tmpfs is sticky: there the sensor could not delete the
 /// files of another user.
 pub const LOGS_SUBPATH: &str = "files";
+/// The part of its log volume that has a directory for each further process. An analyzer cannot rename or replace these.
+pub const WORKERS_SUBPATH: &str = "workers";
+/// Name of the socket in the configuration directory at which an analyzer gets its rings.
+pub const FEED_SOCKET: &str = ".feed.sock";
 /// A copy of `/etc/hosts` beside the programs. The kubelet's own file is shared by all containers, and user 0 can write it.
 pub const HOSTS_SUBPATH: &str = "hosts";
 /// Name of the supervisor's socket in the log directory.
@@ -19,6 +23,11 @@ pub const WORKER_ADDRESS: &str = "address";
 pub const WORKER_CA: &str = "ca.crt";
 /// The sensor's token for the worker, mounted beside them.
 pub const WORKER_TOKEN: &str = "token";
+
+/// Where an analyzer mounts [`WORKERS_SUBPATH`].
+pub fn mounted_workers() -> PathBuf {
+    PathBuf::from(ROOT).join(WORKERS_SUBPATH)
+}
 
 /// The mounts below one directory.
 #[derive(Clone, Debug)]
@@ -46,6 +55,13 @@ impl Volumes {
 
     pub fn logs(&self, analyzer: Analyzer) -> PathBuf {
         self.log_volume(analyzer).join(LOGS_SUBPATH)
+    }
+
+    /// The log directory of a further process, as the sensor mounts it.
+    pub fn worker_logs(&self, analyzer: Analyzer, number: u32) -> PathBuf {
+        self.log_volume(analyzer)
+            .join(WORKERS_SUBPATH)
+            .join(number.to_string())
     }
 
     /// Address, CA and token for the worker.

@@ -1,6 +1,7 @@
 //! Keeps the best content that an analyzer accepts in its configuration directory.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fs, io};
@@ -20,6 +21,13 @@ pub const STAGED: &str = "staged";
 const RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// Time to fetch one layer.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
+
+const SITE_SOURCE: &str = "site";
+
+/// The uppermost layer, by the names of its files.
+pub type SiteFiles = BTreeMap<String, Vec<u8>>;
+/// Upstream, overlay and site.
+type Layers = [Option<StoredLayer>; 3];
 
 /// What content needs of its analyzer.
 pub trait Analyzer {
@@ -86,6 +94,11 @@ pub struct Content<A> {
     /// The newest layers, good or not.
     upstream: Option<StoredLayer>,
     overlay: Option<StoredLayer>,
+    site: Option<StoredLayer>,
+    /// What the site layer should hold, or why that is not known. `None` until it was set.
+    site_files: Option<Result<SiteFiles, String>>,
+    /// Whether `site` does not hold that.
+    is_site_stale: bool,
     upstream_fetched: Option<Instant>,
     /// The reasons of the last refresh, by fingerprint: a check can take minutes.
     refused: HashMap<String, String>,
@@ -106,11 +119,15 @@ impl<A: Analyzer> Content<A> {
         last_good
             .overlay
             .take_if(|layer| !is_usable(layer, sources.overlay.clone()));
+        last_good.site.take_if(|layer| !store.is_intact(layer));
         let current = tree::fingerprint(&directory.join(CURRENT), analyzer.image(), |_| true);
         Self {
             is_laid_out: current.is_ok_and(|current| current == last_good.fingerprint),
             upstream: last_good.upstream.clone(),
             overlay: last_good.overlay.clone(),
+            site: last_good.site.clone(),
+            site_files: None,
+            is_site_stale: false,
             upstream_fetched: None,
             refused: HashMap::new(),
             refused_since: None,
@@ -135,12 +152,33 @@ impl<A: Analyzer> Content<A> {
         })
     }
 
+    /// Whether the current content has the newest site layer.
+    pub fn has_newest_site(&self) -> bool {
+        !self.is_site_stale && self.last_good.site == self.site
+    }
+
+    /// Sets the site layer for the next refresh, or says why it cannot be read. Until then the last good one is kept.
+    pub fn set_site(&mut self, files: Result<SiteFiles, String>) {
+        self.is_site_stale |= self.site_files.as_ref() != Some(&files);
+        self.site_files = Some(files);
+    }
+
+    fn last_good_layers(&self) -> Layers {
+        let Applied {
+            upstream,
+            overlay,
+            site,
+            ..
+        } = self.last_good.clone();
+        [upstream, overlay, site]
+    }
+
     /// Lays out the last good content, unless it needs another check. Asks neither a source nor the analyzer.
     ///
     /// # Errors
     /// It cannot be written.
     pub fn restore(&mut self) -> Result<(), ContentError> {
-        if self.stage(&self.last_good.upstream, &self.last_good.overlay)? == self.last_good.fingerprint {
+        if self.stage(&self.last_good_layers())? == self.last_good.fingerprint {
             self.swap()?;
         }
         Ok(())
@@ -148,12 +186,10 @@ impl<A: Analyzer> Content<A> {
 
     /// Has a new image or configuration check the last good layers, so that it need not wait for a source.
     pub async fn recheck(&mut self) {
-        let Applied {
-            upstream, overlay, ..
-        } = self.last_good.clone();
-        if !self.is_laid_out && (upstream.is_some() || overlay.is_some()) {
+        let layers = self.last_good_layers();
+        if !self.is_laid_out && layers.iter().any(Option::is_some) {
             // The next refresh reports a failure.
-            let _ = self.apply(upstream, overlay, &HashMap::new()).await;
+            let _ = self.apply(layers, &HashMap::new()).await;
         }
     }
 
@@ -164,6 +200,11 @@ impl<A: Analyzer> Content<A> {
         for layer in [&mut self.upstream, &mut self.overlay] {
             layer.take_if(|layer| !self.store.path(layer).exists());
         }
+        self.is_site_stale |= self
+            .site
+            .take_if(|layer| !self.store.path(layer).exists())
+            .is_some();
+        refresh.problems.extend(self.store_site().await.err());
         if let Err(error) = self.fetch_overlay().await {
             let digest = self
                 .sources
@@ -182,8 +223,8 @@ impl<A: Analyzer> Content<A> {
             (self.refused, self.refused_since) = (HashMap::new(), None);
         }
         let known = std::mem::take(&mut self.refused);
-        for (upstream, overlay) in self.candidates() {
-            match self.apply(upstream, overlay, &known).await {
+        for layers in self.candidates() {
+            match self.apply(layers, &known).await {
                 Ok(()) => break,
                 Err(ApplyError::Refused(problem)) if refresh.problems.contains(&problem) => {}
                 Err(ApplyError::Refused(problem)) => refresh.problems.push(problem),
@@ -194,30 +235,40 @@ impl<A: Analyzer> Content<A> {
                 }
             }
         }
-        self.store
-            .retain(&[&self.upstream, &self.overlay, &self.last_good.upstream]);
+        self.store.retain(&[
+            &self.upstream,
+            &self.overlay,
+            &self.site,
+            &self.last_good.upstream,
+            &self.last_good.site,
+        ]);
         refresh
     }
 
-    /// Pairs of upstream and overlay, the best first.
-    fn candidates(&self) -> Vec<(Option<StoredLayer>, Option<StoredLayer>)> {
-        let mut pairs = Vec::new();
-        for overlay in [&self.overlay, &None] {
-            for upstream in [&self.upstream, &self.last_good.upstream].into_iter().flatten() {
-                pairs.push((Some(upstream.clone()), overlay.clone()));
+    /// Combinations of layers, the best first.
+    fn candidates(&self) -> Vec<Layers> {
+        let upstreams = [&self.upstream, &self.last_good.upstream]
+            .into_iter()
+            .flatten()
+            .cloned();
+        let upstreams: Vec<_> = upstreams.map(Some).collect();
+        let mut candidates = Vec::new();
+        for upstreams in [&upstreams[..], &[None]] {
+            for overlay in [&self.overlay, &None] {
+                for site in [&self.site, &self.last_good.site, &None] {
+                    candidates.extend(
+                        upstreams
+                            .iter()
+                            .map(|upstream| [upstream, overlay, site].map(Clone::clone)),
+                    );
+                }
             }
         }
-        pairs.extend([(None, self.overlay.clone()), (None, None)]);
-        pairs
+        candidates
     }
 
-    async fn apply(
-        &mut self,
-        upstream: Option<StoredLayer>,
-        overlay: Option<StoredLayer>,
-        known: &HashMap<String, String>,
-    ) -> Result<(), ApplyError> {
-        let fingerprint = self.stage(&upstream, &overlay).map_err(|error| match error {
+    async fn apply(&mut self, layers: Layers, known: &HashMap<String, String>) -> Result<(), ApplyError> {
+        let fingerprint = self.stage(&layers).map_err(|error| match error {
             ContentError::Io(error) => error.into(),
             other => ApplyError::Refused(other.to_string()),
         })?;
@@ -235,23 +286,21 @@ impl<A: Analyzer> Content<A> {
             checked?;
             self.swap()?;
         }
+        let [upstream, overlay, site] = layers;
         self.last_good = Applied {
             fingerprint,
             upstream,
             overlay,
+            site,
         };
         Ok(self.store.save(&self.last_good)?)
     }
 
     /// Merges layers into [`STAGED`], and returns the fingerprint.
-    fn stage(
-        &self,
-        upstream: &Option<StoredLayer>,
-        overlay: &Option<StoredLayer>,
-    ) -> Result<String, ContentError> {
+    fn stage(&self, layers: &Layers) -> Result<String, ContentError> {
         let staged = self.directory.join(STAGED);
         tree::recreate(&staged)?;
-        for layer in upstream.iter().chain(overlay) {
+        for layer in layers.iter().flatten() {
             LayerWriter::new(&staged, u64::MAX).copy_directory(&self.store.path(layer))?;
         }
         self.analyzer.configure(&staged)?;
@@ -263,6 +312,28 @@ impl<A: Analyzer> Content<A> {
         fs::create_dir_all(&current)?;
         rustix::fs::renameat_with(CWD, staged, CWD, current, RenameFlags::EXCHANGE)?;
         self.is_laid_out = true;
+        Ok(())
+    }
+
+    async fn store_site(&mut self) -> Result<(), String> {
+        let Some(files) = self.site_files.as_ref().filter(|_| self.is_site_stale) else {
+            return Ok(());
+        };
+        let files = files.as_ref().map_err(Clone::clone)?;
+        let write = async |layer: &mut LayerWriter| {
+            for (name, bytes) in files {
+                layer
+                    .create(Path::new(name), bytes.len() as u64)?
+                    .write_all(bytes)?;
+            }
+            Ok(())
+        };
+        self.site = match self.fetch_layer(SITE_SOURCE.into(), write).await {
+            Ok(layer) => Some(layer),
+            Err(ContentError::Empty) => None,
+            Err(error) => return Err(format!("site settings: {error}")),
+        };
+        self.is_site_stale = false;
         Ok(())
     }
 
@@ -299,8 +370,8 @@ impl<A: Analyzer> Content<A> {
                     archive::fetch(archive, settings.ca_pem.as_deref(), layer).await
                 }
                 Upstream::SuricataUpdate { arguments } => {
-                    // Its arguments can name files of the overlay.
-                    self.stage(&None, &self.overlay)?;
+                    // Its arguments can name files of the upper layers.
+                    self.stage(&[None, self.overlay.clone(), self.site.clone()])?;
                     self.analyzer.update(arguments, layer).await
                 }
             };

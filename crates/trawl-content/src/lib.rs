@@ -1,7 +1,7 @@
 //! Rules and scripts of analyzers: fetches, verifies, unpacks and merges them.
 //!
-//! Content has two layers, the upstream of the installation and the overlay of a tap. [`Content`] merges them file by file
-//! into a staged directory, has the analyzer check it, and swaps it with the current one. Files are read and written with
+//! Content has three layers: the upstream of the installation, the overlay of a tap, and the files of its site settings.
+//! [`Content`] merges them file by file into a staged directory, has the analyzer check it, and swaps it with the current one. Files are read and written with
 //! blocking calls, so it needs a thread of its own.
 #![forbid(unsafe_code)]
 
@@ -14,6 +14,6 @@ mod overlay;
 mod store;
 pub mod tree;
 
-pub use content::{Analyzer, CURRENT, Content, Refresh, STAGED, Sources};
+pub use content::{Analyzer, CURRENT, Content, Refresh, STAGED, SiteFiles, Sources};
 pub use error::ContentError;
 pub use store::{Applied, StoredLayer};

@@ -28,6 +28,8 @@ pub struct Applied {
     pub fingerprint: String,
     pub upstream: Option<StoredLayer>,
     pub overlay: Option<StoredLayer>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<StoredLayer>,
 }
 
 pub struct Store(pub PathBuf);

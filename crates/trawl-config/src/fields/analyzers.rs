@@ -54,7 +54,7 @@ const SURICATA_UPDATE: Field = optional(
     "What `suricata-update` of the image fetches.",
 );
 
-const fn analyzer([command, config, logs]: [&'static str; 3], sources: &'static [Field]) -> [Field; 5] {
+const fn analyzer([command, config, logs]: [&'static str; 3], sources: &'static [Field]) -> [Field; 6] {
     [
         optional(
             "image",
@@ -81,14 +81,20 @@ const fn analyzer([command, config, logs]: [&'static str; 3], sources: &'static 
             "",
             "Rules or scripts for all taps; see [content.md](content.md).",
         ),
+        with_default(
+            "feed",
+            String,
+            "\"auto\"",
+            "`auto`: shared memory, or a [veth](feeds.md#the-veth-feed) where the analyzer cannot use that. `sharedMemory` never gives it root and NET_RAW; `veth` always does.",
+        ),
     ]
 }
 
-const SURICATA: [Field; 5] = analyzer(
+const SURICATA: [Field; 6] = analyzer(
     [r#"["suricata"]"#, r#""/etc/suricata""#, r#""/var/log/suricata""#],
     &[DIRECTORY, ARCHIVE, SURICATA_UPDATE],
 );
-const ZEEK: [Field; 5] = analyzer(
+const ZEEK: [Field; 6] = analyzer(
     [r#"["zeek"]"#, r#""/etc/zeek""#, r#""/var/log/zeek""#],
     &[DIRECTORY, ARCHIVE],
 );
