@@ -18,9 +18,14 @@ make_suricata_root() {
   tar -c -C / --exclude=__pycache__ usr/bin/suricata-update usr/lib/python3/dist-packages/{suricata,yaml} | tar -x -C "$1"
 }
 
-# make_zeek_root ROOT: the stand-in, under the name of Zeek's program.
+# make_zeek_root ROOT: the stand-in, under the name of Zeek's program, with the libpcap that it loads.
 make_zeek_root() {
+  local library
   make_root "$1" /usr/bin/python3
   add_python "$1"
+  copy_libraries "$1" "$(/usr/bin/python3 -c 'import _ctypes; print(_ctypes.__file__)')"
+  library=$(/sbin/ldconfig -p | awk '$1 == "libpcap.so.0.8" { print $NF }')
+  install -D -m 0755 "$library" "$1$library"
+  copy_libraries "$1" "$library"
   install "$DEV_DIR/analyzers/zeek-stand-in" "$1/usr/bin/zeek"
 }

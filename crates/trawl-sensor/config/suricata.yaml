@@ -36,9 +36,16 @@ vars:
     VXLAN_PORTS: "4789"
 
 runmode: workers
+# The feed through shared memory, with a ring for each thread.
+pcap:
+  - interface: trawl0
+    # The CPU limit of the tap, rounded up.
+    threads: {threads}
+    snaplen: 65535
+    checksum-checks: no
+# The veth feed. Content that changes this section gets one.
 af-packet:
   - interface: suricata0
-    # The CPU limit of the tap, rounded up.
     threads: {threads}
     cluster-id: 1
     cluster-type: cluster_flow
@@ -52,21 +59,24 @@ capture:
   # A feed has no offloads, and changing them takes NET_ADMIN.
   disable-offloading: false
 
+# The memory caps are shares of the memory limit of the tap.
 stream:
+  memcap: {stream-mib}mb
   checksum-validation: no
   # Connections that began before Suricata did are inspected too.
   midstream: true
   # So are those of which only one direction is mirrored.
   async-oneside: true
   reassembly:
+    memcap: {reassembly-mib}mb
     depth: 1mb
     # Otherwise one urgent byte hides a pattern.
     urgent: {policy: oob, oob-limit-policy: drop}
-# As in the configuration that Suricata ships; the built-in limits are far lower.
 flow:
-  memcap: 128mb
+  memcap: {flow-mib}mb
+  hash-size: {flow-buckets}
 defrag:
-  memcap: 32mb
+  memcap: {defrag-mib}mb
 vlan:
   # Many switches tag only one direction of what they mirror.
   use-for-tracking: false
@@ -99,7 +109,7 @@ outputs:
         - alert:
             packet: yes
         - anomaly
-        - stats
+        - stats{extra-types}
 logging:
   default-log-level: notice
   outputs:

@@ -5,16 +5,26 @@
 @load policy/protocols/conn/vlan-logging
 @load policy/frameworks/notice/community-id
 @load policy/frameworks/files/hash-all-files
+@load policy/protocols/ssl/validate-certs
 @load policy/misc/stats
+@load policy/misc/capture-loss
+
+# In Zeek 8.0, hash-all-files computes only MD5 and SHA-1.
+event file_new(f: fa_file) { Files::add_analyzer(f, Files::ANALYZER_SHA256); }
 
 # Otherwise TCP of senders with checksum offload is not analyzed.
 redef ignore_checksums = T;
-# Otherwise Zeek shares its packets with any other reader of the same fanout group.
+redef Pcap::snaplen = 65535;
+# For a veth feed. Otherwise Zeek shares its packets with any other reader of the same fanout group.
 redef AF_Packet::enable_fanout = F;
 redef AF_Packet::buffer_size = 33554432;
 
 # The sensor needs statistics at least every 10 s.
 redef Stats::report_interval = 5 secs;
+# The sensor judges capture loss itself, and knows whether a cut-off causes it.
+redef CaptureLoss::watch_interval = 1 min;
+redef CaptureLoss::too_much_loss = 1.0;
+redef CaptureLoss::minimum_acks = 0;
 redef Log::flush_interval = 200 msecs;
 # No signal makes Zeek reopen its logs, so it rotates them itself. The sensor deletes them when it has read them.
 redef Log::default_rotation_interval = 1 min;

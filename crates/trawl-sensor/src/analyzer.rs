@@ -3,8 +3,11 @@
 pub mod content;
 mod control;
 mod feed;
+mod feed_choice;
+mod home_networks;
 mod monitor;
 mod program;
+mod site;
 mod suricata;
 mod zeek;
 
@@ -14,13 +17,14 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use trawl_api::{AnalyzerName, AnalyzerState, AnalyzerStatus};
 use trawl_config::pods::{Analyzer, AnalyzerSpec};
+use trawl_config::volumes::mounted_workers;
 use trawl_events::observation::{Source, SourceKind, Tap, Target};
-use trawl_events::{Counters, Origin};
+use trawl_events::{Counters, Origin, Retained};
 
 use crate::alerts::AlertQueue;
 use crate::holds::Holds;
 use crate::init::state_directory;
-use crate::logs::{LogReader, LogState};
+use crate::logs::{LogReader, LogState, StatisticsTotals};
 use crate::sensor::{Sensor, States, on_thread, then_cancel};
 use content::ContentState;
 use control::Control;
@@ -31,6 +35,7 @@ use program::Program;
 pub struct AnalyzerReport {
     pub status: AnalyzerStatus,
     pub records: Counters,
+    pub statistics: StatisticsTotals,
     pub restarts: u64,
     pub log_volume_usage: Option<f64>,
 }
@@ -46,6 +51,7 @@ impl AnalyzerReport {
         Self {
             status,
             records: Counters::default(),
+            statistics: StatisticsTotals::default(),
             restarts: 0,
             log_volume_usage: None,
         }
@@ -79,6 +85,7 @@ pub async fn run(
     }
     let (publish_content, content) = watch::channel(ContentState::default());
     let (publish_logs, logs) = watch::channel(LogState::default());
+    let (publish_site, site) = watch::channel(None);
     let terminated = CancellationToken::new();
 
     let (pod, analyzer, volumes, stopping) = (
@@ -90,12 +97,19 @@ pub async fn run(
     let timing = sensor.timing;
     let refresh = on_thread(async move || {
         stopping
-            .run_until_cancelled(content::run(&pod, &analyzer, &volumes, timing, &publish_content))
+            .run_until_cancelled(content::run(
+                &pod,
+                &analyzer,
+                &volumes,
+                timing,
+                site,
+                &publish_content,
+            ))
             .await;
     });
 
     let cursors = state_directory(&sensor.spec, &sensor.volumes).join(format!("{name}-cursors.json"));
-    let reader = LogReader::new(
+    let mut reader = LogReader::new(
         name,
         sensor.volumes.logs(name),
         cursors,
@@ -103,7 +117,17 @@ pub async fn run(
         std::io::stdout(),
         alerts,
     )
+    .retaining(Retained {
+        logs: spec.extra_logs.clone(),
+        sensitive: spec.include_sensitive_fields,
+    })
     .with_holds(holds);
+    for number in spec.further_workers() {
+        reader.add_worker(
+            sensor.volumes.worker_logs(name, number),
+            mounted_workers().join(number.to_string()),
+        );
+    }
     let (versions, complete) = (content.clone(), terminated.clone());
     let read = tokio::task::spawn_blocking(move || {
         reader.run(|| versions.borrow().version.clone(), &publish_logs, &complete)
@@ -112,6 +136,11 @@ pub async fn run(
     let control = Control::new(sensor, Program::new(spec, &sensor.volumes), states, content, logs);
     tokio::try_join!(
         refresh,
+        async {
+            Ok(stop
+                .run_until_cancelled(site::follow(sensor, name, &publish_site))
+                .await)
+        },
         then_cancel(control.run(&report, stop), &terminated),
         async { Ok(read.await??) }
     )?;

@@ -19,7 +19,7 @@ use crate::Timing;
 use crate::sensor::{READY, Sensor};
 
 /// Time after SIGTERM for the analyzers to exit, and for their last records and the last report.
-const STOP_TIMEOUT: Duration = Duration::from_secs(25);
+const STOP_TIMEOUT: Duration = Duration::from_secs(28);
 
 /// The programs in the pod of a NetworkTap. The operator starts them.
 #[derive(Debug, Parser)]

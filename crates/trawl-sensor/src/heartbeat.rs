@@ -146,6 +146,7 @@ impl Heartbeat {
             (
                 a.healthy,
                 a.state,
+                a.feed,
                 a.rules_loaded,
                 a.packets > Some(0),
                 a.last_record_time.is_some(),

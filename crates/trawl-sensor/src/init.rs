@@ -22,16 +22,21 @@ pub fn state_directory(spec: &SensorSpec, volumes: &Volumes) -> PathBuf {
 /// Prepares all volumes.
 pub fn prepare(spec: &SensorSpec, volumes: &Volumes) -> anyhow::Result<()> {
     trawl_supervisor::install::install(&volumes.programs()).context("cannot copy the supervisor")?;
+    trawl_feed::install_library(&volumes.programs()).context("cannot write the library for feeds")?;
     fs::copy("/etc/hosts", volumes.programs().join(HOSTS_SUBPATH))?;
     let state = state_directory(spec, volumes);
     let created = DirBuilder::new().recursive(true).mode(0o700).create(&state);
     created.context("sensor.stateDirectory must belong to user 65532 on the node")?;
     remove_abandoned_siblings(&state);
     for analyzer in &spec.analyzers {
-        let logs = volumes.logs(analyzer.name);
-        fs::create_dir_all(&logs)?;
-        // Set-group-ID gives the analyzer's files the group of the sensor.
-        fs::set_permissions(&logs, Permissions::from_mode(0o2770))?;
+        let workers = analyzer
+            .further_workers()
+            .map(|number| volumes.worker_logs(analyzer.name, number));
+        for logs in workers.chain([volumes.logs(analyzer.name)]) {
+            DirBuilder::new().recursive(true).mode(0o750).create(&logs)?;
+            // Set-group-ID gives the analyzer's files the group of the sensor.
+            fs::set_permissions(&logs, Permissions::from_mode(0o2770))?;
+        }
         if let Err(error) = content::open(spec, analyzer, volumes).restore() {
             tracing::warn!(analyzer = %analyzer.name, %error, "cannot lay out the last good content");
         }

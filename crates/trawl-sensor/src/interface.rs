@@ -1,14 +1,14 @@
 //! Keeps the interface attached, and polls captured for its state and counters.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use trawl_api::TargetStatus;
-use trawl_control::AttachmentStatus;
 use trawl_control::client::{Attachment, ClientError};
+use trawl_control::{AttachmentStatus, Feature};
 
 use crate::health::{Health, attach_request, identity};
 use crate::sensor::{READY, Sensor};
@@ -24,6 +24,16 @@ pub struct InterfaceState {
     /// Whether `totals` continue those in the status, which must not decrease.
     pub is_resumed: bool,
     pub last_packet: Option<Timestamp>,
+    /// When captured has answered last, and what it could do then.
+    pub polled_at: Option<Instant>,
+    pub features: Vec<Feature>,
+}
+
+impl InterfaceState {
+    /// `None` until captured has answered.
+    pub fn has(&self, feature: Feature) -> Option<bool> {
+        self.polled_at.map(|_| self.features.contains(&feature))
+    }
 }
 
 pub struct Interface<'a> {
@@ -107,6 +117,7 @@ impl<'a> Interface<'a> {
             self.connection = Some(captured.attach(attach_request(spec)).await?);
         }
         let daemon = captured.status().await?;
+        (self.state.polled_at, self.state.features) = (Some(Instant::now()), daemon.features);
         let Some(own) = daemon.attachments.into_iter().find(|a| a.tap.uid == spec.tap.uid) else {
             return Ok(Health::detached());
         };

@@ -5,6 +5,7 @@
 //! | module | what its task does |
 //! |---|---|
 //! | `interface` | keeps the interface attached in captured, and reads its counters |
+//! | `analyzer::site` | follows the settings of the tap that change while it runs |
 //! | `analyzer::content` | refreshes the rules or scripts of an analyzer |
 //! | `analyzer::control` | gives it a feed, starts and restarts it, and judges its health |
 //! | [`logs`] | turns its logs into observations on standard output |

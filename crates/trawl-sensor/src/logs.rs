@@ -1,5 +1,6 @@
 //! Turns the logs of one analyzer into observations, and keeps their volume from filling up.
 
+mod directory;
 mod output;
 mod statistics;
 #[cfg(test)]
@@ -10,21 +11,22 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use trawl_config::pods::Analyzer;
 use trawl_events::details::ObservationType;
-use trawl_events::{Counters, Format, Normalized, Normalizer, Origin, Rejection};
-use trawl_tail::{Cursor, Line, Tailer};
+use trawl_events::{Counters, Format, Normalized, Normalizer, Origin, Rejection, Retained};
+use trawl_tail::Line;
 
 use crate::alerts::AlertQueue;
 use crate::holds::Holds;
+use directory::LogDirectory;
 use output::Output;
-pub use statistics::StatisticsTotals;
+pub use statistics::{Sign, StatisticsTotals};
 use volume::LogVolume;
 
 /// The alerts of drills, beside Suricata's log.
@@ -39,6 +41,10 @@ pub struct LogState {
     pub last_record: Option<Timestamp>,
     /// When a malformed record was read last, and what was wrong with it.
     pub last_malformed: Option<(Instant, String)>,
+    /// When Zeek has last reported an input file that it cannot read, another error, and another warning.
+    pub last_unreadable_input: Option<(Instant, String)>,
+    pub last_error: Option<(Instant, String)>,
+    pub last_warning: Option<(Instant, String)>,
     pub statistics: StatisticsTotals,
     /// When the newest statistics were read.
     pub statistics_at: Option<Instant>,
@@ -57,10 +63,8 @@ pub struct LogState {
 
 /// Reads the logs of one analyzer.
 pub struct LogReader<W> {
-    volume: LogVolume,
-    tailer: Tailer<LogVolume>,
-    cursor_file: PathBuf,
-    saved: Vec<Cursor>,
+    /// One for each process. All are on the same volume.
+    directories: Vec<LogDirectory>,
     records: Records<W>,
 }
 
@@ -81,25 +85,38 @@ impl<W: Write> LogReader<W> {
         output: W,
         alerts: Arc<AlertQueue>,
     ) -> Self {
-        let saved: Vec<Cursor> =
-            serde_json::from_slice(&fs::read(&cursor_file).unwrap_or_default()).unwrap_or_default();
         let volume = LogVolume { analyzer, directory };
         let state = LogState {
             statistics: StatisticsTotals::new(volume.has_logs()),
             ..LogState::default()
         };
         Self {
-            tailer: Tailer::new(&volume.directory, volume.clone(), saved.clone()),
+            directories: vec![LogDirectory::new(volume, PathBuf::new(), cursor_file)],
             records: Records {
                 normalizer: Normalizer::new(origin),
                 output: Output::new(output, alerts),
                 holds: None,
                 state,
             },
-            volume,
-            cursor_file,
-            saved,
         }
+    }
+
+    /// Also reads the logs of a further process, whose container has the directory at `mounted`.
+    pub(crate) fn add_worker(&mut self, directory: PathBuf, mounted: PathBuf) {
+        let (first, number) = (&self.directories[0], self.directories.len());
+        let cursor_file = first.cursor_file.with_extension(format!("{number}.json"));
+        let analyzer = first.volume.analyzer;
+        self.directories.push(LogDirectory::new(
+            LogVolume { analyzer, directory },
+            mounted,
+            cursor_file,
+        ));
+    }
+
+    /// Chooses the further logs that become observations.
+    pub(crate) fn retaining(mut self, retained: Retained) -> Self {
+        self.records.normalizer = self.records.normalizer.retaining(retained);
+        self
     }
 
     /// Passes alerts to `holds` as well.
@@ -134,12 +151,16 @@ impl<W: Write> LogReader<W> {
     /// The output cannot be written.
     pub fn read(&mut self) -> io::Result<bool> {
         let (began, now) = (Instant::now(), Timestamp::now());
-        let read = self
-            .tailer
-            .read(|format, line| self.records.process(format, line, now));
+        let mut read = Ok(false);
+        for directory in &mut self.directories {
+            let own = directory
+                .tailer
+                .read(|format, line| self.records.process(format, line, now));
+            read = read.and_then(|has_more| Ok(has_more | own?));
+        }
         // In this order, a crash repeats records and loses none.
         self.records.output.flush()?;
-        self.save_cursors();
+        self.directories.iter_mut().for_each(LogDirectory::save_cursors);
         let released = self.release_space();
 
         let (state, has_more) = (&mut self.records.state, matches!(read, Ok(true)));
@@ -147,40 +168,31 @@ impl<W: Write> LogReader<W> {
             state.caught_up_at = Some(began);
         }
         let error = read.and(released).err().map(|error| error.to_string());
-        state.problem = error.or_else(|| self.tailer.unreadable().map(str::to_owned));
+        state.problem = error.or_else(|| {
+            self.directories
+                .iter()
+                .find_map(|own| own.tailer.unreadable())
+                .map(str::to_owned)
+        });
         state.records = self.records.normalizer.counters;
         Ok(has_more)
     }
 
-    /// A failure is no reason to stop: all it can cause is repeated records after a restart.
-    fn save_cursors(&mut self) {
-        let cursors = self.tailer.cursors();
-        if cursors != self.saved {
-            let partial = self.cursor_file.with_extension("partial");
-            let written = fs::write(&partial, serde_json::json!(cursors).to_string());
-            if written
-                .and_then(|()| fs::rename(partial, &self.cursor_file))
-                .is_ok()
-            {
-                self.saved = cursors;
-            }
-        }
-    }
-
     fn release_space(&mut self) -> io::Result<()> {
         // Only the sensor frees space, so a volume that was full since the last look still is.
-        let (state, usage) = (&mut self.records.state, self.volume.usage()?);
+        let (state, usage) = (&mut self.records.state, self.directories[0].volume.usage()?);
         state.volume_usage = Some(usage);
         if usage > 0.99 {
             state.volume_full_at = Some(Instant::now());
         }
-        self.tailer.release()?;
-        state.needs_reopen = self.volume.rotate()?;
-        state.to_remove = if usage > 0.5 || self.tailer.unreadable().is_some() {
-            self.volume.other_files()?
-        } else {
-            Vec::new()
-        };
+        state.to_remove.clear();
+        for directory in &mut self.directories {
+            directory.tailer.release()?;
+            if usage > 0.5 || directory.tailer.unreadable().is_some() {
+                state.to_remove.extend(directory.other_files()?);
+            }
+        }
+        state.needs_reopen = self.directories[0].volume.rotate()?;
         Ok(())
     }
 }
@@ -212,6 +224,17 @@ impl<W: Write> Records<W> {
             Ok(Normalized::Statistics(statistics)) => {
                 self.state.statistics.add(statistics);
                 self.state.statistics_at = Some(Instant::now());
+            }
+            Ok(Normalized::CaptureLoss { gaps, acks }) => self.state.statistics.add_capture_loss(gaps, acks),
+            Ok(Normalized::Diagnostic { is_error, message }) => {
+                let last = if message.contains("Input::READER_") && message.contains("cannot open") {
+                    &mut self.state.last_unreadable_input
+                } else if is_error {
+                    &mut self.state.last_error
+                } else {
+                    &mut self.state.last_warning
+                };
+                *last = Some((Instant::now(), message));
             }
             Ok(Normalized::Header) | Err(Rejection::Unsupported) => {}
             Err(rejection) => self.report_malformed(&rejection.to_string(), Some(bytes)),

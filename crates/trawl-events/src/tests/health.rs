@@ -65,5 +65,8 @@ fn diagnostic_keeps_location_and_kind_and_no_values() {
     }
     let long = report("WARNING", &"x".repeat(9000));
     assert!(matches!(long, Normalized::Diagnostic { is_error: false, message } if message.len() == 512));
-    assert_eq!(report("INFO", "x"), Normalized::Header);
+    let info = br#"{"ts":0.0,"level":"Reporter::INFO","message":"x"}"#;
+    let mut normalizer = Normalizer::new(Origin::local("t", "n"));
+    let result = normalizer.normalize(&mut Format::zeek("reporter"), info, Timestamp::now());
+    assert_eq!(result, Err(Rejection::Unsupported));
 }

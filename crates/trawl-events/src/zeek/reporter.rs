@@ -13,7 +13,7 @@ pub fn parse(record: &Fields) -> Result<Record, Rejection> {
     let is_error = match record.required::<Cow<str>>("level")?.as_ref() {
         "Reporter::ERROR" => true,
         "Reporter::WARNING" => false,
-        _ => return Ok(Record::Header),
+        _ => return Err(Rejection::Unsupported),
     };
     let kind = without_values(record.required::<Text<2048>>("message")?.as_str());
     let location = record.if_valid::<Text>("location");

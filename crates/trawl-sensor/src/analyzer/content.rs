@@ -3,15 +3,20 @@
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
+use trawl_api::Network;
 use trawl_config::pods::{AnalyzerSpec, SensorSpec};
 use trawl_config::volumes::Volumes;
 use trawl_content::{Applied, Content, Sources};
 use trawl_supervisor::ClientError;
 
 use super::program::Program;
+use super::site::SiteLayer;
 use crate::Timing;
 use crate::init::state_directory;
+
+/// How long the first content waits for the site settings. Without the API server it keeps the last good ones.
+const SITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, Default)]
 pub struct ContentState {
@@ -23,6 +28,14 @@ pub struct ContentState {
     pub startup_files: String,
     /// Whether it has a layer of every source.
     pub is_complete: bool,
+    /// Whether the newest site settings were refused or cannot be read.
+    pub lacks_site: bool,
+    /// Whether new site settings are being checked.
+    pub is_checking_site: bool,
+    /// Why the program or its content cannot use a feed through shared memory.
+    pub ring_obstacle: Option<String>,
+    /// Suricata's `HOME_NET`, where it is known.
+    pub home_networks: Option<Vec<Network>>,
     pub problem: Option<String>,
 }
 
@@ -48,10 +61,13 @@ pub async fn run(
     spec: &AnalyzerSpec,
     volumes: &Volumes,
     timing: Timing,
+    mut site: watch::Receiver<SiteLayer>,
     state: &watch::Sender<ContentState>,
 ) {
     let program = Program::new(spec, volumes);
-    let version = wait_for_version(&program, state).await;
+    let (version, can_preload) = wait_for_program(&program, state).await;
+    let program_obstacle = (!can_preload)
+        .then(|| "its program does not load a shared libpcap, or ignores LD_PRELOAD".to_owned());
     let mut content = open(sensor, spec, volumes);
     let publish = |content: &Content<Program>, problem| {
         state.send_replace(ContentState {
@@ -59,6 +75,12 @@ pub async fn run(
             current: content.current().cloned(),
             startup_files: program.startup_files().unwrap_or_default(),
             is_complete: content.is_complete(),
+            lacks_site: !content.has_newest_site(),
+            is_checking_site: false,
+            ring_obstacle: program_obstacle
+                .clone()
+                .or_else(|| content.current().and_then(|_| program.content_obstacle())),
+            home_networks: program.home_networks(),
             problem,
         })
     };
@@ -68,32 +90,46 @@ pub async fn run(
         Duration::from_secs(sensor.content.refresh_seconds.into()),
         timing.content_backoff,
     );
+    let _ = timeout(SITE_TIMEOUT, site.wait_for(Option::is_some)).await;
     loop {
+        if let Some(files) = site.borrow_and_update().clone() {
+            content.set_site(files);
+        }
         let refresh = content.refresh(Instant::now()).await;
         let problem =
             (!refresh.problems.is_empty()).then(|| trawl_api::sanitize(&refresh.problems.join("; ")));
         if publish(&content, problem.clone()).problem != problem && problem.is_some() {
             tracing::warn!(analyzer = %spec.name, problem, "cannot use the newest content");
         }
-        if refresh.should_retry {
-            sleep(backoff.min(interval)).await;
-            backoff = timing.max_content_backoff.min(backoff * 2);
-        } else {
-            sleep(interval).await;
-            backoff = timing.content_backoff;
+        let pause;
+        (pause, backoff) = match refresh.should_retry {
+            true => (backoff.min(interval), timing.max_content_backoff.min(backoff * 2)),
+            false => (interval, timing.content_backoff),
+        };
+        tokio::select! {
+            () = sleep(pause) => {}
+            Ok(()) = site.changed() => state.send_modify(|state| state.is_checking_site = true),
         }
     }
 }
 
-/// Waits until the analyzer's program can be run.
-async fn wait_for_version(program: &Program, state: &watch::Sender<ContentState>) -> Option<String> {
+/// Waits until the analyzer's program can be run. Returns its version, and whether it can read a ring.
+async fn wait_for_program(program: &Program, state: &watch::Sender<ContentState>) -> (Option<String>, bool) {
     loop {
-        match program.version().await {
-            Ok(version) => return version,
+        let probe = async { Ok((program.version().await?, program.can_preload().await?)) };
+        match probe.await {
+            Ok(found) => return found,
             Err(ClientError::Unavailable(_)) => sleep(Duration::from_millis(200)).await,
             Err(ClientError::CannotStart(problem)) => {
                 let name = program.spec.name;
-                let problem = format!("{problem}; correct analyzers.{name}.image or .command in trawl.yaml");
+                let needs_root = problem.contains("Permission denied") && !program.spec.has_net_raw;
+                let other_way = if needs_root {
+                    ", or set .feed to veth if it must run as root"
+                } else {
+                    ""
+                };
+                let problem =
+                    format!("{problem}; correct analyzers.{name}.image or .command in trawl.yaml{other_way}");
                 state.send_modify(|state| state.problem = Some(problem));
                 sleep(Duration::from_secs(5)).await;
             }

@@ -3,21 +3,24 @@
 use std::io;
 use std::time::Instant;
 
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use trawl_api::{AnalyzerStatus, clean, sanitize};
+use trawl_api::{AnalyzerStatus, FeedKind, clean, sanitize};
 use trawl_config::pods::Analyzer;
 use trawl_content::Applied;
+use trawl_control::Feature;
 use trawl_supervisor::{ProcessState, ProcessStatus};
 
 use super::content::ContentState;
-use super::feed::{self, FeedState};
-use super::monitor::{Action, Facts, Monitor, Process};
+use super::feed::{self, FeedState, Feeder};
+use super::feed_choice::FeedChoice;
+use super::monitor::{Action, Facts, KILLED, Monitor, Process};
 use super::program::Program;
-use super::{AnalyzerReport, suricata};
-use crate::logs::LogState;
+use super::{AnalyzerReport, home_networks, suricata};
+use crate::logs::{LogState, Sign};
 use crate::report::counter;
 use crate::sensor::{Sensor, States};
 
@@ -31,6 +34,7 @@ pub struct Control<'a> {
     content: watch::Receiver<ContentState>,
     logs: watch::Receiver<LogState>,
     monitor: Monitor,
+    is_home_missed: watch::Sender<bool>,
     /// The content that the analyzer is known to run with.
     loaded: Option<Applied>,
     /// A command that Suricata is working on. A reload returns its content.
@@ -58,6 +62,7 @@ impl<'a> Control<'a> {
             content,
             logs,
             monitor,
+            is_home_missed: watch::Sender::default(),
             loaded: None,
             command: None,
         }
@@ -65,13 +70,22 @@ impl<'a> Control<'a> {
 
     /// Runs until `stop`, then terminates the analyzer.
     pub async fn run(mut self, report: &watch::Sender<AnalyzerReport>, stop: &CancellationToken) {
-        let (feed, interface) = (watch::Sender::default(), self.program.interface());
-        let feed_task =
-            feed::request_with_retry(self.sensor, &interface, self.states.interface.clone(), &feed);
+        let (feed, tap) = (
+            Feeder::new(self.sensor, &self.program.spec),
+            &self.states.interface,
+        );
+        let (is_home_missed, content) = (self.is_home_missed.clone(), self.content.clone());
+        let home_task = home_networks::watch(self.sensor, tap.clone(), content, &is_home_missed);
+        // It stays open until the analyzer has exited.
+        let feed_task = feed.run(tap.clone());
         tokio::pin!(feed_task);
+        let is_suricata = self.program.spec.name == Analyzer::Suricata;
         let supervise = async {
             loop {
                 let facts = self.gather(&feed).await;
+                let kind = facts.choice.usable();
+                feed.kind
+                    .send_if_modified(|old| std::mem::replace(old, kind) != kind);
                 let action = self.monitor.decide(&facts);
                 report.send_modify(|report| self.update(report, &facts));
                 self.apply(action, &facts).await;
@@ -80,16 +94,39 @@ impl<'a> Control<'a> {
         };
         tokio::select! {
             () = &mut feed_task => {}
+            () = home_task, if is_suricata => {}
             _ = stop.run_until_cancelled(supervise) => {}
         }
         report.send_modify(|report| report.fail("its pod is terminating".into()));
-        // Fails when the supervisor has exited, which it does after the analyzer.
-        let _ = self.program.supervisor.terminate().await;
+        if self.terminate().await {
+            report.send_modify(|report| report.fail(format!("its pod is terminating, and it {KILLED}")));
+        }
     }
 
-    async fn gather(&self, feed: &watch::Sender<FeedState>) -> Facts {
+    /// Returns whether it had to be killed. The next status shows whether it has exited.
+    async fn terminate(&mut self) -> bool {
+        // Fails when the supervisor has exited, which it does after the analyzer.
+        let was_killed = self.program.supervisor.terminate().await.unwrap_or(false);
+        if was_killed {
+            tracing::warn!(analyzer = %self.program.spec.name, "the analyzer {KILLED}");
+            self.monitor.record_kill(Instant::now());
+        }
+        was_killed
+    }
+
+    async fn gather(&self, feeder: &Feeder<'_>) -> Facts {
         let status = self.program.supervisor.status().await;
-        let (mut content, feed) = (self.content.borrow().clone(), feed.borrow().clone());
+        let (mut content, feed) = (self.content.borrow().clone(), feeder.state.borrow().clone());
+        let tap = self.states.interface.borrow();
+        let choice = FeedChoice::new(&self.program.spec, &content, tap.has(Feature::SharedFeed));
+        // Until the feeder has seen a new choice, its state is that of the other kind.
+        let feed = if *feeder.kind.borrow() == choice.usable() {
+            feed
+        } else {
+            FeedState::Requested
+        };
+        let site = |content: &Applied| content.site.clone();
+        content.is_checking_site |= self.loaded.as_ref().map(site) != content.current.as_ref().map(site);
         // A layer that was missing counts only when the analyzer has loaded it.
         let layers = |content: &Applied| (content.upstream.is_some(), content.overlay.is_some());
         content.is_complete &= self.loaded.as_ref().map(layers) == content.current.as_ref().map(layers);
@@ -101,7 +138,7 @@ impl<'a> Control<'a> {
                 label,
                 ..
             })) => Process::Running {
-                is_current: label == process_label(&content, &feed),
+                is_current: label == process_label(&content, &choice, &feed),
             },
             Ok(Some(ProcessStatus {
                 state: ProcessState::Stopped,
@@ -109,15 +146,20 @@ impl<'a> Control<'a> {
             })) => Process::Failed("was stopped by a signal".into()),
             Ok(Some(exited)) => Process::Failed(self.program.describe_exit(&exited)),
         };
-        let tap = self.states.interface.borrow();
         let mut feeds = tap.attachment.iter().flat_map(|own| &own.feeds);
         Facts {
             now: Instant::now(),
             process,
             content,
+            choice,
             feed,
+            unread_rings: feeder.unread_rings(),
+            lacks_selection: !feed::selection(&self.program.spec).is_everything()
+                && tap.has(Feature::SharedFeed) == Some(false),
+            is_home_missed: *self.is_home_missed.borrow(),
+            polled_at: tap.polled_at,
             feed_status: feeds
-                .find(|feed| feed.interface == self.program.interface())
+                .find(|feed| feed.interface == feed::name(&self.program.spec))
                 .cloned(),
             tap_packets: tap.attachment.as_ref().map(|own| own.counters.packets),
             logs: self.logs.borrow().clone(),
@@ -134,16 +176,13 @@ impl<'a> Control<'a> {
             Action::Wait => {}
             Action::Terminate => {
                 self.command = None;
-                // The next status shows whether it worked.
-                let _ = self.program.supervisor.terminate().await;
+                self.terminate().await;
             }
             Action::Start => {
                 (self.command, self.loaded) = (None, facts.content.current.clone());
-                if let Err(error) = self
-                    .program
-                    .start(process_label(&facts.content, &facts.feed))
-                    .await
-                {
+                let kind = facts.choice.usable().unwrap_or(FeedKind::SharedMemory);
+                let label = process_label(&facts.content, &facts.choice, &facts.feed);
+                if let Err(error) = self.program.start(kind, label).await {
                     self.monitor
                         .record_failure(format!("could not be started: {error}"), facts.now);
                 }
@@ -162,7 +201,7 @@ impl<'a> Control<'a> {
                         format!("did not answer on its command socket: {error}"),
                         facts.now,
                     );
-                    let _ = self.program.supervisor.terminate().await;
+                    self.terminate().await;
                     return;
                 }
             }
@@ -170,8 +209,8 @@ impl<'a> Control<'a> {
         let current = &facts.content.current;
         let is_loaded =
             self.loaded.as_ref().map(|c| &c.fingerprint) == current.as_ref().map(|c| &c.fingerprint);
-        if is_loaded {
-            // The same files can have been fetched again.
+        if is_loaded || self.program.spec.name == Analyzer::Zeek {
+            // The same files can have been fetched again. Zeek runs with no others, also when an earlier sensor started it.
             self.loaded.clone_from(current);
         }
         if self.program.spec.name == Analyzer::Suricata
@@ -201,6 +240,22 @@ impl<'a> Control<'a> {
             upstream, overlay, ..
         } = self.loaded.clone().unwrap_or_default();
         let (statistics, losses) = (facts.logs.statistics, self.monitor.losses());
+        let (feed, feed_reason) = facts.choice.reported();
+        let rings = facts.feed_status.as_ref().and_then(|feed| feed.rings);
+        let (packets, kernel_drops) = match facts.choice {
+            FeedChoice::SharedMemory => (losses.read(), losses.read().map(|_| 0)),
+            _ => (
+                statistics
+                    .packets
+                    .map(|all| all.saturating_sub(statistics.drops.unwrap_or(0))),
+                statistics.drops,
+            ),
+        };
+        let age_ms =
+            |stamp_ns: u64| (Timestamp::now().as_millisecond() - (stamp_ns / 1_000_000) as i64).max(0);
+        let since_poll_ms = facts
+            .polled_at
+            .map_or(0, |at| (facts.now - at).as_millis() as i64);
         report.status = AnalyzerStatus {
             name: report.status.name,
             healthy: health.healthy,
@@ -210,22 +265,37 @@ impl<'a> Control<'a> {
             last_record_time: facts.logs.last_record.map(Time),
             upstream_fetched_at: upstream.map(|layer| Time(layer.fetched_at)),
             custom_content_digest: overlay.and_then(|layer| Some(layer.source.rsplit_once('@')?.1.into())),
-            packets: statistics
-                .packets
-                .map(|all| counter(all.saturating_sub(statistics.drops.unwrap_or(0)))),
-            kernel_drops: statistics.drops.map(counter),
+            packets: packets.map(counter),
+            kernel_drops: kernel_drops.map(counter),
             feed_drops: losses.feed_drops().map(counter),
             packets_missed: losses.missed().map(counter),
             rules_loaded: statistics.latest.rules_loaded.map(counter),
+            feed,
+            feed_reason: feed_reason.map(|reason| clean(reason, MAX_REASON_BYTES)),
+            threads: feed.map(|kind| self.program.threads(kind).into()),
+            feed_lag_milliseconds: rings.map(|rings| {
+                rings
+                    .oldest_unread_ns
+                    .map_or(0, |stamp| (age_ms(stamp) - since_poll_ms).max(0))
+            }),
+            packets_filtered: losses.filtered().map(counter),
+            packets_cut_off: losses.cut_off().map(counter),
+            memcap_drops: statistics.memcap_drops(None).map(counter),
+            reassembly_gaps: statistics.sign(Sign::Gap).map(counter),
         };
+        report.statistics = statistics;
         report.records = facts.logs.records;
         report.restarts = self.monitor.restarts();
         report.log_volume_usage = facts.logs.volume_usage;
     }
 }
 
-/// Names all that an analyzer cannot change while it runs. Zeek never finds a new feed. Suricata 7.0 and 8.0 do, and count its
-/// packets, but go on at their position in the old ring, and so inspect them late or never.
-fn process_label(content: &ContentState, feed: &FeedState) -> String {
-    format!("{} {feed:?}", content.startup_files)
+/// Names all that an analyzer cannot change while it runs. The library finds new rings, but Zeek never finds a new veth.
+/// Suricata 7.0 and 8.0 do, and count its packets, but go on at their position in the old ring, and so inspect them late or
+/// never.
+fn process_label(content: &ContentState, choice: &FeedChoice, feed: &FeedState) -> String {
+    match choice {
+        FeedChoice::SharedMemory => format!("{} rings", content.startup_files),
+        _ => format!("{} {feed:?}", content.startup_files),
+    }
 }

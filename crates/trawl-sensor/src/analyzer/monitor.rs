@@ -1,7 +1,9 @@
 //! Decides when an analyzer is started and restarted. Pure: facts in, action out.
 
+mod blindness;
 mod health;
 mod losses;
+mod rings;
 #[cfg(test)]
 mod tests;
 
@@ -12,10 +14,16 @@ use trawl_control::FeedStatus;
 
 use super::content::ContentState;
 use super::feed::FeedState;
+use super::feed_choice::FeedChoice;
 use crate::Timing;
 use crate::alerts::AlertState;
 use crate::logs::LogState;
+use blindness::Blindness;
 use losses::Losses;
+use rings::RingProgress;
+
+/// Continues "it ...".
+pub const KILLED: &str = "was killed before it had written its open connections";
 
 /// All that is known about an analyzer at one moment.
 #[derive(Clone, Debug)]
@@ -23,7 +31,15 @@ pub struct Facts {
     pub now: Instant,
     pub process: Process,
     pub content: ContentState,
+    pub choice: FeedChoice,
     pub feed: FeedState,
+    /// Rings that no thread has opened.
+    pub unread_rings: u32,
+    /// Whether the daemon is too old for the filter or the cut-off of the tap.
+    pub lacks_selection: bool,
+    pub is_home_missed: bool,
+    /// When the daemon gave the next two.
+    pub polled_at: Option<Instant>,
     /// The counters of captured, up to a second old.
     pub feed_status: Option<FeedStatus>,
     pub tap_packets: Option<u64>,
@@ -74,7 +90,10 @@ pub struct Monitor {
     last_failure: Option<Failure>,
     consecutive_failures: u32,
     restarts: u64,
+    killed_at: Option<Instant>,
     losses: Losses,
+    rings: RingProgress,
+    blindness: Blindness,
 }
 
 impl Monitor {
@@ -89,7 +108,10 @@ impl Monitor {
             last_failure: None,
             consecutive_failures: 0,
             restarts: 0,
+            killed_at: None,
             losses: Losses::default(),
+            rings: RingProgress::default(),
+            blindness: Blindness::default(),
         }
     }
 
@@ -123,6 +145,8 @@ impl Monitor {
             Process::Running { is_current: true } => self.check_liveness(f),
         };
         self.losses.observe(f, action == Action::Maintain);
+        self.rings.observe(f, action == Action::Maintain);
+        self.blindness.observe(f);
         action
     }
 
@@ -144,6 +168,9 @@ impl Monitor {
         if self.counts_every_packet && self.losses.is_stalled(f) {
             return self.record_failure("received none of the packets of its feed".into(), f.now);
         }
+        if self.rings.is_stalled(f) {
+            return self.record_failure("stopped reading the packets of its feed".into(), f.now);
+        }
         let Some(reported) = reported else {
             return Action::Wait;
         };
@@ -160,6 +187,11 @@ impl Monitor {
         self.consecutive_failures += 1;
         self.restarts += 1;
         Action::Terminate
+    }
+
+    /// Records that the process did not exit in time.
+    pub fn record_kill(&mut self, now: Instant) {
+        self.killed_at = Some(now);
     }
 
     fn is_backing_off(&self, now: Instant) -> bool {

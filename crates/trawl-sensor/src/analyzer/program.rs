@@ -5,13 +5,14 @@ use std::time::Duration;
 use std::{fs, io};
 
 use tokio::io::AsyncReadExt;
+use trawl_api::{FeedKind, Network};
 use trawl_config::pods::{Analyzer, AnalyzerSpec};
-use trawl_config::volumes::{SUPERVISOR_SOCKET, Volumes};
+use trawl_config::volumes::{self, FEED_SOCKET, SUPERVISOR_SOCKET, Volumes};
 use trawl_content::layer::LayerWriter;
 use trawl_content::{CURRENT, ContentError, STAGED, tree};
-use trawl_supervisor::{Client, ClientError, Exit, ProcessState, ProcessStatus, STDOUT};
+use trawl_supervisor::{Client, ClientError, Exit, Invocation, ProcessState, ProcessStatus, STDOUT};
 
-use super::{suricata, zeek};
+use super::{feed, site, suricata, zeek};
 
 const SUCCESS: ProcessState = ProcessState::Exited(Exit::Code(0));
 
@@ -34,18 +35,61 @@ impl Program {
         }
     }
 
-    /// The name of its feed.
-    pub fn interface(&self) -> String {
-        format!("{}0", self.spec.name)
-    }
-
-    /// The first word with a digit at its start in what the program says about itself.
-    pub async fn version(&self) -> Result<Option<String>, ClientError> {
+    fn version_command(&self) -> Invocation {
         let flag = match self.spec.name {
             Analyzer::Suricata => "-V",
             Analyzer::Zeek => "--version",
         };
-        let (status, _) = self.supervisor.run(self.command([flag.into()]), None).await?;
+        self.command([flag.into()])
+    }
+
+    /// Whether the program loads the library that reads rings, beside a shared libpcap.
+    pub async fn can_preload(&self) -> Result<bool, ClientError> {
+        let command = Invocation {
+            environment: trawl_feed::probe_environment(&library()),
+            ..self.version_command()
+        };
+        let (status, answer) = self.supervisor.run(command, Some(trawl_feed::PROBE_FILE)).await?;
+        Ok(status.state == SUCCESS && answer.limit() > 0)
+    }
+
+    /// Why the current content needs a veth feed.
+    pub fn content_obstacle(&self) -> Option<String> {
+        let file = self.own_setting("af-packet")?;
+        Some(format!("{file} of its content configures af-packet"))
+    }
+
+    /// Suricata's `HOME_NET`, unless only its content knows that.
+    pub fn home_networks(&self) -> Option<Vec<Network>> {
+        let mut texts = site::settings_in(&self.config.join(CURRENT)).ok()?.home_networks;
+        if texts.is_empty() && self.own_setting("HOME_NET").is_none() {
+            texts = suricata::DEFAULT_HOME_NETWORKS.map(String::from).into();
+        }
+        site::networks(&texts)
+            .ok()
+            .filter(|networks| !networks.is_empty() && self.spec.name == Analyzer::Suricata)
+    }
+
+    /// The first file of Suricata's current content that has this setting, apart from the generated ones.
+    fn own_setting(&self, key: &str) -> Option<String> {
+        let current = self.config.join(CURRENT);
+        let files = tree::files(&current)
+            .ok()
+            .filter(|_| self.spec.name == Analyzer::Suricata)?;
+        let has_it = |file: &&PathBuf| {
+            let text = fs::read_to_string(current.join(file)).unwrap_or_default();
+            text != suricata::main_configuration(&self.spec) && suricata::mentions(&text, key)
+        };
+        let found = files
+            .iter()
+            .filter(|file| suricata::is_configuration(file))
+            .find(has_it)?;
+        Some(trawl_api::clean(&found.to_string_lossy(), 128))
+    }
+
+    /// The first word with a digit at its start in what the program says about itself.
+    pub async fn version(&self) -> Result<Option<String>, ClientError> {
+        let (status, _) = self.supervisor.run(self.version_command(), None).await?;
         if status.state != SUCCESS {
             return Err(ClientError::CannotStart(format!(
                 "its program {}",
@@ -60,15 +104,33 @@ impl Program {
         Ok(version.map(|version| trawl_api::clean(version, 64)))
     }
 
-    pub async fn start(&self, label: String) -> Result<(), ClientError> {
+    /// Threads or processes that analyze packets. Processes of Zeek would each get all packets of a veth.
+    pub fn threads(&self, kind: FeedKind) -> u32 {
+        match (self.spec.name, kind) {
+            (Analyzer::Zeek, FeedKind::Veth) => 1,
+            _ => self.spec.threads,
+        }
+    }
+
+    pub async fn start(&self, kind: FeedKind, label: String) -> Result<(), ClientError> {
         let config = self.mounted(CURRENT);
-        let arguments = match self.spec.name {
-            Analyzer::Suricata => {
-                suricata::run_arguments(&config, &self.spec.settings.log_directory, &self.interface())
-            }
-            Analyzer::Zeek => zeek::run_arguments(&config, &self.interface()),
-        };
-        self.supervisor.start(self.command(arguments), label).await
+        let veth = (kind == FeedKind::Veth).then(|| feed::name(&self.spec));
+        let mut command = self.command(match self.spec.name {
+            Analyzer::Suricata => suricata::run_arguments(
+                &config,
+                &self.spec.settings.log_directory,
+                veth.as_deref(),
+                self.spec.threads,
+            ),
+            Analyzer::Zeek => zeek::run_arguments(&config, veth.as_deref()),
+        });
+        let mut directories = Vec::new();
+        if kind == FeedKind::SharedMemory {
+            command.environment = trawl_feed::environment(&library(), self.mounted(FEED_SOCKET).as_ref());
+            let directory = |number: u32| volumes::mounted_workers().join(number.to_string());
+            directories.extend(self.spec.further_workers().map(directory));
+        }
+        self.supervisor.start(command, directories, label).await
     }
 
     /// A fingerprint of the current files that no reload reads again.
@@ -121,14 +183,9 @@ impl Program {
         format!("{}/{subdirectory}", self.spec.settings.config_directory)
     }
 
-    fn command(&self, arguments: impl IntoIterator<Item = String>) -> Vec<String> {
-        self.spec
-            .settings
-            .command
-            .iter()
-            .cloned()
-            .chain(arguments)
-            .collect()
+    fn command(&self, arguments: impl IntoIterator<Item = String>) -> Invocation {
+        let words = self.spec.settings.command.iter().cloned().chain(arguments);
+        words.collect::<Vec<_>>().into()
     }
 }
 
@@ -143,7 +200,7 @@ impl trawl_content::Analyzer for Program {
             .map(|file| file.to_string_lossy().into())
             .collect();
         let generated = match self.spec.name {
-            Analyzer::Suricata => suricata::configuration(&files, self.spec.threads)?,
+            Analyzer::Suricata => suricata::configuration(&files, &self.spec)?,
             Analyzer::Zeek => zeek::configuration(&files)?,
         };
         for (name, text) in generated
@@ -152,7 +209,14 @@ impl trawl_content::Analyzer for Program {
         {
             fs::write(directory.join(name), text)?;
         }
-        Ok(())
+        let settings = site::settings_in(directory)?;
+        match self.spec.name {
+            Analyzer::Suricata => suricata::site::apply(directory, &files, &settings),
+            Analyzer::Zeek => Ok(fs::write(
+                directory.join(zeek::LAST_SCRIPT),
+                zeek::last_script(&settings)?,
+            )?),
+        }
     }
 
     async fn check(&self) -> Result<(), String> {
@@ -195,9 +259,24 @@ impl trawl_content::Analyzer for Program {
     }
 
     async fn update(&self, arguments: &[String], layer: &mut LayerWriter) -> Result<(), ContentError> {
+        let staged = format!("{}/", self.mounted(STAGED));
+        for file in arguments
+            .iter()
+            .filter_map(|argument| Some(argument.split_once(&staged)?.1))
+        {
+            if !self.config.join(STAGED).join(file).exists() {
+                tracing::warn!(
+                    file,
+                    "suricata-update is told to use a file that the content of this tap does not have"
+                );
+            }
+        }
         let ran = self
             .supervisor
-            .run(suricata::update_command(arguments), Some(suricata::UPDATED_RULES))
+            .run(
+                suricata::update_command(arguments).into(),
+                Some(suricata::UPDATED_RULES),
+            )
             .await;
         let (status, mut rules) = ran.map_err(|error| ContentError::Invalid(error.to_string()))?;
         if status.state != SUCCESS {
@@ -212,6 +291,11 @@ impl trawl_content::Analyzer for Program {
             )),
         }
     }
+}
+
+/// The library that reads rings, in the analyzer's container.
+fn library() -> PathBuf {
+    Volumes(volumes::ROOT.into()).programs().join(trawl_feed::LIBRARY)
 }
 
 fn first_error(errors: &[String]) -> Option<String> {

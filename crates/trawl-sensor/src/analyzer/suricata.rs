@@ -1,10 +1,14 @@
 //! Configuration, command line and command socket of Suricata.
 
+mod memory;
+pub mod site;
+
 use std::io;
 use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use trawl_config::pods::AnalyzerSpec;
 use trawl_content::ContentError;
 use trawl_events::category::CATEGORIES;
 use trawl_supervisor::{Output, connect_untrusted, receive, send};
@@ -14,6 +18,13 @@ use super::program::loadable;
 const CONFIGURATION: &str = include_str!("../../config/suricata.yaml");
 const YAML_HEADER: &str = "%YAML 1.1\n---\n";
 const RULE_FILES: &str = "rule-files.yaml";
+/// The networks of the tap. Suricata reads it after all other files, and again when it reloads its rules.
+const NETWORKS: &str = "trawl-networks.yaml";
+const THRESHOLDS: &str = "threshold.config";
+/// As in `suricata.yaml`.
+pub const DEFAULT_HOME_NETWORKS: [&str; 4] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"];
+/// The EVE types that Suricata 7 and 8 both have, for `extraLogs: ["*"]`. `files` writes the type `fileinfo`.
+const EVE_TYPES: &str = "http dns tls files smtp ftp rdp nfs smb tftp ike dcerpc krb5 snmp rfb sip quic dhcp ssh mqtt http2 dnp3 modbus flow";
 /// Suricata warns of each key of `reference` that it does not know. Observations do not use them.
 const REFERENCE_KEYS: &str = "arachnids bid bugtraq cve mcafee md5 nessus secunia url";
 const COMMAND_SOCKET: &str = ".suricata.sock";
@@ -22,8 +33,47 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(900);
 /// What `suricata-update` writes.
 pub const UPDATED_RULES: &str = "suricata.rules";
 
+/// The generated `suricata.yaml`.
+pub fn main_configuration(spec: &AnalyzerSpec) -> String {
+    let names = spec.extra_logs.iter().flatten().flat_map(|name| {
+        match name.as_str() {
+            "*" => EVE_TYPES,
+            "fileinfo" => "files",
+            "ftp_data" => "ftp",
+            other => other,
+        }
+        .split(' ')
+    });
+    let types: std::collections::BTreeSet<_> = names
+        .filter(|name| !["alert", "anomaly", "stats"].contains(name))
+        .collect();
+    let types: String = types
+        .into_iter()
+        .map(|name| format!("\n        - {}", json!(name)))
+        .collect();
+    let numbers = memory::settings(spec.memory_bytes, spec.threads)
+        .into_iter()
+        .chain([("{threads}", spec.threads.into())]);
+    let text = numbers.fold(CONFIGURATION.to_owned(), |text, (name, value)| {
+        text.replace(name, &value.to_string())
+    });
+    text.replace("{extra-types}", &types)
+}
+
+/// Whether a configuration file has this word outside its comments.
+pub fn mentions(text: &str, word: &str) -> bool {
+    text.lines().any(|line| {
+        line.split('#')
+            .next()
+            .is_some_and(|setting| setting.contains(word))
+    })
+}
+
 /// The files that Trawl generates for content with these `files`.
-pub fn configuration(files: &[String], threads: u32) -> Result<Vec<(&'static str, String)>, ContentError> {
+pub fn configuration(
+    files: &[String],
+    spec: &AnalyzerSpec,
+) -> Result<Vec<(&'static str, String)>, ContentError> {
     let rules = files
         .iter()
         .filter(|file| file.ends_with(".rules"))
@@ -36,10 +86,7 @@ pub fn configuration(files: &[String], threads: u32) -> Result<Vec<(&'static str
         )
     });
     Ok(vec![
-        (
-            "suricata.yaml",
-            CONFIGURATION.replace("{threads}", &threads.to_string()),
-        ),
+        ("suricata.yaml", main_configuration(spec)),
         (RULE_FILES, format!("{YAML_HEADER}rule-files: {rules}\n")),
         ("site.yaml", format!("{YAML_HEADER}{{}}\n")),
         ("classification.config", categories.collect()),
@@ -50,23 +97,37 @@ pub fn configuration(files: &[String], threads: u32) -> Result<Vec<(&'static str
                 .map(|key| format!("config reference: {key} https://\n"))
                 .collect(),
         ),
-        ("threshold.config", String::new()),
+        (THRESHOLDS, String::new()),
     ])
 }
 
 /// Whether a change of this file takes a restart. For all others a reload is enough.
 pub fn is_configuration(file: &Path) -> bool {
-    file.extension().is_some_and(|extension| extension == "yaml") && file != Path::new(RULE_FILES)
+    file.extension().is_some_and(|extension| extension == "yaml")
+        && ![RULE_FILES, NETWORKS].map(Path::new).contains(&file)
 }
 
-pub fn run_arguments(config: &str, logs: &str, interface: &str) -> Vec<String> {
+/// Without the interface of a veth feed it reads rings.
+pub fn run_arguments(config: &str, logs: &str, veth: Option<&str>, threads: u32) -> Vec<String> {
     let mut arguments = paths(config, logs);
     arguments.extend([
         format!("--set=unix-command.filename={logs}/{COMMAND_SOCKET}"),
         "--set=unix-command.enabled=yes".into(),
         "--set=stats.interval=2".into(),
-        format!("--af-packet={interface}"),
     ]);
+    match veth {
+        Some(interface) => arguments.push(format!("--af-packet={interface}")),
+        None => {
+            let cpus = std::thread::available_parallelism().map_or(1, |cpus| cpus.get() as u32);
+            arguments.extend([
+                // It cannot ask this interface for its MTU.
+                "--set=default-packet-size=1522".into(),
+                // Otherwise it starts no more threads than the node has CPUs, and leaves rings unread.
+                format!("--set=threading.detect-thread-ratio={}", threads.div_ceil(cpus)),
+                format!("--pcap={}", trawl_feed::INTERFACE),
+            ]);
+        }
+    }
     arguments
 }
 
@@ -109,12 +170,14 @@ fn paths(config: &str, logs: &str) -> Vec<String> {
     vec![
         "-c".into(),
         format!("{config}/suricata.yaml"),
+        "--include".into(),
+        format!("{config}/{NETWORKS}"),
         "-l".into(),
         logs.into(),
         format!("--set=default-rule-path={config}"),
         format!("--set=classification-file={config}/classification.config"),
         format!("--set=reference-config-file={config}/reference.config"),
-        format!("--set=threshold-file={config}/threshold.config"),
+        format!("--set=threshold-file={config}/{THRESHOLDS}"),
     ]
 }
 
@@ -179,6 +242,21 @@ pub async fn command(logs: &Path, name: &str) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn generated_configuration_has_the_default_networks_and_the_chosen_types() {
+        use trawl_config::analyzers::AnalyzerSettings;
+        use trawl_config::pods::Analyzer::Suricata;
+        let mut spec = AnalyzerSpec::new(Suricata, AnalyzerSettings::new(Suricata));
+        spec.extra_logs = Some(["ssh", "alert", "fileinfo"].map(String::from).into());
+        let text = main_configuration(&spec);
+        assert!(text.contains(&format!("HOME_NET: \"[{}]\"", DEFAULT_HOME_NETWORKS.join(","))));
+        assert!(
+            text.contains("- stats\n        - \"files\"\n        - \"ssh\"\nlogging"),
+            "{text}"
+        );
+        assert!(mentions(&text, "af-packet") && !mentions("a: 1 # af-packet", "af-packet"));
+    }
 
     #[test]
     fn errors_quote_neither_rules_nor_urls() {

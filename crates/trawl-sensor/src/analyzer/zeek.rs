@@ -1,11 +1,17 @@
 //! Configuration and command line of Zeek.
 
+use std::net::IpAddr;
+
+use trawl_config::site::SiteSettings;
 use trawl_content::ContentError;
 
 use super::program::loadable;
+use super::site::networks;
 
 const CONFIGURATION: &str = include_str!("../../config/trawl.zeek");
 const OWN_SCRIPT: &str = "trawl.zeek";
+/// Loaded after all content, which cannot replace it.
+pub const LAST_SCRIPT: &str = "trawl-site.zeek";
 const LOAD: &str = "__load__.zeek";
 
 /// The files that Trawl generates for content with these `files`. Scripts and packages at the top are loaded.
@@ -14,7 +20,7 @@ pub fn configuration(files: &[String]) -> Result<Vec<(&'static str, String)>, Co
     for file in files {
         let name = match file.split_once('/') {
             Some((package, LOAD)) => package,
-            None if file.ends_with(".zeek") && file != OWN_SCRIPT => file,
+            None if file.ends_with(".zeek") && file != OWN_SCRIPT && file != LAST_SCRIPT => file,
             _ => continue,
         };
         loads += &format!("@load ./{}\n", loadable(name)?);
@@ -22,9 +28,28 @@ pub fn configuration(files: &[String]) -> Result<Vec<(&'static str, String)>, Co
     Ok(vec![(OWN_SCRIPT, CONFIGURATION.into()), (LOAD, loads)])
 }
 
-/// Zeek writes its logs into its working directory.
-pub fn run_arguments(config: &str, interface: &str) -> Vec<String> {
-    ["-i".into(), format!("af_packet::{interface}")]
+pub fn last_script(site: &SiteSettings) -> Result<String, ContentError> {
+    let mut script =
+        String::from("# The sensor reads fields by these names.\nredef Log::default_scope_sep = \".\";\n");
+    let subnets = networks(&site.home_networks)?
+        .into_iter()
+        .map(|network| match network.address {
+            IpAddr::V4(_) => network.to_string(),
+            IpAddr::V6(address) => format!("[{address}]/{}", network.prefix),
+        });
+    if !site.home_networks.is_empty() {
+        script += &format!(
+            "redef Site::local_nets = {{ {} }};\n",
+            subnets.collect::<Vec<_>>().join(", ")
+        );
+    }
+    Ok(script)
+}
+
+/// Without the interface of a veth feed it reads a ring. Zeek writes its logs into its working directory.
+pub fn run_arguments(config: &str, veth: Option<&str>) -> Vec<String> {
+    let interface = veth.map_or(trawl_feed::INTERFACE.into(), |name| format!("af_packet::{name}"));
+    ["-i".into(), interface]
         .into_iter()
         .chain(scripts(config))
         .collect()
@@ -34,13 +59,30 @@ pub fn check_arguments(config: &str) -> Vec<String> {
     ["-a".into()].into_iter().chain(scripts(config)).collect()
 }
 
-fn scripts(config: &str) -> [String; 2] {
-    [OWN_SCRIPT, LOAD].map(|script| format!("{config}/{script}"))
+fn scripts(config: &str) -> [String; 3] {
+    [OWN_SCRIPT, LOAD, LAST_SCRIPT].map(|script| format!("{config}/{script}"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn home_networks_become_subnets_and_nothing_else() {
+        let script = |networks: &[&str]| {
+            last_script(&SiteSettings {
+                home_networks: networks.iter().map(ToString::to_string).collect(),
+                ..SiteSettings::default()
+            })
+        };
+        let text = script(&["192.0.2.7", "2001:db8::/32"]).unwrap();
+        assert!(
+            text.ends_with("redef Site::local_nets = { 192.0.2.7/32, [2001:db8::]/32 };\n"),
+            "{text}"
+        );
+        assert!(!script(&[]).unwrap().contains("local_nets"));
+        assert!(script(&["10.0.0.0/8 }; event"]).is_err());
+    }
 
     #[test]
     fn loads_scripts_and_packages_at_the_top() {

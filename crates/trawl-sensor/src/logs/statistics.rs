@@ -5,12 +5,61 @@ use trawl_events::Statistics;
 /// More than any link carries between two records. A forged one must not leave the totals no room to grow.
 const MAX_INCREASE: u64 = 1 << 34;
 
+/// A counter that shows what an analyzer could not inspect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sign {
+    SessionMemcap,
+    SegmentMemcap,
+    FlowMemcap,
+    FlowEvicted,
+    DefragMemcap,
+    Emergency,
+    Gap,
+    /// What gaps are a share of: sessions of Suricata, and acknowledgments of Zeek.
+    ChanceOfGap,
+}
+
+impl Sign {
+    pub const ALL: [Self; 8] = [
+        Self::SessionMemcap,
+        Self::SegmentMemcap,
+        Self::FlowMemcap,
+        Self::FlowEvicted,
+        Self::DefragMemcap,
+        Self::Emergency,
+        Self::Gap,
+        Self::ChanceOfGap,
+    ];
+    /// Those that count what was dropped at a memory cap, with Suricata's name of that.
+    pub const MEMCAPS: [(Self, &'static str); 5] = [
+        (Self::SessionMemcap, "stream.memcap"),
+        (Self::SegmentMemcap, "stream.reassembly.memcap"),
+        (Self::FlowMemcap, "flow.memcap"),
+        (Self::FlowEvicted, "flow.memcap"),
+        (Self::DefragMemcap, "defrag.memcap"),
+    ];
+
+    fn of(self, Statistics { blindness, .. }: &Statistics) -> Option<u64> {
+        match self {
+            Self::SessionMemcap => blindness.session_memcap,
+            Self::SegmentMemcap => blindness.segment_memcap,
+            Self::FlowMemcap => blindness.flow_memcap,
+            Self::FlowEvicted => blindness.flow_evicted,
+            Self::DefragMemcap => blindness.defrag_memcap,
+            Self::Emergency => blindness.emergencies,
+            Self::Gap => blindness.reassembly_gaps,
+            Self::ChanceOfGap => blindness.tcp_sessions,
+        }
+    }
+}
+
 /// Totals since the sensor started. `None` is "not measured".
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StatisticsTotals {
     /// Including `drops`.
     pub packets: Option<u64>,
     pub drops: Option<u64>,
+    signs: [Option<u64>; Sign::ALL.len()],
     pub latest: Statistics,
     /// Whether the next totals of Suricata reach back before the start of the sensor.
     needs_baseline: bool,
@@ -31,15 +80,42 @@ impl StatisticsTotals {
             Some(_) if new.uptime >= old.uptime && new.packets >= old.packets => old,
             _ => Statistics::default(),
         };
-        let sum = |total: Option<u64>, new: Option<u64>, counted: Option<u64>| {
-            Some(
-                total
-                    .unwrap_or(0)
-                    .saturating_add(new?.saturating_sub(counted.unwrap_or(0)).min(MAX_INCREASE)),
-            )
-        };
-        self.packets = sum(self.packets, new.packets, counted.packets).or(self.packets);
-        self.drops = sum(self.drops, new.drops, counted.drops).or(self.drops);
+        add(&mut self.packets, new.packets, counted.packets);
+        add(&mut self.drops, new.drops, counted.drops);
+        for (total, sign) in self.signs.iter_mut().zip(Sign::ALL) {
+            add(total, sign.of(&new), sign.of(&counted));
+        }
+    }
+
+    /// Adds a record of Zeek's capture_loss.log.
+    pub fn add_capture_loss(&mut self, gaps: u64, acknowledgments: u64) {
+        add(&mut self.signs[Sign::Gap as usize], Some(gaps), None);
+        add(
+            &mut self.signs[Sign::ChanceOfGap as usize],
+            Some(acknowledgments),
+            None,
+        );
+    }
+
+    pub fn sign(&self, sign: Sign) -> Option<u64> {
+        self.signs[sign as usize]
+    }
+
+    /// What was dropped at the memory cap of this name, or at all of them.
+    pub fn memcap_drops(&self, cap: Option<&str>) -> Option<u64> {
+        let chosen = Sign::MEMCAPS
+            .iter()
+            .filter(|(_, name)| cap.is_none_or(|cap| cap == *name));
+        chosen
+            .filter_map(|(sign, _)| self.sign(*sign))
+            .reduce(u64::saturating_add)
+    }
+}
+
+fn add(total: &mut Option<u64>, new: Option<u64>, counted: Option<u64>) {
+    if let Some(new) = new {
+        let increase = new.saturating_sub(counted.unwrap_or(0)).min(MAX_INCREASE);
+        *total = Some(total.unwrap_or(0).saturating_add(increase));
     }
 }
 

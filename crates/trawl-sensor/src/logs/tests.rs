@@ -1,5 +1,6 @@
 //! The reader on recorded logs.
 
+use std::fs;
 use std::path::Path;
 
 use serde_json::json;
@@ -138,4 +139,29 @@ fn files_that_pose_as_logs_are_listed_for_removal() {
     let mut names = f.read().1.to_remove;
     names.sort();
     assert_eq!(names, [".shadow.large", "http.log"]);
+}
+
+#[test]
+fn reports_of_zeek_reach_the_state_by_their_kind() {
+    let f = Fixture::new(Analyzer::Zeek);
+    let report = |level: &str, message: &str| {
+        json!({"ts": 0.0, "level": format!("Reporter::{level}"), "message": message, "location": ""})
+            .to_string()
+            + "\n"
+    };
+    let lines = report(
+        "WARNING",
+        "intel.dat/Input::READER_ASCII: Init: cannot open intel.dat",
+    ) + &report("ERROR", "field value missing (c$http$host)");
+    fs::write(f.log("reporter.log"), lines).unwrap();
+    let loss =
+        json!({"ts": 1.0, "ts_delta": 60.0, "peer": "zeek", "gaps": 3, "acks": 40, "percent_lost": 7.5});
+    fs::write(f.log("capture_loss.log"), format!("{loss}\n")).unwrap();
+    let (observations, state) = f.read();
+    assert!(state.last_unreadable_input.unwrap().1.contains("intel.dat"));
+    assert!(state.last_error.unwrap().1.contains("field value missing"));
+    assert_eq!(
+        (observations, state.last_warning, state.statistics.sign(Sign::Gap)),
+        (0, None, Some(3))
+    );
 }

@@ -11,6 +11,8 @@ use trawl_serve::metrics::metrics::MetricType::{self, Counter, Gauge};
 use super::Exporter;
 use crate::alerts::AlertState;
 use crate::analyzer::AnalyzerReport;
+use crate::logs::Sign;
+use crate::report::counter;
 
 /// A label beside `analyzer`, and the value if it is measured.
 type Sample = (Option<(&'static str, &'static str)>, Option<i64>);
@@ -21,7 +23,7 @@ type Family = (
     fn(&AnalyzerReport) -> Vec<Sample>,
 );
 
-const FAMILIES: [Family; 13] = [
+const FAMILIES: [Family; 18] = [
     (
         "analyzer_healthy",
         Gauge,
@@ -54,6 +56,51 @@ const FAMILIES: [Family; 13] = [
             ];
             stages.map(|(stage, lost)| (Some(("stage", stage)), lost)).into()
         },
+    ),
+    (
+        "analyzer_skipped_packets",
+        Counter,
+        "Packets that its filter and its cut-off kept from it",
+        |r| {
+            vec![
+                (Some(("reason", "filter")), r.status.packets_filtered),
+                (Some(("reason", "cut_off")), r.status.packets_cut_off),
+            ]
+        },
+    ),
+    (
+        "analyzer_feed_lag_milliseconds",
+        Gauge,
+        "Age of the oldest packet that waits for it",
+        |r| single(r.status.feed_lag_milliseconds),
+    ),
+    (
+        "analyzer_memcap_drops",
+        Counter,
+        "What it did not inspect because a memory cap was reached",
+        |r| {
+            let mut caps = Sign::MEMCAPS.map(|(_, cap)| cap).to_vec();
+            caps.dedup();
+            let sample = |cap| {
+                (
+                    Some(("cap", cap)),
+                    r.statistics.memcap_drops(Some(cap)).map(counter),
+                )
+            };
+            caps.into_iter().map(sample).collect()
+        },
+    ),
+    (
+        "analyzer_emergencies",
+        Counter,
+        "Times that it entered its emergency mode",
+        |r| single(r.statistics.sign(Sign::Emergency).map(counter)),
+    ),
+    (
+        "analyzer_reassembly_gaps",
+        Counter,
+        "Gaps that it found in TCP streams",
+        |r| single(r.status.reassembly_gaps),
     ),
     ("analyzer_rules", Gauge, "Rules that it has loaded", |r| {
         single(r.status.rules_loaded)

@@ -95,7 +95,11 @@ fn answer(script: &mut Script, body: RequestBody) -> Reply {
                 features: vec![],
             })
         }
-        RequestBody::Capture(_) | RequestBody::Feed(_) | RequestBody::Hold(_) => {
+        RequestBody::Capture(_)
+        | RequestBody::Feed(_)
+        | RequestBody::SharedFeed(_)
+        | RequestBody::SampleAddresses(_)
+        | RequestBody::Hold(_) => {
             unreachable!("no analyzer runs")
         }
     }
@@ -167,12 +171,10 @@ impl TestCluster {
             source: SensorSource::MirrorInterface,
             interface: "mirror0".into(),
             promiscuous: true,
-            analyzers: vec![AnalyzerSpec {
-                name: Analyzer::Zeek,
-                settings: AnalyzerSettings::new(Analyzer::Zeek),
-                threads: 1,
-                overlay: None,
-            }],
+            analyzers: vec![AnalyzerSpec::new(
+                Analyzer::Zeek,
+                AnalyzerSettings::new(Analyzer::Zeek),
+            )],
             content: Default::default(),
             spool_bytes: 1 << 20,
         };

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, Starting};
 use trawl_config::pods::Analyzer;
 
-use super::{Facts, Monitor, Process};
+use super::{Facts, KILLED, Monitor, Process};
 use crate::analyzer::feed::FeedState;
+use crate::analyzer::feed_choice::FeedChoice;
 
 /// How long a loss keeps an analyzer unhealthy, so that the status and the metrics are sure to show it.
 const RECENT: Duration = Duration::from_secs(60);
@@ -31,7 +32,18 @@ impl Monitor {
             .or_else(|| self.logs_problem(f))
             .or_else(|| self.not_analyzing(f))
             .or_else(|| content_missing(f))
-            .or_else(|| self.recent_loss(f).map(|reason| (Degraded, reason)));
+            .or_else(|| self.unreadable_input(f))
+            .or_else(|| {
+                let reason = (self.recent_loss(f))
+                    .or_else(|| self.blindness.problem(f))
+                    .or_else(|| {
+                        Some(format!(
+                            "a script has failed in the last 10 minutes: {}",
+                            recent(f, &f.logs.last_error)?
+                        ))
+                    });
+                reason.map(|reason| (Degraded, reason))
+            });
         let healthy = problem.is_none();
         let (state, reason) = problem.or_else(|| self.warning(f)).unzip();
         Health {
@@ -42,6 +54,24 @@ impl Monitor {
     }
 
     fn cannot_run(&self, f: &Facts) -> Option<Problem> {
+        match &f.choice {
+            FeedChoice::NeedsPrivileges(reason) => {
+                return Some((
+                    Starting,
+                    format!("waiting for a pod with NET_RAW: it needs a veth feed, because {reason}"),
+                ));
+            }
+            FeedChoice::Impossible(reason) => {
+                return Some((
+                    Failed,
+                    format!(
+                        "it cannot use shared memory, because {reason}; set analyzers.{}.feed in trawl.yaml to auto",
+                        self.analyzer
+                    ),
+                ));
+            }
+            _ => {}
+        }
         Some(
             match (&f.process, &f.feed, &f.content.current, &f.content.problem) {
                 (Process::Unknown(_), ..) if self.started.is_none() && f.now - self.created < MAX_DELAY => {
@@ -91,10 +121,29 @@ impl Monitor {
         })
     }
 
+    /// Zeek says so once, and goes on without the file.
+    fn unreadable_input(&self, f: &Facts) -> Option<Problem> {
+        let (at, message) = f.logs.last_unreadable_input.as_ref()?;
+        (*at >= self.started?).then(|| {
+            (
+                ContentStale,
+                format!(
+                    "running without an input file; name a file of the content as @DIR + \"/NAME\": {message}"
+                ),
+            )
+        })
+    }
+
     fn recent_loss(&self, f: &Facts) -> Option<String> {
+        if self.rings.has_unread_ring(f) {
+            return Some(format!(
+                "{} rings of its feed have no reader; remove the settings of threads from its content",
+                f.unread_rings
+            ));
+        }
         if let Some(percent @ 1..) = self.losses.recent_percent() {
             let feed = f.feed_status.as_ref().and_then(|feed| feed.problem.as_deref());
-            let advice = feed.unwrap_or("raise its CPU limit, or mirror less");
+            let advice = feed.unwrap_or("raise its CPU limit, or give it a filter or a cutOff");
             return Some(format!(
                 "it lost {percent} % of its packets in the last minute; {advice}"
             ));
@@ -130,6 +179,19 @@ impl Monitor {
                 format!("its alerts wait in the spool: cannot push them to trawl-worker: {cause}"),
             ));
         }
+        if self.killed_at.is_some_and(|at| f.now - at < WARNING_DURATION) {
+            let cause = self
+                .last_failure
+                .as_ref()
+                .filter(|failure| f.now - failure.at < WARNING_DURATION);
+            let cause = cause
+                .map(|failure| format!("{}, and ", failure.cause))
+                .unwrap_or_default();
+            return Some((
+                Running,
+                format!("restarted in the last 10 minutes: it {cause}{KILLED}"),
+            ));
+        }
         if let Some(failure) = self
             .last_failure
             .as_ref()
@@ -140,21 +202,32 @@ impl Monitor {
                 format!("restarted in the last 10 minutes: it {}", failure.cause),
             ));
         }
-        let (_, problem) = f
-            .logs
-            .last_malformed
-            .as_ref()
-            .filter(|(at, _)| f.now - *at < WARNING_DURATION)?;
-        Some((
-            Running,
-            format!("a record was rejected in the last 10 minutes: {problem}"),
-        ))
+        let reason = if f.content.is_checking_site {
+            "checking and loading new settings of the tap".into()
+        } else if let Some(problem) = recent(f, &f.logs.last_malformed) {
+            format!("a record was rejected in the last 10 minutes: {problem}")
+        } else if f.is_home_missed {
+            "almost no traffic is to or from its home networks, so most rules cannot fire; set spec.analyzers.homeNetworks".into()
+        } else if f.lacks_selection {
+            "it gets all packets: trawl-captured on this node is too old for filter and cutOff".into()
+        } else {
+            format!(
+                "it has warned in the last 10 minutes: {}",
+                recent(f, &f.logs.last_warning)?
+            )
+        };
+        Some((Running, reason))
     }
 
     /// Only Suricata has alerts.
     fn if_suricata<'a>(&self, problem: &'a Option<(Instant, String)>) -> Option<&'a (Instant, String)> {
         problem.as_ref().filter(|_| self.analyzer == Analyzer::Suricata)
     }
+}
+
+fn recent<'a>(f: &Facts, event: &'a Option<(Instant, String)>) -> Option<&'a str> {
+    let (at, text) = event.as_ref()?;
+    (f.now - *at < WARNING_DURATION).then_some(text)
 }
 
 fn content_missing(f: &Facts) -> Option<Problem> {
@@ -169,10 +242,12 @@ fn content_missing(f: &Facts) -> Option<Problem> {
             Some(problem) => format!("running with {layers}: {problem}"),
             None => "a layer of its content is still being fetched or loaded".into(),
         }
+    } else if let Some(problem) = f.content.problem.as_ref().filter(|_| f.content.lacks_site) {
+        format!("running without the newest settings of the tap: {problem}")
     } else if let Some(failed @ 1..) = rules.rules_failed {
         format!("{failed} rules failed to load; see the log of its container")
     } else if rules.rules_loaded == Some(0) {
-        "no rules are loaded; provide *.rules files by analyzers.suricata.upstream in trawl.yaml, or by customContent".into()
+        "no rules are loaded; provide *.rules files by analyzers.suricata.upstream in trawl.yaml, or by configMap or customContent".into()
     } else {
         return None;
     };

@@ -3,7 +3,9 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use super::Facts;
+use super::{Facts, Process};
+use crate::analyzer::feed::FeedState;
+use crate::analyzer::feed_choice::FeedChoice;
 
 const LOSS_WINDOW: Duration = Duration::from_secs(60);
 /// captured's counters can show a packet later than the analyzer's do.
@@ -32,6 +34,10 @@ impl Total {
         self.sum = self.sum.saturating_add(increase);
         increase
     }
+
+    fn measured(&self) -> Option<u64> {
+        self.last.map(|_| self.sum)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -39,7 +45,18 @@ pub struct Losses {
     tap: Total,
     fed: Total,
     feed_drops: Total,
+    filtered: Total,
+    cut_off: Total,
     received: Total,
+    /// Packets that were taken from rings.
+    read: Total,
+    /// The part of `feed_drops` for which a ring had no room because the analyzer was down. It counts as missed.
+    dropped_while_down: u64,
+    /// Whether the last facts had an open feed, and its counters.
+    was_open: bool,
+    had_counters: bool,
+    /// Packets that were fed into a veth since the last statistics.
+    unreported: u64,
     missed: u64,
     /// Time, packets for the analyzer, and dropped packets.
     samples: VecDeque<(Instant, u64, u64)>,
@@ -57,12 +74,33 @@ impl Losses {
         self.tap.last = self.tap.last.or(f.tap_packets);
         let arrived = self.tap.observe(f.tap_packets);
         let fed = self.fed.observe(f.feed_status.as_ref().map(|feed| feed.packets));
-        self.feed_drops
-            .observe(f.feed_status.as_ref().map(|feed| feed.dropped));
-        if !is_analyzing {
-            self.missed += arrived + if self.is_stalled(f) { self.unreceived } else { 0 };
+        let feed = f.feed_status.as_ref();
+        let dropped = self.feed_drops.observe(feed.map(|feed| feed.dropped));
+        let left_out = self.filtered.observe(feed.and_then(|feed| feed.filtered))
+            + self.cut_off.observe(feed.and_then(|feed| feed.cut_off));
+        if f.choice == FeedChoice::SharedMemory {
+            self.observe_rings(
+                f,
+                is_analyzing,
+                arrived.saturating_sub(fed + dropped + left_out),
+                dropped,
+            );
+            return self.sample(f.now, self.fed.sum, 0);
         }
+        if !is_analyzing {
+            let has_died = matches!(f.process, Process::Failed(_) | Process::Absent);
+            let uncounted = if has_died {
+                self.unreported
+            } else if self.is_stalled(f) {
+                self.unreceived
+            } else {
+                0
+            };
+            self.missed += arrived.saturating_sub(left_out) + uncounted;
+        }
+        self.unreported += fed;
         if self.received.observe(f.logs.statistics.packets) > 0 || !is_analyzing {
+            self.unreported = 0;
             (self.received_at, self.unreceived, self.suspected_at) = (Some(f.now), 0, None);
         } else if f.now - *self.received_at.get_or_insert(f.now) > COUNTER_LAG {
             self.unreceived += fed;
@@ -76,13 +114,48 @@ impl Losses {
         if let Some(at) = f.logs.statistics_at.min(f.logs.caught_up_at).filter(is_new) {
             self.reports.push_back((at, self.fed.sum, self.received.sum));
         }
-        let with_feed_drops = |packets: u64| packets.saturating_add(self.feed_drops.sum);
+        self.sample(f.now, self.received.sum, f.logs.statistics.drops.unwrap_or(0));
+    }
+
+    /// A ring keeps packets while its analyzer is down, so only those are missed that did not get into it. `unfed` packets
+    /// of the tap are in no counter of the feed.
+    fn observe_rings(&mut self, f: &Facts, is_analyzing: bool, unfed: u64, dropped: u64) {
+        self.read
+            .observe(f.feed_status.as_ref().and_then(|feed| Some(feed.rings?.read)));
+        // While a feed runs, the difference is only on its way from one counter to the other.
+        if !(std::mem::replace(&mut self.had_counters, f.feed_status.is_some()) && self.had_counters) {
+            self.missed += unfed;
+        }
+        if !is_analyzing {
+            self.dropped_while_down += dropped;
+        }
+        let is_open = matches!(f.feed, FeedState::Open(_));
+        if std::mem::replace(&mut self.was_open, is_open) && !is_open {
+            // A reader empties its ring before it takes the next one.
+            let unread = self
+                .fed
+                .last
+                .unwrap_or(0)
+                .saturating_sub(self.read.last.unwrap_or(0));
+            let has_reader = matches!(f.process, Process::Running { .. }) && f.unread_rings == 0;
+            *(if has_reader {
+                &mut self.read.sum
+            } else {
+                &mut self.missed
+            }) += unread;
+        }
+        (self.unreceived, self.suspected_at) = (0, None);
+        self.reports.clear();
+    }
+
+    fn sample(&mut self, now: Instant, packets: u64, drops: u64) {
+        let feed_drops = self.feed_drops.sum - self.dropped_while_down;
         self.samples.push_back((
-            f.now,
-            with_feed_drops(self.received.sum),
-            with_feed_drops(f.logs.statistics.drops.unwrap_or(0)),
+            now,
+            packets.saturating_add(feed_drops),
+            drops.saturating_add(feed_drops),
         ));
-        self.samples.retain(|(at, ..)| f.now - *at <= LOSS_WINDOW);
+        self.samples.retain(|(at, ..)| now - *at <= LOSS_WINDOW);
     }
 
     /// Whether current statistics show none of the packets that were fed well before.
@@ -99,9 +172,9 @@ impl Losses {
     /// Percentage of the packets of the last minute that were dropped in the feed or in the analyzer's socket.
     pub fn recent_percent(&self) -> Option<u64> {
         let (first, last) = self.samples.front().zip(self.samples.back())?;
-        (last.2 - first.2)
-            .saturating_mul(100)
-            .checked_div(last.1 - first.1)
+        let [packets, drops] =
+            [(first.1, last.1), (first.2, last.2)].map(|(first, last)| last.saturating_sub(first));
+        drops.saturating_mul(100).checked_div(packets)
     }
 
     /// At least this percentage of the fed packets is in no counter of the analyzer, as when one of its threads hangs.
@@ -117,11 +190,23 @@ impl Losses {
     }
 
     pub fn feed_drops(&self) -> Option<u64> {
-        self.feed_drops.last.map(|_| self.feed_drops.sum)
+        Some(self.feed_drops.measured()? - self.dropped_while_down)
+    }
+
+    pub fn read(&self) -> Option<u64> {
+        self.read.measured()
+    }
+
+    pub fn filtered(&self) -> Option<u64> {
+        self.filtered.measured()
+    }
+
+    pub fn cut_off(&self) -> Option<u64> {
+        self.cut_off.measured()
     }
 
     /// Packets of the tap while the analyzer was not known to analyze.
     pub fn missed(&self) -> Option<u64> {
-        self.tap.last.map(|_| self.missed)
+        self.tap.last.map(|_| self.missed + self.dropped_while_down)
     }
 }

@@ -1,5 +1,8 @@
 //! An analyzer through every fault, second by second.
 
+mod blindness;
+mod rings;
+
 use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, Starting};
 
 use super::*;
@@ -16,10 +19,7 @@ impl Fixture {
         let now = Instant::now();
         let feed = FeedStatus {
             interface: "suricata0".into(),
-            packets: 0,
-            bytes: 0,
-            dropped: 0,
-            problem: None,
+            ..FeedStatus::default()
         };
         let facts = Facts {
             now,
@@ -29,6 +29,11 @@ impl Fixture {
                 is_complete: true,
                 ..Default::default()
             },
+            choice: FeedChoice::Veth(String::new()),
+            unread_rings: 0,
+            lacks_selection: false,
+            is_home_missed: false,
+            polled_at: None,
             feed: FeedState::Open(jiff::Timestamp::UNIX_EPOCH),
             feed_status: Some(feed),
             tap_packets: Some(500),
@@ -49,6 +54,7 @@ impl Fixture {
         for _ in 0..seconds {
             self.facts.now += Duration::from_secs(1);
             self.facts.logs.caught_up_at = Some(self.facts.now);
+            self.facts.polled_at = Some(self.facts.now);
             each_second(&mut self.facts);
             match self.monitor.decide(&self.facts) {
                 Action::Start => {
@@ -110,6 +116,20 @@ fn crashed_analyzer_is_restarted_and_its_missed_packets_counted() {
         (f.monitor.restarts(), f.monitor.losses().missed()),
         (1, Some(100))
     );
+}
+
+#[test]
+fn packets_between_the_last_statistics_and_a_crash_are_missed() {
+    let mut f = Fixture::new();
+    f.run(3, feed).run(1, crash);
+    assert_eq!(f.monitor.losses().missed(), Some(300));
+}
+
+#[test]
+fn kill_before_the_open_connections_were_written_is_reported() {
+    let mut f = Fixture::new();
+    f.monitor.record_kill(f.facts.now);
+    f.expect(true, Running, "killed before it had written its open connections");
 }
 
 #[test]

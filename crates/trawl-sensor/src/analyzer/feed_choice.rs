@@ -1,0 +1,94 @@
+//! Chooses how an analyzer gets its packets.
+
+use trawl_api::FeedKind;
+use trawl_config::analyzers::FeedSetting;
+use trawl_config::pods::AnalyzerSpec;
+
+use super::content::ContentState;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum FeedChoice {
+    /// The content or the daemon is not known yet.
+    #[default]
+    Undecided,
+    SharedMemory,
+    /// With the reason why it is not shared memory, as in the next two.
+    Veth(String),
+    /// The operator reads this in the status, and replaces the pod by one with the privileges for a veth.
+    NeedsPrivileges(String),
+    /// The installation allows no veth.
+    Impossible(String),
+}
+
+impl FeedChoice {
+    /// `daemon_has_rings` is `None` until the daemon has answered.
+    pub fn new(spec: &AnalyzerSpec, content: &ContentState, daemon_has_rings: Option<bool>) -> Self {
+        let setting = spec.settings.feed;
+        let obstacle = match (setting, &content.ring_obstacle, daemon_has_rings) {
+            (FeedSetting::Veth, ..) => format!("analyzers.{}.feed in trawl.yaml says so", spec.name),
+            (_, Some(obstacle), _) => obstacle.clone(),
+            (.., Some(false)) => "trawl-captured on this node is too old for shared memory".into(),
+            (.., Some(true)) if content.current.is_some() => return Self::SharedMemory,
+            _ => return Self::Undecided,
+        };
+        match (setting, spec.has_net_raw) {
+            (FeedSetting::SharedMemory, _) => Self::Impossible(obstacle),
+            (_, true) => Self::Veth(obstacle),
+            (_, false) => Self::NeedsPrivileges(obstacle),
+        }
+    }
+
+    /// The feed that can be opened now.
+    pub fn usable(&self) -> Option<FeedKind> {
+        match self {
+            Self::SharedMemory => Some(FeedKind::SharedMemory),
+            Self::Veth(_) => Some(FeedKind::Veth),
+            _ => None,
+        }
+    }
+
+    /// `feed` and `feedReason` of the status.
+    pub fn reported(&self) -> (Option<FeedKind>, Option<&str>) {
+        match self {
+            Self::Veth(reason) | Self::NeedsPrivileges(reason) => (Some(FeedKind::Veth), Some(reason)),
+            _ => (self.usable(), None),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use trawl_config::analyzers::AnalyzerSettings;
+    use trawl_config::pods::Analyzer;
+
+    use super::*;
+
+    #[test]
+    fn veth_is_chosen_only_for_a_reason_and_where_it_is_allowed() {
+        use FeedSetting::{Auto, SharedMemory, Veth};
+        for (setting, has_net_raw, obstacle, daemon, expected) in [
+            (Auto, false, None, None, "Undecided"),
+            (Auto, true, None, Some(true), "SharedMemory"),
+            (Auto, false, Some("static"), None, "NeedsPrivileges(\"static"),
+            (Auto, true, None, Some(false), "Veth(\"trawl-captured"),
+            (Veth, true, None, Some(true), "Veth(\"analyzers.zeek.feed"),
+            (
+                SharedMemory,
+                true,
+                Some("static"),
+                Some(true),
+                "Impossible(\"static",
+            ),
+        ] {
+            let mut spec = AnalyzerSpec::new(Analyzer::Zeek, AnalyzerSettings::new(Analyzer::Zeek));
+            (spec.settings.feed, spec.has_net_raw) = (setting, has_net_raw);
+            let content = ContentState {
+                current: Some(Default::default()),
+                ring_obstacle: obstacle.map(String::from),
+                ..ContentState::default()
+            };
+            let choice = format!("{:?}", FeedChoice::new(&spec, &content, daemon));
+            assert!(choice.starts_with(expected), "{choice}");
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Follows the readers of a feed through shared memory, by the counters of the daemon. Those of Suricata move only while
+//! packets arrive, and cannot tell one thread from another.
+
+use std::time::{Duration, Instant};
+
+use super::Facts;
+
+const STALL_AFTER: Duration = Duration::from_secs(15);
+
+#[derive(Debug, Default)]
+pub struct RingProgress {
+    /// The stamp of the oldest unread packet, and the first poll of the daemon that showed it to a running analyzer.
+    waiting: Option<(u64, Instant)>,
+    /// Since when a ring has had no reader.
+    unread_since: Option<Instant>,
+}
+
+impl RingProgress {
+    pub fn observe(&mut self, f: &Facts, is_analyzing: bool) {
+        let rings = f
+            .feed_status
+            .as_ref()
+            .and_then(|feed| feed.rings)
+            .filter(|_| is_analyzing);
+        let oldest = rings.and_then(|rings| rings.oldest_unread_ns).zip(f.polled_at);
+        self.waiting = oldest.map(|new| self.waiting.filter(|old| old.0 == new.0).unwrap_or(new));
+        let is_unread = rings.is_some() && f.unread_rings > 0;
+        self.unread_since = is_unread.then(|| self.unread_since.unwrap_or(f.now));
+    }
+
+    /// Whether the same packet has been the next one of its ring for too long.
+    pub fn is_stalled(&self, f: &Facts) -> bool {
+        let oldest = f
+            .feed_status
+            .as_ref()
+            .and_then(|feed| feed.rings?.oldest_unread_ns);
+        let waiting = self.waiting.filter(|(stamp, _)| Some(*stamp) == oldest);
+        waiting
+            .zip(f.polled_at)
+            .is_some_and(|((_, since), polled)| polled - since > STALL_AFTER)
+    }
+
+    pub fn has_unread_ring(&self, f: &Facts) -> bool {
+        self.unread_since.is_some_and(|since| f.now - since > STALL_AFTER)
+    }
+}

@@ -1,0 +1,88 @@
+//! An analyzer on a feed through shared memory.
+
+use trawl_control::RingStatus;
+
+use super::*;
+
+fn on_rings() -> Fixture {
+    let mut f = Fixture::new();
+    f.facts.choice = FeedChoice::SharedMemory;
+    f.facts.feed_status.as_mut().unwrap().rings = Some(RingStatus::default());
+    f.run(2, read).expect(true, Running, "");
+    f
+}
+
+fn rings(f: &mut Facts) -> &mut RingStatus {
+    f.feed_status.as_mut().unwrap().rings.as_mut().unwrap()
+}
+
+/// Its own statistics stay as they are, as those of Suricata do after a burst.
+fn read(f: &mut Facts) {
+    feed(f);
+    (rings(f).read, rings(f).oldest_unread_ns) = (f.feed_status.as_ref().unwrap().packets, None);
+}
+
+#[test]
+fn thread_that_stops_reading_is_restarted_and_a_slow_one_is_not() {
+    let mut f = on_rings();
+    f.run(100, |f| {
+        read(f);
+        rings(f).oldest_unread_ns = Some(rings(f).read);
+    });
+    f.expect(true, Running, "");
+    f.run(16, feed).expect(false, Failed, "stopped reading");
+}
+
+#[test]
+fn daemon_that_does_not_answer_restarts_no_analyzer() {
+    let mut f = on_rings();
+    let polled_at = f.facts.polled_at;
+    rings(&mut f.facts).oldest_unread_ns = Some(1);
+    f.run(30, |f| {
+        report(f);
+        f.polled_at = polled_at;
+    });
+    assert_eq!(f.starts, 1);
+}
+
+#[test]
+fn ring_without_a_reader_is_reported_on_a_quiet_link() {
+    let mut f = on_rings();
+    f.facts.unread_rings = 1;
+    f.run(17, report)
+        .expect(false, Degraded, "1 rings of its feed have no reader");
+}
+
+#[test]
+fn restart_misses_only_what_the_ring_had_no_room_for() {
+    let mut f = on_rings();
+    f.run(1, crash).run(1, |f| {
+        feed(f);
+        *f.tap_packets.as_mut().unwrap() += 30;
+        f.feed_status.as_mut().unwrap().dropped += 30;
+    });
+    f.run(2, read).expect(true, Running, "restarted");
+    let losses = f.monitor.losses();
+    assert_eq!(
+        (losses.missed(), losses.feed_drops(), losses.read()),
+        (Some(30), Some(0), Some(600))
+    );
+    f.run(1, |f| f.feed_status.as_mut().unwrap().dropped += 600)
+        .expect(false, Degraded, "lost 50 %");
+}
+
+#[test]
+fn packets_that_are_left_out_are_no_loss() {
+    let mut f = on_rings();
+    f.run(10, |f| {
+        read(f);
+        *f.tap_packets.as_mut().unwrap() += 900;
+        *f.feed_status.as_mut().unwrap().filtered.get_or_insert(0) += 900;
+    });
+    f.expect(true, Running, "");
+    let losses = f.monitor.losses();
+    assert_eq!(
+        (losses.missed(), losses.filtered(), losses.cut_off()),
+        (Some(0), Some(9000), None)
+    );
+}

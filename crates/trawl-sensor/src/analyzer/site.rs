@@ -1,0 +1,121 @@
+//! Follows the site settings of an analyzer, and the ConfigMap with its local rules or scripts. Together they are the
+//! uppermost layer of its content.
+
+use std::path::Path;
+
+use futures::stream::{self, BoxStream, StreamExt};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::Api;
+use kube::runtime::watcher::Event;
+use tokio::sync::watch;
+use trawl_api::Network;
+use trawl_config::pods::{Analyzer, tap_objects_name};
+use trawl_config::site::{AnalyzerSite, SITE_KEY, SiteSettings, TapSite};
+use trawl_content::{ContentError, SiteFiles};
+
+use crate::sensor::Sensor;
+
+/// Holds the settings in the layer, so that they are checked, stored and rolled back with the rest of the content.
+const SETTINGS_FILE: &str = "trawl-site.json";
+
+/// The layer, or why it cannot be read. `None` until the API server has answered.
+pub type SiteLayer = Option<Result<SiteFiles, String>>;
+
+/// The settings in merged content.
+pub fn settings_in(directory: &Path) -> Result<SiteSettings, ContentError> {
+    match std::fs::read(directory.join(SETTINGS_FILE)) {
+        Ok(bytes) => serde_json::from_slice(&bytes)
+            .map_err(|_| ContentError::Invalid(format!("{SETTINGS_FILE} is reserved for Trawl"))),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(SiteSettings::default()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Parses the networks, so that nothing else reaches a configuration file.
+pub fn networks(texts: &[String]) -> Result<Vec<Network>, ContentError> {
+    let invalid = || ContentError::Invalid("a network of the tap is no address or CIDR block".into());
+    texts
+        .iter()
+        .map(|text| Network::parse(text).ok_or_else(invalid))
+        .collect()
+}
+
+/// Never returns.
+pub async fn follow(sensor: &Sensor, analyzer: Analyzer, layer: &watch::Sender<SiteLayer>) {
+    let api = Api::<ConfigMap>::namespaced(sensor.client.clone(), &sensor.spec.tap.namespace);
+    let mut own = versions(api.clone(), &tap_objects_name(&sensor.spec.tap.uid));
+    let (mut site, mut local, mut locals) = (AnalyzerSite::default(), None, stream::pending().boxed());
+    loop {
+        tokio::select! {
+            Some(found) = own.next() => {
+                let text = found.and_then(|own| own.data?.remove(SITE_KEY));
+                let Some(new) = text.and_then(|text| serde_json::from_str::<TapSite>(&text).ok()) else {
+                    continue;
+                };
+                let old = std::mem::replace(&mut site, new.of(analyzer));
+                if old.config_map != site.config_map {
+                    let named = site.config_map.as_ref().map(|name| versions(api.clone(), name));
+                    (local, locals) = (None, named.unwrap_or_else(|| stream::pending().boxed()));
+                }
+            }
+            Some(found) = locals.next() => local = Some(found),
+        }
+        let new = files(&site, local.as_ref());
+        layer.send_if_modified(|old| new.is_some() && std::mem::replace(old, new.clone()) != new);
+    }
+}
+
+/// Each state of a ConfigMap; `None` while it does not exist.
+fn versions(api: Api<ConfigMap>, name: &str) -> BoxStream<'static, Option<ConfigMap>> {
+    let mut listed = None;
+    let events = trawl_kube::watch::events(api, trawl_kube::watch::config_for(name));
+    let versions = events.filter_map(move |event| {
+        std::future::ready(match event {
+            Event::Init | Event::InitApply(_) => {
+                listed = if let Event::InitApply(found) = event {
+                    Some(found)
+                } else {
+                    None
+                };
+                None
+            }
+            Event::InitDone => Some(listed.take()),
+            Event::Apply(found) => Some(Some(found)),
+            Event::Delete(_) => Some(None),
+        })
+    });
+    versions.boxed()
+}
+
+/// `local` is `None` until the ConfigMap was looked for.
+fn files(site: &AnalyzerSite, local: Option<&Option<ConfigMap>>) -> SiteLayer {
+    let mut files = SiteFiles::new();
+    if let Some(name) = &site.config_map {
+        let Some(found) = local?.clone() else {
+            return Some(Err(format!(
+                "the ConfigMap {name} does not exist; create it, or remove configMap from the tap"
+            )));
+        };
+        files.extend(
+            found
+                .data
+                .into_iter()
+                .flatten()
+                .map(|(key, text)| (key, text.into_bytes())),
+        );
+        files.extend(
+            found
+                .binary_data
+                .into_iter()
+                .flatten()
+                .map(|(key, bytes)| (key, bytes.0)),
+        );
+    }
+    if site.settings != SiteSettings::default() {
+        files.insert(
+            SETTINGS_FILE.into(),
+            serde_json::json!(site.settings).to_string().into(),
+        );
+    }
+    Some(Ok(files))
+}
