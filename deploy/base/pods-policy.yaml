@@ -1,8 +1,8 @@
 # What a pod in this namespace may be, far below what Pod Security's `privileged` level would let through: everything
 # that `restricted` asks for, and no more of the host than Trawl's own directories. There are two exceptions. captured,
 # known by its ServiceAccount, may use the node's network, run as root, and hold its four capabilities. The containers
-# `suricata` and `zeek` in the pod of a tap may run as root with NET_RAW, as long as they mount only their own volumes and
-# share no process namespace.
+# `suricata` and `zeek` in the pod of a tap may run as root with NET_RAW for a veth feed, as long as they mount only their
+# own volumes and share no process namespace.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

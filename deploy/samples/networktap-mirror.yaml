@@ -1,4 +1,4 @@
-# A mirror port on one sensor node, watched by both analyzers. With a rule set like ET Open, give Suricata 2Gi.
+# A mirror port on one sensor node, watched by both analyzers. Suricata has memory for ET Open and 800,000 open connections.
 apiVersion: trawl.cloud/v1alpha1
 kind: NetworkTap
 metadata:
@@ -14,11 +14,13 @@ spec:
       matchLabels:
         kubernetes.io/hostname: talos-sensor-01
   analyzers:
+    # Most rules fire only on traffic to or from these networks. Without the field they are the private address ranges.
+    # homeNetworks: [10.0.0.0/8, 203.0.113.0/24, "2001:db8::/32"]
     suricata:
       enabled: true
       resources:
         requests: {cpu: 500m, memory: 512Mi}
-        limits: {cpu: "1", memory: 1Gi}
+        limits: {cpu: "1", memory: 2Gi}
     zeek:
       enabled: true
       resources:

@@ -6,7 +6,9 @@ mod facts;
 mod gather;
 mod pod;
 mod reconcile;
-pub mod workload;
+pub mod revision;
+mod site;
+mod workload;
 
 pub use applied::AppliedGenerations;
 pub use reconcile::reconcile;

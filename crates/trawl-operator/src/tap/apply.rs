@@ -51,16 +51,14 @@ pub(super) async fn apply_workload(
         return Ok(());
     };
     let generation = observed.tap.metadata.generation.unwrap_or(0);
-    if matches!(observed.workload, WorkloadFact::Exists { .. })
-        && applied.is_current(&observed.uid, generation)
-    {
+    if observed.has_revision && applied.is_current(&observed.uid, generation) {
         return Ok(());
     }
     let builder = WorkloadBuilder {
         config: &ctx.config,
         name: &observed.name,
         uid: &observed.uid,
-        generation,
+        revision: &observed.revision,
         owner,
         spec: &observed.tap.spec,
         source,

@@ -13,7 +13,7 @@ use trawl_lifecycle::tap::{CompetingTap, NodeMatch, PodFact, Problem, ProblemKin
 
 use super::gather::ObservedTap;
 use super::pod::{INIT, SENSOR};
-use super::workload::GENERATION_ANNOTATION;
+use super::revision::Revision;
 use crate::context::Context;
 use crate::pod::{SENSOR_KEY, waiting_reason_of};
 
@@ -114,10 +114,6 @@ impl ObservedTap {
             .status
             .iter()
             .flat_map(|s| s.container_statuses.iter().flatten());
-        let generation = pod
-            .annotations()
-            .get(GENERATION_ANNOTATION)
-            .and_then(|text| text.parse().ok());
         let waiting = |name: &str| {
             let reason = waiting_reason_of(pod, |container| container == name)?;
             Some((
@@ -130,7 +126,7 @@ impl ObservedTap {
         PodFact {
             name: pod.name_any(),
             ready: containers.any(|c| c.name == SENSOR && c.ready),
-            outdated: generation != self.tap.metadata.generation,
+            outdated: Revision::of(pod.annotations()).as_ref() != Some(&self.revision),
             waiting_reason: waiting_reason_of(pod, |name| [INIT, SENSOR].contains(&name)),
             waiting_analyzers: Analyzer::ALL.iter().filter_map(|a| waiting(a.as_str())).collect(),
         }

@@ -1,7 +1,7 @@
 //! Reads one NetworkTap, and all objects that a decision about it depends on, from the API server.
 
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
-use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod};
+use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod, PodTemplateSpec};
 use kube::ResourceExt;
 use kube::api::{ListParams, PartialObjectMeta};
 use kube::core::Selector;
@@ -10,6 +10,7 @@ use trawl_api::{NetworkTap, NetworkTapStatus, TapType};
 use trawl_config::pods::tap_objects_name;
 use trawl_lifecycle::tap::WorkloadFact;
 
+use super::revision::Revision;
 use crate::context::Context;
 use crate::dependents::is_owned_by;
 use crate::error::{Error, Step};
@@ -26,6 +27,9 @@ pub(super) struct ObservedTap {
     pub ready_nodes: Vec<String>,
     pub taps: Vec<NetworkTap>,
     pub workload: WorkloadFact,
+    /// What the pods should have, and whether the workload has it.
+    pub revision: Revision,
+    pub has_revision: bool,
     pub pods: Vec<Pod>,
     pub notes: Option<ConfigMap>,
 }
@@ -52,6 +56,9 @@ pub(super) async fn gather(ctx: &Context, name: &str, uid: &str) -> Result<Optio
         configs.get_opt(&objects),
         workload(ctx, &tap, uid),
     );
+    let (workload, template) = workload?;
+    let current = template.and_then(|template| Revision::of(&template.metadata?.annotations?));
+    let revision = Revision::wanted(&tap, &ctx.config.analyzers, current.as_ref());
     Ok(Some(ObservedTap {
         name: name.into(),
         uid: uid.into(),
@@ -63,7 +70,9 @@ pub(super) async fn gather(ctx: &Context, name: &str, uid: &str) -> Result<Optio
         notes: notes
             .step("read the sensors' notes")?
             .filter(|c| is_owned_by(c, uid)),
-        workload: workload?,
+        workload,
+        has_revision: current.as_ref() == Some(&revision),
+        revision,
         tap,
     }))
 }
@@ -85,7 +94,11 @@ async fn ready_nodes(nodes: &kube::Api<Node>, tap: &NetworkTap) -> Result<Vec<St
         .collect())
 }
 
-async fn workload(ctx: &Context, tap: &NetworkTap, uid: &str) -> Result<WorkloadFact, Error> {
+async fn workload(
+    ctx: &Context,
+    tap: &NetworkTap,
+    uid: &str,
+) -> Result<(WorkloadFact, Option<PodTemplateSpec>), Error> {
     let name = tap_objects_name(uid);
     let found = match tap.spec.type_ {
         TapType::MirrorInterface => {
@@ -96,7 +109,12 @@ async fn workload(ctx: &Context, tap: &NetworkTap, uid: &str) -> Result<Workload
                 .step("read the Deployment")?;
             found.map(|d| {
                 let status = d.status.clone().unwrap_or_default();
-                (is_owned_by(&d, uid), 1, status.ready_replicas.unwrap_or(0))
+                (
+                    is_owned_by(&d, uid),
+                    1,
+                    status.ready_replicas.unwrap_or(0),
+                    d.spec.map(|spec| spec.template),
+                )
             })
         }
         TapType::NodeInterface => {
@@ -111,13 +129,14 @@ async fn workload(ctx: &Context, tap: &NetworkTap, uid: &str) -> Result<Workload
                     is_owned_by(&d, uid),
                     status.desired_number_scheduled,
                     status.number_ready,
+                    d.spec.map(|spec| spec.template),
                 )
             })
         }
     };
     Ok(match found {
-        None => WorkloadFact::Absent,
-        Some((false, ..)) => WorkloadFact::Foreign,
-        Some((true, desired, ready)) => WorkloadFact::Exists { desired, ready },
+        None => (WorkloadFact::Absent, None),
+        Some((false, ..)) => (WorkloadFact::Foreign, None),
+        Some((true, desired, ready, template)) => (WorkloadFact::Exists { desired, ready }, template),
     })
 }

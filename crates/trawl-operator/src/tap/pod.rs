@@ -4,8 +4,9 @@ use std::path::Path;
 
 use k8s_openapi::api::core::v1::{
     Capabilities, ConfigMapProjection, Container, ContainerPort, EmptyDirVolumeSource, ExecAction,
-    HTTPGetAction, HostPathVolumeSource, PodSpec, Probe, ProjectedVolumeSource, SecretVolumeSource,
-    SecurityContext, ServiceAccountTokenProjection, Volume, VolumeMount, VolumeProjection,
+    HTTPGetAction, HostPathVolumeSource, PodSpec, Probe, ProjectedVolumeSource, ResourceRequirements,
+    SecretVolumeSource, SecurityContext, ServiceAccountTokenProjection, Volume, VolumeMount,
+    VolumeProjection,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -25,6 +26,8 @@ const PROGRAMS: &str = "programs";
 const HEALTH_PORT: i32 = 8081;
 /// For checks of content and for `suricata-update`.
 const TMP_MIB: u32 = 512;
+/// Not that of the sensor, with which an analyzer shares only its group.
+const ANALYZER_UID: i64 = 65533;
 
 /// Volumes, and where the sensor mounts them.
 #[derive(Clone, Default)]
@@ -67,7 +70,10 @@ pub fn spec(
 
     add_sensor_volumes(&mut mounted, config, spec, &paths);
     // First, so that it starts although the image of an analyzer cannot be pulled.
-    let mut containers = vec![sensor(config, &json, &mounted)];
+    let mut containers = vec![Container {
+        resources: Some(resources(config, ring_mib(spec))),
+        ..sensor(config, &json, &mounted)
+    }];
     for (spec, requested) in spec
         .analyzers
         .iter()
@@ -169,9 +175,29 @@ fn add_sensor_volumes(mounted: &mut PodVolumes, config: &Installation, spec: &Se
     }
 }
 
-fn container(config: &Installation, name: &str, args: &[&str], mounted: &PodVolumes) -> Container {
+/// The memory of all rings, which the sensor allocates.
+fn ring_mib(spec: &SensorSpec) -> u32 {
+    let running = spec
+        .analyzers
+        .iter()
+        .filter(|analyzer| analyzer.settings.image.is_some());
+    running
+        .map(|analyzer| analyzer.threads * analyzer.ring_mib())
+        .sum()
+}
+
+/// While a feed is replaced, an analyzer still reads the rings of the one before.
+fn resources(config: &Installation, ring_mib: u32) -> ResourceRequirements {
     let sensor = &config.sensor;
-    let [request, limit] = [sensor.memory_request_mib, sensor.memory_limit_mib].map(|mib| format!("{mib}Mi"));
+    let mib = [
+        sensor.memory_request_mib + ring_mib,
+        sensor.memory_limit_mib + 2 * ring_mib,
+    ];
+    let [request, limit] = mib.map(|mib| format!("{mib}Mi"));
+    pod::resources(&format!("{}m", sensor.cpu_request_millis), &request, &limit)
+}
+
+fn container(config: &Installation, name: &str, args: &[&str], mounted: &PodVolumes) -> Container {
     Container {
         name: name.into(),
         image: Some(config.images.sensor.clone()),
@@ -179,11 +205,7 @@ fn container(config: &Installation, name: &str, args: &[&str], mounted: &PodVolu
         args: Some(args.iter().copied().map(pod::argument).collect()),
         volume_mounts: Some(mounted.mounts.clone()),
         security_context: Some(pod::container_security()),
-        resources: Some(pod::resources(
-            &format!("{}m", sensor.cpu_request_millis),
-            &request,
-            &limit,
-        )),
+        resources: Some(resources(config, 0)),
         ..Container::default()
     }
 }
@@ -233,6 +255,14 @@ fn analyzer(spec: &AnalyzerSpec, requested: &AnalyzerConfig, paths: &Volumes) ->
         command.extend([subcommand, &settings.log_directory].map(pod::argument));
         Some(command)
     };
+    let workers = (!spec.further_workers().is_empty()).then(|| VolumeMount {
+        sub_path: Some(volumes::WORKERS_SUBPATH.into()),
+        ..pod::mount(
+            &format!("{name}-logs"),
+            &volumes::mounted_workers().to_string_lossy(),
+            false,
+        )
+    });
     Container {
         name: name.to_string(),
         image: settings.image.clone(),
@@ -248,32 +278,47 @@ fn analyzer(spec: &AnalyzerSpec, requested: &AnalyzerConfig, paths: &Volumes) ->
             ..Probe::default()
         }),
         resources: requested.resources.clone(),
-        volume_mounts: Some(vec![
-            pod::mount(PROGRAMS, &paths.programs().to_string_lossy(), true),
-            VolumeMount {
-                sub_path: Some(volumes::HOSTS_SUBPATH.into()),
-                ..pod::mount(PROGRAMS, "/etc/hosts", true)
-            },
-            pod::mount(&format!("{name}-config"), &settings.config_directory, true),
-            VolumeMount {
-                sub_path: Some(volumes::LOGS_SUBPATH.into()),
-                ..pod::mount(&format!("{name}-logs"), &settings.log_directory, false)
-            },
-            pod::mount(&format!("{name}-tmp"), "/tmp", false),
-            // Otherwise all containers of a pod share it.
-            pod::mount(&format!("{name}-tmp"), "/dev/shm", false),
-        ]),
-        // Kubernetes sets no ambient capabilities, so any other user would lose NET_RAW when its program starts.
-        security_context: Some(SecurityContext {
-            run_as_user: Some(0),
-            run_as_non_root: Some(false),
-            capabilities: Some(Capabilities {
-                drop: Some(vec!["ALL".into()]),
-                add: Some(vec!["NET_RAW".into()]),
-            }),
-            ..pod::container_security()
-        }),
+        volume_mounts: Some(
+            [
+                pod::mount(PROGRAMS, &paths.programs().to_string_lossy(), true),
+                VolumeMount {
+                    sub_path: Some(volumes::HOSTS_SUBPATH.into()),
+                    ..pod::mount(PROGRAMS, "/etc/hosts", true)
+                },
+                pod::mount(&format!("{name}-config"), &settings.config_directory, true),
+                VolumeMount {
+                    sub_path: Some(volumes::LOGS_SUBPATH.into()),
+                    ..pod::mount(&format!("{name}-logs"), &settings.log_directory, false)
+                },
+                pod::mount(&format!("{name}-tmp"), "/tmp", false),
+                // Otherwise all containers of a pod share it.
+                pod::mount(&format!("{name}-tmp"), "/dev/shm", false),
+            ]
+            .into_iter()
+            .chain(workers)
+            .collect(),
+        ),
+        security_context: Some(analyzer_security(spec.has_net_raw)),
         ..Container::default()
+    }
+}
+
+fn analyzer_security(has_net_raw: bool) -> SecurityContext {
+    if !has_net_raw {
+        return SecurityContext {
+            run_as_user: Some(ANALYZER_UID),
+            ..pod::container_security()
+        };
+    }
+    // Kubernetes sets no ambient capabilities, so any other user would lose NET_RAW when its program starts.
+    SecurityContext {
+        run_as_user: Some(0),
+        run_as_non_root: Some(false),
+        capabilities: Some(Capabilities {
+            drop: Some(vec!["ALL".into()]),
+            add: Some(vec!["NET_RAW".into()]),
+        }),
+        ..pod::container_security()
     }
 }
 

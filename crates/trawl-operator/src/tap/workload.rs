@@ -12,19 +12,22 @@ use k8s_openapi::api::rbac::v1::PolicyRule;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use trawl_api::names::{GROUP, TAP_UID_LABEL};
-use trawl_api::{AnalyzerConfig, InterfaceSource, NetworkTapSpec, TapType};
+use trawl_api::{AnalyzerConfig, ByteSize, InterfaceSource, NetworkTapSpec, TapType};
 use trawl_config::installation::Installation;
 use trawl_config::pods::{
     Analyzer, AnalyzerSpec, ObjectIdentity, SensorSource, SensorSpec, tap_objects_name,
 };
+use trawl_config::site::SITE_KEY;
 
+use super::revision::Revision;
+use super::site;
 use crate::dependents::{OWNER_ANNOTATION, labels, metadata, rule};
 use crate::pod;
 
 /// A CPU limit may be far above what any node has.
 const MAX_THREADS: u32 = 64;
-/// On a pod: the generation of the tap that it was made for.
-pub(super) const GENERATION_ANNOTATION: &str = "trawl.cloud/tap-generation";
+/// With less for each, the processes of Zeek would exceed the memory limit before they have seen a packet.
+const ZEEK_WORKER_BYTES: u64 = 128 << 20;
 /// Makes `kubectl logs` show the observations.
 const DEFAULT_CONTAINER_ANNOTATION: &str = "kubectl.kubernetes.io/default-container";
 
@@ -33,7 +36,7 @@ pub struct WorkloadBuilder<'a> {
     pub config: &'a Installation,
     pub name: &'a str,
     pub uid: &'a str,
-    pub generation: i64,
+    pub revision: &'a Revision,
     pub owner: OwnerReference,
     pub spec: &'a NetworkTapSpec,
     pub source: &'a InterfaceSource,
@@ -57,9 +60,14 @@ impl WorkloadBuilder<'_> {
         )
     }
 
-    /// Rights of the sensors: to read their tap, to patch its status, to watch its policies and to write their notes.
+    /// Rights of the sensors: to read their tap, to patch its status, to watch its policies and local content, and to write
+    /// their notes.
     pub fn sensor_rules(&self) -> Vec<PolicyRule> {
-        vec![
+        let site = site::split(self.spec).0;
+        let content = [site.suricata.config_map, site.zeek.config_map]
+            .into_iter()
+            .flatten();
+        let own = [
             rule(GROUP, "networktaps", self.name, &["get"]),
             rule(GROUP, "networktaps/status", self.name, &["get", "patch"]),
             rule(
@@ -68,13 +76,18 @@ impl WorkloadBuilder<'_> {
                 &tap_objects_name(self.uid),
                 &["get", "list", "watch", "patch"],
             ),
-        ]
+        ];
+        let content = content.map(|name| rule("", "configmaps", &name, &["get", "list", "watch"]));
+        own.into_iter().chain(content).collect()
     }
 
-    /// The sensors' notes for the operator, which have no field in the status. Also has the tap's armed policies.
+    /// The sensors' notes for the operator, which have no field in the status. Also has the tap's armed policies and its
+    /// site settings.
     pub fn notes(&self) -> ConfigMap {
+        let site = serde_json::json!(site::split(self.spec).0).to_string();
         ConfigMap {
             metadata: self.metadata(),
+            data: Some([(SITE_KEY.into(), site)].into()),
             ..ConfigMap::default()
         }
     }
@@ -88,10 +101,21 @@ impl WorkloadBuilder<'_> {
         ];
         let enabled = both.into_iter().filter(|(_, requested, _)| requested.enabled);
         let specs = enabled.map(|(name, requested, settings)| {
+            let memory_bytes = requested.memory_limit().unwrap_or(1 << 30);
+            let max_threads = match name {
+                Analyzer::Suricata => MAX_THREADS,
+                Analyzer::Zeek => (memory_bytes / ZEEK_WORKER_BYTES).clamp(1, MAX_THREADS.into()) as u32,
+            };
             let spec = AnalyzerSpec {
                 name,
                 settings: settings.clone(),
-                threads: requested.cpu_limit().unwrap_or(1).clamp(1, MAX_THREADS),
+                threads: requested.cpu_limit().unwrap_or(1).clamp(1, max_threads),
+                memory_bytes,
+                has_net_raw: self.revision.with_net_raw.contains(&name),
+                filter: requested.filter.clone().filter(|text| !text.trim().is_empty()),
+                cut_off_bytes: requested.cut_off.as_ref().map(ByteSize::bytes),
+                extra_logs: requested.extra_logs.clone(),
+                include_sensitive_fields: requested.include_sensitive_fields.unwrap_or(false),
                 overlay: requested
                     .custom_content
                     .as_ref()
@@ -133,14 +157,19 @@ impl WorkloadBuilder<'_> {
         };
         let annotations = [
             (OWNER_ANNOTATION, self.name),
-            (GENERATION_ANNOTATION, &self.generation.to_string()),
             (DEFAULT_CONTAINER_ANNOTATION, super::pod::SENSOR),
-        ];
+        ]
+        .map(|(key, value)| (key.into(), value.into()));
         let (analyzers, requested) = self.analyzers();
         let template = PodTemplateSpec {
             metadata: Some(ObjectMeta {
                 labels: meta.labels.clone(),
-                annotations: Some(annotations.map(|(key, value)| (key.into(), value.into())).into()),
+                annotations: Some(
+                    annotations
+                        .into_iter()
+                        .chain(self.revision.annotations())
+                        .collect(),
+                ),
                 ..ObjectMeta::default()
             }),
             spec: Some(PodSpec {
