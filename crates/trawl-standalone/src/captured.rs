@@ -1,6 +1,6 @@
 //! Has captured attach the interface, and starts a daemon where none runs.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -43,13 +43,16 @@ impl Captured {
         while began.elapsed() < START_TIMEOUT && is_absent(&client).await {
             sleep(Duration::from_millis(50)).await;
         }
+        let interface = InterfaceSpec {
+            interface: args.interface.clone(),
+            promiscuous: true,
+        };
         let request = Attach {
             tap: tap_identity(tap),
-            // AF_XDP would take the frames away from Suricata.
-            source: Source::NodeInterface(InterfaceSpec {
-                interface: args.interface.clone(),
-                promiscuous: true,
-            }),
+            source: match args.mirror {
+                true => Source::MirrorInterface(interface),
+                false => Source::NodeInterface(interface),
+            },
             history_bytes: args.history,
         };
         let attachment = client
@@ -98,18 +101,31 @@ impl Captured {
             .context("the interface is not attached; retrying")?;
         own.problem.map_or(Ok(()), |problem| Err(anyhow!(problem)))?;
         ensure!(own.link_up, "the link is down");
+        let is_taken = matches!(own.source, Source::MirrorInterface(_));
+        ensure!(
+            !is_taken || !own.feeds.is_empty(),
+            "with --mirror, Suricata gets packets only from a feed; put its command after --"
+        );
         Ok(())
     }
 
     /// Stops our own daemon. Another one keeps the history for a restart.
     pub async fn stop(self) {
-        if let Some((mut daemon, _directory)) = self.daemon
-            && let Some(pid) = daemon.id().and_then(|id| Pid::from_raw(id.try_into().ok()?))
-        {
-            let _ = kill_process(pid, Signal::TERM);
-            let _ = daemon.wait().await;
+        if let Some((daemon, _directory)) = self.daemon {
+            terminate(daemon).await;
         }
     }
+}
+
+pub async fn terminate(mut child: Child) {
+    if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
+        let _ = kill_process(pid, Signal::TERM);
+        let _ = child.wait().await;
+    }
+}
+
+pub fn captured_program() -> std::io::Result<PathBuf> {
+    Ok(std::env::current_exe()?.with_file_name("trawl-captured"))
 }
 
 fn start_daemon(socket: &Path) -> anyhow::Result<Child> {
@@ -117,7 +133,7 @@ fn start_daemon(socket: &Path) -> anyhow::Result<Child> {
         rustix::process::geteuid().is_root(),
         "no trawl-captured listens at {DEFAULT_SOCKET}; start it, or run this as root"
     );
-    let program = std::env::current_exe()?.with_file_name("trawl-captured");
+    let program = captured_program()?;
     let mut command = Command::new(&program);
     command
         .args([

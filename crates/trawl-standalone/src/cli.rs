@@ -1,5 +1,6 @@
 //! The command line.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use trawl_control::validation::MAX_HISTORY_BYTES;
@@ -14,8 +15,9 @@ use trawl_serve::logs::LogArgs;
 Each capture is NAME.pcapng with a signed NAME.pcapng.manifest.json, and is deleted after the
 retention of its policy. Without a running trawl-captured it starts one, and then needs root.
 
-Example:
+Examples:
   trawl-standalone -f policy.yaml -i enp5s0 -o captures
+  trawl-standalone -f policy.yaml -i enp5s0 -o captures --mirror -- suricata --pcap=trawl0 --runmode single
   trawlctl capture view captures/NAME.pcapng --manifest-key \"$(cat captures/public-key)\""
 )]
 pub struct Args {
@@ -25,6 +27,10 @@ pub struct Args {
     /// The interface that Suricata reads. It is shared, and set to promiscuous mode
     #[arg(short, long)]
     pub interface: String,
+    /// The interface receives only mirrored traffic: own it by AF_XDP. This takes every frame away from all other
+    /// programs, so Suricata must run on a feed
+    #[arg(long)]
+    pub mirror: bool,
     /// Suricata's EVE log. It is only read; the first start begins at its end
     #[arg(long, value_name = "FILE", default_value = "/var/log/suricata/eve.json")]
     pub eve: PathBuf,
@@ -42,6 +48,29 @@ pub struct Args {
     pub socket: Option<PathBuf>,
     #[command(flatten)]
     pub logs: LogArgs,
+    #[command(flatten)]
+    pub feed: FeedArgs,
+}
+
+/// Passed on to `trawl-captured feed`, which validates them.
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Running Suricata on a feed")]
+pub struct FeedArgs {
+    /// How many threads of Suricata open trawl0 [default: 1]
+    #[arg(long, value_name = "N", requires = "program")]
+    pub threads: Option<u32>,
+    /// Gives Suricata only packets that match this filter; captures get all
+    #[arg(long, value_name = "EXPR", requires = "program")]
+    pub feed_filter: Option<String>,
+    /// Gives Suricata only so much payload of each flow, and its end, such as 1Mi; captures get all
+    #[arg(long, value_name = "SIZE", requires = "program")]
+    pub cut_off: Option<String>,
+    /// Runs Suricata as this user, who needs no privileges
+    #[arg(long, value_name = "USER", requires = "program")]
+    pub user: Option<String>,
+    /// Suricata with its arguments. It must capture on trawl0, and write the log of --eve
+    #[arg(last = true, value_name = "PROGRAM")]
+    pub program: Vec<OsString>,
 }
 
 fn history_bytes(text: &str) -> Result<u64, &'static str> {

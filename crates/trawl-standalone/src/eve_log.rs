@@ -40,10 +40,16 @@ pub struct EveLog {
 
 impl EveLog {
     /// Continues where `cursor_file` says. Without the file it begins at the end, and with a damaged one at the start.
-    pub fn open(path: &Path, cursor_file: PathBuf, origin: Origin) -> anyhow::Result<Self> {
-        let path = path
+    /// The log must exist unless `is_to_come`.
+    pub fn open(path: &Path, is_to_come: bool, cursor_file: PathBuf, origin: Origin) -> anyhow::Result<Self> {
+        let in_its_directory = || {
+            let path = std::path::absolute(path).ok().filter(|_| is_to_come)?;
+            Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
+        };
+        let path = (path
             .canonicalize()
-            .context("start Suricata first, or name the file of its eve-log")?;
+            .or_else(|error| in_its_directory().ok_or(error)))
+        .context("start Suricata first, or name the file of its eve-log")?;
         let (directory, name) = path
             .parent()
             .zip(path.file_name().and_then(|name| name.to_str()))
@@ -65,6 +71,11 @@ impl EveLog {
             saved,
             problem: None,
         })
+    }
+
+    /// Whether the log has been found.
+    pub fn exists(&self) -> bool {
+        !self.tailer.cursors().is_empty()
     }
 
     /// Passes on the new alerts, then saves the cursor. Returns whether more lines are waiting.

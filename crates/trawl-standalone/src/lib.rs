@@ -1,6 +1,7 @@
 //! Policies on one machine: the worker's engine between Suricata's log and a directory of captures.
 #![forbid(unsafe_code)]
 
+mod analyzer;
 mod captured;
 mod cli;
 mod directory;
@@ -27,6 +28,7 @@ use trawl_lifecycle::policy::{Engine, Failure, Outcome, ResolvedTap, file};
 use trawl_recorder::{Recorder, SigtermTime};
 use trawl_serve::signals::ShutdownSignals;
 
+use analyzer::Analyzer;
 use captured::Captured;
 pub use cli::Args;
 use directory::Directory;
@@ -39,7 +41,7 @@ const START_BUDGET: Duration = Duration::from_secs(60);
 /// Runs until a signal arrives, and then finishes the running captures.
 ///
 /// # Errors
-/// It cannot start, or the daemon that it started has ended.
+/// It cannot start, or the daemon or the Suricata that it started has ended.
 pub async fn run(args: Args) -> anyhow::Result<()> {
     args.logs.init();
     let mut signals = ShutdownSignals::new()?;
@@ -50,6 +52,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         Directory::open(&args.output).with_context(|| format!("--output {}", args.output.display()))?;
     let log = EveLog::open(
         &args.eve,
+        !args.feed.program.is_empty(),
         directory.cursor_file(),
         Origin::local(interface, &node),
     );
@@ -76,6 +79,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         sigterm: watch::Sender::new(None),
     };
     captures.resume()?;
+    let mut analyzer = Analyzer::start(&args, captured.socket())?;
     print(&format!(
         "watching {interface} and {}; captures go to {}",
         args.eve.display(),
@@ -84,10 +88,11 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let result = tokio::select! {
         () = captures.follow(&mut log) => Ok(()),
         error = captured.supervise() => Err(error),
+        error = analyzer.ended() => Err(error),
         () = signals.recv() => Ok(()),
     };
     captures.sigterm.send_replace(Some(Instant::now()));
-    captures.running.join_all().await;
+    tokio::join!(analyzer.stop(), captures.running.join_all());
     captured.stop().await;
     result
 }
@@ -155,12 +160,17 @@ impl Captures {
     }
 
     async fn follow(&mut self, log: &mut EveLog) {
-        let mut retention_due = Instant::now();
+        let (began, mut retention_due) = (Instant::now(), Instant::now());
         loop {
             let has_more = log.read(|event| self.decide(&event));
             while self.running.try_join_next().is_some() {}
             if Instant::now() >= retention_due {
                 retention_due = Instant::now() + RETENTION_INTERVAL;
+                if !log.exists() && began.elapsed() >= RETENTION_INTERVAL {
+                    tracing::warn!(
+                        "no alert can be read: the log of --eve does not exist; name the file of Suricata's eve-log"
+                    );
+                }
                 self.engine.history.remove_old_jobs(Timestamp::now());
                 let directory = self.directory.clone();
                 self.running.spawn_blocking(move || {

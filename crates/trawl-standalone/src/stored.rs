@@ -26,7 +26,13 @@ fn open() -> (TempDir, Directory, [CaptureJob; 2]) {
 /// The alerts that are read from the log after a restart.
 fn unread_alerts(root: &TempDir, directory: &Directory) -> Vec<Event> {
     let origin = Origin::local("mirror0", "sensor-1");
-    let mut log = EveLog::open(&root.path().join("eve.json"), directory.cursor_file(), origin).unwrap();
+    let mut log = EveLog::open(
+        &root.path().join("eve.json"),
+        false,
+        directory.cursor_file(),
+        origin,
+    )
+    .unwrap();
     let mut alerts = Vec::new();
     while log.read(|alert| alerts.push(alert)) {}
     alerts
