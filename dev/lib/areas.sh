@@ -18,7 +18,7 @@ SLOW_TESTS=(
   # kernel
   '^disk_history::faults::(disk_|read_errors|power_loss|daemon_killed)' '^disk_history::windows::(live_packets|slow_read)'
   # cluster
-  '^two_nodes::' '^policies::(storm_of|flow_within_one_node|pre_trigger_of_zero)' '^content::(bad_overlay|suricata_update)'
+  '^two_nodes::' '^feeds::open_connections' '^policies::(storm_of|flow_within_one_node|pre_trigger_of_zero)' '^content::(bad_overlay|suricata_update)'
 )
 
 # nextest ARGUMENT...: over the workspace. A filter that selects no test fails.

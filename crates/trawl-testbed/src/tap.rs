@@ -214,8 +214,8 @@ impl<'a> TestTap<'a> {
             .pid;
         let all = match program {
             Program::Sensor => return Ok(sensor),
-            Program::Suricata => node::processes("suricata", "--af-packet"),
-            Program::Zeek => node::processes("python3", "af_packet::"),
+            Program::Suricata => node::processes("suricata", "--set=stats.interval"),
+            Program::Zeek => node::processes("python3", "trawl.zeek"),
         };
         let network = |pid| fs::read_link(format!("/proc/{pid}/ns/net")).ok();
         all.iter()

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::task::JoinHandle;
-use trawl_control::{Checksum, Connection, ErrorCode, ErrorReply, Reply, Request, RequestBody};
+use trawl_control::{Checksum, Connection, ErrorCode, ErrorReply, PeerFd, Reply, Request, RequestBody};
 
 use super::rule::{Action, Rules, Side, Verdict};
 
@@ -68,7 +68,7 @@ async fn session(client: UnixStream, rules: &Rules, daemon: &Path) -> Result<()>
     let mut daemon = Connection::of_client(UnixStream::connect(daemon).await?);
     let request: Request = client.receive().await?.context("no request")?;
     let told = serde_json::to_vec(&request)?;
-    let fd = client.take_fds().pop();
+    let fds = client.take_fds();
     if let Some(rule) = rules.find("", name_of(&request.body), "", &told) {
         match rule.action {
             Action::Hold(Side::Before) if rule.hold().await == Verdict::Drop => return Ok(()),
@@ -78,8 +78,8 @@ async fn session(client: UnixStream, rules: &Rules, daemon: &Path) -> Result<()>
             _ => {}
         }
     }
-    send(&daemon, &request, fd.as_ref().map(AsFd::as_fd)).await?;
-    drop(fd);
+    daemon.send_with_fds(&request, &borrowed(&fds)).await?;
+    drop(fds);
     let mut open = true;
     loop {
         tokio::select! {
@@ -94,18 +94,14 @@ async fn session(client: UnixStream, rules: &Rules, daemon: &Path) -> Result<()>
             reply = daemon.receive::<Reply>() => {
                 let Some(reply) = reply? else { return Ok(()) };
                 let Some(reply) = interfere(rules, reply, &told).await else { return Ok(()) };
-                client.send(&reply).await?;
+                client.send_with_fds(&reply, &borrowed(&daemon.take_fds())).await?;
             }
         }
     }
 }
 
-async fn send(to: &Connection, request: &Request, fd: Option<BorrowedFd<'_>>) -> Result<()> {
-    match fd {
-        Some(fd) => to.send_with_fd(request, fd).await?,
-        None => to.send(request).await?,
-    }
-    Ok(())
+fn borrowed(fds: &[PeerFd]) -> Vec<BorrowedFd<'_>> {
+    fds.iter().map(AsFd::as_fd).collect()
 }
 
 /// The reply as the client gets it; nothing closes the connection.
@@ -152,6 +148,8 @@ fn name_of(request: &RequestBody) -> &'static str {
         RequestBody::Status => "Status",
         RequestBody::Capture(_) => "Capture",
         RequestBody::Feed(_) => "Feed",
+        RequestBody::SharedFeed(_) => "SharedFeed",
+        RequestBody::SampleAddresses(_) => "SampleAddresses",
         RequestBody::Hold(_) => "Hold",
     }
 }

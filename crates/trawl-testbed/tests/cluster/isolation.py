@@ -29,6 +29,7 @@ print(json.dumps({
     "interfaces": sorted(line.split(":")[0].strip() for line in open("/proc/net/dev") if ":" in line),
     "users": list({os.stat(f"/proc/{pid}").st_uid for pid in os.listdir("/proc") if pid.isdigit()}),
     "secrets": [path for path in paths if path.endswith(("captured.sock", "cursors.json")) or is_token(path)],
+    "feeds": [path for path in paths if path.endswith(".feed.sock")],
     "writable": sorted(path for path, _, options in mounts if options.startswith("rw") and not path.startswith(("/proc", "/dev"))),
     "api": request(os.environ["KUBERNETES_SERVICE_HOST"], "GET", "/apis/trawl.cloud/v1alpha1/networktaps") in (401, 403),
     "worker": request(sys.argv[1], "POST", "/v1/alerts"),

@@ -7,14 +7,11 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
-use trawl_api::TapPhase;
 use trawl_testbed::cluster::Cluster;
 use trawl_testbed::command::{KUBECTL, shell};
 use trawl_testbed::objects::NAMESPACE;
 use trawl_testbed::privileges::privileges;
 use trawl_testbed::tap::{ALERT_PORT, Program, TestTap};
-
-const NET_RAW: u64 = 1 << 13;
 
 #[tokio::test]
 async fn analyzer_reaches_its_feed_and_its_logs_and_no_more() -> Result<()> {
@@ -35,24 +32,18 @@ async fn analyzer_reaches_its_feed_and_its_logs_and_no_more() -> Result<()> {
         let interfaces = found["interfaces"].as_array_mut().context("interfaces")?;
         interfaces.retain(|name| name.as_str().is_none_or(|name| !everywhere.contains(name)));
         let expected = json!({
-            "capabilities": [NET_RAW, NET_RAW], "interfaces": ["eth0", "suricata0", "zeek0"], "users": [0], "secrets": [],
+            "capabilities": [0, 0], "interfaces": ["eth0"], "users": [65533], "secrets": [],
+            "feeds": [format!("/etc/{name}/.feed.sock")],
             "writable": ["/tmp", format!("/var/log/{name}")], "api": true, "worker": 401,
         });
         assert_eq!(found, expected);
         let own = privileges(tap.pid(program)?)?;
         ensure!(
-            own.capabilities == NET_RAW && own.no_new_privileges && own.filtered && own.read_only_root,
+            own.capabilities == 0 && own.no_new_privileges && own.filtered && own.read_only_root,
             "{own:?}"
         );
     }
-    policy_admits_only_these_containers(&cluster, &pod).await?;
-
-    // Why they run as user 0.
-    tap.patch_container(json!({"name": "zeek", "securityContext": {"runAsUser": 1000}}))
-        .await?;
-    tap.wait_condition(TapPhase::Degraded, "AnalyzerFailed", "Operation not permitted")
-        .await
-        .map(drop)
+    policy_admits_only_these_containers(&cluster, &pod).await
 }
 
 async fn policy_admits_only_these_containers(cluster: &Cluster, real: &Pod) -> Result<()> {
@@ -88,6 +79,10 @@ async fn policy_admits_only_these_containers(cluster: &Cluster, real: &Pod) -> R
         ("/containers/1/volumeMounts/0", "readOnly", json!(false), false),
     ] {
         let mut spec = json!(real.spec);
+        // The exception of the policy is for an analyzer with a veth feed.
+        let security = &mut spec["containers"][1]["securityContext"];
+        (security["runAsUser"], security["runAsNonRoot"]) = (json!(0), json!(false));
+        security["capabilities"]["add"] = json!(["NET_RAW"]);
         spec.pointer_mut(parent).context("parent")?[key] = value;
         let pod = serde_json::from_value(json!({"metadata": {"name": "copy"}, "spec": spec}))?;
         match pods.create(&dry_run, &pod).await {

@@ -36,6 +36,17 @@ pub async fn prepare(tap: &TestTap<'_>, fault: TapFault) -> Result<()> {
         tap.patch_container(json!({"name": "sensor", "env": env})).await?;
         tap.wait_active().await?;
     }
+    if let TapFault::Deaf | TapFault::FeedNameTaken = fault {
+        let env = json!([{"name": "STAND_IN_WITHOUT_LIBPCAP", "value": "1"}]);
+        tap.patch_container(json!({"name": "zeek", "env": env})).await?;
+        tap.wait("a veth feed", |status| {
+            let zeek = &status.targets[0].analyzers[1];
+            status.phase == Some(trawl_api::TapPhase::Active)
+                && zeek.healthy
+                && zeek.feed == Some(trawl_api::FeedKind::Veth)
+        })
+        .await?;
+    }
     Ok(())
 }
 
