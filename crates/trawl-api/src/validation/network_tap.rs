@@ -162,7 +162,7 @@ fn analyzer(problems: &mut Problems, field: &str, config: &AnalyzerConfig) {
     problems.filter(&format!("{field}.filter"), config.filter.as_deref());
     if let Some(size) = &config.cut_off {
         let holds = (limits::MIN_CUT_OFF..=limits::MAX_SIZE).contains(&size.bytes());
-        problems.require_found(holds, &format!("{field}.cutOff"), size, messages::CUT_OFF);
+        problems.require_found(holds, format!("{field}.cutOff"), size, messages::CUT_OFF);
     }
     let (at, logs) = (
         format!("{field}.extraLogs"),

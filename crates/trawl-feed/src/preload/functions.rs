@@ -1,8 +1,4 @@
 //! The functions of libpcap that the library replaces.
-#![expect(
-    clippy::missing_safety_doc,
-    reason = "each has the contract of its manual page"
-)]
 
 use core::ffi::{CStr, c_char, c_int};
 use core::ptr::{null, null_mut};

@@ -76,7 +76,7 @@ async fn content_that_configures_af_packet_gets_a_veth_until_it_stops() -> Resul
     let settings = "%YAML 1.1\n---\naf-packet.0.ring-size: 4096\n";
     let content = LocalContent::create(&cluster, "veth", json!({"site.yaml": settings})).await?;
     let tap = TestTap::create(&cluster, "veth", |spec| {
-        spec["analyzers"]["suricata"]["configMap"] = json!({"name": "veth"})
+        spec["analyzers"]["suricata"]["configMap"] = json!({"name": "veth"});
     })
     .await?;
     for (round, (kind, capabilities)) in [(FeedKind::Veth, 1 << 13), (FeedKind::SharedMemory, 0)]

@@ -61,7 +61,7 @@ async fn wait_for_rules(tap: &TestTap<'_>, count: i64) -> Result<NetworkTapStatu
 async fn settings_take_effect_without_a_new_pod_or_a_lost_packet() -> Result<()> {
     let cluster = Cluster::from_env().await?;
     let tap = TestTap::create(&cluster, "tune", |spec| {
-        spec["analyzers"]["homeNetworks"] = json!(["192.0.2.0/24"])
+        spec["analyzers"]["homeNetworks"] = json!(["192.0.2.0/24"]);
     })
     .await?;
     tap.wait_active().await?;
