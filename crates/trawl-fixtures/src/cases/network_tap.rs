@@ -254,10 +254,10 @@ pub fn create() -> Vec<Case> {
     cases
 }
 
-fn site_settings() -> [Case; 9] {
+fn site_settings() -> Vec<Case> {
     let analyzers = |patch: Value, field| mirror(json!({"analyzers": patch}), field);
     let suricata = |patch: Value, field| analyzers(json!({"suricata": patch}), field);
-    [
+    let mut cases = vec![
         analyzers(json!({"homeNetworks": []}), "spec.analyzers.homeNetworks"),
         analyzers(
             json!({"externalNetworks": ["any"]}),
@@ -275,20 +275,22 @@ fn site_settings() -> [Case; 9] {
             json!({"thresholds": ["suppress a \\"]}),
             "spec.analyzers.suricata.thresholds[0]",
         ),
-        suricata(
-            json!({"configMap": {"name": "Rules"}}),
-            "spec.analyzers.suricata.configMap.name",
-        ),
-        suricata(
-            json!({"extraLogs": ["ssh.log"]}),
-            "spec.analyzers.suricata.extraLogs[0]",
-        ),
-        suricata(json!({"cutOff": "1023"}), "spec.analyzers.suricata.cutOff"),
-        suricata(
-            json!({"filter": "x".repeat(1025)}),
-            "spec.analyzers.suricata.filter",
-        ),
-    ]
+        analyzers(json!({"homeNetworks": ["any"]}), "spec.analyzers.homeNetworks[0]"),
+    ];
+    macro_rules! of_both {
+        ($patch:tt, $field:literal) => {
+            cases.extend([
+                suricata(json!($patch), concat!("spec.analyzers.suricata.", $field)),
+                analyzers(json!({"zeek": $patch}), concat!("spec.analyzers.zeek.", $field)),
+            ])
+        };
+    }
+    of_both!({"configMap": {"name": "Rules"}}, "configMap.name");
+    of_both!({"extraLogs": ["ssh.log"]}, "extraLogs[0]");
+    of_both!({"cutOff": "1023"}, "cutOff");
+    of_both!({"filter": "x".repeat(1025)}, "filter");
+    of_both!({"filter": "tcp\nor udp"}, "filter");
+    cases
 }
 
 pub fn update() -> Vec<Case> {
