@@ -26,8 +26,8 @@ use crate::pod;
 
 /// A CPU limit may be far above what any node has.
 const MAX_THREADS: u32 = 64;
-/// With less for each, the processes of Zeek would exceed the memory limit before they have seen a packet.
-const ZEEK_WORKER_BYTES: u64 = 128 << 20;
+/// An idle process of Zeek takes about 150 MiB, and its connections need the rest.
+const ZEEK_WORKER_BYTES: u64 = 256 << 20;
 /// Makes `kubectl logs` show the observations.
 const DEFAULT_CONTAINER_ANNOTATION: &str = "kubectl.kubernetes.io/default-container";
 
