@@ -38,6 +38,8 @@ pub fn last_script(site: &SiteSettings) -> Result<String, ContentError> {
             IpAddr::V6(address) => format!("[{address}]/{}", network.prefix),
         });
     if !site.home_networks.is_empty() {
+        // Otherwise Zeek adds all private ranges when it starts.
+        script += "redef Site::private_address_space_is_local = F;\n";
         script += &format!(
             "redef Site::local_nets = {{ {} }};\n",
             subnets.collect::<Vec<_>>().join(", ")
@@ -80,7 +82,8 @@ mod tests {
             text.ends_with("redef Site::local_nets = { 192.0.2.7/32, [2001:db8::]/32 };\n"),
             "{text}"
         );
-        assert!(!script(&[]).unwrap().contains("local_nets"));
+        assert!(text.contains("redef Site::private_address_space_is_local = F;\n"));
+        assert!(!script(&[]).unwrap().contains("Site::"));
         assert!(script(&["10.0.0.0/8 }; event"]).is_err());
     }
 
