@@ -289,6 +289,7 @@ fn site_settings() -> Vec<Case> {
     of_both!({"extraLogs": ["ssh.log"]}, "extraLogs[0]");
     of_both!({"cutOff": "1023"}, "cutOff");
     of_both!({"filter": "x".repeat(1025)}, "filter");
+    of_both!({"filter": "é".repeat(600)}, "filter");
     of_both!({"filter": "tcp\nor udp"}, "filter");
     cases
 }
