@@ -47,6 +47,7 @@ packages_of() {
       # Filters are compared with tcpdump and captures with tshark and capinfos.
       hostile) printf '%s\n' "${PACKAGES_content[@]}" ;;&
       cilium) echo clang-19 ;;&
+      kernel) echo suricata ;;&
       kernel | hostile | cilium) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" ;;
       bench) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_peers[@]}" suricata ;;
       vm) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_vm[@]}" kmod ;;
