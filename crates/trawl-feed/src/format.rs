@@ -50,8 +50,10 @@ pub struct Cursor {
     pub position: AtomicU64,
     /// Packets that all readers of the ring have taken.
     pub packets: AtomicU64,
+    /// Those of them that a BPF filter of the program has discarded.
+    pub discarded: AtomicU64,
     /// The fields above change with every packet, and the writer reads the one below after every batch.
-    _other_lines: [u64; 14],
+    _other_lines: [u64; 13],
     /// The writer rings the doorbell when the head reaches this position.
     pub wake_at: AtomicU64,
 }

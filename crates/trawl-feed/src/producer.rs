@@ -2,6 +2,7 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 
 use rustix::net::{AddressFamily, SendFlags, Shutdown, SocketFlags, SocketType};
@@ -87,9 +88,11 @@ impl Gauge {
         let mut status = RingStatus::default();
         // SAFETY: the rings are used only here.
         for ring in unsafe { memory.rings() } {
-            let read = ring.cursor().packets.load(std::sync::atomic::Ordering::Relaxed);
+            let cursor = ring.cursor();
+            let [read, discarded] = [&cursor.packets, &cursor.discarded].map(|count| count.load(Relaxed));
             status.count += 1;
             status.read = status.read.saturating_add(read).min(written);
+            status.discarded = status.discarded.saturating_add(discarded).min(status.read);
             let waiting = Reader::resume(ring).peek().map(|packet| packet.stamp_ns);
             status.oldest_unread_ns = status.oldest_unread_ns.into_iter().chain(waiting).min();
         }

@@ -100,6 +100,12 @@ impl Reader {
         None
     }
 
+    /// Counts the last packet as one that the program was not given.
+    pub fn count_discarded(&self) {
+        let discarded = &self.ring.cursor().discarded;
+        discarded.store(discarded.load(Relaxed).wrapping_add(1), Relaxed);
+    }
+
     /// Asks for the doorbell when so many bytes are waiting. Returns false when they are already: it may not ring then.
     pub fn wake_after(&self, bytes: u64) -> bool {
         let wake_at = self.position.saturating_add(bytes);

@@ -79,6 +79,9 @@ pub struct RingStatus {
     pub count: u32,
     /// Frames that they have taken from all rings.
     pub read: u64,
+    /// The part of `read` that a BPF filter of the program has discarded.
+    #[serde(default)]
+    pub discarded: u64,
     /// When the oldest frame that waits in a ring was received. Absent when all rings are empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest_unread_ns: Option<u64>,

@@ -14,6 +14,7 @@ const RELAY: u64 = 4;
 const BATCH_BYTES: u64 = 256 << 10;
 const BATCH_NS: u32 = 2_000_000;
 const RECONNECT_NS: u32 = 100_000_000;
+const GRANT_WAIT_MS: i32 = 1000;
 
 /// The descriptors that stay the same for the life of a handle.
 pub struct Alarm {
@@ -82,6 +83,12 @@ impl Channel {
         Some(packet)
     }
 
+    pub fn count_discarded(&mut self) {
+        if let Some(attachment) = &self.attachment {
+            attachment.reader.count_discarded();
+        }
+    }
+
     /// Packets for which the ring has had no room since the last call.
     pub fn new_drops(&mut self) -> u64 {
         self.attachment.as_mut().map_or(0, |attachment| {
@@ -116,8 +123,17 @@ impl Channel {
         }
     }
 
+    /// Waits briefly for the first ring. After an empty read Zeek follows the wall clock, and would expire the
+    /// connections whose packets have waited for it.
+    pub fn open(&mut self, alarm: &Alarm) {
+        self.connect(alarm);
+        if self.relay.is_some() && alarm.wait(GRANT_WAIT_MS) {
+            self.read_relay(alarm);
+        }
+    }
+
     /// Asks the relay for a ring. Without a relay, a later call of [`Self::prepare_to_sleep`] asks again.
-    pub fn connect(&mut self, alarm: &Alarm) {
+    fn connect(&mut self, alarm: &Alarm) {
         let relay = Fd::connect(&self.socket, &self.ring.to_ne_bytes());
         self.relay = relay.filter(|relay| alarm.epoll.watch(relay, RELAY).is_some());
     }

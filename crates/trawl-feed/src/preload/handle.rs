@@ -137,7 +137,7 @@ impl Handle {
     }
 
     pub fn activate(&self) {
-        self.with_channel(|channel| channel.connect(&self.alarm));
+        self.with_channel(|channel| channel.open(&self.alarm));
         self.alarm.wake();
     }
 
@@ -216,6 +216,7 @@ impl Handle {
                 wire_length: packet.wire_length,
             };
             if !self.accepts(&header, packet.bytes) {
+                self.with_channel(Channel::count_discarded);
                 continue;
             }
             header.stored = header.stored.min(self.snaplen.get() as u32);

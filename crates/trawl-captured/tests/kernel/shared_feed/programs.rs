@@ -64,6 +64,33 @@ async fn program_sees_the_time_stamps_of_the_capture_and_no_history() {
     }
 }
 
+/// After an empty read Zeek follows the wall clock, and would expire the connections that wait in the ring.
+#[tokio::test(flavor = "multi_thread")]
+async fn first_read_finds_the_packets_that_have_waited() {
+    let host = TestHost::new();
+    let _daemon = host.daemon();
+    let late = format!("until [ -e go ]; do sleep 0.02; done; exec {}", like_zeek(&host));
+    let fed = Fed::start(&host, &[], &["sh", "-c", &late]).await;
+    host.send_flows(100);
+    wait_for_feed(&host.client(), "they wait", |feed| feed.packets == 100).await;
+    File::create(host.path("go")).unwrap();
+    assert_eq!(lines(&fed, 100)[99][3], 0, "empty reads");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn packets_that_the_filter_of_a_program_discards_are_counted() {
+    let host = TestHost::new();
+    let _daemon = host.daemon();
+    let fed = Fed::start(&host, &[], &["tcpdump", "-lni", "trawl0", "port 1001"]).await;
+    host.send_flows(300);
+    wait_until_read(&host.client(), 300).await;
+    let is_balanced = |feed: &FeedStatus| {
+        let printed = fed.output("stdout").lines().count() as u64;
+        (1..300).contains(&printed) && feed.rings.unwrap().discarded == 300 - printed
+    };
+    wait_for_feed(&host.client(), "the others are counted", is_balanced).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn program_goes_on_when_the_daemon_is_killed_and_replaced() {
     let host = TestHost::new();
