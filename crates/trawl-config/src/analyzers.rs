@@ -36,6 +36,8 @@ pub struct AnalyzerSettings {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upstream: Option<Upstream>,
     pub feed: FeedSetting,
+    #[serde(rename = "ringMiB", skip_serializing_if = "Option::is_none")]
+    pub ring_mib: Option<u32>,
 }
 
 /// How an analyzer may get its packets.
@@ -176,6 +178,7 @@ impl AnalyzerSettings {
             log_directory: format!("/var/log/{name}"),
             upstream: None,
             feed: FeedSetting::Auto,
+            ring_mib: None,
         }
     }
 
@@ -206,6 +209,8 @@ impl AnalyzerSettings {
                 "logDirectory",
                 mount_point,
             ),
+            self.ring_mib
+                .and_then(|size| in_range(size, 1..=512, &format!("{at}.ringMiB"))),
         ];
         match &self.upstream {
             Some(Upstream::Directory { path }) => found.push(host_directory(

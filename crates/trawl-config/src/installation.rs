@@ -349,7 +349,7 @@ worker: {serviceAccount: Worker}
     fn lists_every_wrong_value_of_the_analyzer_settings() {
         let wrong = "analyzers:
   suricata: {image: suricata:latest, command: [], upstream: {archive: {url: 'http://a/b'}}}
-  zeek: {logDirectory: /etc/zeek/logs, upstream: {suricataUpdate: {}}}
+  zeek: {logDirectory: /etc/zeek/logs, ringMiB: 513, upstream: {suricataUpdate: {}}}
 content: {refreshSeconds: 0, layout: /etc}
 sensor: {logVolumeMiB: 1}
 ";
@@ -359,6 +359,7 @@ sensor: {logVolumeMiB: 1}
             "analyzers.suricata.upstream.archive.url",
             "analyzers.suricata.upstream.archive",
             "analyzers.zeek.logDirectory",
+            "analyzers.zeek.ringMiB",
             "content.refreshSeconds",
             "content.layout",
             "sensor.logVolumeMiB",
@@ -512,8 +513,9 @@ sensor: {logVolumeMiB: 1}
             }
         }
         let ledger = "audit: {s3: {endpoint: 'https://s3:7070', bucket: ledger, region: us-east-1, caPem: '-----BEGIN CERTIFICATE-----'}}\n";
-        let analyzer =
-            format!("{{image: i@sha256:{DIGEST}, upstream: {{directory: {{path: /var/lib/trawl/r}}}}}}");
+        let analyzer = format!(
+            "{{image: i@sha256:{DIGEST}, ringMiB: 64, upstream: {{directory: {{path: /var/lib/trawl/r}}}}}}"
+        );
         let analysis = format!(
             "analyzers: {{suricata: {analyzer}, zeek: {analyzer}}}
 content: {{layout: /var/lib/trawl/l, registrySecret: s, caPem: '-----BEGIN CERTIFICATE-----'}}

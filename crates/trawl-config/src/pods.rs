@@ -125,7 +125,8 @@ impl AnalyzerSpec {
 
     /// Memory for the ring of each thread. It counts for the sensor's container.
     pub fn ring_mib(&self) -> u32 {
-        (256 / self.threads.max(1)).clamp(8, 32)
+        let default = (256 / self.threads.max(1)).clamp(8, 32);
+        self.settings.ring_mib.unwrap_or(default)
     }
 
     /// The numbers of the processes beside the first, each of which has a log directory of its own.

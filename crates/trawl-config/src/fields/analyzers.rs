@@ -54,7 +54,7 @@ const SURICATA_UPDATE: Field = optional(
     "What `suricata-update` of the image fetches.",
 );
 
-const fn analyzer([command, config, logs]: [&'static str; 3], sources: &'static [Field]) -> [Field; 6] {
+const fn analyzer([command, config, logs]: [&'static str; 3], sources: &'static [Field]) -> [Field; 7] {
     [
         optional(
             "image",
@@ -87,14 +87,20 @@ const fn analyzer([command, config, logs]: [&'static str; 3], sources: &'static 
             "\"auto\"",
             "`auto`: shared memory, or a [veth](feeds.md#the-veth-feed) where the analyzer cannot use that. `sharedMemory` never gives it root and NET_RAW; `veth` always does.",
         ),
+        optional(
+            "ringMiB",
+            Integer,
+            "128",
+            "Memory for the [ring](feeds.md#shared-memory) of each thread, from 1 to 512. Packets wait there while the analyzer is behind or restarts. Absent: 32, and less with more than 8 threads.",
+        ),
     ]
 }
 
-const SURICATA: [Field; 6] = analyzer(
+const SURICATA: [Field; 7] = analyzer(
     [r#"["suricata"]"#, r#""/etc/suricata""#, r#""/var/log/suricata""#],
     &[DIRECTORY, ARCHIVE, SURICATA_UPDATE],
 );
-const ZEEK: [Field; 6] = analyzer(
+const ZEEK: [Field; 7] = analyzer(
     [r#"["zeek"]"#, r#""/etc/zeek""#, r#""/var/log/zeek""#],
     &[DIRECTORY, ARCHIVE],
 );
