@@ -102,14 +102,10 @@ impl WorkloadBuilder<'_> {
         let enabled = both.into_iter().filter(|(_, requested, _)| requested.enabled);
         let specs = enabled.map(|(name, requested, settings)| {
             let memory_bytes = requested.memory_limit().unwrap_or(1 << 30);
-            let max_threads = match name {
-                Analyzer::Suricata => MAX_THREADS,
-                Analyzer::Zeek => (memory_bytes / ZEEK_WORKER_BYTES).clamp(1, MAX_THREADS.into()) as u32,
-            };
             let spec = AnalyzerSpec {
                 name,
                 settings: settings.clone(),
-                threads: requested.cpu_limit().unwrap_or(1).clamp(1, max_threads),
+                threads: threads(name, requested.cpu_limit().unwrap_or(1), memory_bytes),
                 memory_bytes,
                 has_net_raw: self.revision.with_net_raw.contains(&name),
                 filter: requested.filter.clone().filter(|text| !text.trim().is_empty()),
@@ -240,5 +236,29 @@ impl WorkloadBuilder<'_> {
             }),
             ..Affinity::default()
         }
+    }
+}
+
+/// Threads of Suricata, or processes of Zeek.
+fn threads(analyzer: Analyzer, cpus: u32, memory_bytes: u64) -> u32 {
+    let most = match analyzer {
+        Analyzer::Suricata => MAX_THREADS,
+        Analyzer::Zeek => (memory_bytes / ZEEK_WORKER_BYTES).clamp(1, MAX_THREADS.into()) as u32,
+    };
+    cpus.clamp(1, most)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn zeek_gets_a_process_for_each_cpu_that_its_memory_allows() {
+        let zeek = |cpus, mib: u64| threads(Analyzer::Zeek, cpus, mib << 20);
+        assert_eq!(
+            [zeek(4, 2048), zeek(4, 512), zeek(4, 100), zeek(0, 512)],
+            [4, 2, 1, 1]
+        );
+        assert_eq!(threads(Analyzer::Suricata, 1000, 1 << 20), MAX_THREADS);
     }
 }
