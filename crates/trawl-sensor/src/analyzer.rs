@@ -5,6 +5,7 @@ mod control;
 mod feed;
 mod feed_choice;
 mod home_networks;
+mod input_note;
 mod monitor;
 mod program;
 mod site;

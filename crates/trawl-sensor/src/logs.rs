@@ -31,6 +31,8 @@ use volume::LogVolume;
 
 /// The alerts of drills, beside Suricata's log.
 pub(crate) const DRILL_LOG: &str = "drill.json";
+/// Zeek's own scripts. Odd traffic causes errors in them, which no content can mend.
+const ZEEK_SCRIPTS: [&str; 2] = ["/share/zeek/base/", "/share/zeek/policy/"];
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The progress of a [`LogReader`].
@@ -229,7 +231,7 @@ impl<W: Write> Records<W> {
             Ok(Normalized::Diagnostic { is_error, message }) => {
                 let last = if message.contains("Input::READER_") && message.contains("cannot open") {
                     &mut self.state.last_unreadable_input
-                } else if is_error {
+                } else if is_error && !ZEEK_SCRIPTS.iter().any(|own| message.contains(own)) {
                     &mut self.state.last_error
                 } else {
                     &mut self.state.last_warning

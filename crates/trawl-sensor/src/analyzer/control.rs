@@ -17,9 +17,11 @@ use trawl_supervisor::{ProcessState, ProcessStatus};
 use super::content::ContentState;
 use super::feed::{self, FeedState, Feeder};
 use super::feed_choice::FeedChoice;
+use super::input_note::InputNote;
 use super::monitor::{Action, Facts, KILLED, Monitor, Process};
 use super::program::Program;
 use super::{AnalyzerReport, home_networks, suricata};
+use crate::init::state_directory;
 use crate::logs::{LogState, Sign};
 use crate::report::counter;
 use crate::sensor::{Sensor, States};
@@ -34,6 +36,7 @@ pub struct Control<'a> {
     content: watch::Receiver<ContentState>,
     logs: watch::Receiver<LogState>,
     monitor: Monitor,
+    input_note: InputNote,
     is_home_missed: watch::Sender<bool>,
     /// The content that the analyzer is known to run with.
     loaded: Option<Applied>,
@@ -55,7 +58,9 @@ impl<'a> Control<'a> {
             sensor.timing,
             Instant::now(),
         );
+        let note = format!("{}-unreadable-input.txt", program.spec.name);
         Self {
+            input_note: InputNote::open(state_directory(&sensor.spec, &sensor.volumes).join(note)),
             sensor,
             program,
             states,
@@ -87,6 +92,7 @@ impl<'a> Control<'a> {
                 feed.kind
                     .send_if_modified(|old| std::mem::replace(old, kind) != kind);
                 let action = self.monitor.decide(&facts);
+                self.input_note.keep(self.monitor.unreadable_input(&facts));
                 report.send_modify(|report| self.update(report, &facts));
                 self.apply(action, &facts).await;
                 tokio::time::sleep(self.sensor.timing.analyzer_check).await;
@@ -147,6 +153,8 @@ impl<'a> Control<'a> {
             Ok(Some(exited)) => Process::Failed(self.program.describe_exit(&exited)),
         };
         let mut feeds = tap.attachment.iter().flat_map(|own| &own.feeds);
+        let mut logs = self.logs.borrow().clone();
+        logs.last_unreadable_input = logs.last_unreadable_input.or_else(|| self.input_note.report());
         Facts {
             now: Instant::now(),
             process,
@@ -162,7 +170,7 @@ impl<'a> Control<'a> {
                 .find(|feed| feed.interface == feed::name(&self.program.spec))
                 .cloned(),
             tap_packets: tap.attachment.as_ref().map(|own| own.counters.packets),
-            logs: self.logs.borrow().clone(),
+            logs,
             alerts: self.states.alerts.borrow().clone(),
         }
     }

@@ -85,6 +85,8 @@ pub struct Monitor {
     created: Instant,
     /// When the running process was started or first found.
     started: Option<Instant>,
+    /// When this sensor has last started a process.
+    spawned: Option<Instant>,
     /// When it first reported statistics.
     ready: Option<Instant>,
     last_failure: Option<Failure>,
@@ -104,6 +106,7 @@ impl Monitor {
             counts_every_packet: analyzer == Analyzer::Zeek || threads == 1,
             created: now,
             started: None,
+            spawned: None,
             ready: None,
             last_failure: None,
             consecutive_failures: 0,
@@ -133,7 +136,7 @@ impl Monitor {
                 self.record_failure("ended with its container (check its memory limit)".into(), f.now)
             }
             Process::Absent if can_start && !self.is_backing_off(f.now) => {
-                self.started = Some(f.now);
+                (self.started, self.spawned) = (Some(f.now), Some(f.now));
                 Action::Start
             }
             Process::Running { .. } if !can_start => Action::Wait,

@@ -239,7 +239,10 @@ impl trawl_content::Analyzer for Program {
                 (SUCCESS, _) if self.spec.name == Analyzer::Zeek => return Ok(()),
                 (SUCCESS, _) => {
                     if let Some(settings) = self.staged_settings().await {
-                        return suricata::check_outputs(&settings);
+                        return suricata::check_outputs(
+                            &settings,
+                            self.spec.extra_logs.as_deref().unwrap_or_default(),
+                        );
                     }
                 }
                 (ProcessState::Exited(Exit::Signal(9 | 15)), _) => {}

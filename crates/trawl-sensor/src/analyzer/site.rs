@@ -2,6 +2,7 @@
 //! uppermost layer of its content.
 
 use std::path::Path;
+use std::time::Duration;
 
 use futures::stream::{self, BoxStream, StreamExt};
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -17,6 +18,11 @@ use crate::sensor::Sensor;
 
 /// Holds the settings in the layer, so that they are checked, stored and rolled back with the rest of the content.
 const SETTINGS_FILE: &str = "trawl-site.json";
+/// How long the API server may take to answer for a ConfigMap before that is reported.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The ConfigMap that a tap names, or what continues "the ConfigMap NAME ...".
+type Local = Result<ConfigMap, &'static str>;
 
 /// The layer, or why it cannot be read. `None` until the API server has answered.
 pub type SiteLayer = Option<Result<SiteFiles, String>>;
@@ -54,7 +60,7 @@ pub async fn follow(sensor: &Sensor, analyzer: Analyzer, layer: &watch::Sender<S
                 };
                 let old = std::mem::replace(&mut site, new.of(analyzer));
                 if old.config_map != site.config_map {
-                    let named = site.config_map.as_ref().map(|name| versions(api.clone(), name));
+                    let named = site.config_map.as_ref().map(|name| states(versions(api.clone(), name)));
                     (local, locals) = (None, named.unwrap_or_else(|| stream::pending().boxed()));
                 }
             }
@@ -87,14 +93,29 @@ fn versions(api: Api<ConfigMap>, name: &str) -> BoxStream<'static, Option<Config
     versions.boxed()
 }
 
+/// Says why there is no ConfigMap, also while the first answer is overdue.
+fn states(mut versions: BoxStream<'static, Option<ConfigMap>>) -> BoxStream<'static, Local> {
+    let state =
+        |found: Option<ConfigMap>| found.ok_or("does not exist; create it, or remove configMap from the tap");
+    let all = async move {
+        let first = match tokio::time::timeout(ANSWER_TIMEOUT, versions.next()).await {
+            Ok(found) => found.map(state),
+            Err(_) => Some(Err(
+                "cannot be read; the log of the container sensor has the cause",
+            )),
+        };
+        stream::iter(first).chain(versions.map(state))
+    };
+    stream::once(all).flatten().boxed()
+}
+
 /// `local` is `None` until the ConfigMap was looked for.
-fn files(site: &AnalyzerSite, local: Option<&Option<ConfigMap>>) -> SiteLayer {
+fn files(site: &AnalyzerSite, local: Option<&Local>) -> SiteLayer {
     let mut files = SiteFiles::new();
     if let Some(name) = &site.config_map {
-        let Some(found) = local?.clone() else {
-            return Some(Err(format!(
-                "the ConfigMap {name} does not exist; create it, or remove configMap from the tap"
-            )));
+        let found = match local? {
+            Ok(found) => found.clone(),
+            Err(problem) => return Some(Err(format!("the ConfigMap {name} {problem}"))),
         };
         files.extend(
             found
@@ -118,4 +139,27 @@ fn files(site: &AnalyzerSite, local: Option<&Option<ConfigMap>>) -> SiteLayer {
         );
     }
     Some(Ok(files))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn config_map_without_an_answer_is_reported_until_it_has_one() {
+        let late = tokio::time::sleep(ANSWER_TIMEOUT * 2);
+        let found = stream::once(late).map(|()| Some(ConfigMap::default()));
+        let site = AnalyzerSite {
+            config_map: Some("rules".into()),
+            ..AnalyzerSite::default()
+        };
+        let layers: Vec<_> = states(found.boxed())
+            .map(|local| files(&site, Some(&local)))
+            .collect()
+            .await;
+        assert!(
+            matches!(&layers[..], [Some(Err(problem)), Some(Ok(_))] if problem.contains("rules cannot be read")),
+            "{layers:?}"
+        );
+    }
 }

@@ -33,17 +33,23 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(900);
 /// What `suricata-update` writes.
 pub const UPDATED_RULES: &str = "suricata.rules";
 
+/// The names in the `types` of an eve-log that write an entry of `extraLogs`.
+fn eve_types(log: &str) -> &str {
+    match log {
+        "*" => EVE_TYPES,
+        "fileinfo" => "files",
+        "ftp_data" => "ftp",
+        other => other,
+    }
+}
+
 /// The generated `suricata.yaml`.
 pub fn main_configuration(spec: &AnalyzerSpec) -> String {
-    let names = spec.extra_logs.iter().flatten().flat_map(|name| {
-        match name.as_str() {
-            "*" => EVE_TYPES,
-            "fileinfo" => "files",
-            "ftp_data" => "ftp",
-            other => other,
-        }
-        .split(' ')
-    });
+    let names = spec
+        .extra_logs
+        .iter()
+        .flatten()
+        .flat_map(|log| eve_types(log).split(' '));
     let types: std::collections::BTreeSet<_> = names
         .filter(|name| !["alert", "anomaly", "stats"].contains(name))
         .collect();
@@ -139,29 +145,40 @@ pub fn dump_arguments(config: &str) -> Vec<String> {
     [vec!["--dump-config".into()], paths(config, ".")].concat()
 }
 
-/// Refuses settings, as `--dump-config` prints them, with which Suricata would run and the sensor read no alerts.
-pub fn check_outputs(settings: &str) -> Result<(), String> {
+/// Refuses settings, as `--dump-config` prints them, with which Suricata would run and the sensor read no alerts, or none
+/// of a log that the tap names.
+pub fn check_outputs(settings: &str, extra_logs: &[String]) -> Result<(), String> {
     let settings: Vec<(&str, &str)> = settings
         .lines()
         .filter_map(|line| line.split_once(" = "))
         .collect();
+    let has = |output: &str, key: &str, values: &[&str]| {
+        let prefix = format!("{output}.eve-log.{key}");
+        settings
+            .iter()
+            .any(|(key, value)| key.starts_with(&prefix) && values.contains(value))
+    };
     let is_readable = |output: &str| {
-        let has = |key: &str, values: &[&str]| {
-            let prefix = format!("{output}.eve-log.{key}");
-            settings
-                .iter()
-                .any(|(key, value)| key.starts_with(&prefix) && values.contains(value))
-        };
-        let is_on = |key| has(key, &["yes", "true", "on", "1"]);
+        let is_on = |key| has(output, key, &["yes", "true", "on", "1"]);
         is_on("enabled")
             && !is_on("threaded")
-            && has("filename", &["eve.json"])
-            && has("types.", &["alert"])
-            && has("types.", &["stats"])
+            && has(output, "filename", &["eve.json"])
+            && has(output, "types.", &["alert"])
+            && has(output, "types.", &["stats"])
     };
-    match settings.iter().any(|(output, kind)| *kind == "eve-log" && is_readable(output)) {
-        true => Ok(()),
-        false => Err("outputs must keep an enabled eve-log with filename eve.json and the types alert and stats; correct site.yaml".into()),
+    let (output, _) = settings
+        .iter()
+        .find(|(output, kind)| *kind == "eve-log" && is_readable(output))
+        .ok_or("outputs must keep an enabled eve-log with filename eve.json and the types alert and stats; correct site.yaml")?;
+    let mut named = extra_logs
+        .iter()
+        .filter(|log| *log != "*")
+        .map(|log| eve_types(log));
+    match named.find(|name| !has(output, "types.", &[name])) {
+        Some(name) => Err(format!(
+            "the eve-log of site.yaml lacks the type {name}, which extraLogs asks for; add it there"
+        )),
+        None => Ok(()),
     }
 }
 
@@ -256,6 +273,19 @@ mod tests {
             "{text}"
         );
         assert!(mentions(&text, "af-packet") && !mentions("a: 1 # af-packet", "af-packet"));
+    }
+
+    #[test]
+    fn outputs_of_the_content_must_have_the_logs_that_the_tap_names() {
+        let settings = "outputs.0 = eve-log
+outputs.0.eve-log.enabled = yes
+outputs.0.eve-log.filename = eve.json
+outputs.0.eve-log.types.0 = alert
+outputs.0.eve-log.types.1 = stats
+outputs.0.eve-log.types.2 = files";
+        let check = |log: &str| check_outputs(settings, &[log.into()]);
+        assert_eq!((check("fileinfo"), check("*")), (Ok(()), Ok(())));
+        assert!(check("ssh").unwrap_err().contains("lacks the type ssh"));
     }
 
     #[test]

@@ -14,19 +14,21 @@ pub enum Sign {
     FlowEvicted,
     DefragMemcap,
     Emergency,
+    AlertOverflow,
     Gap,
     /// What gaps are a share of: sessions of Suricata, and acknowledgments of Zeek.
     ChanceOfGap,
 }
 
 impl Sign {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::SessionMemcap,
         Self::SegmentMemcap,
         Self::FlowMemcap,
         Self::FlowEvicted,
         Self::DefragMemcap,
         Self::Emergency,
+        Self::AlertOverflow,
         Self::Gap,
         Self::ChanceOfGap,
     ];
@@ -47,6 +49,7 @@ impl Sign {
             Self::FlowEvicted => blindness.flow_evicted,
             Self::DefragMemcap => blindness.defrag_memcap,
             Self::Emergency => blindness.emergencies,
+            Self::AlertOverflow => blindness.alert_queue_overflow,
             Self::Gap => blindness.reassembly_gaps,
             Self::ChanceOfGap => blindness.tcp_sessions,
         }

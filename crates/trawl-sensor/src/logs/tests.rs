@@ -165,3 +165,15 @@ fn reports_of_zeek_reach_the_state_by_their_kind() {
         (0, None, Some(3))
     );
 }
+
+#[test]
+fn error_in_a_script_of_zeek_itself_is_a_warning() {
+    let f = Fixture::new(Analyzer::Zeek);
+    let location = "/usr/local/zeek/share/zeek/base/protocols/ssl/./main.zeek, line 9";
+    let line =
+        json!({"ts": 0.0, "level": "Reporter::ERROR", "message": "no such index", "location": location});
+    fs::write(f.log("reporter.log"), format!("{line}\n")).unwrap();
+    let (_, state) = f.read();
+    assert_eq!(state.last_error, None);
+    assert!(state.last_warning.unwrap().1.contains("no such index"));
+}

@@ -61,6 +61,15 @@ impl Blindness {
             .or_else(|| self.gaps(f))
     }
 
+    pub fn warning(&self, f: &Facts) -> Option<String> {
+        let dropped = self.increase(f.now, REJECTION_WINDOW, |counts| {
+            counts.signs[Sign::AlertOverflow as usize]
+        });
+        (dropped > 0).then(|| {
+            format!("it dropped {dropped} alerts in the last 5 minutes, because too many rules matched one packet; raise packet-alert-max in site.yaml")
+        })
+    }
+
     fn memcap(&self, f: &Facts) -> Option<String> {
         const ADVICE: &str = "raise the memory limit of Suricata in the tap";
         let recent = |sign: Sign| self.increase(f.now, MEMCAP_WINDOW, |counts| counts.signs[sign as usize]);

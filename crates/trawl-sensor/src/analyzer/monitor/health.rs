@@ -32,16 +32,11 @@ impl Monitor {
             .or_else(|| self.logs_problem(f))
             .or_else(|| self.not_analyzing(f))
             .or_else(|| content_missing(f))
-            .or_else(|| self.unreadable_input(f))
+            .or_else(|| self.input_problem(f))
             .or_else(|| {
                 let reason = (self.recent_loss(f))
                     .or_else(|| self.blindness.problem(f))
-                    .or_else(|| {
-                        Some(format!(
-                            "a script has failed in the last 10 minutes: {}",
-                            recent(f, &f.logs.last_error)?
-                        ))
-                    });
+                    .or_else(|| self.failed_script(f));
                 reason.map(|reason| (Degraded, reason))
             });
         let healthy = problem.is_none();
@@ -121,17 +116,29 @@ impl Monitor {
         })
     }
 
-    /// Zeek says so once, and goes on without the file.
-    fn unreadable_input(&self, f: &Facts) -> Option<Problem> {
+    /// What the running process has said about an input file. Zeek says it once, and goes on without the file.
+    pub fn unreadable_input<'a>(&self, f: &'a Facts) -> Option<&'a str> {
         let (at, message) = f.logs.last_unreadable_input.as_ref()?;
-        (*at >= self.started?).then(|| {
-            (
-                ContentStale,
-                format!(
-                    "running without an input file; name a file of the content as @DIR + \"/NAME\": {message}"
-                ),
-            )
-        })
+        self.is_of_newest_process(*at).then_some(message)
+    }
+
+    fn input_problem(&self, f: &Facts) -> Option<Problem> {
+        let message = self.unreadable_input(f)?;
+        let advice = r#"name a file of the content as @DIR + "/NAME""#;
+        Some((
+            ContentStale,
+            format!("running without an input file; {advice}: {message}"),
+        ))
+    }
+
+    fn failed_script(&self, f: &Facts) -> Option<String> {
+        let (at, message) = f.logs.last_error.as_ref()?;
+        (self.is_of_newest_process(*at) && f.now - *at < WARNING_DURATION)
+            .then(|| format!("a script has failed in the last 10 minutes: {message}"))
+    }
+
+    fn is_of_newest_process(&self, read_at: Instant) -> bool {
+        self.spawned.is_none_or(|spawned| read_at >= spawned)
     }
 
     fn recent_loss(&self, f: &Facts) -> Option<String> {
@@ -146,6 +153,11 @@ impl Monitor {
             let advice = feed.unwrap_or("raise its CPU limit, or give it a filter or a cutOff");
             return Some(format!(
                 "it lost {percent} % of its packets in the last minute; {advice}"
+            ));
+        }
+        if let Some(percent @ 10..) = self.rings.discarded_percent() {
+            return Some(format!(
+                "a BPF filter in its content discarded {percent} % of its packets in the last minute; use the filter of the tap instead"
             ));
         }
         if let Some(percent @ 10..) = self.losses.uncounted_percent() {
@@ -204,6 +216,13 @@ impl Monitor {
         }
         let reason = if f.content.is_checking_site {
             "checking and loading new settings of the tap".into()
+        } else if let Some(missed) = self.losses.recently_missed() {
+            format!(
+                "it missed {missed} packets in the last 10 minutes, because its rings filled up while it started; raise analyzers.{}.ringMiB in trawl.yaml",
+                self.analyzer
+            )
+        } else if let Some(warning) = self.blindness.warning(f) {
+            warning
         } else if let Some(problem) = recent(f, &f.logs.last_malformed) {
             format!("a record was rejected in the last 10 minutes: {problem}")
         } else if f.is_home_missed {

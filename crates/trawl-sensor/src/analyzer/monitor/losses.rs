@@ -8,6 +8,7 @@ use crate::analyzer::feed::FeedState;
 use crate::analyzer::feed_choice::FeedChoice;
 
 const LOSS_WINDOW: Duration = Duration::from_secs(60);
+const MISS_WINDOW: Duration = Duration::from_secs(600);
 /// captured's counters can show a packet later than the analyzer's do.
 const COUNTER_LAG: Duration = Duration::from_secs(6);
 /// So many packets must be unreceived for so long.
@@ -52,6 +53,8 @@ pub struct Losses {
     read: Total,
     /// The part of `feed_drops` for which a ring had no room because the analyzer was down. It counts as missed.
     dropped_while_down: u64,
+    /// The recent additions to it.
+    recent_misses: VecDeque<(Instant, u64)>,
     /// Whether the last facts had an open feed, and its counters.
     was_open: bool,
     had_counters: bool,
@@ -126,8 +129,10 @@ impl Losses {
         if !(std::mem::replace(&mut self.had_counters, f.feed_status.is_some()) && self.had_counters) {
             self.missed += unfed;
         }
-        if !is_analyzing {
+        self.recent_misses.retain(|(at, _)| f.now - *at < MISS_WINDOW);
+        if !is_analyzing && dropped > 0 {
             self.dropped_while_down += dropped;
+            self.recent_misses.push_back((f.now, dropped));
         }
         let is_open = matches!(f.feed, FeedState::Open(_));
         if std::mem::replace(&mut self.was_open, is_open) && !is_open {
@@ -187,6 +192,12 @@ impl Losses {
             .filter(|(at, ..)| *at - first.0 > COUNTER_LAG && last.0 - *at > STALL_AFTER);
         let fed = inner.next_back()?.1 - inner.next()?.1;
         (fed >= 1000).then(|| fed.saturating_sub(last.2 - first.2) * 100 / fed)
+    }
+
+    /// Packets of the last ten minutes for which a ring had no room while the analyzer was down.
+    pub fn recently_missed(&self) -> Option<u64> {
+        let counts = self.recent_misses.iter().map(|(_, count)| *count);
+        counts.reduce(u64::saturating_add)
     }
 
     pub fn feed_drops(&self) -> Option<u64> {

@@ -82,3 +82,29 @@ fn settings_that_are_not_in_effect_are_reported() {
         "without the newest settings of the tap: invalid rule",
     );
 }
+
+#[test]
+fn error_of_a_script_ends_with_its_process() {
+    let mut f = Fixture::new();
+    f.facts.logs.last_error = Some((f.facts.now, "field value missing".into()));
+    f.facts.process = Process::Running { is_current: false };
+    f.run(3, analyze).expect(true, Running, "");
+}
+
+#[test]
+fn missing_input_of_a_process_that_an_earlier_sensor_started_counts() {
+    let mut f = Fixture::new();
+    f.monitor = Monitor::new(Analyzer::Zeek, 1, Timing::default(), f.facts.now);
+    f.facts.logs.last_unreadable_input = Some((f.facts.now, "cannot open intel.dat".into()));
+    f.run(3, analyze)
+        .expect(false, ContentStale, "cannot open intel.dat");
+}
+
+#[test]
+fn alerts_beyond_the_limit_of_a_packet_are_mentioned() {
+    let (mut f, mut statistics) = (Fixture::new(), Statistics::default());
+    statistics.blindness.alert_queue_overflow = Some(7);
+    f.facts.logs.statistics.add(statistics);
+    f.run(1, analyze).expect(true, Running, "dropped 7 alerts");
+    f.run(301, analyze).expect(true, Running, "");
+}

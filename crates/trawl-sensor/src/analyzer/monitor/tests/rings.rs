@@ -86,3 +86,27 @@ fn packets_that_are_left_out_are_no_loss() {
         (Some(0), Some(9000), None)
     );
 }
+
+#[test]
+fn filter_in_the_content_that_discards_many_packets_degrades() {
+    let mut f = on_rings();
+    for (discarded, is_healthy, state, words) in
+        [(5, true, Running, ""), (40, false, Degraded, "discarded 40 %")]
+    {
+        f.run(70, |f| {
+            read(f);
+            rings(f).discarded += discarded;
+        });
+        f.expect(is_healthy, state, words);
+    }
+    f.run(61, read).expect(true, Running, "");
+}
+
+#[test]
+fn restart_for_new_content_that_outlasts_the_ring_is_reported() {
+    let mut f = on_rings();
+    f.run(1, |f| f.process = Process::Running { is_current: false });
+    f.run(1, |f| f.feed_status.as_mut().unwrap().dropped += 30);
+    f.run(2, read).expect(true, Running, "missed 30 packets");
+    f.run(600, read).expect(true, Running, "");
+}
