@@ -26,6 +26,7 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 
 /// Compares captured with other capture programs.
 #[derive(Debug, Parser)]
+#[command(args_override_self = true)]
 struct Arguments {
     /// What to measure.
     #[arg(value_enum)]

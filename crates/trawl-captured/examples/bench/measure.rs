@@ -246,21 +246,24 @@ fn finish_backlog(work: &impl Fn() -> Outcome<u64>, idle: f64) -> Outcome<f64> {
     Ok((work()? - before) as f64 / 1e9)
 }
 
-/// CPU time of all threads of a process.
+/// CPU time of a process, including its threads that have ended.
 pub fn run_time_ns(pid: u32) -> Outcome<u64> {
-    let mut total = 0;
-    for task in std::fs::read_dir(format!("/proc/{pid}/task"))? {
-        // The thread may have ended since the directory was read.
-        let Ok(times) = std::fs::read_to_string(task?.path().join("schedstat")) else {
-            continue;
-        };
-        total += times
-            .split_whitespace()
-            .next()
-            .and_then(|n| n.parse::<u64>().ok())
-            .unwrap_or(0);
+    let (mut clock, mut time) = (
+        0,
+        libc::timespec {
+            tv_sec: 0,
+            tv_nsec: 0,
+        },
+    );
+    // SAFETY: each call writes only to the variable that it is given.
+    let has_failed = unsafe {
+        libc::clock_getcpuclockid(pid.try_into()?, &raw mut clock) != 0
+            || libc::clock_gettime(clock, &raw mut time) != 0
+    };
+    if has_failed {
+        return Err(format!("process {pid} has ended").into());
     }
-    Ok(total)
+    Ok(time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64)
 }
 
 /// The frames for which the packets in the files stand: the mean over all files, and each needle for all up to the next.
