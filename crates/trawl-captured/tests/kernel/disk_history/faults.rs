@@ -371,6 +371,8 @@ async fn deleted_directory_and_link_down_leave_gaps_and_pass() {
     let down_ns = realtime_ns();
     sleep(Duration::from_secs(2)).await;
     host.ip(&["link", "set", NEAR, "up"]);
+    // The kernel activates a link some time after that, and a frame before then is dropped or lies in the gap.
+    wait_until_written(&client, realtime_ns()).await;
     blocking::until_true("the link takes frames", || far.send(&frame(1, 53, 100)).is_ok());
     wait_until_written(&client, realtime_ns()).await;
     let stored = segments(&directory);
