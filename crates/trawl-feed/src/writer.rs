@@ -8,6 +8,9 @@ use crate::format::{
     BLOCK_BYTES, END_OF_BLOCK, MAX_FRAME_BYTES, RECORD_HEADER, Ring, next_block, offset_of, record_bytes,
 };
 
+/// How far ahead of the head the writer takes cache lines back from the core of the reader.
+const PREFETCH_AHEAD: usize = 4096;
+
 #[derive(Debug)]
 pub struct Writer {
     ring: Ring,
@@ -70,6 +73,10 @@ impl Writer {
             (at, left) = (at + count, left - count);
         }
         self.head += bytes as u64;
+        prefetch_for_writing(
+            self.block.wrapping_add(offset_of(self.head) + PREFETCH_AHEAD),
+            bytes,
+        );
         true
     }
 
@@ -120,4 +127,18 @@ impl Writer {
         let wake_at = self.ring.cursor().wake_at.load(Relaxed);
         wake_at <= self.head && std::mem::replace(&mut self.woken_at, wake_at) != wake_at
     }
+}
+
+/// The address need not be valid.
+#[inline]
+fn prefetch_for_writing(start: *const u8, bytes: usize) {
+    #[cfg(target_arch = "x86_64")]
+    for line in (0..bytes).step_by(64).map(|offset| start.wrapping_add(offset)) {
+        // SAFETY: a prefetch is a hint without effect on the program, whatever the address.
+        unsafe {
+            std::arch::asm!("prefetchw [{}]", in(reg) line, options(nostack, readonly, preserves_flags))
+        };
+    }
+    #[cfg(not(target_arch = "x86_64"))]
+    let _ = (start, bytes);
 }

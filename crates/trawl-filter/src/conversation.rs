@@ -74,6 +74,44 @@ impl<'a> Conversation<'a> {
     #[must_use]
     #[inline]
     pub fn of(frame: &'a [u8]) -> Self {
+        Self::of_plain(frame).unwrap_or_else(|| Self::of_any(frame))
+    }
+
+    /// A shortcut for most frames: TCP or UDP in a whole IPv4 packet without tag, options or tunnel.
+    #[inline]
+    fn of_plain(frame: &'a [u8]) -> Option<Self> {
+        let head: &[u8; 48] = frame.first_chunk()?;
+        let short = |at: usize| u16::from_be_bytes([head[at], head[at + 1]]);
+        let word = |at: usize| u32::from(short(at)) << 16 | u32::from(short(at + 2));
+        if short(12) != IP4 || head[14] != 0x45 || short(20) & 0x3fff != 0 {
+            return None;
+        }
+        let (protocol, ports) = (head[23], [short(34), short(36)]);
+        let (headers, tcp) = match protocol {
+            TCP => {
+                let tcp = Tcp {
+                    sequence: word(38),
+                    acknowledgment: word(42),
+                    flags: head[47],
+                };
+                (20 + 4 * u32::from(head[46] >> 4), Some(tcp))
+            }
+            UDP if !(tunnel::has_port(ports[1]) || ports[1] == GTP_PORT || ports.contains(&TEREDO_PORT)) => {
+                (28, None)
+            }
+            _ => return None,
+        };
+        let payload_bytes = u32::from(short(16)).checked_sub(headers)?;
+        Some(Self {
+            addresses: [&head[26..30], &head[30..34]],
+            ports,
+            protocol,
+            segment: Some(Segment { payload_bytes, tcp }),
+            is_fragment: false,
+        })
+    }
+
+    fn of_any(frame: &'a [u8]) -> Self {
         let (mut innermost, mut is_fragment) = (None, false);
         IpPacket::visit(frame, |packet| {
             is_fragment |= packet.fragment_id().is_some();

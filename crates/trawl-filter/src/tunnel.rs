@@ -33,6 +33,12 @@ pub(crate) fn inner(frame: &[u8], layers: &Layers) -> Option<Inner> {
     }
 }
 
+/// Whether UDP to this port can be a tunnel that [`inner`] opens.
+#[inline]
+pub(crate) fn has_port(port: u16) -> bool {
+    VXLAN_PORTS.contains(&port) || port == GENEVE_PORT
+}
+
 fn vxlan(frame: &[u8], at: usize) -> Option<Inner> {
     let has_network_id = frame.get(at)? & 0x08 != 0;
     has_network_id.then_some(Inner {

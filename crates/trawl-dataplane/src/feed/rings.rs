@@ -39,6 +39,10 @@ impl RingOutput {
         self.producer.gauge()
     }
 
+    pub(crate) fn takes_all(&self) -> bool {
+        self.selector.admits_all()
+    }
+
     /// Copies a frame into its ring. Readers see it after the next [`Self::publish`].
     #[inline]
     pub fn offer(&mut self, frame: &Frame<'_>) {

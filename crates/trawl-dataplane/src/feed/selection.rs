@@ -32,6 +32,10 @@ impl Selector {
         }
     }
 
+    pub fn admits_all(&self) -> bool {
+        self.filter.is_none() && self.cut_off.is_none()
+    }
+
     /// Whether a frame is delivered. One that is not is counted in the report.
     #[inline]
     pub fn admits(&mut self, bytes: &[u8], wire_length: u32, stamp_ns: u64, report: &mut SendReport) -> bool {

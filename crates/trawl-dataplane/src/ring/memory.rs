@@ -98,6 +98,17 @@ pub(crate) fn prefetch(address: *const u8) {
     let _ = address;
 }
 
+/// Frames that are prefetched ahead of the visited one.
+pub const PREFETCH_DISTANCE: u64 = 8;
+
+/// Starts loading so many bytes at the start of a cache line, whose address need not be valid.
+#[inline]
+pub fn prefetch_bytes(start: *const u8, bytes: usize) {
+    for offset in (0..bytes).step_by(CACHE_LINE) {
+        prefetch(start.wrapping_add(offset));
+    }
+}
+
 impl Default for FrameMemory {
     fn default() -> Self {
         Self::none()

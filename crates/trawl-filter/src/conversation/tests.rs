@@ -148,6 +148,22 @@ fn fragments_of_a_datagram_name_the_same_one() {
 
 proptest! {
     #[test]
+    fn shortcut_finds_what_the_whole_parser_finds(
+        length in 40usize..160, changes in proptest::collection::vec((12usize..48, any::<u8>()), 0..3),
+    ) {
+        let plain = [(TCP, tcp([40_000, 80])), (UDP, udp([40_000, 53], &[0; 20]))];
+        let plain = plain.map(|(protocol, segment)| ethernet(&[8, 0], &ip4([1, 2], protocol, 0, &segment)));
+        prop_assert!(plain.iter().all(|frame| Conversation::of_plain(frame).is_some()));
+        for mut frame in wrappings(&ip6([1, 2], TCP, &tcp([40_000, 80])), 1).into_iter().chain(plain) {
+            for (at, byte) in &changes {
+                frame[*at] = *byte;
+            }
+            frame.truncate(length);
+            prop_assert_eq!(Conversation::of(&frame), Conversation::of_any(&frame));
+        }
+    }
+
+    #[test]
     fn damaged_frames_are_fragments_exactly_when_they_name_a_datagram(
         length in 0usize..200, changes in proptest::collection::vec((12usize..120, any::<u8>()), 0..4),
     ) {

@@ -19,15 +19,12 @@ use super::socket::{BoundSocket, Rings, SocketCloser, is_bound, socket_fd, wake_
 use super::umem_layout::UmemLayout;
 use super::umem_region::UmemRegion;
 use crate::clock;
-use crate::ring::memory::{FrameMemory, HeldBuffer};
+use crate::ring::memory::{FrameMemory, HeldBuffer, PREFETCH_DISTANCE};
 use crate::ring::queue::{
     Frame, HistoryState, HoldState, Losses, Position, Queue, ReceivedTotals, VisitTotals,
 };
 use crate::sys::nic_losses::NicLosses;
 
-/// Frames that are prefetched ahead of the visited one: those of a history have left the cache long ago. Behind the
-/// end this reads a stale descriptor, which is harmless.
-const PREFETCH_DISTANCE: u64 = 8;
 const VISIBILITY_DELAY_NS: u64 = 10_000_000;
 
 impl Descriptor for FrameDesc {
@@ -68,6 +65,7 @@ pub struct XdpQueue {
     missed_before: u64,
     busy_poll: bool,
     batch_delay: Duration,
+    visits_copy: bool,
 }
 
 /// Where the monotonic stamps of frames are.
@@ -132,6 +130,7 @@ impl XdpQueue {
             missed_before,
             busy_poll,
             batch_delay: layout.batch_delay(mode),
+            visits_copy: false,
         }
     }
 
@@ -333,8 +332,12 @@ impl Queue for XdpQueue {
         let mut parts = FrameParts::default();
         let mut frames = 0;
         while frames < limit && slot < self.history.complete_end() {
-            self.region
-                .prefetch(self.history.buffer(slot + PREFETCH_DISTANCE).addr());
+            // Frames of a history have left the cache long ago. Behind the end this reads a stale descriptor, which is harmless.
+            let ahead = self.history.buffer(slot + PREFETCH_DISTANCE);
+            self.region.prefetch(ahead.addr());
+            if self.visits_copy {
+                self.region.prefetch_all(ahead.addr(), ahead.length() as usize);
+            }
             floor = self.stamp_after(floor, at.number, slot);
             slot = self.visit_one(slot, floor, &mut parts, each);
             frames += 1;
@@ -424,6 +427,10 @@ impl Queue for XdpQueue {
             StampSource::PerBatch(_) => "kernel-monotonic-at-receive",
             _ => "kernel-monotonic-in-xdp",
         }
+    }
+
+    fn expect_copying(&mut self, visits_copy: bool) {
+        self.visits_copy = visits_copy;
     }
 
     fn batch_delay(&self) -> Option<Duration> {

@@ -3,7 +3,7 @@
 use std::ptr::NonNull;
 
 use super::program::{self, STAMP_BYTES};
-use crate::ring::memory::{CACHE_LINE, prefetch};
+use crate::ring::memory::{CACHE_LINE, prefetch, prefetch_bytes};
 
 /// The mapping. Addresses are offsets, as in descriptors.
 #[derive(Debug)]
@@ -52,6 +52,10 @@ impl UmemRegion {
     pub fn prefetch(&self, address: usize) {
         prefetch(self.base.as_ptr().wrapping_add(address));
         prefetch(self.base.as_ptr().wrapping_add(address + CACHE_LINE));
+    }
+
+    pub fn prefetch_all(&self, address: usize, length: usize) {
+        prefetch_bytes(self.base.as_ptr().wrapping_add(address), length);
     }
 
     /// Reads the stamp before a frame. `None` when the XDP program wrote none.
