@@ -3,6 +3,7 @@
 mod alarm;
 mod bpf;
 pub mod broadcast;
+pub mod forward;
 pub mod live;
 pub mod packet;
 mod renumber;

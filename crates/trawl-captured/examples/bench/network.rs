@@ -13,8 +13,9 @@ use trawl_traffic::frame::Shape;
 use trawl_traffic::numbered::{self, NumberedFrames};
 use trawl_traffic::pace::{Plan, Sent, send_paced};
 use trawl_traffic::sender::broadcast::BroadcastSender;
+use trawl_traffic::sender::forward::ForwardingSender;
 use trawl_traffic::sender::live;
-use trawl_traffic::sender::packet::{BATCH, PacketSender};
+use trawl_traffic::sender::packet::BATCH;
 use trawl_traffic::test_support::{NetworkNamespace, run};
 
 use crate::Outcome;
@@ -181,11 +182,14 @@ impl BenchNetwork {
         Ok(sender.join().map_err(|_| "the sender failed")??)
     }
 
-    /// Sends these frames from the sending core.
+    /// Sends these frames from the sending core. They arrive as from a NIC; XDP would have to copy those of a socket.
     pub fn send_frames(&self, frames: &[Vec<u8>], rate: u64) -> Outcome<Sent> {
-        let far = self.far.clone();
-        let opened = self.namespace.spawn(move || PacketSender::open(&far, true));
-        let sender = opened.join().map_err(|_| "the sender failed")??;
+        let (far, [source, copier]) = (self.far.clone(), self.source.clone());
+        let near = self.near.clone();
+        let opened = self
+            .namespace
+            .spawn(move || ForwardingSender::open([&far, &near], [&source, &copier]));
+        let mut sender = opened.join().map_err(|_| "the sender failed")??;
         let frames: Vec<&[u8]> = frames.iter().map(Vec::as_slice).collect();
         let plan = Plan {
             count: Some(frames.len() as u64),
