@@ -136,8 +136,8 @@ fn prefetch_for_writing(start: *const u8, bytes: usize) {
     for line in (0..bytes).step_by(64).map(|offset| start.wrapping_add(offset)) {
         // SAFETY: a prefetch is a hint without effect on the program, whatever the address.
         unsafe {
-            std::arch::asm!("prefetchw [{}]", in(reg) line, options(nostack, readonly, preserves_flags))
-        };
+            std::arch::asm!("prefetchw [{}]", in(reg) line, options(nostack, readonly, preserves_flags));
+        }
     }
     #[cfg(not(target_arch = "x86_64"))]
     let _ = (start, bytes);
