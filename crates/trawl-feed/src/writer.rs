@@ -129,7 +129,7 @@ impl Writer {
     }
 }
 
-/// The address need not be valid.
+/// Starts loading these cache lines for writing. The address need not be valid.
 #[inline]
 fn prefetch_for_writing(start: *const u8, bytes: usize) {
     #[cfg(target_arch = "x86_64")]

@@ -229,7 +229,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
         let direct_feeds = &mut self.direct_feeds;
         let (from, mut index) = (self.live.number, 0);
         self.queue
-            .expect_copying(direct_feeds.iter().any(DirectFeed::takes_all));
+            .set_prefetch_whole_frames(direct_feeds.iter().any(DirectFeed::takes_all));
         let visited = self.queue.visit(&mut self.live, u64::MAX, &mut |frame| {
             let length = frame.len();
             captures.offer(frame, (index, length), pool);
@@ -241,7 +241,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
             }
             index += 1;
         });
-        self.queue.expect_copying(false);
+        self.queue.set_prefetch_whole_frames(false);
         for feed in direct_feeds {
             feed.publish(visited.overrun);
         }

@@ -195,8 +195,8 @@ pub trait Queue: Send + 'static {
     /// Name of the clock that stamps frames, for the capture file.
     fn clock_source(&self) -> &'static str;
 
-    /// Says whether the next visits copy every frame, so that more than its headers is worth prefetching.
-    fn expect_copying(&mut self, _visits_copy: bool) {}
+    /// Makes the next visits prefetch whole frames instead of their headers. Use it when the visitor copies every frame.
+    fn set_prefetch_whole_frames(&mut self, _is_on: bool) {}
 
     /// Time to sleep between two polls while frames keep arriving. A wake-up for every single frame costs more than
     /// the frame itself. Far below the time that fills the ring.

@@ -92,7 +92,7 @@ impl<'a> Control<'a> {
                 feed.kind
                     .send_if_modified(|old| std::mem::replace(old, kind) != kind);
                 let action = self.monitor.decide(&facts);
-                self.input_note.keep(self.monitor.unreadable_input(&facts));
+                self.input_note.save(self.monitor.unreadable_input(&facts));
                 report.send_modify(|report| self.update(report, &facts));
                 self.apply(action, &facts).await;
                 tokio::time::sleep(self.sensor.timing.analyzer_check).await;

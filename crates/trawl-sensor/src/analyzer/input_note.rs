@@ -24,8 +24,8 @@ impl InputNote {
         Some((self.opened, self.stored.clone()?))
     }
 
-    /// After a failure the next call tries again.
-    pub fn keep(&mut self, report: Option<&str>) {
+    /// Writes the report to the file, or deletes the file for `None`. After a failure the next call tries again.
+    pub fn save(&mut self, report: Option<&str>) {
         if self.stored.as_deref() == report {
             return;
         }
@@ -47,9 +47,9 @@ mod tests {
     fn next_sensor_has_the_report_until_it_is_withdrawn() {
         let directory = tempfile::tempdir().unwrap();
         let open = || InputNote::open(directory.path().join("note"));
-        open().keep(Some("cannot open intel.dat"));
+        open().save(Some("cannot open intel.dat"));
         assert_eq!(open().report().unwrap().1, "cannot open intel.dat");
-        open().keep(None);
+        open().save(None);
         assert_eq!(open().report(), None);
     }
 }

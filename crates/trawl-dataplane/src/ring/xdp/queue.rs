@@ -65,7 +65,7 @@ pub struct XdpQueue {
     missed_before: u64,
     busy_poll: bool,
     batch_delay: Duration,
-    visits_copy: bool,
+    prefetches_whole_frames: bool,
 }
 
 /// Where the monotonic stamps of frames are.
@@ -130,7 +130,7 @@ impl XdpQueue {
             missed_before,
             busy_poll,
             batch_delay: layout.batch_delay(mode),
-            visits_copy: false,
+            prefetches_whole_frames: false,
         }
     }
 
@@ -335,7 +335,7 @@ impl Queue for XdpQueue {
             // Frames of a history have left the cache long ago. Behind the end this reads a stale descriptor, which is harmless.
             let ahead = self.history.buffer(slot + PREFETCH_DISTANCE);
             self.region.prefetch(ahead.addr());
-            if self.visits_copy {
+            if self.prefetches_whole_frames {
                 self.region.prefetch_all(ahead.addr(), ahead.length() as usize);
             }
             floor = self.stamp_after(floor, at.number, slot);
@@ -429,8 +429,8 @@ impl Queue for XdpQueue {
         }
     }
 
-    fn expect_copying(&mut self, visits_copy: bool) {
-        self.visits_copy = visits_copy;
+    fn set_prefetch_whole_frames(&mut self, is_on: bool) {
+        self.prefetches_whole_frames = is_on;
     }
 
     fn batch_delay(&self) -> Option<Duration> {

@@ -53,7 +53,7 @@ pub struct Losses {
     read: Total,
     /// The part of `feed_drops` for which a ring had no room because the analyzer was down. It counts as missed.
     dropped_while_down: u64,
-    /// The recent additions to it.
+    /// Time and size of each increase of `dropped_while_down` in the last ten minutes.
     recent_misses: VecDeque<(Instant, u64)>,
     /// Whether the last facts had an open feed, and its counters.
     was_open: bool,
