@@ -73,6 +73,12 @@ const ZEEK_ALLOWED: &[(&str, &str)] = &[
 /// The same for the objects of EVE. One record can hold several: `fileinfo` comes with `http` or `email`.
 const EVE_ALLOWED: &[(&str, &str)] = &[
     (
+        "dns",
+        "version type id tx_id flags opcode rcode rrname rrtype query queries \
+         answers.rrname answers.rrtype answers.ttl authorities.rrname authorities.rrtype authorities.ttl authorities.soa \
+         grouped.A grouped.AAAA grouped.CNAME grouped.MX grouped.NS grouped.PTR grouped.SOA grouped.SRV",
+    ),
+    (
         "email",
         "status from to cc date message_id x_mailer attachment body_md5 subject_md5",
     ),
@@ -157,7 +163,10 @@ pub fn disclosure(source: SourceKind, log: &str, path: &str, value: &Value) -> D
         _ if !is_allowed => Disclosure::Nothing,
         Some(text) => {
             // Zeek's indicators of the type URL have no scheme.
-            let is_url = has_word(path, URL_WORDS) || field == "seen.indicator" && text.contains('/');
+            // Suricata names a file of HTTP by its URL.
+            let is_url = has_word(path, URL_WORDS)
+                || field == "seen.indicator" && text.contains('/')
+                || path == "fileinfo.filename" && text.starts_with('/');
             Some(redact(text, is_url))
                 .filter(|shown| shown != text)
                 .map_or(Disclosure::Whole, Disclosure::Part)

@@ -109,6 +109,27 @@ fn secrets_in_eve_pass_only_when_asked_for() {
 }
 
 #[test]
+fn eve_repeats_no_secret_under_another_name() {
+    let fields = |sensitive, name: &str, object: Value| {
+        let line = json!({"timestamp": "2026-01-02T03:04:05Z", "event_type": name, name: object});
+        read(&["*"], sensitive, Format::Eve, &line.to_string()).unwrap()["details"]["log"]["fields"][name]
+            .clone()
+    };
+    let file = json!({"filename": "/a;sid=s3cr3t"});
+    let dns = json!({
+        "rrname": "a.example", "answers": [{"rrtype": "TXT", "rdata": "s3cr3t"}],
+        "grouped": {"A": ["192.0.2.1"], "TXT": ["s3cr3t"], "NULL": ["s3cr3t"]},
+    });
+    assert_eq!(fields(true, "fileinfo", file.clone()), file);
+    assert_eq!(fields(true, "dns", dns.clone()), dns);
+    assert_eq!(fields(false, "fileinfo", file), json!({"filename": "/a"}));
+    assert_eq!(
+        fields(false, "dns", dns),
+        json!({"rrname": "a.example", "answers": [{"rrtype": "TXT"}], "grouped": {"A": ["192.0.2.1"]}})
+    );
+}
+
+#[test]
 fn large_record_is_bounded_and_marked() {
     let wide: Value = (0..500)
         .map(|n| (format!("f{n}"), json!("\"".repeat(100))))
