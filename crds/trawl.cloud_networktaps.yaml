@@ -59,7 +59,7 @@ spec:
                   only homeNetworks, externalNetworks, disabledRules, thresholds or configMap.
                 properties:
                   externalNetworks:
-                    description: "The networks that attacks come from: EXTERNAL_NET of Suricata. With 0.0.0.0/0 and ::/0, rules also fire on traffic within the home networks. Absent: all but the home networks."
+                    description: "The networks that attacks come from: EXTERNAL_NET of Suricata. With 0.0.0.0/0 and ::/0, rules also fire on traffic within the home networks. Absent: all but the home networks, or all addresses when those include 0.0.0.0/0 or ::/0."
                     items:
                       maxLength: 49
                       type: string
@@ -153,8 +153,9 @@ spec:
                           maxLength: 64
                           type: string
                           x-kubernetes-validations:
-                          - message: must be * or the name of a log without its extension, such as ssh or smb_files
-                            rule: self.matches(r'^([*]|[A-Za-z0-9_][-A-Za-z0-9_]*)$')
+                          - message: "must be * or one of these EVE types: alert, anomaly, arp, bittorrent_dht, dcerpc, dhcp, dnp3, dns, enip, fileinfo, flow, ftp, ftp_data, http, ike, krb5, ldap, mdns, modbus, mqtt, netflow, nfs, pgsql, pop3, quic, rdp, rfb, sip, smb, smtp, snmp, ssh, tftp, tls, websocket"
+                            rule: >-
+                              self.matches(r'^([*]|alert|anomaly|arp|bittorrent_dht|dcerpc|dhcp|dnp3|dns|enip|fileinfo|flow|ftp|ftp_data|http|ike|krb5|ldap|mdns|modbus|mqtt|netflow|nfs|pgsql|pop3|quic|rdp|rfb|sip|smb|smtp|snmp|ssh|tftp|tls|websocket)$')
                         maxItems: 128
                         type: array
                         x-kubernetes-list-type: set

@@ -120,5 +120,8 @@ pub const MAX_THRESHOLDS: usize = 128;
 pub const MAX_THRESHOLD: usize = 512;
 /// Most further logs of an analyzer.
 pub const MAX_EXTRA_LOGS: usize = 128;
+/// The values of `event_type` that `extraLogs` of Suricata may name. Another name would keep Suricata from starting.
+pub const EVE_TYPES: &str = "alert anomaly arp bittorrent_dht dcerpc dhcp dnp3 dns enip fileinfo flow ftp ftp_data http ike krb5 \
+                             ldap mdns modbus mqtt netflow nfs pgsql pop3 quic rdp rfb sip smb smtp snmp ssh tftp tls websocket";
 /// Smallest cut-off of an analyzer, in bytes. The largest is [`MAX_SIZE`].
 pub const MIN_CUT_OFF: u64 = 1 << 10;

@@ -85,6 +85,13 @@ pub const NETWORK: &str = "must be an IP address or a CIDR block, such as 192.0.
 pub const THRESHOLD: &str = "must be one line of printable ASCII that begins with threshold, suppress, event_filter or rate_filter, and has no backslash";
 pub const LOG_NAME: &str = "must be * or the name of a log without its extension, such as ssh or smb_files";
 
+pub fn eve_type() -> String {
+    format!(
+        "must be * or one of these EVE types: {}",
+        limits::EVE_TYPES.replace(' ', ", ")
+    )
+}
+
 pub fn filter_size() -> String {
     format!(
         "must be at most {} bytes: name networks instead of many hosts, or use several captures",

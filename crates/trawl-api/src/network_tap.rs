@@ -105,7 +105,7 @@ pub struct AnalyzerSelection {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub home_networks: Option<Vec<String>>,
     /// The networks that attacks come from: EXTERNAL_NET of Suricata. With 0.0.0.0/0 and ::/0, rules also fire on traffic
-    /// within the home networks. Absent: all but the home networks.
+    /// within the home networks. Absent: all but the home networks, or all addresses when those include 0.0.0.0/0 or ::/0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_networks: Option<Vec<String>>,
 }

@@ -109,7 +109,6 @@ fn analyzer(node: &mut SchemaNode<'_>) {
     shared::filter(node, ".filter");
     shared::size(&mut node.at("cutOff"), "1Ki", messages::CUT_OFF);
     node.at("extraLogs").items(0, limits::MAX_EXTRA_LOGS).is_set();
-    node.at("extraLogs.[]").form(64, LOG_NAME, messages::LOG_NAME);
 }
 
 const LOG_NAME: &str = "^([*]|[A-Za-z0-9_][-A-Za-z0-9_]*)$";
@@ -127,6 +126,13 @@ fn site_settings(analyzers: &mut SchemaNode<'_>) {
         .at("zeek")
         .without("disabledRules")
         .without("thresholds");
+    analyzers
+        .at("zeek.extraLogs.[]")
+        .form(64, LOG_NAME, messages::LOG_NAME);
+    let eve_type = format!("^([*]|{})$", limits::EVE_TYPES.replace(' ', "|"));
+    analyzers
+        .at("suricata.extraLogs.[]")
+        .form(64, &eve_type, messages::eve_type());
     let mut rules = analyzers.at("suricata.disabledRules");
     rules.items(0, limits::MAX_DISABLED_RULES).is_set();
     rules.at("[]").range(1, u32::MAX.into());

@@ -36,7 +36,15 @@ impl NetworkTapSpec {
             messages::ANALYZERS,
         );
         analyzer(&mut problems, "spec.analyzers.suricata", suricata);
+        extra_logs(
+            &mut problems,
+            "suricata",
+            suricata,
+            is_eve_type,
+            &messages::eve_type(),
+        );
         analyzer(&mut problems, "spec.analyzers.zeek", zeek);
+        extra_logs(&mut problems, "zeek", zeek, is_log_name, messages::LOG_NAME);
         for (field, networks) in [
             ("spec.analyzers.homeNetworks", &self.analyzers.home_networks),
             (
@@ -164,12 +172,6 @@ fn analyzer(problems: &mut Problems, field: &str, config: &AnalyzerConfig) {
         let holds = (limits::MIN_CUT_OFF..=limits::MAX_SIZE).contains(&size.bytes());
         problems.require_found(holds, format!("{field}.cutOff"), size, messages::CUT_OFF);
     }
-    let (at, logs) = (
-        format!("{field}.extraLogs"),
-        config.extra_logs.as_deref().unwrap_or_default(),
-    );
-    problems.set(&at, logs, 0, limits::MAX_EXTRA_LOGS);
-    each(problems, &at, logs, |name| is_log_name(name), messages::LOG_NAME);
     let (at, rules) = (
         format!("{field}.disabledRules"),
         config.disabled_rules.as_deref().unwrap_or_default(),
@@ -197,11 +199,34 @@ fn each<T>(problems: &mut Problems, field: &str, list: &[T], holds: impl Fn(&T) 
     }
 }
 
+fn extra_logs(
+    problems: &mut Problems,
+    analyzer: &str,
+    config: &AnalyzerConfig,
+    is_name: fn(&str) -> bool,
+    message: &str,
+) {
+    let field = format!("spec.analyzers.{analyzer}.extraLogs");
+    let logs = config.extra_logs.as_deref().unwrap_or_default();
+    problems.set(&field, logs, 0, limits::MAX_EXTRA_LOGS);
+    each(
+        problems,
+        &field,
+        logs,
+        |name| name == "*" || is_name(name),
+        message,
+    );
+}
+
+fn is_eve_type(name: &str) -> bool {
+    limits::EVE_TYPES.split(' ').any(|known| known == name)
+}
+
 fn is_log_name(name: &str) -> bool {
     let is_plain = name
         .bytes()
         .all(|b| b.is_ascii_alphanumeric() || b"_-".contains(&b));
-    name == "*" || is_plain && (1..=64).contains(&name.len()) && !name.starts_with('-')
+    is_plain && (1..=64).contains(&name.len()) && !name.starts_with('-')
 }
 
 /// A backslash would continue the line with the next.

@@ -276,6 +276,10 @@ fn site_settings() -> Vec<Case> {
             "spec.analyzers.suricata.thresholds[0]",
         ),
         analyzers(json!({"homeNetworks": ["any"]}), "spec.analyzers.homeNetworks[0]"),
+        suricata(
+            json!({"extraLogs": ["smb_files"]}),
+            "spec.analyzers.suricata.extraLogs[0]",
+        ),
     ];
     macro_rules! of_both {
         ($patch:tt, $field:literal) => {
