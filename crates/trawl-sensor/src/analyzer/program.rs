@@ -246,7 +246,10 @@ impl trawl_content::Analyzer for Program {
                     }
                 }
                 (ProcessState::Exited(Exit::Signal(9 | 15)), _) => {}
-                (_, Some(error)) => return Err(format!("{error}; correct the file")),
+                (_, Some(error)) => {
+                    let advice = suricata::missing_eve_type(&status.output.errors);
+                    return Err(advice.unwrap_or_else(|| format!("{error}; correct the file")));
+                }
                 (_, None) => {
                     return Err(format!(
                         "the check of new content {}",

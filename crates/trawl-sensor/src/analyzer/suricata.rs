@@ -33,12 +33,14 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(900);
 /// What `suricata-update` writes.
 pub const UPDATED_RULES: &str = "suricata.rules";
 
-/// The names in the `types` of an eve-log that write an entry of `extraLogs`.
+/// The names in the `types` of an eve-log that write an entry of `extraLogs`. The first is required.
 fn eve_types(log: &str) -> &str {
     match log {
         "*" => EVE_TYPES,
         "fileinfo" => "files",
         "ftp_data" => "ftp",
+        "http" => "http http2",
+        "bittorrent_dht" => "bittorrent-dht",
         other => other,
     }
 }
@@ -173,7 +175,7 @@ pub fn check_outputs(settings: &str, extra_logs: &[String]) -> Result<(), String
     let mut named = extra_logs
         .iter()
         .filter(|log| *log != "*")
-        .map(|log| eve_types(log));
+        .filter_map(|log| eve_types(log).split(' ').next());
     match named.find(|name| !has(output, "types.", &[name])) {
         Some(name) => Err(format!(
             "the eve-log of site.yaml lacks the type {name}, which extraLogs asks for; add it there"
@@ -224,6 +226,17 @@ pub fn update_error(output: &Output) -> String {
     format!("suricata-update: {cause}")
 }
 
+/// What to do about an EVE type that this version of Suricata lacks, or whose protocol is disabled.
+pub fn missing_eve_type(errors: &[String]) -> Option<String> {
+    let (_, name) = errors
+        .iter()
+        .find_map(|error| error.split_once("No output module named eve-log."))?;
+    Some(format!(
+        "this Suricata cannot write the EVE type {}; remove it from extraLogs, or enable its protocol in site.yaml",
+        trawl_api::clean(name, 64)
+    ))
+}
+
 /// File and line of the first invalid rule. Most errors quote the rule, which is not for all who may read a status.
 pub fn invalid_rule(errors: &[String]) -> Option<String> {
     const FROM_FILE: &str = "\" from file ";
@@ -265,11 +278,11 @@ mod tests {
         use trawl_config::analyzers::AnalyzerSettings;
         use trawl_config::pods::Analyzer::Suricata;
         let mut spec = AnalyzerSpec::new(Suricata, AnalyzerSettings::new(Suricata));
-        spec.extra_logs = Some(["ssh", "alert", "fileinfo"].map(String::from).into());
+        spec.extra_logs = Some(["ssh", "alert", "fileinfo", "http"].map(String::from).into());
         let text = main_configuration(&spec);
         assert!(text.contains(&format!("HOME_NET: \"[{}]\"", DEFAULT_HOME_NETWORKS.join(","))));
         assert!(
-            text.contains("- stats\n        - \"files\"\n        - \"ssh\"\nlogging"),
+            text.contains("- stats\n        - \"files\"\n        - \"http\"\n        - \"http2\"\n        - \"ssh\"\nlogging"),
             "{text}"
         );
         assert!(mentions(&text, "af-packet") && !mentions("a: 1 # af-packet", "af-packet"));
@@ -286,6 +299,13 @@ outputs.0.eve-log.types.2 = files";
         let check = |log: &str| check_outputs(settings, &[log.into()]);
         assert_eq!((check("fileinfo"), check("*")), (Ok(()), Ok(())));
         assert!(check("ssh").unwrap_err().contains("lacks the type ssh"));
+    }
+
+    #[test]
+    fn eve_type_that_suricata_lacks_is_traced_to_the_tap() {
+        let advice = missing_eve_type(&["E: runmodes: No output module named eve-log.pgsql".into()]);
+        assert!(advice.unwrap().contains("type pgsql; remove it from extraLogs"));
+        assert_eq!(missing_eve_type(&["E: detect: other".into()]), None);
     }
 
     #[test]

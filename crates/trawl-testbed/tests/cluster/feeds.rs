@@ -71,6 +71,39 @@ async fn workers_share_the_flows_and_get_only_what_is_selected() -> Result<()> {
 }
 
 #[tokio::test]
+async fn suricata_writes_all_eve_types_with_every_address_at_home() -> Result<()> {
+    let cluster = Cluster::from_env().await?;
+    let tap = TestTap::create(&cluster, "all-eve", |spec| {
+        spec["analyzers"]["zeek"]["enabled"] = json!(false);
+        spec["analyzers"]["homeNetworks"] = json!(["0.0.0.0/0"]);
+        spec["analyzers"]["suricata"]["extraLogs"] = json!(["*", "netflow"]);
+    })
+    .await?;
+    tap.wait_active().await?;
+    let mut connection = Connection::new(1);
+    let mut packets = connection.open().to_vec();
+    packets.push(connection.send(Side::Client, b"GET /a;id=s3cr3t HTTP/1.1\r\nHost: a\r\n\r\n"));
+    packets.push(connection.send(Side::Server, b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi"));
+    packets.push(connection.acknowledge(Side::Client));
+    packets.extend(connection.close());
+    let mut sender = Sender::open(&tap.peer())?;
+    for (_, packet) in &packets {
+        sender.send(&ethernet(packet))?;
+    }
+    tap.wait_observations("log", 80, 1).await?;
+    let names = async || {
+        let logs = tap.observations("log")?.into_iter();
+        Ok(logs.map(|(_, o)| o["details"].to_string()).collect::<String>())
+    };
+    let details = trawl_testbed::objects::wait_until("both records", crate::support::SOON, names, |all| {
+        all.contains(r#""name":"http""#) && all.contains(r#""name":"fileinfo""#)
+    })
+    .await?;
+    ensure!(!details.contains("s3cr3t"), "{details}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn content_that_configures_af_packet_gets_a_veth_until_it_stops() -> Result<()> {
     let cluster = Cluster::from_env().await?;
     let settings = "%YAML 1.1\n---\naf-packet.0.ring-size: 4096\n";

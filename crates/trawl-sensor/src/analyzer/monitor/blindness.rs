@@ -9,7 +9,8 @@ use crate::logs::{LogState, Sign};
 const MEMCAP_WINDOW: Duration = Duration::from_secs(60);
 /// Zeek reports its gaps once a minute.
 const GAP_WINDOW: Duration = Duration::from_secs(130);
-const REJECTION_WINDOW: Duration = Duration::from_secs(300);
+/// For rejected records and dropped alerts. No window is longer.
+const RECORD_WINDOW: Duration = Duration::from_secs(300);
 /// Every network has some gaps. So many, in so large a share of the connections or acknowledgments, are not normal.
 const MIN_GAPS: u64 = 20;
 const GAP_PERCENT: u64 = 10;
@@ -44,7 +45,7 @@ pub struct Blindness {
 impl Blindness {
     pub fn observe(&mut self, f: &Facts) {
         let before = std::mem::replace(&mut self.latest, Counts::of(&f.logs));
-        self.earlier.retain(|(at, _)| f.now - *at <= REJECTION_WINDOW);
+        self.earlier.retain(|(at, _)| f.now - *at <= RECORD_WINDOW);
         if before != self.latest {
             self.earlier.push_back((f.now, before));
         }
@@ -62,7 +63,7 @@ impl Blindness {
     }
 
     pub fn warning(&self, f: &Facts) -> Option<String> {
-        let dropped = self.increase(f.now, REJECTION_WINDOW, |counts| {
+        let dropped = self.increase(f.now, RECORD_WINDOW, |counts| {
             counts.signs[Sign::AlertOverflow as usize]
         });
         (dropped > 0).then(|| {
@@ -92,8 +93,8 @@ impl Blindness {
     }
 
     fn rejections(&self, f: &Facts) -> Option<String> {
-        let rejected = self.increase(f.now, REJECTION_WINDOW, |counts| counts.rejected);
-        let all = rejected + self.increase(f.now, REJECTION_WINDOW, |counts| counts.observed);
+        let rejected = self.increase(f.now, RECORD_WINDOW, |counts| counts.rejected);
+        let all = rejected + self.increase(f.now, RECORD_WINDOW, |counts| counts.observed);
         let (_, problem) = f.logs.last_malformed.as_ref()?;
         (rejected >= MIN_REJECTED && rejected * 100 >= all * REJECTED_PERCENT).then(|| {
             format!("{rejected} of its {all} records of the last 5 minutes were rejected: {problem}; check what its content changes about the logs")

@@ -23,6 +23,11 @@ pub fn apply(directory: &Path, files: &[String], site: &SiteSettings) -> Result<
             variables += &format!("vars.address-groups.{name}: \"[{}]\"\n", blocks.join(","));
         }
     }
+    // Suricata refuses the default, which negates the home networks, when they hold all addresses.
+    if site.external_networks.is_empty() && networks(&site.home_networks)?.iter().any(|home| home.prefix == 0)
+    {
+        variables += "vars.address-groups.EXTERNAL_NET: \"any\"\n";
+    }
     let variables = if variables.is_empty() { "{}\n" } else { &variables };
     fs::write(directory.join(NETWORKS), format!("{YAML_HEADER}{variables}"))?;
 
@@ -86,6 +91,26 @@ fn signature_id(rule: &str) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn all_addresses_are_external_when_all_are_home() {
+        let variables = |home: &str, external: &[&str]| {
+            let directory = tempfile::tempdir().unwrap();
+            fs::write(directory.path().join(THRESHOLDS), "").unwrap();
+            let site = SiteSettings {
+                home_networks: vec![home.into()],
+                external_networks: external.iter().map(|&text| text.into()).collect(),
+                ..SiteSettings::default()
+            };
+            apply(directory.path(), &[], &site).unwrap();
+            fs::read_to_string(directory.path().join(NETWORKS)).unwrap()
+        };
+        for home in ["0.0.0.0/0", "::/0"] {
+            assert!(variables(home, &[]).ends_with("EXTERNAL_NET: \"any\"\n"));
+        }
+        assert!(variables("::/0", &["10.0.0.0/8"]).ends_with("EXTERNAL_NET: \"[10.0.0.0/8]\"\n"));
+        assert!(!variables("10.0.0.0/8", &[]).contains("EXTERNAL_NET"));
+    }
 
     #[test]
     fn only_the_named_rules_become_comments() {
