@@ -1,27 +1,33 @@
 //! `trawl-captured feed`: runs a program that uses libpcap on a feed.
 
+mod report;
 mod tap;
 pub(crate) mod user;
 
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
-use std::process::{Command, ExitCode};
+use std::process::{Command, ExitCode, ExitStatus};
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, anyhow};
+use rustix::process::Signal;
+use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};
-use trawl_control::{Feed, FeedGuard, FeedSelection, FeedStatus};
-use trawl_feed::{DEFAULT_RING_BYTES, Geometry, INTERFACE, OpenFeed, Relay};
+use trawl_control::{Feed, FeedGuard, FeedSelection};
+use trawl_dataplane::clock;
+use trawl_feed::{DEFAULT_RING_BYTES, Geometry, OpenFeed, Relay};
 use trawl_serve::signals::ShutdownSignals;
 
 use crate::cli::feed::FeedArgs;
 use crate::local_daemon::LocalDaemon;
 use crate::output::message;
+use report::Report;
 use tap::Tap;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 const SOCKET: &str = "feed.sock";
 
 pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<ExitCode> {
@@ -43,21 +49,21 @@ pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<E
         name: format!("feed-{}", std::process::id()),
         args: &args,
         relay,
-        totals: Totals::default(),
+        report: Report::default(),
     };
     let result = async {
         let mut guard = Some(feeder.open().await?);
         let started = tokio::process::Command::from(command).spawn();
         let mut program = started.with_context(|| format!("cannot start {}", args.program[0].display()))?;
-        let status = loop {
-            tokio::select! {
-                status = program.wait() => break status?,
-                () = signals.recv() => tap::terminate(&program),
-                () = feeder.keep_open(&mut guard) => {}
-            }
+        let failure = tokio::select! {
+            _ = program.wait() => None,
+            () = signals.recv() => None,
+            error = feeder.keep_open(&mut guard) => Some(error),
         };
+        let status = stop(&mut program).await?;
         feeder.count().await;
-        message!("{}", feeder.totals);
+        message!("{}", feeder.report);
+        failure.map_or(Ok(()), Err)?;
         let code = status.code().or(status.signal().map(|signal| 128 + signal));
         Ok(ExitCode::from(code.unwrap_or(1) as u8))
     };
@@ -66,14 +72,28 @@ pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<E
     result
 }
 
+/// Ends the program unless it has ended, also when a signal has stopped it.
+async fn stop(program: &mut Child) -> std::io::Result<ExitStatus> {
+    tap::signal(program, Signal::TERM);
+    tap::signal(program, Signal::CONT);
+    if timeout(STOP_TIMEOUT, program.wait()).await.is_err() {
+        message!(
+            "the program is killed, because it has not ended within {} s",
+            STOP_TIMEOUT.as_secs()
+        );
+        program.kill().await?;
+    }
+    program.wait().await
+}
+
 fn command(args: &FeedArgs, directory: &Path) -> anyhow::Result<Command> {
     let library = trawl_feed::install_library(directory).context("cannot write the library")?;
     let mut command = Command::new(&args.program[0]);
     command.args(&args.program[1..]);
     command.envs(trawl_feed::environment(&library, &directory.join(SOCKET)));
-    if let Some(user) = args.user {
+    if let Some(user) = &args.user {
         chown(directory, Some(user.uid), Some(user.gid)).context("--user needs root")?;
-        command.uid(user.uid).gid(user.gid);
+        command.uid(user.uid).gid(user.gid).env("HOME", &user.home);
     }
     trawl_feed::end_with_parent(&mut command);
     Ok(command)
@@ -84,7 +104,7 @@ struct Feeder<'a> {
     tap: Tap,
     name: String,
     relay: Relay,
-    totals: Totals,
+    report: Report,
 }
 
 impl Feeder<'_> {
@@ -100,20 +120,25 @@ impl Feeder<'_> {
         let geometry = Geometry::new(self.args.threads, DEFAULT_RING_BYTES).context("--threads")?;
         let feed = OpenFeed::request(self.tap.client(), request, geometry).await?;
         self.relay.set_feed(Some(feed.rings));
-        self.totals.begin_feed();
+        self.count().await;
         Ok(feed.guard)
     }
 
-    /// Opens the feed again whenever the daemon closes it, and reports what the program misses. Never ends.
-    async fn keep_open(&mut self, guard: &mut Option<FeedGuard>) {
-        let (mut refusal, mut warned_at, mut dropped) = (String::new(), Instant::now(), 0);
+    /// Opens the feed again whenever the daemon closes it, and reports what the program misses. Returns when the daemon
+    /// that this command started has ended.
+    async fn keep_open(&mut self, guard: &mut Option<FeedGuard>) -> anyhow::Error {
+        let (mut refusal, mut warned_at) = (String::new(), Instant::now());
         loop {
             match guard {
                 Some(open) => {
                     if let Ok(error) = timeout(CHECK_INTERVAL, open.closed()).await {
                         message!("the program gets no packets: {error}");
+                        self.report.end_feed();
                         *guard = None;
                     }
+                }
+                None if self.tap.own_daemon_has_ended() => {
+                    return anyhow!("the daemon that this command started has ended");
                 }
                 None => match self.open().await {
                     Ok(open) => {
@@ -131,97 +156,22 @@ impl Feeder<'_> {
             self.count().await;
             if warned_at.elapsed() >= WARNING_INTERVAL {
                 warned_at = Instant::now();
-                self.warn(self.totals.sum().dropped - dropped);
-                dropped = self.totals.sum().dropped;
+                let unread_rings = self.args.threads.saturating_sub(self.relay.readers() as u32);
+                for warning in self.report.warnings(unread_rings, clock::realtime_ns()) {
+                    message!("warning: {warning}");
+                }
             }
-        }
-    }
-
-    fn warn(&self, dropped: u64) {
-        let (readers, threads) = (self.relay.readers(), self.args.threads);
-        if readers < threads as usize {
-            message!(
-                "warning: only {readers} of {threads} rings are read; the program must use a shared libpcap, and open {INTERFACE} once for each of --threads"
-            );
-        } else if dropped > 0 {
-            message!("warning: the program is too slow, and has lost {dropped} more packets");
         }
     }
 
     async fn count(&mut self) {
         let client = self.tap.client().clone().with_answer_timeout(CHECK_INTERVAL);
-        let attachments = client
-            .status()
-            .await
-            .into_iter()
-            .flat_map(|status| status.attachments);
-        if let Some(own) = attachments
-            .flat_map(|tap| tap.feeds)
-            .find(|feed| feed.interface == self.name)
-        {
-            self.totals.current = Counts::from(own);
-        }
-    }
-}
-
-#[derive(Clone, Copy, Default)]
-struct Counts {
-    read: u64,
-    unread: u64,
-    dropped: u64,
-    filtered: u64,
-    cut_off: u64,
-}
-
-impl From<FeedStatus> for Counts {
-    fn from(feed: FeedStatus) -> Self {
-        let read = feed.rings.map_or(0, |rings| rings.read);
-        Self {
-            read,
-            unread: feed.packets.saturating_sub(read),
-            dropped: feed.dropped,
-            filtered: feed.filtered.unwrap_or(0),
-            cut_off: feed.cut_off.unwrap_or(0),
-        }
-    }
-}
-
-/// The counters of all feeds that the program has had.
-#[derive(Default)]
-struct Totals {
-    feeds: u32,
-    earlier: Counts,
-    current: Counts,
-}
-
-impl Totals {
-    fn begin_feed(&mut self) {
-        (self.feeds, self.earlier, self.current) = (self.feeds + 1, self.sum(), Counts::default());
-    }
-
-    fn sum(&self) -> Counts {
-        let (a, b) = (self.earlier, self.current);
-        Counts {
-            read: a.read + b.read,
-            unread: a.unread + b.unread,
-            dropped: a.dropped + b.dropped,
-            filtered: a.filtered + b.filtered,
-            cut_off: a.cut_off + b.cut_off,
-        }
-    }
-}
-
-impl std::fmt::Display for Totals {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let sum = self.sum();
-        write!(
-            f,
-            "feed: {} packets read, {} unread, {} lost to a full ring, {} filtered, {} cut off",
-            sum.read, sum.unread, sum.dropped, sum.filtered, sum.cut_off
-        )?;
-        match self.feeds {
-            0 | 1 => Ok(()),
-            _ => f.write_str("; the feed was interrupted, so more packets were lost than are counted"),
+        let taps = client.status().await.map(|status| status.attachments);
+        for tap in taps.unwrap_or_default() {
+            let own = tap.feeds.iter().find(|feed| feed.interface == self.name);
+            if let Some(change) = own.and_then(|feed| self.report.update(&tap, feed)) {
+                message!("{change}");
+            }
         }
     }
 }

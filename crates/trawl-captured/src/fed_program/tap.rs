@@ -18,6 +18,8 @@ pub(super) struct Tap {
     daemon: LocalDaemon,
     request: Attach,
     attachment: Option<Attachment>,
+    /// Whether another client had attached the interface first.
+    is_shared: bool,
     own_daemon: Option<Child>,
 }
 
@@ -41,6 +43,7 @@ impl Tap {
             daemon,
             request: attach::request_for(&args.interface, args.node, None),
             attachment: None,
+            is_shared: false,
             own_daemon,
         })
     }
@@ -58,25 +61,37 @@ impl Tap {
         );
         let found = self.daemon.attachment_of(&args.interface).await?;
         if let Some(other) = found.filter(|found| found.tap != self.request.tap) {
+            self.is_shared = self.attachment.is_none();
             return Ok(other.tap);
         }
+        // After a restart of the daemon, attaching it here would lock out its owner.
+        ensure!(
+            !self.is_shared,
+            "the owner of {} has not attached it again",
+            args.interface
+        );
         let attachment = self.client().attach(self.request.clone()).await?;
         print_notes(attachment.status());
         self.attachment = Some(attachment);
         Ok(self.request.tap.clone())
     }
 
+    pub fn own_daemon_has_ended(&mut self) -> bool {
+        let daemon = self.own_daemon.as_mut();
+        daemon.is_some_and(|daemon| matches!(daemon.try_wait(), Ok(Some(_))))
+    }
+
     pub async fn close(self) {
         if let Some(mut daemon) = self.own_daemon {
-            terminate(&daemon);
+            signal(&daemon, Signal::TERM);
             let _ = daemon.wait().await;
         }
     }
 }
 
-pub(super) fn terminate(child: &Child) {
+pub(super) fn signal(child: &Child, signal: Signal) {
     if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
-        let _ = kill_process(pid, Signal::TERM);
+        let _ = kill_process(pid, signal);
     }
 }
 

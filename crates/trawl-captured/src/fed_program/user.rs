@@ -2,22 +2,26 @@
 
 use std::str::FromStr;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct User {
     pub uid: u32,
     pub gid: u32,
+    pub home: String,
 }
 
 impl User {
     fn find(text: &str, passwd: &str) -> Option<Self> {
-        let entry = passwd.lines().find_map(|line| {
-            let mut fields = line.split(':');
-            (fields.next()? == text).then(|| fields.nth(1).zip(fields.next()))?
-        });
-        let (uid, gid) = entry.or_else(|| text.split_once(':'))?;
+        let entry = passwd
+            .lines()
+            .find_map(|line| match line.split(':').collect::<Vec<_>>()[..] {
+                [name, _, uid, gid, _, home, _] if name == text => Some(((uid, gid), home)),
+                _ => None,
+            });
+        let ((uid, gid), home) = entry.or_else(|| Some((text.split_once(':')?, "/nonexistent")))?;
         Some(Self {
             uid: uid.parse().ok()?,
             gid: gid.parse().ok()?,
+            home: home.into(),
         })
     }
 }

@@ -1,5 +1,6 @@
 //! Feeds through shared memory, read by real programs through the preloaded library.
 
+mod command;
 mod faults;
 mod programs;
 mod selection;

@@ -1,0 +1,141 @@
+//! Counts what a fed program has read and missed, and decides what to tell its user.
+
+use trawl_control::{AttachmentStatus, FeedStatus};
+use trawl_feed::INTERFACE;
+
+/// A packet that has waited so long in a ring is reported.
+const MAX_WAIT_NS: u64 = 5_000_000_000;
+
+#[derive(Clone, Copy, Default)]
+struct Counts {
+    read: u64,
+    unread: u64,
+    dropped: u64,
+    /// In the NIC, or in the receive ring of the daemon.
+    lost_before: u64,
+    filtered: u64,
+    cut_off: u64,
+}
+
+/// Covers all feeds that the program has had.
+#[derive(Default)]
+pub(super) struct Report {
+    earlier: Counts,
+    current: Counts,
+    /// The losses of the tap when the current feed began.
+    lost_at_start: Option<u64>,
+    was_interrupted: bool,
+    oldest_unread_ns: Option<u64>,
+    problem: Option<String>,
+    /// The totals at the last warnings, and the lasting condition that they named.
+    warned: (Counts, Option<String>),
+}
+
+impl Report {
+    /// Returns a message when the interface has got or lost a problem.
+    pub fn update(&mut self, tap: &AttachmentStatus, feed: &FeedStatus) -> Option<String> {
+        let lost = [tap.counters.dropped_ring, tap.counters.dropped_nic]
+            .into_iter()
+            .flatten()
+            .sum();
+        let rings = feed.rings.unwrap_or_default();
+        self.oldest_unread_ns = rings.oldest_unread_ns;
+        self.current = Counts {
+            read: rings.read,
+            unread: feed.packets.saturating_sub(rings.read),
+            dropped: feed.dropped,
+            lost_before: u64::saturating_sub(lost, *self.lost_at_start.get_or_insert(lost)),
+            filtered: feed.filtered.unwrap_or(0),
+            cut_off: feed.cut_off.unwrap_or(0),
+        };
+        let before = std::mem::replace(&mut self.problem, tap.problem.clone());
+        (before != self.problem).then(|| match &self.problem {
+            Some(problem) => format!("warning: no packets arrive: {problem}"),
+            None => "the interface works again".into(),
+        })
+    }
+
+    pub fn end_feed(&mut self) {
+        (self.earlier, self.current) = (self.sum(), Counts::default());
+        (self.lost_at_start, self.oldest_unread_ns, self.was_interrupted) = (None, None, true);
+    }
+
+    /// The losses since the last call, and a condition of the program that was not reported by it.
+    pub fn warnings(&mut self, unread_rings: u32, now_ns: u64) -> Vec<String> {
+        let is_late = |stamp_ns: u64| now_ns.saturating_sub(stamp_ns) > MAX_WAIT_NS;
+        let condition = if unread_rings > 0 {
+            Some(format!(
+                "rings without a reader: {unread_rings}; the program must use a shared libpcap, and open {INTERFACE} once for each of --threads"
+            ))
+        } else {
+            let advice = "packets wait for more than 5 s: the program has stopped, or is too slow";
+            self.oldest_unread_ns.is_some_and(is_late).then(|| advice.into())
+        };
+        let now = self.sum();
+        let (before, reported) = std::mem::replace(&mut self.warned, (now, condition.clone()));
+        let losses = [
+            (
+                now.dropped.saturating_sub(before.dropped),
+                "because the program does not read fast enough",
+            ),
+            (
+                now.lost_before.saturating_sub(before.lost_before),
+                "before the feed; `trawl-captured watch` shows where",
+            ),
+        ];
+        let losses = losses.into_iter().filter(|(count, _)| *count > 0);
+        let new = condition.filter(|condition| Some(condition) != reported.as_ref());
+        new.into_iter()
+            .chain(losses.map(|(count, cause)| format!("{count} more packets were lost {cause}")))
+            .collect()
+    }
+
+    fn sum(&self) -> Counts {
+        let (a, b) = (self.earlier, self.current);
+        Counts {
+            read: a.read + b.read,
+            unread: a.unread + b.unread,
+            dropped: a.dropped + b.dropped,
+            lost_before: a.lost_before + b.lost_before,
+            filtered: a.filtered + b.filtered,
+            cut_off: a.cut_off + b.cut_off,
+        }
+    }
+}
+
+impl std::fmt::Display for Report {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let sum = self.sum();
+        write!(
+            f,
+            "feed: {} packets read, {} unread, {} lost to a full ring, {} lost before the feed, {} filtered, {} cut off",
+            sum.read, sum.unread, sum.dropped, sum.lost_before, sum.filtered, sum.cut_off
+        )?;
+        if self.was_interrupted {
+            f.write_str("; the feed was interrupted, so more packets were lost than are counted")?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_loss_and_each_condition_is_reported_once() {
+        let mut report = Report::default();
+        (report.current.dropped, report.current.lost_before) = (3, 4);
+        let first = report.warnings(2, 0);
+        assert!(first[0].starts_with("rings without a reader: 2;"), "{first:?}");
+        assert!(
+            first[1].starts_with("3 more") && first[2].starts_with("4 more"),
+            "{first:?}"
+        );
+        assert_eq!(report.warnings(2, 0), [""; 0]);
+        report.end_feed();
+        report.current.dropped = 1;
+        let second = report.warnings(0, 0);
+        assert!(second.len() == 1 && second[0].starts_with("1 more"), "{second:?}");
+    }
+}
