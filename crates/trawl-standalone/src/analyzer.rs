@@ -2,12 +2,16 @@
 
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use tokio::process::Child;
+use tokio::time::timeout;
 
-use crate::Args;
 use crate::captured::{captured_program, terminate};
+use crate::{Args, open_files};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Holds nothing when the user runs Suricata.
 pub struct Analyzer(Option<Child>);
@@ -40,14 +44,27 @@ impl Analyzer {
         })?)))
     }
 
-    /// Returns when the program has ended: no alert can come any more.
-    pub async fn ended(&mut self) -> anyhow::Error {
-        match &mut self.0 {
-            Some(child) => child
-                .wait()
-                .await
-                .map_or_else(Into::into, |status| anyhow!("Suricata has ended with {status}")),
-            None => std::future::pending().await,
+    /// Warns while the program does not hold the log at `eve` open. Returns when it has ended: no alert can come any more.
+    pub async fn supervise(&mut self, eve: &Path) -> anyhow::Error {
+        let Some(child) = &mut self.0 else {
+            return std::future::pending().await;
+        };
+        let (group, mut was_open) = (child.id().unwrap_or_default(), true);
+        loop {
+            match timeout(CHECK_INTERVAL, child.wait()).await {
+                Ok(Ok(status)) => return anyhow!("Suricata or its feed has ended with {status}"),
+                Ok(Err(error)) => return error.into(),
+                Err(_) => {}
+            }
+            let is_open = open_files::group_has_open(group, eve).unwrap_or(was_open);
+            match (std::mem::replace(&mut was_open, is_open), is_open) {
+                (true, false) => tracing::warn!(
+                    log = %eve.display(),
+                    "no alert can be read: Suricata has not opened the log of --eve; name the file of its eve-log, and let its user write there"
+                ),
+                (false, true) => tracing::info!("Suricata has opened the log of --eve"),
+                _ => {}
+            }
         }
     }
 

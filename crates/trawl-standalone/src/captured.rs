@@ -75,16 +75,20 @@ impl Captured {
     pub async fn supervise(&mut self) -> anyhow::Error {
         let mut reported = None;
         loop {
+            let mut refusal = None;
             if timeout(CHECK_INTERVAL, self.attachment.closed()).await.is_ok() {
                 if self.daemon.is_some() {
                     return anyhow!("trawl-captured has ended");
                 }
                 match self.client.attach(self.request.clone()).await {
                     Ok(attachment) => self.attachment = attachment,
-                    Err(_) => sleep(CHECK_INTERVAL).await,
+                    Err(error) => {
+                        refusal = Some(format!("{error}; retrying"));
+                        sleep(CHECK_INTERVAL).await;
+                    }
                 }
             }
-            let problem = self.check().await.err().map(|error| error.to_string());
+            let problem = refusal.or(self.check().await.err().map(|error| error.to_string()));
             match &problem {
                 _ if problem == reported => {}
                 Some(problem) => tracing::warn!(problem, "no packets arrive"),

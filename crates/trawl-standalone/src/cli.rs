@@ -65,7 +65,7 @@ pub struct FeedArgs {
     /// Gives Suricata only so much payload of each flow, and its end, such as 1Mi; captures get all
     #[arg(long, value_name = "SIZE", requires = "program")]
     pub cut_off: Option<String>,
-    /// Runs Suricata as this user, who needs no privileges
+    /// Runs Suricata as this user, who needs no privileges but must be able to write its logs
     #[arg(long, value_name = "USER", requires = "program")]
     pub user: Option<String>,
     /// Suricata with its arguments. It must capture on trawl0, and write the log of --eve

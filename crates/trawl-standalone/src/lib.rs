@@ -6,6 +6,7 @@ mod captured;
 mod cli;
 mod directory;
 mod eve_log;
+mod open_files;
 #[cfg(test)]
 mod stored;
 
@@ -88,7 +89,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let result = tokio::select! {
         () = captures.follow(&mut log) => Ok(()),
         error = captured.supervise() => Err(error),
-        error = analyzer.ended() => Err(error),
+        error = analyzer.supervise(&args.eve) => Err(error),
         () = signals.recv() => Ok(()),
     };
     captures.sigterm.send_replace(Some(Instant::now()));

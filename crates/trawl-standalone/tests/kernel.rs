@@ -150,6 +150,25 @@ fn one_command_captures_through_rotation_and_enforces_retention() {
 }
 
 #[test]
+fn program_that_does_not_write_the_log_is_reported() {
+    let machine = Machine::new();
+    let script = "until [ -e go ]; do sleep 0.1; done; exec sleep 100 >>eve.json";
+    let mut command = machine.namespace.command(PROGRAM);
+    command
+        .args(["-f", "policy.yaml", "-i", NEAR, "--eve", "eve.json", "-o", NEAR])
+        .args(["--mirror", "--", "sh", "-c", script])
+        .env("TMPDIR", machine.root.path());
+    let running = machine.start(&mut command);
+    machine.wait_printed("has not opened the log of --eve");
+    fs::write(machine.path("go"), "").unwrap();
+    machine.wait_printed("has opened the log of --eve");
+    drop(running);
+    blocking::until_true("the end of its daemon", || {
+        trawl_testbed::node::processes("trawl-captured", machine.root.path().to_str().unwrap()).is_empty()
+    });
+}
+
+#[test]
 fn unit_without_privileges_survives_kill_with_one_capture() {
     let machine = Machine::new();
     fs::set_permissions(

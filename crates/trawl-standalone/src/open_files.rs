@@ -1,0 +1,27 @@
+//! Looks up in `/proc` which files other processes have open.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+/// Whether a process of this group has the file open. `None` when one of them cannot be inspected.
+pub fn group_has_open(group: u32, file: &Path) -> Option<bool> {
+    let identity = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
+    let Some(wanted) = identity(file) else {
+        return Some(false);
+    };
+    let processes = fs::read_dir("/proc").ok()?.flatten().map(|entry| entry.path());
+    for process in processes.filter(|process| group_of(process) == Some(group)) {
+        let mut descriptors = fs::read_dir(process.join("fd")).ok()?.flatten();
+        if descriptors.any(|descriptor| identity(&descriptor.path()) == Some(wanted)) {
+            return Some(true);
+        }
+    }
+    Some(false)
+}
+
+/// In `stat`, the name in parentheses is followed by the state, the parent and the group.
+fn group_of(process: &Path) -> Option<u32> {
+    let stat = fs::read_to_string(process.join("stat")).ok()?;
+    stat.rsplit_once(") ")?.1.split(' ').nth(2)?.parse().ok()
+}
