@@ -103,7 +103,7 @@ pub async fn with_fault(
             let logs = tap.volume(&format!("{program:?}-logs/files").to_lowercase())?;
             // The sensor would delete the file at once. Zeek aborts at its next rotation.
             let fill = format!(
-                "kill -STOP {sensor}; cd {}; mkdir -m 700 extracted; ! cat /dev/zero >extracted/file; sleep 16; kill -CONT {sensor}",
+                "kill -STOP {sensor}; cd {}; install -d -m 700 -o 65533 extracted; ! cat /dev/zero >extracted/file; sleep 16; kill -CONT {sensor}",
                 logs.display()
             );
             between(fill, shown, "").await?;
