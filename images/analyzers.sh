@@ -14,6 +14,8 @@ add_python() {
 make_suricata_root() {
   [ -x /usr/bin/suricata ] || die "missing suricata: run 'dev/packages test-cluster'"
   make_root "$1" /usr/bin/suricata
+  # Suricata loads the database of libmagic for the EVE type fileinfo.
+  install -D -m 0644 /usr/share/misc/magic.mgc "$1/usr/share/misc/magic.mgc"
   add_python "$1"
   tar -c -C / --exclude=__pycache__ usr/bin/suricata-update usr/lib/python3/dist-packages/{suricata,yaml} | tar -x -C "$1"
 }
