@@ -97,6 +97,11 @@ const EVE_ALLOWED: &[(&str, &str)] = &[
         "request.message_id request.operation request.bind_request.name responses.message_id responses.operation",
     ),
     (
+        "mdns",
+        "type id flags opcode rcode queries answers.rrname answers.a answers.aaaa answers.cname answers.ptr answers.srv \
+         additionals.rrname additionals.a additionals.aaaa additionals.srv authorities.rrname",
+    ),
+    (
         "mqtt",
         "connect.client_id connect.username connect.protocol_version connack.return_code publish.topic publish.qos subscribe.topics unsubscribe.topics",
     ),

@@ -122,6 +122,11 @@ fn eve_repeats_no_secret_under_another_name() {
     });
     assert_eq!(fields(true, "fileinfo", file.clone()), file);
     assert_eq!(fields(true, "dns", dns.clone()), dns);
+    let mdns = json!({"answers": [{"rrname": "a.local", "txt": ["s3cr3t"]}]});
+    assert_eq!(
+        fields(false, "mdns", mdns),
+        json!({"answers": [{"rrname": "a.local"}]})
+    );
     assert_eq!(fields(false, "fileinfo", file), json!({"filename": "/a"}));
     assert_eq!(
         fields(false, "dns", dns),
