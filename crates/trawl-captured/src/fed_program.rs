@@ -27,6 +27,7 @@ use tap::Tap;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+const LAST_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 const SOCKET: &str = "feed.sock";
 
@@ -61,7 +62,9 @@ pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<E
             error = feeder.keep_open(&mut guard) => Some(error),
         };
         let status = stop(&mut program).await?;
-        feeder.count().await;
+        if !feeder.count(LAST_ANSWER_TIMEOUT).await && guard.is_some() {
+            message!("warning: the daemon has not given its last counts, so these may be too low");
+        }
         message!("{}", feeder.report);
         failure.map_or(Ok(()), Err)?;
         let code = status.code().or(status.signal().map(|signal| 128 + signal));
@@ -120,7 +123,7 @@ impl Feeder<'_> {
         let geometry = Geometry::new(self.args.threads, DEFAULT_RING_BYTES).context("--threads")?;
         let feed = OpenFeed::request(self.tap.client(), request, geometry).await?;
         self.relay.set_feed(Some(feed.rings));
-        self.count().await;
+        self.count(CHECK_INTERVAL).await;
         Ok(feed.guard)
     }
 
@@ -153,25 +156,29 @@ impl Feeder<'_> {
                     }
                 },
             }
-            self.count().await;
+            self.count(CHECK_INTERVAL).await;
             if warned_at.elapsed() >= WARNING_INTERVAL {
                 warned_at = Instant::now();
                 let unread_rings = self.args.threads.saturating_sub(self.relay.readers() as u32);
-                for warning in self.report.warnings(unread_rings, clock::realtime_ns()) {
-                    message!("warning: {warning}");
+                for change in self.report.changes(unread_rings, clock::realtime_ns()) {
+                    message!("{change}");
                 }
             }
         }
     }
 
-    async fn count(&mut self) {
-        let client = self.tap.client().clone().with_answer_timeout(CHECK_INTERVAL);
+    /// Returns whether the daemon has reported on the feed.
+    async fn count(&mut self, patience: Duration) -> bool {
+        let client = self.tap.client().clone().with_answer_timeout(patience);
         let taps = client.status().await.map(|status| status.attachments);
         for tap in taps.unwrap_or_default() {
-            let own = tap.feeds.iter().find(|feed| feed.interface == self.name);
-            if let Some(change) = own.and_then(|feed| self.report.update(&tap, feed)) {
-                message!("{change}");
+            if let Some(feed) = tap.feeds.iter().find(|feed| feed.interface == self.name) {
+                if let Some(change) = self.report.update(&tap, feed) {
+                    message!("{change}");
+                }
+                return true;
             }
         }
+        false
     }
 }

@@ -60,12 +60,12 @@ impl Report {
         (self.lost_at_start, self.oldest_unread_ns, self.was_interrupted) = (None, None, true);
     }
 
-    /// The losses since the last call, and a condition of the program that was not reported by it.
-    pub fn warnings(&mut self, unread_rings: u32, now_ns: u64) -> Vec<String> {
+    /// Messages about what has changed since the last call: the condition of the program, and the losses.
+    pub fn changes(&mut self, unread_rings: u32, now_ns: u64) -> Vec<String> {
         let is_late = |stamp_ns: u64| now_ns.saturating_sub(stamp_ns) > MAX_WAIT_NS;
         let condition = if unread_rings > 0 {
             Some(format!(
-                "rings without a reader: {unread_rings}; the program must use a shared libpcap, and open {INTERFACE} once for each of --threads"
+                "rings without a reader: {unread_rings}; unless the program is still starting, it must use a shared libpcap, and open {INTERFACE} once for each of --threads"
             ))
         } else {
             let advice = "packets wait for more than 5 s: the program has stopped, or is too slow";
@@ -84,9 +84,13 @@ impl Report {
             ),
         ];
         let losses = losses.into_iter().filter(|(count, _)| *count > 0);
-        let new = condition.filter(|condition| Some(condition) != reported.as_ref());
-        new.into_iter()
-            .chain(losses.map(|(count, cause)| format!("{count} more packets were lost {cause}")))
+        let change = (condition != reported).then(|| match condition {
+            Some(condition) => format!("warning: {condition}"),
+            None => "the program reads all its rings now".into(),
+        });
+        change
+            .into_iter()
+            .chain(losses.map(|(count, cause)| format!("warning: {count} more packets were lost {cause}")))
             .collect()
     }
 
@@ -126,16 +130,17 @@ mod tests {
     fn each_loss_and_each_condition_is_reported_once() {
         let mut report = Report::default();
         (report.current.dropped, report.current.lost_before) = (3, 4);
-        let first = report.warnings(2, 0);
-        assert!(first[0].starts_with("rings without a reader: 2;"), "{first:?}");
+        let first = report.changes(2, 0);
+        assert!(first[0].contains("rings without a reader: 2;"), "{first:?}");
         assert!(
-            first[1].starts_with("3 more") && first[2].starts_with("4 more"),
+            first[1].contains(" 3 more") && first[2].contains(" 4 more"),
             "{first:?}"
         );
-        assert_eq!(report.warnings(2, 0), [""; 0]);
+        assert_eq!(report.changes(2, 0), [""; 0]);
         report.end_feed();
         report.current.dropped = 1;
-        let second = report.warnings(0, 0);
-        assert!(second.len() == 1 && second[0].starts_with("1 more"), "{second:?}");
+        let second = report.changes(0, 0);
+        assert_eq!(second[0], "the program reads all its rings now");
+        assert!(second.len() == 2 && second[1].contains(" 1 more"), "{second:?}");
     }
 }

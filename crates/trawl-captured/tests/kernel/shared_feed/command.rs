@@ -34,6 +34,7 @@ async fn link_that_is_down_and_a_daemon_that_stays_away_are_reported() {
     let host = TestHost::new();
     let daemon = host.daemon();
     let fed = Fed::start(&host, &[], &TCPDUMP).await;
+    fed.wait_printed("listening");
     host.ip(&["link", "set", FAR, "down"]);
     fed.wait_printed("no packets arrive: link of near0 is down");
     host.ip(&["link", "set", FAR, "up"]);
@@ -69,6 +70,7 @@ async fn interface_of_another_client_is_left_to_it_after_a_restart() {
     let daemon = host.daemon();
     let _first = attach(&host.client(), mirror(NEAR)).await;
     let fed = Fed::start(&host, &[], &TCPDUMP).await;
+    fed.wait_printed("listening");
     drop(daemon);
     let _daemon = host.daemon();
     fed.wait_printed("has not attached");
