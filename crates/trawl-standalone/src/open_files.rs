@@ -1,20 +1,24 @@
 //! Looks up in `/proc` which files other processes have open.
 
 use std::fs;
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// Whether a process of this group has the file open. `None` when one of them cannot be inspected.
 pub fn group_has_open(group: u32, file: &Path) -> Option<bool> {
-    let identity = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
-    let Some(wanted) = identity(file) else {
+    let identity = |path: &Path| fs::metadata(path).map(|found| (found.dev(), found.ino()));
+    let Ok(wanted) = identity(file) else {
         return Some(false);
     };
     let processes = fs::read_dir("/proc").ok()?.flatten().map(|entry| entry.path());
     for process in processes.filter(|process| group_of(process) == Some(group)) {
-        let mut descriptors = fs::read_dir(process.join("fd")).ok()?.flatten();
-        if descriptors.any(|descriptor| identity(&descriptor.path()) == Some(wanted)) {
-            return Some(true);
+        for descriptor in fs::read_dir(process.join("fd")).ok()?.flatten() {
+            match identity(&descriptor.path()) {
+                Ok(found) if found == wanted => return Some(true),
+                Err(error) if error.kind() == ErrorKind::PermissionDenied => return None,
+                _ => {}
+            }
         }
     }
     Some(false)
