@@ -12,8 +12,8 @@ tool_group() {
   case $1 in
     etcd | kube-apiserver | kube-controller-manager | kube-scheduler | kubelet | kube-proxy | kubectl) echo kubernetes ;;
     hubble-relay | hubble-peer | cilium-agent) echo hubble ;;
-    versitygw | kube-router) echo "$1" ;;
-    *) die "no tool named '$1'; there are ${KUBERNETES_TOOLS[*]} kube-router versitygw hubble-relay hubble-peer cilium-agent" ;;
+    versitygw | kube-router | k3s) echo "$1" ;;
+    *) die "no tool named '$1'; there are ${KUBERNETES_TOOLS[*]} kube-router k3s versitygw hubble-relay hubble-peer cilium-agent" ;;
   esac
 }
 
@@ -25,6 +25,7 @@ tool_version() {
     etcd) module_version kubernetes go.etcd.io/etcd/server/v3 ;;
     versitygw) module_version versitygw github.com/versity/versitygw ;;
     kube-router) module_version kube-router github.com/cloudnativelabs/kube-router/v2 ;;
+    k3s) module_version k3s github.com/k3s-io/k3s ;;
     hubble-* | cilium-agent) module_version hubble github.com/cilium/cilium ;;
     *) module_version kubernetes k8s.io/kubernetes ;;
   esac
@@ -48,14 +49,23 @@ linker_flags() {
     done
   elif [ "$1" = hubble ]; then
     flags+=" -X 'github.com/cilium/cilium/pkg/version.ciliumVersion=$(tool_version cilium-agent | tr -d v) unknown -'"
+  elif [ "$1" = k3s ]; then
+    version=$(tool_version k3s); package=github.com/k3s-io/k3s/pkg/version
+    # k3s refuses to start unless it is told which Go has built it.
+    flags+=" -X $package.Version=${version%%-*}+k3s0 -X $package.UpstreamGolang=$(go env GOVERSION)"
   fi
   echo "$flags"
+}
+
+# build_settings GROUP: variables for go build. k3s needs cgo for SQLite, and has containerd only with the tag ctrd.
+build_settings() {
+  if [ "$1" = k3s ]; then echo CGO_ENABLED=1 GOFLAGS=-tags=ctrd,no_cri_dockerd; else echo CGO_ENABLED=0; fi
 }
 
 # cache_dir GROUP: named by a hash of everything that decides the bytes of the binaries.
 cache_dir() {
   local d=$DEV_DIR/toolchain/$1
-  echo "$TOOL_CACHE/$1-$({ cat "$d/go.mod" "$d/go.sum"; [ "$1" != hubble ] || cat "$d"/peer/*.go; go version; echo "${GO_BUILD_FLAGS[*]} $(linker_flags "$1") CGO_ENABLED=0"; } | sha256sum | cut -c1-16)"
+  echo "$TOOL_CACHE/$1-$({ cat "$d/go.mod" "$d/go.sum"; [ "$1" != hubble ] || cat "$d"/peer/*.go; go version; echo "${GO_BUILD_FLAGS[*]} $(linker_flags "$1") $(build_settings "$1")"; } | sha256sum | cut -c1-16)"
 }
 
 tool_package() {
@@ -63,6 +73,7 @@ tool_package() {
     etcd) echo go.etcd.io/etcd/server/v3 ;;
     versitygw) echo github.com/versity/versitygw/cmd/versitygw ;;
     kube-router) echo github.com/cloudnativelabs/kube-router/v2/cmd/kube-router ;;
+    k3s) echo github.com/k3s-io/k3s/cmd/server ;;
     hubble-relay) echo github.com/cilium/cilium/hubble-relay ;;
     hubble-peer) echo ./peer ;;
     cilium-agent) echo github.com/cilium/cilium/daemon ;;
@@ -96,7 +107,7 @@ find_tool() {
 # build_tools GROUP NAME...: builds what is still missing; a second run waits for the first and finds its work done.
 build_tools() (
   local group=$1 target name flags start work i=0
-  local -a wanted=()
+  local -a wanted=() settings
   shift; target=$(cache_dir "$group"); mkdir -p "$target"
   exec 7<"$target"
   flock -n 7 || { say "another run builds the $group tools; waiting for it"; flock 7; }
@@ -108,10 +119,11 @@ build_tools() (
   work=$(mktemp -d "$target/.build.XXXXXX"); trap 'rm -rf "$work"' EXIT
   cd "$DEV_DIR/toolchain/$group" || exit
   flags=$(linker_flags "$group")
+  read -ra settings <<<"$(build_settings "$group")"
   for name in "${wanted[@]}"; do
     i=$((i + 1)); start=$(now_ms)
     say "building $name $(tool_version "$name") ($i of ${#wanted[@]})"
-    CGO_ENABLED=0 GOFLAGS='' go build "${GO_BUILD_FLAGS[@]}" -buildvcs=false -mod=readonly -ldflags "$flags" -o "$work/$name" "$(tool_package "$name")" 7<&- 9<&- ||
+    env GOFLAGS='' "${settings[@]}" go build "${GO_BUILD_FLAGS[@]}" -buildvcs=false -mod=readonly -ldflags "$flags" -o "$work/$name" "$(tool_package "$name")" 7<&- 9<&- ||
       die "building $name failed; the compiler's message is above"
     mv "$work/$name" "$target/$name"
     say "built $name in $(seconds_since "$start")"
