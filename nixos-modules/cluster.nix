@@ -1,23 +1,13 @@
-# k3s as a sensor node, or as a control plane that installs Trawl.
+# k3s as a sensor node, or as a control plane of its own.
 {
   config,
   lib,
-  pkgs,
   ...
 }:
 let
   cfg = config.services.trawl.cluster;
   k3s = config.services.k3s.package;
   reservedMiB = config.services.trawl.captured.memoryMaxMiB;
-
-  configuration = pkgs.runCommand "trawl.yaml" {
-    inherit (cfg) deployment;
-    fields = builtins.toJSON cfg.configuration;
-    nativeBuildInputs = [
-      config.services.trawl.package
-      pkgs.jq
-    ];
-  } (builtins.readFile ./configuration.sh);
 
   node = {
     services.k3s = {
@@ -85,32 +75,6 @@ let
       6443
       30443
     ];
-
-    systemd.services.trawl-install = {
-      description = "Manifests of Trawl for the embedded control plane";
-      wantedBy = [ "k3s.service" ];
-      requires = [ "trawl-first-boot.service" ];
-      after = [ "trawl-first-boot.service" ];
-      before = [ "k3s.service" ];
-      path = [
-        k3s
-        pkgs.jq
-        pkgs.openssl
-      ];
-      environment = {
-        DEPLOYMENT = "${cfg.deployment}";
-        CONFIGURATION = "${configuration}";
-      };
-      script = builtins.readFile ./install.sh;
-      scriptArgs = "/run/trawl-node/public-name /var/lib/rancher/k3s/server/manifests/trawl.yaml";
-      serviceConfig = {
-        Type = "oneshot";
-        RemainAfterExit = true;
-        StateDirectory = "trawl-install";
-        StateDirectoryMode = "0700";
-        PrivateTmp = true;
-      };
-    };
   };
 in
 {

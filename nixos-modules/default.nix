@@ -23,6 +23,7 @@ let
     ./captured.nix
     ./cluster.nix
     ./first-boot.nix
+    ./installation.nix
     ./options.nix
     ./testbed.nix
     ./update.nix

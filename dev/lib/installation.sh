@@ -1,5 +1,6 @@
 # shellcheck shell=bash
 # An installation on a cluster of its own, in four steps: cluster, store, images, Trawl. Each exports its settings.
+# TRAWL_PROGRAMS may name a directory of programs that are built already.
 
 # export_settings COMMAND...: exports the KEY=value lines that one of our scripts prints.
 export_settings() {
@@ -36,12 +37,14 @@ start_hubble() {
 
 # build_programs: all of them, without the many minutes that the optimizations of a release take; prints their directory.
 build_programs() {
+  [ -z "${TRAWL_PROGRAMS:-}" ] || { echo "$TRAWL_PROGRAMS"; return 0; }
   (cd "$DEV_DIR/.." && cargo build --profile demo --workspace --bins --locked) || return
   echo "$(target_directory)/demo"
 }
 
 # test_programs: the same without any optimization. Naming a test makes cargo choose the features that all tests have.
 test_programs() {
+  [ -z "${TRAWL_PROGRAMS:-}" ] || { echo "$TRAWL_PROGRAMS"; return 0; }
   (cd "$DEV_DIR/.." && cargo build --workspace --bins --test cluster --locked) || return
   echo "$(target_directory)/debug"
 }
