@@ -2,34 +2,47 @@
 # images.env; its `archives` are the same files as packages of their own, as k3s wants them.
 { pkgs, trawl }:
 let
+  # A file and no link to one: systemd-repart follows links, and would copy the archive into a disk image twice.
+  archive =
+    fillRoot: image:
+    pkgs.runCommand "trawl-${image}.tar"
+      {
+        inherit image;
+        nativeBuildInputs = [
+          pkgs.binutils
+          pkgs.glibc.bin
+          pkgs.jq
+          pkgs.umoci
+        ];
+        CA_BUNDLE = "${pkgs.cacert}/etc/ssl/certs/ca-bundle.crt";
+      }
+      ''
+        . ${./oci.sh}
+        ${fillRoot}
+        pack_image root localhost/trawl/$image 65532:65532 $PWD/image.tar /usr/bin/$program
+        mv image.tar $out
+      '';
+
   pack =
     name: images: fillRoot:
     let
-      directory =
-        pkgs.runCommand "oci-${name}"
-          {
-            nativeBuildInputs = [
-              pkgs.binutils
-              pkgs.glibc.bin
-              pkgs.jq
-              pkgs.umoci
-            ];
-            CA_BUNDLE = "${pkgs.cacert}/etc/ssl/certs/ca-bundle.crt";
-            passthru.archives = map (
-              image: pkgs.runCommand "trawl-${image}.tar" { } "ln -s ${directory}/${image}.tar $out"
-            ) images;
-          }
-          ''
-            . ${./oci.sh}
-            mkdir $out
-            for image in ${toString images}; do
-              ${fillRoot}
-              reference=$(pack_image root localhost/trawl/$image 65532:65532 $out/$image.tar /usr/bin/$program)
-              echo "''${image^^}_IMAGE=$reference" >>$out/images.env
-            done
-          '';
+      archives = map (archive fillRoot) images;
     in
-    directory;
+    pkgs.runCommand "oci-${name}"
+      {
+        nativeBuildInputs = [ pkgs.jq ];
+        passthru = { inherit archives; };
+      }
+      ''
+        . ${./oci.sh}
+        mkdir $out
+        for archive in ${toString archives}; do
+          reference=$(archive_reference $archive)
+          image=$(basename ''${reference%@*})
+          cp $archive $out/$image.tar
+          echo "''${image^^}_IMAGE=$reference" >>$out/images.env
+        done
+      '';
 
   # An analyzer needs its whole closure.
   analyzer =

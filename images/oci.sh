@@ -34,10 +34,11 @@ make_root() {
   [ $# = 1 ] || copy_with_libraries "$root" "$2"
 }
 
-# pack_image ROOT NAME[:TAG] USER ARCHIVE ENTRYPOINT...: writes the archive and prints NAME@sha256:DIGEST. Without a tag
-# containerd imports it under that name, by which pods ask for it.
+# pack_image ROOT NAME[:TAG] USER ARCHIVE ENTRYPOINT...: writes the archive and prints NAME@sha256:DIGEST, by which
+# pods ask for it. k3s adds that name when it imports an archive, but only to an image with a tag. The default tag is the
+# start of the digest, so that no later build takes it over.
 pack_image() (
-  local root=$1 name=$2 user=$3 archive=$4 entrypoint=() layout word reference
+  local root=$1 name=$2 user=$3 archive=$4 entrypoint=() layout word digest
   local epoch=1970-01-01T00:00:00Z
   shift 4
   for word; do entrypoint+=(--config.entrypoint "$word"); done
@@ -51,10 +52,22 @@ pack_image() (
       --config.env PATH=/usr/bin --config.env SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt "${entrypoint[@]}"
     umoci gc --layout "$layout/image"
   } >&2
-  reference=${name%:*}@$(jq -r '.manifests[0].digest' "$layout/image/index.json")
-  [[ $name == *:* ]] || name=$reference
+  digest=$(jq -r '.manifests[0].digest' "$layout/image/index.json")
+  [[ $name == *:* ]] || name+=:${digest:7:12}
   jq -c --arg name "$name" '.manifests[0].annotations["io.containerd.image.name"] = $name' "$layout/image/index.json" >"$layout/index.json"
   mv "$layout/index.json" "$layout/image/"
   tar --create --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner --directory "$layout/image" --file "$archive" .
-  echo "$reference"
+  archive_reference "$archive"
 )
+
+# archive_reference ARCHIVE: prints NAME@sha256:DIGEST.
+archive_reference() {
+  tar --extract --to-stdout --file "$1" ./index.json |
+    jq -er '.manifests[0] | (.annotations["io.containerd.image.name"] | sub(":[^:]*$"; "")) + "@" + .digest'
+}
+
+# import_archive ARCHIVE CTR...: imports it with this command line of ctr, under its tag and as NAME@sha256:DIGEST.
+import_archive() {
+  local reference
+  reference=$(archive_reference "$1") && "${@:2}" images import --digests --base-name "${reference%@*}" "$1"
+}

@@ -81,7 +81,11 @@ in
     packages.manifests
     packages.trawlctl
   ]);
-  inherit (packages) oci-trawl;
+  oci-trawl = packages.oci-trawl.archives;
+  archives = check "archives" {
+    inherit (packages.oci-trawl) archives;
+    directory = packages.oci-trawl;
+  };
 
   units = check "units" {
     inherit systems;
