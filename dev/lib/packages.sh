@@ -40,12 +40,13 @@ packages_of() {
       unit) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_lint[@]}" ;;
       python) printf '%s\n' python3-pip ;;
       browser) printf '%s\n' "${PACKAGES_browser[@]}" ;;
-      nix | appliance) printf '%s\n' "${PACKAGES_nix[@]}" ;;&
+      nix | appliance | embedded) printf '%s\n' "${PACKAGES_nix[@]}" ;;&
+      embedded) packages_of test-cluster ;;
       appliance) printf '%s\n' "${PACKAGES_appliance[@]}" "${PACKAGES_vm[@]}"; packages_of test-cluster ;;
       switch | api | test-cluster | all) printf '%s\n' "${PACKAGES_switch[@]}" ;;&
       switch | api | store | hubble | nix | logging) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" ;;
       # Filters are compared with tcpdump and captures with tshark and capinfos.
-      hostile) printf '%s\n' "${PACKAGES_content[@]}" ;;&
+      hostile) printf '%s\n' "${PACKAGES_content[@]}" bsdutils openssh-client openssh-server ;;&
       cilium) echo clang-19 ;;&
       kernel) echo suricata ;;&
       kernel | hostile | cilium) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" ;;
@@ -102,6 +103,7 @@ install_packages() {
   # These packages start a service, which the tests do not use.
   for package in "${missing[@]}"; do
     case $package in suricata | docker-registry) systemctl disable --now "$package" >/dev/null 2>&1 || true ;; esac
+    [ "$package" != openssh-server ] || systemctl disable --now ssh >/dev/null 2>&1 || true
   done
 }
 
