@@ -31,7 +31,10 @@ async fn workers_share_the_flows_and_get_only_what_is_selected() -> Result<()> {
     // Each has 58 bytes of payload.
     tap.send(0..50, ALERT_PORT).await?;
     tap.wait_decided(18).await?;
-    tap.wait_observations("connection", 8059, 1).await?;
+    // Each worker writes its log when it is ready, so the last flow may come first.
+    for port in 8000..8060 {
+        tap.wait_observations("connection", port, 1).await?;
+    }
 
     let counts = |status: &NetworkTapStatus| {
         let analyzers = status.targets[0].analyzers.iter();
