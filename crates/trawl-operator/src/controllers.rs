@@ -6,12 +6,13 @@ mod taps;
 
 use std::future::Future;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use futures::channel::mpsc;
 use kube::runtime::controller::{Action, Controller};
 use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::utils::Backoff;
 use kube::{Resource, ResourceExt};
 use trawl_api::NetworkTap;
 use trawl_kube::watch;
@@ -29,6 +30,22 @@ use crate::{audit, policy, sweep};
 pub const READY_CAPTURES: &str = "watch of CaptureJobs";
 pub const READY_TAPS: &str = "watch of NetworkTaps";
 
+/// A failure of one watch pauses all watches of its controller. A restart of the API server fails each of them twice, so
+/// with kube's pauses, which grow to a minute, no capture would start for several minutes.
+struct ShortPause;
+
+impl Iterator for ShortPause {
+    type Item = Duration;
+
+    fn next(&mut self) -> Option<Duration> {
+        Some(Duration::from_millis(500))
+    }
+}
+
+impl Backoff for ShortPause {
+    fn reset(&mut self) {}
+}
+
 /// Runs the controllers, the sweep and the replay of audit records until `stop` resolves and running reconciliations
 /// have ended.
 pub async fn run<F>(ctx: Arc<Context>, readiness: Readiness, stop: F)
@@ -36,8 +53,8 @@ where
     F: Future<Output = ()> + Send + Sync + 'static,
 {
     let stop = stop.shared();
-    let controller = Controller::new(ctx.api::<CachedJob>(), watch::config());
-    let taps = Controller::new(ctx.api::<NetworkTap>(), watch::config());
+    let controller = Controller::new(ctx.api::<CachedJob>(), watch::config()).trigger_backoff(ShortPause);
+    let taps = Controller::new(ctx.api::<NetworkTap>(), watch::config()).trigger_backoff(ShortPause);
     let cache = controller.store();
     let (settled, retention_queue) = mpsc::unbounded();
     futures::join!(
