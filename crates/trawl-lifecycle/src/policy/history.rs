@@ -16,6 +16,8 @@ use super::threshold::DropCounts;
 use super::{Policy, drill};
 
 const HOUR: Duration = Duration::from_secs(3600);
+/// A job that is dated further ahead was created under a wrong clock, and must not limit its policy until that date.
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(600);
 
 /// A flow, whichever of its ends sent the packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -181,7 +183,7 @@ impl DecisionHistory {
         let (requested_at, _) = self
             .by_policy
             .get(&policy.reference.uid)?
-            .iter()
+            .range(..(now.checked_add(MAX_CLOCK_SKEW).ok()?, String::new()))
             .nth_back(limit - 1)?;
         requested_at.checked_add(HOUR).ok().filter(|until| *until > now)
     }

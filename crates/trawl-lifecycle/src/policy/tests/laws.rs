@@ -52,6 +52,21 @@ fn names(jobs: &[CaptureJob]) -> Vec<Option<String>> {
     jobs.iter().map(|job| job.metadata.name.clone()).collect()
 }
 
+#[test]
+fn job_from_a_clock_that_was_ahead_does_not_use_up_the_limit() {
+    for (minutes_ahead, is_limited) in [(1, true), (120, false), (3 * 365 * 24 * 60, false)] {
+        let ahead = minutes_ahead * 60_000;
+        let stored = run(&mut started(1, &[]), &[on_flow(ahead, 1000, false)], ahead);
+        assert_eq!(stored.len(), 1);
+        let mut engine = started(1, &stored);
+        assert_eq!(
+            run(&mut engine, &[on_flow(0, 1001, false)], 0).is_empty(),
+            is_limited
+        );
+        assert!(run(&mut engine, &[on_flow(1, 1002, false)], 1).is_empty());
+    }
+}
+
 fn is_near(job: &CaptureJob, event: &Event) -> bool {
     let trigger = job.spec.trigger.as_ref().unwrap();
     let (captured, flow) = (trigger.flow.as_ref().unwrap(), event.flow.as_ref().unwrap());
