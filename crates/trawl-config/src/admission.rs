@@ -127,6 +127,11 @@ impl Audit {
 }
 
 impl Retention {
+    /// Whether `text` is valid as the ceiling.
+    pub fn is_ceiling(text: &str) -> bool {
+        hours(text).is_some()
+    }
+
     /// The ceiling as a duration; 30 days when the text is invalid, which `problems` reports.
     pub fn ceiling(&self) -> Duration {
         Duration::from_secs(hours(&self.ceiling).unwrap_or(MAX_HOURS) * 3600)

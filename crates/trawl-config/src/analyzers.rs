@@ -88,6 +88,8 @@ pub struct ContentSettings {
     pub registry_secret: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<String>,
 }
 
 /// Resources and volumes of the sensor.
@@ -124,6 +126,7 @@ impl Default for ContentSettings {
             layout: None,
             registry_secret: None,
             ca_pem: None,
+            proxy: None,
         }
     }
 }
@@ -259,6 +262,11 @@ impl ContentSettings {
                 "content.caPem",
                 "must be certificates in PEM, at most 32 KiB",
             ),
+            problem_unless(
+                self.proxy.as_deref().is_none_or(is_proxy),
+                "content.proxy",
+                "must be http://HOST:PORT, without a user or password",
+            ),
         ];
         found.into_iter().flatten()
     }
@@ -280,6 +288,17 @@ impl SensorSettings {
         ];
         found.into_iter().flatten()
     }
+}
+
+/// Whether `url` is `http://HOST:PORT`. It has no password, because it stands in pods that many can read.
+pub fn is_proxy(url: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte);
+    let authority = url.strip_prefix("http://").unwrap_or_default();
+    let authority = authority.strip_suffix('/').unwrap_or(authority);
+    authority.rsplit_once(':').is_some_and(|(host, port)| {
+        let is_port = port.parse::<u16>().is_ok_and(|port| port != 0);
+        is_port && !host.is_empty() && authority.bytes().all(is_plain)
+    })
 }
 
 fn in_range(value: u32, range: RangeInclusive<u32>, field: &str) -> Option<Problem> {

@@ -148,6 +148,12 @@ pub const CONTENT: Field = with_default(
             r#""-----BEGIN CERTIFICATE-----""#,
             "Authorities that are trusted for archives and registries, beside the public ones.",
         ),
+        optional(
+            "proxy",
+            String,
+            r#""http://proxy.example:3128""#,
+            "The HTTP proxy for archives, registries and `suricata-update`. It takes no password.",
+        ),
     ]),
     "",
     "How rules and scripts are fetched.",

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use k8s_openapi::api::core::v1::{
-    Capabilities, ConfigMapProjection, Container, ContainerPort, EmptyDirVolumeSource, ExecAction,
+    Capabilities, ConfigMapProjection, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, ExecAction,
     HTTPGetAction, HostPathVolumeSource, PodSpec, Probe, ProjectedVolumeSource, ResourceRequirements,
     SecretVolumeSource, SecurityContext, ServiceAccountTokenProjection, Volume, VolumeMount,
     VolumeProjection,
@@ -80,7 +80,11 @@ pub fn spec(
         .zip(requested)
         .filter(|(spec, _)| spec.settings.image.is_some())
     {
-        containers.push(analyzer(spec, requested, &paths));
+        let mut container = analyzer(spec, requested, &paths);
+        for variable in proxy_env(config).into_iter().flatten() {
+            container.env.get_or_insert_default().push(variable);
+        }
+        containers.push(container);
         mounted.volumes.push(empty_dir(
             &format!("{}-tmp", spec.name),
             Some("Memory"),
@@ -206,8 +210,20 @@ fn container(config: &Installation, name: &str, args: &[&str], mounted: &PodVolu
         volume_mounts: Some(mounted.mounts.clone()),
         security_context: Some(pod::container_security()),
         resources: Some(resources(config, 0)),
+        env: proxy_env(config),
         ..Container::default()
     }
+}
+
+/// For the programs that fetch content.
+fn proxy_env(config: &Installation) -> Option<Vec<EnvVar>> {
+    let proxy = config.content.proxy.as_ref()?;
+    let variables = ["https_proxy", "http_proxy"].map(|name| EnvVar {
+        name: name.into(),
+        value: Some(proxy.clone()),
+        value_from: None,
+    });
+    Some(variables.into())
 }
 
 fn sensor(config: &Installation, spec: &str, mounted: &PodVolumes) -> Container {
@@ -232,11 +248,13 @@ fn sensor(config: &Installation, spec: &str, mounted: &PodVolumes) -> Container 
         "--health-listen",
         &listen,
     ];
+    let mut env = vec![
+        pod::field_env("NODE_NAME", "spec.nodeName"),
+        pod::field_env("POD_NAME", "metadata.name"),
+    ];
+    env.extend(proxy_env(config).into_iter().flatten());
     Container {
-        env: Some(vec![
-            pod::field_env("NODE_NAME", "spec.nodeName"),
-            pod::field_env("POD_NAME", "metadata.name"),
-        ]),
+        env: Some(env),
         ports: Some(vec![ContainerPort {
             container_port: HEALTH_PORT,
             name: Some("health".into()),
