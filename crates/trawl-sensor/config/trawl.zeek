@@ -1,4 +1,4 @@
-# Trawl's configuration of Zeek 8. The scripts of the content are loaded after this one and can redefine what it sets; one
+# Trawl's configuration of Zeek 7 and 8. The scripts of the content are loaded after this one and can redefine what it sets; one
 # of the same name replaces it.
 @load policy/tuning/json-logs
 @load policy/protocols/conn/community-id-logging
@@ -25,7 +25,10 @@ redef Stats::report_interval = 5 secs;
 redef CaptureLoss::watch_interval = 1 min;
 redef CaptureLoss::too_much_loss = 1.0;
 redef CaptureLoss::minimum_acks = 0;
+# Zeek 7.0 lacks it, and flushes its logs every second.
+@ifdef ( Log::flush_interval )
 redef Log::flush_interval = 200 msecs;
+@endif
 # No signal makes Zeek reopen its logs, so it rotates them itself. The sensor deletes them when it has read them.
 redef Log::default_rotation_interval = 1 min;
 # Otherwise a restart empties the logs of the run before.

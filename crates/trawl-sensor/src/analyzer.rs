@@ -5,6 +5,7 @@ mod control;
 mod feed;
 mod feed_choice;
 mod home_networks;
+pub mod image_check;
 mod input_note;
 mod monitor;
 mod program;

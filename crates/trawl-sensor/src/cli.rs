@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::{Args, Parser, Subcommand};
 use rustix::fs::Mode;
-use trawl_config::pods::SensorSpec;
+use trawl_config::pods::{Analyzer, SensorSpec};
 use trawl_config::volumes::{self, Volumes};
 use trawl_serve::health::{self, Readiness};
 use trawl_serve::logs::LogArgs;
@@ -46,6 +46,13 @@ enum Command {
     Probe {
         /// As for `supervise`.
         log_directory: PathBuf,
+    },
+    /// Fails when the analyzer in the PATH refuses Trawl's configuration. For the build of an image.
+    CheckAnalyzer {
+        #[arg(value_parser = ["suricata", "zeek"])]
+        name: String,
+        /// A new directory for the configuration.
+        directory: PathBuf,
     },
 }
 
@@ -102,6 +109,14 @@ pub fn main(cli: Cli) -> anyhow::Result<()> {
                 .block_on(supervisor.status())
                 .map(drop)
                 .context("the supervisor")
+        }
+        Command::CheckAnalyzer { name, directory } => {
+            let name = if name == "zeek" {
+                Analyzer::Zeek
+            } else {
+                Analyzer::Suricata
+            };
+            crate::analyzer::image_check::run(name, &directory)
         }
     };
     // A thread can be blocked on standard output.

@@ -189,34 +189,39 @@ impl Program {
     }
 }
 
+/// Adds the files that Trawl generates to the content in `directory`.
+pub(super) fn configure(spec: &AnalyzerSpec, directory: &Path) -> Result<(), ContentError> {
+    let files: Vec<String> = tree::files(directory)?
+        .iter()
+        .map(|file| file.to_string_lossy().into())
+        .collect();
+    let generated = match spec.name {
+        Analyzer::Suricata => suricata::configuration(&files, spec)?,
+        Analyzer::Zeek => zeek::configuration(&files)?,
+    };
+    for (name, text) in generated
+        .into_iter()
+        .filter(|(name, _)| !directory.join(name).exists())
+    {
+        fs::write(directory.join(name), text)?;
+    }
+    let settings = site::settings_in(directory)?;
+    match spec.name {
+        Analyzer::Suricata => suricata::site::apply(directory, &files, &settings),
+        Analyzer::Zeek => Ok(fs::write(
+            directory.join(zeek::LAST_SCRIPT),
+            zeek::last_script(&settings)?,
+        )?),
+    }
+}
+
 impl trawl_content::Analyzer for Program {
     fn image(&self) -> &str {
         self.spec.settings.image.as_deref().unwrap_or_default()
     }
 
     fn configure(&self, directory: &Path) -> Result<(), ContentError> {
-        let files: Vec<String> = tree::files(directory)?
-            .iter()
-            .map(|file| file.to_string_lossy().into())
-            .collect();
-        let generated = match self.spec.name {
-            Analyzer::Suricata => suricata::configuration(&files, &self.spec)?,
-            Analyzer::Zeek => zeek::configuration(&files)?,
-        };
-        for (name, text) in generated
-            .into_iter()
-            .filter(|(name, _)| !directory.join(name).exists())
-        {
-            fs::write(directory.join(name), text)?;
-        }
-        let settings = site::settings_in(directory)?;
-        match self.spec.name {
-            Analyzer::Suricata => suricata::site::apply(directory, &files, &settings),
-            Analyzer::Zeek => Ok(fs::write(
-                directory.join(zeek::LAST_SCRIPT),
-                zeek::last_script(&settings)?,
-            )?),
-        }
+        configure(&self.spec, directory)
     }
 
     async fn check(&self) -> Result<(), String> {
