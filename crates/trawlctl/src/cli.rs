@@ -6,10 +6,12 @@ use clap::{Args, Parser, Subcommand, ValueEnum, ValueHint};
 use trawl_api::{ByteSize, GoDuration};
 
 mod capture;
+mod connect;
 mod mirror;
 mod ui;
 
 pub use capture::*;
+pub use connect::*;
 pub use mirror::*;
 pub use ui::*;
 
@@ -27,8 +29,7 @@ Examples:
     --filter 'host 10.0.0.50 and tcp port 443'
 
   # Download and verify it
-  trawlctl capture download manual-x7k2p -o evidence.pcapng \\
-    --token-exec 'kubectl -n trawl-system create token analyst --audience trawl-artifact-gateway'
+  trawlctl capture download manual-x7k2p -o evidence.pcapng
 
   # Show its content on one screen
   trawlctl capture view evidence.pcapng
@@ -77,6 +78,8 @@ pub enum Command {
     /// Mirrors: which switch ports are copied to a tap
     #[command(subcommand, visible_aliases = ["mirrors"])]
     Mirror(MirrorCommand),
+    /// Fetch the kubeconfig of an embedded sensor over SSH, and make it the current context
+    Connect(ConnectArgs),
     /// Show taps, captures, policies and health in your browser; or one capture file
     Ui(Box<UiArgs>),
     /// Check the installation: what is wrong, and what to do about it

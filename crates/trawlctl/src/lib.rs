@@ -18,6 +18,7 @@ mod filter;
 mod generate;
 mod keys;
 mod lint;
+mod login;
 mod mirror;
 mod output;
 mod policy;
@@ -94,6 +95,7 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             MirrorCommand::Diff { name } => mirror::diff::run(cluster_args, &name).await,
             MirrorCommand::Check { files } => mirror::check::run(cluster_args, &files).await,
         },
+        Command::Connect(args) => login::run(cluster_args, &args).await,
         Command::Ui(args) => ui::run(cluster_args, *args).await,
         Command::Doctor(args) => doctor::run(cluster_args, &args).await,
         Command::Lint(args) => lint::run(cluster_args, args),

@@ -1,6 +1,7 @@
 //! Downloads from hostile gateways and stores, and hostile files: the token goes to the gateway only, and no wrong file is
 //! written.
 
+mod connect;
 mod offline;
 
 use std::net::SocketAddr;
