@@ -15,6 +15,7 @@ resources:
   - gateway-service.yaml
   - captured.yaml
   - disruption.yaml
+  - download-tickets.yaml
   - network.yaml
   - pods-policy.yaml
   - webhook-service.yaml

@@ -34,6 +34,8 @@ start_apiserver() {
   local endpoints=(--advertise-address="$API_IP")
   # A loopback address is not allowed as an endpoint, and nothing but pods would use it.
   [ "$API_IP" != 127.0.0.1 ] || endpoints+=(--endpoint-reconciler-type=none)
+  # A test adds its OIDC issuer to this file, which the API server watches.
+  echo '{"apiVersion": "apiserver.config.k8s.io/v1beta1", "kind": "AuthenticationConfiguration"}' >"$S/authentication.json"
   spawn apiserver "${TOOL[kube-apiserver]}" --bind-address="$API_IP" --secure-port="$API_PORT" "${endpoints[@]}" \
     --etcd-servers="https://127.0.0.1:$ETCD_PORT" --etcd-cafile="$PKI/ca.crt" \
     --etcd-certfile="$PKI/etcd-client.crt" --etcd-keyfile="$PKI/etcd-client.key" \
@@ -41,7 +43,7 @@ start_apiserver() {
     --service-account-key-file="$PKI/sa.pub" --service-account-signing-key-file="$PKI/sa.key" \
     --service-account-issuer=https://kubernetes.default.svc --service-cluster-ip-range="$SERVICE_CIDR" \
     --authorization-mode=Node,RBAC --enable-admission-plugins=NodeRestriction --allow-privileged=true \
-    --anonymous-auth=false \
+    --anonymous-auth=false --authentication-config="$S/authentication.json" \
     --requestheader-client-ca-file="$PKI/ca.crt" --requestheader-allowed-names=front-proxy \
     --requestheader-username-headers=X-Remote-User --requestheader-group-headers=X-Remote-Group \
     --requestheader-extra-headers-prefix=X-Remote-Extra- \

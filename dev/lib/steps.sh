@@ -53,10 +53,8 @@ Everything keeps running. In another shell:
   $TRAWLCTL tap describe $TAP
   $KUBECTL -n $NAMESPACE logs --tail=-1 -l app.kubernetes.io/name=trawl-tap | grep signature
   $TRAWLCTL policy describe around-severe-alerts
-  $TRAWLCTL capture create --tap $TAP --filter 'udp port 53' --duration 10s --wait
-  $TRAWLCTL capture download NAME -o dns.pcapng \\
-    --token-exec '$KUBECTL -n $NAMESPACE create token demo-analyst --audience trawl-artifact-gateway'
-  $TRAWLCTL ui --token-exec '$KUBECTL -n $NAMESPACE create token demo-analyst --audience trawl-artifact-gateway'
+  $TRAWLCTL capture create --tap $TAP --filter 'udp port 53' --duration 10s --download dns.pcapng
+  $TRAWLCTL ui
 Suricata's rules, reloaded when they change: $DATA_DIR/rules
 The captures of this run: $S/*.pcapng
 Stop it all with: ${TRAWL_DEV_STATE:+TRAWL_DEV_STATE=$TRAWL_DEV_STATE }dev/demo cluster --down

@@ -26,6 +26,12 @@ pub trait Backend: Send + Sync + 'static {
         &self,
         token: &BearerToken,
     ) -> impl Future<Output = Result<TokenReviewStatus, String>> + Send;
+    /// Uses up the ticket `name`, and returns its user if it is valid for `target`.
+    fn redeem_ticket(
+        &self,
+        name: &str,
+        target: &Target,
+    ) -> impl Future<Output = Result<Identity, ApiError>> + Send;
     fn review_access(
         &self,
         caller: &Identity,
@@ -71,7 +77,7 @@ pub async fn authorize<B: Backend>(
     source: IpAddr,
     token: Result<BearerToken, ApiError>,
 ) -> Decision {
-    let caller = match authenticate(backend, limits, source, token).await {
+    let caller = match authenticate(backend, limits, target, source, token).await {
         Ok(caller) => caller,
         Err(error) => {
             return Decision {
@@ -93,6 +99,7 @@ pub async fn authorize<B: Backend>(
 async fn authenticate<B: Backend>(
     backend: &B,
     limits: &Mutex<RateLimits>,
+    target: &Target,
     source: IpAddr,
     token: Result<BearerToken, ApiError>,
 ) -> Result<Identity, ApiError> {
@@ -101,6 +108,9 @@ async fn authenticate<B: Backend>(
         .lock()
         .check_review(source, Instant::now())
         .map_err(|wait| ApiError::rate_limited("too many requests to this gateway", wait))?;
+    if let Some(name) = trawl_ticket::name_of(token.expose()) {
+        return backend.redeem_ticket(&name, target).await;
+    }
     let review = backend.review_token(&token).await;
     let identity = review
         .map_err(|cause| ApiError::unavailable("the API server", cause))

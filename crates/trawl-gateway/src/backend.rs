@@ -22,8 +22,10 @@ use trawl_store::{Store, StoreError};
 
 use crate::authorize::Backend;
 use crate::checks::{Artifact, Identity};
+use crate::error::ApiError;
 use crate::http::Delivery;
 use crate::request::{BearerToken, Target};
+use crate::tickets::Tickets;
 
 /// Time for one answer. A later one counts as an outage.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -34,6 +36,7 @@ pub struct Services {
     pub client: Client,
     pub store: Store,
     pub ledger: Arc<dyn Ledger>,
+    pub tickets: Tickets,
 }
 
 impl Backend for Services {
@@ -53,6 +56,10 @@ impl Backend for Services {
         let review = with_timeout("TokenReview", api.create(&PostParams::default(), &review)).await?;
         let status = review.status;
         status.ok_or_else(|| "TokenReview: no status in the answer".to_owned())
+    }
+
+    async fn redeem_ticket(&self, name: &str, target: &Target) -> Result<Identity, ApiError> {
+        self.tickets.redeem(name, target).await
     }
 
     async fn review_access(
@@ -163,7 +170,7 @@ fn is_reachable(found: Result<(), StoreError>) -> Result<(), StoreError> {
     }
 }
 
-async fn with_timeout<T, E: Display>(
+pub(crate) async fn with_timeout<T, E: Display>(
     what: &str,
     request: impl Future<Output = Result<T, E>>,
 ) -> Result<T, String> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::authentication::v1::TokenReviewStatus;
+use k8s_openapi::api::authentication::v1::{TokenReviewStatus, UserInfo};
 use k8s_openapi::api::authorization::v1::SubjectAccessReviewStatus;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -41,10 +41,13 @@ pub fn identity(status: TokenReviewStatus) -> Result<Identity, ApiError> {
             ..no()
         });
     }
-    let user = status.user.ok_or_else(no)?;
-    let username = user.username.filter(|name| !name.is_empty()).ok_or_else(no)?;
-    Ok(Identity {
-        username,
+    status.user.and_then(user).ok_or_else(no)
+}
+
+/// The identity of a user that has a name.
+pub fn user(user: UserInfo) -> Option<Identity> {
+    Some(Identity {
+        username: user.username.filter(|name| !name.is_empty())?,
         uid: user.uid,
         groups: user.groups.unwrap_or_default(),
         extra: user.extra.unwrap_or_default(),

@@ -18,5 +18,6 @@ pub mod rate_limit;
 pub mod request;
 pub mod request_id;
 pub mod run;
+pub mod tickets;
 
 pub use trawl_serve::tls;

@@ -101,7 +101,7 @@ impl BearerToken {
         let no = || {
             ApiError::new(
                 ErrorCode::Unauthenticated,
-                "a bearer token for the audience trawl-artifact-gateway is required",
+                "a bearer token is required: a download ticket, or a token for the audience trawl-artifact-gateway",
             )
         };
         let mut values = headers.get_all(header::AUTHORIZATION).iter();

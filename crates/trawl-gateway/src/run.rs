@@ -22,6 +22,7 @@ use crate::checks::Trust;
 use crate::connections::{self, MAX_CONNECTIONS, MAX_PER_SOURCE};
 use crate::http::App;
 use crate::metrics::GatewayMetrics;
+use crate::tickets::Tickets;
 
 /// Settings of the command line.
 #[derive(Clone, Debug)]
@@ -85,7 +86,10 @@ pub async fn run(options: Options) -> Result<(), RunError> {
     )?;
     let client = client::infer().await?;
     let tls = tls::load(options.tls, tls::HTTP1).await?;
+    let tickets = Tickets::new(client.clone(), &installation.namespace);
+    tokio::spawn(tickets.clone().sweep_forever());
     let services = Services {
+        tickets,
         client,
         store,
         ledger: Arc::new(ledger),
@@ -126,6 +130,7 @@ pub fn app(
 ) -> App<Services> {
     App::new(
         Services {
+            tickets: Tickets::new(client.clone(), namespace),
             client,
             store,
             ledger,

@@ -6,6 +6,7 @@ pub mod in_process;
 pub mod jobs;
 pub mod process;
 pub mod s3;
+pub mod tickets;
 
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;

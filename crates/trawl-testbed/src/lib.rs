@@ -22,3 +22,4 @@ pub mod tap;
 pub mod tcp_proxy;
 pub mod traffic;
 pub mod ui;
+pub mod users;

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use kube::client::ClientBuilder;
-use kube::config::{ExecAuthCluster, ExecConfig, KubeConfigOptions, Kubeconfig};
+use kube::config::{AuthInfo, ExecAuthCluster, ExecConfig, KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
+use tokio::sync::OnceCell;
 use trawl_api::names::DEFAULT_NAMESPACE;
 
 use crate::cli::ClusterArgs;
@@ -17,6 +18,7 @@ pub struct Cluster {
     pub namespace: String,
     /// A connection on which nothing arrives for this long fails.
     pub read_timeout: Option<Duration>,
+    client: OnceCell<Client>,
 }
 
 impl Cluster {
@@ -64,11 +66,29 @@ impl Cluster {
             namespace,
             kubeconfig,
             read_timeout: None,
+            client: OnceCell::new(),
         })
     }
 
-    /// A client of the API server.
+    /// A client of the API server. It is made once, because that may ask the user to log in.
     pub async fn client(&self) -> Result<Client, Failure> {
+        self.client
+            .get_or_try_init(|| self.new_client(None))
+            .await
+            .cloned()
+    }
+
+    /// A client whose only credential is `token`.
+    pub async fn client_with_token(&self, token: &str) -> Result<Client, Failure> {
+        let user = AuthInfo {
+            token: Some(token.to_owned().into()),
+            ..AuthInfo::default()
+        };
+        self.new_client(Some(user)).await
+    }
+
+    async fn new_client(&self, user: Option<AuthInfo>) -> Result<Client, Failure> {
+        crate::login::expiry::check(&self.kubeconfig, &self.context)?;
         let options = KubeConfigOptions {
             context: Some(self.context.clone()),
             ..KubeConfigOptions::default()
@@ -76,6 +96,7 @@ impl Cluster {
         let config = Config::from_custom_kubeconfig(self.kubeconfig.clone(), &options).await;
         let mut config =
             config.map_err(|error| Failure::usage(format!("the kubeconfig cannot be used: {error}")))?;
+        config.auth_info = user.unwrap_or(config.auth_info);
         config.default_namespace.clone_from(&self.namespace);
         config.read_timeout = self.read_timeout.or(config.read_timeout);
         // This runs the exec plugin, which may wait for a login.

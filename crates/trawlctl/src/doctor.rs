@@ -7,6 +7,7 @@ mod history;
 mod mirrors;
 mod objects;
 mod rights;
+mod tickets;
 mod workloads;
 
 use kube::Client;
@@ -38,6 +39,7 @@ pub async fn check_all(client: Client, namespace: String) -> Vec<Check> {
         checks.extend(workloads::check_all(&context).await);
         checks.extend(cluster::check_configuration(&context).await);
         checks.extend(gateway::check_all(&context).await);
+        checks.push(tickets::check(&context).await);
         checks.extend(objects::check_all(&context).await);
         checks.push(mirrors::check(&context).await);
     }

@@ -1,9 +1,11 @@
 //! `trawlctl capture download`: writes a verified file, or none.
 
+mod credentials;
 mod endpoint;
 mod https;
 mod part;
 mod response;
+mod ticket;
 mod token;
 mod transfer;
 
@@ -20,6 +22,7 @@ use crate::{Failure, output, trust};
 use trawl_view::SignatureCheck;
 use trawl_view::table::bytes;
 
+use credentials::Credentials;
 pub(crate) use endpoint::check_flags;
 pub(crate) use part::PartFile;
 pub(crate) use token::TokenSource;
@@ -38,7 +41,7 @@ pub(crate) struct Download<'a> {
     pub signature: SignatureCheck,
     document: transfer::Document,
     endpoint: endpoint::Endpoint,
-    tokens: &'a TokenSource,
+    credentials: Credentials<'a>,
     progress: &'a Progress,
 }
 
@@ -46,22 +49,27 @@ impl<'a> Download<'a> {
     /// Finds the gateway and the trusted keys, and fetches the manifest.
     pub async fn begin(
         args: &GatewayArgs,
-        cluster: Option<&Cluster>,
+        cluster: Option<&'a Cluster>,
         capture: &CaptureRef<'_>,
         tokens: &'a TokenSource,
         progress: &'a Progress,
     ) -> Result<Self, Failure> {
         let keys = trust::trusted_keys(&args.trust, cluster).await?;
         let endpoint = endpoint::find(args, cluster, capture).await?;
+        let credentials = Credentials {
+            source: tokens,
+            cluster,
+            capture: capture.name.into(),
+        };
         let document =
-            transfer::document("manifest", &endpoint.manifest, &endpoint, tokens, progress).await?;
+            transfer::document("manifest", &endpoint.manifest, &endpoint, &credentials, progress).await?;
         let manifest = check_manifest(&document.text, keys.as_ref(), capture.namespace, capture.name)?;
         Ok(Self {
             signature: trust::signature_check(&manifest, keys.as_ref()),
             manifest,
             document,
             endpoint,
-            tokens,
+            credentials,
             progress,
         })
     }
@@ -76,28 +84,56 @@ impl<'a> Download<'a> {
         &self,
         open: impl FnOnce() -> Result<PartFile, Failure>,
     ) -> Result<PartFile, Failure> {
-        transfer::capture(&self.endpoint, self.tokens, open, &self.manifest, self.progress).await
+        transfer::capture(
+            &self.endpoint,
+            &self.credentials,
+            open,
+            &self.manifest,
+            self.progress,
+        )
+        .await
     }
 
     /// Fetches the annex, if the capture has one.
     pub async fn annex(&self) -> Option<Result<Vec<u8>, Failure>> {
         let endpoint = self.document.has_annex.then_some(&self.endpoint)?;
-        let annex = transfer::document("annex", &endpoint.annex, endpoint, self.tokens, self.progress).await;
+        let annex = transfer::document(
+            "annex",
+            &endpoint.annex,
+            endpoint,
+            &self.credentials,
+            self.progress,
+        )
+        .await;
         Some(annex.map(|annex| annex.text))
     }
 }
 
-/// Downloads a capture with its manifest. Both files get their names after the verification.
+/// The files that a download writes.
+pub(crate) struct Destination {
+    output: PathBuf,
+    manifest: PathBuf,
+}
+
+impl Destination {
+    /// Refuses files that exist. `flags` are the flags that name them.
+    pub fn new(flags: [&str; 2], output: &Path, manifest: Option<PathBuf>) -> Result<Self, Failure> {
+        refuse_existing(flags[0], output)?;
+        let manifest = manifest.unwrap_or_else(|| manifest_path(output));
+        if !part::is_unfinished(output) {
+            refuse_existing(flags[1], &manifest)?;
+        }
+        Ok(Self {
+            output: output.into(),
+            manifest,
+        })
+    }
+}
+
+/// `trawlctl capture download`.
 pub async fn run(cluster_args: &ClusterArgs, args: DownloadArgs) -> Result<(), Failure> {
     // Before any request and any token.
-    refuse_existing("--output", &args.output)?;
-    let manifest_file = args
-        .manifest
-        .clone()
-        .unwrap_or_else(|| manifest_path(&args.output));
-    if !part::is_unfinished(&args.output) {
-        refuse_existing("--manifest", &manifest_file)?;
-    }
+    let destination = Destination::new(["--output", "--manifest"], &args.output, args.manifest)?;
     let flags_suffice =
         args.gateway.url.is_some() && (args.gateway.token_stdin || args.gateway.token_exec.is_some());
     let cluster = match Cluster::load(cluster_args) {
@@ -110,53 +146,78 @@ pub async fn run(cluster_args: &ClusterArgs, args: DownloadArgs) -> Result<(), F
         (None, Some(namespace)) => namespace.clone(),
         (None, None) => unreachable!("the kubeconfig is only optional when the namespace is given"),
     };
-    let tokens = TokenSource::choose(&args.gateway, cluster.as_ref())?;
+    let tokens = TokenSource::choose(&args.gateway)?;
     let capture = CaptureRef {
         namespace: &namespace,
         name: &args.name,
         partial: args.partial,
     };
+    save(
+        &args.gateway,
+        cluster.as_ref(),
+        &capture,
+        &tokens,
+        &destination,
+        output::line,
+    )
+    .await
+}
+
+/// Downloads a capture with its manifest, and passes a line about each file to `show`. Both files get their names after
+/// the verification.
+pub(crate) async fn save(
+    args: &GatewayArgs,
+    cluster: Option<&Cluster>,
+    capture: &CaptureRef<'_>,
+    tokens: &TokenSource,
+    destination: &Destination,
+    show: output::Show,
+) -> Result<(), Failure> {
+    let Destination {
+        output,
+        manifest: manifest_file,
+    } = destination;
     let progress = Progress::bytes("downloading");
-    let download = Download::begin(&args.gateway, cluster.as_ref(), &capture, &tokens, &progress).await?;
+    let download = Download::begin(args, cluster, capture, tokens, &progress).await?;
     let (manifest, text) = (&download.manifest, download.manifest_json());
-    refuse_other(&manifest_file, text)?;
-    let part = download.capture(|| PartFile::open(&args.output)).await?;
-    publish(part, text, &manifest_file)?;
+    refuse_other(manifest_file, text)?;
+    let part = download.capture(|| PartFile::open(output)).await?;
+    publish(part, text, manifest_file)?;
     let signed = match download.signature {
         SignatureCheck::Verified => "hash and signature verified",
         _ => "hash verified, signature not checked",
     };
-    output::line(&format!(
+    show(&format!(
         "{}: {} bytes ({}), sha256 {}, {signed}",
-        args.output.display(),
+        output.display(),
         manifest.size_bytes,
         bytes(manifest.size_bytes),
         manifest.sha256
     ))?;
-    output::line(&format!("{}: its manifest", manifest_file.display()))?;
+    show(&format!("{}: its manifest", manifest_file.display()))?;
     if manifest.outcome == trawl_api::Outcome::Failed {
         eprintln!(
             "warning: the capture is partial: it broke off at {:.0}",
             manifest.ended_at
         );
     }
-    let save = |annex: Vec<u8>| save_annex(&annex, manifest, &annex_path(&args.output));
+    let save = |annex: Vec<u8>| save_annex(&annex, manifest, &annex_path(output), show);
     if let Some(Err(failure)) = download.annex().await.map(|annex| annex.and_then(save)) {
         eprintln!("warning: the annex was not saved: {failure}");
         eprintln!(
             "  what the switch lost is also in: trawlctl capture describe {}",
-            args.name
+            capture.name
         );
     }
     Ok(())
 }
 
-fn save_annex(text: &[u8], manifest: &Manifest, path: &Path) -> Result<(), Failure> {
+fn save_annex(text: &[u8], manifest: &Manifest, path: &Path, show: output::Show) -> Result<(), Failure> {
     let annex = Annex::from_json(text, &manifest.sha256).map_err(|error| Failure::new(error.to_string()))?;
     if !has_content(path, text) {
         write_new(path, text)?;
     }
-    output::line(&format!(
+    show(&format!(
         "{}: {}",
         path.display(),
         trawl_api::sanitize(&annex.mirror_loss.to_string())

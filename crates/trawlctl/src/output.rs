@@ -7,6 +7,9 @@ use serde_json::json;
 
 use crate::Failure;
 
+/// Prints one line for the user.
+pub type Show = fn(&str) -> Result<(), Failure>;
+
 /// Prints `text` and a line end. A closed pipe is no failure.
 pub fn line(text: &str) -> Result<(), Failure> {
     let mut out = io::stdout().lock();

@@ -17,12 +17,11 @@ let browser;
 const run = async (program, ...args) => (await promisify(execFile)(program, args)).stdout.trim();
 const trawlctl = (...args) => run(env.TRAWLCTL, ...NAMESPACE, ...args);
 
-/** The flags of a user of browser.sh, who downloads with a token of the same account. */
+/** The flags of a user of browser.sh. */
 function as(user) {
   return [
     ["--kubeconfig", `${env.WORK}/${user}.kubeconfig`],
     ["--gateway", env.TRAWL_GATEWAY_URL, "--gateway-ca", env.TRAWL_GATEWAY_CA],
-    ["--token-exec", `'${env.TRAWL_KUBECTL}' ${NAMESPACE.join(" ")} create token ui-${user} --audience trawl-artifact-gateway`],
   ].flat();
 }
 

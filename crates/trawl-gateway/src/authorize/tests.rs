@@ -82,6 +82,14 @@ impl Backend for FakeBackend {
         })
     }
 
+    async fn redeem_ticket(&self, _: &str, _: &Target) -> Result<Identity, ApiError> {
+        self.count("ticket");
+        Ok(Identity {
+            username: "ana".into(),
+            ..Identity::default()
+        })
+    }
+
     async fn review_access(
         &self,
         caller: &Identity,
@@ -163,6 +171,27 @@ async fn request(backend: &FakeBackend, limits: &Mutex<RateLimits>) -> Result<Gr
     )
     .await
     .outcome
+}
+
+#[tokio::test]
+async fn ticket_replaces_the_token_review_and_no_other_check() {
+    let backend = healthy();
+    let ticket = token(Some("Bearer trawl-ticket.00"));
+    let decision = authorize(
+        &backend,
+        &rate_limits(),
+        &trust(),
+        &target(),
+        "r-1",
+        SOURCE,
+        ticket,
+    )
+    .await;
+    assert!(decision.outcome.is_ok());
+    assert_eq!(
+        *backend.requests.lock(),
+        ["ticket", "access", "job", "head", "record"]
+    );
 }
 
 #[tokio::test]

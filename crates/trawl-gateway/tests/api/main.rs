@@ -2,6 +2,7 @@
 
 mod audit;
 mod burst;
+mod tickets;
 
 use std::path::Path;
 

@@ -69,17 +69,22 @@ impl Site {
     /// A job whose artifact `content` lies with its manifest in the directory store, ready to be downloaded. Returns its UID.
     pub async fn ready(&self, name: &str, content: &[u8]) -> String {
         let uid = self.job(name).await;
-        self.status(name, self.completed(&uid, content)).await;
-        let path = self.object_path(&uid);
+        self.complete(name, &uid, content).await;
+        uid
+    }
+
+    /// Stores `content` with its manifest for an existing job, and then marks the job as Completed.
+    pub async fn complete(&self, name: &str, uid: &str, content: &[u8]) {
+        let path = self.object_path(uid);
         std::fs::create_dir_all(path.parent().expect("parent")).expect("directory");
         std::fs::write(&path, content).expect("object");
-        let manifest = capture::manifest(&self.namespace, name, &uid, content);
+        let manifest = capture::manifest(&self.namespace, name, uid, content);
         std::fs::write(
             path.with_file_name("manifest.json"),
             capture::signed_json(manifest),
         )
         .expect("manifest");
-        uid
+        self.status(name, self.completed(uid, content)).await;
     }
 
     /// Where the directory store keeps the capture of job `uid`.

@@ -213,8 +213,9 @@ fn namespace_of_the_overlay_is_written_everywhere() -> Result<()> {
             "{overlay}: {left:?}"
         );
         for object in documents(&rendered)? {
-            let deletes_records =
-                object["kind"] == "Namespace" || object["kind"] == "CustomResourceDefinition";
+            let deletes_records = object["kind"] == "Namespace"
+                || object["kind"] == "CustomResourceDefinition"
+                    && object["spec"]["names"]["kind"] != "DownloadTicket";
             ensure!(!deletes_records, "{overlay} has {}", object["metadata"]["name"]);
         }
     }

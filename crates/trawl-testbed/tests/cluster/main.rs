@@ -18,4 +18,5 @@ mod privileges;
 mod refusals;
 mod site;
 mod support;
+mod tickets;
 mod two_nodes;

@@ -1,3 +1,5 @@
+use std::path::Path;
+
 use jiff::Timestamp;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
@@ -5,16 +7,22 @@ use trawl_api::{CaptureJob, CaptureJobSpec, LocalRef, NetworkTap, RequestType, T
 
 use super::watch::follow;
 use crate::admission::retrying;
-use crate::cli::{ClusterArgs, CreateArgs, ObjectFormat};
-use crate::connect::{api_failure, connect};
+use crate::cli::{ClusterArgs, CreateArgs, GatewayArgs, ObjectFormat};
+use crate::connect::{Cluster, api_failure, connect};
+use crate::download::{self, CaptureRef, Destination, TokenSource};
 use crate::resource::{Printable, print_name};
-use crate::{Failure, output, tap};
+use crate::{Failure, output, tap, trust};
 
-/// Creates a capture, and follows it with `--wait`.
+/// Creates a capture, follows it with `--wait`, and also downloads it with `--download`.
 pub async fn create(cluster_args: &ClusterArgs, args: CreateArgs) -> Result<(), Failure> {
     if let Some(text) = &args.filter {
         check_filter(text)?;
     }
+    let download = args
+        .download
+        .as_deref()
+        .map(|file| PlannedDownload::new(file, &args.gateway, cluster_args))
+        .transpose()?;
     let (client, namespace) = connect(cluster_args).await?;
     let node = match args.node.clone() {
         Some(node) => node,
@@ -32,18 +40,81 @@ pub async fn create(cluster_args: &ClusterArgs, args: CreateArgs) -> Result<(), 
         Some(ObjectFormat::Json) => output::json(&job)?,
         Some(ObjectFormat::Yaml) => output::yaml(&job)?,
     }
-    if !wait {
+    if !wait && download.is_none() {
         return Ok(());
     }
-    if format.is_some() {
+    let show: output::Show = match format {
+        None => output::line,
         // Standard output holds the object alone.
-        return follow(&client, &namespace, &name, |line| {
+        Some(_) => |line| {
             eprintln!("{line}");
             Ok(())
+        },
+    };
+    follow(&client, &namespace, &name, show).await?;
+    let Some(download) = download else {
+        return Ok(());
+    };
+    let saved = download.run(&name, show).await;
+    saved.map_err(|failure| {
+        let again = format!(
+            "the capture is stored; download it with: trawlctl -n {namespace} capture download {name} -o FILE"
+        );
+        let hint = failure
+            .advice()
+            .map_or(again.clone(), |advice| format!("{advice}\n{again}"));
+        failure.hint(hint)
+    })
+}
+
+/// What `--download` does once the capture is Completed.
+struct PlannedDownload {
+    destination: Destination,
+    gateway: GatewayArgs,
+    tokens: TokenSource,
+    cluster: Cluster,
+}
+
+impl PlannedDownload {
+    /// Checks the flags, so that a mistake in them costs no capture.
+    fn new(file: &Path, gateway: &GatewayArgs, cluster_args: &ClusterArgs) -> Result<Self, Failure> {
+        let destination = Destination::new(["--download"; 2], file, None)?;
+        if let Some(directory) = file
+            .parent()
+            .filter(|path| *path != Path::new("") && !path.is_dir())
+        {
+            return Err(Failure::usage(format!(
+                "--download: there is no directory {}",
+                directory.display()
+            )));
+        }
+        download::check_flags(gateway)?;
+        trust::parse_keys(&gateway.trust.manifest_key)?;
+        Ok(Self {
+            destination,
+            gateway: gateway.clone(),
+            tokens: TokenSource::choose(gateway)?,
+            // Its client is made after the capture, when the credential of the first one may have expired.
+            cluster: Cluster::load(cluster_args)?,
         })
-        .await;
     }
-    follow(&client, &namespace, &name, output::line).await
+
+    async fn run(&self, name: &str, show: output::Show) -> Result<(), Failure> {
+        let capture = CaptureRef {
+            namespace: &self.cluster.namespace,
+            name,
+            partial: false,
+        };
+        download::save(
+            &self.gateway,
+            Some(&self.cluster),
+            &capture,
+            &self.tokens,
+            &self.destination,
+            show,
+        )
+        .await
+    }
 }
 
 /// Compiles the filter before the request, so that errors are explained without a round trip.

@@ -16,6 +16,9 @@ pub enum CaptureCommand {
   # 30 seconds of everything, at most 50Mi, on the only node of the tap
   trawlctl capture create --tap north-south --duration 30s
 
+  # The same, as a verified file on this machine
+  trawlctl capture create --tap north-south --duration 30s --download x.pcapng
+
   # A named capture of DNS, first 256 bytes of each packet, kept for 7 days; follow it to its end
   trawlctl capture create dns-check --tap north-south --filter 'udp port 53' \\
     --snaplen 256 --retention 7d --wait
@@ -41,12 +44,15 @@ pub enum CaptureCommand {
     /// Follow the phases of a capture until it ends; exit 0 when it is Completed, 1 otherwise
     #[command(after_help = "Example:
   trawlctl capture watch manual-x7k2p \\
-    && trawlctl capture download manual-x7k2p -o x.pcapng --token-stdin < token")]
+    && trawlctl capture download manual-x7k2p -o x.pcapng")]
     Watch(WatchArgs),
     /// Download a capture with its manifest; the files appear only after signature and hash are verified
     #[command(
-        after_help = "The token must be made for the audience trawl-artifact-gateway and is never
-given as an argument or in the environment, where other users of this machine could read it.
+        after_help = "You download as the user of your kubeconfig, who needs get on capturejobs/download. The gateway
+gets a single-use ticket from the API server, never your credential.
+
+A token for the audience trawl-artifact-gateway can replace the ticket. It is never given as an
+argument or in the environment, where other users of this machine could read it.
 
 The manifest is written to FILE.manifest.json. It must be signed by a trusted key: one of
 --manifest-key, otherwise one of the installation (ConfigMap trawl-config in the namespace).
@@ -54,9 +60,9 @@ The manifest is written to FILE.manifest.json. It must be signed by a trusted ke
 An interrupted download leaves FILE.part and is resumed when the same command runs again.
 
 Examples:
-  trawlctl capture download manual-x7k2p -o x.pcapng \\
-    --token-exec 'kubectl -n trawl-system create token analyst --audience trawl-artifact-gateway'
+  trawlctl capture download manual-x7k2p -o x.pcapng
 
+  # With a token
   kubectl -n trawl-system create token analyst --audience trawl-artifact-gateway \\
     | trawlctl capture download manual-x7k2p -o x.pcapng --token-stdin \\
         --gateway https://trawl.example.org --gateway-ca ca.crt"
@@ -192,6 +198,10 @@ pub struct AdoptArgs {
 }
 
 #[derive(Debug, Args)]
+#[command(mut_args(|flag| match flag.get_help_heading() {
+    Some("Gateway") => flag.requires("download"),
+    _ => flag,
+}))]
 pub struct CreateArgs {
     /// Name of the capture; otherwise one is generated that begins with "manual-"
     pub name: Option<String>,
@@ -225,9 +235,14 @@ pub struct CreateArgs {
     /// Follow the capture to its end, as trawlctl capture watch does
     #[arg(long)]
     pub wait: bool,
+    /// Follow the capture to its end, then download and verify it; the file must not exist
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub download: Option<PathBuf>,
     /// What to print
     #[arg(long, short, value_enum)]
     pub output: Option<ObjectFormat>,
+    #[command(flatten)]
+    pub gateway: GatewayArgs,
 }
 
 #[derive(Debug, Args)]
@@ -259,10 +274,10 @@ pub struct GatewayArgs {
     /// ConfigMap trawl-gateway, otherwise the authorities of this machine
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub gateway_ca: Option<PathBuf>,
-    /// Read the token from standard input
+    /// Read a token for the gateway from standard input, in place of a ticket
     #[arg(long, conflicts_with = "token_exec")]
     pub token_stdin: bool,
-    /// Shell command that prints the token (or an ExecCredential); otherwise the exec plugin of the kubeconfig
+    /// Shell command that prints a token for the gateway (or an ExecCredential), in place of a ticket
     #[arg(long, value_name = "COMMAND", value_hint = ValueHint::CommandString)]
     pub token_exec: Option<String>,
     #[command(flatten)]

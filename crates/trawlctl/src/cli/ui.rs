@@ -10,18 +10,15 @@ use crate::audit::args::LedgerArgs;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Serves on 127.0.0.1 until Ctrl-C, with your kubeconfig: what RBAC denies you is not shown. The
-printed link contains the secret of this session. Nothing in the cluster is changed.
+printed link contains the secret of this session. No tap, policy or capture is changed.
 
-The packets of a capture are read only when you ask for them. That is a download: it needs a token
-for the gateway, as trawlctl capture download does, and is recorded in the audit ledger.
+The packets of a capture are read only when you ask for them. That is a download: it needs the
+same permission as trawlctl capture download, and is recorded in the audit ledger.
 
 --file, --config, --endpoint and --ca name the audit ledger, as for trawlctl audit list.
 
 Examples:
   trawlctl ui
-
-  # With a token for downloads, if the kubeconfig has no exec plugin
-  trawlctl ui --token-exec 'kubectl -n trawl-system create token analyst --audience trawl-artifact-gateway'
 
   # With the ledger records of each capture
   trawlctl ui --config trawl.yaml --credentials-dir auditor/

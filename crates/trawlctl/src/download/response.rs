@@ -154,7 +154,7 @@ fn explain(status: StatusCode, body: &ErrorBody, id: Option<&str>) -> Failure {
     ));
     let next = match status {
         StatusCode::UNAUTHORIZED => {
-            "make a fresh token for the audience trawl-artifact-gateway, for example: \
+            "try again; a gateway that is older than trawlctl takes no tickets, only a fresh token for its audience: \
              kubectl -n trawl-system create token SERVICEACCOUNT --audience trawl-artifact-gateway"
         }
         StatusCode::FORBIDDEN => {

@@ -12,12 +12,11 @@ use tokio::process::Command;
 
 use crate::Failure;
 use crate::cli::GatewayArgs;
-use crate::connect::Cluster;
 
 /// Longest token and longest output of a command, in bytes.
 const MAX_TOKEN_BYTES: usize = 64 * 1024;
 
-const ADVICE: &str = "for example --token-exec 'kubectl -n trawl-system create token SERVICEACCOUNT --audience trawl-artifact-gateway'";
+pub const ADVICE: &str = "for example --token-exec 'kubectl -n trawl-system create token SERVICEACCOUNT --audience trawl-artifact-gateway'";
 
 /// A bearer token. `Debug` does not show it.
 #[derive(Clone, PartialEq, Eq)]
@@ -40,6 +39,10 @@ impl Token {
             return Err(Failure::new(format!("{source} gave something that is not one token")).hint(ADVICE));
         }
         Ok(Self(token))
+    }
+
+    pub fn of_ticket(secret: String) -> Self {
+        Self(secret)
     }
 
     pub fn expose(&self) -> &str {
@@ -68,38 +71,30 @@ pub enum TokenSource {
     /// Read once.
     Given(Token),
     Shell(String),
-    Plugin(Box<ExecConfig>),
+    /// A ticket for each request, as the user of the kubeconfig.
+    Kubeconfig,
 }
 
 impl TokenSource {
-    /// By the flags, otherwise the exec plugin of the kubeconfig. Reads standard input.
-    pub fn choose(args: &GatewayArgs, cluster: Option<&Cluster>) -> Result<Self, Failure> {
+    /// By the flags, otherwise the kubeconfig. Reads standard input.
+    pub fn choose(args: &GatewayArgs) -> Result<Self, Failure> {
         if args.token_stdin {
             return Ok(Self::Given(read_stdin()?));
         }
-        if let Some(command) = &args.token_exec {
-            return Ok(Self::Shell(command.clone()));
-        }
-        let plugin = cluster.and_then(Cluster::exec_plugin).ok_or_else(|| {
-            Failure::usage("no source for a token: the kubeconfig has no exec plugin")
-                .hint(format!("give --token-stdin or --token-exec COMMAND; {ADVICE}"))
-        })?;
-        Ok(Self::Plugin(Box::new(plugin)))
+        Ok(args.token_exec.clone().map_or(Self::Kubeconfig, Self::Shell))
     }
+}
 
-    /// Gets a token. Commands run for each attempt, because a token may have expired.
-    pub async fn token(&self) -> Result<Token, Failure> {
-        let (name, command) = match self {
-            Self::Given(token) => return Ok(token.clone()),
-            Self::Shell(text) => {
-                let mut command = Command::new("/bin/sh");
-                command.arg("-c").arg(text);
-                ("the command of --token-exec", command)
-            }
-            Self::Plugin(config) => ("the exec plugin of the kubeconfig", plugin_command(config)?),
-        };
-        output_of(name, command).await
-    }
+/// Runs the command of `--token-exec`.
+pub async fn of_shell(text: &str) -> Result<Token, Failure> {
+    let mut command = Command::new("/bin/sh");
+    command.arg("-c").arg(text);
+    output_of("the command of --token-exec", command).await
+}
+
+/// Runs the exec plugin of the kubeconfig.
+pub async fn of_plugin(config: &ExecConfig) -> Result<Token, Failure> {
+    output_of("the exec plugin of the kubeconfig", plugin_command(config)?).await
 }
 
 fn read_stdin() -> Result<Token, Failure> {
@@ -213,16 +208,10 @@ mod tests {
 
     #[tokio::test]
     async fn failed_token_command_gives_no_token() {
-        let failure = TokenSource::Shell("echo hush; exit 3".into())
-            .token()
-            .await
-            .expect_err("failed");
+        let failure = of_shell("echo hush; exit 3").await.expect_err("failed");
         assert!(failure.to_string().contains("exit status: 3"), "{failure}");
         assert!(!failure.to_string().contains("hush"));
-        let token = TokenSource::Shell("printf abc".into())
-            .token()
-            .await
-            .expect("token");
+        let token = of_shell("printf abc").await.expect("token");
         assert_eq!(token.expose(), "abc");
     }
 
@@ -230,8 +219,12 @@ mod tests {
     async fn command_ends_when_nobody_waits_for_its_token() {
         let directory = tempfile::tempdir().expect("directory");
         let late = directory.path().join("late");
-        let source = TokenSource::Shell(format!("sleep 2; touch {}", late.display()));
-        assert!(timeout(Duration::from_millis(200), source.token()).await.is_err());
+        let command = format!("sleep 2; touch {}", late.display());
+        assert!(
+            timeout(Duration::from_millis(200), of_shell(&command))
+                .await
+                .is_err()
+        );
         sleep(Duration::from_secs(3)).await;
         assert!(!late.exists());
     }

@@ -6,11 +6,11 @@ use reqwest::{Client, Response, StatusCode, Url, header};
 use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
 use trawl_artifact::range::{content_range, unsatisfied_range};
 
+use super::credentials::Credentials;
 use super::endpoint::Endpoint;
 use super::https::{self, describe_error};
 use super::part::PartFile;
 use super::response::{self, GatewayResponse, TransferError};
-use super::token::TokenSource;
 use crate::Failure;
 use crate::progress::Progress;
 
@@ -77,7 +77,7 @@ impl Retries {
 /// Downloads the capture of `manifest` into the file that `open` returns, and checks its hash and size.
 pub async fn capture(
     endpoint: &Endpoint,
-    source: &TokenSource,
+    credentials: &Credentials<'_>,
     open: impl FnOnce() -> Result<PartFile, Failure>,
     manifest: &Manifest,
     progress: &Progress,
@@ -85,7 +85,7 @@ pub async fn capture(
     let client = https::client(endpoint)?;
     let mut part = open()?;
     let wanted = &manifest.sha256;
-    if let Err(failure) = fetch(&client, endpoint, source, &mut part, wanted, progress).await {
+    if let Err(failure) = fetch(&client, endpoint, credentials, &mut part, wanted, progress).await {
         part.discard_if_empty();
         return Err(failure);
     }
@@ -93,7 +93,7 @@ pub async fn capture(
         // The earlier download was of another capture.
         progress.note("the unfinished file held other bytes; starting over");
         part.restart()?;
-        fetch(&client, endpoint, source, &mut part, wanted, progress).await?;
+        fetch(&client, endpoint, credentials, &mut part, wanted, progress).await?;
     }
     progress.finish();
     let (size, sha256) = (part.len(), part.sha256());
@@ -116,7 +116,7 @@ pub async fn capture(
 async fn fetch(
     client: &Client,
     endpoint: &Endpoint,
-    source: &TokenSource,
+    credentials: &Credentials<'_>,
     part: &mut PartFile,
     wanted: &str,
     progress: &Progress,
@@ -124,7 +124,7 @@ async fn fetch(
     let mut retries = Retries::new();
     loop {
         let before = part.len();
-        match attempt_once(client, endpoint, source, part, wanted, progress).await {
+        match attempt_once(client, endpoint, credentials, part, wanted, progress).await {
             Ok(()) => return Ok(()),
             Err(error) => retries.wait(error, part.len() > before, progress).await?,
         }
@@ -134,12 +134,12 @@ async fn fetch(
 async fn attempt_once(
     client: &Client,
     endpoint: &Endpoint,
-    source: &TokenSource,
+    credentials: &Credentials<'_>,
     part: &mut PartFile,
     wanted: &str,
     progress: &Progress,
 ) -> Result<(), TransferError> {
-    let (response, announced) = ask(client, endpoint, source, part.len()).await?;
+    let (response, announced) = ask(client, endpoint, credentials, part.len()).await?;
     if announced != wanted {
         let failure = Failure::new(format!(
             "the manifest describes another file: its sha256 is {wanted}, the cluster recorded {announced}"
@@ -155,10 +155,10 @@ async fn attempt_once(
 async fn ask(
     client: &Client,
     endpoint: &Endpoint,
-    source: &TokenSource,
+    credentials: &Credentials<'_>,
     from: u64,
 ) -> Result<(Response, String), TransferError> {
-    let token = source.token().await?;
+    let token = credentials.token().await?;
     let request = client.get(endpoint.capture.clone()).bearer_auth(token.expose());
     let response = with_range(request, from)
         .send()
@@ -298,13 +298,13 @@ pub async fn document(
     what: &str,
     url: &Url,
     endpoint: &Endpoint,
-    source: &TokenSource,
+    credentials: &Credentials<'_>,
     progress: &Progress,
 ) -> Result<Document, Failure> {
     let client = https::client(endpoint)?;
     let mut retries = Retries::new();
     loop {
-        match document_once(&client, what, url, source).await {
+        match document_once(&client, what, url, credentials).await {
             Ok(document) => return Ok(document),
             Err(error) => retries.wait(error, false, progress).await?,
         }
@@ -315,9 +315,9 @@ async fn document_once(
     client: &Client,
     what: &str,
     url: &Url,
-    source: &TokenSource,
+    credentials: &Credentials<'_>,
 ) -> Result<Document, TransferError> {
-    let token = source.token().await?;
+    let token = credentials.token().await?;
     let request = client.get(url.clone()).bearer_auth(token.expose());
     let response = request.send().await.map_err(unreachable_gateway)?;
     let has_annex = response.headers().contains_key("x-trawl-annex");

@@ -39,8 +39,7 @@ pub struct LiveCluster {
     pub mirrors: Arc<WatchCache<PortMirror>>,
     pub policies: Arc<WatchCache<PolicyHistory>>,
     pub captures: Arc<WatchCache<CaptureRow>>,
-    /// `Err` if there is no source of tokens.
-    pub downloader: Result<Arc<Downloader>, Failure>,
+    pub downloader: Arc<Downloader>,
     pub ledger: Ledger,
     jobs: Mutex<HashMap<String, FetchedJob>>,
     checks: Cached<(Vec<Check>, Timestamp)>,
@@ -66,10 +65,7 @@ impl LiveCluster {
         let cluster = Cluster::load(args)?;
         crate::download::check_flags(&gateway)?;
         crate::trust::parse_keys(&gateway.trust.manifest_key)?;
-        let downloader = match (gateway.token_stdin, Downloader::new(gateway, &cluster)) {
-            (true, Err(failure)) => return Err(failure),
-            (_, downloader) => downloader.map(Arc::new),
-        };
+        let downloader = Arc::new(Downloader::new(gateway)?);
         let connection = Connection::open(args, cluster).await?;
         Ok(Self {
             taps: WatchCache::start(&connection),
@@ -157,7 +153,7 @@ impl LiveCluster {
 
     /// Begins to read the file of a capture, unless that is in progress, and waits a little for it.
     pub async fn read_packets(&self, job: CaptureJob) -> Result<(), Failure> {
-        let (downloader, cluster) = (self.downloader.clone()?, self.connection.reload()?);
+        let (downloader, cluster) = (self.downloader.clone(), self.connection.reload()?);
         let (open, progress) = (self.open(&job), Arc::new(Progress::hidden()));
         match &mut *open.file_state.lock() {
             FileState::Reading(_) | FileState::Read(_) => return Ok(()),

@@ -53,10 +53,10 @@ pub fn file_name(job: &CaptureJob) -> String {
 }
 
 impl Downloader {
-    /// Fails without a source of tokens.
-    pub fn new(args: GatewayArgs, cluster: &Cluster) -> Result<Self, Failure> {
+    /// Reads standard input with `--token-stdin`.
+    pub fn new(args: GatewayArgs) -> Result<Self, Failure> {
         Ok(Self {
-            tokens: TokenSource::choose(&args, Some(cluster))?,
+            tokens: TokenSource::choose(&args)?,
             args,
         })
     }
@@ -99,7 +99,7 @@ impl Downloader {
 
     async fn begin<'a>(
         &'a self,
-        cluster: &Cluster,
+        cluster: &'a Cluster,
         job: &CaptureJob,
         progress: &'a Progress,
     ) -> Result<Download<'a>, Failure> {

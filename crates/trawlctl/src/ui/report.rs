@@ -87,7 +87,7 @@ async fn download(cluster_args: &ClusterArgs, args: &ReportArgs) -> Result<(Capt
         );
     }
     let cluster = Cluster::load(cluster_args)?;
-    let downloader = Downloader::new(args.gateway.clone(), &cluster)?;
+    let downloader = Downloader::new(args.gateway.clone())?;
     let job = resource::get(&cluster.client().await?, &cluster.namespace, name).await?;
     let view = downloader
         .view(&cluster, &job, &Progress::bytes("downloading"))

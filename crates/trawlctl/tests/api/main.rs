@@ -1,6 +1,7 @@
 //! The command line against a real API server and a gateway in front of it.
 
 mod objects;
+mod tickets;
 mod ui;
 
 use std::io::Read;
@@ -413,17 +414,6 @@ async fn config_map_and_exec_plugin_replace_the_flags() {
     command.args(["--manifest-key", PUBLIC_KEY]);
     let done = command::run(command).await;
     assert_eq!(done.code, 0, "token from the exec plugin: {done:?}");
-
-    let output = site.dir.path().join("c.pcapng");
-    let mut command = trawlctl();
-    command
-        .arg("--kubeconfig")
-        .arg(&path)
-        .args(["capture", "download", "good", "-o"])
-        .arg(&output);
-    let done = command::run(command).await;
-    assert_eq!(done.code, 2, "no source of a token: {done:?}");
-    assert!(done.err.contains("--token-exec"), "{done:?}");
     site.end().await;
 }
 

@@ -18,14 +18,7 @@ use crate::ui::ledger::Records;
 
 const IN_THE_FILE: &str = "Timeline, losses, flows and protocols are in the capture file";
 
-/// `token_error` says why nothing can be downloaded.
-pub fn of_job(
-    job: &CaptureJob,
-    file_state: &FileState,
-    token_error: Option<&Failure>,
-    records: &Records,
-    now: Timestamp,
-) -> Markup {
+pub fn of_job(job: &CaptureJob, file_state: &FileState, records: &Records, now: Timestamp) -> Markup {
     let view = match file_state {
         FileState::Read(view) if has_artifact(job, now) => Some(&**view),
         _ => None,
@@ -41,8 +34,8 @@ pub fn of_job(
                 (notice(Level::Warn, &format!("Waiting, {}:", condition.reason), html! { (condition.message) }))
             }
         }
-        div { (missing_content(job, file_state, token_error, now)) }
-        form.actions method="post" { @if has_artifact(job, now) && token_error.is_none() { (buttons(job, file_state)) } }
+        div { (missing_content(job, file_state, now)) }
+        form.actions method="post" { @if has_artifact(job, now) { (buttons(job, file_state)) } }
         (Evidence { job: Some(job), view, records, now }.content())
     }
 }
@@ -67,29 +60,20 @@ pub fn download_failed(name: &str, failure: &Failure) -> Markup {
 }
 
 /// Why the content of the file is not shown.
-fn missing_content(
-    job: &CaptureJob,
-    file_state: &FileState,
-    token_error: Option<&Failure>,
-    now: Timestamp,
-) -> Markup {
+fn missing_content(job: &CaptureJob, file_state: &FileState, now: Timestamp) -> Markup {
     let missing = |why: &str, details| notice(Level::Unknown, &format!("{IN_THE_FILE}, {why}."), details);
     let phase = job.status.as_ref().and_then(|status| status.phase);
-    match (file_state, token_error) {
+    match file_state {
         _ if is_in_progress(phase) => missing("which is not stored yet", html! {}),
         _ if is_past_retention(job, now) => missing("whose retention is over", html! {}),
         _ if !has_artifact(job, now) => missing("and none was stored", html! {}),
-        (_, Some(failure)) => missing(
-            "which cannot be downloaded",
-            html! { p { (html::capitalized(&failure.to_string())) ". Restart trawlctl ui with a source of tokens." } p.muted { (html::capitalized(failure.advice().unwrap_or_default())) } },
-        ),
-        (FileState::NotRead, _) => missing(
+        FileState::NotRead => missing(
             "which was not read yet",
             html! { "Reading it is a download, and the audit ledger records it." },
         ),
-        (FileState::Reading(progress), _) => reading(progress),
-        (FileState::Failed(failure), _) => html::failure(failure),
-        (FileState::Read(_), _) => html! {},
+        FileState::Reading(progress) => reading(progress),
+        FileState::Failed(failure) => html::failure(failure),
+        FileState::Read(_) => html! {},
     }
 }
 

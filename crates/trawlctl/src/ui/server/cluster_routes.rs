@@ -177,10 +177,9 @@ async fn capture_page(cluster: AppState, PageQuery { name, .. }: PageQuery) -> P
     let (status, content) = match cluster.job(&name).await {
         Ok(Some(job)) => {
             let (records, file_state) = (cluster.records(&job).await, cluster.file_state(&job));
-            let token_error = cluster.downloader.as_ref().err();
             (
                 StatusCode::OK,
-                capture::of_job(&job, &file_state, token_error, &records, Timestamp::now()),
+                capture::of_job(&job, &file_state, &records, Timestamp::now()),
             )
         }
         Ok(None) => (StatusCode::NOT_FOUND, describe::not_found::<CaptureJob>()),
@@ -224,7 +223,6 @@ async fn read_packets(cluster: AppState, job: CaptureJob) -> Result<Response, Fa
 async fn save_capture(cluster: AppState, job: CaptureJob) -> Result<Response, Failure> {
     let file = cluster
         .downloader
-        .clone()?
         .file(&cluster.connection.reload()?, &job)
         .await?;
     let length = file
@@ -238,7 +236,6 @@ async fn save_capture(cluster: AppState, job: CaptureJob) -> Result<Response, Fa
 async fn save_manifest(cluster: AppState, job: CaptureJob) -> Result<Response, Failure> {
     let json = cluster
         .downloader
-        .clone()?
         .manifest(&cluster.connection.reload()?, &job)
         .await?;
     Ok(attachment(&format!("{}.manifest.json", file_name(&job)), json))

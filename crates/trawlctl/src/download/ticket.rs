@@ -1,0 +1,72 @@
+//! Gets a download ticket from the API server, as the user of the kubeconfig.
+
+use k8s_openapi::api::authentication::v1::{SelfSubjectReview, UserInfo};
+use kube::api::PostParams;
+use kube::{Api, Client, Resource};
+use trawl_ticket::{DownloadTicket, WRONG_USER_MESSAGE};
+
+use super::response::TransferError;
+use super::token::{ADVICE, Token};
+use crate::Failure;
+use crate::connect::api_failure;
+
+const NO_TICKET: &str = "cannot get a download ticket";
+
+/// The user that the API server takes this client for.
+pub async fn whoami(client: &Client) -> Result<UserInfo, kube::Error> {
+    let reviews: Api<SelfSubjectReview> = Api::all(client.clone());
+    let review = reviews
+        .create(&PostParams::default(), &SelfSubjectReview::default())
+        .await?;
+    Ok(review
+        .status
+        .and_then(|status| status.user_info)
+        .unwrap_or_default())
+}
+
+/// Creates a ticket for one request about the capture `name`, and returns its secret.
+pub async fn create(client: &Client, namespace: &str, name: &str) -> Result<Token, kube::Error> {
+    let mut random = [0; 32];
+    getrandom::fill(&mut random).map_err(|error| kube::Error::Service(error.into()))?;
+    let (ticket, secret) = DownloadTicket::issue(&random, name, whoami(client).await?);
+    let tickets: Api<DownloadTicket> = Api::namespaced(client.clone(), namespace);
+    tickets.create(&PostParams::default(), &ticket).await?;
+    Ok(Token::of_ticket(secret))
+}
+
+/// Explains why [`create`] failed, and decides whether to try again.
+pub async fn explain(client: &Client, namespace: &str, error: &kube::Error) -> TransferError {
+    let failure = api_failure(NO_TICKET, namespace, error);
+    let retry = |failure| TransferError::Retryable { failure, wait: None };
+    let kube::Error::Api(status) = error else {
+        return retry(failure);
+    };
+    match status.code {
+        429 | 500.. => retry(failure.hint("try again later")),
+        403 if status.message.contains(WRONG_USER_MESSAGE) => retry(failure.hint(format!(
+            "the API server describes you differently in each request; give a token instead, {ADVICE}"
+        ))),
+        403 if status.message.contains("capturejobs/download") => failure
+            .hint("ask the administrator for the verb get on capturejobs/download in this namespace")
+            .into(),
+        // RBAC denies a request before the API server looks for its resource.
+        403 | 404 if is_undefined(client).await => {
+            Failure::new("this installation of Trawl is older than trawlctl and has no download tickets")
+                .hint(format!("ask the administrator to upgrade it; until then give a token, {ADVICE}"))
+                .into()
+        }
+        403 => failure
+            .hint(format!(
+                "check that Trawl is installed in the namespace {namespace}, with the RoleBinding trawl-download-tickets"
+            ))
+            .into(),
+        _ => failure.into(),
+    }
+}
+
+async fn is_undefined(client: &Client) -> bool {
+    let served = client
+        .list_api_group_resources(&DownloadTicket::api_version(&()))
+        .await;
+    matches!(served, Err(kube::Error::Api(status)) if status.code == 404)
+}
