@@ -128,6 +128,17 @@ in
       serviceConfig.Environment = "SYSTEMD_REPART_MKFS_OPTIONS_EXT4=-m5";
     };
 
+    # The kernel's log reaches every console, and the messages of systemd only the last one. The boot fails after 90 s.
+    services.trawl-missing-disk = {
+      description = "Report of a disk that is not found";
+      wantedBy = [ "initrd.target" ];
+      unitConfig.DefaultDependencies = false;
+      script = ''
+        udevadm wait --timeout=45 /dev/disk/by-partlabel/trawl-esp 2>/dev/null ||
+          echo "<0>Trawl: its disk was not found. The image has no driver for the disk's controller, or the disk has sectors of 4096 bytes. Set the controller to AHCI, or use another disk." >/dev/kmsg
+      '';
+    };
+
     # Not in `fileSystems`, where a missing /var ends the boot. Without it captured still works, and the console says why
     # the rest does not.
     services.trawl-state = {

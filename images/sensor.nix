@@ -33,17 +33,28 @@ in
   };
 
   hardware.enableRedistributableFirmware = lib.mkDefault true;
+  # NixOS adds NVMe, AHCI, MMC and USB.
   boot.initrd.availableKernelModules = [
+    "aacraid"
+    "arcmsr"
     "megaraid_sas"
+    "mpi3mr"
     "mpt3sas"
+    "mptsas"
+    "mptspi"
+    "sdhci_acpi"
     "sdhci_pci"
     "uas"
     "usb_storage"
     "virtio_blk"
+    "virtio_mmio"
     "virtio_pci"
     "virtio_scsi"
+    "xhci_pci_renesas"
   ]
   ++ lib.optionals (pkgs.stdenv.hostPlatform.efiArch == "x64") [
+    "3w-9xxx"
+    "3w-sas"
     "hpsa"
     "hv_storvsc"
     "smartpqi"

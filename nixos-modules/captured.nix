@@ -21,27 +21,27 @@ let
     "--history=${toString cfg.historyMiB}Mi"
   ]
   ++ lib.optional (cfg.cpus != [ ]) "--cpus=${lib.concatMapStringsSep "," toString cfg.cpus}"
-  ++ lib.optionals (disk.size != null) diskFlags;
+  ++ diskFlags;
   disk = cfg.diskHistory;
   # systemd reads % as the start of a specifier.
   escape = builtins.replaceStrings [ "%" ] [ "%%" ];
   diskFlags = [
-    "--disk-history=${escape disk.size}"
     "--disk-history-keep-free=${escape disk.keepFree}"
-    "--disk-history-age=${toString disk.maxAgeHours}h"
     "--disk-history-cpu=${toString disk.maxCpuPercent}"
   ]
   ++ lib.optional (
     disk.maxMegabytesPerSecond != null
   ) "--disk-history-rate=${toString disk.maxMegabytesPerSecond}M"
-  ++ lib.optional (disk.cutOffKiB != null) "--disk-history-cut-off=${toString disk.cutOffKiB}Ki"
-  ++ lib.optional disk.encrypted "--disk-history-key=/run/trawl/history.key";
+  ++ lib.optional (disk.cutOffKiB != null) "--disk-history-cut-off=${toString disk.cutOffKiB}Ki";
+  # These are variables, so that the file of trawl.json can take precedence.
+  diskVariables = {
+    TRAWL_DISK_HISTORY = if disk.size == null then "0" else escape disk.size;
+    TRAWL_DISK_HISTORY_AGE = "${toString disk.maxAgeHours}h";
+  }
+  // lib.optionalAttrs disk.encrypted { TRAWL_DISK_HISTORY_KEY = "/run/trawl/history.key"; };
 
   daemon = {
-    environment.systemPackages = [
-      package
-      pkgs.ethtool
-    ];
+    environment.systemPackages = [ pkgs.ethtool ];
     users.users.trawl = {
       isSystemUser = true;
       group = "trawl";
@@ -61,9 +61,15 @@ let
     systemd.services.trawl-captured = {
       description = "Packet capture of this node";
       wantedBy = [ "multi-user.target" ];
+      after = [
+        "trawl-first-boot.service"
+        "trawl-storage.service"
+      ];
       before = [ "k3s.service" ];
+      environment = diskVariables;
       unitConfig.StartLimitIntervalSec = 0;
       serviceConfig = {
+        EnvironmentFile = "-/run/trawl-node/captured.env";
         ExecStart = "${package}/bin/trawl-captured serve ${toString flags}";
         Restart = "always";
         RestartSec = 1;

@@ -2,12 +2,15 @@
 {
   config,
   lib,
+  pkgs,
   ...
 }:
 let
   cfg = config.services.trawl.cluster;
   k3s = config.services.k3s.package;
   reservedMiB = config.services.trawl.captured.memoryMaxMiB;
+  inherit (config.services.k3s) environmentFile nodeIP;
+  nodeAddress = "10.44.0.1";
 
   node = {
     services.k3s = {
@@ -28,12 +31,19 @@ let
     systemd.services.k3s = {
       requires = [ "trawl-first-boot.service" ];
       after = [ "trawl-first-boot.service" ];
+      # NixOS sets a single file or null, which cannot be merged with a list.
+      serviceConfig.EnvironmentFile = lib.mkForce (
+        lib.optional (environmentFile != null) "${environmentFile}" ++ [ "-/run/trawl-node/proxy.env" ]
+      );
     };
 
     # The password of the node is there, and a cluster refuses a node that has lost it.
     environment.etc.rancher.source = "/var/lib/rancher/etc";
     systemd.tmpfiles.settings."10-trawl" = {
       "/var/lib/rancher/etc".d.mode = "0700";
+      "/var/lib/trawl/rules".d.mode = "0755";
+      # k3s unpacks its programs there without fsync, and removes neither damaged nor old ones.
+      "/var/lib/rancher/k3s/data"."R!" = { };
     }
     // lib.genAttrs [ "/var/lib/trawl/audit" "/var/lib/trawl/captures" "/var/lib/trawl/sensor" ] (_: {
       d = {
@@ -47,6 +57,50 @@ let
       "cni0"
       "flannel.1"
     ];
+  };
+
+  # k3s renews certificates only when it starts, and trusts the clock of that moment.
+  clock = {
+    systemd.services.trawl-wait-for-clock = {
+      description = "Up to 30 s for a time server to set the clock";
+      wantedBy = [ "k3s.service" ];
+      before = [ "k3s.service" ];
+      serviceConfig = {
+        Type = "oneshot";
+        RemainAfterExit = true;
+        ExecStart = "${pkgs.coreutils}/bin/timeout 30 ${config.systemd.package}/lib/systemd/systemd-time-wait-sync";
+        SuccessExitStatus = 124;
+      };
+    };
+
+    systemd.services.trawl-renew-certificates = {
+      description = "Renewal of the certificates and tokens of k3s";
+      path = [ pkgs.openssl ];
+      script = builtins.readFile ./renew-certificates.sh;
+      serviceConfig.Type = "oneshot";
+    };
+    systemd.timers.trawl-renew-certificates = {
+      description = "Daily check of the certificates of k3s, and when the clock is set";
+      wantedBy = [ "timers.target" ];
+      timerConfig = {
+        OnActiveSec = "10min";
+        OnUnitActiveSec = "1d";
+        OnClockChange = true;
+        AccuracySec = "1s";
+      };
+    };
+
+    systemd.services.trawl-remove-future-pods = {
+      description = "Removal of pods that were created while the clock was ahead";
+      wantedBy = [ "k3s.service" ];
+      after = [ "k3s.service" ];
+      path = [
+        k3s
+        pkgs.jq
+      ];
+      script = builtins.readFile ./remove-future-pods.sh;
+      serviceConfig.Type = "exec";
+    };
   };
 
   join = {
@@ -70,19 +124,68 @@ let
       ];
       manifests = lib.mapAttrs (_: source: { inherit source; }) cfg.manifests;
     };
+    systemd.services.trawl-create-cas = {
+      description = "Certificate authorities of the embedded control plane";
+      requiredBy = [ "k3s.service" ];
+      before = [ "k3s.service" ];
+      path = [ pkgs.openssl ];
+      script = builtins.readFile ./create-cas.sh;
+      scriptArgs = "/var/lib/rancher/k3s/server";
+      serviceConfig.Type = "oneshot";
+    };
     # The API server, and the gateway of deploy/overlays/embedded.
     networking.firewall.allowedTCPPorts = [
       6443
       30443
     ];
   };
+
+  # The control plane has an address of its own, so that it needs neither a link nor a route on the management interface.
+  localNetwork = {
+    services.k3s = {
+      nodeIP = lib.mkDefault nodeAddress;
+      extraFlags = [
+        "--resolv-conf=${pkgs.writeText "resolv.conf" "nameserver ${nodeAddress}\n"}"
+      ]
+      ++ lib.optional (nodeIP == nodeAddress) "--flannel-iface=trawl0";
+    };
+    systemd.network = {
+      netdevs."10-trawl-node".netdevConfig = {
+        Name = "trawl0";
+        Kind = "dummy";
+      };
+      networks."10-trawl-node" = {
+        matchConfig.Name = "trawl0";
+        linkConfig.RequiredForOnline = "no";
+        networkConfig = {
+          Address = "${nodeAddress}/32";
+          IPv6AcceptRA = false;
+          LinkLocalAddressing = "no";
+        };
+        # The kernel needs a route to a ClusterIP before kube-proxy's rules see the packet. A default route would also take
+        # the traffic for the management network's router.
+        routes = [ { Destination = "10.43.0.0/16"; } ];
+      };
+      # k3s starts after network-online.target.
+      wait-online.timeout = lib.mkDefault 30;
+    };
+
+    # A pod keeps the resolv.conf of its start. CoreDNS therefore asks systemd-resolved, which follows DHCP.
+    services.resolved.enable = true;
+    environment.etc."systemd/resolved.conf.d/trawl.conf".text = ''
+      [Resolve]
+      DNSStubListenerExtra=${nodeAddress}
+    '';
+  };
 in
 {
   config = lib.mkIf cfg.enable (
     lib.mkMerge [
       node
+      clock
       (lib.mkIf (cfg.mode == "join") join)
       (lib.mkIf (cfg.mode == "embedded") embedded)
+      (lib.mkIf (cfg.mode == "embedded") localNetwork)
     ]
   );
 }

@@ -25,6 +25,7 @@ let
     ./first-boot.nix
     ./installation.nix
     ./options.nix
+    ./programs.nix
     ./testbed.nix
     ./update.nix
   ];

@@ -14,27 +14,54 @@ let
     update
     ;
   cfg = config.services.trawl.firstBoot;
+  isImage = cfg.minDiskGiB != null;
+  isEmbedded = cluster.enable && cluster.mode == "embedded";
+
+  programs = [
+    config.systemd.package
+    pkgs.coreutils
+    pkgs.dosfstools
+    pkgs.e2fsprogs
+    pkgs.gnupg
+    pkgs.iproute2
+    pkgs.mtools
+    pkgs.util-linux
+  ]
+  ++ lib.optional isEmbedded pkgs.sqlite;
+
+  # A step of the boot that k3s waits for. If it fails, the status says so and the rest starts anyway.
+  step = description: command: {
+    inherit description;
+    wantedBy = [ "multi-user.target" ];
+    after = [ "trawl-first-boot.service" ];
+    before = [ "k3s.service" ];
+    serviceConfig = {
+      Type = "oneshot";
+      RemainAfterExit = true;
+      ExecStart = "${package}/bin/trawl-appliance ${command}";
+    };
+  };
 in
 {
   config = lib.mkIf cfg.enable {
-    environment.systemPackages = [ package ];
     environment.etc."trawl/appliance.json".text = builtins.toJSON {
       inherit (cfg) file;
       inherit (captured) mirrorInterfaces;
       mode = if cluster.enable then cluster.mode else null;
-      kubectl =
-        if cluster.enable && cluster.mode == "embedded" then
-          "${config.services.k3s.package}/bin/kubectl"
-        else
-          null;
+      kubectl = if isEmbedded then "${config.services.k3s.package}/bin/kubectl" else null;
+      acceptsUsb = isImage && cfg.acceptUsb;
+      searchPath = lib.makeBinPath programs;
       image =
-        if cfg.minDiskGiB == null then
+        if !isImage then
           null
         else
           {
             inherit (config.system.image) id version;
             minDiskGib = cfg.minDiskGiB;
-            hasUpdates = update.enable;
+            updateUrl = if update.enable then update.url else null;
+            updateKeyring = if update.enable then "${update.keyring}" else null;
+            rebootsAfterUpdate = update.reboot;
+            sysupdate = "${config.systemd.package}/lib/systemd/systemd-sysupdate";
           };
     };
 
@@ -46,6 +73,8 @@ in
       description = "Configuration of this sensor";
       wantedBy = [ "multi-user.target" ];
       wants = [ "network-pre.target" ];
+      # A USB stick is looked for among the devices that udev has seen.
+      after = [ "systemd-udev-trigger.service" ];
       before = [ "network-pre.target" ];
       unitConfig.WantsMountsFor = dirOf cfg.file;
       serviceConfig = {
@@ -61,6 +90,13 @@ in
       };
     };
 
+    systemd.services.trawl-storage = step "Data disk of this sensor" "prepare-storage";
+    systemd.services.trawl-auto-install =
+      step "Installation on the disk that trawl.json names" "auto-install"
+      // {
+        unitConfig.WantsMountsFor = "/boot";
+      };
+
     systemd.services.trawl-console = {
       description = "Status of this sensor on its consoles";
       wantedBy = [ "multi-user.target" ];
@@ -68,7 +104,6 @@ in
         "trawl-first-boot.service"
         "trawl-captured.service"
       ];
-      path = [ pkgs.iproute2 ];
       serviceConfig = {
         ExecStart = "${package}/bin/trawl-appliance console";
         Restart = "always";

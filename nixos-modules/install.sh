@@ -1,9 +1,9 @@
 # shellcheck shell=bash
 # Fills deploy/overlays/embedded for this machine, and renders it into the file $2. The file $1 has the name by which users
-# reach the machine. Keys are made once, and kept in $STATE_DIRECTORY.
+# reach the machine, and the file $3 what trawl.json adds. Keys are made once, and kept in $STATE_DIRECTORY.
 set -euo pipefail
 umask 077
-name=$(<"$1") manifest=$2 keys=$STATE_DIRECTORY/keys
+name=$(<"$1") manifest=$2 site=$3 keys=$STATE_DIRECTORY/keys
 # Fixed dates, because the clock may not be set yet.
 new_key=(-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -not_before 20250101000000Z -not_after 20991231000000Z)
 
@@ -33,11 +33,22 @@ openssl req -x509 "${new_key[@]}" -CA ca.crt -CAkey "$keys/ca.key" -subj /CN=tra
   -addext basicConstraints=critical,CA:FALSE -addext extendedKeyUsage=serverAuth -addext "subjectAltName=$subject"
 
 public_key=$(openssl pkey -in private-key.pem -pubout -outform DER | tail -c 32 | base64)
-jq --arg key "$public_key" '.signing.publicKeys += [$key]' "$CONFIGURATION" >trawl.yaml
+jq --arg key "$public_key" --slurpfile site "$site" '$site[0] as $site | . * $site.fields
+  | .store.backend |= ($site.backend // .) | .analyzers.suricata.upstream |= ($site.upstream // .)
+  | .signing.publicKeys += [$key]' "$CONFIGURATION" >trawl.yaml
+trawl-operator config check trawl.yaml
 sed -i "s/CONFIGURATION_HASH/sha256-$(sha256sum trawl.yaml | cut -c1-16)/" ../embedded/kustomization.yaml
 
 mkdir -p "${manifest%/*}"
 # Removes dangling links to manifests of other versions. With one of them k3s applies no manifest.
 for link in "${manifest%/*}"/*; do [ -e "$link" ] || rm -f "$link"; done
-kubectl kustomize ../embedded >"$manifest.new"
+mkdir ../site
+jq '{apiVersion: "v1", kind: "List", items: .objects}' "$site" >../site/objects.yaml
+jq '{resources: (["../embedded"] + if .objects == [] then [] else ["objects.yaml"] end), patches}' "$site" >../site/kustomization.yaml
+kubectl kustomize ../site >"$manifest.new"
 mv "$manifest.new" "$manifest"
+
+# A file of their own, which k3s applies again until the webhooks answer. When it is empty, k3s deletes what it had.
+jq -r --slurpfile config trawl.yaml '.starter[]
+  | if .kind == "CapturePolicy" then .spec.retention = ($config[0].retention.ceiling // "30d") end | "---", tojson' "$site" >"$manifest.new"
+mv "$manifest.new" "${manifest%/*}/trawl-starter.yaml"

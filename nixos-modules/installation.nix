@@ -27,6 +27,7 @@ in
       after = [ "trawl-first-boot.service" ];
       before = [ "k3s.service" ];
       path = [
+        config.services.trawl.package
         k3s
         pkgs.jq
         pkgs.openssl
@@ -36,7 +37,7 @@ in
         CONFIGURATION = "${configuration}";
       };
       script = builtins.readFile ./install.sh;
-      scriptArgs = "/run/trawl-node/public-name /var/lib/rancher/k3s/server/manifests/trawl.yaml";
+      scriptArgs = "/run/trawl-node/public-name /var/lib/rancher/k3s/server/manifests/trawl.yaml /run/trawl-node/installation.json";
       serviceConfig = {
         Type = "oneshot";
         RemainAfterExit = true;

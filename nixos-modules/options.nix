@@ -172,6 +172,12 @@ in
         example = "/config/trawl.json";
         description = "Where [`trawl.json`](appliance.md#trawljson) is. The systemd credential `trawl.config` takes precedence.";
       };
+      acceptUsb = mkOption {
+        type = types.bool;
+        default = true;
+        example = false;
+        description = "Whether an image takes a corrected `trawl.json` [from a USB stick](appliance.md#correct-trawljson) when it boots.";
+      };
       minDiskGiB = mkOption {
         type = types.nullOr (types.ints.between 1 65536);
         default = null;
@@ -181,7 +187,7 @@ in
     };
 
     update = {
-      enable = mkEnableOption "signed updates of the image, with rollback";
+      enable = mkEnableOption "`update.url` and `update.keyring` as the source of signed updates; `trawl.json` can name another, or the only one";
       url = mkOption {
         type = types.nullOr (types.strMatching "https?://[^[:space:]%@]+/");
         default = null;

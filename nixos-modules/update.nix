@@ -3,20 +3,21 @@
 {
   config,
   lib,
-  pkgs,
   ...
 }:
 let
   cfg = config.services.trawl.update;
   inherit (config.system.image) id;
   appliance = "${config.services.trawl.package}/bin/trawl-appliance";
-  sysupdate = "${config.systemd.package}/lib/systemd/systemd-sysupdate";
+  isImage =
+    config.services.trawl.firstBoot.enable && config.services.trawl.firstBoot.minDiskGiB != null;
 
   transfer = pattern: target: {
     Transfer.ProtectVersion = "%A";
     Source = {
       Type = "url-file";
-      Path = cfg.url;
+      # trawl-appliance puts the source of trawl.json, or a directory, in its place.
+      Path = if cfg.url == null then "https://updates.invalid/" else cfg.url;
       MatchPattern = pattern;
     };
     Target = target;
@@ -33,8 +34,8 @@ let
     };
 in
 {
-  config = lib.mkIf cfg.enable {
-    environment.etc."systemd/import-pubring.pgp".source = cfg.keyring;
+  config = lib.mkIf isImage {
+    environment.etc."systemd/import-pubring.pgp".source = "/run/trawl-node/update-key.pgp";
 
     systemd.sysupdate.enable = true;
     systemd.sysupdate.transfers = {
@@ -76,20 +77,10 @@ in
         "trawl-verify-boot.service"
       ];
       onSuccess = lib.optional cfg.reboot "trawl-reboot.service";
-      path = [
-        pkgs.gnupg
-        pkgs.iproute2
-      ];
       unitConfig.RequiresMountsFor = "/boot";
       serviceConfig = {
         Type = "oneshot";
-        # What an interrupted update has left blocks later ones until it is removed.
-        ExecStart = [
-          "-${appliance} save-baseline"
-          "${pkgs.findutils}/bin/find /boot/EFI/Linux -type f -empty -delete"
-          "${sysupdate} vacuum"
-          "${sysupdate} update"
-        ];
+        ExecStart = "${appliance} update";
         TimeoutStartSec = "6h";
         Nice = 10;
       };
@@ -117,7 +108,6 @@ in
         JobTimeoutSec = cfg.verifySeconds + 600;
         JobTimeoutAction = "reboot-force";
       };
-      path = [ pkgs.iproute2 ];
       serviceConfig = {
         Type = "oneshot";
         RemainAfterExit = true;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-const DIRECTORY: &str = "/boot/EFI/Linux";
+pub const DIRECTORY: &str = "/boot/EFI/Linux";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BootEntry {

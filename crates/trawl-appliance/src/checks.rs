@@ -1,14 +1,20 @@
 //! What the facts mean: what happened, then what to do. The texts have no counters, so they change only with the state.
 
+use std::net::IpAddr;
+
 use trawl_control::AttachmentStatus;
 
 use crate::boot_entries::State;
 use crate::cluster::ProbeResult;
-use crate::configuration::Configuration;
+use crate::configuration::{Configuration, Mode, ranges};
 use crate::facts::{self, Facts, Link};
+use crate::new_version;
 use crate::settings::{Image, Settings};
 
+mod upkeep;
+
 pub const CAPTURED: &str = "captured";
+pub const CLOCK: &str = "clock";
 pub const DISK: &str = "disk";
 pub const VERSION: &str = "version";
 
@@ -32,7 +38,7 @@ impl Check {
 }
 
 /// The text of a check that passes, or that of its problem.
-type Outcome = Result<String, String>;
+pub type Outcome = Result<String, String>;
 
 pub async fn run(settings: &Settings) -> Vec<Check> {
     evaluate(settings, &facts::gather(settings).await)
@@ -47,14 +53,17 @@ fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
         settings.image.as_ref(),
     );
     let outcomes = [
-        (VERSION, image.map(|image| version(image, facts))),
+        (VERSION, image.map(|image| version(image, valid, facts))),
         (DISK, image.map(|image| disk(image, facts))),
         (
             "space",
             image.filter(|_| facts.is_state_mounted).map(|_| space(facts)),
         ),
         ("trawl.json", Some(configuration(settings, facts))),
-        ("management", valid.map(|valid| management(valid, facts))),
+        (
+            "management",
+            valid.map(|valid| management(valid, settings.mode, facts)),
+        ),
         (
             "mirrors",
             (!settings.mirror_interfaces.is_empty()).then(|| mirrors(settings, valid, facts)),
@@ -68,6 +77,19 @@ fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
                 .map(|_| cluster(valid, image.is_none() || facts.is_state_mounted, facts)),
         ),
         ("trawl", settings.kubectl.as_ref().map(|_| installation(facts))),
+        (
+            "detection",
+            valid
+                .filter(|valid| valid.tap.is_some())
+                .map(|valid| upkeep::detection(valid, &facts.starter_objects)),
+        ),
+        (CLOCK, Some(upkeep::clock(facts))),
+        (
+            "certificate",
+            (facts.certificate_validity.filter(|_| settings.mode.is_some()))
+                .map(|validity| upkeep::certificates(validity, facts.now)),
+        ),
+        ("ssh", valid.and_then(|valid| ssh(valid, settings.mode, facts))),
     ];
     let check = |(name, outcome): (_, Option<Outcome>)| {
         outcome.map(|outcome| Check {
@@ -77,13 +99,26 @@ fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
             text: outcome.unwrap_or_else(|problem| problem),
         })
     };
-    outcomes.into_iter().filter_map(check).collect()
+    let notes = facts
+        .notes
+        .iter()
+        .map(|(name, outcome)| (*name, Some(outcome.clone())));
+    outcomes.into_iter().chain(notes).filter_map(check).collect()
 }
 
-fn version(image: &Image, facts: &Facts) -> Outcome {
+fn version(image: &Image, configuration: Option<&Configuration>, facts: &Facts) -> Outcome {
     let running = format!("{} {}", image.id, image.version);
-    if !image.has_updates {
-        return Ok(format!("{running}, without updates"));
+    match (
+        new_version::has_key(image, configuration),
+        new_version::server(image, configuration),
+    ) {
+        (false, None) => return Ok(format!("{running}, without updates")),
+        (false, Some(_)) => {
+            return Err(format!(
+                "{running}; it trusts no key for updates; set update.key in trawl.json"
+            ));
+        }
+        (true, _) => {}
     }
     let entries = facts
         .boot_entries
@@ -114,9 +149,13 @@ fn version(image: &Image, facts: &Facts) -> Outcome {
 fn disk(image: &Image, facts: &Facts) -> Outcome {
     let needed = image.min_disk_gib;
     match facts.disk_bytes.map(|bytes| bytes >> 30) {
+        _ if facts.image_disks.len() > 1 => Err(format!(
+            "{} hold an image of Trawl, and their partitions can be confused; remove the USB stick, and reboot",
+            facts.image_disks.join(" and ")
+        )),
         _ if facts.is_state_mounted => Ok("the state partition is mounted".into()),
-        Some(gib) if gib < needed => Err(format!("too small: it has {gib} GiB and needs {needed} GiB, so nothing is stored; flash a larger disk")),
-        _ => Err("the state partition cannot be mounted, so nothing is stored; see journalctl -u trawl-state, or flash the disk again".into()),
+        Some(gib) if gib < needed => Err(format!("too small: it has {gib} GiB and needs {needed} GiB, so nothing is stored; put the system on a larger one with `trawl-appliance install DISK` or the field install")),
+        _ => Err("the state partition cannot be mounted, so nothing is stored; see journalctl -u trawl-state, or erase it with `trawl-appliance reset NAME`".into()),
     }
 }
 
@@ -132,6 +171,7 @@ fn space(facts: &Facts) -> Outcome {
 
 fn configuration(settings: &Settings, facts: &Facts) -> Outcome {
     let place = match settings.image {
+        Some(_) if settings.accepts_usb => "trawl.json on the partition TRAWL-CONF or on a USB stick".into(),
         Some(_) => "trawl.json on the partition TRAWL-CONF".into(),
         None => settings.file.display().to_string(),
     };
@@ -141,11 +181,14 @@ fn configuration(settings: &Settings, facts: &Facts) -> Outcome {
             "invalid; correct {place}, and reboot\n{}",
             problems.join("\n")
         )),
+        Some(Ok(valid)) if settings.mode == Some(Mode::Embedded) && !valid.conflicts().is_empty() => Err(
+            format!("correct {place}, and reboot\n{}", valid.conflicts().join("\n")),
+        ),
         Some(Ok(valid)) => Ok(format!("this is {}", valid.name)),
     }
 }
 
-fn management(configuration: &Configuration, facts: &Facts) -> Outcome {
+fn management(configuration: &Configuration, mode: Option<Mode>, facts: &Facts) -> Outcome {
     let (links, wanted) = (links(facts)?, &configuration.management.interface);
     let link = links
         .iter()
@@ -161,8 +204,45 @@ fn management(configuration: &Configuration, facts: &Facts) -> Outcome {
         (name, _, addresses) if addresses.is_empty() => Err(format!(
             "{name} has no address yet; check the DHCP server, or set management.address"
         )),
-        (name, _, addresses) => Ok(format!("{name} has {}", addresses.join(", "))),
+        (name, _, addresses) => {
+            let has = format!("{name} has {}", addresses.join(", "));
+            match unusable(&addresses).filter(|_| mode == Some(Mode::Embedded)) {
+                Some(why) => Err(format!("{has}; {why}")),
+                None => Ok(has),
+            }
+        }
     }
+}
+
+/// Why an embedded control plane cannot work with these addresses, which may come from DHCP.
+fn unusable(addresses: &[&str]) -> Option<String> {
+    let parsed = Vec::from_iter(
+        addresses
+            .iter()
+            .filter_map(|address| address.parse::<IpAddr>().ok()),
+    );
+    let conflict = parsed
+        .iter()
+        .find_map(|address| Some(format!("{address} {}", ranges::conflict(*address)?)));
+    conflict.or_else(|| {
+        parsed
+            .iter()
+            .all(IpAddr::is_ipv6)
+            .then(|| ranges::ONLY_IPV6.into())
+    })
+}
+
+/// `None` on a sensor without a login.
+fn ssh(configuration: &Configuration, mode: Option<Mode>, facts: &Facts) -> Option<Outcome> {
+    let outcome = match (&facts.host_fingerprint, mode) {
+        (None, _) => Err("it has no host key yet; if this lasts, see journalctl -u sshd".into()),
+        (Some(key), Some(Mode::Embedded)) => Ok(format!(
+            "trawlctl connect {} --fingerprint {key}",
+            configuration.public_name()
+        )),
+        (Some(key), _) => Ok(format!("its host key is {key}")),
+    };
+    (!configuration.ssh_keys.is_empty()).then_some(outcome)
 }
 
 fn mirrors(settings: &Settings, configuration: Option<&Configuration>, facts: &Facts) -> Outcome {
@@ -248,10 +328,7 @@ fn cluster(configuration: Option<&Configuration>, has_state: bool, facts: &Facts
         )),
         (Some(ProbeResult::Reachable), true) => Ok(format!("the kubelet runs, and {url} is reachable")),
         (None, false) => Err("k3s is starting; if this lasts, see journalctl -u k3s".into()),
-        (None, true) => Ok(format!(
-            "the kubelet runs; for the kubeconfig: ssh root@{} k3s kubectl config view --raw",
-            configuration.public_name()
-        )),
+        (None, true) => Ok("the kubelet runs".into()),
     }
 }
 

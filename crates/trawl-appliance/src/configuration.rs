@@ -11,7 +11,12 @@ use reqwest::Url;
 use serde::Deserialize;
 use trawl_config::names::{is_dns_label, is_dns_subdomain};
 
+use self::site::{BucketStore, DiskHistory, InstallTarget, Rules, StarterPolicy, StarterTap, UpdateSource};
 use crate::token::Token;
+
+pub(crate) mod ranges;
+pub(crate) mod site;
+pub(crate) mod syntax;
 
 const MAX_BYTES: usize = 65_536;
 
@@ -25,7 +30,7 @@ pub enum Mode {
     Embedded,
 }
 
-/// A valid file. It has no `Debug`, because of the token.
+/// A valid file. It has no `Debug`, because of its secrets.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Configuration {
@@ -36,6 +41,23 @@ pub struct Configuration {
     public_name: Option<String>,
     #[serde(default)]
     pub(crate) ssh_keys: Vec<String>,
+    pub(crate) tap: Option<StarterTap>,
+    pub(crate) policy: Option<StarterPolicy>,
+    pub(crate) rules: Option<Rules>,
+    pub(crate) retention: Option<String>,
+    pub(crate) store: Option<BucketStore>,
+    #[serde(default)]
+    pub(crate) history: DiskHistory,
+    pub(crate) data_disk: Option<String>,
+    pub(crate) proxy: Option<String>,
+    #[serde(default)]
+    pub(crate) update: UpdateSource,
+    pub(crate) install: Option<InstallTarget>,
+    #[expect(
+        dead_code,
+        reason = "`usb.rs` looks for it in the text, which need not be valid"
+    )]
+    usb: Option<bool>,
 }
 
 #[derive(Deserialize)]
@@ -50,6 +72,12 @@ pub(crate) struct Management {
     pub dns: Vec<IpAddr>,
     #[serde(default)]
     pub ntp: Vec<String>,
+}
+
+impl Management {
+    pub fn own_address(&self) -> Option<IpAddr> {
+        Some(address_with_prefix(self.address.as_deref()?)?.0)
+    }
 }
 
 /// Reads enough of a file to parse it, or to find it too large.
@@ -67,7 +95,7 @@ impl Configuration {
     /// # Errors
     /// The first mistake in its structure, or else all mistakes in its values.
     pub fn parse(bytes: &[u8], mode: Option<Mode>) -> Result<Self, Vec<String>> {
-        let mut configuration = Self::decode(bytes).map_err(|problem| vec![problem])?;
+        let mut configuration: Self = syntax::decode(bytes).map_err(|problem| vec![problem])?;
         let interface = &mut configuration.management.interface;
         if is_mac_address(interface) {
             *interface = interface.to_ascii_lowercase().replace('-', ":");
@@ -75,6 +103,18 @@ impl Configuration {
         match configuration.problems(mode) {
             problems if problems.is_empty() => Ok(configuration),
             problems => Err(problems),
+        }
+    }
+
+    /// Like [`Self::parse`], for a file that is not in use yet, and so can be refused for its [`Self::conflicts`] too.
+    ///
+    /// # Errors
+    /// The same as there, or else the conflicts.
+    pub fn check(bytes: &[u8], mode: Option<Mode>) -> Result<Self, Vec<String>> {
+        let configuration = Self::parse(bytes, mode)?;
+        match configuration.conflicts() {
+            conflicts if conflicts.is_empty() || mode != Some(Mode::Embedded) => Ok(configuration),
+            conflicts => Err(conflicts),
         }
     }
 
@@ -86,35 +126,6 @@ impl Configuration {
             .as_deref()
             .and_then(|address| address.split('/').next());
         self.public_name.as_deref().or(address).unwrap_or(&self.name)
-    }
-
-    fn decode(bytes: &[u8]) -> Result<Self, String> {
-        if bytes.len() > MAX_BYTES {
-            return Err(format!("the file has more than {MAX_BYTES} bytes"));
-        }
-        let text = str::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-        let text = text.ok_or("the file is not plain text; save it as UTF-8")?;
-        // Editors on Windows write a byte order mark.
-        let text = text.trim_start_matches('\u{feff}');
-        serde_json::from_str::<serde_json::Map<_, _>>(text).map_err(|error| {
-            format!(
-                "the file is not a JSON object; see line {}, column {}",
-                error.line(),
-                error.column()
-            )
-        })?;
-        serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(text)).map_err(|error| {
-            let message = error.inner().to_string();
-            match (
-                message.starts_with("invalid type"),
-                message.rsplit_once(", expected "),
-                error.path().iter().len(),
-            ) {
-                (true, Some((_, expected)), _) => format!("{}: expected {expected}", error.path()),
-                (.., 0) => message,
-                _ => format!("{}: {message}", error.path()),
-            }
-        })
     }
 
     fn problems(&self, mode: Option<Mode>) -> Vec<String> {
@@ -146,7 +157,7 @@ impl Configuration {
                 "management.address: must be an address with its prefix length, such as 192.0.2.5/24",
             ),
             (
-                address.is_some() == gateway.is_some(),
+                address.is_some() == gateway.is_some() || is_embedded && address.is_some(),
                 "management.gateway: set both it and management.address, or neither for DHCP",
             ),
             (
@@ -214,6 +225,7 @@ impl Configuration {
             .iter()
             .filter(|(holds, _)| !holds)
             .map(|(_, problem)| (*problem).into())
+            .chain(site::problems(self, mode))
             .collect()
     }
 }

@@ -1,4 +1,4 @@
-//! Applies `trawl.json`. All results are in `/run`, so each boot begins from the file alone.
+//! Applies `trawl.json`. The results are in `/run`, so each boot begins from the file.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -6,23 +6,34 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
-use serde_json::json;
+use serde_json::{Map, Value, json};
 
-use crate::configuration::{self, Configuration, Management, Mode, is_mac_address};
+use crate::configuration::site::DiskHistory;
+use crate::configuration::{self, Configuration, Management, Mode, is_mac_address, syntax};
 use crate::settings::Settings;
+use crate::{installation, restore, state, usb};
 
 /// Only root can enter it.
-const DIRECTORY: &str = "/run/trawl-node";
+pub const DIRECTORY: &str = "/run/trawl-node";
 /// Its name sorts before that of the mirror interfaces, whose pattern may match too.
 const NETWORK: &str = "/run/systemd/network/10-trawl-management.network";
+/// The environment of captured, which takes precedence over that of its unit.
+const CAPTURED: &str = "captured.env";
+/// In the state: the name that the node of an embedded control plane got at its first boot.
+const NODE_NAME: &str = "node-name";
+/// The fields of `trawl.json` that every version knows, and those that this one knows besides.
+const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
+const LATER_FIELDS: &str = "tap policy rules retention store history dataDisk proxy update install usb";
 
 pub fn run(settings: &Settings) -> anyhow::Result<()> {
+    restore::finish_state();
     let credential = std::env::var_os("CREDENTIALS_DIRECTORY")
-        .map(|directory| PathBuf::from(directory).join("trawl.config"));
-    let source = credential
-        .as_ref()
-        .filter(|path| path.exists())
-        .unwrap_or(&settings.file);
+        .map(|directory| PathBuf::from(directory).join("trawl.config"))
+        .filter(|path| path.exists());
+    if credential.is_none() {
+        usb::correct(settings);
+    }
+    let source = credential.as_ref().unwrap_or(&settings.file);
     let bytes = configuration::read(source).with_context(|| source.display().to_string())?;
     write(&copy_path(), 0o600, &bytes)?;
     let configuration =
@@ -33,20 +44,88 @@ pub fn run(settings: &Settings) -> anyhow::Result<()> {
         0o644,
         network(&configuration.management).as_bytes(),
     )?;
+    let node_name = node_name(&configuration, settings.mode);
     for (name, text) in [
         ("authorized_keys", configuration.ssh_keys.join("\n")),
-        ("k3s.yaml", k3s(&configuration, settings.mode)),
+        (CAPTURED, captured_environment(&configuration.history)),
+        (
+            "installation.json",
+            installation::describe(&configuration, &node_name).to_string(),
+        ),
+        ("k3s.yaml", k3s(&configuration, &node_name, settings.mode)),
         ("management", configuration.management.interface.clone()),
+        ("proxy.env", proxy_environment(configuration.proxy.as_deref())),
         ("public-name", configuration.public_name().into()),
     ] {
         write(&Path::new(DIRECTORY).join(name), 0o600, text.as_bytes())?;
     }
+    if let Some(image) = &settings.image {
+        let of_image = image.update_keyring.as_ref().and_then(|path| fs::read(path).ok());
+        let keyring = configuration.update.keyring().or(of_image).unwrap_or_default();
+        write(&Path::new(DIRECTORY).join("update-key.pgp"), 0o600, &keyring)?;
+        remember(
+            &format!("fields-{}", image.version.replace('.', "_")),
+            LATER_FIELDS,
+        );
+    }
     rustix::system::sethostname(configuration.name.as_bytes()).context("cannot set the host name")
+}
+
+/// Under another name k3s would register a second node, and leave the pods and taps of the first one waiting.
+fn node_name(configuration: &Configuration, mode: Option<Mode>) -> String {
+    if mode != Some(Mode::Embedded) {
+        return configuration.name.clone();
+    }
+    let first = Some(state::load(NODE_NAME)).filter(|name| !name.is_empty());
+    let name = first.unwrap_or_else(|| configuration.name.clone());
+    remember(NODE_NAME, &name);
+    name
+}
+
+/// A full or broken state must not keep the machine from the network.
+fn remember(name: &str, text: &str) {
+    if state::load(name) != text
+        && let Err(error) = state::save(name, text)
+    {
+        eprintln!("{error:#}");
+    }
+}
+
+/// The fields of the file that the next boot reads, which this other version would refuse.
+pub fn fields_unknown_to(version: &str, settings: &Settings) -> Vec<String> {
+    let bytes = configuration::read(&settings.file).unwrap_or_default();
+    unknown_fields(
+        &bytes,
+        &state::load(&format!("fields-{}", version.replace('.', "_"))),
+    )
+}
+
+fn unknown_fields(bytes: &[u8], later_fields: &str) -> Vec<String> {
+    let file: Map<String, Value> = syntax::decode(bytes).unwrap_or_default();
+    let known = Vec::from_iter(FIRST_FIELDS.split(' ').chain(later_fields.split(' ')));
+    file.keys()
+        .filter(|field| !known.contains(&field.as_str()))
+        .cloned()
+        .collect()
+}
+
+/// For this boot.
+pub fn turn_off_disk_history() -> anyhow::Result<()> {
+    write(
+        &Path::new(DIRECTORY).join(CAPTURED),
+        0o600,
+        b"TRAWL_DISK_HISTORY=0\n",
+    )
+}
+
+/// The bytes of the file that this boot has read.
+pub fn applied_bytes() -> io::Result<Vec<u8>> {
+    configuration::read(&copy_path())
 }
 
 /// The file that this boot has read; `None` if there was none.
 pub fn applied(settings: &Settings) -> Option<Result<Configuration, Vec<String>>> {
-    match configuration::read(&copy_path()) {
+    match applied_bytes() {
         Ok(bytes) => Some(Configuration::parse(&bytes, settings.mode)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => Some(Err(vec![format!(
@@ -60,7 +139,7 @@ fn copy_path() -> PathBuf {
     Path::new(DIRECTORY).join("trawl.json")
 }
 
-fn write(path: &Path, mode: u32, bytes: &[u8]) -> anyhow::Result<()> {
+pub fn write(path: &Path, mode: u32, bytes: &[u8]) -> anyhow::Result<()> {
     let write = || {
         path.parent().map_or(Ok(()), fs::create_dir_all)?;
         File::options()
@@ -90,17 +169,40 @@ fn network(management: &Management) -> String {
     let mut lines = vec!["[Match]".into(), format!("{key}={interface}"), "[Network]".into()];
     lines.extend(dns.iter().map(|server| format!("DNS={server}")));
     lines.extend(ntp.iter().map(|server| format!("NTP={server}")));
-    lines.push(match address.as_ref().zip(*gateway) {
-        Some((address, gateway)) => format!("Address={address}\nGateway={gateway}\n"),
+    lines.push(match (address, gateway) {
+        (Some(address), None) => format!("Address={address}\n"),
+        (Some(address), Some(gateway)) => format!("Address={address}\nGateway={gateway}\n"),
         // The default identifier follows the machine ID, which some firmware does not keep.
-        None => "DHCP=yes\n[DHCPv4]\nClientIdentifier=mac\nUseHostname=no\n".into(),
+        (None, _) => "DHCP=yes\n[DHCPv4]\nClientIdentifier=mac\nUseHostname=no\n".into(),
     });
     lines.join("\n")
 }
 
+fn captured_environment(history: &DiskHistory) -> String {
+    let lines = [
+        history
+            .size
+            .as_ref()
+            .map(|size| format!("TRAWL_DISK_HISTORY={size}\n")),
+        history
+            .max_age_hours
+            .map(|hours| format!("TRAWL_DISK_HISTORY_AGE={hours}h\n")),
+        history
+            .encrypted
+            .then(|| "TRAWL_DISK_HISTORY_KEY=/run/trawl/history.key\n".into()),
+    ];
+    lines.into_iter().flatten().collect()
+}
+
+/// For the images that containerd pulls. k3s itself must reach its server and its pods directly.
+fn proxy_environment(proxy: Option<&str>) -> String {
+    let lines = |proxy| format!("CONTAINERD_HTTP_PROXY={proxy}\nCONTAINERD_HTTPS_PROXY={proxy}\n");
+    proxy.map(lines).unwrap_or_default()
+}
+
 /// JSON is YAML too.
-fn k3s(configuration: &Configuration, mode: Option<Mode>) -> String {
-    let mut file = json!({"node-name": configuration.name});
+fn k3s(configuration: &Configuration, node_name: &str, mode: Option<Mode>) -> String {
+    let mut file = json!({"node-name": node_name});
     for (key, value) in [("server", &configuration.server), ("token", &configuration.token)] {
         if let Some(value) = value {
             file[key] = json!(value);
@@ -132,15 +234,39 @@ mod tests {
     }
 
     #[test]
+    fn history_changes_only_what_the_file_names() {
+        let environment = |history| captured_environment(&joining(&json!({"history": history})).history);
+        assert_eq!(environment(json!({})), "");
+        assert_eq!(
+            environment(json!({"size": "80%", "maxAgeHours": 168, "encrypted": true})),
+            "TRAWL_DISK_HISTORY=80%\nTRAWL_DISK_HISTORY_AGE=168h\nTRAWL_DISK_HISTORY_KEY=/run/trawl/history.key\n"
+        );
+    }
+
+    #[test]
+    fn version_without_a_record_knows_only_the_first_fields() {
+        let file = br#"{"name": "a", "proxy": "b"}"#;
+        assert_eq!(unknown_fields(file, ""), ["proxy"]);
+        assert!(unknown_fields(file, LATER_FIELDS).is_empty());
+        // The message of serde lists all fields.
+        let all = Configuration::parse(br#"{"a": 1}"#, None)
+            .err()
+            .unwrap_or_default()
+            .concat();
+        let all = Vec::from_iter(all.split('`').skip(3).step_by(2)).join(" ");
+        assert_eq!(all, format!("{FIRST_FIELDS} {LATER_FIELDS}"));
+    }
+
+    #[test]
     fn only_a_control_plane_gets_a_name_for_its_certificate() {
         let mut configuration = joining(&json!({}));
         assert_eq!(
-            k3s(&configuration, Some(Mode::Join)),
+            k3s(&configuration, &configuration.name, Some(Mode::Join)),
             r#"{"node-name":"sensor-1","server":"https://k3s.example:6443","token":"hunter2"}"#
         );
         (configuration.server, configuration.token) = (None, None);
         assert_eq!(
-            k3s(&configuration, Some(Mode::Embedded)),
+            k3s(&configuration, &configuration.name, Some(Mode::Embedded)),
             r#"{"node-name":"sensor-1","tls-san":["sensor-1"]}"#
         );
     }

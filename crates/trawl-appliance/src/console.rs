@@ -39,7 +39,7 @@ pub fn render(checks: &[Check]) -> String {
             .replace(|c: char| c.is_control() && c != '\n', "")
             .replace('\n', &format!("\n{:20}", ""));
         format!(
-            "{:<8}{:<12}{text}\n",
+            "{:<8}{:<11} {text}\n",
             if check.is_ok { "ok" } else { "PROBLEM" },
             check.name
         )
@@ -48,7 +48,7 @@ pub fn render(checks: &[Check]) -> String {
 }
 
 /// A console that is missing or blocked must not keep the status from the others.
-fn print_on_consoles(text: &str) {
+pub fn print_on_consoles(text: &str) {
     let flags = (OFlags::NOCTTY | OFlags::NONBLOCK).bits().cast_signed();
     for name in fs::read_to_string("/sys/class/tty/console/active")
         .unwrap_or_default()

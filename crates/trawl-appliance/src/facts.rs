@@ -5,18 +5,19 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Command;
 
+use jiff::Timestamp;
 use rustix::fs::{StatVfsMountFlags, statvfs};
 use serde::Deserialize;
 use trawl_control::{AttachmentStatus, Client, DEFAULT_SOCKET};
 
 use crate::boot_entries::{self, BootEntry};
+use crate::checks::Outcome;
 use crate::cluster::{self, ProbeResult};
 use crate::configuration::Configuration;
+use crate::credentials::{self, KUBELET_CERTIFICATE};
 use crate::settings::Settings;
 use crate::token::Token;
-use crate::{configure, deployments};
-
-const KUBELET_CERTIFICATE: &str = "/var/lib/rancher/k3s/agent/client-kubelet.crt";
+use crate::{configure, deployments, disks, notes, programs};
 
 pub struct Facts {
     /// `None` without a file.
@@ -36,6 +37,17 @@ pub struct Facts {
     pub has_install_failed: bool,
     /// Those of an embedded installation, in this version.
     pub are_deployments_available: bool,
+    /// Its taps and policies; asked for only when `trawl.json` names a tap.
+    pub starter_objects: Result<Vec<serde_json::Value>, String>,
+    pub now: Timestamp,
+    pub is_clock_synchronized: Result<bool, String>,
+    /// When the certificate of the kubelet begins and ends; `None` until k3s has made it.
+    pub certificate_validity: Option<(Timestamp, Timestamp)>,
+    pub host_fingerprint: Option<String>,
+    /// The disks that hold an image of Trawl.
+    pub image_disks: Vec<String>,
+    /// What earlier steps of this boot have to say.
+    pub notes: Vec<(&'static str, Outcome)>,
 }
 
 /// An interface, as `ip -json -details address` prints it.
@@ -90,9 +102,22 @@ pub async fn gather(settings: &Settings) -> Facts {
             None => None,
         };
     let id = settings.image.as_ref().map_or("", |image| &image.id);
+    let starter_objects = match settings.kubectl.as_deref() {
+        Some(kubectl) if is_kubelet_healthy && valid.is_some_and(|valid| valid.tap.is_some()) => {
+            taps_and_policies(kubectl).map_err(|error| error.to_string())
+        }
+        _ => Err("not asked".into()),
+    };
     Facts {
         configuration,
-        links: links().map_err(|error| format!("{error:#}")),
+        starter_objects,
+        now: Timestamp::now(),
+        is_clock_synchronized: is_clock_synchronized(settings).map_err(|error| error.to_string()),
+        certificate_validity: credentials::validity(),
+        host_fingerprint: credentials::host_fingerprint(),
+        image_disks: disks::with_image(),
+        notes: notes::all(),
+        links: links(settings).map_err(|error| format!("{error:#}")),
         is_state_mounted: is_state_mounted(),
         disk_bytes: disk_bytes(),
         free_bytes: free_bytes(),
@@ -117,9 +142,22 @@ pub async fn attachments() -> Result<Vec<AttachmentStatus>, String> {
         .map_err(|error| error.to_string())
 }
 
-fn links() -> anyhow::Result<Vec<Link>> {
-    let output = Command::new("ip")
-        .args(["-json", "-details", "address"])
+fn taps_and_policies(kubectl: &Path) -> anyhow::Result<Vec<serde_json::Value>> {
+    let get = "--request-timeout=5s --namespace=trawl-system --output=json get networktaps,capturepolicies";
+    let mut list: serde_json::Value =
+        serde_json::from_str(&programs::output(Command::new(kubectl).args(get.split(' ')))?)?;
+    Ok(serde_json::from_value(list["items"].take())?)
+}
+
+/// The kernel knows that, whichever program sets the clock, and forgets it some hours after the last answer of a server.
+fn is_clock_synchronized(settings: &Settings) -> anyhow::Result<bool> {
+    let answer = settings.run("timedatectl", ["show", "--value", "--property=NTPSynchronized"])?;
+    Ok(answer.trim() == "yes")
+}
+
+fn links(settings: &Settings) -> anyhow::Result<Vec<Link>> {
+    let output = settings
+        .command("ip", ["-json", "-details", "address"])
         .output()?;
     let mut links: Vec<Link> = serde_json::from_slice(&output.stdout)?;
     links.retain(|link| link.link_type == "ether" && link.linkinfo.is_none());

@@ -22,6 +22,11 @@ pub struct Settings {
     pub kubectl: Option<PathBuf>,
     /// `None` on a machine that was not flashed.
     pub image: Option<Image>,
+    /// Whether a `trawl.json` on a USB stick may replace the file.
+    #[serde(default)]
+    pub accepts_usb: bool,
+    /// The `PATH` of the programs that this one runs.
+    pub search_path: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -30,7 +35,10 @@ pub struct Image {
     pub id: String,
     pub version: String,
     pub min_disk_gib: u64,
-    pub has_updates: bool,
+    pub update_url: Option<String>,
+    pub update_keyring: Option<PathBuf>,
+    pub reboots_after_update: bool,
+    pub sysupdate: PathBuf,
 }
 
 impl Settings {

@@ -1,19 +1,17 @@
 //! Reboots into a version that systemd-sysupdate has installed, verifies it, and rolls it back.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::boot_entries::{self, State};
-use crate::checks::{self, CAPTURED, Check, DISK, VERSION};
+use crate::checks::{self, CAPTURED, CLOCK, Check, DISK, VERSION};
 use crate::settings::Settings;
-use crate::{console, facts};
+use crate::state::{load, save};
+use crate::{configure, console, facts};
 
-const DIRECTORY: &str = "/var/lib/trawl-appliance";
 /// The names of the checks that passed before the last update, a line each. Later versions read it.
 const BASELINE: &str = "baseline";
 /// The last version that caused a reboot.
@@ -47,7 +45,7 @@ pub async fn reboot_into_new_version(settings: &Settings) -> Result<()> {
     let _ = timeout(MAX_CAPTURE_WAIT, wait_for_captures()).await;
     save(REBOOTED_FOR, &new.version)?;
     println!("rebooting into version {}", new.version);
-    reboot()
+    settings.reboot()
 }
 
 /// Returns when there is no tap, or when no capture has run for [`UPLOAD_TIME`].
@@ -91,10 +89,11 @@ impl Trial {
     }
 }
 
-/// A cluster that was unreachable before the update says nothing against the new version.
+/// A cluster that was unreachable before the update says nothing against the new version, and neither does a time server.
 fn regressions(mut checks: Vec<Check>, baseline: &str) -> Vec<Check> {
     let is_required = |name| {
-        [CAPTURED, DISK].contains(&name) || name != VERSION && baseline.lines().any(|line| line == name)
+        [CAPTURED, DISK].contains(&name)
+            || ![CLOCK, VERSION].contains(&name) && baseline.lines().any(|line| line == name)
     };
     checks.retain(|check| !check.works() && is_required(check.name));
     checks
@@ -113,38 +112,24 @@ pub fn roll_back(settings: &Settings, from: Option<&str>) -> Result<()> {
     let good = good.context(
         "the other slot has no version that has passed its checks; publish a new one, or flash the disk",
     )?;
+    let unknown = configure::fields_unknown_to(&good.version, settings);
+    if !unknown.is_empty() {
+        bail!(
+            "version {} would refuse trawl.json, and start without a network; remove these fields first: {}",
+            good.version,
+            unknown.join(", ")
+        );
+    }
     fs::rename(
         &bad.path,
         bad.path.with_file_name(format!("{}_{from}+0-1.efi", image.id)),
     )?;
     println!("from now on version {} boots", good.version);
-    if from == image.version { reboot() } else { Ok(()) }
-}
-
-fn reboot() -> Result<()> {
-    let status = Command::new("systemctl")
-        .args(["--no-block", "reboot"])
-        .status()?;
-    ensure!(status.success(), "systemctl reboot failed");
-    Ok(())
-}
-
-/// Empty when there is no such file.
-fn load(name: &str) -> String {
-    fs::read_to_string(Path::new(DIRECTORY).join(name)).unwrap_or_default()
-}
-
-fn save(name: &str, text: &str) -> Result<()> {
-    let path = Path::new(DIRECTORY).join(name);
-    let save = || {
-        fs::create_dir_all(DIRECTORY)?;
-        let new = path.with_extension("new");
-        fs::write(&new, text)?;
-        fs::File::open(&new)?.sync_all()?;
-        fs::rename(new, &path)?;
-        fs::File::open(DIRECTORY)?.sync_all()
-    };
-    save().with_context(|| format!("cannot write {}", path.display()))
+    if from == image.version {
+        settings.reboot()
+    } else {
+        Ok(())
+    }
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ pub(crate) enum DiskHistory {
 impl DiskHistory {
     /// Fails only for wrong options.
     pub fn open(args: &DiskArgs) -> anyhow::Result<Self> {
-        let Some(size) = args.size else {
+        let Some(size) = args.size.filter(|size| *size != DiskSpace::Bytes(0)) else {
             return Ok(Self::Off);
         };
         if matches!(

@@ -135,7 +135,7 @@ impl LayerWriter {
 }
 
 /// Whether a file that begins so is gzip or tar.
-pub(crate) fn is_archive(head: &[u8]) -> bool {
+pub fn is_archive(head: &[u8]) -> bool {
     head.starts_with(GZIP_MAGIC) || head.get(257..262) == Some(b"ustar")
 }
 

@@ -4,10 +4,10 @@ use serde_json::json;
 
 use super::*;
 use crate::boot_entries;
-use crate::configuration::tests::joining;
+use crate::configuration::tests::{embedded, joining};
 
 fn settings() -> Settings {
-    let image = json!({"id": "trawl", "version": "2", "minDiskGib": 21, "hasUpdates": true});
+    let image = json!({"id": "trawl", "version": "2", "minDiskGib": 21, "updateKeyring": "/k", "rebootsAfterUpdate": true, "sysupdate": "/s"});
     serde_json::from_value(
         json!({"file": "/a", "mirrorInterfaces": ["en*"], "mode": "join", "kubectl": "/k", "image": image}),
     )
@@ -42,6 +42,13 @@ fn healthy() -> Facts {
         free_bytes: 8 << 30,
         has_install_failed: false,
         are_deployments_available: true,
+        starter_objects: Ok(Vec::new()),
+        now: jiff::Timestamp::UNIX_EPOCH,
+        is_clock_synchronized: Ok(true),
+        certificate_validity: None,
+        host_fingerprint: Some("SHA256:a".into()),
+        image_disks: vec!["/dev/vda".into()],
+        notes: Vec::new(),
     }
 }
 
@@ -65,7 +72,23 @@ fn healthy_sensor_lists_its_mirrors_without_the_management_interface() {
 #[test]
 fn each_fault_is_the_first_problem_and_says_what_to_do() {
     type Fault = fn(&mut Facts);
-    let faults: [(Fault, &str); 19] = [
+    let faults: [(Fault, &str); 23] = [
+        (
+            |f| f.is_clock_synchronized = Ok(false),
+            "clock: not synchronized, and its date is 1970-01-01",
+        ),
+        (
+            |f| f.is_clock_synchronized = Err("no bus".into()),
+            "clock: unknown",
+        ),
+        (
+            |f| f.image_disks.push("/dev/sda".into()),
+            "/dev/vda and /dev/sda hold an image",
+        ),
+        (
+            |f| f.notes.push(("usb", Err("not taken".into()))),
+            "usb: not taken",
+        ),
         (|f| f.configuration = None, "trawl.json: not found; create"),
         (
             |f| f.configuration = Some(Err(vec!["name: a".into()])),
@@ -147,4 +170,24 @@ fn last_try_of_the_running_version_is_no_rollback() {
     let mut facts = healthy();
     set_entries(&mut facts, ["1", "2+0-3"]);
     assert_eq!(evaluate(&settings(), &facts)[0].text, "trawl 2, on trial");
+}
+
+#[test]
+fn embedded_sensor_prints_the_command_that_connects_to_it() {
+    let (mut settings, mut facts) = (settings(), healthy());
+    (settings.mode, facts.configuration) = (Some(Mode::Embedded), Some(Ok(embedded(&json!({})))));
+    let ssh = evaluate(&settings, &facts)
+        .into_iter()
+        .find(|check| check.name == "ssh");
+    assert_eq!(
+        ssh.expect("a line").text,
+        "trawlctl connect sensor-1.example --fingerprint SHA256:a"
+    );
+}
+
+#[test]
+fn addresses_from_dhcp_can_be_unusable_too() {
+    assert_eq!(unusable(&["2001:db8::5", "192.0.2.5"]), None);
+    assert!(unusable(&["10.42.0.77"]).is_some_and(|why| why.starts_with("10.42.0.77 lies in 10.42.0.0/16")));
+    assert!(unusable(&["2001:db8::5"]).is_some_and(|why| why.contains("IPv4 only")));
 }

@@ -5,7 +5,7 @@ use super::*;
 const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
 /// A valid file for a sensor that joins, with these other fields; `null` leaves one out.
-fn file(fields: &Value) -> Vec<u8> {
+pub fn file(fields: &Value) -> Vec<u8> {
     let mut file = json!({"name": "sensor-1", "management": {"interface": "enp1s0"}, "server": "https://k3s.example:6443", "token": "hunter2"});
     for (field, value) in fields.as_object().expect("object") {
         file[field] = value.clone();
@@ -18,6 +18,19 @@ fn file(fields: &Value) -> Vec<u8> {
 
 pub fn joining(fields: &Value) -> Configuration {
     Configuration::parse(&file(fields), Some(Mode::Join)).expect("valid")
+}
+
+/// The same for a sensor with a control plane.
+fn embedded_file(fields: &Value) -> Vec<u8> {
+    let mut all = json!({"server": null, "token": null, "publicName": "sensor-1.example", "sshKeys": [KEY]});
+    for (field, value) in fields.as_object().expect("object") {
+        all[field] = value.clone();
+    }
+    file(&all)
+}
+
+pub fn embedded(fields: &Value) -> Configuration {
+    Configuration::parse(&embedded_file(fields), Some(Mode::Embedded)).expect("valid")
 }
 
 fn problems(bytes: &[u8], mode: Mode) -> String {
@@ -153,4 +166,130 @@ fn public_name_is_the_static_address_or_else_the_name() {
         joining(&json!({"management": management})).public_name(),
         "2001:db8::5"
     );
+}
+
+#[test]
+fn mistakes_in_json_name_their_cause_and_line() {
+    for (line, words) in [
+        (
+            r#""a": "CORP\ana""#,
+            "line 2, column 12: a backslash must be written twice",
+        ),
+        (r#""a": "CORP\user""#, "a backslash must be written twice"),
+        (r#""a": [1,]"#, "line 2, column 9: remove the comma"),
+        ("\"a\": \u{201c}b\u{201d}", "line 2, column 6: replace the curly"),
+        ("\u{201c}a\u{201d}: 1", "replace the curly"),
+        ("\"a\": \"b\n\"", "line 2, column 8: a line break"),
+        ("\"a\": \"b\r\n\"", "line 2, column 8: a line break"),
+        ("// a", "no comments"),
+        ("'a': 1", "double quotation marks"),
+        ("\u{a0}\"a\": 1", "non-breaking space"),
+        ("\"a\": 1 \"b\": 2", "a comma or a closing bracket is missing"),
+        ("\"a\": {", "ends too early"),
+        ("\"a\": yes", "a value must be"),
+    ] {
+        let found = problems(format!("{{\n{line}\n}}").as_bytes(), Mode::Join);
+        assert!(found.contains(words), "{line}: {found}");
+    }
+}
+
+#[test]
+fn each_wrong_setting_is_named_by_field_without_its_value() {
+    let policy = |policy| json!({"tap": {"interface": "enp5s0"}, "policy": policy});
+    let networks = |all| json!({"tap": {"interface": "enp5s0", "homeNetworks": all}});
+    let store = |endpoint, key| json!({"store": {"s3": {"endpoint": endpoint, "bucket": "abc", "region": "a"}, "accessKeyId": "a", "secretAccessKey": key}});
+    for (fields, words) in [
+        (
+            json!({"tap": {"interface": "enp1s0"}}),
+            "tap.interface: is the management",
+        ),
+        (
+            json!({"tap": {"interface": "hunter2 a"}}),
+            "tap.interface: must be",
+        ),
+        (networks(json!(["10.0.0.0/33"])), "tap.homeNetworks"),
+        (networks(json!(["10.0.0.0/8", "10.0.0.0/8"])), "tap.homeNetworks"),
+        (json!({"policy": {}}), "policy: needs the field tap"),
+        (policy(json!({"severities": []})), "policy.severities: must"),
+        (
+            policy(json!({"severities": [2222]})),
+            "policy.severities[0]: expected",
+        ),
+        (policy(json!({"duration": "61m"})), "policy.duration"),
+        (
+            policy(json!({"maxCapturesPerHour": 0})),
+            "policy.maxCapturesPerHour",
+        ),
+        (json!({"retention": "31d"}), "retention: must"),
+        (json!({"history": {"size": "63Mi"}}), "history.size"),
+        (json!({"history": {"size": "1Gi\nA=hunter2"}}), "history.size"),
+        (json!({"history": {"maxAgeHours": 0}}), "history.maxAgeHours"),
+        (json!({"dataDisk": "hunter2"}), "dataDisk: must be the path"),
+        (
+            json!({"dataDisk": "/dev/a", "install": {"disk": "/dev/a"}}),
+            "dataDisk: must be another",
+        ),
+        (json!({"install": {"disk": "/dev/../hunter2"}}), "install.disk"),
+        (store("https://a:hunter2@s3.example", "a"), "store.s3.endpoint"),
+        (store("https://s3.example", "hunter2\n"), "store: accessKeyId and"),
+        (
+            json!({"proxy": "http://a:hunter2@proxy.example:3128"}),
+            "proxy: must",
+        ),
+        (
+            json!({"rules": {"source": "hunter2"}}),
+            "rules.source: expected one of",
+        ),
+        (json!({"rules": {"source": "url"}}), "rules.url: the source"),
+        (
+            json!({"rules": {"source": "url", "url": "http://hunter2.example"}}),
+            "rules.url: must",
+        ),
+        (
+            json!({"rules": {"source": "file", "publicKey": "hunter2"}}),
+            "rules.publicKey",
+        ),
+        (
+            json!({"update": {"url": "https://a.example/\nhunter2"}}),
+            "update.url",
+        ),
+        (json!({"update": {"key": "hunter2"}}), "update.key"),
+        (json!({"usb": "hunter2"}), "usb: expected"),
+    ] {
+        let found = problems(&embedded_file(&fields), Mode::Embedded);
+        assert!(found.contains(words), "{fields}: {found}");
+        assert!(!found.contains("hunter2") && !found.contains("2222"), "{found}");
+    }
+    let found = problems(
+        &file(&json!({"retention": "7d", "history": {"size": "0"}})),
+        Mode::Join,
+    );
+    assert!(
+        found.starts_with("retention: only an embedded") && !found.contains('\n'),
+        "{found}"
+    );
+}
+
+#[test]
+fn networks_of_the_embedded_cluster_are_refused_but_do_not_lock_the_owner_out() {
+    let management = |address| json!({"management": {"interface": "a", "address": address}});
+    for (fields, words) in [
+        (
+            management("10.42.0.5/24"),
+            "management.address: lies in 10.42.0.0/16",
+        ),
+        (management("10.43.9.5/24"), "its Services"),
+        (management("10.44.0.1/24"), "its node"),
+        (management("2001:db8::5/64"), "over IPv4 only"),
+        (
+            json!({"management": {"interface": "a", "dns": ["10.43.0.53"]}}),
+            "management.dns: lies in",
+        ),
+        (json!({"proxy": "http://10.42.7.1:3128"}), "proxy: lies in"),
+    ] {
+        let found = Configuration::check(&embedded_file(&fields), Some(Mode::Embedded)).err();
+        assert!(found.unwrap_or_default().join("\n").contains(words), "{fields}");
+        assert_eq!(embedded(&fields).name, "sensor-1");
+    }
+    assert!(embedded(&management("10.44.0.5/8")).conflicts().is_empty());
 }

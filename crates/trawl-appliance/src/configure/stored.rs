@@ -16,7 +16,7 @@ fn file_of_a_joining_sensor_has_the_same_effect() {
         "[Match]\nName=enp1s0\n[Network]\nDHCP=yes\n[DHCPv4]\nClientIdentifier=mac\nUseHostname=no\n"
     );
     assert_eq!(
-        k3s(&configuration, Some(Mode::Join)),
+        k3s(&configuration, &configuration.name, Some(Mode::Join)),
         r#"{"node-name":"sensor-1","server":"https://k3s.example:6443","token":"test00.0000000000000000"}"#
     );
 }
@@ -29,7 +29,7 @@ fn file_of_an_embedded_sensor_has_the_same_effect() {
         "[Match]\nPermanentMACAddress=02:00:00:00:00:ab\n[Network]\nDNS=192.0.2.2\nNTP=time.example\nAddress=192.0.2.5/24\nGateway=192.0.2.1\n"
     );
     assert_eq!(
-        k3s(&configuration, Some(Mode::Embedded)),
+        k3s(&configuration, &configuration.name, Some(Mode::Embedded)),
         r#"{"node-name":"sensor-1","tls-san":["sensor-1.example"]}"#
     );
     assert_eq!(

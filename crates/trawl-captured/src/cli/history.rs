@@ -14,7 +14,7 @@ const DEFAULT_DIRECTORY: &str = "/var/lib/trawl/history";
 #[command(next_help_heading = "History on disk")]
 pub(crate) struct DiskArgs {
     /// Keep every packet on disk too, in a ring of this size for each tap: 64Mi or more, or a share of the file system such
-    /// as 25%. Without it nothing is written.
+    /// as 25%. Without it, or with 0, nothing is written.
     #[arg(long = "disk-history", env = "TRAWL_DISK_HISTORY", value_name = "SIZE", value_parser = quantity::parse_disk_space)]
     pub size: Option<DiskSpace>,
     /// Directory of the rings.

@@ -1,0 +1,72 @@
+//! Management networks with which an embedded control plane cannot work. They are no mistake in the file, because a
+//! sensor that has one must still get its address, so that its owner can log in and change it.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use reqwest::Url;
+
+use super::Configuration;
+
+/// As `nixos-modules/cluster.nix` and k3s set them.
+const TAKEN: [(Ipv4Addr, u32, &str); 3] = [
+    (Ipv4Addr::new(10, 42, 0, 0), 16, "its pods"),
+    (Ipv4Addr::new(10, 43, 0, 0), 16, "its Services"),
+    (Ipv4Addr::new(10, 44, 0, 1), 32, "its node"),
+];
+pub(crate) const ONLY_IPV6: &str =
+    "an embedded control plane serves its API and downloads over IPv4 only; give the sensor an IPv4 address";
+
+/// Why the sensor cannot have or reach this address.
+pub(crate) fn conflict(address: IpAddr) -> Option<String> {
+    let IpAddr::V4(address) = address else { return None };
+    let (network, prefix, user) = TAKEN
+        .iter()
+        .find(|(network, prefix, _)| (network.to_bits() ^ address.to_bits()).leading_zeros() >= *prefix)?;
+    Some(format!(
+        "lies in {network}/{prefix}, which the embedded cluster uses for {user}; use another network"
+    ))
+}
+
+impl Configuration {
+    /// The fields whose addresses keep an embedded control plane from working.
+    #[must_use]
+    pub fn conflicts(&self) -> Vec<String> {
+        let (management, address) = (&self.management, self.management.own_address());
+        let host_of = |url: Option<&str>| Url::parse(url?).ok()?.host_str()?.parse().ok();
+        let single = [
+            ("management.address", address),
+            ("management.gateway", management.gateway),
+            (
+                "publicName",
+                self.public_name.as_ref().and_then(|name| name.parse().ok()),
+            ),
+            ("proxy", host_of(self.proxy.as_deref())),
+            (
+                "store.s3.endpoint",
+                host_of(self.store.as_ref().map(|store| &*store.s3.endpoint)),
+            ),
+            (
+                "rules.url",
+                host_of(self.rules.as_ref().and_then(|rules| rules.url.as_deref())),
+            ),
+            ("update.url", host_of(self.update.url.as_deref())),
+        ];
+        let dns = management
+            .dns
+            .iter()
+            .map(|server| ("management.dns", Some(*server)));
+        let ntp = management
+            .ntp
+            .iter()
+            .map(|server| ("management.ntp", server.parse().ok()));
+        let all = single.into_iter().chain(dns).chain(ntp);
+        let mut found = Vec::from_iter(
+            all.filter_map(|(field, address)| Some(format!("{field}: {}", conflict(address?)?))),
+        );
+        found.dedup();
+        if address.is_some_and(|address| address.is_ipv6()) {
+            found.push(format!("management.address: {ONLY_IPV6}"));
+        }
+        found
+    }
+}

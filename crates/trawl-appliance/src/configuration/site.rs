@@ -1,0 +1,304 @@
+//! The fields of `trawl.json` that say what a sensor watches, and where it keeps and gets things.
+
+use std::net::IpAddr;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use reqwest::Url;
+use serde::Deserialize;
+use trawl_config::admission::Retention;
+use trawl_config::analyzers::{Archive, is_proxy};
+use trawl_config::store::S3Config;
+
+use super::{Configuration, Mode, is_interface_name};
+
+/// The NetworkTap `mirror`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct StarterTap {
+    pub interface: String,
+    #[serde(default)]
+    pub home_networks: Vec<String>,
+    #[serde(default)]
+    pub zeek: bool,
+}
+
+/// The CapturePolicy `alerts`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub(crate) struct StarterPolicy {
+    pub severities: Vec<u8>,
+    pub duration: String,
+    pub max_captures_per_hour: u32,
+}
+
+impl Default for StarterPolicy {
+    fn default() -> Self {
+        Self {
+            severities: vec![1],
+            duration: "1m".into(),
+            max_captures_per_hour: 10,
+        }
+    }
+}
+
+/// What is absent stays as the image has it.
+#[derive(Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub(crate) struct DiskHistory {
+    pub size: Option<String>,
+    pub max_age_hours: Option<u32>,
+    pub encrypted: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct BucketStore {
+    pub s3: S3Config,
+    pub access_key_id: String,
+    pub secret_access_key: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct Rules {
+    pub source: RuleSource,
+    pub url: Option<String>,
+    pub public_key: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum RuleSource {
+    EtOpen,
+    Url,
+    File,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct UpdateSource {
+    pub url: Option<String>,
+    /// What `gpg --export` writes, in base64.
+    pub key: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct InstallTarget {
+    pub disk: String,
+    #[serde(default)]
+    pub overwrite: bool,
+}
+
+impl Rules {
+    /// The archive, if it is signed.
+    pub fn archive(&self) -> Option<Archive> {
+        Some(Archive {
+            url: self.url.clone()?,
+            sha256: None,
+            public_key: Some(self.public_key.clone()?),
+        })
+    }
+}
+
+impl UpdateSource {
+    pub fn keyring(&self) -> Option<Vec<u8>> {
+        // The first packet of OpenPGP is a public key, in the old or the new format (RFC 9580, section 4.2).
+        let is_public_key = |bytes: &Vec<u8>| bytes.len() > 32 && matches!(bytes[0], 0x98..=0x9a | 0xc6);
+        STANDARD.decode(self.key.as_ref()?).ok().filter(is_public_key)
+    }
+}
+
+pub(super) fn problems(file: &Configuration, mode: Option<Mode>) -> Vec<String> {
+    let only_embedded = [
+        ("tap", file.tap.is_some()),
+        ("policy", file.policy.is_some()),
+        ("retention", file.retention.is_some()),
+        ("store", file.store.is_some()),
+        ("rules", file.rules.is_some()),
+    ];
+    let misplaced = only_embedded
+        .iter()
+        .filter(|(_, is_set)| *is_set && mode != Some(Mode::Embedded))
+        .map(|(field, _)| format!("{field}: only an embedded control plane reads it; set it in the cluster"));
+    let broken = [detection_rules(file), storage_rules(file), source_rules(file)]
+        .into_iter()
+        .flatten()
+        .filter(|(holds, _)| !holds)
+        .map(|(_, problem)| problem.into());
+    let bucket = file.store.iter().flat_map(|store| store.s3.problems("store.s3"));
+    misplaced
+        .chain(broken)
+        .chain(bucket.map(|problem| problem.to_string()))
+        .collect()
+}
+
+/// Whether it holds, and the problem otherwise.
+type Rule = (bool, &'static str);
+
+fn detection_rules(file: &Configuration) -> Vec<Rule> {
+    let (tap, policy) = (file.tap.as_ref(), file.policy.as_ref());
+    let are_networks =
+        |all: &[String]| all.len() <= 256 && is_set(all) && all.iter().all(|one| is_network(one));
+    let are_severities =
+        |all: &[u8]| !all.is_empty() && is_set(all) && all.iter().all(|one| (1..=4).contains(one));
+    vec![
+        (
+            tap.is_none_or(|tap| is_interface_name(&tap.interface) && tap.interface != "lo"),
+            "tap.interface: must be the name of a NIC, as the console lists it",
+        ),
+        (
+            tap.is_none_or(|tap| tap.interface != file.management.interface),
+            "tap.interface: is the management interface; name the NIC that gets the mirrored traffic",
+        ),
+        (
+            tap.is_none_or(|tap| are_networks(&tap.home_networks)),
+            "tap.homeNetworks: must be at most 256 different addresses or networks, such as 10.0.0.0/8",
+        ),
+        (
+            policy.is_none() || tap.is_some(),
+            "policy: needs the field tap, whose alerts it captures",
+        ),
+        (
+            policy.is_none_or(|policy| are_severities(&policy.severities)),
+            "policy.severities: must be different numbers from 1 to 4, and at least one",
+        ),
+        (
+            policy.is_none_or(|policy| is_capture_duration(&policy.duration)),
+            "policy.duration: must be whole seconds, minutes or hours from 1s to 1h, such as 30s or 5m",
+        ),
+        (
+            policy.is_none_or(|policy| (1..=100).contains(&policy.max_captures_per_hour)),
+            "policy.maxCapturesPerHour: must be 1 to 100",
+        ),
+    ]
+}
+
+fn storage_rules(file: &Configuration) -> Vec<Rule> {
+    let is_key = |key: &str| !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_graphic());
+    let install = file.install.as_ref().map(|install| &*install.disk);
+    vec![
+        (
+            file.retention.as_deref().is_none_or(Retention::is_ceiling),
+            "retention: must be whole hours or days from 1h to 30d, such as 12h or 14d",
+        ),
+        (
+            file.history.size.as_deref().is_none_or(is_history_size),
+            "history.size: must be 0 for none, a size of 64Mi or more such as 500Gi, or a share from 1% to 99%",
+        ),
+        (
+            (file.history.max_age_hours).is_none_or(|hours| (1..=10_000).contains(&hours)),
+            "history.maxAgeHours: must be 1 to 10000",
+        ),
+        (
+            file.data_disk.as_deref().is_none_or(is_device),
+            "dataDisk: must be the path of a disk, such as /dev/sdb or one in /dev/disk/by-id",
+        ),
+        (
+            install.is_none_or(is_device),
+            "install.disk: must be the path of a disk, such as /dev/nvme0n1 or one in /dev/disk/by-id",
+        ),
+        (
+            install.is_none() || install != file.data_disk.as_deref(),
+            "dataDisk: must be another disk than install.disk",
+        ),
+        (
+            (file.store.as_ref())
+                .is_none_or(|store| is_key(&store.access_key_id) && is_key(&store.secret_access_key)),
+            "store: accessKeyId and secretAccessKey must not be empty, and have no spaces or line breaks",
+        ),
+    ]
+}
+
+fn source_rules(file: &Configuration) -> Vec<Rule> {
+    let (rules, update) = (file.rules.as_ref(), &file.update);
+    let is_minisign_key = |key: &str| key.len() == 56 && key.starts_with("RW");
+    vec![
+        (
+            file.proxy.as_deref().is_none_or(is_proxy),
+            "proxy: must be http://HOST:PORT without a password, such as http://proxy.example:3128",
+        ),
+        (
+            rules.is_none_or(|rules| (rules.source == RuleSource::Url) == rules.url.is_some()),
+            "rules.url: the source \"url\" needs it, and the others have none",
+        ),
+        (
+            (rules.and_then(|rules| rules.url.as_deref())).is_none_or(|url| is_url(url, &["https"])),
+            "rules.url: must begin with https://, and have no password",
+        ),
+        (
+            rules.is_none_or(|rules| {
+                (rules.public_key.as_deref()).is_none_or(|key| rules.url.is_some() && is_minisign_key(key))
+            }),
+            "rules.publicKey: must be the 56 characters of a minisign key, and needs rules.url",
+        ),
+        (
+            (update.url.as_deref())
+                .is_none_or(|url| is_url(url, &["http", "https"]) && !url.contains(['%', '@', '?', '#'])),
+            "update.url: must be the http:// or https:// address of a directory, without %, @, ? and #",
+        ),
+        (
+            update.key.is_none() || update.keyring().is_some(),
+            "update.key: must be the output of `gpg --export | base64 -w0`",
+        ),
+    ]
+}
+
+fn is_set<T: PartialEq>(all: &[T]) -> bool {
+    all.iter()
+        .enumerate()
+        .all(|(index, one)| !all[..index].contains(one))
+}
+
+/// Digits without a sign, and what follows them.
+fn number_and_unit(text: &str) -> Option<(u64, &str)> {
+    let (digits, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
+    let is_plain = digits == "0" || !digits.starts_with('0');
+    Some((digits.parse().ok().filter(|_| is_plain)?, unit))
+}
+
+fn is_network(text: &str) -> bool {
+    let (address, prefix) = text.split_once('/').unwrap_or((text, "0"));
+    matches!(
+        (address.parse(), number_and_unit(prefix)),
+        (Ok(IpAddr::V4(_)), Some((0..=32, ""))) | (Ok(IpAddr::V6(_)), Some((0..=128, "")))
+    )
+}
+
+fn is_capture_duration(text: &str) -> bool {
+    matches!(
+        number_and_unit(text),
+        Some((1..=3600, "s") | (1..=60, "m") | (1, "h"))
+    )
+}
+
+fn is_history_size(text: &str) -> bool {
+    matches!(
+        number_and_unit(text),
+        Some(
+            (0, "")
+                | (1..=99, "%")
+                | (64..=9_999_999, "Mi")
+                | (68..=9_999_999, "M")
+                | (1..=9_999_999, "Gi" | "G" | "Ti" | "T")
+        )
+    )
+}
+
+fn is_device(text: &str) -> bool {
+    text.strip_prefix("/dev/").is_some_and(|name| {
+        !name.is_empty() && !name.contains("..") && name.bytes().all(|byte| byte.is_ascii_graphic())
+    })
+}
+
+fn is_url(text: &str, schemes: &[&str]) -> bool {
+    let is_plain = |url: Url| {
+        schemes
+            .iter()
+            .any(|scheme| text.starts_with(&format!("{scheme}://")))
+            && url.username().is_empty()
+            && url.password().is_none()
+    };
+    text.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\') && Url::parse(text).is_ok_and(is_plain)
+}

@@ -1,0 +1,225 @@
+//! What `trawl.json` adds to an embedded installation. `nixos-modules/install.sh` merges and renders it.
+
+use std::net::IpAddr;
+
+use reqwest::Url;
+use serde_json::{Value, json};
+
+use crate::configuration::Configuration;
+use crate::configuration::site::{BucketStore, RuleSource, StarterPolicy, StarterTap};
+use crate::rules;
+
+pub const TAP: &str = "mirror";
+pub const POLICY: &str = "alerts";
+
+/// Rules from a file are in use at most so long after they were copied.
+const FILE_REFRESH_SECONDS: u32 = 300;
+
+/// One object with all parts.
+pub fn describe(file: &Configuration, node_name: &str) -> Value {
+    let store = file.store.as_ref();
+    let tap = file.tap.as_ref().map(|tap| network_tap(tap, node_name));
+    let policy = file.policy.as_ref().map(capture_policy);
+    json!({
+        "fields": fields(file),
+        "backend": store.map(|store| json!({"s3": store.s3})),
+        "upstream": upstream(file),
+        "objects": Vec::from_iter(store.into_iter().flat_map(secrets).chain(network_policies(file))),
+        "patches": Vec::from_iter(store.into_iter().flat_map(|_| ["operator", "gateway"].map(credentials_patch))),
+        "starter": Vec::from_iter(tap.into_iter().chain(policy)),
+    })
+}
+
+/// Fields of `trawl.yaml` that are merged with those of the image.
+fn fields(file: &Configuration) -> Value {
+    let mut fields = json!({});
+    if let Some(ceiling) = &file.retention {
+        fields["retention"]["ceiling"] = json!(ceiling);
+    }
+    if let Some(proxy) = &file.proxy {
+        fields["content"]["proxy"] = json!(proxy);
+    }
+    if file
+        .rules
+        .as_ref()
+        .is_some_and(|rules| rules.source == RuleSource::File)
+    {
+        fields["content"]["refreshSeconds"] = json!(FILE_REFRESH_SECONDS);
+    }
+    if file.store.is_some() {
+        fields["store"]["profile"] = json!("s3");
+    }
+    fields
+}
+
+fn upstream(file: &Configuration) -> Option<Value> {
+    let chosen = file.rules.as_ref()?;
+    Some(match (chosen.source, chosen.archive()) {
+        (RuleSource::EtOpen, _) => json!({"suricataUpdate": {}}),
+        (RuleSource::File, _) => json!({"directory": {"path": rules::DIRECTORY}}),
+        (RuleSource::Url, Some(archive)) => json!({"archive": archive}),
+        (RuleSource::Url, None) => json!({"suricataUpdate": {"arguments": ["--url", chosen.url]}}),
+    })
+}
+
+fn object(api_version: &str, kind: &str, name: &str, field: &str, value: Value) -> Value {
+    json!({
+        "apiVersion": api_version,
+        "kind": kind,
+        "metadata": {"name": name, "namespace": "trawl-system"},
+        field: value,
+    })
+}
+
+fn secrets(store: &BucketStore) -> [Value; 3] {
+    let keys = json!({"access-key-id": store.access_key_id, "secret-access-key": store.secret_access_key});
+    ["runner", "operator", "gateway"].map(|user| {
+        object(
+            "v1",
+            "Secret",
+            &format!("trawl-store-{user}"),
+            "stringData",
+            keys.clone(),
+        )
+    })
+}
+
+/// The overlay of a directory has put an empty volume in place of the Secret.
+fn credentials_patch(program: &str) -> Value {
+    let secret = json!({"secretName": format!("trawl-store-{program}"), "defaultMode": 0o440});
+    let volume = json!({"name": "credentials", "emptyDir": null, "secret": secret});
+    let spec = json!({"template": {"spec": {"volumes": [volume]}}});
+    json!({"patch": object("apps/v1", "Deployment", &format!("trawl-{program}"), "spec", spec).to_string()})
+}
+
+fn network_policies(file: &Configuration) -> impl Iterator<Item = Value> {
+    let store = file.store.as_ref().map(|store| &*store.s3.endpoint);
+    let rules = file.rules.as_ref().and_then(|rules| rules.url.as_deref());
+    let clients = ["trawl-operator", "trawl-gateway", "trawl-capture"];
+    [
+        egress("trawl-site-store", &clients, store),
+        egress(
+            "trawl-site-rules",
+            &["trawl-tap"],
+            file.proxy.as_deref().or(rules),
+        ),
+    ]
+    .into_iter()
+    .flatten()
+}
+
+/// A NetworkPolicy knows no names, so for a name it opens the port on every address.
+fn egress(name: &str, programs: &[&str], url: Option<&str>) -> Option<Value> {
+    let url = Url::parse(url?).ok()?;
+    let mut rule = json!({"ports": [{"protocol": "TCP", "port": url.port_or_known_default()?}]});
+    if let Ok(IpAddr::V4(address)) = url.host_str()?.parse() {
+        rule["to"] = json!([{"ipBlock": {"cidr": format!("{address}/32")}}]);
+    }
+    let pods = json!({"matchExpressions": [{"key": "app.kubernetes.io/name", "operator": "In", "values": programs}]});
+    let spec = json!({"podSelector": pods, "policyTypes": ["Egress"], "egress": [rule]});
+    Some(object(
+        "networking.k8s.io/v1",
+        "NetworkPolicy",
+        name,
+        "spec",
+        spec,
+    ))
+}
+
+fn network_tap(tap: &StarterTap, node_name: &str) -> Value {
+    let analyzer = |memory: &str| {
+        let (requests, limits) = (
+            json!({"cpu": "500m", "memory": "512Mi"}),
+            json!({"cpu": "1", "memory": memory}),
+        );
+        json!({"enabled": true, "resources": {"requests": requests, "limits": limits}})
+    };
+    let mut analyzers = json!({"suricata": analyzer("2Gi")});
+    if tap.zeek {
+        analyzers["zeek"] = analyzer("1Gi");
+    }
+    if !tap.home_networks.is_empty() {
+        analyzers["homeNetworks"] = json!(tap.home_networks);
+    }
+    let node = json!({"matchLabels": {"kubernetes.io/hostname": node_name}});
+    let spec = json!({
+        "mode": "Passive",
+        "type": "MirrorInterface",
+        "mirrorInterface": {"interface": tap.interface, "promiscuous": true, "nodeSelector": node},
+        "analyzers": analyzers,
+    });
+    object("trawl.cloud/v1alpha1", "NetworkTap", TAP, "spec", spec)
+}
+
+/// `install.sh` adds the retention, which the image may have limited.
+fn capture_policy(policy: &StarterPolicy) -> Value {
+    let spec = json!({
+        "tapRef": {"name": TAP},
+        "armed": true,
+        "trigger": {"type": "SuricataAlert", "suricataAlert": {"severities": policy.severities}},
+        "capture": {
+            "duration": policy.duration,
+            "filterTemplate": "host {{source.ip}} and host {{destination.ip}}",
+            "maxSize": "100Mi",
+        },
+        "rateLimit": {"maxCapturesPerHour": policy.max_captures_per_hour, "cooldown": "1m"},
+    });
+    object("trawl.cloud/v1alpha1", "CapturePolicy", POLICY, "spec", spec)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::configuration::tests::embedded;
+
+    fn of(fields: &Value) -> Value {
+        describe(&embedded(fields), "first-name")
+    }
+
+    #[test]
+    fn file_without_settings_changes_nothing() {
+        assert_eq!(
+            of(&json!({})),
+            json!({"fields": {}, "backend": null, "upstream": null, "objects": [], "patches": [], "starter": []})
+        );
+    }
+
+    #[test]
+    fn tap_selects_the_node_and_the_policy_follows_it() {
+        let found =
+            of(&json!({"tap": {"interface": "enp5s0", "homeNetworks": ["10.0.0.0/8"]}, "policy": {}}));
+        let (tap, policy) = (&found["starter"][0], &found["starter"][1]["spec"]);
+        let source = &tap["spec"]["mirrorInterface"];
+        assert_eq!(
+            source["nodeSelector"]["matchLabels"]["kubernetes.io/hostname"],
+            "first-name"
+        );
+        assert_eq!(tap["spec"]["analyzers"]["homeNetworks"], json!(["10.0.0.0/8"]));
+        assert_eq!(policy["tapRef"]["name"], tap["metadata"]["name"]);
+        assert_eq!(policy["armed"], true);
+    }
+
+    #[test]
+    fn sensors_may_reach_the_proxy_or_else_the_server_of_their_rules() {
+        let rules = json!({"source": "url", "url": "https://192.0.2.9:8443/rules.tar.gz"});
+        let egress = |fields| of(&fields)["objects"][0]["spec"]["egress"][0].clone();
+        assert_eq!(
+            egress(json!({"rules": rules})),
+            json!({"ports": [{"protocol": "TCP", "port": 8443}], "to": [{"ipBlock": {"cidr": "192.0.2.9/32"}}]})
+        );
+        assert_eq!(
+            egress(json!({"rules": rules, "proxy": "http://proxy.example:3128"})),
+            json!({"ports": [{"protocol": "TCP", "port": 3128}]})
+        );
+    }
+
+    #[test]
+    fn keys_of_the_store_are_in_secrets_alone() {
+        let s3 = json!({"endpoint": "https://s3.example", "bucket": "captures", "region": "a"});
+        let mut found = of(&json!({"store": {"s3": s3, "accessKeyId": "a", "secretAccessKey": "hunter2"}}));
+        assert_eq!(found["objects"][0]["stringData"]["secret-access-key"], "hunter2");
+        let objects = found["objects"].as_array_mut().expect("objects");
+        objects.retain(|object| object["kind"] != "Secret");
+        assert!(!found.to_string().contains("hunter2"));
+    }
+}
