@@ -16,14 +16,30 @@
       inherit (nixpkgs) lib;
       inherit (lib) nixosSystem;
 
+      workspaceOf =
+        pkgs:
+        import ./dev/nix/workspace.nix {
+          inherit pkgs lib;
+          craneLib = crane.mkLib pkgs;
+        };
+
+      outputsForMac =
+        system:
+        let
+          trawlctl = (workspaceOf nixpkgs.legacyPackages.${system}).trawlctlAlone;
+        in
+        {
+          packages = {
+            inherit trawlctl;
+            default = trawlctl;
+          };
+        };
+
       outputsFor =
         system:
         let
           pkgs = nixpkgs.legacyPackages.${system};
-          workspace = import ./dev/nix/workspace.nix {
-            inherit pkgs lib;
-            craneLib = crane.mkLib pkgs;
-          };
+          workspace = workspaceOf pkgs;
           inherit (workspace.packages) trawl trawlctl;
           app = description: program: {
             type = "app";
@@ -58,10 +74,10 @@
           formatter = pkgs.nixfmt;
         };
 
-      bySystem = lib.genAttrs [ "aarch64-linux" "x86_64-linux" ] outputsFor;
+      bySystem = lib.genAttrs [ "aarch64-linux" "x86_64-linux" ] outputsFor // lib.genAttrs [ "aarch64-darwin" "x86_64-darwin" ] outputsForMac;
     in
     lib.genAttrs [ "apps" "checks" "devShells" "formatter" "packages" ] (
-      output: lib.mapAttrs (_: outputs: outputs.${output}) bySystem
+      output: lib.mapAttrs (_: outputs: outputs.${output} or { }) bySystem
     )
     // {
       nixosModules = import ./nixos-modules self;

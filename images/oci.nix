@@ -44,7 +44,7 @@ let
         done
       '';
 
-  # An analyzer needs its whole closure.
+  # An analyzer needs its whole closure. One that refuses Trawl's configuration fails the build.
   analyzer =
     name: packages:
     pack name [ name ] ''
@@ -83,8 +83,5 @@ in
     pkgs.suricata
     suricata-update
   ];
-  oci-zeek =
-    pkgs.lib.warnIf (builtins.compareVersions pkgs.zeek.version "8" < 0)
-      "Trawl is written for Zeek 8, and this nixpkgs has ${pkgs.zeek.version}; try 'nix flake update nixpkgs'"
-      (analyzer "zeek" [ pkgs.zeek ]);
+  oci-zeek = analyzer "zeek" [ pkgs.zeek ];
 }

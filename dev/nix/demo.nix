@@ -11,6 +11,7 @@ let
     pkgs.bash
     pkgs.coreutils
     pkgs.curl
+    pkgs.diffutils
     pkgs.dnsmasq
     pkgs.ethtool
     pkgs.findutils

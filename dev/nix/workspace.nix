@@ -5,14 +5,26 @@
   craneLib,
 }:
 let
-  # The crates, and the files that they or their unit tests read. Tests of the whole tree (`--test docs`) need a checkout.
-  src = lib.fileset.toSource {
-    root = ../../.;
-    fileset = lib.fileset.unions [
-      ../../Cargo.lock
-      ../../Cargo.toml
+  sourceOf =
+    files:
+    lib.fileset.toSource {
+      root = ../../.;
+      fileset = lib.fileset.unions files;
+    };
+  # The crates, and the files that their programs include. A change elsewhere compiles nothing.
+  programFiles = [
+    ../../Cargo.lock
+    ../../Cargo.toml
+    ../../crates
+    ../../deploy/base/download-tickets.yaml
+    ../../deploy/base/gateway-rbac.yaml
+    ../../deploy/samples
+  ];
+  # With what the unit tests and the linters read. Tests of the whole tree (`--test docs`) need a checkout.
+  src = sourceOf (
+    programFiles
+    ++ [
       ../../clippy.toml
-      ../../crates
       ../../crds
       ../../deny.toml
       ../../deploy
@@ -21,13 +33,13 @@ let
       ../../images/disk.nix
       ../../images/examples
       ../../rustfmt.toml
-    ];
-  };
+    ]
+  );
 
   commonArgs = {
     pname = "trawl";
     inherit ((lib.importTOML ../../Cargo.toml).workspace.package) version;
-    inherit src;
+    src = sourceOf programFiles;
     strictDeps = true;
 
     # clang makes the bindings of libxdp and libbpf, and the BPF objects inside xsk-rs.
@@ -54,6 +66,8 @@ let
     args:
     commonArgs // { inherit cargoArtifacts; } // args // { env = commonArgs.env // args.env or { }; };
 
+  check = args: withDependencies (args // { inherit src; });
+
   trawl = craneLib.buildPackage (withDependencies {
     # The tests have a check of their own, below.
     doCheck = false;
@@ -76,6 +90,17 @@ let
       );
 in
 {
+  # For a machine that cannot capture, such as a Mac.
+  trawlctlAlone = craneLib.buildPackage {
+    inherit (commonArgs) version src strictDeps;
+    pname = "trawlctl";
+    cargoExtraArgs = "--locked --package trawlctl";
+    doCheck = false;
+    nativeBuildInputs = [ pkgs.pkg-config ];
+    buildInputs = [ pkgs.libpcap ];
+    meta.mainProgram = "trawlctl";
+  };
+
   packages = programs // {
     inherit trawl;
     default = trawl;
@@ -93,20 +118,20 @@ in
   };
 
   checks = {
-    clippy = craneLib.cargoClippy (withDependencies {
+    clippy = craneLib.cargoClippy (check {
       cargoClippyExtraArgs = "--all-targets -- --deny warnings";
     });
     crds-drift = pkgs.runCommand "crds-drift" { } ''
       ${trawl}/bin/crdgen $out
       diff -r --exclude=kustomization.yaml ${../../crds} $out
     '';
-    deny = craneLib.cargoDeny { inherit (commonArgs) pname version src; };
+    deny = craneLib.cargoDeny { inherit (commonArgs) pname version; inherit src; };
     doc = craneLib.cargoDoc (withDependencies {
       env.RUSTDOCFLAGS = "--deny warnings";
     });
-    fmt = craneLib.cargoFmt { inherit (commonArgs) pname version src; };
+    fmt = craneLib.cargoFmt { inherit (commonArgs) pname version; inherit src; };
     # Unit tests only: packets, clusters and stores need privileges that a build sandbox does not give.
-    nextest = craneLib.cargoNextest (withDependencies {
+    nextest = craneLib.cargoNextest (check {
       cargoNextestExtraArgs = "--lib --bins";
       # The HTTPS client refuses to start without any authority.
       env.SSL_CERT_FILE = "${pkgs.cacert}/etc/ssl/certs/ca-bundle.crt";
@@ -121,18 +146,28 @@ in
     packages = [
       pkgs.cargo-deny
       pkgs.cargo-nextest
+      pkgs.curl
       pkgs.deadnix
+      pkgs.dnsmasq
       pkgs.etcd
       pkgs.ethtool
+      pkgs.gnupg
       pkgs.iproute2
       pkgs.jq
       pkgs.kubectl
       pkgs.kubernetes
+      pkgs.mtools
       pkgs.nixfmt
       pkgs.openssh
+      pkgs.sbsigntool
       pkgs.shellcheck
+      pkgs.socat
+      pkgs.suricata
       pkgs.tcpdump
+      pkgs.util-linux
       pkgs.wireshark-cli
+      # Alone, because its links would hide the programs of the same names.
+      (pkgs.runCommand "busybox" { } "install -D -t $out/bin ${pkgs.busybox}/bin/busybox")
     ];
   };
 }
