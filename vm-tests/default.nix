@@ -9,7 +9,12 @@ let
         import (./. + "/${name}.nix") { inherit self machines; }
         // {
           name = "trawl-${name}";
-          defaults.imports = [ self.nixosModules.default ];
+          defaults =
+            { config, ... }:
+            {
+              imports = [ self.nixosModules.default ];
+              environment.systemPackages = [ config.services.trawl.package ];
+            };
         }
       )
     );
@@ -17,6 +22,7 @@ in
 builtins.listToAttrs (
   map test [
     "capture"
+    "embedded"
     "end-to-end"
     "mirror"
     "policy"

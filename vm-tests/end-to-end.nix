@@ -12,9 +12,11 @@
         exports = "/var/lib/trawl/captures 192.168.1.2(rw,no_root_squash,fsid=0)";
       };
     };
-    sensor = {
+    sensor = { lib, ... }: {
       imports = [ machines.sensor ];
       boot.supportedFilesystems.nfs = true;
+      # It joins when the control plane has its pods, and the directory is mounted.
+      systemd.services.k3s.wantedBy = lib.mkForce [ ];
     };
     traffic = {
       virtualisation.interfaces.out0.vlan = 3;
@@ -26,6 +28,8 @@
   };
   testScript = machines.startCluster + ''
     sensor.wait_until_succeeds("mount -t nfs4 192.168.1.1:/ /var/lib/trawl/captures")
+    control.wait_until_succeeds("kubectl -n trawl-system wait deployment/trawl-{operator,gateway} --for=condition=Available")
+    sensor.succeed("systemctl start k3s")
     device.succeed("trawl-testbed scenario end-to-end --node sensor --interface mirror0 --cable cable0 --source source0 --address 192.168.1.3", timeout=3000)
   '';
 }

@@ -46,6 +46,8 @@ rec {
       })
     ];
     services.k3s.extraFlags = [ "--token=test" ];
+    # Other nodes cannot reach the address that an embedded control plane has otherwise.
+    services.k3s.nodeIP = "192.168.1.1";
     services.trawl.cluster = {
       mode = "embedded";
       configuration.analyzers.suricata.upstream.directory.path = "/var/lib/trawl/rules";

@@ -70,7 +70,7 @@ run_faults() {
   faults_clear
 }
 
-# demo [cluster]: with the programs that the tests have compiled.
+# demo [cluster | embedded]: with the programs that the tests have compiled.
 demo() {
   cargo build --workspace --bins --example view && dev/demo "$@" --binaries "$(target_directory)/debug"
 }
@@ -206,6 +206,10 @@ area_dev() {
 area_kernel() { run_step kernel nextest --profile kernel --test kernel; }
 area_hostile() { run_step hostile nextest --profile servers --test hostile; }
 area_vm() { run_step vm vm-tests/zero-copy; }
+area_embedded() {
+  run_step "embedded: demo" demo embedded
+  run_step embedded "$DEV_DIR/tests/embedded.sh"
+}
 area_appliance() { run_step appliance vm-tests/appliance; }
 area_fuzz() { run_step fuzz "$DEV_DIR/fuzz"; }
 area_same_hash() { run_step same-hash "$DEV_DIR/tests/same-hash.sh"; }

@@ -6,7 +6,10 @@
 USERLAND_PACKAGES=(systemd systemd-boot systemd-boot-efi systemd-container systemd-cryptsetup systemd-repart systemd-ukify udev
   libacl1 libblkid1 libcryptsetup12 libcurl4t64 libfdisk1 libkmod2 libmount1 libseccomp2 libssl3t64 libelf1t64 libpcap0.8t64
   binutils ca-certificates containerd containernetworking-plugins cpio curl dbus-broker dosfstools e2fsprogs erofs-utils ethtool
-  gpg gpg-agent iproute2 iptables jq kmod linux-libc-dev mount mtools openssl procps runc umoci xz-utils zstd)
+  gpg gpg-agent iproute2 iptables jq kmod linux-libc-dev mount mtools openssl procps runc umoci xz-utils zstd
+  conntrack fdisk ipset openssh-server sqlite3 systemd-resolved systemd-timesyncd)
+
+COREDNS_VERSION=1.8.4
 
 # need_userland: sets USERLAND.
 need_userland() {
@@ -46,3 +49,26 @@ start_stand_in() {
 
 # stand_in_build ARGUMENT...: of nix-build; prints the results as paths of this machine.
 stand_in_build() { XDG_CACHE_HOME=$S/nix TMPDIR=$S nix-build --no-out-link --no-build-output "$@" | sed "s|^|$S/nix|"; }
+
+# add_suricata: Debian's program with its libraries, for the bootable stand-in. Callers have loaded images/oci.sh.
+add_suricata() {
+  copy_with_libraries "$S/suricata" /usr/bin/suricata
+  find "$S/suricata" /bin/busybox -type f -exec install -D -t "$S/programs/suricata" {} +
+}
+
+# add_k3s: the program, and the images and manifests that a release has and its Go module lacks. Callers have loaded
+# images.sh and prebuilt.sh too.
+add_k3s() {
+  local k3s coredns module
+  has_micromamba || die "micromamba is not in PATH; it installs CoreDNS from conda-forge"
+  k3s=$("$DEV_DIR/tool" k3s)
+  coredns=$(prebuilt coredns=$COREDNS_VERSION)
+  module=$(cd "$DEV_DIR/toolchain/k3s" && go mod download -json github.com/k3s-io/k3s | jq -er .Dir)
+  cp "$k3s" "$S/programs/"
+  pack_program "$S/programs/pause.tar" "$PAUSE_IMAGE" /bin/busybox sleep 2147483647
+  pack_program "$S/programs/coredns.tar" localhost/trawl/coredns:1 "$coredns/coredns"
+  install -D -m 0644 -t "$S/programs/k3s-manifests" "$module"/manifests/{ccm,coredns,rolebindings}.yaml
+  sed -i -E -e 's/%\{CLUSTER_DNS\}%/10.43.0.10/; s/%\{CLUSTER_DNS_LIST\}%/[10.43.0.10]/' \
+    -e 's/%\{CLUSTER_DOMAIN\}%/cluster.local/; s/%\{CLUSTER_DNS_IPFAMILYPOLICY\}%/SingleStack/' \
+    -e 's|image: .*|image: localhost/trawl/coredns:1|' "$S/programs/k3s-manifests/coredns.yaml"
+}

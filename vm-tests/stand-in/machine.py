@@ -4,6 +4,7 @@ Its NICs are enp0s3, connected to the tap device `lan`, and enp0s4, connected to
 """
 
 import base64
+import contextlib
 import json
 import os
 import shlex
@@ -11,6 +12,7 @@ import shutil
 import socket
 import subprocess
 import time
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 FIRMWARE = Path("/usr/share/OVMF")
@@ -22,16 +24,23 @@ until [ -e /dev/virtio-ports/shell ]; do sleep 0.2; done
 exec <>/dev/virtio-ports/shell
 echo ready >&0
 export PATH=$(cat /etc/search-path):/usr/bin:/usr/sbin
+PATH+=:$(dirname "$(realpath "$(type -P trawl-appliance)")")
 while read -r command; do
   output=$(bash -ec "$(base64 -d <<<$command)" 2>&1 </dev/null)
   echo "$? $(base64 -w0 <<<$output)" >&0
 done
+"""
+EXPLAIN = """
+journalctl --boot --no-pager --lines 60 --unit 'trawl-*' --unit k3s | cut -c1-400
+kubectl --request-timeout 60s get pods,networktaps,capturepolicies,capturejobs --all-namespaces || true
 """
 CREDENTIALS = {
     "test-shell": SHELL,
     "systemd.extra-unit.test-shell.service": "[Service]\nImportCredential=test-shell\nExecStart=/bin/bash %d/test-shell\n",
     "systemd.unit-dropin.multi-user.target": "[Unit]\nWants=test-shell.service\n",
 }
+# How a disk is connected. The initrd of the stand-in has no driver for SATA.
+CONTROLLERS = {"sata": "ide-hd", "usb": "usb-storage,bus=usb.0,removable=on", "virtio": "virtio-blk-pci"}
 STARTED = time.monotonic()
 
 
@@ -51,6 +60,9 @@ class Machine:
         directory.mkdir()
         self.directory, self.disk, self.secure_boot = directory, directory / "disk", secure_boot
         self.process = self.shell = None
+        # Files in `directory` with their controllers. The first one boots.
+        self.disks = {"disk": "virtio"}
+        self.clock_offset = timedelta()
         run("cp", "--sparse=always", "--no-preserve=mode", image, self.disk)
         run("truncate", f"--size={gib}G", self.disk)
         self.firmware = ".snakeoil" if secure_boot else ""
@@ -63,6 +75,8 @@ class Machine:
     def __exit__(self, error, *_):
         if error and self.process:
             print(*self.console().splitlines()[-400:], sep="\n")
+            with contextlib.suppress(OSError, AssertionError, ValueError):
+                print(self.succeed(EXPLAIN) if self.is_ready else "")
         self.crash()
 
     def partition(self, label):
@@ -75,13 +89,26 @@ class Machine:
         """Copies trawl.json to the flashed disk, as a user does."""
         run("mcopy", "-o", "-i", self.partition("TRAWL-CONF"), "-", "::trawl.json", input=json.dumps(configuration).encode())
 
+    def add_disk(self, name: str, gib: float, controller: str = "virtio") -> Path:
+        """A new disk, from the next start on."""
+        path = self.directory / name
+        path.unlink(missing_ok=True)
+        run("truncate", f"--size={int(gib * 1024)}M", path)
+        self.disks[name] = controller
+        return path
+
+    def reboot(self) -> None:
+        self.succeed("systemctl --no-block reboot")
+        self.wait_for_shutdown()
+        self.start()
+
     def start(self):
         flags = [
-            "-machine q35 -accel tcg,thread=multi -cpu max,la57=off -smp 2 -m 3072 -nodefaults -display none -no-reboot -serial file:console",
+            "-machine q35 -accel tcg,thread=multi -cpu max,la57=off -smp 2 -m 5120 -nodefaults -display none -no-reboot -serial file:console",
             "-uuid 7a1b2c3d-0001-4000-8000-000000000001 -device virtio-rng-pci,addr=7",
             f"-drive if=pflash,format=raw,readonly=on,file={FIRMWARE}/OVMF_CODE_4M{self.firmware}.fd -drive if=pflash,format=raw,file=vars",
             "-global driver=cfi.pflash01,property=secure,value=on" if self.secure_boot else "",
-            "-drive if=none,id=disk,format=raw,cache=unsafe,discard=unmap,file=disk -device virtio-blk-pci,drive=disk,bootindex=1,addr=2",
+            f"-rtc base={datetime.now(UTC) + self.clock_offset:%Y-%m-%dT%H:%M:%S} -device qemu-xhci,id=usb,addr=2",
             "-device virtio-serial-pci,addr=6 -chardev socket,id=shell,path=shell -device virtserialport,chardev=shell,name=shell",
             "-netdev tap,id=lan,ifname=lan,script=no,downscript=no -device virtio-net-pci,netdev=lan,addr=3,romfile=",
             "-netdev tap,id=cable,ifname=cable,script=no,downscript=no,vnet_hdr=off -netdev hubport,id=outside,hubid=0,netdev=cable",
@@ -89,6 +116,10 @@ class Machine:
             "-netdev hubport,id=mirror,hubid=0 -device virtio-net-pci,netdev=mirror,addr=4,romfile=,disable-legacy=on,iommu_platform=on",
             "-netdev hubport,id=loop,hubid=0 -device virtio-net-pci,netdev=loop,addr=5,romfile=",
         ]
+        for index, (name, controller) in enumerate(self.disks.items()):
+            flags.append(f"-drive if=none,id={name},format=raw,cache=unsafe,discard=unmap,detect-zeroes=unmap,file={name}")
+            place = f",addr={8 + index:x}" if controller == "virtio" else ""
+            flags.append(f"-device {CONTROLLERS[controller]},drive={name}{place}{',bootindex=1' if index == 0 else ''}")
         for name, text in self.credentials.items():
             (self.directory / name).write_text(f"io.systemd.credential.binary:{name}={base64.b64encode(text.encode()).decode()}")
             flags.append(f"-smbios type=11,path={name}")
@@ -112,6 +143,22 @@ class Machine:
         assert status == "0", f"{command}: exit {status}\n{output}"
         return output
 
+    def refuses(self, command: str, words: str) -> None:
+        output = self.succeed(f"! {{ {command}; }}")
+        assert words in output, f"{command} does not say: {words}\n{output}"
+        say(f"{command}: {output}")
+
+    def wait_until(self, command: str) -> str:
+        """Returns its output once it succeeds."""
+        deadline = time.monotonic() + 2 * TIMEOUT
+        while True:
+            try:
+                return self.succeed(command)
+            except AssertionError:
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(10)
+
     def scenario(self, arguments):
         say(f"scenario {arguments}\n{self.succeed(f'trawl-testbed scenario {arguments}')}")
 
@@ -120,11 +167,11 @@ class Machine:
         return path.read_text(errors="replace") if path.exists() else ""
 
     def wait_for_console(self, *texts):
-        deadline = time.monotonic() + TIMEOUT
         for text in texts:
+            deadline = time.monotonic() + 2 * TIMEOUT
             while text not in self.console():
                 assert self.process.poll() is None and time.monotonic() < deadline, f"the console does not say: {text}"
-                time.sleep(0.05)
+                time.sleep(0.2)
             say(f"the console says: {text}")
 
     def wait_for_shutdown(self):

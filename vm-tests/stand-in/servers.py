@@ -1,10 +1,10 @@
 """The servers that an appliance talks to."""
 
-import base64
-import hashlib
-import json
+import socket
 import ssl
+import struct
 import threading
+import time
 from http.server import BaseHTTPRequestHandler, SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 from machine import run
@@ -44,9 +44,9 @@ class Updates(Server):
 
 
 class K3s(Server):
-    """Checks a token as a k3s server does, and gives `node` to dev/nix/stand-in/k3s for it."""
+    """Refuses every token, as a k3s server refuses a wrong one."""
 
-    def __init__(self, address, directory, node=None):
+    def __init__(self, address, directory):
         super().__init__((address, 6443), self.Handler)
         key, ca, certificate = directory / "k3s.key", directory / "ca.crt", directory / "k3s.crt"
         request = ["openssl", "req", "-x509", "-key", key, "-subj"]
@@ -57,15 +57,12 @@ class K3s(Server):
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(certificate, key)
         self.socket = context.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
-        self.ca, self.node = ca.read_bytes(), node
-        self.token = f"K10{hashlib.sha256(self.ca).hexdigest()}::node:right"
+        self.ca = ca.read_bytes()
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):
             if self.path == "/cacerts":
                 status, body = 200, self.server.ca
-            elif self.headers["Authorization"] == f"Basic {base64.b64encode(b'node:right').decode()}":
-                status, body = 200, json.dumps(self.server.node).encode()
             else:
                 status, body = 401, b""
             self.send_response(status)
@@ -75,3 +72,22 @@ class K3s(Server):
 
         def log_message(self, *_):
             pass
+
+
+class Time:
+    """Tells the time of this machine by SNTP (RFC 4330)."""
+
+    SECONDS_FROM_1900 = 2208988800
+
+    def __init__(self, address: str) -> None:
+        self.socket = socket.socket(type=socket.SOCK_DGRAM)
+        self.socket.bind((address, 123))
+
+    def start(self) -> None:
+        threading.Thread(target=self.serve, daemon=True).start()
+
+    def serve(self) -> None:
+        while True:
+            request, client = self.socket.recvfrom(512)
+            now = int((time.time() + self.SECONDS_FROM_1900) * 2**32) % 2**64
+            self.socket.sendto(struct.pack("!BBbb8x4sQ8sQQ", 0x24, 1, 6, -20, b"LOCL", now, request[40:48], now, now), client)

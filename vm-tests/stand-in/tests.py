@@ -4,27 +4,17 @@ import json
 import shlex
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 
+import embedded
+import installation
+from cables import REPOSITORY, connect, disk
 from machine import TIMEOUT, Machine, run, say
-from servers import K3s, Updates
+from servers import K3s, Time, Updates
 
 DIRECTORY = Path(sys.argv[1])
-REPOSITORY = Path(__file__).resolve().parents[2]
 CAPTURE = "capture --interface enp0s4 --cable enp0s5 --mode zero-copy"
-
-
-def connect(gateway, address, prefix):
-    """Makes the tap devices, and returns a trawl.json for the far end of `lan`."""
-    for tap in ("lan", "cable"):
-        run("ip", "tuntap", "add", tap, "mode", "tap")
-        run("ip", "link", "set", tap, "addrgenmode", "none", "up")
-    run("ip", "address", "add", f"{gateway}/{prefix}", "dev", "lan")
-    return {"name": "sensor-1", "management": {"interface": "enp0s3", "address": f"{address}/{prefix}", "gateway": gateway}}
-
-
-def disk(image):
-    return next(path for path in Path(image).glob("*.raw") if not path.name.endswith((".hash.raw", ".store.raw")))
 
 
 def bad_input(image):
@@ -47,9 +37,7 @@ def bad_input(image):
         sensor.start()
         sensor.wait_for_console("there is no interface enp9s0; put one of these")
         sensor.succeed(f"mount -o remount,rw /config; echo {shlex.quote(json.dumps(configuration))} >/config/trawl.json")
-        sensor.succeed("systemctl --no-block reboot")
-        sensor.wait_for_shutdown()
-        sensor.start()
+        sensor.reboot()
         sensor.wait_for_console("enp0s3 has 192.0.2.5", "https://192.0.2.1:6443 is unreachable")
         K3s("192.0.2.1", DIRECTORY).start()
         sensor.wait_for_console("refuses the token; run")
@@ -61,6 +49,17 @@ def bad_input(image):
         assert free - for_users > free / 25, (free, for_users)
         assert sensor.succeed("stat -f -c %T /var/lib/nixos") == "tmpfs"
         say(sensor.succeed("trawl-appliance status || true"))
+
+
+def refuse_damaged_files(sensor, good):
+    """Leaves the good update in /var/update."""
+    sensor.succeed(f"mkdir /var/update; cd /var/update; for name in {' '.join(path.name for path in good.iterdir())}; do curl -fsSO http://192.168.1.3/updates/$name; done")
+    sensor.refuses("tar -c -C /var update | head -c 1000000 | trawl-appliance update --from -", "cannot be unpacked")
+    sensor.succeed("cd /var/update; echo >>*.efi; cp SHA256SUMS /var/sums")
+    sensor.refuses("trawl-appliance update --from /var/update", ".efi is damaged")
+    sensor.succeed("cd /var/update; sha256sum *.efi *.hash *.store >SHA256SUMS")
+    sensor.refuses("trawl-appliance update --from /var/update", "signature")
+    sensor.succeed("cd /var/update; truncate --size=-1 *.efi; cp /var/sums SHA256SUMS; sync")
 
 
 def update(image, good, broken):
@@ -82,6 +81,7 @@ def update(image, good, broken):
         sensor.succeed("echo kept >/var/lib/test; sync")
 
         server.directory = Path(good)
+        refuse_damaged_files(sensor, Path(good))
         for suffix, what in ((".store", "the other slot"), (".efi", "the ESP")):
             server.stall_suffix = suffix
             server.stalled.clear()
@@ -93,7 +93,7 @@ def update(image, good, broken):
                 sensor.succeed("until [ -n \"$(find /boot/EFI/Linux -name '.*' -size +1M)\" ]; do sleep 1; done")
             cut_power(f"while an update writes to {what}")
             sensor.scenario("booted --version 1")
-        sensor.scenario("update --to 2")
+        assert "version 2 is installed" in sensor.succeed("tar -c -C /var update | trawl-appliance update --from -")
         cut_power("after the update")
         sensor.wait_for_console("Booting initrd")
         cut_power("in the first of two tries")
@@ -113,27 +113,26 @@ def update(image, good, broken):
         assert "no version that has passed" in sensor.succeed("! trawl-appliance roll-back")
 
 
-def node(image, kubeconfig, pod_cidr):
-    # The last quarter of the pod network of the first node, to which the host has a route.
-    network = pod_cidr.removesuffix("0/24")
-    gateway, address, pods = f"{network}193", f"{network}194", f"{network}224/27"
-    configuration = connect(gateway, address, 30)
-    run("ip", "route", "add", pods, "via", address)
+def node(image, server, token):
+    """In the network of dev/lib/container.sh, where the control plane runs."""
+    gateway = "198.51.100.1"
+    configuration = connect(gateway, "198.51.100.6", 24)
+    run("ip", "address", "flush", "dev", "lan")
+    run("ip", "link", "set", "lan", "master", "bridge")
     run("ip", "link", "add", "source", "up", "type", "veth", "peer", "name", "traffic")
     run("ip", "link", "set", "traffic", "up")
-    kubeconfig = json.loads(run("kubectl", "--kubeconfig", kubeconfig, "config", "view", "--raw", "-o", "json", capture_output=True).stdout)
+    Time(gateway).start()
 
     def scenario(arguments):
         say(f"scenario {arguments}")
         run("trawl-testbed", "scenario", *arguments.split())
 
     with Machine(DIRECTORY, disk(image), 32) as sensor:
-        server = K3s(gateway, DIRECTORY, {"kubeconfig": kubeconfig, "podCIDR": pods})
-        server.start()
-        sensor.configure(configuration | {"server": f"https://{gateway}:6443", "token": server.token})
+        configuration["management"]["ntp"] = [gateway]
+        sensor.configure(configuration | {"server": server, "token": token})
         sensor.start()
         rules = shlex.quote((REPOSITORY / "dev/analyzers/local.rules").read_text())
-        sensor.succeed(f"mkdir -p /var/lib/trawl/{{overlays,rules,scripts}}; echo {rules} >/var/lib/trawl/rules/local.rules")
+        sensor.succeed(f"echo {rules} | trawl-appliance rules -")
         sensor.scenario(f"booted --version {disk(image).stem.rpartition('_')[2]}")
         scenario(f"mirror --address {gateway}")
         sensor.wait_for_console("the kubelet runs")
@@ -147,4 +146,11 @@ def node(image, kubeconfig, pod_cidr):
         say(sensor.succeed("trawl-appliance status"))
 
 
-{"bad-input": bad_input, "update": update, "node": node}[sys.argv[2]](*sys.argv[3:])
+{
+    "bad-input": bad_input,
+    "clock": partial(embedded.wrong_first_clock, DIRECTORY),
+    "disks": partial(installation.disks, DIRECTORY),
+    "embedded": partial(embedded.stick_to_capture, DIRECTORY),
+    "node": node,
+    "update": update,
+}[sys.argv[2]](*sys.argv[3:])

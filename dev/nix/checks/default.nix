@@ -68,6 +68,7 @@ in
         formatter = flake.formatter.${system};
       }
     )
+    // lib.genAttrs [ "aarch64-darwin" "x86_64-darwin" ] (system: flake.packages.${system}.trawlctl)
   );
   modules = checks.module-eval;
   options = evaluated "options" [
@@ -108,5 +109,6 @@ in
 
   # For the checks that run outside the sandbox.
   sources = pkgs.writeText "sources" (lib.concatStringsSep "\n" checks.nextest.arguments.src);
+  program-sources = pkgs.writeText "sources" (lib.concatStringsSep "\n" packages.trawl.arguments.src);
   headers = pkgs.writeText "headers" (toString checks.doc.arguments.env.C_INCLUDE_PATH or "");
 }

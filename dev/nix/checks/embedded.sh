@@ -5,11 +5,12 @@ unit=$toplevel/systemd/system/trawl-install.service
 mapfile -t environment < <(sed -n 's/^Environment="\(.*\)"$/\1/p' "$unit")
 script=$(sed -n 's/^ExecStart=\([^ ]*\).*/\1/p' "$unit")
 mkdir state
+echo '{"fields": {}, "objects": [], "patches": [], "starter": []}' >site.json
 
 # render NAME OPENSSL-FLAG: the certificate of the gateway must be valid for that name.
 render() {
   printf %s "$1" >name
-  env -i "${environment[@]}" STATE_DIRECTORY="$PWD/state" TMPDIR="$PWD" "$script" "$PWD/name" "$PWD/manifests/trawl.yaml"
+  env -i "${environment[@]}" STATE_DIRECTORY="$PWD/state" TMPDIR="$PWD" "$script" "$PWD/name" "$PWD/manifests/trawl.yaml" "$PWD/site.json"
   sed -n '/^  tls.crt: /,/^  tls.key:/s/^    //p' manifests/trawl.yaml | base64 -d |
     openssl verify -x509_strict -purpose sslserver -CAfile state/keys/ca.crt "$2" "$1"
 }
@@ -19,10 +20,16 @@ keys=$(cat state/keys/*)
 ln -s gone manifests/old.yaml
 render 192.0.2.5 -verify_ip
 [ ! -L manifests/old.yaml ]
-render 2001:db8::5 -verify_ip
+[ ! -s manifests/trawl-starter.yaml ]
+echo '{"fields": {"content": {"proxy": "http://proxy.example:3128"}}, "upstream": {"directory": {"path": "/var/lib/trawl/rules"}},
+  "objects": [], "patches": [], "starter": [{"kind": "CapturePolicy"}]}' >site.json
+render sensor-2.example -verify_hostname
+grep -Fx '{"kind":"CapturePolicy","spec":{"retention":"7d"}}' manifests/trawl-starter.yaml
+[ "$(grep -c 'objectset.rio.cattle.io/prune: "false"' manifests/trawl.yaml)" = "$(grep -cxE 'kind: (CustomResourceDefinition|Namespace)' manifests/trawl.yaml)" ]
 [ "$(cat state/keys/*)" = "$keys" ]
 [ "$(stat -c %a manifests/trawl.yaml)" = 600 ]
-for wanted in 'url: https://[2001:db8::5]:30443' 'nodePort: 30443' '"ceiling": "7d"' 'mirror-providers:' 'path: /var/lib/trawl/audit' 'trawl/mirror@sha256:'; do
+for wanted in 'url: https://sensor-2.example:30443' 'nodePort: 30443' 'externalTrafficPolicy: Local' '"ceiling": "7d"' proxy.example \
+  'mirror-providers:' 'path: /var/lib/trawl/audit' 'trawl/mirror@sha256:'; do
   grep -F "$wanted" manifests/trawl.yaml || { echo "the manifests lack $wanted"; exit 1; }
 done
-if grep 'CONFIGURATION_HASH\|image: [^@]*$' manifests/trawl.yaml; then exit 1; fi
+if grep 'suricataUpdate\|CONFIGURATION_HASH\|image: [^@]*$' manifests/trawl.yaml; then exit 1; fi

@@ -6,8 +6,8 @@ truncate --size=32G disk
 unshare --map-root-user systemd-repart --definitions="$initrdFiles/repart.d" --offline=yes --dry-run=no disk
 mkdir -p esp/EFI/Linux transfers /etc/systemd /run /var/tmp
 cp "$disk"/*.efi esp/EFI/Linux/
-cp "$toplevel/os-release" "$toplevel/systemd/import-pubring.pgp" /etc/systemd/
-mv /etc/systemd/os-release /etc/
+cp "$toplevel/os-release" /etc/
+cp "$(jq -er .image.updateKeyring "$toplevel/trawl/appliance.json")" /etc/systemd/import-pubring.pgp
 for transfer in "$toplevel"/sysupdate.d/*; do
   sed -e 's|//192.168.1.3/|//127.0.0.1:8000/|; /^PathRelativeTo=esp/d' -e "s|=auto|=$PWD/disk|; s|=/EFI|=$PWD/esp/EFI|" "$transfer" >"transfers/${transfer##*/}"
 done

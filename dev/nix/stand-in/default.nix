@@ -1,13 +1,15 @@
 # The outputs of the flake, with stand-ins for its inputs. dev/lib/stand-in.sh provides the sandbox that they build in.
 {
-  # Otherwise an image has the partitions and little in them, and builds in seconds.
+  # With the real Suricata and k3s. Otherwise an image has the partitions and little in them, and builds in seconds.
   isBootable ? false,
   # The real library of nixpkgs can take its place, to compare the two.
   lib ? import ./lib.nix,
 }:
 let
   systems = [
+    "aarch64-darwin"
     "aarch64-linux"
+    "x86_64-darwin"
     "x86_64-linux"
   ];
   declarations = import ./declarations.nix lib;
@@ -17,7 +19,9 @@ let
     lib.evalModules {
       modules = [
         declarations
+        ./k3s.nix
         ./nixos.nix
+        ./openssh.nix
       ]
       ++ modules;
       specialArgs.modulesPath = toString ./modules;

@@ -4,23 +4,8 @@ export SOURCE_DATE_EPOCH=315532800
 
 # The tools of builds, and what the package k3s brings.
 UNNEEDED=(bin/{'containerd*',ctr,'python3*',umoci,'x86_64-linux-gnu-*'} include lib/{cni,'python3*',x86_64-linux-gnu/gconv} sbin/runc 'share/perl*')
-
-# make_etc: what activation does on NixOS. It makes /etc, which the initrd copies to the root.
-make_etc() (
-  cp -r --no-preserve=mode /userland-etc usr/share/etc
-  cd usr/share/etc || exit
-  rm -rf machine-id hostname os-release systemd/system
-  cp -rT --remove-destination --no-preserve=mode "$toplevel" .
-  # On NixOS only the configuration enables a unit.
-  install -D /dev/stdin systemd/system-preset/00-nixos.preset <<<'ignore *'
-  cd systemd/system || exit
-  for unit in ldconfig systemd-{binfmt,boot-update,firstboot,hwdb-update,journal-catalog-update,machine-id-commit,update-done}; do ln -s /dev/null "$unit.service"; done
-  rm -rf sshd.service.d
-  mkdir -p network-online.target.wants
-  ln -s /usr/lib/systemd/system/dbus-broker.service dbus.service
-  ln -s /usr/lib/systemd/system/systemd-networkd.service multi-user.target.wants/
-  ln -s /usr/lib/systemd/system/systemd-networkd-wait-online.service network-online.target.wants/
-)
+K3S_MODULES=(br_netfilter dummy ip_set_hash_{ip,net} ipt_REJECT nf_conntrack_netlink nfnetlink_{acct,log} nft_{chain_nat,compat,limit}
+  vxlan xt_{addrtype,comment,conntrack,limit,mark,MASQUERADE,multiport,nat,nfacct,NFLOG,physdev,set,statistic,tcpudp})
 
 # make_usr: the content of the store partition.
 make_usr() {
@@ -28,8 +13,9 @@ make_usr() {
   [ -n "$initrd" ] || { cp -r "$toplevel" usr/nix/store/; return; }
   tar -c -C / "${UNNEEDED[@]/#/--exclude=usr/}" usr | tar -x
   xargs cp -r -t usr/nix/store <"$closure/store-paths"
-  make_etc
-  copy_modules usr autofs4 cls_bpf efivarfs nls_ascii nls_cp437 nls_utf8 overlay sch_ingress veth vfat virtio_console virtio_net
+  cp -r --no-preserve=mode "$activatedEtc" usr/share/etc
+  copy_modules usr autofs4 cls_bpf efivarfs exfat nls_ascii nls_cp437 nls_utf8 overlay sch_ingress veth vfat virtio_console virtio_net \
+    "${K3S_MODULES[@]}"
 }
 
 # kernel_image COMMAND-LINE

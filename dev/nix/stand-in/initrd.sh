@@ -28,7 +28,7 @@ for unit in "${UNITS[@]}"; do
 done
 cp -r --parents /usr/lib/udev/rules.d .
 xargs cp -r --parents -t . <"$closure/store-paths"
-copy_modules usr dm_verity erofs $moreModules
+copy_modules usr dm_verity erofs sd_mod xhci_pci $moreModules
 
 cp -r --no-preserve=mode "$initrdFiles" etc
 ln -s os-release etc/initrd-release

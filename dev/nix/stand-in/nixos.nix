@@ -19,7 +19,6 @@ let
     optional
     ;
   inherit (config) systemd;
-  inherit (config.services) k3s;
   lines = list: lib.concatMapStringsSep "" (line: "${line}\n") list;
   directory =
     path: extension: render:
@@ -122,7 +121,11 @@ let
         Link = n.linkConfig;
         Network = n.networkConfig;
       }
+      + lib.concatMapStringsSep "" (route: ini { Route = route; }) n.routes
     ) systemd.network.networks
+    // directory "systemd/network" "netdev" (
+      n: ini { NetDev = n.netdevConfig; }
+    ) systemd.network.netdevs
     // directory "sysupdate.d" "transfer" (
       t:
       ini (builtins.mapAttrs (_: builtins.mapAttrs (_: v: if builtins.isList v then toString v else v)) t)
@@ -161,12 +164,19 @@ let
   failed = builtins.filter (check: !check.assertion) config.assertions;
 in
 {
+  systemd.services = lib.mkIf (systemd.network.wait-online.timeout != null) {
+    systemd-networkd-wait-online.serviceConfig.ExecStart = [
+      ""
+      "${pkgs.systemd}/lib/systemd/systemd-networkd-wait-online --timeout=${toString systemd.network.wait-online.timeout}"
+    ];
+  };
   systemd.package = pkgs.systemd;
   virtualisation.qemu.package = pkgs.qemu;
   systemd.network.enable = config.networking.useNetworkd == true;
   system.build = rec {
     toplevel =
       if failed == [ ] then tree "etc" etc else throw (lines (builtins.catAttrs "message" failed));
+    activatedEtc = pkgs.withAllPrograms "activated-etc" { inherit toplevel; } ". ${./activation.sh}";
     initrdFiles = tree "initrd-etc" initrdEtc;
     initrd = pkgs.withAllPrograms "initrd" {
       inherit initrdFiles;
@@ -180,33 +190,4 @@ in
     } ". ${./modules.sh}; . ${./initrd.sh}";
   };
 
-  services.k3s.package = pkgs.k3s;
-  systemd.tmpfiles.settings."10-k3s" = builtins.listToAttrs (
-    map (
-      image:
-      nameValuePair "/var/lib/rancher/k3s/agent/images/${image.name}" { "L+".argument = "${image}"; }
-    ) k3s.images
-  );
-  systemd.services = lib.mkIf (k3s.enable == true) {
-    k3s = {
-      wantedBy = [ "multi-user.target" ];
-      wants = [ "network-online.target" ];
-      after = [ "network-online.target" ];
-      serviceConfig = {
-        ExecStart = toString (
-          [
-            "${k3s.package}/bin/k3s"
-            k3s.role
-            "--config=${k3s.configPath}"
-          ]
-          ++ map (label: "--node-label=${label}") k3s.nodeLabel
-          ++ map (taint: "--node-taint=${taint}") k3s.nodeTaint
-          ++ k3s.extraFlags
-        );
-        Delegate = true;
-        Restart = "always";
-        RestartSec = 5;
-      };
-    };
-  };
 }

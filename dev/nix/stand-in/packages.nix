@@ -43,6 +43,9 @@ let
       bash = "bash";
       binutils = "binutils";
       coreutils = "coreutils";
+      diffutils = "diffutils";
+      dosfstools = "dosfstools";
+      e2fsprogs = "e2fsprogs";
       ethtool = "ethtool";
       findutils = "findutils";
       gnugrep = "grep";
@@ -50,9 +53,12 @@ let
       gnused = "sed";
       iproute2 = "iproute2";
       jq = "jq";
+      mtools = "mtools";
       openssl = "openssl";
-      systemd = "systemd udev";
+      sqlite = "sqlite3";
+      systemd = "systemd systemd-repart udev";
       umoci = "umoci";
+      util-linux = "fdisk mount util-linux";
     }
     // lib.genAttrs [
       "busybox"
@@ -76,8 +82,9 @@ let
       "shellcheck"
       "socat"
       "tcpdump"
-      "util-linux"
       "wireshark-cli"
+      "sbsigntool"
+      "zeek"
       "zlib"
     ] placeholder
     // {
@@ -92,9 +99,6 @@ let
           .${system};
       };
       python3.withPackages = _: placeholder "python3";
-      zeek = placeholder "zeek" // {
-        version = "8";
-      };
       glibc.bin = fromDebian "glibc-bin" "libc-bin";
       llvmPackages.clang-unwrapped = placeholder "clang";
       rustPlatform.bindgenHook = placeholder "bindgen-hook";
@@ -118,21 +122,24 @@ let
           '';
 
       k3s =
-        withAllPrograms "k3s"
-          {
-            passthru.airgap-images = withAllPrograms "k3s-airgap-images.tar" { } (
-              if isBootable then "cp /programs/pause.tar $out" else "touch $out"
-            );
-          }
-          (
+        if isBootable then
+          withAllPrograms "k3s"
+            {
+              passthru.airgap-images = withAllPrograms "k3s-airgap-images.tar" { } "cp /programs/pause.tar $out";
+              passthru.coredns = withAllPrograms "k3s-coredns.tar" { } "cp /programs/coredns.tar $out";
+            }
             ''
-              install -D ${./k3s} $out/bin/k3s
-              ln -s /programs/kubectl $out/bin/
+              install -D ${./k3s-launcher} $out/bin/k3s
+              for name in crictl ctr kubectl; do ln -s k3s $out/bin/$name; done
+              install -D ${./flannel} $out/libexec/flannel
+              install -t $out/libexec /programs/k3s /usr/bin/containerd-shim-runc-v2 /usr/sbin/runc /usr/lib/cni/{bandwidth,bridge,host-local,loopback,portmap}
+              ln -s k3s $out/libexec/containerd
+              cp -r /programs/k3s-manifests $out/manifests
             ''
-            + lib.optionalString isBootable ''
-              install -t $out/bin /programs/kubelet /usr/bin/{containerd,containerd-shim-runc-v2,ctr} /usr/sbin/runc /usr/lib/cni/{host-local,loopback,ptp}
-            ''
-          );
+        else
+          withAllPrograms "k3s" {
+            passthru.airgap-images = withAllPrograms "k3s-airgap-images.tar" { } "touch $out";
+          } "install -D /usr/bin/true $out/bin/k3s; ln -s /programs/kubectl $out/bin/";
 
       runCommand =
         name: attributes:

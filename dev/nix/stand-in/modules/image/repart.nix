@@ -54,6 +54,7 @@ in
       pkgs.withAllPrograms config.image.baseName {
         inherit (build) toplevel;
         initrd = if pkgs.isBootable then build.initrd else "";
+        activatedEtc = if pkgs.isBootable then build.activatedEtc else "";
         inherit (config.boot) kernelParams;
         definitions = tree "repart.d" (lib.mapAttrs' definition cfg.partitions);
         closure = pkgs.closureInfo { rootPaths = [ build.toplevel ]; };

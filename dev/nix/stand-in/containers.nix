@@ -1,0 +1,46 @@
+# /etc of the systems that dev/lib/container.sh boots.
+let
+  flake = import ./. { isBootable = true; };
+  pkgs = flake.inputs.nixpkgs.legacyPackages.x86_64-linux;
+  system =
+    services:
+    (flake.inputs.nixpkgs.lib.nixosSystem {
+      modules = [
+        flake.nixosModules.sensor
+        {
+          inherit services;
+          nixpkgs.pkgs = pkgs;
+        }
+      ];
+    }).config.system.build.activatedEtc;
+in
+{
+  join = system { };
+  embedded = system { trawl.cluster.mode = "embedded"; };
+
+  # For a version whose trawl.json cannot name the source of its rules.
+  localRules = system {
+    trawl.cluster = {
+      mode = "embedded";
+      configuration.analyzers.suricata.upstream.directory.path = "/var/lib/trawl/rules";
+    };
+  };
+
+  # A control plane that other nodes can join.
+  server = system {
+    trawl.cluster.mode = "embedded";
+    k3s.nodeIP = "198.51.100.5";
+  };
+
+  # A version without the CRD of PortMirror, and without the role trawl-viewer.
+  older = system {
+    trawl.cluster = {
+      mode = "embedded";
+      deployment = pkgs.runCommand "older-manifests" { } ''
+        cp -r --no-preserve=mode ${flake.packages.x86_64-linux.manifests} $out
+        sed -i /portmirrors/d $out/crds/kustomization.yaml
+        grep -rlw trawl-viewer $out/deploy | xargs sed -i s/trawl-viewer/trawl-older-viewer/
+      '';
+    };
+  };
+}

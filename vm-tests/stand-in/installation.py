@@ -1,0 +1,68 @@
+"""Disks and USB sticks: what is refused, what is corrected, and what is erased."""
+
+import json
+from pathlib import Path
+
+from cables import connect, disk
+from machine import Machine, run, say
+
+
+def plug_stick(sensor: Machine, configuration: dict) -> None:
+    stick = sensor.add_disk("stick", 0.1, "usb")
+    run("mformat", "-i", stick, "-F", "::")
+    run("mcopy", "-i", stick, "-", "::trawl.json", input=json.dumps(configuration).encode())
+
+
+def refuse_targets(sensor: Machine) -> None:
+    """/dev/vda is empty, /dev/vdb too small, and /dev/vdc gets a file."""
+    sensor.succeed("mkfs.ext4 -q /dev/vdc; mount --mkdir /dev/vdc /run/other; echo kept >/run/other/file")
+    sensor.refuses("trawl-appliance install /dev/vdc --overwrite", "is in use: it is mounted at /run/other")
+    sensor.succeed("umount /run/other")
+    for target, words in (("vdc", "has data (ext4)"), ("vdb", "too small"), ("vdx", "there is no disk"), ("sda", "runs from"), ("sda1", "partition")):
+        sensor.refuses(f"trawl-appliance install /dev/{target}", words)
+    assert sensor.succeed("mount /dev/vdc /run/other; cat /run/other/file; umount /run/other") == "kept"
+
+
+def disks(directory: Path, image: str) -> None:
+    configuration = connect("192.0.2.1", "192.0.2.5", 24)
+    with Machine(directory, disk(image), 4) as sensor:
+        sensor.disks["disk"] = "sata"
+        sensor.start()
+        sensor.wait_for_console("Trawl: its disk was not found")
+        sensor.crash()
+
+        sensor.disks["disk"] = "usb"
+        for name, gib in (("internal", 32), ("data", 8), ("other", 32)):
+            sensor.add_disk(name, gib)
+        sensor.configure(configuration | {"management": {"interface": "enp9s0"}})
+        sensor.start()
+        sensor.wait_for_console("there is no interface enp9s0")
+        refuse_targets(sensor)
+        say(sensor.succeed("trawl-appliance install /dev/vda"))
+
+        del sensor.disks["disk"]
+        corrected = configuration | {"dataDisk": "/dev/vdb"}
+        plug_stick(sensor, corrected)
+        sensor.reboot()
+        sensor.wait_for_console("trawl.json was taken from the USB stick", "enp0s3 has 192.0.2.5", "/dev/vdb has history and captures")
+        sensor.succeed("journalctl -u trawl-first-boot | grep 'taken from the USB stick'; grep enp9s0 /config/trawl.previous.json")
+        sensor.succeed("systemctl is-active trawl-captured; findmnt /var/lib/trawl/history | grep vdb")
+        sensor.succeed("echo kept | tee /var/lib/trawl/captures/file /var/lib/file")
+
+        sensor.succeed("systemctl --no-block poweroff")
+        sensor.wait_for_shutdown()
+        plug_stick(sensor, corrected | {"install": {"disk": "/dev/vdc", "overwrite": True}})
+        sensor.start()
+        sensor.wait_for_console("its field install could erase data")
+        assert sensor.succeed("cat /var/lib/trawl/captures/file /var/lib/file").split() == ["kept", "kept"]
+
+        own = corrected | {"usb": False, "history": {"size": "1Gi", "encrypted": True}}
+        sensor.succeed(f"mount -o remount,rw /config; echo '{json.dumps(own)}' >/config/trawl.json; sync")
+        sensor.refuses("trawl-appliance reset sensor-2", "nothing was erased")
+        sensor.succeed("trawl-appliance reset sensor-1")
+        sensor.wait_for_shutdown()
+        plug_stick(sensor, corrected | {"name": "sensor-2"})
+        sensor.start()
+        sensor.wait_for_console("this is sensor-1", "the state partition is mounted", "/dev/vdb has history and captures")
+        sensor.succeed("[ ! -e /var/lib/file ] && [ ! -e /var/lib/trawl/captures/file ]")
+        sensor.wait_until("test -s /run/trawl/history.key")
