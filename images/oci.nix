@@ -49,6 +49,7 @@ let
     name: packages:
     pack name [ name ] ''
       program=${name}
+      PATH=${pkgs.lib.makeBinPath packages}:$PATH ${trawl}/bin/trawl-sensor check-analyzer ${name} configuration
       make_root root
       xargs cp -a --parents -t root <${pkgs.closureInfo { rootPaths = packages; }}/store-paths
       for package in ${toString packages}; do ln -sf $package/bin/* root/usr/bin/; done

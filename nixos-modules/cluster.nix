@@ -37,6 +37,22 @@ let
       );
     };
 
+    # The shims of containerd outlive k3s and ignore SIGTERM, so every shutdown would wait 90 s for them.
+    systemd.services.trawl-stop-shims = {
+      description = "End of the shims of containerd at a shutdown";
+      wantedBy = [ "k3s.service" ];
+      before = [ "k3s.service" ];
+      serviceConfig = {
+        Type = "oneshot";
+        RemainAfterExit = true;
+        ExecStop = toString (
+          pkgs.writeShellScript "trawl-stop-shims" ''
+            [ "$(systemctl is-system-running)" != stopping ] || systemctl kill --signal=KILL k3s.service || true
+          ''
+        );
+      };
+    };
+
     # The password of the node is there, and a cluster refuses a node that has lost it.
     environment.etc.rancher.source = "/var/lib/rancher/etc";
     systemd.tmpfiles.settings."10-trawl" = {

@@ -37,6 +37,9 @@ jq --arg key "$public_key" --slurpfile site "$site" '$site[0] as $site | . * $si
   | .store.backend |= ($site.backend // .) | .analyzers.suricata.upstream |= ($site.upstream // .)
   | .signing.publicKeys += [$key]' "$CONFIGURATION" >trawl.yaml
 trawl-operator config check trawl.yaml
+# A download trusts no other authorities, also when the gateway sends it on to a bucket.
+jq -r --rawfile public "$PUBLIC_AUTHORITIES" '.store.backend.s3 // empty | .caPem // $public' trawl.yaml |
+  sed -n '/^-----BEGIN CERTIFICATE-----/,/^-----END/p' >>ca.crt
 sed -i "s/CONFIGURATION_HASH/sha256-$(sha256sum trawl.yaml | cut -c1-16)/" ../embedded/kustomization.yaml
 
 mkdir -p "${manifest%/*}"

@@ -35,6 +35,7 @@ in
       environment = {
         DEPLOYMENT = "${cfg.deployment}";
         CONFIGURATION = "${configuration}";
+        PUBLIC_AUTHORITIES = "${pkgs.cacert}/etc/ssl/certs/ca-bundle.crt";
       };
       script = builtins.readFile ./install.sh;
       scriptArgs = "/run/trawl-node/public-name /var/lib/rancher/k3s/server/manifests/trawl.yaml /run/trawl-node/installation.json";

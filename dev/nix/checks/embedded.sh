@@ -21,9 +21,10 @@ ln -s gone manifests/old.yaml
 render 192.0.2.5 -verify_ip
 [ ! -L manifests/old.yaml ]
 [ ! -s manifests/trawl-starter.yaml ]
-echo '{"fields": {"content": {"proxy": "http://proxy.example:3128"}}, "upstream": {"directory": {"path": "/var/lib/trawl/rules"}},
+echo '{"fields": {"content": {"proxy": "http://proxy.example:3128"}}, "backend": {"s3": {"endpoint": "https://s3.example", "bucket": "captures", "region": "a"}}, "upstream": {"directory": {"path": "/var/lib/trawl/rules"}},
   "objects": [], "patches": [], "starter": [{"kind": "CapturePolicy"}]}' >site.json
 render sensor-2.example -verify_hostname
+[ "$(grep -c 'BEGIN CERTIFICATE' manifests/trawl.yaml)" -gt 50 ] || { echo "a download does not trust a public bucket"; exit 1; }
 grep -Fx '{"kind":"CapturePolicy","spec":{"retention":"7d"}}' manifests/trawl-starter.yaml
 [ "$(grep -c 'objectset.rio.cattle.io/prune: "false"' manifests/trawl.yaml)" = "$(grep -cxE 'kind: (CustomResourceDefinition|Namespace)' manifests/trawl.yaml)" ]
 [ "$(cat state/keys/*)" = "$keys" ]
