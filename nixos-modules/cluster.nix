@@ -140,6 +140,8 @@ let
       ];
       manifests = lib.mapAttrs (_: source: { inherit source; }) cfg.manifests;
     };
+    # The end of a restore deletes the captures that are there, so none must be made before it.
+    systemd.services.k3s.unitConfig.ConditionPathExists = "!/var/lib/trawl-restore.captures";
     systemd.services.trawl-create-cas = {
       description = "Certificate authorities of the embedded control plane";
       requiredBy = [ "k3s.service" ];

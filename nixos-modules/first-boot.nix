@@ -100,10 +100,7 @@ in
     systemd.services.trawl-console = {
       description = "Status of this sensor on its consoles";
       wantedBy = [ "multi-user.target" ];
-      after = [
-        "trawl-first-boot.service"
-        "trawl-captured.service"
-      ];
+      after = [ "trawl-first-boot.service" ];
       serviceConfig = {
         ExecStart = "${package}/bin/trawl-appliance console";
         Restart = "always";

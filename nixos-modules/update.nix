@@ -74,6 +74,7 @@ in
       # An update overwrites the other slot, which a version on trial needs for its rollback.
       after = [
         "network-online.target"
+        "systemd-bless-boot.service"
         "trawl-verify-boot.service"
       ];
       onSuccess = lib.optional cfg.reboot "trawl-reboot.service";

@@ -48,6 +48,7 @@
           "rules": {"source": "file"},
       })
       sensor.start()
+      sensor.wait_until_succeeds("mountpoint /config")
       sensor.succeed(f"mount -o remount,rw /config && echo '{configuration}' >/config/trawl.json")
       sensor.succeed("trawl-appliance rules - <<'RULES'\n" + ${builtins.toJSON (builtins.readFile ../dev/analyzers/local.rules)} + "RULES\n")
       sensor.shutdown()

@@ -153,6 +153,9 @@ fn disk(image: &Image, facts: &Facts) -> Outcome {
             "{} hold an image of Trawl, and their partitions can be confused; remove the USB stick, and reboot",
             facts.image_disks.join(" and ")
         )),
+        _ if facts.has_unused_data_disk => Err(
+            "a data disk is not mounted, so its captures can be neither downloaded nor deleted; name it in dataDisk, or remove it".into(),
+        ),
         _ if facts.is_state_mounted => Ok("the state partition is mounted".into()),
         Some(gib) if gib < needed => Err(format!("too small: it has {gib} GiB and needs {needed} GiB, so nothing is stored; put the system on a larger one with `trawl-appliance install DISK` or the field install")),
         _ => Err("the state partition cannot be mounted, so nothing is stored; see journalctl -u trawl-state, or erase it with `trawl-appliance reset NAME`".into()),
@@ -160,6 +163,9 @@ fn disk(image: &Image, facts: &Facts) -> Outcome {
 }
 
 fn space(facts: &Facts) -> Outcome {
+    if facts.data_free_bytes.is_some_and(|free| free < MIN_FREE_BYTES) {
+        return Err("the data disk is nearly full or read-only; delete captures, or see journalctl -k for errors of the disk".into());
+    }
     match facts.free_bytes >= MIN_FREE_BYTES {
         true => Ok("1 GiB or more is free".into()),
         false => Err(

@@ -9,6 +9,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Url;
 use serde::Deserialize;
+use serde_json::{Map, Value};
 use trawl_config::names::{is_dns_label, is_dns_subdomain};
 
 use self::site::{BucketStore, DiskHistory, InstallTarget, Rules, StarterPolicy, StarterTap, UpdateSource};
@@ -19,6 +20,7 @@ pub(crate) mod site;
 pub(crate) mod syntax;
 
 const MAX_BYTES: usize = 65_536;
+const OBJECTS: [&str; 7] = ["history", "install", "policy", "rules", "store", "tap", "update"];
 
 /// The role of a machine in its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, clap::ValueEnum)]
@@ -78,6 +80,22 @@ impl Management {
     pub fn own_address(&self) -> Option<IpAddr> {
         Some(address_with_prefix(self.address.as_deref()?)?.0)
     }
+
+    /// The fields with an address that no host of its network can have.
+    fn impossible_addresses(&self) -> Vec<String> {
+        let Some((own, prefix)) = self.address.as_deref().and_then(address_with_prefix) else {
+            return Vec::new();
+        };
+        let is_impossible = |address: IpAddr| {
+            let is_edge = matches!(address, IpAddr::V4(v4) if prefix < 31 && [0, u32::MAX << prefix].contains(&(v4.to_bits() << prefix)));
+            is_edge || address.is_loopback() || address.is_multicast() || address.is_unspecified()
+        };
+        let fields = [("address", Some(own)), ("gateway", self.gateway)].into_iter();
+        fields
+            .filter(|(_, address)| address.is_some_and(is_impossible))
+            .map(|(field, _)| format!("management.{field}: must be the address of a host, and not a network, broadcast, multicast or loopback address"))
+            .collect()
+    }
 }
 
 /// Reads enough of a file to parse it, or to find it too large.
@@ -96,6 +114,14 @@ impl Configuration {
     /// The first mistake in its structure, or else all mistakes in its values.
     pub fn parse(bytes: &[u8], mode: Option<Mode>) -> Result<Self, Vec<String>> {
         let mut configuration: Self = syntax::decode(bytes).map_err(|problem| vec![problem])?;
+        // serde also takes a list for the fields of an object.
+        let fields: Map<String, Value> = syntax::decode(bytes).unwrap_or_default();
+        if let Some(field) = OBJECTS
+            .iter()
+            .find(|field| fields.get(**field).is_some_and(Value::is_array))
+        {
+            return Err(vec![format!("{field}: expected an object in {{ }}")]);
+        }
         let interface = &mut configuration.management.interface;
         if is_mac_address(interface) {
             *interface = interface.to_ascii_lowercase().replace('-', ":");
@@ -112,9 +138,14 @@ impl Configuration {
     /// The same as there, or else the conflicts.
     pub fn check(bytes: &[u8], mode: Option<Mode>) -> Result<Self, Vec<String>> {
         let configuration = Self::parse(bytes, mode)?;
-        match configuration.conflicts() {
-            conflicts if conflicts.is_empty() || mode != Some(Mode::Embedded) => Ok(configuration),
-            conflicts => Err(conflicts),
+        let mut problems = configuration.management.impossible_addresses();
+        if mode == Some(Mode::Embedded) {
+            problems.extend(configuration.conflicts());
+        }
+        if problems.is_empty() {
+            Ok(configuration)
+        } else {
+            Err(problems)
         }
     }
 

@@ -26,6 +26,8 @@ const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
 const LATER_FIELDS: &str = "tap policy rules retention store history dataDisk proxy update install usb";
 
 pub fn run(settings: &Settings) -> anyhow::Result<()> {
+    // Without a valid file, the size and age of the image would delete a longer history.
+    turn_off_disk_history()?;
     restore::finish_state();
     let credential = std::env::var_os("CREDENTIALS_DIRECTORY")
         .map(|directory| PathBuf::from(directory).join("trawl.config"))
@@ -45,6 +47,9 @@ pub fn run(settings: &Settings) -> anyhow::Result<()> {
         network(&configuration.management).as_bytes(),
     )?;
     let node_name = node_name(&configuration, settings.mode);
+    if let Some(storage) = usb::Storage::of(&configuration) {
+        remember(usb::STORAGE, &serde_json::to_string(&storage)?);
+    }
     for (name, text) in [
         ("authorized_keys", configuration.ssh_keys.join("\n")),
         (CAPTURED, captured_environment(&configuration.history)),

@@ -28,6 +28,9 @@ pub fn prepare(settings: &Settings) -> Result<()> {
     else {
         return Ok(());
     };
+    let meanwhile =
+        format!("checking {name} and moving data to it; the sensor captures nothing until that is done");
+    notes::put(notes::DATA_DISK, &Err(meanwhile));
     match mount(settings, Path::new(&name)) {
         Ok(path) => notes::put(
             notes::DATA_DISK,
@@ -51,6 +54,11 @@ pub fn is_mounted() -> bool {
     device(MOUNT_POINT).is_some() && device(MOUNT_POINT) != device("/var/lib")
 }
 
+/// Whether the machine has a data disk that it does not use.
+pub fn is_unused() -> bool {
+    Path::new("/dev/disk/by-label").join(DATA_LABEL).exists() && !is_mounted()
+}
+
 /// The disk, and whether it must be formatted. Names such as `/dev/sdb` change, so the label comes first.
 fn choose<'a>(all: &'a [Device], path: &Path) -> Result<(&'a Device, bool)> {
     let labelled = Vec::from_iter(all.iter().filter(|disk| disk.is_data_disk()));
@@ -67,10 +75,10 @@ fn mount(settings: &Settings, name: &Path) -> Result<PathBuf> {
     let with_disk =
         |flags: &[&str]| Vec::from_iter(flags.iter().map(PathBuf::from).chain([disk.path.clone()]));
     if is_new {
-        let (signatures, name) = (disks::signatures(settings, disk)?.join(", "), disk.path.display());
+        let name = disk.path.display();
         ensure!(
-            signatures.is_empty(),
-            "{name} has data ({signatures}), and is unchanged; `wipefs --all {name}` erases it"
+            disks::signatures(settings, disk)?.is_empty() && disks::is_blank(disk)?,
+            "{name} has data, and is unchanged; to erase it, run `wipefs --all {name} && dd if=/dev/zero of={name} bs=1M count=1`"
         );
         settings.run("mkfs.ext4", with_disk(&["-q", "-m0", "-L", DATA_LABEL]))?;
     }
@@ -131,7 +139,7 @@ fn take_over(settings: &Settings, place: &Path, on_disk: &Path, is_merged: bool)
     let is_first = !on_disk.exists();
     if is_first {
         let unfinished = on_disk.with_extension("new");
-        copy(&unfinished)?;
+        copy(&unfinished).inspect_err(|_| drop(files::remove(&unfinished)))?;
         rustix::fs::sync();
         fs::rename(unfinished, on_disk)?;
     } else if is_merged {

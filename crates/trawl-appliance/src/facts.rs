@@ -17,7 +17,7 @@ use crate::configuration::Configuration;
 use crate::credentials::{self, KUBELET_CERTIFICATE};
 use crate::settings::Settings;
 use crate::token::Token;
-use crate::{configure, deployments, disks, notes, programs};
+use crate::{configure, data_disk, deployments, disks, notes, programs};
 
 pub struct Facts {
     /// `None` without a file.
@@ -28,6 +28,9 @@ pub struct Facts {
     pub disk_bytes: Option<u64>,
     /// 0 for a state that is read-only.
     pub free_bytes: u64,
+    /// The same for the data disk, if it is mounted.
+    pub data_free_bytes: Option<u64>,
+    pub has_unused_data_disk: bool,
     pub attachments: Result<Vec<AttachmentStatus>, String>,
     pub is_kubelet_healthy: bool,
     /// What the k3s server says to our token; `None` when there is none to join.
@@ -120,7 +123,9 @@ pub async fn gather(settings: &Settings) -> Facts {
         links: links(settings).map_err(|error| format!("{error:#}")),
         is_state_mounted: is_state_mounted(),
         disk_bytes: disk_bytes(),
-        free_bytes: free_bytes(),
+        free_bytes: free_bytes("/var"),
+        data_free_bytes: data_disk::is_mounted().then(|| free_bytes(data_disk::MOUNT_POINT)),
+        has_unused_data_disk: data_disk::is_unused(),
         attachments: attachments().await,
         is_kubelet_healthy,
         server_probe,
@@ -169,8 +174,8 @@ fn has_failed(unit: &str) -> bool {
     output.is_ok_and(|output| output.status.success())
 }
 
-fn free_bytes() -> u64 {
-    let writable = statvfs("/var")
+fn free_bytes(path: &str) -> u64 {
+    let writable = statvfs(path)
         .ok()
         .filter(|found| !found.f_flag.contains(StatVfsMountFlags::RDONLY));
     writable.map_or(0, |found| found.f_bavail * found.f_frsize)

@@ -57,15 +57,7 @@ pub async fn from_file(settings: &Settings, path: &Path) -> Result<()> {
         configure::applied(settings).and_then(Result::ok),
     );
     let entries = || boot_entries::list(&image.id).context("cannot list the kernel images");
-    // An update overwrites the other slot, which a version on trial needs for its rollback.
-    let is_on_trial = entries()?
-        .iter()
-        .any(|entry| entry.version == image.version && entry.state != State::Good);
-    ensure!(
-        !is_on_trial,
-        "the running version has not passed its checks yet; try again in ten minutes"
-    );
-
+    refuse_during_trial(image)?;
     let work = tempfile::tempdir_in("/var/tmp").context("cannot make a directory in /var/tmp")?;
     let directory = locate(path, work.path())
         .and_then(|directory| check_files(&directory, &image.id).map(|()| directory))
@@ -94,6 +86,19 @@ pub async fn from_file(settings: &Settings, path: &Path) -> Result<()> {
             new.version
         );
     }
+    Ok(())
+}
+
+/// An update overwrites the other slot, which a version on trial needs for its rollback.
+fn refuse_during_trial(image: &Image) -> Result<()> {
+    let entries = boot_entries::list(&image.id).context("cannot list the kernel images")?;
+    let is_on_trial = entries
+        .iter()
+        .any(|entry| entry.version == image.version && entry.state != State::Good);
+    ensure!(
+        !is_on_trial,
+        "the running version has not passed its checks yet; try again in ten minutes"
+    );
     Ok(())
 }
 
@@ -148,6 +153,7 @@ async fn install(settings: &Settings, file: Option<&Configuration>, url: &str) -
         has_key(settings.image()?, file),
         "this sensor trusts no key for updates; set update.key in trawl.json, and reboot"
     );
+    refuse_during_trial(settings.image()?)?;
     let _lock = lock()?;
     if let Err(error) = update::save_baseline(settings).await {
         eprintln!("{error:#}");

@@ -29,7 +29,7 @@ pub fn run(settings: &Settings, name: &str) -> Result<()> {
         "a new version has not passed its checks yet; reboot into it first"
     );
     ensure!(
-        file.data_disk.is_none() || data_disk::is_mounted(),
+        file.data_disk.is_none() && !data_disk::is_unused() || data_disk::is_mounted(),
         "the data disk is not mounted, so it would keep its captures; see trawl-appliance status"
     );
     let all = disks::list(settings)?;

@@ -51,16 +51,20 @@ fn stage(root: &Path, input: impl Read, replaces_captures: bool) -> Result<usize
     );
     let clean_up = || files::remove(&unpacking).and(files::remove(&staged_captures));
     clean_up()?;
-    ensure!(
-        replaces_captures
-            || trawl_content::tree::files(&captures)
-                .unwrap_or_default()
-                .is_empty(),
-        "this sensor has captures of its own; back it up, then pass --replace to delete them"
-    );
+    // Also after the unpacking, during which a policy may have captured.
+    let may_replace = || {
+        let own = trawl_content::tree::files(&captures).unwrap_or_default();
+        ensure!(
+            replaces_captures || own.iter().all(|file| file.starts_with(STAGED_CAPTURES)),
+            "this sensor has captures of its own; back it up, then pass --replace to delete them"
+        );
+        Ok(())
+    };
+    may_replace()?;
     let unpacked = make_private(&unpacking)
         .and_then(|()| Ok(fs::create_dir_all(&staged_captures)?))
-        .and_then(|()| unpack(input, &unpacking, &staged_captures));
+        .and_then(|()| unpack(input, &unpacking, &staged_captures))
+        .and_then(|count| may_replace().map(|()| count));
     let count = unpacked.inspect_err(|_| drop(clean_up()))?;
     rustix::fs::sync();
     files::rename(&unpacking, &root.join(READY))?;
@@ -229,7 +233,8 @@ fn move_captures(root: &Path) -> Result<bool> {
     }
     ensure!(
         moving.exists(),
-        "the captures of the backup are on the data disk, which is not mounted"
+        "the captures of the backup are on the data disk, which is not mounted; k3s waits for them until you delete {}",
+        pending.display()
     );
     for entry in files::entries(&moving)? {
         files::rename(&entry, &captures.join(entry.file_name().unwrap_or_default()))?;

@@ -6,7 +6,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use serde::{Deserialize, Serialize};
 
+use crate::configuration::site::DiskHistory;
 use crate::configuration::{self, Configuration, Mode};
 use crate::disks::{self, Device, ESP_LABEL};
 use crate::settings::Settings;
@@ -15,6 +17,47 @@ use crate::{configure, notes, state};
 /// The kernel pauses before it reads a stick, and some sticks are slow to start.
 const WAIT: Duration = Duration::from_secs(10);
 const MASS_STORAGE_CLASS: &str = "08";
+
+/// In the state: the [`Storage`] of the last valid file.
+pub const STORAGE: &str = "storage";
+
+/// The settings whose change can erase data, or put it out of reach.
+#[derive(Serialize, Deserialize)]
+pub struct Storage {
+    history: DiskHistory,
+    data_disk: Option<String>,
+    bucket: Option<String>,
+}
+
+impl Storage {
+    /// `None` for the file of a stick that installs.
+    pub fn of(file: &Configuration) -> Option<Self> {
+        file.install.is_none().then(|| Self {
+            history: file.history.clone(),
+            data_disk: file.data_disk.clone(),
+            bucket: file.store.as_ref().map(|store| store.s3.bucket.clone()),
+        })
+    }
+
+    /// The first field in which `file` differs.
+    fn changed_by(&self, file: &Configuration) -> Option<&'static str> {
+        let Some(new) = Self::of(file) else {
+            return Some("install");
+        };
+        let changes = [
+            ("history", new.history != self.history),
+            (
+                "dataDisk",
+                new.data_disk != self.data_disk && self.data_disk.is_some(),
+            ),
+            ("store", new.bucket != self.bucket),
+        ];
+        changes
+            .into_iter()
+            .find(|(_, differs)| *differs)
+            .map(|(field, _)| field)
+    }
+}
 
 #[derive(Debug, PartialEq, Eq)]
 enum Decision<'a> {
@@ -30,8 +73,8 @@ pub fn correct(settings: &Settings) {
     if !settings.accepts_usb || own.as_deref().is_some_and(is_turned_off) {
         return;
     }
-    let outcome =
-        files_on_sticks(settings).and_then(|files| match decide(own.as_deref(), &files, settings.mode) {
+    let outcome = files_on_sticks(settings).and_then(|files| {
+        match decide(own.as_deref(), &state::load(STORAGE), &files, settings.mode) {
             Decision::NoFile => Ok(None),
             Decision::Same => Ok(Some(Ok(
                 "trawl.json on the USB stick is the one in use; remove the stick".into(),
@@ -44,7 +87,8 @@ pub fn correct(settings: &Settings) {
                     "trawl.json was taken from the USB stick; remove the stick".into()
                 ))
             }),
-        });
+        }
+    });
     let failed = |error| {
         Some(Err(format!(
             "trawl.json was not taken from a USB stick: {error:#}"
@@ -62,7 +106,12 @@ fn is_turned_off(own: &[u8]) -> bool {
     text.contains("\"usb\":false")
 }
 
-fn decide<'a>(own: Option<&[u8]>, files: &'a [Vec<u8>], mode: Option<Mode>) -> Decision<'a> {
+fn decide<'a>(
+    own: Option<&[u8]>,
+    last_storage: &str,
+    files: &'a [Vec<u8>],
+    mode: Option<Mode>,
+) -> Decision<'a> {
     let Some(first) = files.first() else {
         return Decision::NoFile;
     };
@@ -76,28 +125,19 @@ fn decide<'a>(own: Option<&[u8]>, files: &'a [Vec<u8>], mode: Option<Mode>) -> D
         Ok(file) => file,
         Err(problems) => return Decision::Refuse(format!("correct it, and reboot\n{}", problems.join("\n"))),
     };
-    let current = own.and_then(|own| Configuration::parse(own, mode).ok());
-    match current
-        .filter(|current| current.install.is_none())
-        .and_then(|current| erases(&current, &file))
-    {
+    let storage = match own.and_then(|own| Configuration::parse(own, mode).ok()) {
+        Some(current) => Storage::of(&current),
+        None => serde_json::from_str(last_storage).ok(),
+    };
+    match storage.and_then(|storage| storage.changed_by(&file)) {
+        Some("install") => {
+            Decision::Refuse("its field install could erase data of this sensor; remove it".into())
+        }
         Some(field) => Decision::Refuse(format!(
-            "its field {field} could erase data of this sensor; change that over SSH"
+            "its field {field} could erase data of this sensor; keep it as it was, and change it over SSH"
         )),
         None => Decision::Take(first),
     }
-}
-
-/// The field of `new` that could cost a configured machine a disk, or its history.
-fn erases(current: &Configuration, new: &Configuration) -> Option<&'static str> {
-    let changes = [
-        ("install", new.install.is_some()),
-        ("history", new.history != current.history),
-    ];
-    changes
-        .into_iter()
-        .find(|(_, erases)| *erases)
-        .map(|(field, _)| field)
 }
 
 fn replace(settings: &Settings, own: Option<&[u8]>, bytes: &[u8]) -> Result<()> {
@@ -180,7 +220,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::configuration::tests::file;
+    use crate::configuration::tests::{file, joining};
     use crate::disks::tests::{disk, machine};
 
     #[test]
@@ -189,7 +229,7 @@ mod tests {
         let installs = file(&json!({"install": {"disk": "/dev/vda", "overwrite": true}}));
         let decision = |own: Option<&[u8]>, files: &[&Vec<u8>]| {
             let files = Vec::from_iter(files.iter().copied().cloned());
-            format!("{:?}", decide(own, &files, Some(Mode::Join)))
+            format!("{:?}", decide(own, "", &files, Some(Mode::Join)))
         };
         for (files, words) in [
             (&[][..], "NoFile"),
@@ -212,6 +252,21 @@ mod tests {
         ] {
             assert!(decision(not_configured, &[&installs]).starts_with("Take"));
         }
+    }
+
+    #[test]
+    fn stick_cannot_drop_the_data_disk_of_a_sensor_whose_file_is_broken() {
+        let fields = json!({"dataDisk": "/dev/sdb"});
+        let last = serde_json::to_string(&Storage::of(&joining(&fields))).unwrap();
+        let decision = |fields| {
+            format!(
+                "{:?}",
+                decide(Some(b"{"), &last, &[file(fields)], Some(Mode::Join))
+            )
+        };
+        assert!(decision(&fields).starts_with("Take"));
+        let without = json!({});
+        assert!(decision(&without).contains("field dataDisk could erase"));
     }
 
     #[test]

@@ -26,8 +26,8 @@ use crate::request::Target;
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// Pause after a sweep that failed, as it does while the manifests are still being applied.
 const SWEEP_RETRY: Duration = Duration::from_secs(5);
-/// Most tickets that one sweep reads.
-const SWEEP_LIMIT: u32 = 500;
+/// Tickets per list request. Their annotations can make each 256 KiB large.
+const SWEEP_LIMIT: u32 = 50;
 /// `Retry-After` for a ticket that is not younger than the first probe. Timestamps have whole seconds.
 const NEW_TICKET_RETRY: Duration = Duration::from_secs(1);
 
@@ -91,10 +91,15 @@ impl Tickets {
     /// Probes the policy, and deletes expired tickets.
     pub async fn sweep(&self) -> Result<(), String> {
         let probe = self.probe().await?;
-        let first = ListParams::default().limit(SWEEP_LIMIT);
-        for ticket in with_timeout("list downloadtickets", self.api.list(&first)).await? {
-            if is_expired(&ticket, probe.now) {
-                self.delete(&ticket).await?;
+        let mut page = ListParams::default().limit(SWEEP_LIMIT);
+        loop {
+            let tickets = with_timeout("list downloadtickets", self.api.list(&page)).await?;
+            for ticket in tickets.iter().filter(|ticket| is_expired(ticket, probe.now)) {
+                self.delete(ticket).await?;
+            }
+            page.continue_token = tickets.metadata.continue_.filter(|token| !token.is_empty());
+            if page.continue_token.is_none() {
+                break;
             }
         }
         probe.enforced_since.map(drop).ok_or_else(|| NOT_ENFORCED.into())

@@ -29,8 +29,13 @@ impl Cluster {
             None => Kubeconfig::read(),
         };
         let kubeconfig = kubeconfig.map_err(|error| {
-            Failure::usage(format!("no usable kubeconfig: {error}"))
-                .hint("name one with --kubeconfig FILE, set KUBECONFIG, or put it at ~/.kube/config")
+            // Further lines quote the file, which holds secrets.
+            let error = error.to_string();
+            Failure::usage(format!(
+                "no usable kubeconfig: {}",
+                error.lines().next().unwrap_or_default()
+            ))
+            .hint("name one with --kubeconfig FILE, set KUBECONFIG, or put it at ~/.kube/config")
         })?;
         let context = cluster_args
             .context
@@ -76,6 +81,14 @@ impl Cluster {
             .get_or_try_init(|| self.new_client(None))
             .await
             .cloned()
+    }
+
+    /// Whether a user of the kubeconfig has this token.
+    pub fn has_token(&self, token: &str) -> bool {
+        let users = self.kubeconfig.auth_infos.iter();
+        users
+            .filter_map(|user| serde_json::to_value(&user.auth_info).ok())
+            .any(|user| user["token"] == token)
     }
 
     /// A client whose only credential is `token`.

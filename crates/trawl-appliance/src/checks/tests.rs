@@ -40,6 +40,8 @@ fn healthy() -> Facts {
         boot_entries: Ok(Vec::new()),
         has_update_failed: false,
         free_bytes: 8 << 30,
+        data_free_bytes: None,
+        has_unused_data_disk: false,
         has_install_failed: false,
         are_deployments_available: true,
         starter_objects: Ok(Vec::new()),
@@ -72,7 +74,15 @@ fn healthy_sensor_lists_its_mirrors_without_the_management_interface() {
 #[test]
 fn each_fault_is_the_first_problem_and_says_what_to_do() {
     type Fault = fn(&mut Facts);
-    let faults: [(Fault, &str); 23] = [
+    let faults: [(Fault, &str); 25] = [
+        (
+            |f| f.data_free_bytes = Some(0),
+            "space: the data disk is nearly full",
+        ),
+        (
+            |f| f.has_unused_data_disk = true,
+            "disk: a data disk is not mounted",
+        ),
         (
             |f| f.is_clock_synchronized = Ok(false),
             "clock: not synchronized, and its date is 1970-01-01",

@@ -53,7 +53,8 @@ pub fn detection(configuration: &Configuration, objects: &Result<Vec<Value>, Str
             .filter(|_| is_current)
             .unwrap_or("Pending")
         {
-            phase if phase == wanted => Ok(format!("the {noun} {name} is {phase}")),
+            // A policy at its hourly limit works, and must not fail the trial of a new version.
+            phase if phase == wanted || phase == "RateLimited" => Ok(format!("the {noun} {name} is {phase}")),
             phase => Err(format!(
                 "the {noun} {name} is {phase}; see trawlctl {noun} describe {name}"
             )),
@@ -105,7 +106,13 @@ mod tests {
             |phase, observed| object("NetworkTap", TAP, phase, observed),
             |phase| object("CapturePolicy", POLICY, phase, 2),
         );
-        assert!(detection(&file, &Ok(vec![tap("Active", 2), policy("Armed")])).is_ok());
+        for phase in ["Armed", "RateLimited"] {
+            assert!(
+                detection(&file, &Ok(vec![tap("Active", 2), policy(phase)]))
+                    .unwrap()
+                    .ends_with(phase)
+            );
+        }
         for (objects, words) in [
             (Err("refused".to_owned()), "unknown"),
             (Ok(vec![]), "the tap mirror is not created"),

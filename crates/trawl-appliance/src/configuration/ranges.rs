@@ -32,7 +32,14 @@ impl Configuration {
     #[must_use]
     pub fn conflicts(&self) -> Vec<String> {
         let (management, address) = (&self.management, self.management.own_address());
-        let host_of = |url: Option<&str>| Url::parse(url?).ok()?.host_str()?.parse().ok();
+        let host_of = |url: Option<&str>| {
+            Url::parse(url?)
+                .ok()?
+                .host_str()?
+                .trim_matches(['[', ']'])
+                .parse()
+                .ok()
+        };
         let single = [
             ("management.address", address),
             ("management.gateway", management.gateway),
@@ -59,11 +66,22 @@ impl Configuration {
             .ntp
             .iter()
             .map(|server| ("management.ntp", server.parse().ok()));
+        let is_out_of_reach =
+            |address: IpAddr| address.is_ipv6() || address.is_loopback() || address.is_unspecified();
+        // Laptops and pods use these.
+        let out_of_reach = single
+            .into_iter()
+            .filter(|(field, _)| !field.starts_with("management") && *field != "update.url")
+            .filter(|(_, address)| address.is_some_and(is_out_of_reach))
+            .map(|(field, _)| {
+                format!("{field}: must be a name, or an IPv4 address that other machines can reach")
+            });
         let all = single.into_iter().chain(dns).chain(ntp);
         let mut found = Vec::from_iter(
             all.filter_map(|(field, address)| Some(format!("{field}: {}", conflict(address?)?))),
         );
         found.dedup();
+        found.extend(out_of_reach);
         if address.is_some_and(|address| address.is_ipv6()) {
             found.push(format!("management.address: {ONLY_IPV6}"));
         }

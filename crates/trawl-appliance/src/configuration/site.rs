@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Url;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use trawl_config::admission::Retention;
 use trawl_config::analyzers::{Archive, is_proxy};
 use trawl_config::store::S3Config;
@@ -43,7 +43,7 @@ impl Default for StarterPolicy {
 }
 
 /// What is absent stays as the image has it.
-#[derive(Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub(crate) struct DiskHistory {
     pub size: Option<String>,
@@ -185,11 +185,15 @@ fn storage_rules(file: &Configuration) -> Vec<Rule> {
         ),
         (
             file.history.size.as_deref().is_none_or(is_history_size),
-            "history.size: must be 0 for none, a size of 64Mi or more such as 500Gi, or a share from 1% to 99%",
+            "history.size: must be \"0\" for none, a size of 64Mi or more such as 500Gi, or a share from 1% to 99%",
         ),
         (
             (file.history.max_age_hours).is_none_or(|hours| (1..=10_000).contains(&hours)),
             "history.maxAgeHours: must be 1 to 10000",
+        ),
+        (
+            (file.store.as_ref()).is_none_or(|store| Url::parse(&store.s3.endpoint).is_ok()),
+            "store.s3.endpoint: must be an address such as https://s3.example:9000",
         ),
         (
             file.data_disk.as_deref().is_none_or(is_device),
@@ -213,7 +217,8 @@ fn storage_rules(file: &Configuration) -> Vec<Rule> {
 
 fn source_rules(file: &Configuration) -> Vec<Rule> {
     let (rules, update) = (file.rules.as_ref(), &file.update);
-    let is_minisign_key = |key: &str| key.len() == 56 && key.starts_with("RW");
+    let is_minisign_key =
+        |key: &str| key.len() == 56 && key.starts_with("RW") && STANDARD.decode(key).is_ok();
     vec![
         (
             file.proxy.as_deref().is_none_or(is_proxy),

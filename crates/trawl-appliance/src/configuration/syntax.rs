@@ -27,11 +27,25 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
             message.rsplit_once(", expected "),
             error.path().iter().len(),
         ) {
-            (true, Some((_, expected)), _) => format!("{}: expected {expected}", error.path()),
+            (true, Some((_, expected)), _) => {
+                format!("{}: expected {}", error.path(), in_plain_words(expected))
+            }
             (.., 0) => message,
             _ => format!("{}: {message}", error.path()),
         }
     })
+}
+
+/// serde names the types of Rust.
+fn in_plain_words(expected: &str) -> String {
+    let (kind, place) = expected.split_at(expected.find(" at line").unwrap_or(expected.len()));
+    let kind = match kind {
+        "u8" | "u32" => "a whole number in its range",
+        "a sequence" => "a list in [ ]",
+        _ if kind.starts_with("struct ") => "an object in { }",
+        other => other,
+    };
+    format!("{kind}{place}")
 }
 
 fn explain(text: &str, error: &serde_json::Error) -> String {

@@ -293,3 +293,47 @@ fn networks_of_the_embedded_cluster_are_refused_but_do_not_lock_the_owner_out() 
     }
     assert!(embedded(&management("10.44.0.5/8")).conflicts().is_empty());
 }
+
+#[test]
+fn check_refuses_what_could_not_be_reached_or_is_misread() {
+    let management =
+        |address, gateway| json!({"management": {"interface": "a", "address": address, "gateway": gateway}});
+    for (fields, start) in [
+        (
+            management("192.0.2.0/24", "192.0.2.1"),
+            "management.address: must be the address of a host",
+        ),
+        (
+            management("192.0.2.5/24", "192.0.2.255"),
+            "management.gateway: must be the address of a host",
+        ),
+        (
+            management("127.0.0.5/8", "127.0.0.1"),
+            "management.address: must be the address of a host",
+        ),
+        (
+            json!({"publicName": "2001:db8::1"}),
+            "publicName: must be a name, or an IPv4",
+        ),
+        (
+            json!({"proxy": "http://[2001:db8::1]:3128"}),
+            "proxy: must be a name, or an IPv4",
+        ),
+        (
+            json!({"proxy": "http://127.0.0.1:3128"}),
+            "proxy: must be a name, or an IPv4",
+        ),
+        (
+            json!({"install": ["/dev/sda", true]}),
+            "install: expected an object",
+        ),
+        (json!({"policy": true}), "policy: expected an object"),
+    ] {
+        let problems = Configuration::check(&embedded_file(&fields), Some(Mode::Embedded))
+            .err()
+            .unwrap();
+        assert!(problems[0].starts_with(start), "{problems:?}");
+    }
+    let two_hosts = embedded_file(&management("192.0.2.0/31", "192.0.2.1"));
+    assert!(Configuration::check(&two_hosts, Some(Mode::Embedded)).is_ok());
+}

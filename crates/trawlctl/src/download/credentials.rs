@@ -46,7 +46,10 @@ impl Credentials<'_> {
             Err(error) => error,
         };
         // A context may exist for downloads alone, with a plugin whose tokens only the gateway accepts.
-        if let Some(plugin) = cluster.exec_plugin().filter(|_| is_unauthenticated(&error)) {
+        if let Some(plugin) = cluster
+            .exec_plugin()
+            .filter(|_| is_unauthenticated(&error) || !matches!(error, kube::Error::Api(_)))
+        {
             let token = token::of_plugin(&plugin).await?;
             if Claims::of(&token).is_some_and(|claims| claims.audiences == [GATEWAY_AUDIENCE]) {
                 self.refuse_cluster_token(&token).await?;
@@ -74,6 +77,9 @@ impl Credentials<'_> {
         let Some(cluster) = self.cluster else {
             return Ok(());
         };
+        if cluster.has_token(token.expose()) {
+            return Err(refuse("it is a token of your kubeconfig"));
+        }
         let Ok(client) = cluster.client_with_token(token.expose()).await else {
             return Ok(());
         };
@@ -82,6 +88,10 @@ impl Credentials<'_> {
             Ok(Err(kube::Error::Api(status))) if status.code == 403 => {
                 Err(refuse("the API server accepts it"))
             }
+            Ok(Err(error)) if is_unauthenticated(&error) => Ok(()),
+            _ if Claims::of(token).is_some_and(|claims| claims.audiences.len() > 1) => Err(refuse(
+                "it has other audiences too, and the API server cannot say whether it accepts it",
+            )),
             _ => Ok(()),
         }
     }

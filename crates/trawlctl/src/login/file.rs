@@ -63,6 +63,9 @@ fn try_update(path: &Path, change: impl FnOnce(&mut Value) -> Result<(), String>
     let _lock = Lock::take(path)?;
 
     let before = read_text(&target)?;
+    if fs::metadata(&target).is_ok_and(|file| file.permissions().readonly()) {
+        return Err("it is read-only; name a new file with --kubeconfig".into());
+    }
     let mut kubeconfig = parse(&before)?;
     change(&mut kubeconfig)?;
     let after = serde_saphyr::to_string(&kubeconfig).map_err(|error| error.to_string())?;
