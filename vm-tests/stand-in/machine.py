@@ -7,6 +7,7 @@ import base64
 import contextlib
 import json
 import os
+import re
 import shlex
 import shutil
 import socket
@@ -41,6 +42,7 @@ CREDENTIALS = {
 }
 # How a disk is connected. The initrd of the stand-in has no driver for SATA.
 CONTROLLERS = {"sata": "ide-hd", "usb": "usb-storage,bus=usb.0,removable=on", "virtio": "virtio-blk-pci"}
+PROGRESS = re.compile(r"  OK  |Starting |Stopping |/start running|^.?M?$")
 STARTED = time.monotonic()
 
 
@@ -74,7 +76,7 @@ class Machine:
 
     def __exit__(self, error, *_):
         if error and self.process:
-            print(*self.console().splitlines()[-400:], sep="\n")
+            print(*[line for line in self.console().splitlines() if not PROGRESS.search(line)][-150:], sep="\n")
             with contextlib.suppress(OSError, AssertionError, ValueError):
                 print(self.succeed(EXPLAIN) if self.is_ready else "")
         self.crash()
@@ -139,7 +141,7 @@ class Machine:
         assert self.is_ready, "the machine ended during its boot"
         print(base64.b64encode(command.encode()).decode(), file=self.shell, flush=True)
         status, output = self.shell.readline().split(" ")
-        output = base64.b64decode(output).decode().strip()
+        output = base64.b64decode(output).decode(errors="replace").strip()
         assert status == "0", f"{command}: exit {status}\n{output}"
         return output
 

@@ -1,7 +1,7 @@
 //! Copies the running version to another disk. That disk then holds what flashing would have put there, and `trawl.json`.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Map, Value};
@@ -10,7 +10,7 @@ use crate::boot_entries;
 use crate::configuration::syntax;
 use crate::disks::{self, CONFIGURATION_LABEL, Device, ESP_LABEL, STATE_LABEL};
 use crate::settings::{Image, Settings};
-use crate::{configure, console, notes, programs};
+use crate::{configure, console, files, notes, programs};
 
 /// The type of partition that Windows and macOS show as a drive.
 const DRIVE_TYPE: &str = "ebd0a0a2-b9e5-4433-87c0-68b6b72699c7";
@@ -62,16 +62,8 @@ pub fn run(settings: &Settings, name: &Path, erase: Erase) -> Result<String> {
     )?;
 
     let work = tempfile::tempdir_in(configure::DIRECTORY).context("cannot make a temporary directory")?;
-    let file = work.path().join("trawl.json");
-    let has_file = match configure::applied_bytes() {
-        Ok(bytes) => fs::write(&file, without_install(&bytes)).map(|()| true)?,
-        Err(_) => false,
-    };
-    let entries = boot_entries::list(&image.id).context("cannot list the kernel images in /boot")?;
-    let kernel = entries.iter().find(|entry| entry.version == image.version);
-    let kernel =
-        kernel.context("/boot lacks the kernel image of this version; remove other disks that hold Trawl")?;
-    for (name, text) in definitions(image, source, &kernel.path, has_file.then_some(&file))? {
+    let staged = stage_files(image, work.path())?;
+    for (name, text) in definitions(image, source, work.path())? {
         fs::write(work.path().join(name), text)?;
     }
     // systemd-repart writes the partition table last, so a disk that was not finished does not boot.
@@ -81,14 +73,60 @@ pub fn run(settings: &Settings, name: &Path, erase: Erase) -> Result<String> {
         "--offline=yes",
         "--seed=random",
         "--no-pager",
+        "--json=short",
     ];
     let mut repart = settings.command("systemd-repart", flags);
     programs::output(repart.arg("--definitions").arg(work.path()).arg(&target.path))
+        .and_then(|table| check_copies(settings, &target.path, &table, &staged))
         .with_context(|| format!("the installation on {} is not complete", name.display()))?;
     Ok(format!(
         "installed on {}; when the machine is off, remove the USB stick and turn it on",
         name.display()
     ))
+}
+
+/// Fills a directory in `work` for each of the two FAT partitions, because systemd-repart 262 can skip a single file
+/// without an error. Returns the labels of the partitions and the paths in them.
+fn stage_files(image: &Image, work: &Path) -> Result<Vec<(&'static str, PathBuf)>> {
+    let entries = boot_entries::list(&image.id).context("cannot list the kernel images in /boot")?;
+    let kernel = entries.iter().find(|entry| entry.version == image.version);
+    let kernel =
+        kernel.context("/boot lacks the kernel image of this version; remove other disks that hold Trawl")?;
+    let kernel_name = format!("EFI/Linux/{}_{}.efi", image.id, image.version);
+    let mut contents = vec![(ESP_LABEL, PathBuf::from(kernel_name), fs::read(&kernel.path)?)];
+    for loader in files::entries(Path::new("/boot/EFI/BOOT"))? {
+        contents.push((
+            ESP_LABEL,
+            loader.strip_prefix("/boot")?.into(),
+            fs::read(&loader)?,
+        ));
+    }
+    if let Ok(bytes) = configure::applied_bytes() {
+        contents.push((CONFIGURATION_LABEL, "trawl.json".into(), without_install(&bytes)));
+    }
+    fs::create_dir(work.join(CONFIGURATION_LABEL))?;
+    let stage = |(label, path, bytes): (&'static str, PathBuf, Vec<u8>)| {
+        configure::write(&work.join(label).join(&path), 0o600, &bytes).map(|()| (label, path))
+    };
+    contents.into_iter().map(stage).collect()
+}
+
+/// Looks for each staged file on the disk. `table` is the output of systemd-repart.
+fn check_copies(settings: &Settings, disk: &Path, table: &str, staged: &[(&str, PathBuf)]) -> Result<()> {
+    let table: Vec<Value> =
+        serde_json::from_str(table).context("cannot read the output of systemd-repart")?;
+    for (label, path) in staged {
+        let partition = table.iter().find(|partition| partition["label"] == *label);
+        let offset = &partition.with_context(|| format!("the partition {label} is missing"))?["offset"];
+        let (volume, name) = (
+            format!("{}@@{offset}", disk.display()),
+            format!("::{}", path.display()),
+        );
+        settings
+            .run("mdir", ["-i", &volume, &name])
+            .with_context(|| format!("{} is missing", path.display()))?;
+    }
+    Ok(())
 }
 
 fn check_contents(target: &Device, signatures: &[String], is_blank: bool, erase: Erase) -> Result<()> {
@@ -124,12 +162,7 @@ fn without_install(bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Files for systemd-repart. The kernel image finds hash and store by their UUIDs, so these two keep them.
-fn definitions(
-    image: &Image,
-    source: &Device,
-    kernel: &Path,
-    file: Option<&Path>,
-) -> Result<[(&'static str, String); 4]> {
+fn definitions(image: &Image, source: &Device, work: &Path) -> Result<[(&'static str, String); 4]> {
     let definition = |label: &str, kind: &str, contents: &dyn Fn(&Device) -> String| {
         let part = source.partition(label);
         let part = part.with_context(|| format!("{} lacks the partition {label}", source.path.display()))?;
@@ -142,19 +175,15 @@ fn definitions(
         let uuid = part.partuuid.as_deref().unwrap_or_default();
         format!("CopyBlocks={}\nUUID={uuid}\nReadOnly=yes", part.path.display())
     };
-    let Image { id, version, .. } = image;
-    let esp = format!(
-        "Format=vfat\nCopyFiles=/boot/EFI/BOOT:/EFI/BOOT\nCopyFiles={}:/EFI/Linux/{id}_{version}.efi",
-        kernel.display()
-    );
-    let copy = file.map(|file| format!("\nCopyFiles={}:/trawl.json", file.display()));
-    let drive = format!("Format=vfat{}", copy.unwrap_or_default());
+    let version = &image.version;
+    let drive = |label: &str, kind: &str| {
+        definition(label, kind, &|_| {
+            format!("Format=vfat\nCopyFiles={}:/", work.join(label).display())
+        })
+    };
     Ok([
-        ("1-esp.conf", definition(ESP_LABEL, "esp", &|_| esp.clone())?),
-        (
-            "2-configuration.conf",
-            definition(CONFIGURATION_LABEL, DRIVE_TYPE, &|_| drive.clone())?,
-        ),
+        ("1-esp.conf", drive(ESP_LABEL, "esp")?),
+        ("2-configuration.conf", drive(CONFIGURATION_LABEL, DRIVE_TYPE)?),
         (
             "3-hash.conf",
             definition(&format!("hash_{version}"), "usr-verity", &blocks)?,
