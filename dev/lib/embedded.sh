@@ -19,7 +19,7 @@ prepare_stand_in() {
 # site_up: the management network, and the office. The mirror interface waits in the former for its container.
 site_up() {
   lan_up
-  ip link add $CABLE type veth peer name $MIRROR netns $LAN
+  ip link add $CABLE type veth peer name $MIRROR netns "$LAN"
   quiet_link '' $CABLE
   no_offloads '' $CABLE; no_offloads on_laptop $MIRROR
   office_up $CABLE
@@ -38,7 +38,7 @@ site_down() {
 }
 
 refuse_second_site() {
-  [ ! -e /run/netns/$LAN ] && [ ! -e "/run/netns/$(office_ns switch)" ] || die "the office or the network $LAN of another demo or test is open"
+  [ ! -e /run/netns/"$LAN" ] && [ ! -e "/run/netns/$(office_ns switch)" ] || die "the office or the network $LAN of another demo or test is open"
 }
 
 # sensor_configuration [JQ-FILTER]: prints trawl.json.
@@ -96,7 +96,7 @@ download() { trawlctl capture download "$1" -o "$2"; }
 
 # start_bucket: an S3 server on the laptop. Sets STORE to the field of trawl.json.
 start_bucket() {
-  nsenter --net=/run/netns/$LAN "$DEV_DIR/s3" up --name embedded --listen "$LAPTOP"
+  nsenter --net=/run/netns/"$LAN" "$DEV_DIR/s3" up --name embedded --listen "$LAPTOP"
   export_settings "$DEV_DIR/s3" env --name embedded
   STORE=$(jq -n --rawfile caPem "$S3_CA" --arg id "$(<"$S3_CREDENTIALS/admin/access-key-id")" --arg key "$(<"$S3_CREDENTIALS/admin/secret-access-key")" \
     '{s3: {endpoint: env.S3_ENDPOINT, bucket: env.S3_BUCKET, region: env.S3_REGION, $caPem}, accessKeyId: $id, secretAccessKey: $key}')

@@ -15,8 +15,8 @@ RULE='alert udp any any -> any 6666 (msg:"datagram to the test port"; dsize:>0; 
 boot() {
   local system started
   system=$(build_system "$1") started=$(date +%s)
-  boot_container $SENSOR "$system" "$2" $MIRROR
-  wait_for 600 "the tap and the policy" $SENSOR is_detecting "$started"
+  boot_container "$SENSOR" "$system" "$2" "$MIRROR"
+  wait_for 600 "the tap and the policy" "$SENSOR" is_detecting "$started"
 }
 
 # first_boot NAME ETC [INTERFACE...]
@@ -27,9 +27,9 @@ first_boot() {
 }
 
 shut_down() {
-  in_container $SENSOR systemctl --no-block poweroff
-  wait_for 200 "the shutdown" '' has_ended $SENSOR
-  power_off $SENSOR
+  in_container "$SENSOR" systemctl --no-block poweroff
+  wait_for 200 "the shutdown" '' has_ended "$SENSOR"
+  power_off "$SENSOR"
 }
 has_ended() { ! alive "$1"; }
 
@@ -44,14 +44,14 @@ alert() {
 # verify: downloads the capture of the last alert.
 verify() {
   rm -f "$S"/alert.pcapng*
-  wait_for 60 "the API server, from the laptop" $SENSOR laptop_kubectl get --raw /readyz --request-timeout 5s
+  wait_for 60 "the API server, from the laptop" "$SENSOR" laptop_kubectl get --raw /readyz --request-timeout 5s
   download "$JOB" "$S/alert.pcapng"
   grep -qaF "$MARK" "$S/alert.pcapng" || die "$JOB lacks the datagram that raised its alert"
 }
 
-has_address() { [ -n "$(in_container $SENSOR ip -4 -o address show dev enp1s0)" ]; }
+has_address() { [ -n "$(in_container "$SENSOR" ip -4 -o address show dev enp1s0)" ]; }
 has_no_address() { ! has_address; }
-has_no_default_route() { [ -z "$(in_container $SENSOR ip route show default)" ] || die "the sensor has a default route"; }
+has_no_default_route() { [ -z "$(in_container "$SENSOR" ip route show default)" ] || die "the sensor has a default route"; }
 is_valid_for() { in_container "$1" openssl x509 -in $K3S/agent/client-kubelet.crt -noout -checkend $(($2 * 86400)) >/dev/null; }
 is_short_lived() { in_container "$1" test -s $K3S/agent/client-kubelet.crt && ! is_valid_for "$1" 31; }
 k3s_invocation() { in_container "$1" systemctl show --property InvocationID --value k3s; }
@@ -59,10 +59,10 @@ has_restarted() { [ "$(k3s_invocation "$1")" != "$2" ] && in_container "$1" syst
 containers() { kube get pods -l '!job-name' -o 'jsonpath={..containerID}'; }
 
 test_first_boot() {
-  sensor_configuration | configure_container $SENSOR
-  first_boot $SENSOR "$(build_system embedded)" $MIRROR
-  wait_for 600 "the tap and the policy" $SENSOR is_detecting 0
-  ! trawlctl connect $SENSOR_ADDRESS --fingerprint "SHA256:$(printf 'A%.0s' {1..43})" || die "a wrong fingerprint is accepted"
+  sensor_configuration | configure_container "$SENSOR"
+  first_boot "$SENSOR" "$(build_system embedded)" "$MIRROR"
+  wait_for 600 "the tap and the policy" "$SENSOR" is_detecting 0
+  ! trawlctl connect "$SENSOR_ADDRESS" --fingerprint "SHA256:$(printf 'A%.0s' {1..43})" || die "a wrong fingerprint is accepted"
   [ ! -e "$S/laptop/.kube/config" ] || die "a wrong fingerprint has left a kubeconfig"
   connect_laptop
   alert; verify
@@ -71,33 +71,34 @@ test_first_boot() {
   check_pod_network
   [ "$(openssl x509 -in "$S/$SENSOR$K3S/agent/client-kubelet.crt" -noout -startdate)" = 'notBefore=Jan  1 00:00:00 1980 GMT' ] ||
     die "the certificates of k3s begin at a date that the clock has chosen"
-  [ -z "$(in_container $SENSOR systemctl --failed --no-legend)" ] || die "a unit has failed"
+  [ -z "$(in_container "$SENSOR" systemctl --failed --no-legend)" ] || die "a unit has failed"
 }
 
 test_link_down() {
-  management_link $SENSOR down
-  wait_for 30 "the loss of the management address" $SENSOR has_no_address
+  management_link "$SENSOR" down
+  wait_for 30 "the loss of the management address" "$SENSOR" has_no_address
   alert
-  management_link $SENSOR up
+  management_link "$SENSOR" up
   verify
 }
 
 # The clock of the host cannot be set, so k3s is told to issue certificates for 30 days, and a token gets a later date.
 test_renewal() {
   local before invocation
-  before=$(containers) invocation=$(k3s_invocation $SENSOR)
-  in_container $SENSOR systemctl start trawl-renew-certificates
-  [ "$(k3s_invocation $SENSOR)" = "$invocation" ] && [ -z "$(in_container $SENSOR systemctl list-jobs --no-legend k3s.service)" ] ||
+  before=$(containers) invocation=$(k3s_invocation "$SENSOR")
+  in_container "$SENSOR" systemctl start trawl-renew-certificates
+  [ "$(k3s_invocation "$SENSOR")" = "$invocation" ] && [ -z "$(in_container "$SENSOR" systemctl list-jobs --no-legend k3s.service)" ] ||
     die "k3s is restarted although its certificates are new"
 
-  in_container $SENSOR sh -ec 'echo CATTLE_NEW_SIGNED_CERT_EXPIRATION_DAYS=30 >/run/trawl-node/proxy.env
+  # shellcheck disable=SC2016 # for the inner shell
+  in_container "$SENSOR" sh -ec 'echo CATTLE_NEW_SIGNED_CERT_EXPIRATION_DAYS=30 >/run/trawl-node/proxy.env
     rm "$0/server/tls/client-admin.crt"; systemctl restart k3s' $K3S
-  wait_for 120 "certificates for 30 days" $SENSOR is_short_lived $SENSOR
-  in_container $SENSOR sh -ec 'rm /run/trawl-node/proxy.env; systemctl start trawl-renew-certificates'
-  wait_for 120 "certificates for a year" $SENSOR is_valid_for $SENSOR 360
+  wait_for 120 "certificates for 30 days" "$SENSOR" is_short_lived "$SENSOR"
+  in_container "$SENSOR" sh -ec 'rm /run/trawl-node/proxy.env; systemctl start trawl-renew-certificates'
+  wait_for 120 "certificates for a year" "$SENSOR" is_valid_for "$SENSOR" 360
   openssl x509 -in "$S/$SENSOR$K3S/server/tls/client-admin.crt" -noout -checkend $((360 * 86400))
-  wait_for 120 "k3s" $SENSOR has_restarted $SENSOR "$invocation"
-  wait_for 120 "the tap and the policy" $SENSOR is_detecting 0
+  wait_for 120 "k3s" "$SENSOR" has_restarted "$SENSOR" "$invocation"
+  wait_for 120 "the tap and the policy" "$SENSOR" is_detecting 0
   [ "$(containers)" = "$before" ] || say "some containers were restarted meanwhile"
   alert; verify
 }
@@ -105,27 +106,27 @@ test_renewal() {
 test_start_without_link() {
   local ca
   ca=$(<"$S/$SENSOR$K3S/server/tls/server-ca.crt")
-  power_off $SENSOR
+  power_off "$SENSOR"
   install -D /dev/null "$S/$SENSOR$K3S/data/old/k3s"
-  sensor_configuration '.name = "renamed" | .publicName = (.management.address | rtrimstr("/24")) | .management = {interface: "enp1s0"}' | configure_container $SENSOR
+  sensor_configuration '.name = "renamed" | .publicName = (.management.address | rtrimstr("/24")) | .management = {interface: "enp1s0"}' | configure_container "$SENSOR"
   boot embedded down
   has_no_default_route
   alert
-  [ "$(kube get nodes -o name)" = node/$SENSOR ] || die "another name in trawl.json has made a second node"
+  [ "$(kube get nodes -o name)" = node/"$SENSOR" ] || die "another name in trawl.json has made a second node"
   [ ! -e "$S/$SENSOR$K3S/data/old" ] || die "old programs of k3s are still in its data directory"
   [ "$(<"$S/$SENSOR$K3S/server/tls/server-ca.crt")" = "$ca" ] || die "the CA of k3s has changed"
-  in_container $SENSOR curl -sS --insecure --max-time 10 -o /dev/null https://10.43.0.1/ || die "the host cannot reach a ClusterIP"
+  in_container "$SENSOR" curl -sS --insecure --max-time 10 -o /dev/null https://10.43.0.1/ || die "the host cannot reach a ClusterIP"
 }
 
 test_dhcp_without_router() {
-  spawn dhcp nsenter --net=/run/netns/$LAN dnsmasq --keep-in-foreground --conf-file=/dev/null --pid-file= --user=root --no-resolv --no-hosts \
-    --dhcp-range=$SENSOR_ADDRESS,$SENSOR_ADDRESS --dhcp-option=option:router --leasefile-ro --no-ping --address=/rules.example/192.0.2.99
-  management_link $SENSOR up
+  spawn dhcp nsenter --net=/run/netns/"$LAN" dnsmasq --keep-in-foreground --conf-file=/dev/null --pid-file= --user=root --no-resolv --no-hosts \
+    --dhcp-range="$SENSOR_ADDRESS","$SENSOR_ADDRESS" --dhcp-option=option:router --leasefile-ro --no-ping --address=/rules.example/192.0.2.99
+  management_link "$SENSOR" up
   wait_for 90 "a lease" dhcp has_address
   has_no_default_route
   verify
   start_probe default
-  wait_for 60 "a name from the resolver that DHCP has named after the start of k3s" $SENSOR resolves rules.example 192.0.2.99
+  wait_for 60 "a name from the resolver that DHCP has named after the start of k3s" "$SENSOR" resolves rules.example 192.0.2.99
   stop_probe default
 }
 resolves() { in_probe default nslookup -type=a "$1" | grep -qx "Address: $2"; }
@@ -136,10 +137,10 @@ test_rollback() {
   uid=$(kube get portmirrors -o 'jsonpath={..uid}')
   shut_down
   stop_process dhcp
-  sensor_configuration | configure_container $SENSOR
+  sensor_configuration | configure_container "$SENSOR"
   boot older up
   ! grep -q 'name: portmirrors.trawl.cloud' "$S/$SENSOR$K3S/server/manifests/trawl.yaml" || die "the older manifests have the CRD"
-  wait_for 120 "k3s to prune a role that the older manifests lack" $SENSOR is_absent role/trawl-viewer
+  wait_for 120 "k3s to prune a role that the older manifests lack" "$SENSOR" is_absent role/trawl-viewer
   [ -z "$(kube get crd portmirrors.trawl.cloud -o 'jsonpath={.metadata.deletionTimestamp}' || echo gone)" ] || die "the rollback has deleted a CRD"
   [ "$(kube get portmirrors -o 'jsonpath={..uid}')" = "$uid" ] || die "the rollback has deleted a PortMirror"
   JOB=$earlier verify
@@ -151,20 +152,20 @@ is_absent() { local found; found=$(kube get "$1" --ignore-not-found -o name) && 
 test_restore() {
   local earlier=$JOB
   echo "$SENSOR_ADDRESS $(<"$S/$SENSOR/var/lib/ssh/ssh_host_ed25519_key.pub")" >"$S/laptop/known_hosts"
-  on_laptop ssh root@$SENSOR_ADDRESS trawl-appliance backup - >"$S/backup.tar"
-  power_off $SENSOR
+  on_laptop ssh root@"$SENSOR_ADDRESS" trawl-appliance backup - >"$S/backup.tar"
+  power_off "$SENSOR"
   rm -rf --one-file-system "${S:?}/$SENSOR/var"
-  boot_container $SENSOR "$(build_system embedded)" up $MIRROR
-  wait_for 600 "the new installation" $SENSOR kube get capturepolicy/alerts
-  ! head -c -20000 "$S/backup.tar" | in_container $SENSOR trawl-appliance restore - || die "a backup that is cut off was restored"
-  in_container $SENSOR trawl-appliance restore - <"$S/backup.tar"
-  wait_for 200 "the reboot" '' has_ended $SENSOR
-  power_off $SENSOR
+  boot_container "$SENSOR" "$(build_system embedded)" up "$MIRROR"
+  wait_for 600 "the new installation" "$SENSOR" kube get capturepolicy/alerts
+  ! head -c -20000 "$S/backup.tar" | in_container "$SENSOR" trawl-appliance restore - || die "a backup that is cut off was restored"
+  in_container "$SENSOR" trawl-appliance restore - <"$S/backup.tar"
+  wait_for 200 "the reboot" '' has_ended "$SENSOR"
+  power_off "$SENSOR"
   boot embedded up
   connect_laptop
   JOB=$earlier verify
   alert; verify
-  in_container $SENSOR trawlctl audit verify --file /var/lib/trawl/audit/ledger.jsonl
+  in_container "$SENSOR" trawlctl audit verify --file /var/lib/trawl/audit/ledger.jsonl
 }
 
 # The mirror cable moves to the second node. Both store their captures in a bucket.
@@ -172,16 +173,16 @@ test_join() {
   local system started token
   shut_down
   start_bucket
-  sensor_configuration "del(.tap, .policy) | .store = $STORE" | configure_container $SENSOR
+  sensor_configuration "del(.tap, .policy) | .store = $STORE" | configure_container "$SENSOR"
   system=$(build_system server) started=$(date +%s)
-  boot_container $SENSOR "$system" up
-  wait_for 300 "k3s" $SENSOR in_container $SENSOR systemctl is-active k3s
-  wait_for 300 "k3s to delete the tap that has left trawl.json" $SENSOR is_absent networktap/mirror
+  boot_container "$SENSOR" "$system" up
+  wait_for 300 "k3s" "$SENSOR" in_container "$SENSOR" systemctl is-active k3s
+  wait_for 300 "k3s to delete the tap that has left trawl.json" "$SENSOR" is_absent networktap/mirror
   kube get "capturejob/$JOB" >/dev/null
-  token=$(in_container $SENSOR k3s token create)
+  token=$(in_container "$SENSOR" k3s token create)
   jq -n --arg token "$token" "{name: \"$AGENT\", server: \"https://$SENSOR_ADDRESS:6443\", \$token,
     management: {interface: \"enp1s0\", address: \"198.51.100.6/24\", gateway: \"$LAPTOP\"}}" | configure_container $AGENT
-  first_boot $AGENT "$(build_system join)" $MIRROR
+  first_boot $AGENT "$(build_system join)" "$MIRROR"
   wait_for 300 "the node $AGENT" $AGENT kube wait "node/$AGENT" --for=condition=Ready --timeout=10s
   [ "$(kube get node $AGENT -o 'jsonpath={.spec.taints[?(@.key=="trawl.cloud/sensor")].effect}')" = NoSchedule ] || die "$AGENT lacks its taint"
   wait_for 300 "a tap on $AGENT" $AGENT add_tap $AGENT
@@ -190,7 +191,7 @@ test_join() {
   [ "$(kube get "capturejob/$JOB" -o 'jsonpath={.spec.targetNode}')" = $AGENT ] || die "$JOB was not captured on $AGENT"
 
   # The node needs no token after it has joined.
-  in_container $SENSOR k3s token delete "${token##*:}"
+  in_container "$SENSOR" k3s token delete "${token##*:}"
   started=$(stat -c %Y "$S/$AGENT$K3S/agent/client-kubelet.crt")
   touch -d tomorrow "$S/$AGENT$K3S/agent/client-kubelet.crt"
   in_container $AGENT systemctl start trawl-renew-certificates
@@ -199,37 +200,37 @@ test_join() {
 is_written_since() { local time; time=$(stat -c %Y "$1") && [ "$time" -gt "$2" ] && [ "$time" -le "$(date +%s)" ]; }
 
 # released_system: prints /etc of the release, from its own modules, manifests and programs.
-released_system() (
-  old=$S/release/tree programs=$TOOL_CACHE/programs-$RELEASE
+released_system() {
+  local S=$S/release PROGRAMS=$TOOL_CACHE/programs-$RELEASE
+  local old=$S/tree
   mkdir -p "$old"
   git -C "$DEV_DIR/.." archive $RELEASE | tar -x -C "$old"
-  if [ ! -d "$programs" ]; then
+  if [ ! -d "$PROGRAMS" ]; then
     (cd "$old" && CARGO_TARGET_DIR=$old/target CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --workspace --bins --locked)
-    install -D -t "$programs.new" "$old"/target/debug/{trawl-*[^.]?,trawlctl,crdgen}
-    mv "$programs.new" "$programs"
+    install -D -t "$PROGRAMS.new" "$old"/target/debug/{trawl-*[^.]?,trawlctl,crdgen}
+    mv "$PROGRAMS.new" "$PROGRAMS"
   fi
   cp -r "$DEV_DIR"/nix/{stand-in,options-used.json} "$old/dev/nix/"
-  S=$S/release PROGRAMS=$programs
   prepare_stand_in >&2
   stand_in_build "$old/dev/nix/stand-in/containers.nix" --attr localRules
-)
+}
 
 test_released_state() {
   local system earlier
   system=$(released_system)
-  power_off $AGENT; power_off $SENSOR
+  power_off $AGENT; power_off "$SENSOR"
   rm -rf --one-file-system "${S:?}/$SENSOR/var"
-  sensor_configuration '{name, management, sshKeys}' | configure_container $SENSOR
+  sensor_configuration '{name, management, sshKeys}' | configure_container "$SENSOR"
   install -D -m 0644 /dev/stdin "$S/$SENSOR/var/lib/trawl/rules/local.rules" <<<"$RULE"
-  boot_container $SENSOR "$system" up $MIRROR
-  wait_for 600 "the release to accept a tap and a policy" $SENSOR add_tap $SENSOR
-  wait_for 600 "the tap and the policy of the release" $SENSOR is_detecting 0
+  boot_container "$SENSOR" "$system" up "$MIRROR"
+  wait_for 600 "the release to accept a tap and a policy" "$SENSOR" add_tap "$SENSOR"
+  wait_for 600 "the tap and the policy of the release" "$SENSOR" is_detecting 0
   alert
   earlier=$JOB
   shut_down
   boot localRules up
   kube rollout status deployment --timeout=300s
-  wait_for 300 "the tap and the policy" $SENSOR is_detecting 0
+  wait_for 300 "the tap and the policy" "$SENSOR" is_detecting 0
   connect_laptop
   JOB=$earlier verify
   alert; verify
@@ -239,9 +240,9 @@ on_exit() {
   local rc=$?
   trap - EXIT
   set +e
-  [ $rc = 0 ] || { explain_container $AGENT; explain_container $SENSOR; }
+  [ $rc = 0 ] || { explain_container $AGENT; explain_container "$SENSOR"; }
   stop_process dhcp
-  site_down $AGENT $SENSOR
+  site_down $AGENT "$SENSOR"
   rm -rf --one-file-system "$S"
   [ $rc = 0 ] || { echo "failed in step $STEP: $STEP_TITLE"; exit $rc; }
   print_times

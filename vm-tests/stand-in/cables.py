@@ -13,8 +13,19 @@ def connect(gateway: str, address: str, prefix: int) -> dict:
         run("ip", "tuntap", "add", tap, "mode", "tap")
         run("ip", "link", "set", tap, "addrgenmode", "none", "up")
     run("ip", "address", "add", f"{gateway}/{prefix}", "dev", "lan")
-    return {"name": "sensor-1", "management": {"interface": "enp0s3", "address": f"{address}/{prefix}", "gateway": gateway}}
+    return {
+        "name": "sensor-1",
+        "management": {
+            "interface": "enp0s3",
+            "address": f"{address}/{prefix}",
+            "gateway": gateway,
+        },
+    }
 
 
 def disk(image: str) -> Path:
-    return next(path for path in Path(image).glob("*.raw") if not path.name.endswith((".hash.raw", ".store.raw")))
+    return next(
+        path
+        for path in Path(image).glob("*.raw")
+        if not path.name.endswith((".hash.raw", ".store.raw"))
+    )

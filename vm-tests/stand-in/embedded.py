@@ -24,21 +24,43 @@ KUBECTL = "kubectl --request-timeout 60s --namespace trawl-system"
 
 def example() -> dict:
     """The trawl.json that an image comes with, for this machine and a site without the internet."""
-    configuration = json.loads((REPOSITORY / "images/examples/embedded.json").read_text()) | connect(LAPTOP, SENSOR, 24)
+    configuration = json.loads(
+        (REPOSITORY / "images/examples/embedded.json").read_text()
+    ) | connect(LAPTOP, SENSOR, 24)
     configuration["management"]["ntp"] = [LAPTOP]
     configuration["tap"]["interface"] = "enp0s4"
     configuration["policy"] |= {"duration": "5s"}
-    return configuration | {"sshKeys": [(Path.home() / "key.pub").read_text().strip()], "rules": {"source": "file"}}
+    return configuration | {
+        "sshKeys": [(Path.home() / "key.pub").read_text().strip()],
+        "rules": {"source": "file"},
+    }
 
 
 def send(port: int, payload: bytes) -> None:
     """A datagram of a new flow, into the mirror cable."""
-    udp = struct.pack("!HHHH", 1024 + secrets.randbelow(60000), port, 8 + len(payload), 0) + payload
-    header = struct.pack("!BxH4xBB2x4s4s", 0x45, 20 + len(udp), 64, 17, bytes([10, 9, 0, 1]), bytes([10, 9, 0, 2]))
+    udp = (
+        struct.pack("!HHHH", 1024 + secrets.randbelow(60000), port, 8 + len(payload), 0)
+        + payload
+    )
+    header = struct.pack(
+        "!BxH4xBB2x4s4s",
+        0x45,
+        20 + len(udp),
+        64,
+        17,
+        bytes([10, 9, 0, 1]),
+        bytes([10, 9, 0, 2]),
+    )
     checksum = 0xFFFF - sum(struct.unpack("!10H", header)) % 0xFFFF
     with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as cable:
         cable.bind(("cable", 0))
-        cable.send(bytes.fromhex("020000000002 020000000001 0800") + header[:10] + struct.pack("!H", checksum) + header[12:] + udp)
+        cable.send(
+            bytes.fromhex("020000000002 020000000001 0800")
+            + header[:10]
+            + struct.pack("!H", checksum)
+            + header[12:]
+            + udp
+        )
 
 
 def start_traffic() -> None:
@@ -61,7 +83,9 @@ def copy_rules(sensor: Machine) -> None:
 
 def connect_command(sensor: Machine) -> str:
     sensor.wait_for_console(f"trawlctl connect {SENSOR} --fingerprint SHA256:")
-    return re.findall(r"trawlctl connect \S+ --fingerprint SHA256:\S{43}", sensor.console())[-1]
+    return re.findall(
+        r"trawlctl connect \S+ --fingerprint SHA256:\S{43}", sensor.console()
+    )[-1]
 
 
 def capture_an_alert(sensor: Machine) -> str:
@@ -73,8 +97,12 @@ def capture_an_alert(sensor: Machine) -> str:
         assert time.monotonic() < deadline, "an alert starts no capture"
         send(6666, mark)
         time.sleep(30)
-    phase = sensor.wait_until(f"{KUBECTL} get capturejob {job} -o jsonpath={{.status.phase}} | grep -E 'Completed|Failed'")
-    assert phase == "Completed", sensor.succeed(f"{KUBECTL} get capturejob {job} -o jsonpath={{.status}}")
+    phase = sensor.wait_until(
+        f"{KUBECTL} get capturejob {job} -o jsonpath={{.status.phase}} | grep -E 'Completed|Failed'"
+    )
+    assert phase == "Completed", sensor.succeed(
+        f"{KUBECTL} get capturejob {job} -o jsonpath={{.status}}"
+    )
     assert mark in download(job), f"{job} lacks the datagram that raised its alert"
     return job
 
@@ -88,9 +116,13 @@ def download(job: str) -> bytes:
 def wait_for_pods_of_this_boot(sensor: Machine) -> None:
     """The status of a pod outlives a power cut, and then has an older or a later time."""
     is_new = '.state.running.startedAt // "1970-01-01T00:00:00Z" | fromdate | . >= $boot and . <= now + 60'
-    pods = '.items | map(select(.metadata.ownerReferences[0].kind != "Job")) | length >= 5'
+    pods = (
+        '.items | map(select(.metadata.ownerReferences[0].kind != "Job")) | length >= 5'
+    )
     check = f"{pods} and all(.status.containerStatuses // [{{}}] | all(.ready and ({is_new})))"
-    sensor.wait_until(f"{KUBECTL} get pods -o json | jq -e --argjson boot $(sed -n 's/^btime //p' /proc/stat) '{check}'")
+    sensor.wait_until(
+        f"{KUBECTL} get pods -o json | jq -e --argjson boot $(sed -n 's/^btime //p' /proc/stat) '{check}'"
+    )
     sensor.wait_until(f"{{ trawl-appliance status || true; }} | grep '{DETECTING}'")
     say("the sensor detects")
 
@@ -112,7 +144,9 @@ def stick_to_capture(directory: Path, image: str) -> None:
         # The manual has the fingerprint of another sensor.
         command = connect_command(sensor)
         assert command[:-43] == first[:-43], first
-        refused = subprocess.run(shlex.split(first), capture_output=True, text=True, check=False)
+        refused = subprocess.run(
+            shlex.split(first), capture_output=True, text=True, check=False
+        )
         assert refused.returncode != 0 and command[-43:] in refused.stderr, refused
         copy_rules(sensor)
         sensor.wait_for_console("not synchronized")
@@ -127,12 +161,24 @@ def stick_to_capture(directory: Path, image: str) -> None:
         say("400 days later, without a time server")
         sensor.succeed("systemctl --no-block poweroff")
         sensor.wait_for_shutdown()
-        run("iptables", "--append", "INPUT", "--protocol", "udp", "--dport", "123", "--jump", "DROP")
+        run(
+            "iptables",
+            "--append",
+            "INPUT",
+            "--protocol",
+            "udp",
+            "--dport",
+            "123",
+            "--jump",
+            "DROP",
+        )
         sensor.clock_offset = timedelta(days=400)
         sensor.start()
         wait_for_pods_of_this_boot(sensor)
         status = sensor.succeed("! trawl-appliance status")
-        assert re.search(r"^PROBLEM clock ", status, re.MULTILINE) and re.search(r"^ok +certificate", status, re.MULTILINE), status
+        assert re.search(r"^PROBLEM clock ", status, re.MULTILINE) and re.search(
+            r"^ok +certificate", status, re.MULTILINE
+        ), status
         type_command(command)
         capture_an_alert(sensor)
 
@@ -148,7 +194,9 @@ def wrong_first_clock(directory: Path, image: str) -> None:
         sensor.start()
         command = connect_command(sensor)
         copy_rules(sensor)
-        sensor.wait_for_console("not synchronized", DETECTING, "operator, gateway and worker are available")
+        sensor.wait_for_console(
+            "not synchronized", DETECTING, "operator, gateway and worker are available"
+        )
         type_command(command)
         earlier = capture_an_alert(sensor)
 

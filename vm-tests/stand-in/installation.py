@@ -10,17 +10,40 @@ from machine import Machine, run, say
 def plug_stick(sensor: Machine, configuration: dict) -> None:
     stick = sensor.add_disk("stick", 0.1, "usb")
     run("mformat", "-i", stick, "-F", "::")
-    run("mcopy", "-i", stick, "-", "::trawl.json", input=json.dumps(configuration).encode())
+    run(
+        "mcopy",
+        "-i",
+        stick,
+        "-",
+        "::trawl.json",
+        input=json.dumps(configuration).encode(),
+    )
 
 
 def refuse_targets(sensor: Machine) -> None:
     """/dev/vda is empty, /dev/vdb too small, and /dev/vdc gets a file."""
-    sensor.succeed("mkfs.ext4 -q /dev/vdc; mount --mkdir /dev/vdc /run/other; echo kept >/run/other/file")
-    sensor.refuses("trawl-appliance install /dev/vdc --overwrite", "is in use: it is mounted at /run/other")
+    sensor.succeed(
+        "mkfs.ext4 -q /dev/vdc; mount --mkdir /dev/vdc /run/other; echo kept >/run/other/file"
+    )
+    sensor.refuses(
+        "trawl-appliance install /dev/vdc --overwrite",
+        "is in use: it is mounted at /run/other",
+    )
     sensor.succeed("umount /run/other")
-    for target, words in (("vdc", "has data (ext4)"), ("vdb", "too small"), ("vdx", "there is no disk"), ("sda", "runs from"), ("sda1", "partition")):
+    for target, words in (
+        ("vdc", "has data (ext4)"),
+        ("vdb", "too small"),
+        ("vdx", "there is no disk"),
+        ("sda", "runs from"),
+        ("sda1", "partition"),
+    ):
         sensor.refuses(f"trawl-appliance install /dev/{target}", words)
-    assert sensor.succeed("mount /dev/vdc /run/other; cat /run/other/file; umount /run/other") == "kept"
+    assert (
+        sensor.succeed(
+            "mount /dev/vdc /run/other; cat /run/other/file; umount /run/other"
+        )
+        == "kept"
+    )
 
 
 def disks(directory: Path, image: str) -> None:
@@ -44,25 +67,45 @@ def disks(directory: Path, image: str) -> None:
         corrected = configuration | {"dataDisk": "/dev/vdb"}
         plug_stick(sensor, corrected)
         sensor.reboot()
-        sensor.wait_for_console("trawl.json was taken from the USB stick", "enp0s3 has 192.0.2.5", "/dev/vdb has history and captures")
-        sensor.succeed("journalctl -u trawl-first-boot | grep 'taken from the USB stick'; grep enp9s0 /config/trawl.previous.json")
-        sensor.succeed("systemctl is-active trawl-captured; findmnt /var/lib/trawl/history | grep vdb")
+        sensor.wait_for_console(
+            "trawl.json was taken from the USB stick",
+            "enp0s3 has 192.0.2.5",
+            "/dev/vdb has history and captures",
+        )
+        sensor.succeed(
+            "journalctl -u trawl-first-boot | grep 'taken from the USB stick'; grep enp9s0 /config/trawl.previous.json"
+        )
+        sensor.succeed(
+            "systemctl is-active trawl-captured; findmnt /var/lib/trawl/history | grep vdb"
+        )
         sensor.succeed("echo kept | tee /var/lib/trawl/captures/file /var/lib/file")
 
         sensor.succeed("systemctl --no-block poweroff")
         sensor.wait_for_shutdown()
-        plug_stick(sensor, corrected | {"install": {"disk": "/dev/vdc", "overwrite": True}})
+        plug_stick(
+            sensor, corrected | {"install": {"disk": "/dev/vdc", "overwrite": True}}
+        )
         sensor.start()
         sensor.wait_for_console("its field install could erase data")
-        assert sensor.succeed("cat /var/lib/trawl/captures/file /var/lib/file").split() == ["kept", "kept"]
+        assert sensor.succeed(
+            "cat /var/lib/trawl/captures/file /var/lib/file"
+        ).split() == ["kept", "kept"]
 
         own = corrected | {"usb": False, "history": {"size": "1Gi", "encrypted": True}}
-        sensor.succeed(f"mount -o remount,rw /config; echo '{json.dumps(own)}' >/config/trawl.json; sync")
+        sensor.succeed(
+            f"mount -o remount,rw /config; echo '{json.dumps(own)}' >/config/trawl.json; sync"
+        )
         sensor.refuses("trawl-appliance reset sensor-2", "nothing was erased")
         sensor.succeed("trawl-appliance reset sensor-1")
         sensor.wait_for_shutdown()
         plug_stick(sensor, corrected | {"name": "sensor-2"})
         sensor.start()
-        sensor.wait_for_console("this is sensor-1", "the state partition is mounted", "/dev/vdb has history and captures")
-        sensor.succeed("[ ! -e /var/lib/file ] && [ ! -e /var/lib/trawl/captures/file ]")
+        sensor.wait_for_console(
+            "this is sensor-1",
+            "the state partition is mounted",
+            "/dev/vdb has history and captures",
+        )
+        sensor.succeed(
+            "[ ! -e /var/lib/file ] && [ ! -e /var/lib/trawl/captures/file ]"
+        )
         sensor.wait_until("test -s /run/trawl/history.key")

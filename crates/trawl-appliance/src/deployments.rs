@@ -9,7 +9,7 @@ use serde_json::Value;
 
 /// What `nixos-modules/install.sh` has rendered in this boot.
 const MANIFEST: &str = "/var/lib/rancher/k3s/server/manifests/trawl.yaml";
-const GET: &str = "--request-timeout=5s --namespace=trawl-system --output=json get deployment trawl-operator trawl-gateway trawl-worker";
+const GET: &str = "--request-timeout=20s --namespace=trawl-system --output=json get deployment trawl-operator trawl-gateway trawl-worker";
 
 pub fn are_available(kubectl: &Path) -> bool {
     let check = || {

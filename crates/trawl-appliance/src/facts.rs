@@ -148,7 +148,7 @@ pub async fn attachments() -> Result<Vec<AttachmentStatus>, String> {
 }
 
 fn taps_and_policies(kubectl: &Path) -> anyhow::Result<Vec<serde_json::Value>> {
-    let get = "--request-timeout=5s --namespace=trawl-system --output=json get networktaps,capturepolicies";
+    let get = "--request-timeout=20s --namespace=trawl-system --output=json get networktaps,capturepolicies";
     let mut list: serde_json::Value =
         serde_json::from_str(&programs::output(Command::new(kubectl).args(get.split(' ')))?)?;
     Ok(serde_json::from_value(list["items"].take())?)

@@ -26,10 +26,10 @@ pub fn run(settings: &Settings, file: &Path) -> Result<()> {
     match (settings.kubectl.is_some(), source) {
         (true, Some(RuleSource::File)) => println!("Suricata checks and loads them within five minutes"),
         (true, _) => {
-            println!("to use them, put \"rules\": {{\"source\": \"file\"}} into trawl.json, and reboot")
+            println!("to use them, put \"rules\": {{\"source\": \"file\"}} into trawl.json, and reboot");
         }
         (false, _) => {
-            println!("they are used if analyzers.suricata.upstream of the installation names that directory")
+            println!("they are used if analyzers.suricata.upstream of the installation names that directory");
         }
     }
     Ok(())

@@ -36,7 +36,7 @@ make_usr
 chmod -R u+w usr
 echo "CopyFiles=$PWD/usr:/" >>repart.d/20-store.conf
 hash=$(repart --empty=create --size=auto --defer-partitions=esp | jq -er 'map(.roothash // empty)[0]')
-# The emulator translates the code of each program once, unless its addresses change.
-kernel_image "root=fstab loglevel=4 mitigations=off norandmaps $kernelParams usrhash=$hash"
+# The emulator translates the code of each program once, unless its addresses change. DAMON would take a third of a CPU.
+kernel_image "root=fstab loglevel=4 mitigations=off norandmaps init_on_alloc=0 damon_stat.enabled=0 $kernelParams usrhash=$hash"
 echo "CopyFiles=$out/$name.efi:/EFI/Linux/$name.efi" >>repart.d/00-esp.conf
 repart --split=yes >"$out/repart-output.json"

@@ -397,3 +397,38 @@ fn worker_access() -> Volume {
         ..Volume::default()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use trawl_config::analyzers::AnalyzerSettings;
+    use trawl_fixtures::stored;
+
+    use super::*;
+
+    #[test]
+    fn containers_that_fetch_content_get_the_proxy() {
+        let yaml = stored::text("b9d0b08/trawl-directory.yaml");
+        let mut config = Installation::from_yaml(&yaml).unwrap();
+        let mut settings = AnalyzerSettings::new(Analyzer::Suricata);
+        settings.image = Some("suricata".into());
+        let sensor = json!({
+            "tap": {"namespace": "a", "name": "b", "uid": "c"}, "source": trawl_config::pods::SensorSource::MirrorInterface, "interface": "d",
+            "promiscuous": true, "analyzers": [AnalyzerSpec::new(Analyzer::Suricata, settings)], "content": {}, "spoolBytes": 1,
+        });
+        let sensor = serde_json::from_value(sensor).unwrap();
+        for proxy in [None, Some("http://proxy.example:3128")] {
+            config.content.proxy = proxy.map(String::from);
+            let pod = spec(&config, &sensor, &[&AnalyzerConfig::default()]).unwrap();
+            assert_eq!(pod.containers.len(), 2);
+            for container in pod.containers {
+                let variable = container
+                    .env
+                    .iter()
+                    .flatten()
+                    .find(|variable| variable.name == "https_proxy");
+                assert_eq!(variable.and_then(|variable| variable.value.as_deref()), proxy);
+            }
+        }
+    }
+}

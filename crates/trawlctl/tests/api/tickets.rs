@@ -13,6 +13,7 @@ use k8s_openapi::api::admissionregistration::v1::ValidatingAdmissionPolicyBindin
 use k8s_openapi::api::authentication::v1::TokenReview;
 use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
 use kube::Api;
+use kube::config::Kubeconfig;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use trawl_audit::Decision;
@@ -148,6 +149,34 @@ async fn gateway_never_gets_a_token_of_the_api_server() {
             sent.is_empty() && done.code == 1 && done.err.contains(words),
             "{done:?}"
         );
+    }
+    site.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_the_api_server_only_a_token_for_the_gateway_is_sent() {
+    let site = site().await;
+    site.analyst("ana").await;
+    let token = site.token("ana").await;
+    let plugin = users::with_exec_plugin(site.dir.path(), "plugin", &token);
+    let mut kubeconfig = Kubeconfig::read_from(&plugin).expect("kubeconfig");
+    let closed = std::net::TcpListener::bind("127.0.0.1:0")
+        .and_then(|port| port.local_addr())
+        .expect("a port");
+    kubeconfig.clusters[0].cluster.as_mut().expect("cluster").server = Some(format!("https://{closed}"));
+    let mut kubeconfig = json!(kubeconfig);
+    let users = kubeconfig["users"].as_array_mut().expect("users");
+    users.push(json!({"name": "other", "user": {"token": "opaque"}}));
+    std::fs::write(&plugin, kubeconfig.to_string()).expect("kubeconfig");
+
+    assert_eq!(tokens_sent(&site, &plugin, &[]).await.0, [token]);
+    // The second has the claims {"aud":["trawl-artifact-gateway","b"]}.
+    for token in [
+        "opaque",
+        "e30.eyJhdWQiOlsidHJhd2wtYXJ0aWZhY3QtZ2F0ZXdheSIsImIiXX0.c2ln",
+    ] {
+        let (sent, done) = tokens_sent(&site, &plugin, &["--token-exec", &format!("echo {token}")]).await;
+        assert!(sent.is_empty() && done.err.contains("was not sent"), "{done:?}");
     }
     site.end().await;
 }

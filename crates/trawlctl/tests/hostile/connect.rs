@@ -218,6 +218,9 @@ async fn taken_names_and_damaged_kubeconfigs_are_left_alone() {
     let done = sensor.connect(&[]).await;
     fs::remove_file(sensor.path(".kube/config.lock")).unwrap();
     assert_refused(&sensor, &done, "config.lock exists", "");
+
+    fs::set_permissions(sensor.path(CONFIG), fs::Permissions::from_mode(0o400)).unwrap();
+    assert_refused(&sensor, &sensor.connect(&[]).await, "it is read-only", "");
 }
 
 #[tokio::test(flavor = "multi_thread")]

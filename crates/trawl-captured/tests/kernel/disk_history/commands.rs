@@ -127,6 +127,21 @@ async fn record_reaches_into_the_disk_of_an_earlier_daemon() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn size_of_zero_turns_the_history_off() {
+    let host = TestHost::new();
+    let _daemon = host.start_daemon(daemon_command(
+        &host,
+        &host.path("history"),
+        &["--disk-history=0"],
+    ));
+    assert_eq!(
+        attach(&host.client(), mirror(NEAR)).await.status().disk_history,
+        None
+    );
+    assert!(!host.path("history").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_stored_without_a_size_and_wrong_options_are_named() {
     let host = TestHost::new();
     for (argument, words) in [
