@@ -4,6 +4,8 @@
 set -euo pipefail
 umask 077
 server=$1
+# The exception: the API server dates its certificate for itself by the clock, and makes it again when it is missing.
+rm -rf "$server/tls/temporary-certs"
 if [ -e "$server/tls" ] || [ -e "$server/db" ]; then exit 0; fi
 
 rm -rf "$server/tls.new"
