@@ -402,6 +402,7 @@ fn worker_access() -> Volume {
 mod tests {
     use serde_json::json;
     use trawl_config::analyzers::AnalyzerSettings;
+    use trawl_config::pods::{Analyzer, SensorSource};
     use trawl_fixtures::stored;
 
     use super::*;
@@ -413,7 +414,7 @@ mod tests {
         let mut settings = AnalyzerSettings::new(Analyzer::Suricata);
         settings.image = Some("suricata".into());
         let sensor = json!({
-            "tap": {"namespace": "a", "name": "b", "uid": "c"}, "source": trawl_config::pods::SensorSource::MirrorInterface, "interface": "d",
+            "tap": {"namespace": "a", "name": "b", "uid": "c"}, "source": SensorSource::MirrorInterface, "interface": "d",
             "promiscuous": true, "analyzers": [AnalyzerSpec::new(Analyzer::Suricata, settings)], "content": {}, "spoolBytes": 1,
         });
         let sensor = serde_json::from_value(sensor).unwrap();
