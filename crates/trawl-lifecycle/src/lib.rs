@@ -7,6 +7,7 @@
 pub mod capture;
 mod capture_status;
 pub mod claim;
+mod clock;
 pub mod heartbeats;
 pub mod mirror;
 pub mod policy;

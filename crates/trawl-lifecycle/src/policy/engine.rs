@@ -11,6 +11,7 @@ use trawl_events::event::Event;
 use super::index::Index;
 use super::known_events::KnownEvents;
 use super::{DecisionHistory, Failure, Outcome, Policy, decide};
+use crate::clock::is_from_the_future;
 
 /// What one policy has decided since it was created.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -112,7 +113,8 @@ impl Engine {
             counts.add_capture(
                 number.into(),
                 job.metadata.name.as_ref(),
-                Some(trigger.event_time.0.min(trigger.observed_at.0)),
+                Some(trigger.event_time.0.min(trigger.observed_at.0))
+                    .filter(|time| !is_from_the_future(*time, now)),
             );
         }
     }
@@ -184,7 +186,8 @@ impl Engine {
                 }
             }
             counts.matching += 1;
-            counts.last_trigger = counts.last_trigger.max(Some(event.time.min(now)));
+            let earlier = counts.last_trigger.filter(|time| !is_from_the_future(*time, now));
+            counts.last_trigger = earlier.max(Some(event.time.min(now)));
         }
         source.policies.saturating_sub(outcomes.len())
     }

@@ -14,10 +14,9 @@ use trawl_policy::{Address, Protocol};
 
 use super::threshold::DropCounts;
 use super::{Policy, drill};
+use crate::clock::MAX_CLOCK_SKEW;
 
 const HOUR: Duration = Duration::from_secs(3600);
-/// A job that is dated further ahead was created under a wrong clock, and must not limit its policy until that date.
-const MAX_CLOCK_SKEW: Duration = Duration::from_secs(600);
 
 /// A flow, whichever of its ends sent the packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -177,7 +176,7 @@ impl DecisionHistory {
             .find(|name| self.jobs[*name].tap_uid.as_ref().is_none_or(|uid| uid == tap_uid))
     }
 
-    /// When the policy is below its hourly limit again; `None` when it is now.
+    /// When the policy is below its hourly limit again; `None` when it is now. Jobs from a clock that was ahead do not count.
     pub(super) fn limited_until(&self, policy: &Policy, now: Timestamp) -> Option<Timestamp> {
         let limit = policy.spec.rate_limit.max_captures_per_hour as usize;
         let (requested_at, _) = self

@@ -4,6 +4,7 @@ use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, R
 use trawl_api::{NetworkTapStatus, TapPhase};
 
 use super::facts::{TapDecision, TapFacts, WorkloadAction};
+use crate::clock::is_from_the_future;
 
 /// The decision for a tap without a workload. Conditions that are not `observed` are Unknown.
 pub(super) fn error(
@@ -34,12 +35,17 @@ pub(super) fn error(
 /// The operator's part of the next status.
 pub(super) fn status(f: &TapFacts<'_>, phase: TapPhase, observed: &[ObservedCondition]) -> NetworkTapStatus {
     let reported = f.status.targets.iter().filter_map(|t| t.last_packet_time.clone());
+    let stored = f
+        .status
+        .last_packet_time
+        .clone()
+        .filter(|time| !is_from_the_future(time.0, f.now));
     NetworkTapStatus {
         observed_generation: Some(f.generation),
         phase: Some(phase),
         matched_targets: Some(count(f.nodes.len())),
         // Never goes back: the time stays known when the sensor that reported it is gone.
-        last_packet_time: reported.max().max(f.status.last_packet_time.clone()),
+        last_packet_time: reported.max().max(stored),
         conditions: observed
             .iter()
             .map(|c| merge(&f.status.conditions, c, f.generation, f.now))

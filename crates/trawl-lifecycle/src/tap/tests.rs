@@ -425,6 +425,12 @@ fn unhealthy_analyzer_is_named_and_last_packet_time_is_kept() {
         Some(Time(at(-10))),
         "it never goes back"
     );
+    fixture.status.last_packet_time = Some(Time(at(86_400)));
+    assert_eq!(
+        fixture.decide().status.unwrap().last_packet_time,
+        Some(Time(at(-300))),
+        "except from a clock that was ahead"
+    );
 
     for (packets, last) in [(0, None), (3, Some(at(-600)))] {
         let mut fixture = Fixture::new();

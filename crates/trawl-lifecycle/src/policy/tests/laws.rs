@@ -64,6 +64,8 @@ fn job_from_a_clock_that_was_ahead_does_not_use_up_the_limit() {
             is_limited
         );
         assert!(run(&mut engine, &[on_flow(1, 1002, false)], 1).is_empty());
+        let uid = &stored[0].spec.policy_ref.as_ref().unwrap().uid;
+        assert!(engine.counts(uid).last_trigger <= Some(at(60_000)));
     }
 }
 
