@@ -74,7 +74,9 @@
           formatter = pkgs.nixfmt;
         };
 
-      bySystem = lib.genAttrs [ "aarch64-linux" "x86_64-linux" ] outputsFor // lib.genAttrs [ "aarch64-darwin" "x86_64-darwin" ] outputsForMac;
+      bySystem =
+        lib.genAttrs [ "aarch64-linux" "x86_64-linux" ] outputsFor
+        // lib.genAttrs [ "aarch64-darwin" "x86_64-darwin" ] outputsForMac;
     in
     lib.genAttrs [ "apps" "checks" "devShells" "formatter" "packages" ] (
       output: lib.mapAttrs (_: outputs: outputs.${output} or { }) bySystem

@@ -125,11 +125,17 @@ in
       ${trawl}/bin/crdgen $out
       diff -r --exclude=kustomization.yaml ${../../crds} $out
     '';
-    deny = craneLib.cargoDeny { inherit (commonArgs) pname version; inherit src; };
+    deny = craneLib.cargoDeny {
+      inherit (commonArgs) pname version;
+      inherit src;
+    };
     doc = craneLib.cargoDoc (withDependencies {
       env.RUSTDOCFLAGS = "--deny warnings";
     });
-    fmt = craneLib.cargoFmt { inherit (commonArgs) pname version; inherit src; };
+    fmt = craneLib.cargoFmt {
+      inherit (commonArgs) pname version;
+      inherit src;
+    };
     # Unit tests only: packets, clusters and stores need privileges that a build sandbox does not give.
     nextest = craneLib.cargoNextest (check {
       cargoNextestExtraArgs = "--lib --bins";

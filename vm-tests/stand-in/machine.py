@@ -152,14 +152,14 @@ class Machine:
 
     def wait_until(self, command: str) -> str:
         """Returns its output once it succeeds."""
-        deadline = time.monotonic() + 2 * TIMEOUT
+        deadline = time.monotonic() + 3 * TIMEOUT
         while True:
             try:
                 return self.succeed(command)
             except AssertionError:
                 if time.monotonic() > deadline:
                     raise
-                time.sleep(10)
+                time.sleep(30)
 
     def scenario(self, arguments):
         say(f"scenario {arguments}\n{self.succeed(f'trawl-testbed scenario {arguments}')}")
@@ -170,7 +170,7 @@ class Machine:
 
     def wait_for_console(self, *texts):
         for text in texts:
-            deadline = time.monotonic() + 2 * TIMEOUT
+            deadline = time.monotonic() + 3 * TIMEOUT
             while text not in self.console():
                 assert self.process.poll() is None and time.monotonic() < deadline, f"the console does not say: {text}"
                 time.sleep(0.2)

@@ -518,7 +518,7 @@ sensor: {logVolumeMiB: 1}
         );
         let analysis = format!(
             "analyzers: {{suricata: {analyzer}, zeek: {analyzer}}}
-content: {{layout: /var/lib/trawl/l, registrySecret: s, caPem: '-----BEGIN CERTIFICATE-----'}}
+content: {{layout: /var/lib/trawl/l, registrySecret: s, proxy: 'http://p:1', caPem: '-----BEGIN CERTIFICATE-----'}}
 webhooks: {{clientCaPem: '-----BEGIN CERTIFICATE-----'}}
 sensor: {{stateDirectory: /var/lib/trawl/s}}"
         );
