@@ -66,7 +66,7 @@ pub async fn may_get(admin: &Client, namespace: &str, group: &str, resource: &st
         PatchParams::apply("trawl-testbed").force(),
         "rbac.authorization.k8s.io/v1",
     );
-    let role = json!({"apiVersion": rbac, "kind": "Role", "rules": [
+    let role = json!({"apiVersion": rbac, "kind": "Role", "metadata": {"name": group}, "rules": [
         {"apiGroups": ["trawl.cloud"], "resources": [resource], "verbs": ["get"]},
         {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get"]},
     ]});
@@ -75,7 +75,7 @@ pub async fn may_get(admin: &Client, namespace: &str, group: &str, resource: &st
         .patch(group, &force, &Patch::Apply(role))
         .await
         .expect("role");
-    let binding = json!({"apiVersion": rbac, "kind": "RoleBinding",
+    let binding = json!({"apiVersion": rbac, "kind": "RoleBinding", "metadata": {"name": group},
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": group},
         "subjects": [{"kind": "Group", "name": group}]});
     let bindings = Api::<RoleBinding>::namespaced(admin.clone(), namespace);
