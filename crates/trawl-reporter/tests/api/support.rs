@@ -163,6 +163,13 @@ impl TestCluster {
         let mut config = self.config.clone();
         config.auth_info = AuthInfo::default();
         config.auth_info.token = Some(token.into());
+        // The authorizer learns of roles and bindings by a watch.
+        let jobs: Api<CaptureJob> =
+            Api::namespaced(Client::try_from(config.clone()).unwrap(), &self.namespace);
+        wait::until_true("the reporter has its role", async || {
+            !matches!(jobs.get_status(job).await, Err(kube::Error::Api(status)) if status.code == 403)
+        })
+        .await;
         config
     }
 
