@@ -33,7 +33,7 @@ let
     disk.maxMegabytesPerSecond != null
   ) "--disk-history-rate=${toString disk.maxMegabytesPerSecond}M"
   ++ lib.optional (disk.cutOffKiB != null) "--disk-history-cut-off=${toString disk.cutOffKiB}Ki";
-  # These are variables, so that the file of trawl.json can take precedence.
+  # These are variables, so that captured.env, written from trawl.json, overrides them.
   diskVariables = {
     TRAWL_DISK_HISTORY = if disk.size == null then "0" else escape disk.size;
     TRAWL_DISK_HISTORY_AGE = "${toString disk.maxAgeHours}h";

@@ -4,7 +4,7 @@
 set -euo pipefail
 umask 077
 server=$1
-# The exception: the API server dates its certificate for itself by the clock, and makes it again when it is missing.
+# Deletes the loopback certificate of the API server, which is dated by the clock and is created again at the start.
 rm -rf "$server/tls/temporary-certs"
 if [ -e "$server/tls" ] || [ -e "$server/db" ]; then exit 0; fi
 

@@ -30,11 +30,11 @@ use crate::{audit, policy, sweep};
 pub const READY_CAPTURES: &str = "watch of CaptureJobs";
 pub const READY_TAPS: &str = "watch of NetworkTaps";
 
-/// A failure of one watch pauses all watches of its controller. A restart of the API server fails each of them twice, so
-/// with kube's pauses, which grow to a minute, no capture would start for several minutes.
-struct ShortPause;
+/// Retries a failed watch after a fixed delay. All watches of a controller share one backoff, and a restart of the API
+/// server fails each of them twice, so with kube's exponential backoff no capture would start for several minutes.
+struct ConstantBackoff;
 
-impl Iterator for ShortPause {
+impl Iterator for ConstantBackoff {
     type Item = Duration;
 
     fn next(&mut self) -> Option<Duration> {
@@ -42,7 +42,7 @@ impl Iterator for ShortPause {
     }
 }
 
-impl Backoff for ShortPause {
+impl Backoff for ConstantBackoff {
     fn reset(&mut self) {}
 }
 
@@ -53,8 +53,9 @@ where
     F: Future<Output = ()> + Send + Sync + 'static,
 {
     let stop = stop.shared();
-    let controller = Controller::new(ctx.api::<CachedJob>(), watch::config()).trigger_backoff(ShortPause);
-    let taps = Controller::new(ctx.api::<NetworkTap>(), watch::config()).trigger_backoff(ShortPause);
+    let controller =
+        Controller::new(ctx.api::<CachedJob>(), watch::config()).trigger_backoff(ConstantBackoff);
+    let taps = Controller::new(ctx.api::<NetworkTap>(), watch::config()).trigger_backoff(ConstantBackoff);
     let cache = controller.store();
     let (settled, retention_queue) = mpsc::unbounded();
     futures::join!(

@@ -1,4 +1,4 @@
-//! The checks of what goes wrong on a sensor that nobody looks at: its clock, its certificates, and its detection.
+//! Checks the clock, the certificates of k3s, and the tap and policy of `trawl.json`.
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
