@@ -48,7 +48,6 @@ in
       inherit (cfg) file;
       inherit (captured) mirrorInterfaces;
       mode = if cluster.enable then cluster.mode else null;
-      kubectl = if isEmbedded then "${config.services.k3s.package}/bin/kubectl" else null;
       acceptsUsb = isImage && cfg.acceptUsb;
       searchPath = lib.makeBinPath programs;
       image =

@@ -36,7 +36,7 @@ const DATABASE: &str = "state.db";
 /// `-` is the standard output.
 pub fn run(settings: &Settings, to: &Path) -> Result<()> {
     ensure!(
-        settings.kubectl.is_some(),
+        settings.is_embedded(),
         "a sensor that joins keeps its captures in its cluster; see docs/backup.md"
     );
     let is_stream = to == Path::new("-");

@@ -12,6 +12,7 @@ use crate::new_version;
 use crate::settings::{Image, Settings};
 
 mod upkeep;
+mod workloads;
 
 pub const CAPTURED: &str = "captured";
 pub const CLOCK: &str = "clock";
@@ -76,12 +77,12 @@ fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
                 .mode
                 .map(|_| cluster(valid, image.is_none() || facts.is_state_mounted, facts)),
         ),
-        ("trawl", settings.kubectl.as_ref().map(|_| installation(facts))),
+        ("trawl", settings.is_embedded().then(|| installation(facts))),
         (
             "detection",
             valid
                 .filter(|valid| valid.tap.is_some())
-                .map(|valid| upkeep::detection(valid, &facts.starter_objects)),
+                .map(|valid| workloads::detection(valid, facts.objects.as_ref())),
         ),
         (CLOCK, Some(upkeep::clock(facts))),
         (
@@ -187,9 +188,10 @@ fn configuration(settings: &Settings, facts: &Facts) -> Outcome {
             "invalid; correct {place}, and reboot\n{}",
             problems.join("\n")
         )),
-        Some(Ok(valid)) if settings.mode == Some(Mode::Embedded) && !valid.conflicts().is_empty() => Err(
-            format!("correct {place}, and reboot\n{}", valid.conflicts().join("\n")),
-        ),
+        Some(Ok(valid)) if settings.is_embedded() && !valid.conflicts().is_empty() => Err(format!(
+            "correct {place}, and reboot\n{}",
+            valid.conflicts().join("\n")
+        )),
         Some(Ok(valid)) => Ok(format!("this is {}", valid.name)),
     }
 }
@@ -302,11 +304,10 @@ fn taps(attachments: &[AttachmentStatus]) -> Outcome {
 }
 
 fn installation(facts: &Facts) -> Outcome {
-    match (facts.has_install_failed, facts.are_deployments_available) {
-        (true, _) => Err("its manifests cannot be made; see journalctl -u trawl-install".into()),
-        (_, false) => Err("not available yet; if this lasts, see kubectl -n trawl-system get pods".into()),
-        (_, true) => Ok("operator, gateway and worker are available".into()),
+    if facts.has_install_failed {
+        return Err("its manifests cannot be made; see journalctl -u trawl-install".into());
     }
+    workloads::installation(facts.objects.as_ref())
 }
 
 fn cluster(configuration: Option<&Configuration>, has_state: bool, facts: &Facts) -> Outcome {

@@ -96,7 +96,8 @@ async fn try_probe(server: &str, token: Token<'_>, has_joined: bool) -> reqwest:
     })
 }
 
-fn client() -> ClientBuilder {
+/// Trusts no CA, and uses no proxy.
+pub fn client() -> ClientBuilder {
     Client::builder()
         .timeout(TIMEOUT)
         .no_proxy()

@@ -87,6 +87,12 @@ fn node_name(configuration: &Configuration, mode: Option<Mode>) -> String {
     name
 }
 
+/// The name that k3s was given in this boot.
+pub fn applied_node_name() -> anyhow::Result<String> {
+    let file: Value = serde_json::from_slice(&fs::read(Path::new(DIRECTORY).join("k3s.yaml"))?)?;
+    Ok(file["node-name"].as_str().context("k3s has no node name")?.into())
+}
+
 /// A full or broken state must not keep the machine from the network.
 fn remember(name: &str, text: &str) {
     if state::load(name) != text

@@ -15,9 +15,10 @@ use crate::checks::Outcome;
 use crate::cluster::{self, ProbeResult};
 use crate::configuration::Configuration;
 use crate::credentials::{self, KUBELET_CERTIFICATE};
+use crate::objects::{self, Objects};
 use crate::settings::Settings;
 use crate::token::Token;
-use crate::{configure, data_disk, deployments, disks, notes, programs};
+use crate::{configure, data_disk, disks, notes};
 
 pub struct Facts {
     /// `None` without a file.
@@ -38,10 +39,8 @@ pub struct Facts {
     pub boot_entries: Result<Vec<BootEntry>, String>,
     pub has_update_failed: bool,
     pub has_install_failed: bool,
-    /// Those of an embedded installation, in this version.
-    pub are_deployments_available: bool,
-    /// Its taps and policies; asked for only when `trawl.json` names a tap.
-    pub starter_objects: Result<Vec<serde_json::Value>, String>,
+    /// The installation in an embedded control plane.
+    pub objects: Result<Objects, String>,
     pub now: Timestamp,
     pub is_clock_synchronized: Result<bool, String>,
     /// When the certificate of the kubelet begins and ends; `None` until k3s has made it.
@@ -105,15 +104,15 @@ pub async fn gather(settings: &Settings) -> Facts {
             None => None,
         };
     let id = settings.image.as_ref().map_or("", |image| &image.id);
-    let starter_objects = match settings.kubectl.as_deref() {
-        Some(kubectl) if is_kubelet_healthy && valid.is_some_and(|valid| valid.tap.is_some()) => {
-            taps_and_policies(kubectl).map_err(|error| error.to_string())
-        }
-        _ => Err("not asked".into()),
+    let objects = match settings.is_embedded() && is_kubelet_healthy {
+        true => objects::read()
+            .await
+            .map_err(|error| error.root_cause().to_string()),
+        false => Err("k3s does not run".into()),
     };
     Facts {
         configuration,
-        starter_objects,
+        objects,
         now: Timestamp::now(),
         is_clock_synchronized: is_clock_synchronized(settings).map_err(|error| error.to_string()),
         certificate_validity: credentials::validity(),
@@ -131,12 +130,7 @@ pub async fn gather(settings: &Settings) -> Facts {
         server_probe,
         boot_entries: boot_entries::list(id).map_err(|error| error.to_string()),
         has_update_failed: has_failed("trawl-update"),
-        has_install_failed: settings.kubectl.is_some() && has_failed("trawl-install"),
-        are_deployments_available: is_kubelet_healthy
-            && settings
-                .kubectl
-                .as_deref()
-                .is_some_and(deployments::are_available),
+        has_install_failed: settings.is_embedded() && has_failed("trawl-install"),
     }
 }
 
@@ -145,13 +139,6 @@ pub async fn attachments() -> Result<Vec<AttachmentStatus>, String> {
     status
         .map(|status| status.attachments)
         .map_err(|error| error.to_string())
-}
-
-fn taps_and_policies(kubectl: &Path) -> anyhow::Result<Vec<serde_json::Value>> {
-    let get = "--request-timeout=20s --namespace=trawl-system --output=json get networktaps,capturepolicies";
-    let mut list: serde_json::Value =
-        serde_json::from_str(&programs::output(Command::new(kubectl).args(get.split(' ')))?)?;
-    Ok(serde_json::from_value(list["items"].take())?)
 }
 
 /// The kernel knows that, whichever program sets the clock, and forgets it some hours after the last answer of a server.

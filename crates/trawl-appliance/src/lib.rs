@@ -5,7 +5,7 @@
 //! | `configuration`, `token` | parse `trawl.json` |
 //! | `configure`, `installation` | write the files of networkd, k3s, sshd and the embedded installation from it |
 //! | `usb` | takes a corrected one from a stick |
-//! | `facts`, `cluster`, `credentials`, `deployments`, `boot_entries`, `notes` | observe the machine, its cluster and its versions |
+//! | `facts`, `cluster`, `credentials`, `objects`, `boot_entries`, `notes` | observe the machine, its cluster and its versions |
 //! | `checks` | says what these facts mean, and what to do |
 //! | `console` | prints that whenever it changes |
 //! | `new_version`, `update` | write a new version, reboot into it, verify it, and roll back |
@@ -23,7 +23,6 @@ mod configure;
 mod console;
 mod credentials;
 mod data_disk;
-mod deployments;
 mod disks;
 mod facts;
 mod files;
@@ -31,6 +30,7 @@ mod install;
 mod installation;
 mod new_version;
 mod notes;
+mod objects;
 mod programs;
 mod reset;
 mod restore;

@@ -30,7 +30,7 @@ const NODE_FILES: &str = "rancher/k3s/agent";
 
 pub fn run(settings: &Settings, from: &Path, replaces_captures: bool) -> Result<()> {
     ensure!(
-        settings.kubectl.is_some(),
+        settings.is_embedded(),
         "a sensor that joins keeps its captures in its cluster; see docs/backup.md"
     );
     let count =

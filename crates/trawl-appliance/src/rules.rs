@@ -23,7 +23,7 @@ pub fn run(settings: &Settings, file: &Path) -> Result<()> {
     let count = replace(files::open(file)?, Path::new(DIRECTORY)).context("the rules are unchanged")?;
     println!("{DIRECTORY} has {count} rules now");
     let source = configure::applied(settings).and_then(|file| Some(file.ok()?.rules?.source));
-    match (settings.kubectl.is_some(), source) {
+    match (settings.is_embedded(), source) {
         (true, Some(RuleSource::File)) => println!("Suricata checks and loads them within five minutes"),
         (true, _) => {
             println!("to use them, put \"rules\": {{\"source\": \"file\"}} into trawl.json, and reboot");

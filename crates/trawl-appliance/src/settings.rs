@@ -18,8 +18,6 @@ pub struct Settings {
     pub mirror_interfaces: Vec<String>,
     /// `None` without k3s.
     pub mode: Option<Mode>,
-    /// Only with an embedded control plane.
-    pub kubectl: Option<PathBuf>,
     /// `None` on a machine that was not flashed.
     pub image: Option<Image>,
     /// Whether a `trawl.json` on a USB stick may replace the file.
@@ -46,6 +44,10 @@ impl Settings {
         let bytes =
             std::fs::read(PATH).with_context(|| format!("this command runs on an appliance only: {PATH}"))?;
         serde_json::from_slice(&bytes).context(PATH)
+    }
+
+    pub fn is_embedded(&self) -> bool {
+        self.mode == Some(Mode::Embedded)
     }
 
     pub fn image(&self) -> anyhow::Result<&Image> {

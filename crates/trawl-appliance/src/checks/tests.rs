@@ -9,7 +9,7 @@ use crate::configuration::tests::{embedded, joining};
 fn settings() -> Settings {
     let image = json!({"id": "trawl", "version": "2", "minDiskGib": 21, "updateKeyring": "/k", "rebootsAfterUpdate": true, "sysupdate": "/s"});
     serde_json::from_value(
-        json!({"file": "/a", "mirrorInterfaces": ["en*"], "mode": "join", "kubectl": "/k", "image": image}),
+        json!({"file": "/a", "mirrorInterfaces": ["en*"], "mode": "embedded", "image": image}),
     )
     .expect("settings")
 }
@@ -43,8 +43,7 @@ fn healthy() -> Facts {
         data_free_bytes: None,
         has_unused_data_disk: false,
         has_install_failed: false,
-        are_deployments_available: true,
-        starter_objects: Ok(Vec::new()),
+        objects: Ok(workloads::tests::healthy()),
         now: jiff::Timestamp::UNIX_EPOCH,
         is_clock_synchronized: Ok(true),
         certificate_validity: None,
@@ -141,7 +140,10 @@ fn each_fault_is_the_first_problem_and_says_what_to_do() {
         (|f| f.is_kubelet_healthy = false, "kubectl delete node sensor-1"),
         (|f| f.free_bytes = 0, "space: /var is nearly full"),
         (|f| f.has_install_failed = true, "trawl: its manifests"),
-        (|f| f.are_deployments_available = false, "trawl: not available"),
+        (
+            |f| f.objects = Err("refused".into()),
+            "trawl: not available yet (refused)",
+        ),
         (|f| f.has_update_failed = true, "the last update failed"),
         (|f| f.boot_entries = Err("gone".into()), "cannot read /boot"),
         (

@@ -1,0 +1,73 @@
+//! Reads the objects of an embedded installation from its API server. The console does so every ten seconds, and a start
+//! of kubectl costs far more than these requests.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use anyhow::{Result, anyhow};
+use reqwest::{Certificate, Identity};
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::{cluster, configure};
+
+const API_SERVER: &str = "https://127.0.0.1:6443";
+const SERVER_DIRECTORY: &str = "/var/lib/rancher/k3s/server";
+/// Has a directory for each container that runs, and is in memory.
+const TASKS: &str = "/run/k3s/containerd/io.containerd.runtime.v2.task/k8s.io";
+
+/// What the API server says about the installation, and what the machine itself knows about it.
+#[derive(Debug, Default)]
+pub struct Objects {
+    pub deployments: Vec<Value>,
+    /// Without the pods of captures.
+    pub pods: Vec<Value>,
+    pub taps: Vec<Value>,
+    pub policies: Vec<Value>,
+    /// What `nixos-modules/install.sh` has rendered in this boot.
+    pub manifest: String,
+    pub node_name: String,
+    /// The IDs of the containers that run on this machine.
+    pub running_containers: BTreeSet<String>,
+}
+
+#[derive(Deserialize)]
+struct List {
+    items: Vec<Value>,
+}
+
+pub async fn read() -> Result<Objects> {
+    let file = |name: &str| -> Result<String> {
+        let path = format!("{SERVER_DIRECTORY}/{name}");
+        fs::read_to_string(&path).map_err(|error| anyhow!("{path}: {error}"))
+    };
+    let identity = file("tls/client-admin.crt")? + &file("tls/client-admin.key")?;
+    let client = cluster::client()
+        .tls_certs_only(Certificate::from_pem_bundle(
+            file("tls/server-ca.crt")?.as_bytes(),
+        )?)
+        .identity(Identity::from_pem(identity.as_bytes())?)
+        .build()?;
+    let list = async |api: &str, resource: &str| -> Result<Vec<Value>> {
+        let url = format!("{API_SERVER}/{api}/namespaces/trawl-system/{resource}");
+        let body = client.get(url).send().await?.error_for_status()?.bytes().await?;
+        Ok(serde_json::from_slice::<List>(&body)?.items)
+    };
+    Ok(Objects {
+        deployments: list("apis/apps/v1", "deployments").await?,
+        pods: list("api/v1", "pods?labelSelector=!job-name").await?,
+        taps: list("apis/trawl.cloud/v1alpha1", "networktaps").await?,
+        policies: list("apis/trawl.cloud/v1alpha1", "capturepolicies").await?,
+        manifest: file("manifests/trawl.yaml")?,
+        node_name: configure::applied_node_name()?,
+        running_containers: running_containers(),
+    })
+}
+
+/// The directory appears with the first container.
+fn running_containers() -> BTreeSet<String> {
+    let tasks = fs::read_dir(TASKS).into_iter().flatten().flatten();
+    tasks
+        .filter_map(|task| task.file_name().into_string().ok())
+        .collect()
+}
