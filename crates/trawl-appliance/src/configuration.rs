@@ -18,6 +18,7 @@ use crate::token::Token;
 pub(crate) mod ranges;
 pub(crate) mod site;
 pub(crate) mod syntax;
+mod unusable;
 
 const MAX_BYTES: usize = 65_536;
 const OBJECTS: [&str; 7] = ["history", "install", "policy", "rules", "store", "tap", "update"];
@@ -113,7 +114,6 @@ impl Configuration {
     /// # Errors
     /// The first mistake in its structure, or else all mistakes in its values.
     pub fn parse(bytes: &[u8], mode: Option<Mode>) -> Result<Self, Vec<String>> {
-        let mut configuration: Self = syntax::decode(bytes).map_err(|problem| vec![problem])?;
         // serde also takes a list for the fields of an object.
         let fields: Map<String, Value> = syntax::decode(bytes).unwrap_or_default();
         if let Some(field) = OBJECTS
@@ -122,9 +122,10 @@ impl Configuration {
         {
             return Err(vec![format!("{field}: expected an object in {{ }}")]);
         }
+        let mut configuration: Self = syntax::decode(bytes).map_err(|problem| vec![problem])?;
         let interface = &mut configuration.management.interface;
-        if is_mac_address(interface) {
-            *interface = interface.to_ascii_lowercase().replace('-', ":");
+        if let Some(address) = normalize_mac_address(interface) {
+            *interface = address;
         }
         match configuration.problems(mode) {
             problems if problems.is_empty() => Ok(configuration),
@@ -138,7 +139,7 @@ impl Configuration {
     /// The same as there, or else the conflicts.
     pub fn check(bytes: &[u8], mode: Option<Mode>) -> Result<Self, Vec<String>> {
         let configuration = Self::parse(bytes, mode)?;
-        let mut problems = configuration.management.impossible_addresses();
+        let mut problems = unusable::problems(&configuration);
         if mode == Some(Mode::Embedded) {
             problems.extend(configuration.conflicts());
         }
@@ -245,7 +246,7 @@ impl Configuration {
             ),
             (
                 self.ssh_keys.iter().all(|key| is_ssh_key(key)),
-                "sshKeys: each must be the whole line of a .pub file, such as \"ssh-ed25519 AAAA...\"",
+                "sshKeys: each must be the whole line of a .pub file, such as \"ssh-ed25519 AAAA...\", without a space before it or a line break",
             ),
             (
                 !is_embedded || !self.ssh_keys.is_empty(),
@@ -259,6 +260,13 @@ impl Configuration {
             .chain(site::problems(self, mode))
             .collect()
     }
+}
+
+/// Takes the notations of Linux, Windows and Cisco, and the bare digits of a label.
+fn normalize_mac_address(text: &str) -> Option<String> {
+    let digits = text.replace([':', '-', '.'], "").to_ascii_lowercase();
+    let pairs = Vec::from_iter(digits.as_bytes().chunks(2).map(String::from_utf8_lossy));
+    Some(pairs.join(":")).filter(|address| is_mac_address(address))
 }
 
 pub(crate) fn is_mac_address(text: &str) -> bool {

@@ -3,9 +3,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use reqwest::Url;
-
-use super::Configuration;
+use super::{Configuration, unusable};
 
 /// As `nixos-modules/cluster.nix` and k3s set them.
 const TAKEN: [(Ipv4Addr, u32, &str); 3] = [
@@ -32,14 +30,7 @@ impl Configuration {
     #[must_use]
     pub fn conflicts(&self) -> Vec<String> {
         let (management, address) = (&self.management, self.management.own_address());
-        let host_of = |url: Option<&str>| {
-            Url::parse(url?)
-                .ok()?
-                .host_str()?
-                .trim_matches(['[', ']'])
-                .parse()
-                .ok()
-        };
+        let host_of = |url: Option<&str>| unusable::host(url)?.parse().ok();
         let single = [
             ("management.address", address),
             ("management.gateway", management.gateway),

@@ -185,7 +185,7 @@ fn storage_rules(file: &Configuration) -> Vec<Rule> {
         ),
         (
             file.history.size.as_deref().is_none_or(is_history_size),
-            "history.size: must be \"0\" for none, a size of 64Mi or more such as 500Gi, or a share from 1% to 99%",
+            "history.size: must be \"0\" for none, a share from 1% to 99%, or 64Mi or more as a whole number with M, Mi, G, Gi, T or Ti, such as 500Gi",
         ),
         (
             (file.history.max_age_hours).is_none_or(|hours| (1..=10_000).contains(&hours)),

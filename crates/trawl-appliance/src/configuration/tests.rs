@@ -327,6 +327,7 @@ fn check_refuses_what_could_not_be_reached_or_is_misread() {
             json!({"install": ["/dev/sda", true]}),
             "install: expected an object",
         ),
+        (json!({"tap": [{"interface": "b"}]}), "tap: expected an object"),
         (json!({"policy": true}), "policy: expected an object"),
     ] {
         let problems = Configuration::check(&embedded_file(&fields), Some(Mode::Embedded))
@@ -336,4 +337,86 @@ fn check_refuses_what_could_not_be_reached_or_is_misread() {
     }
     let two_hosts = embedded_file(&management("192.0.2.0/31", "192.0.2.1"));
     assert!(Configuration::check(&two_hosts, Some(Mode::Embedded)).is_ok());
+}
+
+#[test]
+fn unusable_values_are_refused_but_do_not_lock_the_owner_out() {
+    let own = json!({"interface": "a", "address": "192.0.2.5/24", "gateway": "192.0.2.1"});
+    for (fields, start) in [
+        (
+            json!({"management": {"interface": "192.0.2.5"}}),
+            "management.interface: is an IP",
+        ),
+        (
+            json!({"management": {"interface": "a", "dns": ["127.0.0.53"]}}),
+            "management.dns: names the sensor",
+        ),
+        (
+            json!({"server": "https://127.0.0.1:6443"}),
+            "server: names the sensor",
+        ),
+        (
+            json!({"server": "https://192.0.2.5:6443", "management": own}),
+            "server: names the sensor",
+        ),
+        (
+            json!({"proxy": "http://localhost:3128"}),
+            "proxy: must be a name that",
+        ),
+        (json!({"dataDisk": "/dev/nvme0n1p1"}), "dataDisk: is a partition"),
+        (
+            json!({"dataDisk": "/dev/disk/by-id/ata-1-part2"}),
+            "dataDisk: is a partition",
+        ),
+        (
+            json!({"install": {"disk": "/dev/sda1"}}),
+            "install.disk: is a partition",
+        ),
+    ] {
+        let found = Configuration::check(&file(&fields), Some(Mode::Join)).err();
+        assert!(
+            found.unwrap_or_default().join("\n").starts_with(start),
+            "{fields}"
+        );
+        assert_eq!(joining(&fields).name, "sensor-1");
+    }
+    for disk in [
+        "/dev/sdp",
+        "/dev/nvme0n1",
+        "/dev/mmcblk0",
+        "/dev/disk/by-id/ata-1",
+    ] {
+        assert!(Configuration::check(&file(&json!({"dataDisk": disk})), Some(Mode::Join)).is_ok());
+    }
+}
+
+#[test]
+fn update_key_is_refused_wherever_it_is_cut_off() {
+    let exported = "mDMEazMudBYJKwYBBAHaRw8BAQdAueLW0b34qeEId8uTpE+aVBIWwz9G8aASCPaIlHo15OK0DVRyYXdsIHVwZGF0ZXOIkAQT\
+        FggAOBYhBNXRc3nIEBs1x/uW13attA2FBMMGBQJrMy50AhsDBQsJCAcCBhUKCQgLAgQWAgMBAh4BAheAAAoJEHattA2FBMMG\
+        jiQBAKrTpUMOGOuv2iyTxqY+emi+uPNsW5CD4yH3X+oxBOu8AP9aevP6zuxzEq3k9yIXcbMF7PnKJ4ynKcNFIqAwc80eDw==";
+    let new_format = [
+        &[0xc6, 40][..],
+        &[0; 40],
+        &[0xcd, 255, 0, 0, 0, 1, b'a', 0xc2, 192, 8],
+        &[0; 200],
+    ];
+    for key in [STANDARD.decode(exported).unwrap(), new_format.concat()] {
+        for length in 1..=key.len() {
+            let file = file(&json!({"update": {"key": STANDARD.encode(&key[..length])}}));
+            assert_eq!(
+                Configuration::check(&file, Some(Mode::Join)).is_ok(),
+                length == key.len(),
+                "{length}"
+            );
+        }
+    }
+}
+
+#[test]
+fn mac_address_is_read_in_every_common_notation() {
+    for text in ["3C-EC-EF-00-11-22", "3cec.ef00.1122", "3CECEF001122"] {
+        let file = joining(&json!({"management": {"interface": text}}));
+        assert_eq!(file.management.interface, "3c:ec:ef:00:11:22");
+    }
 }
