@@ -57,7 +57,7 @@ fn set_objects(state: &mut State, policies: Vec<Arc<CapturePolicy>>, taps: Vec<A
     }));
     for policy in &policies {
         if let (Some(uid), Some(status)) = (&policy.metadata.uid, &policy.status) {
-            state.engine.restore(uid, status);
+            state.engine.restore(uid, status, Timestamp::now());
         }
     }
     state.policies = policies;

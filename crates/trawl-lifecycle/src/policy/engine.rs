@@ -27,8 +27,12 @@ pub struct Counts {
 }
 
 impl Counts {
-    fn add_capture(&mut self, number: i64, name: Option<&String>, trigger: Option<Timestamp>) {
-        self.last_trigger = self.last_trigger.max(trigger);
+    fn add_trigger(&mut self, time: Option<Timestamp>, now: Timestamp) {
+        let times = self.last_trigger.into_iter().chain(time);
+        self.last_trigger = times.filter(|time| !is_from_the_future(*time, now)).max();
+    }
+
+    fn add_capture(&mut self, number: i64, name: Option<&String>) {
         if number > self.decisions.matched {
             (self.decisions.matched, self.last_capture) = (number, name.cloned());
         }
@@ -84,22 +88,18 @@ impl Engine {
 
     /// Raises the counts of a policy to those of its stored status. They are written as totals, so that a write whose
     /// result is unknown can be repeated.
-    pub fn restore(&mut self, uid: &str, stored: &CapturePolicyStatus) {
+    pub fn restore(&mut self, uid: &str, stored: &CapturePolicyStatus, now: Timestamp) {
         let counts = self.counts.entry(uid.into()).or_default();
         let (own, decisions) = (&mut counts.decisions, stored.decisions.unwrap_or_default());
         own.not_matched = own.not_matched.max(decisions.not_matched);
         own.duplicate = own.duplicate.max(decisions.duplicate);
         own.rate_limited = own.rate_limited.max(decisions.rate_limited);
         own.failed = own.failed.max(decisions.failed);
-        let (capture, trigger) = (
-            stored.last_capture_ref.as_ref(),
-            stored.last_trigger_time.as_ref(),
-        );
         counts.add_capture(
             decisions.matched,
-            capture.map(|job| &job.name),
-            trigger.map(|time| time.0),
+            stored.last_capture_ref.as_ref().map(|job| &job.name),
         );
+        counts.add_trigger(stored.last_trigger_time.as_ref().map(|time| time.0), now);
     }
 
     /// Adds or updates a job that exists.
@@ -110,12 +110,8 @@ impl Engine {
         if let (Some(number), Some(policy), Some(trigger)) = (number, &job.spec.policy_ref, &job.spec.trigger)
         {
             let counts = self.counts.entry(policy.uid.clone()).or_default();
-            counts.add_capture(
-                number.into(),
-                job.metadata.name.as_ref(),
-                Some(trigger.event_time.0.min(trigger.observed_at.0))
-                    .filter(|time| !is_from_the_future(*time, now)),
-            );
+            counts.add_capture(number.into(), job.metadata.name.as_ref());
+            counts.add_trigger(Some(trigger.event_time.0.min(trigger.observed_at.0)), now);
         }
     }
 
@@ -186,8 +182,7 @@ impl Engine {
                 }
             }
             counts.matching += 1;
-            let earlier = counts.last_trigger.filter(|time| !is_from_the_future(*time, now));
-            counts.last_trigger = earlier.max(Some(event.time.min(now)));
+            counts.add_trigger(Some(event.time.min(now)), now);
         }
         source.policies.saturating_sub(outcomes.len())
     }

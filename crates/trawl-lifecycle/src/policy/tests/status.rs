@@ -170,10 +170,19 @@ fn lost_alerts_are_one_gap_for_a_quarter_of_an_hour() {
 }
 
 #[test]
+fn stored_trigger_time_from_the_future_is_not_restored() {
+    let mut scene = Scene::new(ON_ALERTS);
+    scene.engine.evaluate(&alert(0, json!({})), at(0));
+    let stored = serde_json::from_value(json!({"lastTriggerTime": "2099-01-01T00:00:00Z"})).unwrap();
+    scene.engine.restore("p", &stored, at(0));
+    assert_eq!(scene.engine.counts("p").last_trigger, Some(at(0)));
+}
+
+#[test]
 fn flush_with_unknown_result_loses_and_doubles_nothing() {
     let mut scene = Scene::new(ON_ALERTS);
     let stored = serde_json::from_value(json!({"decisions": {"notMatched": 10}})).unwrap();
-    scene.engine.restore("p", &stored);
+    scene.engine.restore("p", &stored, at(0));
     scene
         .engine
         .evaluate(&alert(0, json!({"alert": {"severity": 4}})), at(0));
@@ -183,7 +192,7 @@ fn flush_with_unknown_result_loses_and_doubles_nothing() {
         .evaluate(&alert(1, json!({"alert": {"severity": 4}})), at(0));
     assert!(!is_urgent(&first, &scene.status()));
     for either in [stored, first] {
-        scene.engine.restore("p", &either);
+        scene.engine.restore("p", &either, at(0));
         assert_eq!(scene.status().decisions.unwrap().not_matched, 12);
     }
 }
