@@ -85,9 +85,14 @@ pub async fn may_get(admin: &Client, namespace: &str, group: &str, resource: &st
         .expect("binding");
     let review = json!({"metadata": {}, "spec": {"groups": [group],
         "resourceAttributes": {"namespace": namespace, "verb": "get", "resource": "configmaps"}}});
+    wait_for_access(admin, group, review).await;
+}
+
+/// Waits until the API server allows this SubjectAccessReview, because a new role takes effect a moment later.
+pub(crate) async fn wait_for_access(admin: &Client, subject: &str, review: Value) {
     let review = serde_json::from_value(review).expect("review");
     let reviews = Api::<SubjectAccessReview>::all(admin.clone());
-    wait::until_true(&format!("{group} has its role"), async || {
+    wait::until_true(&format!("{subject} has its role"), async || {
         let answer = reviews.create(&PostParams::default(), &review).await;
         answer
             .expect("review")

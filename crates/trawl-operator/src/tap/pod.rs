@@ -81,7 +81,7 @@ pub fn spec(
         .filter(|(spec, _)| spec.settings.image.is_some())
     {
         let mut container = analyzer(spec, requested, &paths);
-        for variable in proxy_env(config).into_iter().flatten() {
+        for variable in proxy_env(config) {
             container.env.get_or_insert_default().push(variable);
         }
         containers.push(container);
@@ -210,20 +210,22 @@ fn container(config: &Installation, name: &str, args: &[&str], mounted: &PodVolu
         volume_mounts: Some(mounted.mounts.clone()),
         security_context: Some(pod::container_security()),
         resources: Some(resources(config, 0)),
-        env: proxy_env(config),
+        env: Some(proxy_env(config)).filter(|env| !env.is_empty()),
         ..Container::default()
     }
 }
 
 /// For the programs that fetch content.
-fn proxy_env(config: &Installation) -> Option<Vec<EnvVar>> {
-    let proxy = config.content.proxy.as_ref()?;
+fn proxy_env(config: &Installation) -> Vec<EnvVar> {
+    let Some(proxy) = &config.content.proxy else {
+        return Vec::new();
+    };
     let variables = ["https_proxy", "http_proxy"].map(|name| EnvVar {
         name: name.into(),
         value: Some(proxy.clone()),
         value_from: None,
     });
-    Some(variables.into())
+    variables.into()
 }
 
 fn sensor(config: &Installation, spec: &str, mounted: &PodVolumes) -> Container {
@@ -252,7 +254,7 @@ fn sensor(config: &Installation, spec: &str, mounted: &PodVolumes) -> Container 
         pod::field_env("NODE_NAME", "spec.nodeName"),
         pod::field_env("POD_NAME", "metadata.name"),
     ];
-    env.extend(proxy_env(config).into_iter().flatten());
+    env.extend(proxy_env(config));
     Container {
         env: Some(env),
         ports: Some(vec![ContainerPort {

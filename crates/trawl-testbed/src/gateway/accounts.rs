@@ -1,7 +1,6 @@
 //! ServiceAccounts, their rights, and tokens by TokenRequest.
 
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
-use k8s_openapi::api::authorization::v1::SubjectAccessReview;
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
 use kube::api::{DeleteParams, PostParams};
@@ -10,9 +9,9 @@ use kube::{Api, Client, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use trawl_fixtures::wait;
 
 use super::{AUDIENCE, Site};
+use crate::users::wait_for_access;
 
 /// The gateway's own credential.
 pub struct GatewayIdentity {
@@ -169,16 +168,7 @@ async fn wait_until_allowed(admin: &Client, namespace: &str, account: &str, rule
         "resourceAttributes": {"namespace": namespace, "verb": rule["verbs"][0], "group": rule["apiGroups"][0],
             "resource": resource, "subresource": subresource},
     }});
-    let review = serde_json::from_value(review).expect("review");
-    let reviews: Api<SubjectAccessReview> = Api::all(admin.clone());
-    wait::until_true(&format!("{account} has its role"), async || {
-        let answer = reviews.create(&PostParams::default(), &review).await;
-        answer
-            .expect("review")
-            .status
-            .is_some_and(|status| status.allowed)
-    })
-    .await;
+    wait_for_access(admin, account, review).await;
 }
 
 async fn create<K>(api: &Api<K>, object: Value)
