@@ -161,6 +161,8 @@ in
         mount --mkdir -t ext4 -o noatime ${state} /sysroot/var
         # Keeps the UID maps of NixOS in memory. It creates no users if a power cut or a full disk has damaged them.
         mount --mkdir -t tmpfs -o mode=0755 tmpfs /sysroot/var/lib/nixos
+        # systemd advances the clock to the time that it has saved there, which would undo a correction in the firmware.
+        mount --mkdir -t tmpfs -o mode=0755 tmpfs /sysroot/var/lib/systemd/timesync
       '';
     };
   };

@@ -77,6 +77,10 @@ let
 
   # k3s renews certificates only when it starts, and trusts the clock of that moment.
   clock = {
+    # The control plane ignores a node's Lease until its time has passed the latest one so far, and would call a node whose
+    # clock was set back NotReady. It accepts any other time in the node's status as a heartbeat.
+    services.k3s.extraKubeletConfig.nodeStatusReportFrequency = lib.mkDefault "15s";
+
     systemd.services.trawl-wait-for-clock = {
       description = "Up to 30 s for a time server to set the clock";
       wantedBy = [ "k3s.service" ];
@@ -115,7 +119,11 @@ let
         pkgs.jq
       ];
       script = builtins.readFile ./remove-future-pods.sh;
-      serviceConfig.Type = "exec";
+      serviceConfig = {
+        Type = "exec";
+        Restart = "on-failure";
+        RestartSec = 10;
+      };
     };
   };
 

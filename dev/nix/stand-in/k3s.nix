@@ -20,6 +20,15 @@ let
       name: "${cfg.package}/manifests/${name}"
     )
   );
+  kubeletConfiguration = pkgs.writeText "k3s-kubelet-config" (
+    builtins.toJSON (
+      {
+        apiVersion = "kubelet.config.k8s.io/v1beta1";
+        kind = "KubeletConfiguration";
+      }
+      // cfg.extraKubeletConfig
+    )
+  );
 in
 {
   config = lib.mkMerge [
@@ -48,6 +57,7 @@ in
             ++ map (taint: "--node-taint=${taint}") cfg.nodeTaint
             ++ lib.optional (cfg.nodeIP != null) "--node-ip=${cfg.nodeIP}"
             ++ lib.optional pkgs.isBootable "--pause-image=localhost/trawl/pause:1"
+            ++ [ "--kubelet-arg=config=${kubeletConfiguration}" ]
             ++ cfg.extraFlags
           );
           Delegate = true;
