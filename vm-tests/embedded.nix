@@ -24,20 +24,9 @@
   nodes.device = machines.device;
   testScript =
     { nodes, ... }:
-    let
-      inherit (nodes.sensor) image system virtualisation;
-    in
     ''
       import json
-      import os
-      import subprocess
-
-      disk = os.path.abspath("sensor.qcow2")
-      subprocess.run(["${virtualisation.qemu.package}/bin/qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", "${system.build.disk}/${image.baseName}.raw", disk, "32G"], check=True)
-      # Every machine that starts later takes this disk.
-      device.start()
-      os.environ["NIX_DISK_IMAGE"] = disk
-
+      ${machines.startDeviceAndFlash nodes.sensor}
       key = device.succeed("ssh-keygen -q -t ed25519 -N \"\" -f /root/.ssh/id_ed25519 && cat /root/.ssh/id_ed25519.pub").strip()
       configuration = json.dumps({
           "name": "sensor",

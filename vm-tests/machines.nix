@@ -81,6 +81,24 @@ rec {
     services.trawl.testbed.enable = true;
   };
 
+  startDeviceAndFlash =
+    {
+      image,
+      system,
+      virtualisation,
+      ...
+    }:
+    ''
+      import os
+      import subprocess
+
+      disk = os.path.abspath("sensor.qcow2")
+      subprocess.run(["${virtualisation.qemu.package}/bin/qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", "${system.build.disk}/${image.baseName}.raw", disk, "32G"], check=True)
+      # Every machine that starts later takes this disk.
+      device.start()
+      os.environ["NIX_DISK_IMAGE"] = disk
+    '';
+
   startCluster = ''
     start_all()
     control.wait_for_unit("k3s.service")

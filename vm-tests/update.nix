@@ -25,18 +25,10 @@
   testScript =
     { nodes, ... }:
     let
-      inherit (nodes.sensor) image system virtualisation;
+      inherit (nodes.sensor) system;
     in
     ''
-      import os
-      import subprocess
-
-      disk = os.path.abspath("sensor.qcow2")
-      subprocess.run(["${virtualisation.qemu.package}/bin/qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", "${system.build.disk}/${image.baseName}.raw", disk, "32G"], check=True)
-      # Every machine that starts later takes this disk.
-      device.start()
-      os.environ["NIX_DISK_IMAGE"] = disk
-
+      ${machines.startDeviceAndFlash nodes.sensor}
       sensor.start()
       sensor.succeed("trawl-testbed scenario booted --version 1")
       device.succeed("ln -sfn ${system.build.published.good} /tmp/updates")

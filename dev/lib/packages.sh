@@ -41,7 +41,8 @@ packages_of() {
       python) printf '%s\n' python3-pip ;;
       browser) printf '%s\n' "${PACKAGES_browser[@]}" ;;
       nix | appliance | embedded) printf '%s\n' "${PACKAGES_nix[@]}" ;;&
-      embedded) packages_of test-cluster ;;
+      appliance | embedded) echo tinyproxy-bin ;;&
+      embedded) echo minisign; packages_of test-cluster ;;
       appliance) printf '%s\n' "${PACKAGES_appliance[@]}" "${PACKAGES_vm[@]}"; packages_of test-cluster ;;
       switch | api | test-cluster | all) printf '%s\n' "${PACKAGES_switch[@]}" ;;&
       switch | api | store | hubble | nix | logging) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" ;;

@@ -9,6 +9,7 @@ REPOSITORY = Path(__file__).resolve().parents[2]
 
 def connect(gateway: str, address: str, prefix: int) -> dict:
     """Makes the tap devices, and returns a trawl.json for the far end of `lan`."""
+    run("ip", "link", "set", "lo", "up")
     for tap in ("lan", "cable"):
         run("ip", "tuntap", "add", tap, "mode", "tap")
         run("ip", "link", "set", tap, "addrgenmode", "none", "up")

@@ -9,7 +9,8 @@ import struct
 import subprocess
 import threading
 import time
-from datetime import timedelta
+from collections.abc import Callable
+from datetime import datetime, timedelta
 from pathlib import Path
 
 from cables import REPOSITORY, connect, disk
@@ -19,6 +20,7 @@ from servers import Time
 LAPTOP, SENSOR = "192.0.2.1", "192.0.2.5"
 RULE = b'alert udp any any -> any 6666 (msg:"datagram to the test port"; dsize:>0; priority:1; sid:1000002; rev:1;)'
 DETECTING = "the tap mirror is Active, and the policy alerts is Armed"
+AVAILABLE = "operator, gateway and worker are available"
 KUBECTL = "kubectl --request-timeout 60s --namespace trawl-system"
 
 
@@ -88,21 +90,39 @@ def connect_command(sensor: Machine) -> str:
     )[-1]
 
 
-def capture_an_alert(sensor: Machine) -> str:
-    """Returns the name of the capture. Alerts are repeated, because the status may be that from before a restart."""
+def wait_for_object(name: str, is_wanted: Callable[[dict], bool]) -> dict:
+    """Asks from the laptop, because a start of kubectl takes an emulated CPU many seconds."""
+    deadline = time.monotonic() + 3 * TIMEOUT
+    while True:
+        answer = subprocess.run(
+            [*KUBECTL.split(), "get", name, "--output=json"],
+            capture_output=True,
+            check=False,
+        )
+        if answer.returncode == 0 and is_wanted(found := json.loads(answer.stdout)):
+            return found
+        assert time.monotonic() < deadline, answer
+        time.sleep(10)
+
+
+def last_capture() -> str:
+    policy = wait_for_object("capturepolicy/alerts", lambda found: "status" in found)
+    return policy["status"].get("lastCaptureRef", {}).get("name", "")
+
+
+def capture_an_alert() -> str:
+    """Returns the name of the capture. Alerts are repeated, because pods may restart after the clock was set."""
     mark = secrets.token_hex(16).encode()
-    last = f"{KUBECTL} get capturepolicy alerts -o jsonpath={{.status.lastCaptureRef.name}}"
-    earlier, deadline = sensor.wait_until(last), time.monotonic() + 2 * TIMEOUT
-    while (job := sensor.wait_until(last)) == earlier:
+    earlier, deadline = last_capture(), time.monotonic() + 2 * TIMEOUT
+    while (job := last_capture()) == earlier:
         assert time.monotonic() < deadline, "an alert starts no capture"
         send(6666, mark)
         time.sleep(30)
-    phase = sensor.wait_until(
-        f"{KUBECTL} get capturejob {job} -o jsonpath={{.status.phase}} | grep -E 'Completed|Failed'"
-    )
-    assert phase == "Completed", sensor.succeed(
-        f"{KUBECTL} get capturejob {job} -o jsonpath={{.status}}"
-    )
+    status = wait_for_object(
+        f"capturejob/{job}",
+        lambda found: found.get("status", {}).get("phase") in ("Completed", "Failed"),
+    )["status"]
+    assert status["phase"] == "Completed", status
     assert mark in download(job), f"{job} lacks the datagram that raised its alert"
     return job
 
@@ -113,18 +133,16 @@ def download(job: str) -> bytes:
     return (Path.home() / name).read_bytes()
 
 
-def wait_for_pods_of_this_boot(sensor: Machine) -> None:
-    """The status of a pod outlives a power cut, and then has an older or a later time."""
-    is_new = '.state.running.startedAt // "1970-01-01T00:00:00Z" | fromdate | . >= $boot and . <= now + 60'
-    pods = (
-        '.items | map(select(.metadata.ownerReferences[0].kind != "Job")) | length >= 5'
+def has_no_future_containers(pods: dict) -> bool:
+    starts = [
+        container["state"]["running"]["startedAt"]
+        for pod in pods["items"]
+        for container in pod["status"].get("containerStatuses", [])
+        if "running" in container["state"]
+    ]
+    return all(
+        datetime.fromisoformat(start).timestamp() < time.time() + 60 for start in starts
     )
-    check = f"{pods} and all(.status.containerStatuses // [{{}}] | all(.ready and ({is_new})))"
-    sensor.wait_until(
-        f"{KUBECTL} get pods -o json | jq -e --argjson boot $(sed -n 's/^btime //p' /proc/stat) '{check}'"
-    )
-    sensor.wait_until(f"{{ trawl-appliance status || true; }} | grep '{DETECTING}'")
-    say("the sensor detects")
 
 
 def stick_to_capture(directory: Path, image: str) -> None:
@@ -151,16 +169,16 @@ def stick_to_capture(directory: Path, image: str) -> None:
         copy_rules(sensor)
         sensor.wait_for_console("not synchronized")
         Time(LAPTOP).start()
-        sensor.wait_for_console(DETECTING, "operator, gateway and worker are available")
+        sensor.wait_for_console(DETECTING, AVAILABLE)
         type_command(command)
         type_command(second)
         assert b"everyday traffic" in (Path.home() / second.split()[-1]).read_bytes()
-        capture_an_alert(sensor)
+        capture_an_alert()
+        sensor.check_network_policies()
         say(sensor.wait_until("trawl-appliance status"))
 
         say("400 days later, without a time server")
-        sensor.succeed("systemctl --no-block poweroff")
-        sensor.wait_for_shutdown()
+        sensor.shut_down()
         run(
             "iptables",
             "--append",
@@ -174,13 +192,13 @@ def stick_to_capture(directory: Path, image: str) -> None:
         )
         sensor.clock_offset = timedelta(days=400)
         sensor.start()
-        wait_for_pods_of_this_boot(sensor)
+        sensor.wait_for_console(DETECTING, AVAILABLE)
         status = sensor.succeed("! trawl-appliance status")
         assert re.search(r"^PROBLEM clock ", status, re.MULTILINE) and re.search(
             r"^ok +certificate", status, re.MULTILINE
         ), status
         type_command(command)
-        capture_an_alert(sensor)
+        capture_an_alert()
 
 
 def wrong_first_clock(directory: Path, image: str) -> None:
@@ -194,17 +212,23 @@ def wrong_first_clock(directory: Path, image: str) -> None:
         sensor.start()
         command = connect_command(sensor)
         copy_rules(sensor)
-        sensor.wait_for_console(
-            "not synchronized", DETECTING, "operator, gateway and worker are available"
-        )
+        sensor.wait_for_console("not synchronized", DETECTING, AVAILABLE)
         type_command(command)
-        earlier = capture_an_alert(sensor)
+        earlier = capture_an_alert()
 
         say("a time server sets the clock back by three years")
         Time(LAPTOP).start()
         sensor.succeed("systemctl restart systemd-timesyncd")
         sensor.wait_until(f"[ $(date +%s) -lt {int(time.time()) + 86400} ]")
-        wait_for_pods_of_this_boot(sensor)
-        capture_an_alert(sensor)
+        wait_for_object("pods", has_no_future_containers)
+        sensor.wait_until("trawl-appliance status")
+        capture_an_alert()
         download(earlier)
         say(sensor.wait_until("trawl-appliance status"))
+
+        # Stands for a first clock that is behind, since systemd does not boot with a date before its own release.
+        say("the clock is set forward by eleven years")
+        sensor.succeed("systemctl stop systemd-timesyncd; date --set '11 years'")
+        sensor.wait_until(f"trawl-appliance status | grep '{DETECTING}'")
+        type_command(command)
+        capture_an_alert()

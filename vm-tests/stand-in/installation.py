@@ -1,6 +1,8 @@
 """Disks and USB sticks: what is refused, what is corrected, and what is erased."""
 
 import json
+import time
+from datetime import timedelta
 from pathlib import Path
 
 from cables import connect, disk
@@ -23,7 +25,7 @@ def plug_stick(sensor: Machine, configuration: dict) -> None:
 def refuse_targets(sensor: Machine) -> None:
     """/dev/vda is empty, /dev/vdb too small, and /dev/vdc gets a file."""
     sensor.succeed(
-        "mkfs.ext4 -q /dev/vdc; mount --mkdir /dev/vdc /run/other; echo kept >/run/other/file"
+        "mkfs.vfat /dev/vdc; mount --mkdir /dev/vdc /run/other; echo kept >/run/other/file"
     )
     sensor.refuses(
         "trawl-appliance install /dev/vdc --overwrite",
@@ -31,7 +33,7 @@ def refuse_targets(sensor: Machine) -> None:
     )
     sensor.succeed("umount /run/other")
     for target, words in (
-        ("vdc", "has data (ext4)"),
+        ("vdc", "has data (vfat)"),
         ("vdb", "too small"),
         ("vdx", "there is no disk"),
         ("sda", "runs from"),
@@ -47,7 +49,10 @@ def refuse_targets(sensor: Machine) -> None:
 
 
 def disks(directory: Path, image: str) -> None:
-    configuration = connect("192.0.2.1", "192.0.2.5", 24)
+    configuration = connect("192.0.2.1", "192.0.2.5", 24) | {
+        "server": "https://192.0.2.1:6443",
+        "token": "unused",
+    }
     with Machine(directory, disk(image), 4) as sensor:
         sensor.disks["disk"] = "sata"
         sensor.start()
@@ -61,11 +66,13 @@ def disks(directory: Path, image: str) -> None:
         sensor.start()
         sensor.wait_for_console("there is no interface enp9s0")
         refuse_targets(sensor)
-        say(sensor.succeed("trawl-appliance install /dev/vda"))
+        sensor.succeed("mkfs.ext4 -q /dev/vda")
+        say(sensor.succeed("trawl-appliance install /dev/vda --overwrite"))
 
         del sensor.disks["disk"]
         corrected = configuration | {"dataDisk": "/dev/vdb"}
         plug_stick(sensor, corrected)
+        sensor.clock_offset = timedelta(days=3 * 365)
         sensor.reboot()
         sensor.wait_for_console(
             "trawl.json was taken from the USB stick",
@@ -80,13 +87,16 @@ def disks(directory: Path, image: str) -> None:
         )
         sensor.succeed("echo kept | tee /var/lib/trawl/captures/file /var/lib/file")
 
-        sensor.succeed("systemctl --no-block poweroff")
-        sensor.wait_for_shutdown()
+        sensor.shut_down()
         plug_stick(
             sensor, corrected | {"install": {"disk": "/dev/vdc", "overwrite": True}}
         )
+        sensor.clock_offset = timedelta()
         sensor.start()
         sensor.wait_for_console("its field install could erase data")
+        assert int(sensor.succeed("date +%s")) < time.time() + 60, (
+            "a correction of the firmware's clock is undone"
+        )
         assert sensor.succeed(
             "cat /var/lib/trawl/captures/file /var/lib/file"
         ).split() == ["kept", "kept"]
@@ -96,8 +106,7 @@ def disks(directory: Path, image: str) -> None:
             f"mount -o remount,rw /config; echo '{json.dumps(own)}' >/config/trawl.json; sync"
         )
         sensor.refuses("trawl-appliance reset sensor-2", "nothing was erased")
-        sensor.succeed("trawl-appliance reset sensor-1")
-        sensor.wait_for_shutdown()
+        sensor.shut_down("trawl-appliance reset sensor-1")
         plug_stick(sensor, corrected | {"name": "sensor-2"})
         sensor.start()
         sensor.wait_for_console(

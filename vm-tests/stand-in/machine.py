@@ -18,9 +18,16 @@ from pathlib import Path
 
 FIRMWARE = Path("/usr/share/OVMF")
 TIMEOUT = 600
+# With ERMS and FSRM, programs copy memory by `rep movsb`, which QEMU emulates byte by byte. SMAP and protection keys add
+# work to system calls and context switches.
+CPU = "max,la57=off,erms=off,fsrm=off,fsrs=off,fsrc=off,fzrm=off,smap=off,pku=off,pks=off"
 
 # The image has no login, so a unit that comes as an SMBIOS credential runs the commands of the test.
 SHELL = """
+# Each context switch empties the caches of the emulator. Under Secure Boot the kernel refuses these settings.
+mount -t debugfs debugfs /sys/kernel/debug
+echo 30000000 >/sys/kernel/debug/sched/base_slice_ns
+for feature in NO_HRTICK NO_WAKEUP_PREEMPTION; do echo $feature >/sys/kernel/debug/sched/features; done
 until [ -e /dev/virtio-ports/shell ]; do sleep 0.2; done
 exec <>/dev/virtio-ports/shell
 echo ready >&0
@@ -39,6 +46,8 @@ CREDENTIALS = {
     "test-shell": SHELL,
     "systemd.extra-unit.test-shell.service": "[Service]\nImportCredential=test-shell\nExecStart=/bin/bash %d/test-shell\n",
     "systemd.unit-dropin.multi-user.target": "[Unit]\nWants=test-shell.service\n",
+    # Saves emulated CPU time with fewer garbage collections and timer interrupts. Pods inherit the slack.
+    "systemd.unit-dropin.k3s.service": "[Service]\nEnvironment=GOGC=300\nTimerSlackNSec=10ms\n",
 }
 # How a disk is connected. The initrd of the stand-in has no driver for SATA.
 CONTROLLERS = {"sata": "ide-hd", "usb": "usb-storage,bus=usb.0,removable=on", "virtio": "virtio-blk-pci"}
@@ -100,13 +109,19 @@ class Machine:
         return path
 
     def reboot(self) -> None:
-        self.succeed("systemctl --no-block reboot")
-        self.wait_for_shutdown()
+        self.shut_down("systemctl --no-block reboot")
         self.start()
+
+    def shut_down(self, command: str = "systemctl --no-block poweroff") -> None:
+        # The shell may be stopped before it answers.
+        with contextlib.suppress(ValueError):
+            self.succeed(command)
+        self.wait_for_shutdown()
 
     def start(self):
         flags = [
-            "-machine q35 -accel tcg,thread=multi -cpu max,la57=off -smp 2 -m 5120 -nodefaults -display none -no-reboot -serial file:console",
+            "-machine q35 -accel tcg,thread=multi -smp 2 -m 5120 -nodefaults -display none -no-reboot -serial file:console",
+            f"-cpu {CPU}",
             "-uuid 7a1b2c3d-0001-4000-8000-000000000001 -device virtio-rng-pci,addr=7",
             f"-drive if=pflash,format=raw,readonly=on,file={FIRMWARE}/OVMF_CODE_4M{self.firmware}.fd -drive if=pflash,format=raw,file=vars",
             "-global driver=cfi.pflash01,property=secure,value=on" if self.secure_boot else "",
@@ -159,7 +174,11 @@ class Machine:
             except AssertionError:
                 if time.monotonic() > deadline:
                     raise
-                time.sleep(30)
+                time.sleep(15)
+
+    def check_network_policies(self) -> None:
+        """k3s only logs that the kernel refuses its rules, and then lets all traffic of pods pass."""
+        assert "KUBE-POD-FW-" in self.succeed("iptables --list-rules"), "NetworkPolicies are not enforced"
 
     def scenario(self, arguments):
         say(f"scenario {arguments}\n{self.succeed(f'trawl-testbed scenario {arguments}')}")

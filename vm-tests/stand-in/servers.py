@@ -3,9 +3,11 @@
 import socket
 import ssl
 import struct
+import subprocess
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 from machine import run
 
@@ -23,6 +25,8 @@ class Updates(Server):
 
     STALL_BYTES = {".store": 50 << 20, ".efi": 8 << 20}
     directory = stall_suffix = None
+    # The header that a proxy has added to the last request.
+    via = ""
     stalled = threading.Event()
 
     def __init__(self, address):
@@ -33,6 +37,7 @@ class Updates(Server):
             return str(self.server.directory / path.removeprefix("/updates/"))
 
         def copyfile(self, source, output):
+            self.server.via = self.headers.get("Via", "")
             if not (self.server.stall_suffix and self.path.endswith(self.server.stall_suffix)):
                 return super().copyfile(source, output)
             output.write(source.read(self.server.STALL_BYTES[self.server.stall_suffix]))
@@ -41,6 +46,14 @@ class Updates(Server):
 
         def log_message(self, *_):
             pass
+
+
+def start_proxy(address: str, directory: Path) -> str:
+    """Runs tinyproxy until the test ends, and returns its URL."""
+    path = directory / "tinyproxy.conf"
+    path.write_text(f"Listen {address}\nPort 3128\nLogLevel Critical\n")
+    subprocess.Popen(["setpriv", "--pdeathsig=KILL", "tinyproxy", "-d", "-c", path])
+    return f"http://{address}:3128"
 
 
 class K3s(Server):

@@ -11,7 +11,7 @@ import embedded
 import installation
 from cables import REPOSITORY, connect, disk
 from machine import TIMEOUT, Machine, run, say
-from servers import K3s, Time, Updates
+from servers import K3s, Time, Updates, start_proxy
 
 DIRECTORY = Path(sys.argv[1])
 CAPTURE = "capture --interface enp0s4 --cable enp0s5 --mode zero-copy"
@@ -94,6 +94,7 @@ def update(image, good, broken):
             cut_power(f"while an update writes to {what}")
             sensor.scenario("booted --version 1")
         assert "version 2 is installed" in sensor.succeed("tar -c -C /var update | trawl-appliance update --from -")
+        sensor.credentials["trawl.config"] = json.dumps(configuration | {"proxy": start_proxy("192.168.1.3", DIRECTORY)})
         cut_power("after the update")
         sensor.wait_for_console("Booting initrd")
         cut_power("in the first of two tries")
@@ -109,6 +110,7 @@ def update(image, good, broken):
         sensor.wait_for_shutdown()
         sensor.start()
         sensor.scenario("booted --version 2 --rolled-back 3")
+        assert "tinyproxy" in server.via, "version 3 did not come through the proxy"
         assert sensor.succeed("cat /var/lib/test") == "kept"
         assert "no version that has passed" in sensor.succeed("! trawl-appliance roll-back")
 
@@ -129,7 +131,7 @@ def node(image, server, token):
 
     with Machine(DIRECTORY, disk(image), 32) as sensor:
         configuration["management"]["ntp"] = [gateway]
-        sensor.configure(configuration | {"server": server, "token": token})
+        sensor.configure(configuration | {"name": "sensor-2", "server": server, "token": token})
         sensor.start()
         rules = shlex.quote((REPOSITORY / "dev/analyzers/local.rules").read_text())
         sensor.succeed(f"echo {rules} | trawl-appliance rules -")
@@ -137,11 +139,12 @@ def node(image, server, token):
         scenario(f"mirror --address {gateway}")
         sensor.wait_for_console("the kubelet runs")
 
-        tap = "--node sensor-1 --interface enp0s4 --cable cable"
+        tap = "--node sensor-2 --interface enp0s4 --cable cable"
         traffic = subprocess.Popen("setpriv --pdeathsig=KILL trawl-traffic send -i traffic --sender packet --rate 200 --duration 60m".split())
         scenario(f"end-to-end {tap} --source source --address {gateway}")
         traffic.kill()
         scenario(f"policy {tap}")
+        sensor.check_network_policies()
         sensor.wait_for_console("appliance: zero-copy")
         say(sensor.succeed("trawl-appliance status"))
 

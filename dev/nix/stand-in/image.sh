@@ -4,7 +4,7 @@ export SOURCE_DATE_EPOCH=315532800
 
 # The tools of builds, and what the package k3s brings.
 UNNEEDED=(bin/{'containerd*',ctr,'python3*',umoci,'x86_64-linux-gnu-*'} include lib/{cni,'python3*'} sbin/runc 'share/perl*')
-K3S_MODULES=(br_netfilter dummy ip_set_hash_{ip,net} ipt_REJECT nf_conntrack_netlink nfnetlink_{acct,log} nft_{chain_nat,compat,limit}
+K3S_MODULES=(br_netfilter dummy ip_set_hash_{ip,net} ipt_REJECT nf_conntrack_netlink nfnetlink_{acct,log} nft_{chain_nat,compat,limit,log}
   vxlan xt_{addrtype,comment,conntrack,limit,mark,MASQUERADE,multiport,nat,nfacct,NFLOG,physdev,set,statistic,tcpudp})
 
 # make_usr: the content of the store partition.
