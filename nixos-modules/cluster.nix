@@ -153,6 +153,8 @@ let
     systemd.services.trawl-create-cas = {
       description = "Certificate authorities of the embedded control plane";
       requiredBy = [ "k3s.service" ];
+      # A restore replaces the CAs there.
+      after = [ "trawl-first-boot.service" ];
       before = [ "k3s.service" ];
       path = [ pkgs.openssl ];
       script = builtins.readFile ./create-cas.sh;

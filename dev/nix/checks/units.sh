@@ -12,6 +12,10 @@ for system in $systems $initrdFiles; do
   for unit in "$system"/systemd/system/*.{service,timer}; do
     [ ! -e "$unit" ] || silent systemd-analyze verify --man=no --recursive-errors=no "$unit"
   done
+  # trawl-first-boot moves the files of a restore into the server's directory.
+  while read -r unit; do
+    grep -q '^After=.*trawl-first-boot' "$unit" || { echo "$unit can run during a restore"; exit 1; }
+  done < <(grep -ls /var/lib/rancher/k3s/server "$system"/systemd/system/*.service)
   rules=$system/udev/rules.d/99-local.rules
   [ ! -s "$rules" ] || silent udevadm verify --no-summary "$rules"
   # Exposure from 0 to 100.
