@@ -68,7 +68,7 @@ wait_for() {
     if [ -z "$told" ] && [ $(($(now_ms) - start)) -gt 1000 ]; then
       say "waiting for: $what"; told=1
     fi
-    sleep 0.1
+    sleep "${POLL_SECONDS:-0.1}"
   done
   say "$what ($(seconds_since "$start"))"
 }

@@ -27,8 +27,8 @@ laptop_up() {
 }
 lan_down() { [ ! -e /run/netns/$LAN ] || ip netns delete $LAN; }
 
-# build_system NAME: of dev/nix/stand-in/containers.nix; prints its /etc.
-build_system() { stand_in_build "$DEV_DIR/nix/stand-in/containers.nix" --attr "$1"; }
+# build_system NAME [OPTION...]: of dev/nix/stand-in/containers.nix; prints its /etc.
+build_system() { stand_in_build "$DEV_DIR/nix/stand-in/containers.nix" --attr "$@"; }
 
 # configure_container NAME <TRAWL.JSON
 configure_container() { install -D /dev/stdin "$S/$1/config/trawl.json"; }

@@ -8,6 +8,8 @@ for lib in process packages prebuilt vm stand-in images ../../images/oci host li
 done
 
 SENSOR=sensor-1 SENSOR_ADDRESS=198.51.100.5 MIRROR=enp5s0 CABLE=trawl-cable NAMESPACE=trawl-system
+# For wait_for. Most conditions here start kubectl, and would otherwise keep a CPU busy.
+POLL_SECONDS=1
 
 # prepare_stand_in: what build_system needs.
 prepare_stand_in() {
@@ -146,10 +148,12 @@ check_pod_network() {
 can_connect() { in_probe default nc -w 5 "$1.$NAMESPACE.svc" "$(kube get service "$1" -o 'jsonpath={.spec.ports[0].port}')" -e /usr/bin/busybox true; }
 
 # explain_container NAME: what its status, its units and its pods say.
-explain_container() {
+explain_container() (
+  set +e
   alive "$1" || return 0
   in_container "$1" trawl-appliance status
   in_container "$1" systemctl --failed --no-legend
   in_container "$1" journalctl --boot --no-pager --lines 12 --unit 'trawl-*' --unit k3s | cut -c1-300
   [ "$1" != $SENSOR ] || kube get pods,networktaps,capturepolicies,capturejobs --all-namespaces -o wide
-} >&2
+  return 0
+) >&2

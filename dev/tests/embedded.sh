@@ -11,10 +11,10 @@ done
 RELEASE=b9d0b08 AGENT=sensor-2 K3S=/var/lib/rancher/k3s
 RULE='alert udp any any -> any 6666 (msg:"datagram to the test port"; dsize:>0; priority:1; sid:1000002; rev:1;)'
 
-# boot SYSTEM up|down: until the sensor detects.
+# boot SYSTEM up|down [NIX-OPTION...]: until the sensor detects.
 boot() {
   local system started
-  system=$(build_system "$1") started=$(date +%s)
+  system=$(build_system "$1" "${@:3}") started=$(date +%s)
   boot_container "$SENSOR" "$system" "$2" "$MIRROR"
   wait_for 600 "the tap and the policy" "$SENSOR" is_detecting "$started"
 }
@@ -33,11 +33,11 @@ shut_down() {
 }
 has_ended() { ! alive "$1"; }
 
-# alert: sends a datagram with a new MARK, and waits for its capture.
+# alert [PORT]: sends a datagram with a new MARK, and waits for its capture.
 alert() {
   local previous
   previous=$(last_capture) MARK=$(openssl rand -hex 16)
-  in_office desk socat -u - "UDP-SENDTO:$FILES:6666" <<<"$MARK"
+  in_office desk socat -u - "UDP-SENDTO:$FILES:${1:-6666}" <<<"$MARK"
   wait_for_capture "$previous"
 }
 
@@ -57,6 +57,8 @@ is_short_lived() { in_container "$1" test -s $K3S/agent/client-kubelet.crt && ! 
 k3s_invocation() { in_container "$1" systemctl show --property InvocationID --value k3s; }
 has_restarted() { [ "$(k3s_invocation "$1")" != "$2" ] && in_container "$1" systemctl is-active k3s; }
 containers() { kube get pods -l '!job-name' -o 'jsonpath={..containerID}'; }
+worker_container() { kube get pods -l app.kubernetes.io/name=trawl-worker -o 'jsonpath={..containerStatuses[0].containerID}'; }
+reports_detection() { { in_container "$SENSOR" trawl-appliance status || true; } | grep '^ok  *detection'; }
 
 test_first_boot() {
   sensor_configuration | configure_container "$SENSOR"
@@ -82,7 +84,7 @@ test_link_down() {
   verify
 }
 
-# The clock of the host cannot be set, so k3s is told to issue certificates for 30 days, and a token gets a later date.
+# The clock of the host cannot be set, so k3s is told to issue certificates for 30 days.
 test_renewal() {
   local before invocation
   before=$(containers) invocation=$(k3s_invocation "$SENSOR")
@@ -94,6 +96,7 @@ test_renewal() {
   in_container "$SENSOR" sh -ec 'echo CATTLE_NEW_SIGNED_CERT_EXPIRATION_DAYS=30 >/run/trawl-node/proxy.env
     rm "$0/server/tls/client-admin.crt"; systemctl restart k3s' $K3S
   wait_for 120 "certificates for 30 days" "$SENSOR" is_short_lived "$SENSOR"
+  invocation=$(k3s_invocation "$SENSOR")
   in_container "$SENSOR" sh -ec 'rm /run/trawl-node/proxy.env; systemctl start trawl-renew-certificates'
   wait_for 120 "certificates for a year" "$SENSOR" is_valid_for "$SENSOR" 360
   openssl x509 -in "$S/$SENSOR$K3S/server/tls/client-admin.crt" -noout -checkend $((360 * 86400))
@@ -104,12 +107,17 @@ test_renewal() {
 }
 
 test_start_without_link() {
-  local ca
+  local ca worker started
+  worker=$(worker_container)
   ca=$(<"$S/$SENSOR$K3S/server/tls/server-ca.crt")
   power_off "$SENSOR"
   install -D /dev/null "$S/$SENSOR$K3S/data/old/k3s"
   sensor_configuration '.name = "renamed" | .publicName = (.management.address | rtrimstr("/24")) | .management = {interface: "enp1s0"}' | configure_container "$SENSOR"
-  boot embedded down
+  started=$(date +%s)
+  boot_container "$SENSOR" "$(build_system embedded)" down "$MIRROR"
+  wait_for 600 "the status to report detection" "$SENSOR" reports_detection
+  [ "$(worker_container)" != "$worker" ] || die "the status reports the detection from before the power cut"
+  wait_for 600 "the tap and the policy" "$SENSOR" is_detecting "$started"
   has_no_default_route
   alert
   [ "$(kube get nodes -o name)" = node/"$SENSOR" ] || die "another name in trawl.json has made a second node"
@@ -168,6 +176,31 @@ test_restore() {
   in_container "$SENSOR" trawlctl audit verify --file /var/lib/trawl/audit/ledger.jsonl
 }
 
+# The server of the rules listens on the loopback interface of the laptop, so only the proxy can reach it.
+test_proxy() {
+  local site=$S/rules-server
+  mkdir "$site"
+  (
+    cd "$site"
+    echo "${RULE/6666/6667}" >site.rules
+    tar -czf rules.tar.gz site.rules
+    minisign -GW -p public -s key && minisign -S -s key -m rules.tar.gz
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=rules -keyout tls.key -out tls.crt \
+      -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:localhost
+    printf '%s\n' "Listen $LAPTOP" 'Port 3128' >tinyproxy.conf
+  ) >/dev/null
+  spawn rules nsenter --net=/run/netns/"$LAN" --wd="$site" openssl s_server -WWW -accept 127.0.0.1:8443 -key tls.key -cert tls.crt
+  spawn proxy nsenter --net=/run/netns/"$LAN" tinyproxy -d -c "$site/tinyproxy.conf"
+  shut_down
+  sensor_configuration ".proxy = \"http://$LAPTOP:3128\"
+    | .rules = {source: \"url\", url: \"https://localhost:8443/rules.tar.gz\", publicKey: \"$(tail -n 1 "$site/public")\"}" |
+    configure_container "$SENSOR"
+  boot privateCa up --argstr caPem "$(<"$site/tls.crt")"
+  wait_for 300 "a request of the proxy for the signature" rules grep -q rules.tar.gz.minisig "$S/logs/rules.log"
+  wait_for 300 "the tap and the policy" "$SENSOR" is_detecting 0
+  alert 6667; verify
+}
+
 # The mirror cable moves to the second node. Both store their captures in a bucket.
 test_join() {
   local system started token
@@ -201,6 +234,7 @@ is_written_since() { local time; time=$(stat -c %Y "$1") && [ "$time" -gt "$2" ]
 
 # released_system: prints /etc of the release, from its own modules, manifests and programs.
 released_system() {
+  set -e
   local S=$S/release PROGRAMS=$TOOL_CACHE/programs-$RELEASE
   local old=$S/tree
   mkdir -p "$old"
@@ -213,6 +247,13 @@ released_system() {
   cp -r "$DEV_DIR"/nix/{stand-in,options-used.json} "$old/dev/nix/"
   prepare_stand_in >&2
   stand_in_build "$old/dev/nix/stand-in/containers.nix" --attr localRules
+}
+
+has_only_current_images() {
+  local image
+  for image in $(kube get pods -l '!job-name' -o 'jsonpath={..spec.containers[*].image}' || echo unanswered); do
+    grep -qF "$image" "$S/$SENSOR$K3S/server/manifests/trawl.yaml" || return
+  done
 }
 
 test_released_state() {
@@ -229,7 +270,7 @@ test_released_state() {
   earlier=$JOB
   shut_down
   boot localRules up
-  kube rollout status deployment --timeout=300s
+  wait_for 300 "the pods of this version" "$SENSOR" has_only_current_images
   wait_for 300 "the tap and the policy" "$SENSOR" is_detecting 0
   connect_laptop
   JOB=$earlier verify
@@ -241,7 +282,7 @@ on_exit() {
   trap - EXIT
   set +e
   [ $rc = 0 ] || { explain_container $AGENT; explain_container "$SENSOR"; }
-  stop_process dhcp
+  for name in dhcp proxy rules; do stop_process $name; done
   site_down $AGENT "$SENSOR"
   rm -rf --one-file-system "$S"
   [ $rc = 0 ] || { echo "failed in step $STEP: $STEP_TITLE"; exit $rc; }
@@ -257,6 +298,6 @@ trap 'exit 130' INT TERM
 
 step "the stand-in"; prepare_stand_in; build_system embedded >/dev/null; site_up
 step "the first boot"; test_first_boot
-[ $# -gt 0 ] || set -- link_down renewal start_without_link dhcp_without_router rollback restore join released_state
+[ $# -gt 0 ] || set -- link_down renewal start_without_link dhcp_without_router rollback restore proxy join released_state
 for name; do step "${name//_/ }"; "test_$name"; done
 end_step

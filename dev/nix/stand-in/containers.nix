@@ -26,6 +26,16 @@ in
     };
   };
 
+  # Trusts the server of its rules.
+  privateCa =
+    { caPem }:
+    system {
+      trawl.cluster = {
+        mode = "embedded";
+        configuration.content = { inherit caPem; };
+      };
+    };
+
   # A control plane that other nodes can join.
   server = system {
     trawl.cluster.mode = "embedded";

@@ -84,7 +84,6 @@ let
       "tcpdump"
       "wireshark-cli"
       "sbsigntool"
-      "zeek"
       "zlib"
     ] placeholder
     // {
@@ -97,6 +96,10 @@ let
             x86_64-linux = "x64";
           }
           .${system};
+      };
+      # The files of a release, which dev/tests/embedded.sh builds, read its version.
+      zeek = placeholder "zeek" // {
+        version = "8";
       };
       python3.withPackages = _: placeholder "python3";
       glibc.bin = fromDebian "glibc-bin" "libc-bin";

@@ -26,10 +26,12 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let [state, captures] = ["state", "captures"].map(|name| outside.path().join(name));
     fs::create_dir(&captures).unwrap();
     if let Err(error) = trawl_appliance::unpack_backup(&archive[..], &state, &captures) {
-        assert!(!error.to_string().contains("not the output"));
+        assert!(!error.to_string().starts_with("the file is not"));
+    }
+    for entry in fs::read_dir(outside.path()).unwrap() {
+        assert!([&state, &captures].contains(&&entry.unwrap().path()));
     }
     for path in tree::files(outside.path()).unwrap() {
-        assert!(path.starts_with("state") || path.starts_with("captures"));
         assert!(outside.path().join(path).symlink_metadata().unwrap().is_file());
     }
 });
