@@ -224,7 +224,8 @@ test_join() {
   [ "$(kube get "capturejob/$JOB" -o 'jsonpath={.spec.targetNode}')" = $AGENT ] || die "$JOB was not captured on $AGENT"
 
   # The node needs no token after it has joined.
-  in_container "$SENSOR" k3s token delete "${token##*:}"
+  token=${token##*:}
+  in_container "$SENSOR" k3s token delete "${token%.*}"
   started=$(stat -c %Y "$S/$AGENT$K3S/agent/client-kubelet.crt")
   touch -d tomorrow "$S/$AGENT$K3S/agent/client-kubelet.crt"
   in_container $AGENT systemctl start trawl-renew-certificates
