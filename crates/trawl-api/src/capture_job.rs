@@ -173,6 +173,13 @@ fn with_fraction<S: serde::Serializer>(time: &Time, serializer: S) -> Result<S::
     serializer.collect_str(&time.0)
 }
 
+fn optional_with_fraction<S: serde::Serializer>(
+    time: &Option<Time>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    time.as_ref().map(|time| time.0.to_string()).serialize(serializer)
+}
+
 /// One conversation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FlowSnapshot {
@@ -216,6 +223,18 @@ pub struct SuricataSnapshot {
     /// Hash of the headers of the packet that raised the alert, at most 16 characters. Absent: not stated.
     #[serde(rename = "packetDigest", default, skip_serializing_if = "Option::is_none")]
     pub packet_digest: Option<String>,
+    /// When the flow of the alert began; RFC 3339, from 1970 to 9998. Absent: not stated.
+    #[serde(rename = "flowStart", default, skip_serializing_if = "Option::is_none")]
+    #[serde(serialize_with = "optional_with_fraction")]
+    pub flow_start: Option<Time>,
+    /// Whether Suricata raised the alert at the timeout of its flow, so that eventTime is later than its packets. Absent:
+    /// false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub late: Option<bool>,
+    /// An address of the flow that Suricata may have taken from an X-Forwarded-For header, so that the packets have
+    /// another one. Absent: both addresses are those of the packets.
+    #[serde(rename = "unverifiedIP", default, skip_serializing_if = "Option::is_none")]
+    pub unverified_ip: Option<String>,
 }
 
 /// One dropped flow.

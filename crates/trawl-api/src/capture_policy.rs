@@ -148,6 +148,11 @@ pub struct CaptureBounds {
     /// An event is later than its packet, so a capture begins at least 0.5s before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pre_trigger: Option<GoDuration>,
+    /// Whether the capture of an alert begins at the start of its flow when that is earlier than preTrigger, as far as
+    /// the sensor's history reaches and at most 24h before the alert. Dropped flows state no start. Absent: false; then
+    /// only an alert that is raised at the timeout of its flow reaches back to the start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub whole_flow: Option<bool>,
 }
 
 /// How often a policy may start captures.
@@ -208,8 +213,8 @@ pub struct CapturePolicyStatus {
     /// Number of events by decision since the policy was created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decisions: Option<Decisions>,
-    /// Conditions: Accepted, TapResolved, SourceConnected, WithinRateLimit, Ready. A condition that is missing or of
-    /// an older generation is stale.
+    /// Conditions: Accepted, TapResolved, SourceConnected, WithinRateLimit, HistorySufficient, CapturesComplete, Ready.
+    /// A condition that is missing or of an older generation is stale.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

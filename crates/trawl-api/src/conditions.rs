@@ -47,6 +47,10 @@ words! {
     WithinRateLimit
     /// A matching event would start a capture now. CapturePolicy.
     Ready
+    /// The history of the tap reaches as far back as `preTrigger` on every node. CapturePolicy.
+    HistorySufficient
+    /// The recent captures of the policy hold the packets of their events. CapturePolicy.
+    CapturesComplete
     /// The node can capture. CaptureJob.
     TargetReady
     /// The filter compiles and can match packets. CaptureJob.

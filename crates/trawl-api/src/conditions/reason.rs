@@ -93,6 +93,18 @@ words! {
     CooldownActive
     /// The policy is not armed. Do: `trawlctl policy arm` if it should start captures.
     Disarmed
+    /// The history of the tap reaches as far back as `preTrigger`. Do: nothing.
+    HistorySufficient
+    /// A node does not report its history, or the history is still filling. Look: the message;
+    /// `trawlctl tap describe`. Do: wait for as long as `preTrigger`, then check the sensor of that node.
+    HistoryUnknown
+    /// The recent captures hold the packets of their events. Do: nothing.
+    CapturesComplete
+    /// A recent capture failed, or lacks the packet or the flow of its event. Look: the message names the capture and
+    /// the likely cause. Do: remove that cause; the condition recovers a day later, with the next complete capture.
+    CapturesIncomplete
+    /// No capture of the policy has been checked for the packets of its event. Do: `trawlctl policy drill` tries one.
+    NoCaptures
     /// The node can capture. Do: nothing.
     TargetReady
     /// The node cannot capture, or its sensor has not reported.

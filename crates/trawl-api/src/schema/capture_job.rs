@@ -98,6 +98,11 @@ fn trigger(trigger: &mut SchemaNode<'_>) {
     alert.at("severity").range(1, 4);
     shared::recorded_word(&mut alert, ".category");
     alert.at("packetDigest").length(0, 16);
+    shared::time(&mut alert.at("flowStart"));
+    alert
+        .at("unverifiedIP")
+        .length(0, 45)
+        .rule(Rule::new("isIP(self)", messages::ADDRESS));
     alert.at("message").length(0, 512);
 
     let mut drop = trigger.at("hubble");

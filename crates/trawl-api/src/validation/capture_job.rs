@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
 use super::FieldProblem;
 use super::checks::Problems;
 use crate::GoDuration;
@@ -120,6 +122,17 @@ fn suricata(problems: &mut Problems, alert: &SuricataSnapshot) {
     if let Some(message) = &alert.message {
         problems.length("spec.trigger.suricata.message", message, 0, MAX_MESSAGE_BYTES);
     }
+    let is_time = |time: &Time| (0..FIRST_SECOND_OF_9999).contains(&time.0.as_second());
+    problems.require(
+        alert.flow_start.as_ref().is_none_or(is_time),
+        "spec.trigger.suricata.flowStart",
+        messages::TIME,
+    );
+    problems.require(
+        alert.unverified_ip.as_deref().is_none_or(is_address),
+        "spec.trigger.suricata.unverifiedIP",
+        messages::ADDRESS,
+    );
 }
 
 fn hubble(problems: &mut Problems, drop: &HubbleSnapshot) {

@@ -143,6 +143,9 @@ fn alert_snapshot(alert: &Signature) -> SuricataSnapshot {
         category: unless_empty(&alert.category),
         message: unless_empty(&alert.message),
         packet_digest: alert.packet_digest.as_ref().and_then(unless_empty),
+        flow_start: None,
+        late: None,
+        unverified_ip: None,
     }
 }
 
