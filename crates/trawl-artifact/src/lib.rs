@@ -11,6 +11,7 @@ pub mod sanitize;
 pub mod signature;
 pub mod text;
 pub mod trigger_packet;
+pub mod verdict;
 pub mod verify;
 mod wire_names;
 

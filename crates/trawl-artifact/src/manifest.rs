@@ -139,7 +139,7 @@ pub struct Bounds {
     pub max_size_bytes: u64,
     pub pre_trigger_ms: u64,
     /// The window begins this many milliseconds earlier than `pre_trigger_ms` says: the time between a manual request and
-    /// the start, at most five seconds, or the time by which the stamp of an event may follow that of its packet.
+    /// the start, at most two minutes, or the time by which the stamp of an event may follow that of its packet.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub lead_ms: u64,
 }

@@ -4,6 +4,8 @@ use crate::verify::short_digest;
 
 /// Beginning of the packet's comment.
 pub const COMMENT: &str = "trawl trigger packet";
+/// In the section header until the packet is found, whose comment then takes its bytes.
+pub const NOT_FOUND: &str = "trawl trigger packet not found: it was filtered, lost, or not in the window";
 
 const VLAN_TYPES: [[u8; 2]; 2] = [[0x81, 0x00], [0x88, 0xa8]];
 /// Enough for the headers of IPv6 and TCP, whose sequence number and checksum tell packets apart.

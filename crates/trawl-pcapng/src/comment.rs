@@ -1,4 +1,4 @@
-//! Moves a comment from the section header to a packet, in a file of [`crate::write`]. The file keeps its size.
+//! Changes the comments of a finished file of [`crate::write`]. The file keeps its size.
 
 use std::fs::File;
 use std::io;
@@ -48,6 +48,21 @@ pub fn move_to_packet(file: &File, placeholder: &str, packet_end: u64, text: &st
         file.write_all_at(&chunk, from - shift)?;
     }
     write_block(file, packet_start - shift, packet)
+}
+
+/// Replaces the comment `placeholder` of the section header by `text`, which has the same length.
+///
+/// # Errors
+/// The file cannot be read or written, or is not as described.
+pub fn replace(file: &File, placeholder: &str, text: &str) -> io::Result<()> {
+    let removed = encode(placeholder);
+    let section = read_block(file, 0, read_length(file, 4)?)?;
+    let mut options = section[SECTION_OPTIONS..].windows(removed.len());
+    let at = options
+        .position(|bytes| bytes == removed)
+        .filter(|_| text.len() == placeholder.len())
+        .ok_or(io::ErrorKind::InvalidData)?;
+    file.write_all_at(&encode(text), (SECTION_OPTIONS + at) as u64)
 }
 
 fn encode(comment: &str) -> Vec<u8> {

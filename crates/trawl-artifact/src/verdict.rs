@@ -1,0 +1,132 @@
+//! Whether the capture of an event holds the packets of that event, and the likely cause when it does not.
+//!
+//! The verdict is a comment of the capture file. The signed hash covers it there, it stays with a file that is copied
+//! without its manifest, and programs of 0.1.0, which refuse a manifest with unknown fields, still verify the capture.
+
+mod judge;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+
+pub use judge::{Search, TriggerMatch};
+
+use crate::manifest::Manifest;
+use crate::text::clean;
+use crate::trigger_packet::NOT_FOUND;
+
+/// Beginning of the comment.
+pub const COMMENT_PREFIX: &str = "trawl verdict ";
+/// Length of the comment. It is padded with spaces, so that it can be replaced in a finished file.
+const COMMENT_BYTES: usize = 400;
+/// Beginning of the comments that describe an event.
+const EVENT_PREFIX: &str = "trawl trigger ";
+
+/// What the search for the packets of an event found. The names are the reasons of the condition `EventCaptured`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Finding {
+    TriggerPacketFound,
+    /// The event has no packet of its own, and its flow is in the file.
+    FlowFound,
+    NotChecked,
+    HistoryTooShort,
+    SizeLimitReached,
+    PacketsLost,
+    FilterExcludesFlow,
+    NoPacketsObserved,
+    FlowNotOnTap,
+    TriggerPacketMissing,
+    CaptureFailed,
+}
+
+crate::wire_names! {
+    Finding:
+    TriggerPacketFound FlowFound NotChecked HistoryTooShort SizeLimitReached PacketsLost FilterExcludesFlow
+    NoPacketsObserved FlowNotOnTap TriggerPacketMissing CaptureFailed
+}
+
+impl Finding {
+    /// Whether the packets of the event are in the file. `None` when that is not known.
+    pub fn is_captured(self) -> Option<bool> {
+        match self {
+            Self::TriggerPacketFound | Self::FlowFound => Some(true),
+            Self::NotChecked => None,
+            _ => Some(false),
+        }
+    }
+}
+
+/// A finding, and its explanation for people.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Verdict {
+    pub finding: Finding,
+    /// Has no control characters.
+    pub message: String,
+}
+
+impl Verdict {
+    pub fn new(finding: Finding, message: impl AsRef<str>) -> Self {
+        Self {
+            finding,
+            message: clean(message.as_ref(), COMMENT_BYTES),
+        }
+    }
+
+    /// What a file says until it has been searched.
+    pub fn placeholder() -> Self {
+        Self::new(
+            Finding::NotChecked,
+            "the capture was interrupted, so the file was not searched for the packets of the event",
+        )
+    }
+
+    /// The comment for the section header. Its length is always the same.
+    pub fn to_comment(&self) -> String {
+        let text = clean(&format!("{COMMENT_PREFIX}{self}"), COMMENT_BYTES);
+        let padding = " ".repeat(COMMENT_BYTES - text.len());
+        text + &padding
+    }
+
+    /// The verdict of a file with these section comments and this many packets. `None` unless it is the capture of an event.
+    ///
+    /// A file of an earlier release has no verdict. It gets one from its other comments and its manifest.
+    pub fn of_file(comments: &[String], packets: u64, manifest: Option<&Manifest>) -> Option<Self> {
+        if let Some(stored) = comments.iter().find_map(|comment| Self::from_comment(comment)) {
+            return Some(stored);
+        }
+        comments.iter().find(|text| text.starts_with(EVENT_PREFIX))?;
+        if packets > 0 && !comments.iter().any(|text| text == NOT_FOUND) {
+            let message =
+                "the release that wrote the file did not record whether it holds the packets of the event";
+            return Some(Self::new(Finding::NotChecked, message));
+        }
+        Some(match manifest {
+            Some(manifest) => Search::without_result(manifest).judge(manifest),
+            None => Self::new(
+                Finding::TriggerPacketMissing,
+                "the trigger packet is not in the file; the manifest has the window and the losses",
+            ),
+        })
+    }
+
+    fn from_comment(comment: &str) -> Option<Self> {
+        let text = comment.strip_prefix(COMMENT_PREFIX)?.trim_end();
+        let known = text.split_once(": ").and_then(|(name, message)| {
+            let finding = Finding::ALL.iter().find(|finding| finding.as_str() == name)?;
+            Some(Self::new(*finding, message))
+        });
+        // A finding of a later release is shown, but is not taken for a success.
+        Some(known.unwrap_or_else(|| Self::new(Finding::NotChecked, text)))
+    }
+
+    /// What a person must be told. `None` when the packets of the event are in the file.
+    pub fn warning(&self) -> Option<String> {
+        (self.finding.is_captured() != Some(true)).then(|| self.to_string())
+    }
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.finding, self.message)
+    }
+}

@@ -1,0 +1,202 @@
+//! Turns the result of a search, and what the manifest says of window and losses, into a verdict.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::{Finding, Verdict};
+use crate::manifest::Manifest;
+use crate::outcome::Outcome;
+
+/// How long before its event the trigger packet may have arrived. Every window begins at least this much earlier.
+const EVENT_DELAY: Duration = Duration::from_millis(500);
+
+/// How well a packet of the file fits the event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TriggerMatch {
+    /// It has the headers that the alert logged, or it belongs to the flow and has the time of the event.
+    Exact,
+    /// It is the last one of the flow before the event, which offers nothing better to recognise it by.
+    ByTime,
+    Missing,
+    /// The packets cannot be compared with the event, for this reason.
+    NotSearched(&'static str),
+}
+
+/// An event, and what a capture file holds of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Search {
+    pub event: Timestamp,
+    /// Whether the alert was raised at the timeout of its flow, and so has no packet of its own.
+    pub is_late: bool,
+    pub flow_start: Option<Timestamp>,
+    pub trigger: TriggerMatch,
+    /// Whether the file has any packet of the flow, in either direction. `None` when that is not known.
+    pub has_flow: Option<bool>,
+    /// Whether the filter of the capture rejects a packet with the addresses and ports of the event.
+    pub is_excluded: bool,
+}
+
+impl Search {
+    /// For a file of which only is known that it lacks its trigger packet.
+    pub(super) fn without_result(manifest: &Manifest) -> Self {
+        let bounds = &manifest.bounds;
+        let before = Duration::from_millis(bounds.pre_trigger_ms.saturating_add(bounds.lead_ms));
+        Self {
+            event: manifest
+                .requested_from
+                .checked_add(before)
+                .unwrap_or(Timestamp::MAX),
+            is_late: false,
+            flow_start: None,
+            trigger: TriggerMatch::Missing,
+            has_flow: None,
+            is_excluded: false,
+        }
+    }
+
+    /// The verdict on the file that `manifest` describes.
+    pub fn judge(&self, manifest: &Manifest) -> Verdict {
+        let found = |how| Verdict::new(Finding::TriggerPacketFound, how);
+        match self.trigger {
+            TriggerMatch::Exact => found("the trigger packet is in the file"),
+            TriggerMatch::NotSearched(why) if manifest.packet_count > 0 => Verdict::new(
+                Finding::NotChecked,
+                format!("it is not known whether the packets of the event are in the file: {why}"),
+            ),
+            TriggerMatch::ByTime if self.is_late => self.judge_late_alert(manifest),
+            TriggerMatch::ByTime => match (self.ends_early(manifest), manifest.lost().unwrap_or(0)) {
+                (Some(cause), _) => self.missing(manifest, cause),
+                (None, 0) => found("the last packet of the flow before the event is in the file"),
+                (None, lost) => Verdict::new(
+                    Finding::NotChecked,
+                    format!(
+                        "the flow is in the file, but its trigger packet may be among the {lost} packets that were lost"
+                    ),
+                ),
+            },
+            _ => self.missing(manifest, self.likely_cause(manifest)),
+        }
+    }
+
+    /// Any packet of the flow may have raised a late alert, so the file must cover all of them.
+    fn judge_late_alert(&self, manifest: &Manifest) -> Verdict {
+        match self.begins_late(manifest).or_else(|| self.ends_early(manifest)) {
+            Some((finding, cause)) => Verdict::new(
+                finding,
+                format!("only a part of the flow is in the file: {cause}"),
+            ),
+            None => Verdict::new(
+                Finding::FlowFound,
+                "the flow is in the file; the alert was raised at its timeout, and has no packet of its own",
+            ),
+        }
+    }
+
+    fn missing(&self, manifest: &Manifest, (finding, cause): Cause) -> Verdict {
+        let what = match self.has_flow {
+            _ if manifest.packet_count == 0 => "the file is empty",
+            Some(false) => "the file has no packet of the event's flow",
+            Some(true) | None => "the trigger packet is not in the file",
+        };
+        Verdict::new(finding, format!("{what}: {cause}"))
+    }
+
+    /// Causes that are certain come before those that are only possible.
+    fn likely_cause(&self, manifest: &Manifest) -> Cause {
+        if self.is_excluded {
+            let cause = "the filter does not match the addresses and ports of the event; correct the policy's filterTemplate";
+            return (Finding::FilterExcludesFlow, cause.into());
+        }
+        self.begins_late(manifest)
+            .or_else(|| self.ends_early(manifest))
+            .or_else(|| losses(manifest))
+            .unwrap_or_else(|| self.not_seen(manifest))
+    }
+
+    fn begins_late(&self, manifest: &Manifest) -> Option<Cause> {
+        let covered_from = manifest.covered_from;
+        let needed_from = match self.flow_start {
+            Some(start) if self.is_late => start,
+            None if self.is_late => manifest.requested_from,
+            _ => self.event.checked_sub(EVENT_DELAY).unwrap_or(self.event),
+        };
+        if covered_from <= needed_from.max(manifest.requested_from) {
+            return None;
+        }
+        let reach = match seconds(covered_from, self.event) {
+            before if before > 0.0 => format!("the history reached back only {before:.1} s before the event"),
+            _ => "the history no longer reached back to the event".into(),
+        };
+        let late = self.flow_start.filter(|_| self.is_late).map(|start| {
+            let age = seconds(start, self.event);
+            format!("the alert was raised {age:.1} s after its flow began, and ")
+        });
+        let late = late.unwrap_or_default();
+        let cause = format!("{late}{reach}; raise --history, or keep the history on disk");
+        Some((Finding::HistoryTooShort, cause))
+    }
+
+    /// Why the file does not cover the time just before the event, although it begins earlier.
+    fn ends_early(&self, manifest: &Manifest) -> Option<Cause> {
+        let mut gaps = manifest.disk.iter().flat_map(|disk| &disk.gaps);
+        if gaps.any(|gap| (gap.from..gap.until).contains(&self.event)) {
+            let cause = "the history on disk has a gap at the time of the event";
+            return Some((Finding::HistoryTooShort, cause.into()));
+        }
+        if let Some(full_at) = manifest.full_at().filter(|at| *at < self.event) {
+            let cause = format!(
+                "maxSize was reached {:.1} s before the event; raise it, narrow the filter, or shorten preTrigger",
+                seconds(full_at, self.event)
+            );
+            return Some((Finding::SizeLimitReached, cause));
+        }
+        // The end of a salvaged file is known only by its last packet.
+        let is_broken_off = manifest.truncated && manifest.last_packet < Some(self.event);
+        (is_broken_off || manifest.outcome == Outcome::Failed && manifest.ended_at < self.event).then(|| {
+            let cause = "the capture failed before it reached the event";
+            (Finding::CaptureFailed, cause.into())
+        })
+    }
+
+    /// The window is whole and nothing was lost.
+    fn not_seen(&self, manifest: &Manifest) -> Cause {
+        let seen = manifest.loss_balance.map(|balance| balance.seen);
+        let (finding, cause) = match seen {
+            Some(0) => (
+                Finding::NoPacketsObserved,
+                "the tap saw no packets at all in the window; check the link and the mirror session".into(),
+            ),
+            None => (
+                Finding::CaptureFailed,
+                "the capture failed, and its losses are not known".into(),
+            ),
+            Some(seen) if self.has_flow == Some(false) => (
+                Finding::FlowNotOnTap,
+                format!(
+                    "the tap saw {seen} packets in the window, none of this flow; check that the source of the event \
+                     watches the same link, and that nothing rewrites addresses between the two"
+                ),
+            ),
+            Some(_) => (
+                Finding::TriggerPacketMissing,
+                "nothing was lost, so the filter left it out, the tap does not see it, or the clock of the event's source differs"
+                    .into(),
+            ),
+        };
+        (finding, cause)
+    }
+}
+
+/// A finding, and the part of its message that gives the cause.
+type Cause = (Finding, String);
+
+fn losses(manifest: &Manifest) -> Option<Cause> {
+    let lost = manifest.lost().filter(|lost| *lost > 0)?;
+    let cause = format!("{lost} packets of the interface were lost in the window; the manifest says where");
+    Some((Finding::PacketsLost, cause))
+}
+
+fn seconds(from: Timestamp, until: Timestamp) -> f64 {
+    until.duration_since(from).as_secs_f64()
+}

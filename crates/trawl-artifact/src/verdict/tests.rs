@@ -1,0 +1,201 @@
+use jiff::Timestamp;
+
+use super::Finding::*;
+use super::*;
+use crate::manifest::{DiskPart, Gap, LossBalance};
+use crate::outcome::{Outcome, StopReason};
+
+fn at(second: i64) -> Timestamp {
+    Timestamp::from_second(second).unwrap()
+}
+
+/// Covers seconds 90 to 105 without loss.
+fn whole() -> Manifest {
+    let mut manifest = crate::manifest::tests::manifest();
+    (manifest.bounds.pre_trigger_ms, manifest.bounds.duration_ms) = (10_000, 5000);
+    Manifest {
+        requested_from: at(90),
+        covered_from: at(90),
+        started_at: at(101),
+        ended_at: at(105),
+        packet_count: 8,
+        last_packet: Some(at(95)),
+        loss_balance: Some(LossBalance {
+            seen: 50,
+            matched: 8,
+            filtered: 42,
+            written: 8,
+            duplicates: None,
+            lost_writer: 0,
+            lost_history: 0,
+            lost_ring: Some(0),
+            lost_nic: None,
+        }),
+        ..manifest
+    }
+}
+
+type Change = fn(&mut Search, &mut Manifest);
+
+/// Judges an event at second 100.
+fn judge(trigger: TriggerMatch, change: Change) -> Verdict {
+    let mut manifest = whole();
+    let mut search = Search {
+        trigger,
+        has_flow: Some(trigger != TriggerMatch::Missing),
+        ..Search::without_result(&manifest)
+    };
+    change(&mut search, &mut manifest);
+    search.judge(&manifest)
+}
+
+fn check(trigger: TriggerMatch, table: &[(Change, Finding, &str)]) {
+    for (change, finding, words) in table {
+        let verdict = judge(trigger, *change);
+        assert!(
+            verdict.finding == *finding && verdict.message.contains(words),
+            "{verdict}, not {finding}: {words}"
+        );
+        assert_eq!(
+            Verdict::of_file(&[verdict.to_comment()], 0, None),
+            Some(verdict),
+            "fits into its comment"
+        );
+    }
+}
+
+fn lose(_: &mut Search, manifest: &mut Manifest) {
+    manifest.loss_balance.as_mut().unwrap().lost_ring = Some(7);
+}
+
+fn fill(_: &mut Search, manifest: &mut Manifest) {
+    manifest.stop_reason = StopReason::Size;
+}
+
+fn make_late(search: &mut Search, _: &mut Manifest) {
+    (search.is_late, search.flow_start) = (true, Some(at(91)));
+}
+
+fn leave_gap(_: &mut Search, manifest: &mut Manifest) {
+    let (from, until) = (at(99), at(101));
+    manifest.disk = Some(DiskPart {
+        until: at(102),
+        packets: 8,
+        lost: 0,
+        cut_off: None,
+        gaps: vec![Gap { from, until }],
+    });
+}
+
+#[test]
+fn missing_packets_are_explained_by_their_likely_cause() {
+    check(
+        TriggerMatch::Missing,
+        &[
+            (|_, _| {}, FlowNotOnTap, "saw 50 packets"),
+            (|_, m| m.packet_count = 0, FlowNotOnTap, "the file is empty"),
+            (|_, m| m.covered_from = at(97), FlowNotOnTap, "none of this flow"),
+            (
+                |s, _| s.has_flow = Some(true),
+                TriggerPacketMissing,
+                "trigger packet is not",
+            ),
+            (|s, _| s.is_excluded = true, FilterExcludesFlow, "filterTemplate"),
+            (
+                |_, m| m.covered_from = at(102),
+                HistoryTooShort,
+                "no longer reached",
+            ),
+            (leave_gap, HistoryTooShort, "gap"),
+            (fill, SizeLimitReached, "5.0 s before the event"),
+            (lose, PacketsLost, "7 packets"),
+            (
+                |_, m| m.loss_balance.as_mut().unwrap().seen = 0,
+                NoPacketsObserved,
+                "no packets at all",
+            ),
+            (|_, m| m.loss_balance = None, CaptureFailed, "not known"),
+            (|_, m| m.truncated = true, CaptureFailed, "before it reached"),
+        ],
+    );
+}
+
+#[test]
+fn found_trigger_packet_raises_no_alarm_whatever_else_is_missing() {
+    let changes: [Change; 4] = [
+        lose,
+        fill,
+        |_, m| m.covered_from = at(100),
+        |_, m| m.outcome = Outcome::Failed,
+    ];
+    for change in changes {
+        assert_eq!(judge(TriggerMatch::Exact, change).warning(), None);
+    }
+}
+
+#[test]
+fn match_by_time_counts_only_in_a_whole_window() {
+    check(
+        TriggerMatch::ByTime,
+        &[
+            (|_, _| {}, TriggerPacketFound, "last packet"),
+            (lose, NotChecked, "7 packets"),
+            (fill, SizeLimitReached, "trigger packet is not"),
+            (leave_gap, HistoryTooShort, "gap"),
+        ],
+    );
+}
+
+#[test]
+fn late_alert_needs_its_flow_from_the_start() {
+    let forget: Change = |search, manifest| {
+        make_late(search, manifest);
+        manifest.covered_from = at(94);
+    };
+    let cause = "raised 9.0 s after its flow began, and the history reached back only 6.0 s";
+    check(
+        TriggerMatch::ByTime,
+        &[
+            (make_late, FlowFound, "timeout"),
+            (forget, HistoryTooShort, "only a part"),
+        ],
+    );
+    check(TriggerMatch::Missing, &[(forget, HistoryTooShort, cause)]);
+}
+
+#[test]
+fn file_that_cannot_be_searched_is_unknown_unless_empty() {
+    let empty: Change = |s, m| (s.has_flow, m.packet_count) = (Some(false), 0);
+    check(
+        TriggerMatch::NotSearched("why"),
+        &[(|_, _| {}, NotChecked, ": why"), (empty, FlowNotOnTap, "empty")],
+    );
+    assert!(Verdict::placeholder().warning().is_some());
+}
+
+#[test]
+fn files_of_other_releases_are_never_taken_for_found() {
+    let event = "trawl trigger flow TCP".to_owned();
+    let late = Manifest {
+        covered_from: at(103),
+        ..whole()
+    };
+    let finding =
+        |comments: &[String], packets, manifest| Some(Verdict::of_file(comments, packets, manifest)?.finding);
+    assert_eq!(finding(&["trawl node a".into()], 0, None), None);
+    let comments = [event, NOT_FOUND.into()];
+    assert_eq!(finding(&comments[..1], 8, Some(&late)), Some(NotChecked));
+    assert_eq!(finding(&comments[..1], 0, None), Some(TriggerPacketMissing));
+    assert_eq!(finding(&comments, 8, Some(&late)), Some(HistoryTooShort));
+    assert_eq!(
+        finding(&["trawl verdict New: x".into()], 8, None),
+        Some(NotChecked)
+    );
+}
+
+#[test]
+fn comment_has_one_length_and_no_control_characters() {
+    let long = Verdict::new(PacketsLost, "\u{e9}\n".repeat(500)).to_comment();
+    assert_eq!(long.len(), Verdict::placeholder().to_comment().len());
+    assert!(!long.contains('\n'));
+}
