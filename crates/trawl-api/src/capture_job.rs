@@ -34,7 +34,9 @@ use crate::quantities::{ByteSize, GoDuration};
     printcolumn = r#"{"name":"Size","type":"integer","description":"Bytes of the capture file.","jsonPath":".status.sizeBytes"}"#,
     printcolumn = r#"{"name":"Expires","type":"string","description":"When the artifact will be deleted.","jsonPath":".status.retentionDeadline"}"#,
     printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#,
-    printcolumn = r#"{"name":"Created","type":"string","priority":1,"description":"When the capture was requested.","jsonPath":".metadata.creationTimestamp"}"#
+    printcolumn = r#"{"name":"Created","type":"string","priority":1,"description":"When the capture was requested.","jsonPath":".metadata.creationTimestamp"}"#,
+    printcolumn = r#"{"name":"Event","type":"string","description":"Whether the packets of the event are in the file, or why not.","jsonPath":".status.conditions[?(@.type==\"EventCaptured\")].reason"}"#,
+    printcolumn = r#"{"name":"Window","type":"string","priority":1,"description":"Whether a manual capture covers its window, or why not.","jsonPath":".status.conditions[?(@.type==\"WindowCovered\")].reason"}"#
 )]
 #[serde(rename_all = "camelCase")]
 pub struct CaptureJobSpec {

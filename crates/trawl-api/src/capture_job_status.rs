@@ -92,12 +92,20 @@ pub struct CaptureJobStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runner_result: Option<RunnerResult>,
     /// Conditions: Accepted, TargetReady, FilterValid, CaptureStarted, ArtifactVerified, Downloadable,
-    /// RetentionEnforced. A condition that is missing or of an older generation is stale.
+    /// RetentionEnforced, and at the end EventCaptured or WindowCovered. A condition that is missing or of an older generation is stale.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
 
 impl CaptureJobStatus {
+    /// The condition that says that the file lacks, or may lack, the packets of its event or a part of its window.
+    pub fn content_warning(&self) -> Option<&Condition> {
+        [ConditionType::EventCaptured, ConditionType::WindowCovered]
+            .into_iter()
+            .filter_map(|type_| conditions::find(&self.conditions, type_))
+            .find(|condition| condition.status != "True")
+    }
+
     /// Whether the retention is over, by the operator's clock or by `now`. The phase alone does not tell: a Failed
     /// capture never becomes Expired.
     pub fn is_past_retention(&self, now: Timestamp) -> bool {

@@ -66,6 +66,11 @@ words! {
     /// By its own counters, the switch sent the sensor every frame that it had to copy during the capture. CaptureJob, if
     /// its tap names a PortMirror.
     MirrorComplete
+    /// The file holds the packet that caused the event; if not, the reason is the likely cause. CaptureJob of a policy, once
+    /// it has ended.
+    EventCaptured
+    /// The file covers the time from the request on without loss. Manual CaptureJob, once its file is verified.
+    WindowCovered
     /// The device answers with its credential. PortMirror.
     DeviceReachable
     /// A read-back showed the requested mirror. PortMirror.

@@ -160,6 +160,36 @@ words! {
     /// The counters of the switch do not show whether it lost frames. Look: the message says why; docs/port-mirror.md.
     /// Do: do not take the capture for complete.
     NotMeasured
+    /// The packet that caused the event is in the file, and has a comment. Do: nothing.
+    TriggerPacketFound
+    /// The alert was raised at the timeout of its flow and has no packet of its own; the flow is in the file. Do: nothing.
+    FlowFound
+    /// It is not known whether the packets of the event are in the file. Look: the message says why.
+    /// Do: look for the flow with `trawlctl capture view`.
+    NotChecked
+    /// The history did not reach back to the event or the window of a capture, or is shorter than the `preTrigger` of a
+    /// policy. Look: the message; `trawlctl tap describe`. Do: raise `--history`, or keep the history on disk: docs/history.md.
+    HistoryTooShort
+    /// The file reached `maxSize` before the event, or before the pod of a manual capture had started.
+    /// Look: the message has the time. Do: raise `maxSize`, narrow the filter, or shorten `preTrigger`.
+    SizeLimitReached
+    /// Packets were lost in the window of the capture. Look: the losses by stage in `trawlctl capture view`.
+    /// Do: for losses in the history, raise `--history` or narrow the filter; for the others, see docs/nic-check.md.
+    PacketsLost
+    /// The filter of the capture does not match the flow of the event. Look: `spec.filter` and `spec.trigger.flow`.
+    /// Do: correct the policy's `filterTemplate`.
+    FilterExcludesFlow
+    /// The tap saw packets, but none of the event's flow. Look: `spec.trigger.flow`; which link the source of the event watches.
+    /// Do: tap that link, on the same side of any NAT or proxy.
+    FlowNotOnTap
+    /// The packet that caused the event is not in the file, although nothing was lost. Look: whether the filter selects only a
+    /// part of the flow; the clocks of the nodes. Do: widen the policy's `filterTemplate`, or synchronize the clocks.
+    TriggerPacketMissing
+    /// The file covers the time from the request on. Do: nothing.
+    WindowCovered
+    /// The pod of a manual capture started more than two minutes after the request, so the file begins later than requested.
+    /// Look: image pulls and load of the sensor node. Do: remove the cause, then capture again.
+    StartedLate
     /// The device answers. Do: nothing.
     DeviceReachable
     /// The device is unreachable. Its mirror stays as it was. Look: address, port and firewall; `/ip/service` on it.

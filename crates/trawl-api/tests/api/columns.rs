@@ -22,7 +22,10 @@ async fn the_printed_columns_are_the_documented_ones() {
                 "capturepolicies",
                 "Name Armed Trigger Tap Phase Captures Active Age",
             ),
-            ("capturejobs", "Name Type Tap Node Phase Size Expires Age Created"),
+            (
+                "capturejobs",
+                "Name Type Tap Node Phase Size Expires Age Created Event Window",
+            ),
             ("portmirrors", "Name Provider Target Phase Verified Age"),
         ] {
             let expected: Vec<String> = expected.split(' ').map(|c| c.replace('~', " ")).collect();
