@@ -17,6 +17,7 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-content",
     "trawl-control",
     "trawl-dataplane",
+    "trawl-decompress",
     "trawl-events",
     "trawl-feed",
     "trawl-filter",
