@@ -1,5 +1,7 @@
 //! Capture files, and the signed manifests that a runner leaves beside them.
 
+pub mod link_types;
+
 use trawl_artifact::manifest::{
     Bounds, LossBalance, MANIFEST_SCHEMA, Manifest, ObjectIdentity, StoredText, Versions,
 };

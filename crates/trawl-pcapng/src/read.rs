@@ -9,11 +9,7 @@ mod tests;
 
 use std::io::{self, Read};
 
-use crate::block::{ByteOrder, LINKTYPE_ETHERNET, SECTION_HEADER};
-
-/// First bytes of compressed files.
-const GZIP: [u8; 2] = [0x1F, 0x8B];
-const ZSTD: [u8; 4] = [0x28, 0xB5, 0x2F, 0xFD];
+use crate::block::{ByteOrder, SECTION_HEADER};
 
 /// Why reading stopped. Offsets are bytes from the start of the file to the start of the block or record.
 #[derive(Debug, thiserror::Error)]
@@ -22,21 +18,19 @@ pub enum ReadError {
     Io(#[from] io::Error),
     #[error("is neither a pcapng nor a pcap file")]
     UnknownFormat,
-    #[error("is compressed; decompress it first, for example with zstd -d or gunzip")]
-    Compressed,
     #[error("is empty")]
     Empty,
     #[error("ends in the middle of a block that begins at byte {at}")]
     Incomplete { at: u64 },
     #[error("the block at byte {at} is damaged: {problem}")]
     Damaged { at: u64, problem: &'static str },
-    #[error("the packet at byte {at} is of link type {link}; only Ethernet frames (link type 1) can be read")]
-    LinkType { at: u64, link: u32 },
 }
 
 /// One packet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Packet {
+    /// LINKTYPE value, which says with what header `data` begins; 1 is Ethernet.
+    pub link_type: u16,
     /// Length on the wire, in bytes.
     pub wire_length: u32,
     /// The captured bytes.
@@ -75,9 +69,6 @@ impl<R: Read> PacketReader<R> {
         };
         let is_pcapng = magic == SECTION_HEADER.to_be_bytes();
         let pcap = pcap::recognise(magic);
-        if magic.starts_with(&GZIP) || magic == ZSTD {
-            return Err(ReadError::Compressed);
-        }
         if !is_pcapng && pcap.is_none() {
             return Err(ReadError::UnknownFormat);
         }
@@ -85,7 +76,7 @@ impl<R: Read> PacketReader<R> {
             return Err(ReadError::Incomplete { at: 0 });
         }
         let format = match pcap {
-            Some(magic) => Format::Pcap(pcap::FileHeader::read(&mut source, magic)?),
+            Some(variant) => Format::Pcap(pcap::FileHeader::read(&mut source, variant)?),
             None => Format::Pcapng(pcapng::Context::read(&mut source, &head)?),
         };
         Ok(Self { source, format })
@@ -159,13 +150,5 @@ impl<R: Read> Source<R> {
 
     fn damaged(&self, problem: &'static str) -> ReadError {
         ReadError::Damaged { at: self.at, problem }
-    }
-
-    fn check_link_type(&self, link: u32) -> Result<(), ReadError> {
-        if link == u32::from(LINKTYPE_ETHERNET) {
-            Ok(())
-        } else {
-            Err(ReadError::LinkType { at: self.at, link })
-        }
     }
 }

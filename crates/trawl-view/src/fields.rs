@@ -5,8 +5,8 @@ use trawl_artifact::manifest::{LossBalance, Manifest};
 use trawl_artifact::text::clean;
 use trawl_artifact::verify::timestamp;
 
-use crate::View;
 use crate::table::{bytes, duration_ns, or_dash};
+use crate::{View, link};
 
 /// Longest value, in bytes.
 const MAX_VALUE: usize = 2048;
@@ -273,6 +273,19 @@ fn file(fields: &mut Vec<Field>, view: &View) {
         ),
     );
     field(fields, "SHA-256", &measured.sha256);
+    if let Some(stored) = &view.compressed {
+        let (format, size) = (stored.format, stored.size_bytes);
+        field(
+            fields,
+            "Compressed",
+            format!("{format}, {size} bytes; the size and hash above are of the content"),
+        );
+        field(fields, "", format!("SHA-256 as stored {}", stored.sha256));
+    }
+    let link_types = &view.tally.link_types;
+    if link_types.of(link::ETHERNET) != link_types.total() {
+        field(fields, "Link types", link_types.to_string());
+    }
     if let Some(claim) = &view.claim {
         let agrees = match view.problems.is_empty() {
             true => "the file matches it",

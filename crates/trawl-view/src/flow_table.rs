@@ -28,9 +28,7 @@ impl View {
     pub fn flows(&self, most: usize) -> FlowTable {
         let flows = &self.tally.flows;
         let (top, others) = flows.largest(most);
-        // The verifier reads no pcap files.
-        let first = self.measured.salvageable.first_packet_ns;
-        let start = first.or_else(|| Some(self.tally.timeline.slices()?.start_ns));
+        let start = self.tally.first_ns;
         let seconds = |ns: Option<u64>| {
             let since = ns
                 .zip(start)

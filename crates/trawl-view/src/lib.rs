@@ -7,15 +7,17 @@ mod fields;
 pub mod flow;
 mod flow_table;
 mod flows;
+pub mod link;
 mod report;
 pub mod table;
 mod tally;
 mod text;
 mod timeline;
 mod view;
+mod warnings;
 
 pub use fields::Field;
 pub use flow_table::FlowTable;
 pub use flows::Count;
 pub use timeline::Slices;
-pub use view::{Error, LoadedManifest, SignatureCheck, View};
+pub use view::{Compressed, Error, LoadedManifest, SignatureCheck, View};

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use trawl_artifact::verify::timestamp;
 
-use crate::{View, fields, flow};
+use crate::{View, fields, flow, link};
 
 /// The content of the screen, with the field names of the manifest.
 pub fn report(view: &View, most: usize) -> Value {
@@ -35,10 +35,16 @@ pub fn report(view: &View, most: usize) -> Value {
         "file": view.file,
         "sizeBytes": view.measured.size_bytes,
         "sha256": view.measured.sha256,
+        "compressed": view.compressed.as_ref().map(|stored| json!({
+            "format": stored.format.to_string(),
+            "sizeBytes": stored.size_bytes,
+            "sha256": stored.sha256,
+        })),
         "manifest": view.claim.as_ref().map(|claim| &claim.manifest),
         "signature": view.claim.as_ref().map(|claim| claim.signature.to_string()),
         "annex": view.annex,
         "problems": view.problems,
+        "warnings": view.warnings(),
         "comments": file.comments,
         "packetComments": view.tally.comments.iter()
             .map(|(at, text)| json!({"time": time(*at), "text": text})).collect::<Vec<_>>(),
@@ -46,9 +52,15 @@ pub fn report(view: &View, most: usize) -> Value {
         "packets": view.tally.count.packets,
         "wireBytes": view.tally.count.bytes,
         "cutPackets": view.tally.cut,
-        "firstPacket": time(file.first_packet_ns),
-        "lastPacket": time(file.last_packet_ns),
+        "firstPacket": time(view.tally.first_ns),
+        "lastPacket": time(view.tally.last_ns),
         "trigger": fields::event_time_ns(view).and_then(|ns| time(Some(ns))),
+        "linkTypes": view.tally.link_types.largest_first().into_iter().map(|(number, packets)| json!({
+            "linkType": number,
+            "name": link::name(number),
+            "packets": packets,
+            "undecodedPackets": view.tally.untranslated.of(number),
+        })).collect::<Vec<_>>(),
         "protocols": protocols,
         "flows": flows,
         "otherFlows": {"packets": others.packets, "bytes": others.bytes},

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::flow;
+use crate::flow::{self, DecodedPacket};
 use crate::flows::{Count, Flows};
+use crate::link::{self, LinkCounts};
 use crate::timeline::Timeline;
 use trawl_pcapng::Packet;
 
@@ -19,6 +20,12 @@ pub struct Tally {
     /// Packets of which the file does not hold all bytes.
     pub cut: u64,
     pub protocols: BTreeMap<String, Count>,
+    pub link_types: LinkCounts,
+    /// Packets that could not be translated into an Ethernet frame.
+    pub untranslated: LinkCounts,
+    /// Times of the first and the last packet in the file.
+    pub first_ns: Option<u64>,
+    pub last_ns: Option<u64>,
     pub flows: Flows,
     pub timeline: Timeline,
     /// Time and text of the first comments on packets.
@@ -31,7 +38,17 @@ impl Tally {
         let bytes = u64::from(packet.wire_length);
         self.count.add(bytes);
         self.cut += u64::from((packet.data.len() as u64) < bytes);
-        let seen = flow::decode(&packet.data);
+        self.link_types.add(packet.link_type);
+        let seen = match link::to_ethernet(packet.link_type, &packet.data) {
+            Some(frame) => flow::decode(&frame.bytes),
+            None => {
+                self.untranslated.add(packet.link_type);
+                DecodedPacket {
+                    protocol: link::name(packet.link_type),
+                    flow: None,
+                }
+            }
+        };
         if let Some((key, from)) = seen.flow {
             self.flows.add(key, from, bytes, packet.time_ns);
         }
@@ -45,6 +62,8 @@ impl Tally {
             None => self.protocols.entry(word.to_owned()).or_default().add(bytes),
         }
         if let Some(time) = packet.time_ns {
+            self.first_ns.get_or_insert(time);
+            self.last_ns = Some(time);
             self.timeline.add(time, bytes);
         }
         if let Some(comment) = &packet.comment
@@ -77,6 +96,7 @@ mod tests {
             let mut data = vec![0; 60];
             data[12..14].copy_from_slice(&ether_type.to_be_bytes());
             tally.add(&Packet {
+                link_type: link::ETHERNET,
                 wire_length: 60,
                 data,
                 time_ns: None,

@@ -73,7 +73,7 @@ fn timeline(lines: &mut Vec<String>, view: &View, ascii: bool) {
             "from {}, {} a letter, {} in all",
             or_dash(timestamp(slices.start_ns)),
             duration_ns(slices.width_ns),
-            duration_ns(slices.width_ns * slices.counts.len() as u64)
+            duration_ns(slices.width_ns.saturating_mul(slices.counts.len() as u64))
         ),
     );
     let (most_packets, most_bits) = (most(&packets, 1.0), most(&sizes, 8.0));

@@ -1,13 +1,15 @@
 //! Reads a capture file once, for everything that is shown of it.
 
+use std::cell::{Cell, RefCell};
 use std::fmt;
-use std::io::{self, BufReader, Read};
+use std::io::{self, BufReader, ErrorKind, Read};
 use std::path::PathBuf;
 
 use trawl_artifact::annex::{Annex, AnnexError};
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::verify::compare;
 use trawl_artifact::{Measured, Verifier};
+use trawl_decompress::{Compression, Decompressor};
 use trawl_pcapng::{PacketReader, ReadError};
 
 use crate::tally::Tally;
@@ -42,13 +44,23 @@ impl fmt::Display for SignatureCheck {
     }
 }
 
+/// A compressed file as it is stored.
+#[derive(Clone, Debug)]
+pub struct Compressed {
+    pub format: Compression,
+    pub size_bytes: u64,
+    pub sha256: String,
+}
+
 /// Everything that is shown of a capture file.
 #[derive(Debug)]
 pub struct View {
     pub(crate) file: String,
     pub(crate) claim: Option<LoadedManifest>,
     pub(crate) annex: Option<Annex>,
+    /// Of the content, so that a capture that was compressed later still matches its manifest.
     pub(crate) measured: Measured,
+    pub(crate) compressed: Option<Compressed>,
     pub(crate) tally: Tally,
     /// Comments of the interface statistics in the file.
     pub(crate) statistics: Vec<String>,
@@ -66,7 +78,7 @@ pub enum Error {
 }
 
 impl View {
-    /// Reads `source` to its end. `file` is its name for messages; `progress` is called with the bytes read so far.
+    /// Reads `source`, which may be compressed, to its end. `file` is its name for messages; `progress` is called with the bytes read so far.
     ///
     /// # Errors
     /// The file cannot be read, or is no capture file. One that breaks off later is shown as far as it goes.
@@ -76,38 +88,57 @@ impl View {
         claim: Option<LoadedManifest>,
         progress: impl Fn(u64),
     ) -> Result<Self, Error> {
-        let mut hashing = VerifyingReader {
-            source,
-            verifier: Verifier::new(),
-            position: 0,
-            progress,
+        let (stored, position) = (RefCell::new(Some(Verifier::new())), Cell::new(0));
+        let mut source = Inspected(source, |bytes: &[u8]| {
+            if let Some(verifier) = stored.borrow_mut().as_mut() {
+                verifier.push(bytes);
+            }
+            position.set(position.get() + bytes.len() as u64);
+            progress(position.get());
+        });
+        let content = match Decompressor::new(&mut source) {
+            Ok(content) => content,
+            Err(error) if error.kind() == ErrorKind::Unsupported => {
+                return Err(Error::Format {
+                    file,
+                    source: error.into(),
+                });
+            }
+            Err(source) => return Err(Error::Read { file, source }),
         };
-        let mut tally = Tally::default();
-        let (statistics, broken) = {
-            let buffered = BufReader::with_capacity(READ_SIZE, &mut hashing);
-            let mut packets = match PacketReader::open(buffered) {
-                Ok(packets) => packets,
-                Err(source) => return Err(Error::Format { file, source }),
-            };
-            let broken = loop {
-                match packets.next_packet() {
-                    Ok(Some(packet)) => tally.add(&packet),
-                    Ok(None) => break None,
-                    // Such a file is not damaged.
-                    Err(source @ ReadError::LinkType { .. }) if claim.is_none() => {
-                        return Err(Error::Format { file, source });
-                    }
-                    Err(error) => break Some(error.to_string()),
-                }
-            };
-            (packets.statistics_comments().to_vec(), broken)
+        let format = content.compression();
+        if format.is_none() {
+            // The content is the file, and is hashed below.
+            stored.take();
+        }
+        let mut verifier = Verifier::new();
+        let mut content =
+            BufReader::with_capacity(READ_SIZE, Inspected(content, |bytes: &[u8]| verifier.push(bytes)));
+        let (tally, statistics, broken) = match read_packets(&mut content) {
+            Ok(read) => read,
+            Err(source) => return Err(Error::Format { file, source }),
         };
+        let mut problems: Vec<String> = broken.iter().map(ToString::to_string).collect();
         // The hash covers the bytes after a broken block, too.
-        if let Err(source) = io::copy(&mut hashing, &mut io::sink()) {
+        match io::copy(&mut content, &mut io::sink()) {
+            Ok(_) => {}
+            Err(source) if format.is_none() => return Err(Error::Read { file, source }),
+            Err(_) if matches!(broken, Some(ReadError::Io(_))) => {}
+            Err(error) => problems.push(error.to_string()),
+        }
+        // And that of a compressed file covers the bytes after its damage.
+        drop(content);
+        if let Err(source) = io::copy(&mut source, &mut io::sink()) {
             return Err(Error::Read { file, source });
         }
-        let measured = hashing.verifier.measure();
-        let mut problems: Vec<String> = broken.into_iter().collect();
+        let compressed = format
+            .zip(stored.take().map(Verifier::measure))
+            .map(|(format, stored)| Compressed {
+                format,
+                size_bytes: stored.size_bytes,
+                sha256: stored.sha256,
+            });
+        let measured = verifier.measure();
         if let Some(claim) = &claim
             && let Err(error) = compare(&claim.manifest, measured.clone())
         {
@@ -118,6 +149,7 @@ impl View {
             claim,
             annex: None,
             measured,
+            compressed,
             tally,
             statistics,
             problems,
@@ -165,6 +197,11 @@ impl View {
         &self.measured
     }
 
+    /// `None` if the file is not compressed.
+    pub fn compressed(&self) -> Option<&Compressed> {
+        self.compressed.as_ref()
+    }
+
     /// All packets.
     pub fn count(&self) -> Count {
         self.tally.count
@@ -186,20 +223,26 @@ impl View {
     }
 }
 
-/// Hashes and verifies the bytes that are read through it.
-struct VerifyingReader<R, P> {
-    source: R,
-    verifier: Verifier,
-    position: u64,
-    progress: P,
+/// The counters, the comments of the interface statistics, and the error that has ended the packets early.
+fn read_packets(content: impl Read) -> Result<(Tally, Vec<String>, Option<ReadError>), ReadError> {
+    let (mut packets, mut tally) = (PacketReader::open(content)?, Tally::default());
+    let broken = loop {
+        match packets.next_packet() {
+            Ok(Some(packet)) => tally.add(&packet),
+            Ok(None) => break None,
+            Err(error) => break Some(error),
+        }
+    };
+    Ok((tally, packets.statistics_comments().to_vec(), broken))
 }
 
-impl<R: Read, P: Fn(u64)> Read for VerifyingReader<R, P> {
+/// Shows the bytes that are read through it to a function.
+struct Inspected<R, F>(R, F);
+
+impl<R: Read, F: FnMut(&[u8])> Read for Inspected<R, F> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.source.read(buffer)?;
-        self.verifier.push(&buffer[..count]);
-        self.position += count as u64;
-        (self.progress)(self.position);
+        let count = self.0.read(buffer)?;
+        (self.1)(&buffer[..count]);
         Ok(count)
     }
 }

@@ -243,9 +243,10 @@ Examples:
     Explain(ExplainArgs),
     /// Test a filter on the packets of a capture file, and explain why packets do not match
     #[command(after_help = "\
-Reads pcapng and pcap files of Ethernet frames. Each line is one packet, numbered as in Wireshark:
+Reads pcapng and pcap files, also with gzip or zstd. Each line is one packet, numbered as in Wireshark:
 whether it matches and what the filter saw; below a packet that does not match, each test of the
-filter with + (holds) or - (does not hold). A summary ends the output.
+filter with + (holds) or - (does not hold). A summary ends the output. A packet is not tested if its
+link type is not decoded, or if the filter reads an Ethernet header that it does not have.
 
 Examples:
   trawlctl filter test 'host 10.0.0.50 and udp port 53' evidence.pcapng

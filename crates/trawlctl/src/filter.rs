@@ -2,6 +2,7 @@
 
 mod explain;
 mod test;
+mod untested;
 
 pub use explain::explain;
 pub use test::test;

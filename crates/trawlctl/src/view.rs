@@ -21,6 +21,9 @@ pub fn run(args: &ViewArgs) -> Result<(), Failure> {
         Some(_) => output::json(&view.json(args.flows))?,
         None => output::line(&view.text(args.flows, !io::stdout().is_terminal()))?,
     }
+    for warning in view.warnings() {
+        eprintln!("warning: {warning}");
+    }
     check(&view)
 }
 
@@ -40,8 +43,29 @@ pub fn check(view: &View) -> Result<(), Failure> {
 
 /// The manifest of `--manifest`, otherwise the one beside the file if there is one.
 pub fn find_manifest(file: &Path, flag: Option<&Path>) -> Option<PathBuf> {
-    let beside = || Some(manifest_path(file)).filter(|path| file != Path::new("-") && path.exists());
-    flag.map(Path::to_owned).or_else(beside)
+    flag.map(Path::to_owned).or_else(|| beside(file, manifest_path))
+}
+
+/// The manifest or annex of a file, if it exists. That of a compressed capture may have the name from before the compression.
+pub fn beside(file: &Path, path_of: fn(&Path) -> PathBuf) -> Option<PathBuf> {
+    let original = is_compressed_name(file).then(|| path_of(&file.with_extension("")));
+    let mut paths = [path_of(file)].into_iter().chain(original);
+    paths.find(|path| file != Path::new("-") && path.exists())
+}
+
+fn is_compressed_name(file: &Path) -> bool {
+    file.extension().is_some_and(|end| end == "gz" || end == "zst")
+}
+
+/// Whether the name is that of a pcapng or pcap file, compressed or not.
+pub fn is_capture_name(file: &Path) -> bool {
+    let original = match is_compressed_name(file) {
+        true => file.with_extension(""),
+        false => file.to_owned(),
+    };
+    original
+        .extension()
+        .is_some_and(|end| end == "pcapng" || end == "pcap")
 }
 
 /// Reads a capture file with its manifest, and the annex beside it.
@@ -59,7 +83,9 @@ pub fn read(
     }
     let manifest = manifest.map(|path| load_manifest(path, keys)).transpose()?;
     let mut view = read_capture(file, manifest, progress)?;
-    add_annex(&mut view, &annex_path(file));
+    if let Some(annex) = beside(file, annex_path) {
+        add_annex(&mut view, &annex);
+    }
     Ok(view)
 }
 
@@ -117,9 +143,8 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         match error {
             Error::Read { .. } => Self::usage(error.to_string()),
-            Error::Format { .. } => {
-                Self::new(error.to_string()).hint("name a pcapng or pcap file of Ethernet frames")
-            }
+            Error::Format { .. } => Self::new(error.to_string())
+                .hint("name a pcapng or pcap file, which may be compressed with gzip or zstd"),
         }
     }
 }

@@ -6,38 +6,49 @@ use super::{Packet, ReadError, Source};
 use crate::TimestampResolution;
 use crate::block::{ByteOrder, MAX_BLOCK};
 
-/// Byte order and resolution of a file that begins with these bytes.
-pub(super) fn recognise(magic: [u8; 4]) -> Option<(ByteOrder, TimestampResolution)> {
-    const MICROSECONDS: TimestampResolution = TimestampResolution::Decimal(6);
-    const NANOSECONDS: TimestampResolution = TimestampResolution::Decimal(9);
-    Some(match magic {
-        [0xD4, 0xC3, 0xB2, 0xA1] => (ByteOrder::Little, MICROSECONDS),
-        [0x4D, 0x3C, 0xB2, 0xA1] => (ByteOrder::Little, NANOSECONDS),
-        [0xA1, 0xB2, 0xC3, 0xD4] => (ByteOrder::Big, MICROSECONDS),
-        [0xA1, 0xB2, 0x3C, 0x4D] => (ByteOrder::Big, NANOSECONDS),
-        _ => return None,
+/// What the first four bytes say.
+#[derive(Clone, Copy)]
+pub(super) struct Variant {
+    order: ByteOrder,
+    resolution: TimestampResolution,
+    /// Bytes between the usual head of a record and its packet.
+    extra_bytes: u32,
+}
+
+/// The variant of a file that begins with these bytes.
+pub(super) fn recognise(magic: [u8; 4]) -> Option<Variant> {
+    [ByteOrder::Little, ByteOrder::Big].into_iter().find_map(|order| {
+        let (digits, extra_bytes) = match order.u32(&magic, 0) {
+            0xA1B2_C3D4 => (6, 0),
+            0xA1B2_3C4D => (9, 0),
+            // "Modified" pcap, which FRITZ!Box routers write, adds interface, protocol and packet type.
+            0xA1B2_CD34 => (6, 8),
+            _ => return None,
+        };
+        Some(Variant {
+            order,
+            resolution: TimestampResolution::Decimal(digits),
+            extra_bytes,
+        })
     })
 }
 
 /// What the file header says about all packets.
 pub(super) struct FileHeader {
-    link_type: u32,
-    resolution: TimestampResolution,
+    link_type: u16,
+    variant: Variant,
 }
 
 impl FileHeader {
     /// Reads the header after its first 12 bytes.
-    pub(super) fn read(
-        source: &mut Source<impl Read>,
-        (order, resolution): (ByteOrder, TimestampResolution),
-    ) -> Result<Self, ReadError> {
+    pub(super) fn read(source: &mut Source<impl Read>, variant: Variant) -> Result<Self, ReadError> {
         let rest = source.append(12, Vec::new())?;
-        source.order = order;
+        source.order = variant.order;
         source.at = 24;
         Ok(Self {
-            // The upper bits say whether frames end in a frame check sequence.
-            link_type: order.u32(&rest, 8) & 0x0FFF_FFFF,
-            resolution,
+            // The upper half says whether frames end in a frame check sequence.
+            link_type: variant.order.u32(&rest, 8) as u16,
+            variant,
         })
     }
 
@@ -50,11 +61,12 @@ impl FileHeader {
         if captured > MAX_BLOCK {
             return Err(source.damaged("its length is larger than any packet"));
         }
-        source.check_link_type(self.link_type)?;
+        source.append(self.variant.extra_bytes, Vec::new())?;
         let data = source.append(captured, Vec::new())?;
-        source.at += 16 + u64::from(captured);
-        let fraction = self.resolution.nanoseconds(fraction.into(), 0);
+        source.at += 16 + u64::from(self.variant.extra_bytes + captured);
+        let fraction = self.variant.resolution.nanoseconds(fraction.into(), 0);
         Ok(Some(Packet {
+            link_type: self.link_type,
             wire_length: wire_length.max(captured),
             data,
             time_ns: fraction.map(|ns| u64::from(seconds) * 1_000_000_000 + ns),

@@ -147,11 +147,11 @@ fn packet(
     (captured, wire_length): (u32, u32),
 ) -> Result<Packet, ReadError> {
     let interface = interface.ok_or_else(|| source.damaged("its interface is not described"))?;
-    source.check_link_type(interface.link_type.into())?;
     let length = usize::try_from(captured).unwrap_or(usize::MAX);
     let data = body.get(start..start.saturating_add(length));
     let data = data.ok_or_else(|| source.damaged("its packet is longer than the block"))?;
     Ok(Packet {
+        link_type: interface.link_type,
         wire_length: wire_length.max(captured),
         data: data.to_vec(),
         time_ns: None,

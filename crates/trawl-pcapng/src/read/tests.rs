@@ -96,6 +96,7 @@ fn read(bytes: &[u8]) -> Result<Vec<Packet>, ReadError> {
 
 fn packet(wire_length: u32, data: &[u8]) -> Packet {
     Packet {
+        link_type: 1,
         wire_length,
         data: data.to_vec(),
         time_ns: None,
@@ -126,7 +127,7 @@ fn reads_pcap_files_of_both_resolutions_and_byte_orders() {
             let expected = [packet(60, &[1, 2]), packet(0, &[])];
             assert_eq!(read(&pcap(order, magic, 1)).expect("reads"), expected);
             assert_eq!(
-                read(&pcap(order, magic, 0x9000_0001)).expect("reads"),
+                read(&pcap(order, magic, 0x2400_0001)).expect("reads"),
                 expected,
                 "with check sequences"
             );
@@ -182,28 +183,44 @@ fn names_the_place_of_damage() {
 }
 
 #[test]
-fn distinguishes_other_link_types_from_other_formats() {
-    let order = ByteOrder::Little;
-    let cooked = [
-        section(order),
-        interface(order, 113, 0),
-        enhanced(order, 0, 1, &[1]),
-    ]
-    .concat();
-    assert!(matches!(
-        read(&cooked),
-        Err(ReadError::LinkType { link: 113, .. })
-    ));
-    assert!(matches!(
-        read(&pcap(order, 0xA1B2_C3D4, 101)),
-        Err(ReadError::LinkType { link: 101, .. })
-    ));
+fn reads_modified_pcap_files() {
+    for order in [ByteOrder::Little, ByteOrder::Big] {
+        let header = words(order, &[0xA1B2_CD34, 0x0004_0002, 0, 0, 2048, 1]);
+        let record = [words(order, &[0, 0, 2, 60, 7, 0x0800]), vec![1, 2]].concat();
+        let file = [header, record.clone(), record].concat();
+        assert_eq!(
+            read(&file).expect("reads"),
+            [packet(60, &[1, 2]), packet(60, &[1, 2])]
+        );
+    }
+}
+
+#[test]
+fn each_packet_has_the_link_type_of_its_interface() {
+    let link_types = |file: &[u8]| Vec::from_iter(read(file).expect("reads").iter().map(|p| p.link_type));
+    let with = |order, [first, second]: [u16; 2]| {
+        let described = [
+            section(order),
+            interface(order, first, 0),
+            interface(order, second, 0),
+        ];
+        [
+            described.concat(),
+            enhanced(order, 1, 1, &[1]),
+            enhanced(order, 0, 1, &[1]),
+        ]
+        .concat()
+    };
+    let sections = [with(ByteOrder::Little, [1, 113]), with(ByteOrder::Big, [276, 0])];
+    assert_eq!(link_types(&sections.concat()), [113, 1, 0, 276]);
+    assert_eq!(link_types(&pcap(ByteOrder::Big, 0xA1B2_C3D4, 101)), [101, 101]);
+}
+
+#[test]
+fn refuses_other_formats() {
     assert!(matches!(read(&[]), Err(ReadError::Empty)));
     for foreign in [&b"abc"[..], b"GIF89a-------", &[0; 64]] {
         assert!(matches!(read(foreign), Err(ReadError::UnknownFormat)));
-    }
-    for compressed in [&[0x1f, 0x8b, 8, 0, 0][..], &[0x28, 0xb5, 0x2f, 0xfd]] {
-        assert!(matches!(read(compressed), Err(ReadError::Compressed)));
     }
 }
 

@@ -1,13 +1,16 @@
 //! `trawlctl filter test`.
 
 use std::fs::File;
-use std::io::{self, BufReader, Read};
+use std::io::{self, Read};
 use std::path::Path;
 
 use serde_json::{Value, json};
+use trawl_decompress::Decompressor;
 use trawl_filter::Trace;
-use trawl_pcapng::{Packet, PacketReader};
+use trawl_pcapng::{Packet, PacketReader, ReadError};
+use trawl_view::link;
 
+use super::untested::Untested;
 use super::{compiled, options};
 use crate::cli::TestArgs;
 use crate::{Failure, output};
@@ -24,9 +27,12 @@ pub fn test(args: &TestArgs) -> Result<(), Failure> {
     for warning in &compiled.warnings {
         eprintln!("warning: {warning}");
     }
-    let mut file = PacketReader::open(open(&args.file, &name)?)
+    let mut file = Decompressor::new(open(&args.file, &name)?)
+        .map_err(ReadError::Io)
+        .and_then(PacketReader::open)
         .map_err(|error| Failure::new(format!("{name}: {error}")))?;
     let (mut packets, mut matched, mut shown) = (0_u64, 0_u64, Vec::new());
+    let mut untested = Untested::new(&compiled.normalized);
     let end = loop {
         let packet = match file.next_packet() {
             Ok(Some(packet)) => packet,
@@ -34,14 +40,18 @@ pub fn test(args: &TestArgs) -> Result<(), Failure> {
             Err(error) => break Some(error),
         };
         packets += 1;
-        let keeps = compiled.filter.matches(&packet.data, packet.wire_length);
-        matched += u64::from(keeps);
+        let frame = untested.frame_of(&packet);
+        let keeps = |frame| compiled.filter.matches(frame, packet.wire_length);
+        matched += u64::from(frame.as_deref().is_some_and(keeps));
         if packets <= args.limit {
-            let trace = trawl_filter::trace(&args.expression, &options, &packet.data, packet.wire_length);
-            let trace = trace.map_err(|error| Failure::new(error.to_string()))?;
+            let trace = frame
+                .map(|frame| trawl_filter::trace(&args.expression, &options, &frame, packet.wire_length));
+            let trace = trace
+                .transpose()
+                .map_err(|error| Failure::new(error.to_string()))?;
             match args.output {
-                Some(_) => shown.push(entry(packets, &packet, &trace)),
-                None => output::line(&text(packets, &trace))?,
+                Some(_) => shown.push(entry(packets, &packet, trace.as_ref())),
+                None => output::line(&text(packets, &packet, trace.as_ref()))?,
             }
         }
     };
@@ -50,10 +60,14 @@ pub fn test(args: &TestArgs) -> Result<(), Failure> {
             "filter": compiled.normalized,
             "packets": packets,
             "matched": matched,
+            "untested": untested.total(),
             "complete": end.is_none(),
             "shown": shown,
         }))?,
-        None => output::line(&summary(packets, matched, args.limit))?,
+        None => output::line(&summary(packets, matched, untested.total(), args.limit))?,
+    }
+    for warning in untested.warnings() {
+        eprintln!("warning: {warning}");
     }
     match end {
         None => Ok(()),
@@ -64,17 +78,20 @@ pub fn test(args: &TestArgs) -> Result<(), Failure> {
 
 fn open(path: &Path, name: &str) -> Result<Box<dyn Read>, Failure> {
     if path == Path::new("-") {
-        return Ok(Box::new(BufReader::new(io::stdin())));
+        return Ok(Box::new(io::stdin()));
     }
     let fail = |error: &dyn std::fmt::Display| Failure::usage(format!("cannot read {name}: {error}"));
     let file = File::open(path).map_err(|error| fail(&error))?;
     if file.metadata().map_err(|error| fail(&error))?.is_dir() {
         return Err(fail(&"it is a directory"));
     }
-    Ok(Box::new(BufReader::new(file)))
+    Ok(Box::new(file))
 }
 
-fn text(number: u64, trace: &Trace) -> String {
+fn text(number: u64, packet: &Packet, trace: Option<&Trace>) -> String {
+    let Some(trace) = trace else {
+        return format!("{number:>6}  untested  {}", link::name(packet.link_type));
+    };
     let verdict = if trace.matched { "match   " } else { "no match" };
     let mut text = format!("{number:>6}  {verdict}  {}", trace.headers);
     if !trace.matched {
@@ -86,30 +103,35 @@ fn text(number: u64, trace: &Trace) -> String {
     text
 }
 
-fn entry(number: u64, packet: &Packet, trace: &Trace) -> Value {
+fn entry(number: u64, packet: &Packet, trace: Option<&Trace>) -> Value {
     let tests: Vec<Value> = trace
-        .tests
         .iter()
+        .flat_map(|trace| &trace.tests)
         .map(|test| json!({"test": test.text, "holds": test.holds}))
         .collect();
     json!({
         "number": number,
-        "matched": trace.matched,
-        "seen": trace.headers,
+        "tested": trace.is_some(),
+        "matched": trace.is_some_and(|trace| trace.matched),
+        "seen": trace.map_or_else(|| link::name(packet.link_type), |trace| trace.headers.as_str().into()),
         "capturedBytes": packet.data.len(),
         "wireBytes": packet.wire_length,
         "tests": tests,
     })
 }
 
-fn summary(packets: u64, matched: u64, limit: u64) -> String {
+fn summary(packets: u64, matched: u64, untested: u64, limit: u64) -> String {
     let more = if packets > limit && limit > 0 {
         format!("; the first {limit} are shown, see --limit")
     } else {
         String::new()
     };
+    let rest = match untested {
+        0 => String::new(),
+        _ => format!(", {untested} were not tested"),
+    };
     format!(
-        "{packets} packets: {matched} match, {} do not{more}",
-        packets - matched
+        "{packets} packets: {matched} match, {} do not{rest}{more}",
+        packets - matched - untested
     )
 }

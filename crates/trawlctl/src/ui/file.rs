@@ -11,7 +11,7 @@ use super::cached::Cached;
 use super::download::FileState;
 use super::ledger::{self, Ledger, RecordFilter, Records};
 use crate::cli::TrustArgs;
-use crate::download::{annex_path, manifest_path};
+use crate::download::annex_path;
 use crate::progress::Progress;
 use crate::{Failure, trust, view};
 
@@ -119,9 +119,14 @@ impl CaptureFile {
 
 impl Source {
     fn version(&self) -> Version {
-        let manifest = self.manifest.clone().unwrap_or_else(|| manifest_path(&self.path));
-        [&self.path, &manifest, &annex_path(&self.path)].map(|path| {
-            let found = path.metadata().ok()?;
+        let manifest = view::find_manifest(&self.path, self.manifest.as_deref());
+        [
+            Some(self.path.clone()),
+            manifest,
+            view::beside(&self.path, annex_path),
+        ]
+        .map(|path| {
+            let found = path?.metadata().ok()?;
             Some((found.ino(), found.size(), found.ctime(), found.ctime_nsec()))
         })
     }

@@ -20,8 +20,7 @@ use crate::{Failure, output, resource, trust, view};
 pub async fn run(cluster_args: &ClusterArgs, args: ReportArgs) -> Result<(), Failure> {
     refuse_existing("--output", &args.output)?;
     let ledger = Ledger::open(&args.ledger)?;
-    let is_file =
-        args.capture.contains('/') || [".pcapng", ".pcap"].iter().any(|end| args.capture.ends_with(end));
+    let is_file = args.capture.contains('/') || view::is_capture_name(Path::new(&args.capture));
     let (job, view) = match is_file {
         true => (None, read_file(cluster_args, &args).await?),
         false => download(cluster_args, &args)

@@ -1,5 +1,6 @@
 //! Commands that need no cluster, on files that are right, wrong, or meant to harm.
 
+mod files;
 mod policy;
 mod ui;
 mod view;
@@ -319,7 +320,8 @@ async fn a_broken_capture_file_is_counted_up_to_its_break() {
     for (bytes, words) in [
         (&b""[..], "is empty"),
         (b"hello", "neither a pcapng nor a pcap"),
-        (&[0x28, 0xb5, 0x2f, 0xfd, 0], "decompress it first"),
+        (&[0x28, 0xb5, 0x2f, 0xfd, 0], "the zstd data ends early"),
+        (b"\xfd7zXZ\0\0", "decompress it first with xz -d"),
     ] {
         let done = test(bytes).await;
         assert!(done.code == 1 && done.err.contains(words), "{done:?}");

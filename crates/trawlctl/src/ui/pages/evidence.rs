@@ -81,6 +81,7 @@ impl Evidence<'_> {
             div role="status" {
                 @if let Some((level, title, words)) = self.verification() { (notice(level, title, html! { (words) })) }
                 @if let Err(failure) = self.check() { (html::failure(&failure)) }
+                @for warning in view.warnings() { (notice(Level::Warn, "Warning.", html! { (html::capitalized(&warning)) })) }
                 @if let Some(manifest) = view.manifest().filter(|manifest| manifest.outcome == Outcome::Failed) {
                     (notice(Level::Warn, "Partial.", html! { "The capture failed at " (html::time(manifest.ended_at)) "." }))
                 }

@@ -31,7 +31,8 @@ fn instructions(view: &View) -> Markup {
         .manifest()
         .and_then(|manifest| String::from_utf8(manifest.to_json().ok()?).ok());
     html! {
-        p { "This report is not signed, and contains no packets. It describes the file for which " code { "sha256sum" } " prints:" }
+        p { "This report is not signed, and contains no packets. It describes the file for which " code { "sha256sum" } " prints"
+            @if let Some(stored) = view.compressed() { " this, after " code { (stored.format) " -d" } } ":" }
         pre { (view.measured().sha256) }
         @if let Some(json) = json {
             p { "To repeat the check, save the manifest below, get the public key from the administrator of the installation, and run:" }

@@ -375,15 +375,15 @@ async fn report_checks_signature_and_hash_and_needs_nothing_else() -> Result<()>
 }
 
 #[tokio::test]
-async fn file_of_another_link_type_is_unsupported_and_not_damaged() -> Result<()> {
+async fn file_of_another_link_type_is_named_and_not_called_damaged() -> Result<()> {
     let (directory, mut content) = (TempDir::new()?, pcapng(3));
-    // In the interface block: LINKTYPE_LINUX_SLL, which tcpdump -i any writes.
-    content[36] = 113;
-    let file = directory.path().join("any.pcapng");
+    // In the interface block: LINKTYPE_USB_LINUX.
+    content[36] = 189;
+    let file = directory.path().join("usb.pcapng");
     fs::write(&file, content)?;
     let (done, html) = report(&file, &[]).await;
     assert!(
-        done.err.contains("only Ethernet frames") && html.is_none(),
+        done.code == 0 && html.is_some_and(|html| html.contains("not decoded: 3 of USB")),
         "{done:?}"
     );
     Ok(())

@@ -131,7 +131,7 @@ fn capture() -> Vec<u8> {
 }
 
 /// Packets and bytes by protocol and both ends, as tshark tells them.
-fn by_tshark(path: &Path) -> BTreeMap<String, (u64, u64)> {
+pub fn by_tshark(path: &Path) -> BTreeMap<String, (u64, u64)> {
     let fields = [
         "frame.len",
         "ip.src",
@@ -172,6 +172,23 @@ fn by_tshark(path: &Path) -> BTreeMap<String, (u64, u64)> {
     flows
 }
 
+/// The same, from the output of `capture view -o json`.
+pub fn flows_of(report: &Value) -> BTreeMap<String, (u64, u64)> {
+    report["flows"]
+        .as_array()
+        .expect("flows")
+        .iter()
+        .map(|flow| {
+            let text = |key: &str| flow[key].as_str().expect("text").to_owned();
+            let number = |key: &str| flow[key].as_u64().expect("number");
+            (
+                name(&text("protocol"), text("source"), text("destination")),
+                (number("packets"), number("bytes")),
+            )
+        })
+        .collect()
+}
+
 fn name(protocol: &str, one: String, other: String) -> String {
     format!("{protocol} {} {}", one.clone().min(other.clone()), one.max(other))
 }
@@ -198,19 +215,7 @@ async fn flows_packets_and_bytes_are_those_that_tshark_counts() {
     let done = view(&place.file, &["-o", "json", "--flows", "1000"]).await;
     assert_eq!(done.code, 0, "{done:?}");
     let report: Value = serde_json::from_str(&done.out).expect("JSON");
-    let ours: BTreeMap<String, (u64, u64)> = report["flows"]
-        .as_array()
-        .expect("flows")
-        .iter()
-        .map(|flow| {
-            let text = |key: &str| flow[key].as_str().expect("text").to_owned();
-            let number = |key: &str| flow[key].as_u64().expect("number");
-            (
-                name(&text("protocol"), text("source"), text("destination")),
-                (number("packets"), number("bytes")),
-            )
-        })
-        .collect();
+    let ours = flows_of(&report);
     let theirs = by_tshark(&place.file);
     assert!(theirs.len() > 15, "{}", theirs.len());
     assert_eq!(ours, theirs);

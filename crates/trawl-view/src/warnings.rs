@@ -1,0 +1,18 @@
+//! What the reader of a file should know, although the file is not damaged.
+
+use crate::View;
+
+impl View {
+    /// One sentence for each, without control characters.
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        let untranslated = &self.tally.untranslated;
+        if untranslated.total() > 0 {
+            warnings.push(format!(
+                "{} packets are counted but belong to no flow, because their link layer is not decoded: {untranslated}",
+                untranslated.total()
+            ));
+        }
+        warnings
+    }
+}
