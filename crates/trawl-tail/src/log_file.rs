@@ -1,6 +1,6 @@
 //! Reads the lines of one file.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
@@ -30,10 +30,19 @@ pub enum Line<'a> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursor {
     pub(crate) inode: u64,
-    offset: u64,
+    pub(crate) offset: u64,
     /// CRC-32 of the head. Tells when the inode was reused, or the file was truncated and has grown beyond `offset` again.
     head_checksum: u32,
     in_oversized_line: bool,
+}
+
+impl Cursor {
+    pub(crate) fn start_of(inode: u64) -> Self {
+        Self {
+            inode,
+            ..Self::default()
+        }
+    }
 }
 
 pub struct LogFile {
@@ -59,10 +68,7 @@ impl LogFile {
         let saved = cursors.iter().find(|cursor| cursor.inode == inode);
         Ok(Self {
             file,
-            cursor: saved.copied().unwrap_or(Cursor {
-                inode,
-                ..Cursor::default()
-            }),
+            cursor: saved.copied().unwrap_or(Cursor::start_of(inode)),
             has_partial_line: false,
             released: 0,
         })
@@ -90,10 +96,7 @@ impl LogFile {
         // Checked after the read: a truncation between a check and the read would go unnoticed.
         if self.was_truncated()? {
             self.finish(on_line);
-            self.cursor = Cursor {
-                inode: self.cursor.inode,
-                ..Cursor::default()
-            };
+            self.cursor = Cursor::start_of(self.cursor.inode);
             self.released = 0;
             return Ok(true);
         }
@@ -124,7 +127,36 @@ impl LogFile {
         Ok(())
     }
 
-    fn was_truncated(&self) -> io::Result<bool> {
+    /// If the file begins like the file of one of these cursors, moves to where that cursor is. Returns whether it has.
+    pub fn continue_original(&mut self, originals: &[Cursor]) -> io::Result<bool> {
+        if originals.is_empty() {
+            return Ok(false);
+        }
+        let mut head = vec![0; HEAD_BYTES as usize];
+        let length = self.file.read_at(&mut head, 0)?;
+        let has_same_head = |cursor: &&Cursor| {
+            let head = head[..length].get(..cursor.offset.min(HEAD_BYTES) as usize);
+            head.is_some_and(|head| !head.is_empty() && crc32fast::hash(head) == cursor.head_checksum)
+        };
+        let original = originals
+            .iter()
+            .filter(has_same_head)
+            .max_by_key(|cursor| cursor.offset);
+        if let Some(original) = original {
+            self.cursor = Cursor {
+                inode: self.cursor.inode,
+                ..*original
+            };
+        }
+        Ok(original.is_some())
+    }
+
+    pub fn metadata(&self) -> io::Result<Metadata> {
+        self.file.metadata()
+    }
+
+    /// Whether the file is no longer what was read of it.
+    pub fn was_truncated(&self) -> io::Result<bool> {
         Ok(self.file.metadata()?.len() < self.cursor.offset
             || crc32fast::hash(&self.head()?) != self.cursor.head_checksum)
     }

@@ -7,7 +7,7 @@ use std::{fs, io};
 use crate::log_file::{Cursor, Line, LogFile, MAX_LINE_BYTES};
 
 /// Most open files. Further ones wait until rotated ones are deleted.
-const MAX_OPEN_FILES: usize = 256;
+pub(crate) const MAX_OPEN_FILES: usize = 256;
 
 /// What the name of a file says. The files of a log sort from the oldest to the current one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -169,23 +169,7 @@ impl<L: Logs> Tailer<L> {
                 }
             }
         }
-        self.close_finished();
-        Ok(())
-    }
-
-    /// Closes the files that were read to their end. For logs that another program deletes, in place of [`Self::release`].
-    pub fn close_finished(&mut self) {
         self.files.retain(|followed| !followed.is_finished);
-    }
-
-    /// Skips the lines that the files have now, without reading them.
-    ///
-    /// # Errors
-    /// The directory or a file cannot be read.
-    pub fn skip_to_end(&mut self) -> io::Result<()> {
-        self.discover()?;
-        self.files
-            .iter_mut()
-            .try_for_each(|followed| followed.file.skip_to_end())
+        Ok(())
     }
 }
