@@ -9,6 +9,7 @@ use tokio::process::Child;
 use tokio::time::timeout;
 
 use crate::captured::{captured_program, terminate};
+use crate::eve_log::LogPattern;
 use crate::{Args, open_files};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -44,8 +45,8 @@ impl Analyzer {
         })?)))
     }
 
-    /// Warns while the program does not hold the log at `eve` open. Returns when it has ended: no alert can come any more.
-    pub async fn supervise(&mut self, eve: &Path) -> anyhow::Error {
+    /// Warns while the program does not hold a log of `eve` open. Returns when it has ended: no alert can come any more.
+    pub async fn supervise(&mut self, eve: &LogPattern) -> anyhow::Error {
         let Some(child) = &mut self.0 else {
             return std::future::pending().await;
         };
@@ -56,10 +57,10 @@ impl Analyzer {
                 Ok(Err(error)) => return error.into(),
                 Err(_) => {}
             }
-            let is_open = open_files::group_has_open(group, eve).unwrap_or(was_open);
+            let is_open = open_files::group_has_open(group, &eve.list().files).unwrap_or(was_open);
             match (std::mem::replace(&mut was_open, is_open), is_open) {
                 (true, false) => tracing::warn!(
-                    log = %eve.display(),
+                    log = %eve.given.display(),
                     "no alert can be read: Suricata has not opened the log of --eve; name the file of its eve-log, and let its user write there"
                 ),
                 (false, true) => tracing::info!("Suricata has opened the log of --eve"),

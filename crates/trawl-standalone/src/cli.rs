@@ -31,7 +31,8 @@ pub struct Args {
     /// programs, so Suricata must run on a feed
     #[arg(long)]
     pub mirror: bool,
-    /// Suricata's EVE log. It is only read; the first start begins at its end
+    /// Suricata's EVE log, with the eve.N.json of its threads. May have date fields or wildcards, such as
+    /// 'eve-%Y%m%d.json' or 'eve-*.json'. It is only read; the first start begins at its end
     #[arg(long, value_name = "FILE", default_value = "/var/log/suricata/eve.json")]
     pub eve: PathBuf,
     /// Directory for the captures

@@ -1,37 +1,39 @@
-//! Follows Suricata's log through rotation and restarts, and never changes it.
+//! Follows Suricata's logs through rotation and restarts, and never changes them.
+
+mod file_name;
+mod health;
+mod pattern;
+#[cfg(test)]
+mod tests;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant, SystemTime};
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use jiff::Timestamp;
 use trawl_events::event::{Event, REPLAY_BOUND};
 use trawl_events::{Format, Normalized, Normalizer, Origin, Rejection};
-use trawl_tail::{Cursor, Line, LogName, Logs, Tailer};
+use trawl_tail::{Cursor, FileSet, Line};
 
-/// The file with this name. One that is renamed stays open until it is deleted.
-struct OneFile(String);
+use health::{CHECK_INTERVAL, Health, Problem, Report};
+pub use pattern::LogPattern;
 
-impl Logs for OneFile {
-    type Format = ();
-
-    fn name(&self, file: &str) -> Option<LogName> {
-        (file == self.0).then(|| LogName {
-            log: file.into(),
-            is_current: true,
-            file: file.into(),
-        })
-    }
-
-    fn writes_after_rename(&self) -> bool {
-        true
-    }
-
-    fn format(&self, _: &LogName, _: &[u8]) {}
-}
+/// How long a Suricata that this program starts may take to create its log.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// The pause between two listings is this many times as long as a listing takes, so that a large archive costs little.
+const LISTING_PAUSE_FACTOR: u32 = 20;
+const MAX_LISTING_PAUSE: Duration = Duration::from_secs(1);
 
 pub struct EveLog {
-    tailer: Tailer<OneFile>,
+    pattern: LogPattern,
+    files: FileSet,
+    listing_due: Instant,
+    listing_problem: Option<String>,
+    health: Health,
+    check_due: Instant,
+    /// From when on it is a problem that no log was ever found.
+    expected_at: Instant,
     normalizer: Normalizer,
     cursor_file: PathBuf,
     saved: Option<Vec<Cursor>>,
@@ -40,49 +42,83 @@ pub struct EveLog {
 
 impl EveLog {
     /// Continues where `cursor_file` says. Without the file it begins at the end, and with a damaged one at the start.
-    /// The log must exist unless `is_to_come`.
+    /// The log must exist unless `is_to_come`, or `path` is a pattern.
     pub fn open(path: &Path, is_to_come: bool, cursor_file: PathBuf, origin: Origin) -> anyhow::Result<Self> {
-        let in_its_directory = || {
-            let path = std::path::absolute(path).ok().filter(|_| is_to_come)?;
-            Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
-        };
-        let path = (path
-            .canonicalize()
-            .or_else(|error| in_its_directory().ok_or(error)))
-        .context("start Suricata first, or name the file of its eve-log")?;
-        let (directory, name) = path
-            .parent()
-            .zip(path.file_name().and_then(|name| name.to_str()))
-            .context("not a file")?;
         let saved: Option<Vec<Cursor>> = fs::read(&cursor_file)
             .ok()
             .map(|bytes| serde_json::from_slice(&bytes).unwrap_or_default());
-        let mut tailer = Tailer::new(directory, OneFile(name.into()), saved.clone().unwrap_or_default());
-        if saved.is_none() {
-            tailer.skip_to_end()?;
-        }
-        if let Some(problem) = tailer.unreadable() {
-            bail!("{problem}");
-        }
-        Ok(Self {
-            tailer,
+        let now = Instant::now();
+        let mut log = Self {
+            pattern: LogPattern::parse(path)?,
+            files: FileSet::new(saved.clone().unwrap_or_default()),
+            listing_due: now,
+            listing_problem: None,
+            health: Health::default(),
+            check_due: now,
+            expected_at: if is_to_come { now + START_TIMEOUT } else { now },
             normalizer: Normalizer::new(origin),
             cursor_file,
             saved,
             problem: None,
-        })
+        };
+        log.list(now);
+        let (is_first_start, horizon) = (log.saved.is_none(), horizon());
+        log.files
+            .skip_unread(|modified| is_first_start || modified < horizon);
+        log.add_rotated();
+        log.files.open_latest();
+        log.check_start(is_to_come)?;
+        // A full disk must not prevent the start. The first read tries again, and warns.
+        let _ = log.save_cursors();
+        Ok(log)
     }
 
-    /// Whether the log has been found.
-    pub fn exists(&self) -> bool {
-        !self.tailer.cursors().is_empty()
+    /// Finds the logs that were renamed while the program did not run.
+    fn add_rotated(&mut self) {
+        let latest = self.files.members().max_by_key(|member| member.modified());
+        let log = latest
+            .map(|member| member.path.clone())
+            .or_else(|| self.pattern.plain_path());
+        for path in log.iter().flat_map(|log| pattern::generations(log)) {
+            self.files.add_if_renamed(path);
+        }
     }
 
-    /// Passes on the new alerts, then saves the cursor. Returns whether more lines are waiting.
-    pub fn read(&mut self, mut on_alert: impl FnMut(Event)) -> bool {
-        let read = self
-            .tailer
-            .read(|(), line| match parse(&mut self.normalizer, line) {
+    fn check_start(&self, is_to_come: bool) -> anyhow::Result<()> {
+        if self.files.members().any(|member| member.error().is_none()) {
+            return Ok(());
+        }
+        if let Some(problem) = self.unreadable() {
+            bail!("{problem}");
+        }
+        if is_to_come || self.pattern.plain_path().is_none() {
+            return Ok(());
+        }
+        match Problem::find(&self.pattern, &self.files) {
+            Some(Problem::Superseded(other)) => bail!(
+                "does not exist, but {} does; start Suricata first, or name the filename of its eve-log with its date fields, \
+                 such as eve-%Y%m%d.json",
+                other.display()
+            ),
+            _ => bail!("does not exist; start Suricata first, or name the file of its eve-log"),
+        }
+    }
+
+    pub fn pattern(&self) -> &LogPattern {
+        &self.pattern
+    }
+
+    /// Passes on the new alerts, then saves the cursors. Returns whether more lines are waiting.
+    pub fn read(&mut self, on_alert: impl FnMut(Event)) -> bool {
+        self.read_at(Instant::now(), on_alert)
+    }
+
+    fn read_at(&mut self, now: Instant, mut on_alert: impl FnMut(Event)) -> bool {
+        if now >= self.listing_due {
+            self.list(now);
+        }
+        let has_more = self.files.read(SystemTime::now(), |line| {
+            match parse(&mut self.normalizer, line) {
                 Ok(event) => event.into_iter().for_each(&mut on_alert),
                 Err(problem) if self.normalizer.counters.malformed.is_power_of_two() => {
                     tracing::warn!(
@@ -92,11 +128,10 @@ impl EveLog {
                     );
                 }
                 Err(_) => {}
-            });
-        self.tailer.close_finished();
-        let has_more = matches!(read, Ok(true));
-        let error = read.and(self.save_cursors()).err().map(|error| error.to_string());
-        let problem = error.or_else(|| self.tailer.unreadable().map(str::to_owned));
+            }
+        });
+        let error = self.save_cursors().err().map(|error| error.to_string());
+        let problem = error.or_else(|| self.unreadable());
         if problem.is_some() && problem != self.problem {
             tracing::warn!(
                 problem,
@@ -104,11 +139,47 @@ impl EveLog {
             );
         }
         self.problem = problem;
+        if now >= self.check_due {
+            self.check_health(now);
+        }
         has_more
     }
 
+    fn list(&mut self, now: Instant) {
+        let began = Instant::now();
+        let listing = self.pattern.list();
+        self.files.update(listing.files);
+        self.listing_problem = listing.problem;
+        self.listing_due = now + (began.elapsed() * LISTING_PAUSE_FACTOR).min(MAX_LISTING_PAUSE);
+    }
+
+    /// The latest log that cannot be read, or else a directory, and why.
+    fn unreadable(&self) -> Option<String> {
+        let failed = self
+            .files
+            .members()
+            .filter_map(|member| Some((member, member.error()?)));
+        let latest = failed.max_by_key(|(member, _)| member.modified());
+        latest
+            .map(|(member, error)| format!("{}: {error}", member.path.display()))
+            .or_else(|| self.listing_problem.clone())
+    }
+
+    fn check_health(&mut self, now: Instant) {
+        self.check_due = now + CHECK_INTERVAL;
+        // A log that is newer than the last listing would look like one that is not followed.
+        self.list(now);
+        let is_expected = now >= self.expected_at || self.files.members().next().is_some();
+        let found = Problem::find(&self.pattern, &self.files).filter(|_| is_expected);
+        match self.health.update(found, now) {
+            Some(Report::Problem(problem)) => tracing::warn!("{problem}"),
+            Some(Report::Recovered) => tracing::info!("the log of --eve is followed again"),
+            None => {}
+        }
+    }
+
     fn save_cursors(&mut self) -> std::io::Result<()> {
-        let cursors = self.tailer.cursors();
+        let cursors = self.files.cursors(horizon());
         if self.saved.as_ref() != Some(&cursors) {
             let partial = self.cursor_file.with_extension("partial");
             fs::write(&partial, serde_json::to_vec(&cursors)?)?;
@@ -117,6 +188,11 @@ impl EveLog {
         }
         Ok(())
     }
+}
+
+/// A log that was last written before this time holds no alert that could still start a capture.
+fn horizon() -> SystemTime {
+    SystemTime::now() - REPLAY_BOUND
 }
 
 fn parse(normalizer: &mut Normalizer, line: Line<'_>) -> Result<Option<Event>, String> {

@@ -86,10 +86,11 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         args.eve.display(),
         args.output.display()
     ));
+    let eve = log.pattern().clone();
     let result = tokio::select! {
         () = captures.follow(&mut log) => Ok(()),
         error = captured.supervise() => Err(error),
-        error = analyzer.supervise(&args.eve) => Err(error),
+        error = analyzer.supervise(&eve) => Err(error),
         () = signals.recv() => Ok(()),
     };
     captures.sigterm.send_replace(Some(Instant::now()));
@@ -161,17 +162,12 @@ impl Captures {
     }
 
     async fn follow(&mut self, log: &mut EveLog) {
-        let (began, mut retention_due) = (Instant::now(), Instant::now());
+        let mut retention_due = Instant::now();
         loop {
             let has_more = log.read(|event| self.decide(&event));
             while self.running.try_join_next().is_some() {}
             if Instant::now() >= retention_due {
                 retention_due = Instant::now() + RETENTION_INTERVAL;
-                if !log.exists() && began.elapsed() >= RETENTION_INTERVAL {
-                    tracing::warn!(
-                        "no alert can be read: the log of --eve does not exist; name the file of Suricata's eve-log"
-                    );
-                }
                 self.engine.history.remove_old_jobs(Timestamp::now());
                 let directory = self.directory.clone();
                 self.running.spawn_blocking(move || {

@@ -3,19 +3,20 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-/// Whether a process of this group has the file open. `None` when one of them cannot be inspected.
-pub fn group_has_open(group: u32, file: &Path) -> Option<bool> {
+/// Whether a process of this group has one of the files open. `None` when one of them cannot be inspected.
+pub fn group_has_open(group: u32, files: &[PathBuf]) -> Option<bool> {
     let identity = |path: &Path| fs::metadata(path).map(|found| (found.dev(), found.ino()));
-    let Ok(wanted) = identity(file) else {
+    let wanted: Vec<_> = files.iter().flat_map(|file| identity(file)).collect();
+    if wanted.is_empty() {
         return Some(false);
-    };
+    }
     let processes = fs::read_dir("/proc").ok()?.flatten().map(|entry| entry.path());
     for process in processes.filter(|process| group_of(process) == Some(group)) {
         for descriptor in fs::read_dir(process.join("fd")).ok()?.flatten() {
             match identity(&descriptor.path()) {
-                Ok(found) if found == wanted => return Some(true),
+                Ok(found) if wanted.contains(&found) => return Some(true),
                 Err(error) if error.kind() == ErrorKind::PermissionDenied => return None,
                 _ => {}
             }

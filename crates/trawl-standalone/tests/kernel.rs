@@ -15,6 +15,9 @@ use trawl_testbed::capture_files::numbers;
 use trawl_testbed::policy::frame_from;
 use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace};
 
+#[path = "kernel/logs.rs"]
+mod logs;
+
 const PROGRAM: &str = env!("CARGO_BIN_EXE_trawl-standalone");
 const USER: u32 = 65532;
 

@@ -1,0 +1,124 @@
+//! Notices that the files that are followed are no longer those that Suricata writes.
+
+use std::fmt;
+use std::mem::discriminant;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use trawl_tail::FileSet;
+
+use super::pattern::{LogPattern, generations};
+
+/// A problem is reported when two checks in a row find it, because a rotation looks like one for a moment.
+pub const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Problem {
+    NotFound,
+    Gone(PathBuf),
+    /// By this newer file, which is not followed.
+    Superseded(PathBuf),
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotFound => f.write_str(
+                "no alert can be read: the log of --eve does not exist; name the file of Suricata's eve-log",
+            ),
+            Self::Gone(log) => write!(
+                f,
+                "alerts may be missed: the log {} is gone; check that Suricata runs, and send it SIGHUP after a rotation",
+                log.display()
+            ),
+            Self::Superseded(newer) => write!(
+                f,
+                "alerts may be missed: the log of --eve is superseded by the newer {}, which is not followed; give --eve the \
+                 filename of Suricata's eve-log with its date fields, such as eve-%Y%m%d.json",
+                newer.display()
+            ),
+        }
+    }
+}
+
+impl Problem {
+    pub fn find(pattern: &LogPattern, files: &FileSet) -> Option<Self> {
+        let latest = files
+            .members()
+            .max_by_key(|member| (member.modified(), member.is_listed));
+        let log = latest
+            .map(|member| member.path.clone())
+            .or_else(|| pattern.plain_path());
+        let newer = (log.iter().flat_map(|log| generations(log)))
+            .filter_map(|path| Some((path.metadata().ok()?.modified().ok()?, path)))
+            .filter(|(modified, path)| {
+                latest.is_none_or(|log| *modified > log.modified()) && !files.contains(path)
+            });
+        if let Some((_, path)) = newer.max() {
+            return Some(Self::Superseded(path));
+        }
+        let Some(latest) = latest else {
+            return Some(Self::NotFound);
+        };
+        let is_gone = latest.is_deleted || !files.members().any(|member| member.is_listed);
+        is_gone.then(|| Self::Gone(latest.path.clone()))
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Report {
+    Problem(Problem),
+    Recovered,
+}
+
+/// Decides when a problem is reported.
+#[derive(Default)]
+pub struct Health {
+    last: Option<Problem>,
+    reported: Option<(Problem, Instant)>,
+}
+
+impl Health {
+    /// Takes the result of a check.
+    pub fn update(&mut self, found: Option<Problem>, now: Instant) -> Option<Report> {
+        let last = std::mem::replace(&mut self.last, found.clone());
+        let Some(problem) = found else {
+            return self.reported.take().map(|_| Report::Recovered);
+        };
+        let is_known = self.reported.as_ref().is_some_and(|(reported, at)| {
+            discriminant(reported) == discriminant(&problem) && now < *at + REPEAT_INTERVAL
+        });
+        if last.is_none() || is_known {
+            return None;
+        }
+        self.reported = Some((problem.clone(), now));
+        Some(Report::Problem(problem))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reports_a_lasting_problem_once_a_minute_and_its_end() {
+        let (mut health, start) = (Health::default(), Instant::now());
+        let mut check = |second, is_bad: bool| {
+            health.update(
+                is_bad.then_some(Problem::NotFound),
+                start + Duration::from_secs(second),
+            )
+        };
+        let report = || Some(Report::Problem(Problem::NotFound));
+        assert_eq!([check(0, true), check(2, false)], [None, None]);
+        assert_eq!(
+            [check(4, true), check(6, true), check(8, true)],
+            [None, report(), None]
+        );
+        assert_eq!(
+            [check(66, true), check(68, false)],
+            [report(), Some(Report::Recovered)]
+        );
+    }
+}

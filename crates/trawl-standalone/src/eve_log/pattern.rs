@@ -1,0 +1,149 @@
+//! The files that `--eve` stands for.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail, ensure};
+
+use super::file_name::{self, NamePattern};
+
+/// A path whose components may have wildcards and the date fields of `strftime`.
+#[derive(Clone, Debug)]
+pub struct LogPattern {
+    /// As the user has written it.
+    pub given: PathBuf,
+    /// The directory that exists, without links.
+    base: PathBuf,
+    directories: Vec<NamePattern>,
+    file: NamePattern,
+    /// The name of the file if the path has no wildcard and no date field.
+    plain_name: Option<String>,
+    /// The user has named a link. Links that appear later may be the work of the log's writer, and are not followed.
+    is_link: bool,
+}
+
+/// The files that were found, and a directory that could not be read.
+#[derive(Default)]
+pub struct Listing {
+    pub files: Vec<PathBuf>,
+    pub problem: Option<String>,
+}
+
+impl LogPattern {
+    /// What exists is taken as it is written, even with `*` or `%` in its name.
+    pub fn parse(given: &Path) -> anyhow::Result<Self> {
+        let path = std::path::absolute(given)?;
+        ensure!(
+            !path.is_dir(),
+            "is a directory; name the file of Suricata's eve-log in it"
+        );
+        let mut ancestors = path.ancestors().skip(1);
+        let base = ancestors
+            .find(|ancestor| ancestor.is_dir())
+            .context("not a file")?;
+        let rest = path.strip_prefix(base)?.to_str().context("is not UTF-8")?;
+        let mut names: Vec<&str> = rest.split('/').collect();
+        let name = names.pop().context("not a file")?;
+        let found = fs::symlink_metadata(&path);
+        if let Err(error) = &found
+            && error.kind() == ErrorKind::PermissionDenied
+        {
+            bail!("{error}");
+        }
+        let is_plain = found.is_ok() || !file_name::is_pattern(rest);
+        if let Some(first) = names.first().filter(|first| !file_name::is_pattern(first)) {
+            bail!(
+                "the directory {} does not exist; start Suricata first, or name the file of its eve-log",
+                base.join(first).display()
+            );
+        }
+        Ok(Self {
+            given: given.into(),
+            base: base.canonicalize()?,
+            directories: names
+                .into_iter()
+                .map(NamePattern::parse)
+                .collect::<Result<_, _>>()?,
+            file: match is_plain {
+                true => NamePattern::plain(name)?,
+                false => NamePattern::parse(name)?,
+            },
+            plain_name: is_plain.then(|| name.into()),
+            is_link: found.is_ok_and(|found| found.is_symlink()),
+        })
+    }
+
+    /// The one file that it names, if it is no pattern.
+    pub fn plain_path(&self) -> Option<PathBuf> {
+        Some(self.base.join(self.plain_name.as_ref()?))
+    }
+
+    /// The logs that exist now.
+    pub fn list(&self) -> Listing {
+        let mut listing = Listing::default();
+        let mut directories = vec![self.base.clone()];
+        for pattern in &self.directories {
+            directories = listing.entries(&directories, |name, entry| {
+                pattern.matches(name) && is_directory(entry)
+            });
+        }
+        listing.files = listing.entries(&directories, |name, entry| {
+            self.plain_name.as_deref() == Some(name) || (self.file.matches_log(name) && is_file(entry))
+        });
+        if let Some(link) = self.plain_path().filter(|_| self.is_link) {
+            listing.files.retain(|file| *file != link);
+            listing.files.extend(link.canonicalize());
+        }
+        listing
+    }
+}
+
+impl Listing {
+    fn entries(
+        &mut self,
+        directories: &[PathBuf],
+        wanted: impl Fn(&str, &fs::DirEntry) -> bool,
+    ) -> Vec<PathBuf> {
+        let mut found = Vec::new();
+        for directory in directories {
+            let entries = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+            match entries {
+                Ok(entries) => found.extend(
+                    (entries.iter())
+                        .filter(|entry| entry.file_name().to_str().is_some_and(|name| wanted(name, entry)))
+                        .map(fs::DirEntry::path),
+                ),
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) => self.problem = Some(format!("{}: {error}", directory.display())),
+            }
+        }
+        found
+    }
+}
+
+fn is_file(entry: &fs::DirEntry) -> bool {
+    entry.file_type().is_ok_and(|kind| kind.is_file())
+}
+
+fn is_directory(entry: &fs::DirEntry) -> bool {
+    entry.file_type().is_ok_and(|kind| kind.is_dir())
+}
+
+/// The files whose paths differ from `log` only in dates and numbers: its other generations.
+pub fn generations(log: &Path) -> Vec<PathBuf> {
+    let stem = |path: &Path| Some(file_name::without_numbers(path.file_name()?.to_str()?));
+    let is_dated = |directory: &&Path| stem(directory).is_some_and(|stem| stem.is_empty());
+    let depth = log.ancestors().skip(1).take_while(is_dated).count();
+    let mut listing = Listing::default();
+    let mut directories = Vec::from_iter(log.ancestors().nth(1 + depth).map(Path::to_owned));
+    for _ in 0..depth {
+        directories = listing.entries(&directories, |name, entry| {
+            file_name::without_numbers(name).is_empty() && is_directory(entry)
+        });
+    }
+    let wanted = stem(log);
+    listing.entries(&directories, |name, entry| {
+        Some(file_name::without_numbers(name)) == wanted && is_file(entry)
+    })
+}
