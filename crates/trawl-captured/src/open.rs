@@ -4,10 +4,11 @@ use std::time::{Duration, Instant};
 
 use trawl_control::{CaptureMode, ErrorCode, ErrorReply, InterfaceSpec, NicVerdict, Source};
 use trawl_dataplane::nic::{self, Purpose, Repairs};
-use trawl_dataplane::ring::mirror::{self, MirrorRings};
-use trawl_dataplane::ring::{RingOptions, tpacket};
+use trawl_dataplane::ring::{RingOptions, mirror, tpacket};
 use trawl_dataplane::sys::interface_state::{self, InterfaceState};
-use trawl_dataplane::{Engine, EngineError, InterfaceName, MirrorInterface, NodeInterface, OpenError, cpu};
+use trawl_dataplane::{
+    Engine, EngineError, History, InterfaceName, MirrorInterface, NodeInterface, OpenError, cpu,
+};
 
 use crate::cli::RingArgs;
 use crate::mirror_lock::MirrorLock;
@@ -20,6 +21,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) fn ring_options(args: &RingArgs) -> RingOptions {
     RingOptions {
         history_bytes: args.history,
+        history_age: None,
         node_threads: args.node_threads,
         busy_poll_us: args.busy_poll,
         backend: args.backend,
@@ -99,8 +101,9 @@ pub(crate) fn interface(
 ) -> Result<OpenInterface, ErrorReply> {
     check(source, name, ring)?;
     let _near = cpu::move_near(name);
+    let history = History::new(name, ring).map_err(|e| open_error(&e))?;
     match source {
-        Source::MirrorInterface(_) => mirror(name, ring, losing),
+        Source::MirrorInterface(_) => mirror(name, (ring, &history), losing),
         Source::NodeInterface(spec) => {
             let node = NodeInterface {
                 name: name.clone(),
@@ -108,7 +111,7 @@ pub(crate) fn interface(
             };
             let opened = tpacket::open(&node, ring).map_err(|e| open_error(&e))?;
             Ok(OpenInterface {
-                engine: Engine::start(opened).map_err(|e| engine_error(&e))?,
+                engine: Engine::start(opened, &history).map_err(|e| engine_error(&e))?,
                 has_alternative: false,
                 nic: nic::check(name, Purpose::Node),
                 repairs: None,
@@ -127,7 +130,7 @@ pub(crate) fn interface_state(name: &InterfaceName) -> Result<InterfaceState, Er
 
 fn mirror(
     name: &InterfaceName,
-    ring: &RingOptions,
+    (ring, history): (&RingOptions, &History),
     losing: Option<LosingMode>,
 ) -> Result<OpenInterface, ErrorReply> {
     let lock = wait_until_free(name)?;
@@ -137,18 +140,9 @@ fn mirror(
     // such a change takes the link of some NICs down for a moment.
     let prepare = || nic::prepare(&interface, ring.busy_poll_us.is_some(), settings_directory::get());
     let repairs = repairs.unwrap_or_else(prepare);
-    let opened = mirror::open(&interface, ring, lost).map_err(|e| open_error(&e))?;
-    let engine = match opened.rings {
-        MirrorRings::Xdp(mut rings) => {
-            rings.refusals.extend_from_slice(&repairs.notes);
-            Engine::start(rings)
-        }
-        MirrorRings::Packet(mut rings) => {
-            rings.refusals.extend_from_slice(&repairs.notes);
-            Engine::start(rings)
-        }
-    };
-    let engine = engine.map_err(|e| engine_error(&e))?;
+    let mut opened = mirror::open(&interface, ring, lost).map_err(|e| open_error(&e))?;
+    opened.rings.refusals.extend_from_slice(&repairs.notes);
+    let engine = Engine::start(opened.rings, history).map_err(|e| engine_error(&e))?;
     Ok(OpenInterface {
         has_alternative: opened.has_alternative,
         nic: repairs.check(engine.mode(), engine.tagged_frames()),

@@ -38,7 +38,7 @@ use crate::capture::writer::{self, WriterConfig};
 use crate::capture::{CaptureSpec, OnEnd, RunningCapture};
 use crate::clock;
 use crate::feed::sender::Feed;
-use crate::ring::queue::Queue;
+use crate::ring::history::History;
 use crate::ring::{Guard, OpenRings};
 
 const START_TIMEOUT: Duration = Duration::from_secs(5);
@@ -107,11 +107,11 @@ impl std::fmt::Debug for Engine {
 }
 
 impl Engine {
-    /// Starts a receive thread for each queue.
+    /// Starts a receive thread for each queue. They share the history, which no other engine may use.
     ///
     /// # Errors
     /// A thread or descriptor could not be created, or the loss counters cannot be read.
-    pub fn start<Q: Queue>(opened: OpenRings<Q>) -> Result<Self, EngineError> {
+    pub fn start(opened: OpenRings, history: &History) -> Result<Self, EngineError> {
         let OpenRings {
             queues,
             mode,
@@ -140,7 +140,7 @@ impl Engine {
             let losses = queue.losses()?;
             engine.measured.ring &= losses.ring.is_some();
             engine.measured.nic |= losses.nic.is_some();
-            let (receiver, thread) = ReceiverHandle::start(queue, losses, (number, count))?;
+            let (receiver, thread) = ReceiverHandle::start(queue, history, losses, (number, count))?;
             receivers.push(receiver);
             engine.threads.lock().push(thread);
         }
@@ -223,9 +223,6 @@ impl Engine {
             .ok_or(EngineError::NoRoom { needed })?;
         let end_ns = trigger_ns.saturating_add(spec.duration_ns);
         let window = Arc::new(Window::new(id, (now, end_ns), room, spec.snaplen));
-        window
-            .is_hold
-            .store(matches!(output, Output::Hold(_)), Ordering::Relaxed);
         let complete_from = self.begin(spec, &window, requested_from_ns, output);
         let Ok(complete_from_ns) = complete_from else {
             window.end_now(StopReason::Error, now, Some(EngineError::Gone.to_string()));

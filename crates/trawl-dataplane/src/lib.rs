@@ -1,10 +1,9 @@
 //! Packet capture: AF_XDP and AF_PACKET rings, history, captures into pcapng files, analyzer feeds, and the NIC
 //! check.
 //!
-//! A [`ring::queue::Queue`] receives frames and keeps them in its receive buffers as long as memory allows. An
-//! [`Engine`] runs one receive thread per queue. The thread applies each distinct filter once per frame and passes
-//! matches to the writers of captures and the senders of feeds: by reference where the ring supports it, else as one
-//! copy. It never waits for a writer or sender.
+//! A [`ring::Ring`] receives the frames of one queue and copies them into the [`History`], which all queues of a tap
+//! share. An [`Engine`] runs one receive thread per queue. The thread applies each distinct filter once per frame and
+//! passes copies of the matches to the writers of captures and the senders of feeds. It never waits for a writer or sender.
 //!
 //! Modules use only those below them: [`Engine`], captures, feeds and the history on disk, [`buffers`], [`ring`], [`sys`]. `unsafe` is
 //! allowed in [`ring`] and [`sys`] alone.
@@ -31,3 +30,4 @@ pub use engine::{Engine, EngineError, FeedHandle};
 pub use feed::{FeedOutput, SendReport};
 pub use interface::{InterfaceName, MirrorInterface, NodeInterface};
 pub use ring::OpenError;
+pub use ring::history::History;

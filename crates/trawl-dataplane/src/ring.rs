@@ -1,26 +1,32 @@
-//! Receive rings: AF_XDP and AF_PACKET behind one trait, [`queue::Queue`].
+//! Receive rings: AF_XDP and AF_PACKET behind one trait, [`Ring`], and the history that they fill.
 
-pub mod memory;
+pub mod history;
 mod memory_budget;
 pub mod mirror;
+pub mod prefetch;
 pub mod queue;
 pub mod tpacket;
 pub mod xdp;
 
 use std::io;
 use std::os::fd::OwnedFd;
+use std::time::Duration;
 
 use trawl_control::CaptureMode;
 
+pub use self::queue::Ring;
 use crate::interface::{InterfaceName, MirrorInterface};
 use crate::sys::device::{self, Link};
 
 /// Settings of a ring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RingOptions {
-    /// Memory for the history of all queues of the interface, in bytes. With many queues a part of it goes to the
-    /// buffers that the kernel receives into.
+    /// Memory for the history of all queues, in bytes, without the buffers that the kernel receives into. Less than 8 MiB
+    /// means 8 MiB.
     pub history_bytes: u64,
+    /// How far back the history must reach, as far as its bytes allow. It takes only the memory that this needs. `None`:
+    /// as far as possible.
+    pub history_age: Option<Duration>,
     /// AF_PACKET: number of sockets, each with a receive thread, over which flows are distributed (`PACKET_FANOUT`).
     /// 0 means 1.
     pub node_threads: u32,
@@ -41,11 +47,11 @@ pub enum Backend {
 
 /// The open receive queues of an interface.
 #[derive(Debug)]
-pub struct OpenRings<Q> {
+pub struct OpenRings {
     /// Keeps the interface attached. Dropped before the queues.
     pub guard: Guard,
     /// In the order of the queue numbers.
-    pub queues: Vec<Q>,
+    pub queues: Vec<Box<dyn Ring>>,
     /// The capture mode, as read back from the sockets.
     pub mode: CaptureMode,
     /// Why each better mode was refused, and warnings about the interface.
@@ -107,8 +113,8 @@ pub enum OpenError {
     /// The interface does not carry Ethernet frames, or is the loopback and was named as a mirror interface.
     #[error("interface {0} does not carry Ethernet frames; name an Ethernet interface")]
     NotEthernet(String),
-    /// The receive buffers do not fit into the memory of the process or the machine.
-    #[error("no memory for the receive buffers of {interface}: {reason}")]
+    /// The history and the receive buffers do not fit into the memory of the process or the machine.
+    #[error("no memory for the history and the receive buffers of {interface}: {reason}")]
     NoMemory {
         /// Interface name.
         interface: String,

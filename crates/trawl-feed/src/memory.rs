@@ -60,6 +60,11 @@ impl FeedMemory {
         Ok(memory)
     }
 
+    /// The size of both files.
+    pub fn bytes(&self) -> usize {
+        self.geometry.data_bytes() + self.geometry.cursor_bytes()
+    }
+
     /// The rings.
     ///
     /// # Safety

@@ -48,17 +48,10 @@ impl Producer {
         self.rings.len()
     }
 
-    /// Appends a frame that lies in one or more buffers to a ring. Returns false when that is full.
+    /// Appends a frame to a ring. Returns false when that is full.
     #[inline]
-    pub fn push(
-        &mut self,
-        ring: usize,
-        stamp_ns: u64,
-        wire_length: u32,
-        first: &[u8],
-        more: &[&[u8]],
-    ) -> bool {
-        self.rings[ring].0.push(stamp_ns, wire_length, first, more)
+    pub fn push(&mut self, ring: usize, stamp_ns: u64, wire_length: u32, frame: &[u8]) -> bool {
+        self.rings[ring].0.push(stamp_ns, wire_length, frame)
     }
 
     /// Shows the new packets to the readers.
@@ -82,6 +75,11 @@ impl Producer {
 pub struct Gauge(Weak<FeedMemory>);
 
 impl Gauge {
+    /// The memory of all rings in bytes; 0 when the feed has ended.
+    pub fn bytes(&self) -> u64 {
+        self.0.upgrade().map_or(0, |memory| memory.bytes() as u64)
+    }
+
     /// `written` is the number of packets in all rings so far. `None` when the feed has ended.
     pub fn status(&self, written: u64) -> Option<RingStatus> {
         let memory = self.0.upgrade()?;

@@ -82,8 +82,7 @@ impl Simulation {
 
     fn write(&mut self, stamp: u64, length: usize) {
         let frame = vec![stamp as u8; length];
-        let (first, second) = frame.split_at(length / 3);
-        if self.writer.push(stamp, length as u32, first, &[second]) {
+        if self.writer.push(stamp, length as u32, &frame) {
             self.written.push_back((stamp, length));
         } else {
             assert!(

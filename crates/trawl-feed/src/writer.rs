@@ -53,11 +53,10 @@ impl Writer {
         }
     }
 
-    /// Appends a frame that lies in one or more buffers. Returns false when the ring is full.
+    /// Appends a frame. Returns false when the ring is full.
     #[inline]
-    pub fn push(&mut self, stamp_ns: u64, wire_length: u32, first: &[u8], more: &[&[u8]]) -> bool {
-        let length = first.len() + more.iter().map(|part| part.len()).sum::<usize>();
-        let stored = length.min(MAX_FRAME_BYTES);
+    pub fn push(&mut self, stamp_ns: u64, wire_length: u32, frame: &[u8]) -> bool {
+        let stored = frame.len().min(MAX_FRAME_BYTES);
         let bytes = record_bytes(stored);
         if offset_of(self.head) + bytes >= BLOCK_BYTES && !self.begin_block() {
             self.dropped += 1;
@@ -65,12 +64,12 @@ impl Writer {
             return false;
         }
         self.write_header(stamp_ns, stored as u32, wire_length);
-        let (mut at, mut left) = (offset_of(self.head) + RECORD_HEADER, stored);
-        for part in std::iter::once(&first).chain(more) {
-            let count = part.len().min(left);
-            // SAFETY: the record fits into the block, and at most `stored` bytes are copied in all.
-            unsafe { self.block.add(at).copy_from_nonoverlapping(part.as_ptr(), count) };
-            (at, left) = (at + count, left - count);
+        let at = offset_of(self.head) + RECORD_HEADER;
+        // SAFETY: the record fits into the block, and the frame has at least `stored` bytes.
+        unsafe {
+            self.block
+                .add(at)
+                .copy_from_nonoverlapping(frame.as_ptr(), stored);
         }
         self.head += bytes as u64;
         prefetch_for_writing(

@@ -3,16 +3,7 @@
 use std::ops::Range;
 
 use super::merge::Run;
-use crate::ring::memory::{FrameMemory, HeldBuffer};
-
-/// Where the bytes of a packet are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PacketLocation {
-    /// In [`Batch::copied`], from this offset on.
-    Copied(usize),
-    /// In [`Batch::held`]: index of the first buffer, and number of buffers.
-    Held(usize, usize),
-}
+use crate::ring::queue::Frame;
 
 /// One packet of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,8 +16,8 @@ pub struct Packet {
     pub kept: u32,
     /// The checksum of TCP or UDP was left to the NIC, and contains the pseudo-header alone.
     pub unfinished_checksum: bool,
-    /// Where the captured bytes are.
-    pub location: PacketLocation,
+    /// Offset of the captured bytes in [`Batch::copied`].
+    pub offset: usize,
 }
 
 /// Packets of one queue, in order.
@@ -36,12 +27,8 @@ pub struct Batch {
     pub queue: u32,
     /// The packets.
     pub packets: Vec<Packet>,
-    /// Bytes of copied packets.
+    /// The bytes of the packets.
     pub copied: Vec<u8>,
-    /// Buffers of held packets.
-    pub held: Vec<HeldBuffer>,
-    /// The memory that contains the held buffers.
-    pub memory: FrameMemory,
 }
 
 /// A packet with the batch that contains its bytes.
@@ -53,28 +40,31 @@ pub struct BatchedPacket<'a> {
 }
 
 impl<'a> BatchedPacket<'a> {
-    /// The captured bytes, one slice per buffer.
-    pub fn parts(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        self.batch.parts(self.packet)
+    /// The captured bytes.
+    #[must_use]
+    pub fn bytes(&self) -> &'a [u8] {
+        &self.batch.copied[self.packet.offset..][..self.packet.kept as usize]
     }
 }
 
 impl Batch {
+    /// Appends a copy of a frame.
+    #[inline]
+    pub fn push(&mut self, frame: &Frame<'_>) {
+        self.packets.push(Packet {
+            stamp_ns: frame.stamp_ns,
+            wire_length: frame.wire_length,
+            kept: frame.bytes.len() as u32,
+            unfinished_checksum: frame.unfinished_checksum,
+            offset: self.copied.len(),
+        });
+        self.copied.extend_from_slice(frame.bytes);
+    }
+
     /// Some of the packets.
     pub fn slice(&self, packets: Range<usize>) -> impl Iterator<Item = BatchedPacket<'_>> {
         let packets = self.packets[packets].iter();
         packets.map(|packet| BatchedPacket { packet, batch: self })
-    }
-
-    /// The captured bytes of a packet, one slice per buffer.
-    fn parts<'a>(&'a self, packet: &Packet) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        let (copied, held) = match packet.location {
-            PacketLocation::Copied(at) => (Some(&self.copied[at..at + packet.kept as usize]), &[][..]),
-            PacketLocation::Held(at, parts) => (None, &self.held[at..at + parts]),
-        };
-        copied
-            .into_iter()
-            .chain(held.iter().map(|h| self.memory.bytes(h)))
     }
 }
 

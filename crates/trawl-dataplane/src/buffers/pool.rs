@@ -1,5 +1,5 @@
 //! The buffer pool of a receive thread: empty buffers for captures and feeds to fill, and limits for what they may
-//! hold.
+//! have on their way.
 
 use std::sync::Arc;
 
@@ -7,7 +7,6 @@ use super::batch::Batch;
 use super::lent::Lent;
 use super::packet_blocks::{FULL_BYTES, PacketBlocks};
 use super::returns::Returns;
-use crate::ring::memory::{FrameMemory, HeldBuffer};
 
 /// Empty buffers that a receive thread keeps for reuse. As many as a writer that is behind has in use: new ones cost
 /// page faults when there is least time for them.
@@ -19,8 +18,6 @@ const MAX_SPARE_OF_ALL: usize = 64;
 const MAX_PENDING_BYTES: usize = 8 << 20;
 /// Readers that get all of it. More share what these would have, so that a stalled disk cannot exhaust the memory.
 const FULL_SHARES: usize = 2;
-/// A quota from this size on keeps a writer busy while it waits for more buffers.
-const LARGE_QUOTA: usize = 2048;
 
 /// Buffers that a capture or feed returns.
 #[derive(Debug)]
@@ -54,16 +51,10 @@ pub(crate) struct BufferPool {
     pub queue: usize,
     /// Queue number to write with each packet. `None` when there is a single queue.
     pub queue_option: Option<u32>,
-    pub memory: FrameMemory,
     /// Limit for copied bytes on their way from this thread to the writer of one capture.
     pub max_pending_bytes: usize,
     /// That limit while there are few readers.
     pub full_share: usize,
-    /// Receive buffers that are held now.
-    pub held: usize,
-    max_held: usize,
-    /// Receive buffers that one reader may hold.
-    quota: usize,
     max_spare: usize,
     blocks: Vec<PacketBlocks>,
     batches: Vec<Batch>,
@@ -72,21 +63,12 @@ pub(crate) struct BufferPool {
 
 impl BufferPool {
     /// Creates the pool of queue `number` of `count`. Lent buffers come back through `returns`.
-    pub fn new(
-        (number, count): (usize, usize),
-        memory: FrameMemory,
-        max_held: usize,
-        returns: Arc<Returns>,
-    ) -> Self {
+    pub fn new((number, count): (usize, usize), returns: Arc<Returns>) -> Self {
         Self {
             queue: number,
             queue_option: (count > 1).then_some(number as u32),
-            memory,
             max_pending_bytes: MAX_PENDING_BYTES / count,
             full_share: MAX_PENDING_BYTES / count,
-            held: 0,
-            max_held,
-            quota: max_held,
             max_spare: (MAX_SPARE_OF_ALL / count).clamp(1, MAX_SPARE),
             blocks: Vec::new(),
             batches: Vec::new(),
@@ -96,24 +78,7 @@ impl BufferPool {
 
     /// Gives each reader an equal quota, so that a slow one cannot exhaust the pool.
     pub fn divide_among(&mut self, readers: usize) {
-        self.quota = self.max_held / readers.max(1);
         self.max_pending_bytes = self.full_share * FULL_SHARES / readers.max(FULL_SHARES);
-    }
-
-    /// Whether a reader that holds `own` buffers can hold `more`.
-    #[inline]
-    pub fn can_hold(&self, own: usize, more: usize) -> bool {
-        own + more <= self.quota && self.held + more <= self.max_held
-    }
-
-    /// Receive buffers that one reader may hold.
-    pub fn quota(&self) -> usize {
-        self.quota
-    }
-
-    /// Whether waiting for a held buffer is better than copying the packet.
-    pub fn has_large_quota(&self) -> bool {
-        self.quota >= LARGE_QUOTA
     }
 
     /// Lends filled buffers to the writer or sender of the capture or feed with this id.
@@ -126,49 +91,27 @@ impl BufferPool {
         self.blocks.pop().unwrap_or_default()
     }
 
-    /// Returns an empty batch for a feed.
+    /// Returns an empty batch for a feed or the history on disk.
     pub fn batch(&mut self) -> Batch {
         Batch {
-            memory: self.memory.clone(),
-            ..self.batch_for_copies()
-        }
-    }
-
-    /// Returns an empty batch that cannot hold buffers, and so does not keep the memory of a closed ring mapped.
-    pub fn batch_for_copies(&mut self) -> Batch {
-        Batch {
             queue: self.queue as u32,
-            memory: FrameMemory::default(),
             ..self.batches.pop().unwrap_or_default()
         }
     }
 
-    /// Takes returned buffers back. Passes held receive buffers to `release`.
-    pub fn recycle(&mut self, returned: Buffers, release: impl FnOnce(&mut Vec<HeldBuffer>)) {
+    /// Takes returned buffers back.
+    pub fn recycle(&mut self, returned: Buffers) {
         match returned {
-            Buffers::Blocks(mut blocks) => {
-                self.release_held(&mut blocks.held, release);
-                if self.blocks.len() < self.max_spare {
-                    blocks.clear();
-                    self.blocks.push(blocks);
-                }
+            Buffers::Blocks(mut blocks) if self.blocks.len() < self.max_spare => {
+                blocks.clear();
+                self.blocks.push(blocks);
             }
-            Buffers::Batch(mut batch) => {
-                self.release_held(&mut batch.held, release);
-                if self.batches.len() < self.max_spare {
-                    batch.packets.clear();
-                    batch.copied.clear();
-                    self.batches.push(batch);
-                }
+            Buffers::Batch(mut batch) if self.batches.len() < self.max_spare => {
+                batch.packets.clear();
+                batch.copied.clear();
+                self.batches.push(batch);
             }
-        }
-    }
-
-    fn release_held(&mut self, held: &mut Vec<HeldBuffer>, release: impl FnOnce(&mut Vec<HeldBuffer>)) {
-        if !held.is_empty() {
-            self.held -= held.len();
-            release(held);
-            held.clear();
+            _ => {}
         }
     }
 }

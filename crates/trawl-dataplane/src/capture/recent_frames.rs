@@ -5,7 +5,6 @@
 //! are no duplicates. TCP repeats a segment later, or with another IP identification.
 
 use std::hash::{BuildHasher, RandomState};
-use std::iter::once;
 
 use trawl_filter::mirrored_frame;
 
@@ -49,25 +48,21 @@ impl RecentFrames {
     /// Whether the frame is a duplicate of a remembered one. Remembers it if not. Of ERSPAN the mirrored frames are compared,
     /// because their headers count up.
     pub fn is_duplicate(&mut self, frame: &Frame<'_>) -> bool {
-        let first = mirrored_frame(frame.bytes).unwrap_or(frame.bytes);
-        let parts = once(first).chain(frame.more.iter().copied());
-        let length = parts.clone().map(<[u8]>::len).sum::<usize>();
+        let bytes = mirrored_frame(frame.bytes).unwrap_or(frame.bytes);
+        let length = bytes.len();
         if length > self.ring.len() {
             return false;
         }
-        let hashed = (length, &first[..first.len().min(HASHED_BYTES)]);
+        let hashed = (length, &bytes[..length.min(HASHED_BYTES)]);
         let hash = self.hasher.hash_one(hashed);
         let index = hash as usize & (self.places.len() - 1);
         let place = self.places[index];
         if place.hash == hash
             && frame.stamp_ns.saturating_sub(place.stamp_ns) <= MAX_DISTANCE_NS
             && self.end - place.begin <= self.ring.len()
+            && self.ring[place.begin % self.ring.len()..].starts_with(bytes)
         {
-            let mut rest = &self.ring[place.begin % self.ring.len()..];
-            let is_next = |part: &[u8]| rest.split_off(..part.len()) == Some(part);
-            if parts.clone().all(is_next) {
-                return true;
-            }
+            return true;
         }
         let room = self.ring.len() - self.end % self.ring.len();
         if length > room {
@@ -78,11 +73,9 @@ impl RecentFrames {
             begin: self.end,
             stamp_ns: frame.stamp_ns,
         };
-        for part in parts {
-            let at = self.end % self.ring.len();
-            self.ring[at..at + part.len()].copy_from_slice(part);
-            self.end += part.len();
-        }
+        let at = self.end % self.ring.len();
+        self.ring[at..at + length].copy_from_slice(bytes);
+        self.end += length;
         false
     }
 }
@@ -94,10 +87,8 @@ mod tests {
     fn frame(bytes: &[u8], stamp_ns: u64) -> Frame<'_> {
         Frame {
             bytes,
-            more: &[],
             wire_length: bytes.len() as u32,
             stamp_ns,
-            hold_state: None,
             unfinished_checksum: false,
         }
     }
@@ -113,19 +104,6 @@ mod tests {
         assert!(!recent.is_duplicate(&frame(&first[..999], 2)));
         assert!(recent.is_duplicate(&frame(&first[..999], 3)));
         assert!(!recent.is_duplicate(&frame(&first[..999], 5_000_003)));
-    }
-
-    #[test]
-    fn compares_all_buffers_of_a_frame() {
-        let mut recent = RecentFrames::new(1 << 16);
-        let first = [7u8; 200];
-        let continued = |more| Frame {
-            more,
-            ..frame(&first, 0)
-        };
-        assert!(!recent.is_duplicate(&continued(&[&[1, 2]])));
-        assert!(!recent.is_duplicate(&continued(&[&[1, 3]])));
-        assert!(recent.is_duplicate(&continued(&[&[1], &[3]])));
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! The part of a capture in one receive thread: counts frames and fills blocks for the writer.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 
 use trawl_control::StopReason;
@@ -16,9 +15,6 @@ use crate::buffers::pool::BufferPool;
 use crate::clock;
 use crate::ring::queue::{Frame, Losses};
 
-/// Minimum length of packets that are held instead of copied. A shorter copy costs less than holding and releasing a
-/// buffer.
-const MIN_HELD_BYTES: usize = 256;
 /// Memory for finding duplicates in one of many queues: a few jumbo frames.
 const MIN_RECENT_BYTES: usize = 256 << 10;
 
@@ -43,9 +39,8 @@ pub(crate) struct CaptureSink {
     pub window: Arc<Window>,
     blocks: PacketBlocks,
     out: Sender<WriterMessage>,
-    /// Copied bytes and held buffers that the writer has not returned yet.
+    /// Bytes that the writer has not returned yet.
     pending_bytes: usize,
-    pending_held: usize,
     /// Counts of the group when the sink joined it.
     base: FilterCounts,
     own: FilterCounts,
@@ -63,7 +58,6 @@ impl CaptureSink {
             window,
             out,
             pending_bytes: 0,
-            pending_held: 0,
             base: FilterCounts::default(),
             own: FilterCounts::default(),
             lost_history: 0,
@@ -129,7 +123,7 @@ impl CaptureSink {
 
     /// Whether the writer has returned enough buffers to continue for more than a few frames.
     pub fn has_room(&self, pool: &BufferPool) -> bool {
-        self.pending_bytes <= pool.max_pending_bytes / 2 && self.pending_held <= pool.quota() / 2
+        self.pending_bytes <= pool.max_pending_bytes / 2
     }
 
     /// Counts frames that were recycled before this capture reached them.
@@ -141,13 +135,7 @@ impl CaptureSink {
     /// the writer is behind; the capture continues with this frame later. `counts` include the frame, and `index` is
     /// its index in this visit.
     #[inline]
-    pub fn take_frame(
-        &mut self,
-        frame: &Frame<'_>,
-        (index, length): (u64, usize),
-        counts: FilterCounts,
-        pool: &mut BufferPool,
-    ) {
+    pub fn take_frame(&mut self, frame: &Frame<'_>, index: u64, counts: FilterCounts, pool: &mut BufferPool) {
         if !self.is_open() {
             return;
         }
@@ -158,14 +146,12 @@ impl CaptureSink {
         if self.window.is_over() {
             return self.close(before);
         }
-        let kept = self.window.kept(length);
+        let kept = self.window.kept(frame.bytes.len());
         // With a small limit, one half is filled while the other is written.
         if self.blocks.is_full() || self.blocks.bytes.len() >= pool.max_pending_bytes / 2 {
             self.flush(pool);
         }
-        let parts = 1 + frame.more.len();
-        let hold = self.avoids_copy(kept) && pool.can_hold(self.pending_held + self.blocks.held.len(), parts);
-        if !hold && !self.can_copy(frame, kept, pool) {
+        if !self.can_copy(kept, pool) {
             return self.block(index, before, pool);
         }
         if let Some(recent) = &mut self.recent
@@ -180,26 +166,14 @@ impl CaptureSink {
             self.window.end_now(StopReason::Size, frame.stamp_ns, None);
             return self.close(counts);
         }
-        if hold && self.blocks.hold(frame, kept, pool.queue_option, &pool.memory) {
-            pool.held += parts;
-        } else {
-            self.blocks.copy(frame, kept, pool.queue_option);
-        }
-    }
-
-    /// Whether a packet of this length is passed to the writer in its receive buffer where that is possible.
-    #[inline]
-    fn avoids_copy(&self, kept: usize) -> bool {
-        kept >= MIN_HELD_BYTES && !self.window.is_hold.load(Ordering::Relaxed)
+        self.blocks.push(frame, kept, pool.queue_option);
     }
 
     /// Whether the frame can be copied. Always true when nothing is on its way to the writer, since no buffer would
     /// ever come back then.
-    fn can_copy(&self, frame: &Frame<'_>, kept: usize, pool: &BufferPool) -> bool {
-        let worth_waiting = self.avoids_copy(kept) && frame.hold_state.is_some() && pool.has_large_quota();
+    fn can_copy(&self, kept: usize, pool: &BufferPool) -> bool {
         let fits = self.pending_bytes + self.blocks.bytes.len() + kept <= pool.max_pending_bytes;
-        (fits && !worth_waiting)
-            || (self.pending_bytes == 0 && self.blocks.bytes.len() < pool.max_pending_bytes)
+        fits || (self.pending_bytes == 0 && self.blocks.bytes.len() < pool.max_pending_bytes)
     }
 
     /// Passes the filled blocks to the writer.
@@ -209,7 +183,6 @@ impl CaptureSink {
         }
         let full = std::mem::replace(&mut self.blocks, pool.blocks());
         self.pending_bytes += full.bytes.len();
-        self.pending_held += full.held.len();
         let packets = QueueMessage::Packets {
             packets: pool.lend(self.window.id, full),
             lacks_room: !self.has_room(pool),
@@ -242,7 +215,6 @@ impl CaptureSink {
     /// Subtracts blocks that the writer returned.
     pub fn returned(&mut self, blocks: &PacketBlocks) {
         self.pending_bytes -= blocks.bytes.len();
-        self.pending_held -= blocks.held.len();
     }
 
     /// Passes the last blocks and the totals of this queue to the writer.

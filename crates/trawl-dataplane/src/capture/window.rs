@@ -49,8 +49,6 @@ pub(crate) struct Window {
     pub snaplen: u32,
     /// No more packets are accepted, whatever their stamp.
     over: AtomicBool,
-    /// The capture is a hold that does not write to its file yet. It copies every frame, so that it cannot pin the buffers of the history.
-    pub is_hold: AtomicBool,
     /// Its hold has no room for more packets.
     pub is_hold_full: AtomicBool,
     /// When it was cancelled, also if its window had passed by then.
@@ -71,7 +69,6 @@ impl Window {
             reserved: AtomicU64::new(0),
             snaplen,
             over: AtomicBool::new(false),
-            is_hold: AtomicBool::new(false),
             is_hold_full: AtomicBool::new(false),
             cancelled_at: OnceLock::new(),
             ending: Mutex::new(None),

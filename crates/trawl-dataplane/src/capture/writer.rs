@@ -1,7 +1,6 @@
 //! The writer thread of a capture: writes blocks to the file and returns the summary.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
@@ -186,15 +185,14 @@ impl Writer {
         for slice in &slices {
             summary.add(slice.run.summary(&slice.packets));
         }
-        if let [only] = &slices[..]
-            && let Some(blocks) = only.run.contiguous(&only.packets)
-        {
-            self.output.append(blocks, summary, &self.window);
+        if let [only] = &slices[..] {
+            self.output
+                .append(only.run.blocks(&only.packets), summary, &self.window);
         } else {
             // Checksum and kernel are so much faster with one piece in the CPU's cache that the copy pays.
             self.gathered.clear();
             for slice in &slices {
-                slice.run.gather(&slice.packets, &mut self.gathered);
+                self.gathered.extend_from_slice(slice.run.blocks(&slice.packets));
             }
             // Returns the buffers before the write, which takes longer than the copy.
             drop(slices);
@@ -214,9 +212,6 @@ impl Writer {
             }
         };
         self.window.progress.publish(destination);
-        if matches!(self.output, Output::File(_)) {
-            self.window.is_hold.store(false, Ordering::Relaxed);
-        }
         if let Some(failure) = destination.file.failure() {
             self.window
                 .end_now(StopReason::Error, clock::realtime_ns(), Some(failure.to_owned()));

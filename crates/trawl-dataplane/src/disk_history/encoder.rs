@@ -115,10 +115,8 @@ impl Encoder {
 fn frame<'a>(packet: &Packet<'a>) -> Frame<'a> {
     Frame {
         bytes: packet.bytes,
-        more: &[],
         wire_length: packet.wire_length,
         stamp_ns: packet.stamp_ns,
         unfinished_checksum: false,
-        hold_state: None,
     }
 }

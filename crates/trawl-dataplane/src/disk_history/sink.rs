@@ -4,20 +4,21 @@
 use trawl_history::{Loss, Stage};
 
 use super::writer::{FromQueue, ToWriter};
-use crate::buffers::batch::{Batch, Packet, PacketLocation};
+use crate::buffers::batch::Batch;
 use crate::buffers::merged_queues::QueueMessage;
 use crate::buffers::packet_blocks::FULL_BYTES;
 use crate::buffers::pool::BufferPool;
-use crate::ring::queue::{Losses, Position, Queue};
+use crate::ring::history::{Position, QueueHistory};
+use crate::ring::queue::Losses;
 
 /// Frames that are copied before the receive ring is polled again, and before the room is checked again.
 const FRAMES_PER_POLL: u64 = 512;
 const FRAMES_PER_VISIT: u64 = 32;
 
-/// Copies every frame. If it held receive buffers instead, a slow disk would take them from captures and feeds.
+/// The part of the history on disk in one receive thread.
 pub(crate) struct DiskSink {
     pub id: u64,
-    at: Position,
+    pub at: Position,
     /// Frames that it has not copied have this stamp or a later one.
     reached_ns: u64,
     batch: Batch,
@@ -29,20 +30,14 @@ pub(crate) struct DiskSink {
 }
 
 impl DiskSink {
-    /// Starts with the oldest frame in memory. `sample` are the loss counters at that time.
-    pub fn new(
-        id: u64,
-        out: ToWriter,
-        queue: &mut impl Queue,
-        sample: (u64, Losses),
-        pool: &mut BufferPool,
-    ) -> Self {
+    /// Starts at this position. `sample` is the time since when no frame is missing, with the loss counters then.
+    pub fn new(id: u64, out: ToWriter, at: Position, sample: (u64, Losses), pool: &mut BufferPool) -> Self {
         let (from_ns, _) = sample;
         let sink = Self {
             id,
-            at: queue.seek(from_ns),
+            at,
             reached_ns: from_ns,
-            batch: pool.batch_for_copies(),
+            batch: pool.batch(),
             pending_bytes: 0,
             out,
             sample,
@@ -61,38 +56,28 @@ impl DiskSink {
     }
 
     /// Copies some frames.
-    pub fn advance(&mut self, queue: &mut impl Queue, pool: &mut BufferPool) {
+    pub fn advance(&mut self, history: &mut QueueHistory, pool: &mut BufferPool) {
         for _ in 0..FRAMES_PER_POLL / FRAMES_PER_VISIT {
-            if !self.can_advance(queue.end(), pool) {
+            if !self.can_advance(history.end(), pool) {
                 return;
             }
-            self.visit(queue, pool);
+            self.visit(history, pool);
             if self.batch.copied.len() >= FULL_BYTES.min(pool.full_share / 4) {
                 self.flush(pool);
             }
         }
     }
 
-    fn visit(&mut self, queue: &mut impl Queue, pool: &BufferPool) {
+    fn visit(&mut self, history: &mut QueueHistory, pool: &BufferPool) {
         let (first, batch) = (self.batch.packets.len(), &mut self.batch);
-        let visited = queue.visit(&mut self.at, FRAMES_PER_VISIT, &mut |frame| {
-            let (at, length) = (batch.copied.len(), frame.len());
-            frame.copy(length, &mut batch.copied);
-            batch.packets.push(Packet {
-                stamp_ns: frame.stamp_ns,
-                wire_length: frame.wire_length,
-                kept: length as u32,
-                unfinished_checksum: frame.unfinished_checksum,
-                location: PacketLocation::Copied(at),
-            });
-        });
+        let visited = history.visit(&mut self.at, FRAMES_PER_VISIT, &mut |frame| batch.push(frame));
         let copied = &self.batch.packets[first..];
         if visited.overrun > 0 {
             let next_ns = copied.first().map(|packet| packet.stamp_ns);
             let loss = Loss {
                 stage: Stage::Disk,
                 from_ns: self.reached_ns,
-                until_ns: next_ns.unwrap_or_else(|| queue.history().complete_from_ns),
+                until_ns: next_ns.unwrap_or_else(|| history.state().complete_from_ns),
                 packets: Some(visited.overrun),
             };
             self.send(FromQueue::Loss(loss), pool);
@@ -104,7 +89,7 @@ impl DiskSink {
         if self.batch.packets.is_empty() {
             return;
         }
-        let full = std::mem::replace(&mut self.batch, pool.batch_for_copies());
+        let full = std::mem::replace(&mut self.batch, pool.batch());
         self.pending_bytes += full.copied.len();
         let packets = QueueMessage::Packets {
             packets: pool.lend(self.id, full),

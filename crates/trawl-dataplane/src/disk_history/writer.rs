@@ -129,8 +129,7 @@ impl DiskWriter<'_> {
                     stamp_ns: batched.packet.stamp_ns,
                     wire_length: batched.packet.wire_length,
                     queue,
-                    // A copy has a single part.
-                    bytes: batched.parts().next().unwrap_or_default(),
+                    bytes: batched.bytes(),
                 });
             }
         }

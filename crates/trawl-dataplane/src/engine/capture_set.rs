@@ -72,7 +72,7 @@ impl CaptureSet {
 
     /// Passes a frame to the captures whose filters match. `index` is that of the frame in this visit.
     #[inline]
-    pub fn offer(&mut self, frame: &Frame<'_>, (index, length): (u64, usize), pool: &mut BufferPool) {
+    pub fn offer(&mut self, frame: &Frame<'_>, index: u64, pool: &mut BufferPool) {
         if frame.stamp_ns >= self.next_end_ns {
             self.close_until(frame.stamp_ns);
         }
@@ -86,7 +86,7 @@ impl CaptureSet {
             group.matched += 1;
             let counts = group.counts(self.frames);
             for sink in &mut group.sinks {
-                sink.take_frame(frame, (index, length), counts, pool);
+                sink.take_frame(frame, index, counts, pool);
             }
         }
     }

@@ -5,7 +5,7 @@ use trawl_filter::Filter;
 use super::capture_set::CaptureSet;
 use crate::buffers::pool::BufferPool;
 use crate::capture::sink::CaptureSink;
-use crate::ring::queue::{Position, Queue};
+use crate::ring::history::{Position, QueueHistory};
 
 /// Time that a capture may need until it reads the history of all queues.
 const START_NS: u64 = 50_000_000;
@@ -49,12 +49,12 @@ impl HistoryCursor {
         Self {
             entered_window: true,
             waits_for_writer: true,
-            ..Self::new(filter, sink, Position { number, hint: 0 })
+            ..Self::new(filter, sink, Position::of(number))
         }
     }
 
     /// Advances by up to `limit` frames, unless the writer is behind.
-    pub fn advance(&mut self, queue: &mut impl Queue, limit: u64, pool: &mut BufferPool) {
+    pub fn advance(&mut self, history: &mut QueueHistory, limit: u64, pool: &mut BufferPool) {
         let Some(sink) = self.captures.sinks().next() else {
             return;
         };
@@ -62,12 +62,16 @@ impl HistoryCursor {
             return;
         };
         // Another queue may have moved the start. Frames before it are no loss when they are recycled.
-        if !self.entered_window && queue.history().complete_from_ns <= start_ns {
-            self.at = queue.seek(start_ns);
+        if !self.entered_window {
+            let at = history.seek(start_ns);
+            // Checked after the search, during which another queue may recycle frames of the window.
+            if history.state().complete_from_ns <= start_ns {
+                self.at = at;
+            }
         }
         let end_ns = sink.window.end_ns();
-        if self.window_end.is_none() && queue.newest_ns() >= Some(end_ns) {
-            self.window_end = Some(queue.seek(end_ns).number);
+        if self.window_end.is_none() && history.newest_ns() >= Some(end_ns) {
+            self.window_end = Some(history.seek(end_ns).number);
         }
         self.waits_for_writer &= !sink.has_room(pool);
         self.captures.close_until(start_ns);
@@ -76,11 +80,11 @@ impl HistoryCursor {
         }
         let (captures, entered_window) = (&mut self.captures, &mut self.entered_window);
         let (from, mut index, mut reached_ns) = (self.at.number, 0, self.reached_ns);
-        let visited = queue.visit(&mut self.at, limit, &mut |frame| {
+        let visited = history.visit(&mut self.at, limit, &mut |frame| {
             reached_ns = frame.stamp_ns;
             if *entered_window || frame.stamp_ns >= start_ns {
                 *entered_window = true;
-                captures.offer(frame, (index, frame.len()), pool);
+                captures.offer(frame, index, pool);
             }
             index += 1;
         });
@@ -88,10 +92,7 @@ impl HistoryCursor {
         if let Some((filter, sink, index)) = self.captures.take_blocked() {
             self.captures.add(filter, sink);
             (self.waits_for_writer, self.flush_at) = (true, None);
-            self.at = Position {
-                number: from + visited.overrun + index,
-                hint: 0,
-            };
+            self.at = Position::of(from + visited.overrun + index);
         } else {
             self.reached_ns = reached_ns;
         }
@@ -125,13 +126,13 @@ impl HistoryCursor {
         self.waits_for_writer
     }
 
-    /// Whether it is paused and frames that it needs will be recycled soon: the history begins with frame `oldest` now, and
-    /// `held` frames are held for writers. Its writer must go on then, and has time for it until this is true again.
-    pub fn must_flush(&mut self, oldest: u64, held: usize) -> bool {
+    /// Whether it is paused and frames that it needs will be recycled soon: the history begins with frame `oldest` now.
+    /// Its writer must go on then, and has time for it until this is true again.
+    pub fn must_flush(&mut self, oldest: u64) -> bool {
         if !self.waits_for_writer {
             return false;
         }
-        let next_limit = flush_at(oldest, self.at.number, held);
+        let next_limit = flush_at(oldest, self.at.number);
         let is_urgent = oldest >= *self.flush_at.get_or_insert(next_limit);
         if is_urgent {
             self.flush_at = Some(next_limit);
@@ -147,27 +148,23 @@ impl HistoryCursor {
 
 /// The earliest time at which a capture that starts `now` can begin without gaps. Leaves out the oldest frames, up to a
 /// quarter of the history, when the present traffic would recycle them before they are read.
-pub(super) fn readable_from_ns(queue: &mut impl Queue, now: u64, has_disk: bool) -> u64 {
+pub(super) fn readable_from_ns(history: &QueueHistory, now: u64, has_disk: bool) -> u64 {
     let start_ns = if has_disk { START_WITH_DISK_NS } else { START_NS };
-    let (history, end) = (queue.history(), queue.end().number);
-    let oldest = end - history.packets;
-    let recent = end - queue.seek(now.saturating_sub(start_ns)).number;
-    let margin = recent.min(history.packets / 4);
-    let mut from_ns = history.complete_from_ns;
-    if oldest > 0 && margin > 0 {
-        let number = oldest + margin;
-        queue.visit(&mut Position { number, hint: 0 }, 1, &mut |frame| {
-            from_ns = from_ns.max(frame.stamp_ns);
-        });
-    }
-    from_ns
+    history.lasting_from_ns(now.saturating_sub(start_ns))
+}
+
+/// Finds the first frame at or after a time. Returns its position, and the time since when no frame is missing: later
+/// than the given one when another queue has just recycled frames.
+pub(super) fn seek_complete(history: &mut QueueHistory, from_ns: u64) -> (Position, u64) {
+    let at = history.seek(from_ns);
+    (at, from_ns.max(history.state().complete_from_ns))
 }
 
 /// Number of the first frame in the history at which the writer of a cursor that is paused at frame `next` must go on.
-/// New frames recycle those between `oldest` and `next` first. Held ones among them give no room, and half of the others
+/// New frames recycle those between `oldest` and `next` first. Half of them
 /// are left for the time that the writer needs. While nothing is recycled, a cursor can wait even at the oldest frame.
-fn flush_at(oldest: u64, next: u64, held: usize) -> u64 {
-    let spare = next.saturating_sub(oldest).saturating_sub(held as u64);
+fn flush_at(oldest: u64, next: u64) -> u64 {
+    let spare = next.saturating_sub(oldest);
     oldest + (spare / 2).max(1)
 }
 
@@ -177,12 +174,9 @@ mod tests {
 
     #[test]
     fn flush_is_forced_when_half_of_the_spare_frames_are_recycled() {
-        // Live until it was paused, with a quarter of the history held.
-        assert_eq!(flush_at(1000, 2000, 250), 1375);
+        assert_eq!(flush_at(1000, 2000), 1500);
         // It reads the oldest frames: any new frame recycles one that it needs.
-        assert_eq!(flush_at(1000, 1250, 250), 1001);
-        assert_eq!(flush_at(1000, 1000, 0), 1001);
-        // Frames beyond it are held by others.
-        assert_eq!(flush_at(1000, 1100, 250), 1001);
+        assert_eq!(flush_at(1000, 1001), 1001);
+        assert_eq!(flush_at(1000, 1000), 1001);
     }
 }

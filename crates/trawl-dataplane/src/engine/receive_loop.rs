@@ -14,7 +14,7 @@ use std::time::Duration;
 use trawl_filter::Filter;
 
 use super::capture_set::CaptureSet;
-use super::history_cursor::{HistoryCursor, readable_from_ns};
+use super::history_cursor::{HistoryCursor, readable_from_ns, seek_complete};
 use super::totals::QueueTotals;
 use super::traffic_sample::TrafficSampler;
 use crate::buffers::pool::{BufferPool, Buffers, ReturnedBuffers};
@@ -28,7 +28,8 @@ use crate::disk_history::writer::ToWriter;
 use crate::feed::direct::DirectFeed;
 use crate::feed::sender::{BatchSender, Feed};
 use crate::feed::sink::FeedSink;
-use crate::ring::queue::{Position, Queue, ReceivedTotals};
+use crate::ring::history::{Position, QueueHistory};
+use crate::ring::queue::{ReceivedTotals, Ring};
 use crate::{clock, cpu};
 
 /// Minimum number of frames by which a cursor advances per poll. Otherwise twice the number that arrived, so that it
@@ -65,8 +66,9 @@ pub(crate) struct CaptureStart {
     pub out: Sender<WriterMessage>,
 }
 
-pub(crate) struct ReceiveLoop<Q> {
-    queue: Q,
+pub(crate) struct ReceiveLoop {
+    ring: Box<dyn Ring>,
+    history: QueueHistory,
     commands: Receiver<Command>,
     returned: Receiver<ReturnedBuffers>,
     wake: Arc<OwnedFd>,
@@ -90,9 +92,9 @@ pub(crate) struct ReceiveLoop<Q> {
     requests: Vec<u64>,
 }
 
-impl<Q: Queue> ReceiveLoop<Q> {
+impl ReceiveLoop {
     pub fn new(
-        queue: Q,
+        (ring, history): (Box<dyn Ring>, QueueHistory),
         commands: Receiver<Command>,
         wake: Arc<OwnedFd>,
         totals: Arc<QueueTotals>,
@@ -101,11 +103,12 @@ impl<Q: Queue> ReceiveLoop<Q> {
         let (returns, returned) = Returns::channel(Arc::clone(&wake));
         let losses = totals.report().losses;
         Self {
-            pool: BufferPool::new(position, queue.memory(), queue.max_held(), returns),
-            live: queue.end(),
+            pool: BufferPool::new(position, returns),
+            live: history.end(),
             samples: LossSamples::new(0, losses),
             traffic: TrafficSampler::default(),
-            queue,
+            ring,
+            history,
             commands,
             returned,
             wake,
@@ -147,7 +150,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
                 }
             }
             let drained = self.poll_once(now);
-            match self.queue.batch_delay() {
+            match self.ring.batch_delay() {
                 Some(delay) if drained && busy => std::thread::sleep(delay),
                 _ if drained => self.wait_for_events(now),
                 _ => {}
@@ -170,8 +173,9 @@ impl<Q: Queue> ReceiveLoop<Q> {
             self.latest_clock_ns,
         );
         self.end_disk_history(self.latest_clock_ns);
-        self.queue.reset_history();
-        self.live = self.queue.end();
+        self.ring.follow_clock();
+        self.history.reset(now);
+        self.live = self.history.end();
         self.samples = LossSamples::new(now, self.samples.now());
         self.totals.last_packet_ns.store(0, Ordering::Relaxed);
         (self.latest_clock_ns, self.last_tick_ns) = (now, 0);
@@ -184,7 +188,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
         self.deliver_arrived();
         self.advance_cursors((2 * arrived.frames).max(MIN_CATCH_UP));
         if let Some(disk) = self.disk.as_mut().filter(|_| arrived.frames < BACKLOG_FRAMES) {
-            disk.advance(&mut self.queue, &mut self.pool);
+            disk.advance(&mut self.history, &mut self.pool);
         }
         let drained = arrived.frames == 0;
         self.close_due(now, drained);
@@ -198,7 +202,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
     }
 
     fn receive(&mut self) -> ReceivedTotals {
-        match self.queue.receive() {
+        match self.ring.receive(&mut self.history) {
             Ok(arrived) if arrived.frames > 0 => {
                 let totals = &self.totals;
                 totals.packets.fetch_add(arrived.frames, Ordering::Relaxed);
@@ -222,26 +226,27 @@ impl<Q: Queue> ReceiveLoop<Q> {
     /// Passes new frames to live captures and feeds.
     fn deliver_arrived(&mut self) {
         if self.captures.is_empty() && self.feeds.is_empty() && self.direct_feeds.is_empty() {
-            self.live = self.queue.end();
-            return;
+            self.live = self.history.end();
         }
+        while self.live.number < self.history.end().number {
+            self.deliver_consecutive();
+        }
+    }
+
+    fn deliver_consecutive(&mut self) {
         let (captures, feeds, pool) = (&mut self.captures, &mut self.feeds, &mut self.pool);
         let direct_feeds = &mut self.direct_feeds;
         let (from, mut index) = (self.live.number, 0);
-        self.queue
-            .set_prefetch_whole_frames(direct_feeds.iter().any(DirectFeed::takes_all));
-        let visited = self.queue.visit(&mut self.live, u64::MAX, &mut |frame| {
-            let length = frame.len();
-            captures.offer(frame, (index, length), pool);
+        let visited = self.history.visit(&mut self.live, u64::MAX, &mut |frame| {
+            captures.offer(frame, index, pool);
             for feed in feeds.iter_mut() {
-                feed.offer(frame, length, pool);
+                feed.offer(frame, pool);
             }
             for feed in direct_feeds.iter_mut() {
                 feed.offer(frame);
             }
             index += 1;
         });
-        self.queue.set_prefetch_whole_frames(false);
         for feed in direct_feeds {
             feed.publish(visited.overrun);
         }
@@ -264,7 +269,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
     /// Advances captures that read the history. Those that have reached the newest frame become live.
     fn advance_cursors(&mut self, limit: u64) {
         for cursor in &mut self.cursors {
-            cursor.advance(&mut self.queue, limit, &mut self.pool);
+            cursor.advance(&mut self.history, limit, &mut self.pool);
         }
         let end = self.live;
         let caught_up = |c: &mut HistoryCursor| c.has_entered_window() && c.is_at(end);
@@ -286,15 +291,12 @@ impl<Q: Queue> ReceiveLoop<Q> {
                     }
                 }
                 Buffers::Batch(batch) => {
-                    if let Some(feed) = self.feeds.iter_mut().find(|f| f.id == reader) {
-                        feed.returned(batch);
-                    } else if let Some(disk) = self.disk.as_mut().filter(|disk| disk.id == reader) {
+                    if let Some(disk) = self.disk.as_mut().filter(|disk| disk.id == reader) {
                         disk.returned(batch);
                     }
                 }
             }
-            let queue = &mut self.queue;
-            self.pool.recycle(buffers, |held| queue.release_held(held));
+            self.pool.recycle(buffers);
             any = true;
         }
         any
@@ -317,12 +319,8 @@ impl<Q: Queue> ReceiveLoop<Q> {
                 if start.drop_duplicates {
                     sink.drop_duplicates(&self.pool);
                 }
-                let from_ns = start.from_ns.max(readable_from_ns(
-                    &mut self.queue,
-                    self.latest_clock_ns,
-                    start.has_disk,
-                ));
-                let at = self.queue.seek(from_ns);
+                let readable_ns = readable_from_ns(&self.history, self.latest_clock_ns, start.has_disk);
+                let (at, from_ns) = seek_complete(&mut self.history, start.from_ns.max(readable_ns));
                 self.cursors.push(HistoryCursor::new(start.filter, sink, at));
                 self.divide_pool();
                 let _ = reply.send(from_ns);
@@ -334,9 +332,10 @@ impl<Q: Queue> ReceiveLoop<Q> {
             Command::DirectFeed(feed) => self.direct_feeds.push(*feed),
             Command::EndDiskHistory => self.end_disk_history(self.latest_clock_ns),
             Command::DiskHistory(id, from_ns, out) => {
-                let from_ns = readable_from_ns(&mut self.queue, self.latest_clock_ns, false).max(from_ns);
+                let readable_ns = readable_from_ns(&self.history, self.latest_clock_ns, false);
+                let (at, from_ns) = seek_complete(&mut self.history, from_ns.max(readable_ns));
                 let sample = (from_ns, self.samples.before(from_ns));
-                self.disk = Some(DiskSink::new(id, out, &mut self.queue, sample, &mut self.pool));
+                self.disk = Some(DiskSink::new(id, out, at, sample, &mut self.pool));
             }
             Command::ReportProgress(reader) => self.requests.push(reader),
             Command::Refresh | Command::Stop(_) => self.last_tick_ns = 0,

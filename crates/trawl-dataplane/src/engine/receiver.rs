@@ -12,7 +12,8 @@ use super::EngineError;
 use super::receive_loop::{Command, ReceiveLoop};
 use super::totals::{QueueTotals, Report};
 use crate::clock;
-use crate::ring::queue::{Losses, Queue};
+use crate::ring::history::History;
+use crate::ring::queue::{Losses, Ring};
 
 /// Sends commands to a receive thread.
 pub(super) struct ReceiverHandle {
@@ -24,24 +25,27 @@ pub(super) struct ReceiverHandle {
 
 impl ReceiverHandle {
     /// Starts the receive thread of queue `number` of `count`.
-    pub fn start<Q: Queue>(
-        mut queue: Q,
+    pub fn start(
+        ring: Box<dyn Ring>,
+        history: &History,
         losses: Losses,
         (number, count): (usize, usize),
     ) -> Result<(Self, JoinHandle<()>), EngineError> {
         let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
         let wake = Arc::new(eventfd(0, flags).map_err(io::Error::from)?);
         let totals = Arc::new(QueueTotals::default());
+        let history = history.add_queue(ring.opened_ns())?;
         // So that the first status has the history already.
         *totals.report() = Report {
             at_ns: clock::realtime_ns(),
             losses,
-            history: queue.history(),
+            history: history.state(),
+            buffer_bytes: ring.buffer_bytes(),
             ..Report::default()
         };
         let (commands, inbox) = channel();
         let receive_loop = ReceiveLoop::new(
-            queue,
+            (ring, history),
             inbox,
             Arc::clone(&wake),
             Arc::clone(&totals),

@@ -51,9 +51,9 @@ fn empty_file() -> File {
     tempfile::tempfile().unwrap()
 }
 
-fn opened(queues: Vec<WireQueue>) -> OpenRings<WireQueue> {
+fn opened(wires: &[Arc<Wire>]) -> OpenRings {
     OpenRings {
-        queues,
+        queues: wires.iter().map(WireQueue::open).collect(),
         mode: CaptureMode::Copy,
         refusals: vec![],
         guard: Guard::of([]),
@@ -150,7 +150,7 @@ struct Collect(Arc<Mutex<Vec<Vec<u8>>>>, Duration);
 impl FeedOutput for Collect {
     fn send(&mut self, packets: &[BatchedPacket<'_>]) -> SendReport {
         std::thread::sleep(self.1);
-        let all = packets.iter().map(|p| p.parts().collect::<Vec<_>>().concat());
+        let all = packets.iter().map(|p| p.bytes().to_vec());
         self.0.lock().extend(all);
         SendReport {
             packets: packets.len() as u64,

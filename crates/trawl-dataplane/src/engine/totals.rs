@@ -7,7 +7,8 @@ use trawl_control::{CaptureMode, Counters, HistoryStatus, QueueStatus};
 
 use super::traffic_sample::QueueSample;
 use crate::clock;
-use crate::ring::queue::{HistoryState, Losses};
+use crate::ring::history::HistoryState;
+use crate::ring::queue::Losses;
 
 /// An older report is ignored: the receive thread does not respond.
 const STALE_NS: u64 = 2_000_000_000;
@@ -27,6 +28,8 @@ pub(crate) struct Report {
     pub at_ns: u64,
     pub losses: Losses,
     pub history: HistoryState,
+    /// Memory that the kernel receives into.
+    pub buffer_bytes: u64,
     pub traffic: QueueSample,
     pub problem: Option<String>,
 }
@@ -82,7 +85,7 @@ pub(crate) fn history(all: &[impl AsRef<QueueTotals>]) -> Option<HistoryStatus> 
             return None;
         }
         sum.packets += report.history.packets;
-        sum.budget_bytes += report.history.budget_bytes;
+        sum.budget_bytes = report.history.budget_bytes;
         sum.complete_from_ns = sum.complete_from_ns.max(report.history.complete_from_ns);
     }
     Some(sum)

@@ -7,7 +7,7 @@ use trawl_control::TrafficSample;
 use trawl_filter::{Conversation, mirrored_frame};
 
 use crate::capture::recent_frames::RecentFrames;
-use crate::ring::queue::{Position, Queue};
+use crate::ring::history::{Position, QueueHistory};
 
 /// Frames of one sample, which are consecutive: the copies of a frame are close to each other.
 const MAX_FRAMES: u64 = 256;
@@ -57,14 +57,14 @@ pub(super) struct TrafficSampler {
 
 impl TrafficSampler {
     /// Examines the newest frames. Returns the counts of all samples.
-    pub fn sample(&mut self, queue: &mut impl Queue) -> QueueSample {
+    pub fn sample(&mut self, history: &mut QueueHistory) -> QueueSample {
         let QueueSample {
             counts,
             weight,
             addresses,
         } = &mut self.sample;
         *weight = (*weight * DECAY).max(1.0);
-        let end = queue.end().number;
+        let end = history.end().number;
         if end.saturating_sub(self.next) < MIN_FRAMES {
             return self.sample;
         }
@@ -77,8 +77,8 @@ impl TrafficSampler {
             counts.erspan /= 2;
         }
         let (mut recent, mut bytes) = (RecentFrames::new(MAX_BYTES), 0);
-        queue.visit(&mut Position { number, hint: 0 }, MAX_FRAMES, &mut |frame| {
-            bytes += frame.len();
+        history.visit(&mut Position::of(number), MAX_FRAMES, &mut |frame| {
+            bytes += frame.bytes.len();
             if bytes <= MAX_BYTES {
                 counts.frames += 1;
                 counts.duplicates += u64::from(recent.is_duplicate(frame));

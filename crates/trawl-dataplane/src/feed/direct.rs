@@ -16,10 +16,6 @@ impl DirectFeed {
         Self { feed, output }
     }
 
-    pub fn takes_all(&self) -> bool {
-        self.output.takes_all()
-    }
-
     #[inline]
     pub fn offer(&mut self, frame: &Frame<'_>) {
         self.output.offer(frame);

@@ -39,10 +39,6 @@ impl RingOutput {
         self.producer.gauge()
     }
 
-    pub(crate) fn takes_all(&self) -> bool {
-        self.selector.admits_all()
-    }
-
     /// Copies a frame into its ring. Readers see it after the next [`Self::publish`].
     #[inline]
     pub fn offer(&mut self, frame: &Frame<'_>) {
@@ -56,23 +52,22 @@ impl RingOutput {
         let fed = FedFrame {
             stamp_ns,
             wire_length,
-            first: frame.bytes,
-            more: frame.more,
+            bytes: frame.bytes,
         };
         let mut deliver = deliver_to(&mut self.producer, &mut self.report);
-        if !frame.unfinished_checksum || !frame.more.is_empty() {
+        if !frame.unfinished_checksum {
             return self.router.steer(fed, &mut deliver);
         }
-        offload::finish(frame.bytes, self.mtu, &mut self.finished, |first| {
-            let wire_length = if first.len() == frame.bytes.len() {
+        offload::finish(frame.bytes, self.mtu, &mut self.finished, |bytes| {
+            let wire_length = if bytes.len() == frame.bytes.len() {
                 wire_length
             } else {
-                first.len() as u32
+                bytes.len() as u32
             };
             self.router.steer(
                 FedFrame {
                     wire_length,
-                    first,
+                    bytes,
                     ..fed
                 },
                 &mut deliver,
@@ -97,7 +92,7 @@ impl RingOutput {
 #[inline]
 fn deliver_to(producer: &mut Producer, report: &mut SendReport) -> impl FnMut(usize, FedFrame<'_>) {
     move |ring, frame| {
-        if producer.push(ring, frame.stamp_ns, frame.wire_length, frame.first, frame.more) {
+        if producer.push(ring, frame.stamp_ns, frame.wire_length, frame.bytes) {
             report.packets += 1;
             report.bytes += u64::from(frame.wire_length);
         } else {
@@ -108,19 +103,13 @@ fn deliver_to(producer: &mut Producer, report: &mut SendReport) -> impl FnMut(us
 
 impl FeedOutput for RingOutput {
     fn send(&mut self, packets: &[BatchedPacket<'_>]) -> SendReport {
-        let mut more = Vec::new();
         for batched in packets {
-            let (packet, mut parts) = (batched.packet, batched.parts());
-            let bytes = parts.next().unwrap_or_default();
-            more.clear();
-            more.extend(parts);
+            let packet = batched.packet;
             self.offer(&Frame {
-                bytes,
-                more: &more,
+                bytes: batched.bytes(),
                 wire_length: packet.wire_length,
                 stamp_ns: packet.stamp_ns,
                 unfinished_checksum: packet.unfinished_checksum,
-                hold_state: None,
             });
         }
         self.expire(

@@ -14,13 +14,12 @@ const DATAGRAM_NS: u64 = 15_000_000_000;
 const MAX_WAITING: usize = 64;
 const WAIT_NS: u64 = 1_000_000_000;
 
-/// A frame in one or more buffers.
+/// A frame on its way to a ring.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FedFrame<'a> {
     pub stamp_ns: u64,
     pub wire_length: u32,
-    pub first: &'a [u8],
-    pub more: &'a [&'a [u8]],
+    pub bytes: &'a [u8],
 }
 
 #[derive(Debug)]
@@ -63,7 +62,7 @@ impl Router {
         if self.rings == 1 {
             return deliver(0, frame);
         }
-        let conversation = Conversation::of(frame.first);
+        let conversation = Conversation::of(frame.bytes);
         let ring = self.ring_of(&conversation);
         if conversation.is_fragment {
             self.route_fragment(frame, ring, deliver);
@@ -85,7 +84,7 @@ impl Router {
     ) {
         let (mut ring, mut firsts, mut awaited) = (own_ring, Vec::new(), None);
         self.forget_old(frame.stamp_ns);
-        Fragment::visit(frame.first, |Fragment { datagram, is_first }| {
+        Fragment::visit(frame.bytes, |Fragment { datagram, is_first }| {
             match self.datagrams.iter().find_map(|known| known.get(&datagram)) {
                 Some(route) if route.is_binding || !is_first => ring = route.ring,
                 None if !is_first => awaited = Some(datagram),
@@ -98,7 +97,7 @@ impl Router {
                 datagram,
                 stamp_ns: frame.stamp_ns,
                 wire_length: frame.wire_length,
-                bytes: [frame.first, &frame.more.concat()].concat(),
+                bytes: frame.bytes.to_vec(),
             });
             if self.waiting.len() > MAX_WAITING {
                 self.give_up_oldest(deliver);
@@ -157,8 +156,7 @@ impl Router {
             let frame = FedFrame {
                 stamp_ns: waiting.stamp_ns,
                 wire_length: waiting.wire_length,
-                first: &waiting.bytes,
-                more: &[],
+                bytes: &waiting.bytes,
             };
             deliver(route.ring, frame);
         }
@@ -200,13 +198,12 @@ mod tests {
     /// The ring and the bytes of what is delivered.
     fn route(router: &mut Router, bytes: &[u8], stamp_ns: u64) -> Vec<(usize, Vec<u8>)> {
         let mut delivered = Vec::new();
-        let mut deliver = |ring, frame: FedFrame<'_>| delivered.push((ring, frame.first.to_vec()));
+        let mut deliver = |ring, frame: FedFrame<'_>| delivered.push((ring, frame.bytes.to_vec()));
         router.expire(stamp_ns, &mut deliver);
         let frame = FedFrame {
             stamp_ns,
             wire_length: 60,
-            first: bytes,
-            more: &[],
+            bytes,
         };
         router.steer(frame, &mut deliver);
         delivered

@@ -32,10 +32,6 @@ impl Selector {
         }
     }
 
-    pub fn admits_all(&self) -> bool {
-        self.filter.is_none() && self.cut_off.is_none()
-    }
-
     /// Whether a frame is delivered. One that is not is counted in the report.
     #[inline]
     pub fn admits(&mut self, bytes: &[u8], wire_length: u32, stamp_ns: u64, report: &mut SendReport) -> bool {
@@ -78,7 +74,7 @@ impl<O: FeedOutput> FeedOutput for Selected<O> {
     fn send(&mut self, packets: &[BatchedPacket<'_>]) -> SendReport {
         let mut left_out = SendReport::default();
         let admitted = packets.iter().copied().filter(|frame| {
-            let (bytes, packet) = (frame.parts().next().unwrap_or_default(), frame.packet);
+            let (bytes, packet) = (frame.bytes(), frame.packet);
             self.selector
                 .admits(bytes, packet.wire_length, packet.stamp_ns, &mut left_out)
         });

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use super::pending::PendingBatch;
 use super::sender::{BatchSender, Feed};
-use crate::buffers::batch::{Batch, Packet, PacketLocation};
+use crate::buffers::batch::Batch;
 use crate::buffers::merged_queues::QueueMessage;
 use crate::buffers::pool::BufferPool;
 use crate::ring::queue::Frame;
@@ -16,7 +16,7 @@ const BATCH_FRAMES: usize = 256;
 const BATCH_BYTES: usize = 64 << 10;
 /// Limit for copied bytes on their way to the senders of one feed. All receive threads share it, because traffic is uneven:
 /// a busy queue finds room that the others do not need. Each thread may have one batch beyond it that it still fills.
-const MAX_PENDING_BYTES: usize = 4 << 20;
+const MAX_PENDING_BYTES: usize = 8 << 20;
 
 /// The part of a feed in one receive thread.
 pub(crate) struct FeedSink {
@@ -26,7 +26,6 @@ pub(crate) struct FeedSink {
     out: BatchSender,
     /// Number of this queue among those of the sender.
     place: usize,
-    pending_held: usize,
     dropped: u64,
 }
 
@@ -38,39 +37,23 @@ impl FeedSink {
             batch: pool.batch(),
             out,
             place,
-            pending_held: 0,
             dropped: 0,
         }
     }
 
     /// Adds a frame. Drops it when the sender is behind.
     #[inline]
-    pub fn offer(&mut self, frame: &Frame<'_>, length: usize, pool: &mut BufferPool) {
+    pub fn offer(&mut self, frame: &Frame<'_>, pool: &mut BufferPool) {
+        let length = frame.bytes.len();
         let is_full = self.batch.copied.len() + length > BATCH_BYTES;
         if is_full || self.batch.packets.len() >= BATCH_FRAMES {
             self.flush(pool);
         }
-        let parts = 1 + frame.more.len();
-        let at = self.batch.held.len();
-        let location =
-            if pool.can_hold(self.pending_held + at, parts) && frame.hold(length, &mut self.batch.held) {
-                pool.held += parts;
-                PacketLocation::Held(at, parts)
-            } else if self.feed.pending_bytes.load(Ordering::Relaxed) + length <= MAX_PENDING_BYTES {
-                let at = self.batch.copied.len();
-                frame.copy(length, &mut self.batch.copied);
-                PacketLocation::Copied(at)
-            } else {
-                self.dropped += 1;
-                return;
-            };
-        self.batch.packets.push(Packet {
-            stamp_ns: frame.stamp_ns,
-            wire_length: frame.wire_length,
-            kept: length as u32,
-            unfinished_checksum: frame.unfinished_checksum,
-            location,
-        });
+        if self.feed.pending_bytes.load(Ordering::Relaxed) + length <= MAX_PENDING_BYTES {
+            self.batch.push(frame);
+        } else {
+            self.dropped += 1;
+        }
     }
 
     /// Counts frames that were recycled before this feed reached them.
@@ -88,21 +71,19 @@ impl FeedSink {
             return;
         }
         let full = std::mem::replace(&mut self.batch, pool.batch());
-        self.pending_held += full.held.len();
         let packets = QueueMessage::Packets {
             packets: PendingBatch::new(pool.lend(self.id, full), &self.feed),
-            lacks_room: self.uses(pool, 2),
+            lacks_room: self.uses(2),
         };
         let _ = self.out.send((self.place, packets));
-        if self.uses(pool, 3) {
+        if self.uses(3) {
             let _ = self.out.send((self.place, QueueMessage::ForceFlush));
         }
     }
 
     /// Whether frames on their way to the sender use more than so many quarters of the room for them.
-    fn uses(&self, pool: &BufferPool, quarters: usize) -> bool {
-        self.pending_held > pool.quota() / 4 * quarters
-            || self.feed.pending_bytes.load(Ordering::Relaxed) > MAX_PENDING_BYTES / 4 * quarters
+    fn uses(&self, quarters: usize) -> bool {
+        self.feed.pending_bytes.load(Ordering::Relaxed) > MAX_PENDING_BYTES / 4 * quarters
     }
 
     /// Passes the batch to the sender, and reports that it has all frames until this time.
@@ -110,11 +91,6 @@ impl FeedSink {
         self.flush(pool);
         let report = QueueMessage::CompleteUntil(complete_until_ns);
         let _ = self.out.send((self.place, report));
-    }
-
-    /// Subtracts a batch that the sender returned.
-    pub fn returned(&mut self, batch: &Batch) {
-        self.pending_held -= batch.held.len();
     }
 }
 
@@ -126,9 +102,8 @@ mod tests {
 
     use super::*;
     use crate::buffers::returns::Returns;
-    use crate::ring::memory::FrameMemory;
 
-    /// Offers 4 MiB to each queue of a feed whose sender is stuck. Returns the bytes that are kept for it.
+    /// Offers 8 MiB to each queue of a feed whose sender is stuck. Returns the bytes that are kept for it.
     fn backlog(queues: usize) -> usize {
         let feed = Feed::new("stuck".into(), 1, &crate::feed::Selection::default(), None);
         let (out, unread) = channel();
@@ -136,16 +111,14 @@ mod tests {
         let bytes = [0; 1500];
         let frame = Frame {
             bytes: &bytes,
-            more: &[],
             wire_length: 1500,
             stamp_ns: 1,
             unfinished_checksum: false,
-            hold_state: None,
         };
         for queue in 0..queues {
-            let mut pool = BufferPool::new((queue, queues), FrameMemory::default(), 0, Arc::clone(&returns));
+            let mut pool = BufferPool::new((queue, queues), Arc::clone(&returns));
             let mut sink = FeedSink::new(1, Arc::clone(&feed), (queue, out.clone()), &mut pool);
-            (0..MAX_PENDING_BYTES / bytes.len()).for_each(|_| sink.offer(&frame, bytes.len(), &mut pool));
+            (0..MAX_PENDING_BYTES / bytes.len()).for_each(|_| sink.offer(&frame, &mut pool));
             sink.flush(&mut pool);
         }
         let kept = unread.try_iter().map(|(_, message)| match message {

@@ -205,15 +205,14 @@ impl Veth {
     fn send_some(&self, packets: &[BatchedPacket<'_>]) -> io::Result<usize> {
         if let [first, ..] = packets
             && self.needs_cut(first)
-            && let Some(frame) = first.parts().next()
-            && let Some(segments) = offload::cut(frame, self.link.tap.mtu as usize)
+            && let Some(segments) = offload::cut(first.bytes(), self.link.tap.mtu as usize)
         {
-            return self.send_segments(frame, &segments).map(|()| 1);
+            return self.send_segments(first.bytes(), &segments).map(|()| 1);
         }
         let until_next_cut = packets.iter().enumerate();
         let frames = until_next_cut.take_while(|(i, packet)| *i == 0 || !self.needs_cut(packet));
         self.sender
-            .send(frames.map(|(_, packet)| (vnet_header(packet), packet.parts())))
+            .send(frames.map(|(_, packet)| (vnet_header(packet), std::iter::once(packet.bytes()))))
     }
 
     /// Whether the frame is longer than any on the wire, because the node left it to its NIC to cut it.
@@ -285,7 +284,7 @@ impl FeedOutput for Veth {
 }
 
 fn vnet_header(frame: &BatchedPacket<'_>) -> VnetHeader {
-    let headers = frame.parts().next().filter(|_| frame.packet.unfinished_checksum);
+    let headers = Some(frame.bytes()).filter(|_| frame.packet.unfinished_checksum);
     headers.map_or_else(VnetHeader::default, offload::finish_checksum)
 }
 

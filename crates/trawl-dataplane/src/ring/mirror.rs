@@ -9,10 +9,8 @@ use std::time::{Duration, Instant};
 
 use trawl_control::CaptureMode;
 
-use super::queue::Queue;
-use super::tpacket::{self, PacketQueue};
-use super::xdp::{self, XdpQueue};
-use super::{Backend, OpenError, OpenRings, RingOptions};
+use super::history::{History, QueueHistory};
+use super::{Backend, OpenError, OpenRings, Ring, RingOptions, tpacket, xdp};
 use crate::interface::MirrorInterface;
 
 /// Packets per second below which either receives everything, so that a comparison says nothing.
@@ -27,18 +25,9 @@ const TRIAL: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub struct OpenMirror {
     /// Its rings.
-    pub rings: MirrorRings,
+    pub rings: OpenRings,
     /// Whether the other backend could read it too.
     pub has_alternative: bool,
-}
-
-/// The rings of a mirror interface.
-#[derive(Debug)]
-pub enum MirrorRings {
-    /// By AF_XDP.
-    Xdp(OpenRings<XdpQueue>),
-    /// By AF_PACKET.
-    Packet(OpenRings<PacketQueue>),
 }
 
 /// Packets per second that AF_XDP and AF_PACKET received of the live traffic.
@@ -62,7 +51,7 @@ impl Trial {
     }
 }
 
-/// Refuses what [`open`] would refuse, as far as that shows without changing the interface. Call it before
+/// Refuses what [`History::new`] and [`open`] would refuse, as far as that shows without changing the interface. Call it before
 /// [`crate::nic::prepare`], which takes the link of some NICs down for a moment.
 ///
 /// # Errors
@@ -93,19 +82,19 @@ pub fn open(
     if options.backend == Some(Backend::AfPacket) {
         let mut rings = tpacket::open_mirror(interface, options)?;
         rings.refusals.push("af-xdp: turned off by --backend".into());
-        return only(MirrorRings::Packet(rings));
+        return only(rings);
     }
     let mut rings = xdp::open(interface, options)?;
     // AF_PACKET cannot be busy-polled.
     if rings.mode == CaptureMode::ZeroCopy || options.backend.is_some() || options.busy_poll_us.is_some() {
-        return only(MirrorRings::Xdp(rings));
+        return only(rings);
     }
     match tpacket::drop_received(interface) {
         // Held to the end, because the network stack would get the frames that arrive between two openings.
         Ok(_dropped) => compare(interface, options, rings, lost),
         Err(e) => {
             rings.refusals.push(format!("af-packet: {e}"));
-            only(MirrorRings::Xdp(rings))
+            only(rings)
         }
     }
 }
@@ -114,7 +103,7 @@ pub fn open(
 fn compare(
     interface: &MirrorInterface,
     options: &RingOptions,
-    mut first: OpenRings<XdpQueue>,
+    mut first: OpenRings,
     lost: Option<CaptureMode>,
 ) -> Result<OpenMirror, OpenError> {
     let at = |e| OpenError::at(interface.0.as_str(), "compare AF_XDP with AF_PACKET", e);
@@ -129,7 +118,7 @@ fn compare(
         let refusal =
             format!("af-packet: not compared with {mode}, because less than {MIN_RATE} packets/s arrived");
         first.refusals.push(refusal);
-        return chosen(MirrorRings::Xdp(first), true);
+        return chosen(first, true);
     }
     let xdp = received_per_second(&mut first.queues).map_err(at)?;
     let before = if lost == Some(first.mode) {
@@ -151,18 +140,18 @@ fn compare(
                 refusals,
                 ..open_packet()?
             };
-            return chosen(MirrorRings::Packet(rings), true);
+            return chosen(rings, true);
         }
         Ok(af_packet) => format!("received {af_packet} packets/s, {mode} {xdp}"),
         Err(ref e) => e.to_string(),
     };
     let mut opened = xdp::open(interface, options)?;
     opened.refusals.push(format!("af-packet: {reason}"));
-    chosen(MirrorRings::Xdp(opened), tried.is_ok())
+    chosen(opened, tried.is_ok())
 }
 
 /// Counts arriving frames without taking them out of the rings.
-fn offered_per_second(queues: &mut [impl Queue]) -> io::Result<u64> {
+fn offered_per_second(queues: &mut [Box<dyn Ring>]) -> io::Result<u64> {
     let mut offered = || -> io::Result<u64> {
         let each = queues
             .iter_mut()
@@ -175,18 +164,19 @@ fn offered_per_second(queues: &mut [impl Queue]) -> io::Result<u64> {
 }
 
 /// Receives from all queues for a moment.
-fn received_per_second(queues: &mut [impl Queue]) -> io::Result<u64> {
-    receive_for(WARM_UP, queues)?;
+fn received_per_second(queues: &mut [Box<dyn Ring>]) -> io::Result<u64> {
+    let mut history = History::smallest()?.add_queue(0)?;
+    receive_for(WARM_UP, queues, &mut history)?;
     let began = Instant::now();
-    Ok(per_second(receive_for(TRIAL, queues)?, began))
+    Ok(per_second(receive_for(TRIAL, queues, &mut history)?, began))
 }
 
-fn receive_for(time: Duration, queues: &mut [impl Queue]) -> io::Result<u64> {
+fn receive_for(time: Duration, queues: &mut [Box<dyn Ring>], history: &mut QueueHistory) -> io::Result<u64> {
     let (began, mut frames) = (Instant::now(), 0);
     while began.elapsed() < time {
         let before = frames;
         for queue in &mut *queues {
-            frames += queue.receive()?.frames;
+            frames += queue.receive(history)?.frames;
         }
         if frames == before {
             std::thread::sleep(Duration::from_micros(100));

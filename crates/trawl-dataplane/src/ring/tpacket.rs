@@ -5,7 +5,6 @@
 
 mod block;
 pub(crate) mod frame_drop;
-mod history;
 mod queue;
 
 use std::io;
@@ -14,59 +13,55 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
 use trawl_control::CaptureMode;
 
+use super::history::History;
 use super::memory_budget::{self, ChargedTo};
-use super::{Guard, OpenError, OpenRings, RingOptions, find_link, find_mirror_link};
+use super::{Guard, OpenError, OpenRings, Ring, RingOptions, find_link, find_mirror_link};
 use crate::interface::{InterfaceName, MirrorInterface, NodeInterface};
 use crate::sys::device::Link;
 use crate::sys::interface_state;
 use crate::sys::nic_losses::NicLosses;
 use crate::sys::packet_socket::{bind, enter_promiscuous_mode};
 use crate::sys::socket_option::{get_option, set_option};
-pub use queue::PacketQueue;
+use queue::PacketQueue;
 
 const PACKET_IGNORE_OUTGOING: i32 = 23;
 
 /// Bytes of a block. Holds any frame, and is small because a link with little traffic fills no block: the kernel
-/// retires each after a timeout, so more blocks mean a longer history.
+/// retires each after a timeout, so more blocks outlast a longer pause of the receive thread.
 pub(super) const BLOCK_BYTES: usize = 128 << 10;
-/// Blocks that an interface has beside the history, for the kernel to receive into. All queues share them.
-const RESERVE: usize = (16 << 20) / BLOCK_BYTES;
-/// Blocks that the kernel should have for each queue. With many queues a part of the history is used for them.
-const WANTED_RESERVE: usize = (4 << 20) / BLOCK_BYTES;
+/// Blocks that the queues of an interface share for the kernel to receive into.
+const SHARED_BLOCKS: usize = (32 << 20) / BLOCK_BYTES;
 /// Blocks below which a queue loses frames at any rate.
-const MIN_BLOCKS: usize = 8;
-/// Each thread uses up a block in 20 to 40 ms however little arrives: with 64 of them the history would last 0.1 s.
+const MIN_BLOCKS: usize = 4;
+/// Leaves each thread 4 MiB to receive into.
 const MAX_MIRROR_THREADS: u32 = 8;
 
-/// Distance in blocks from the kernel's current block to the one that `__packet_rcv_has_room` checks first.
-fn room_check_offset(ring_blocks: usize) -> usize {
-    ring_blocks / 4
+fn threads(options: &RingOptions) -> usize {
+    options.node_threads.max(1) as usize
 }
 
-/// Blocks of the history and of the kernel's reserve, for one of `queues` queues that share the memory.
-fn blocks_per_queue(history_bytes: u64, queues: usize) -> (usize, usize) {
-    let history = usize::try_from(history_bytes).unwrap_or(usize::MAX) / BLOCK_BYTES;
-    let blocks = ((history + RESERVE) / queues).clamp(MIN_BLOCKS, i32::MAX as usize / 2);
-    let reserve = (RESERVE / queues).max(WANTED_RESERVE).min(blocks / 2);
-    // Keeps the kernel's room check off the oldest block of the history, which always has `TP_STATUS_USER`.
-    let reserve = reserve - usize::from(reserve == room_check_offset(blocks));
-    (blocks - reserve, reserve)
+fn blocks_per_queue(options: &RingOptions) -> usize {
+    (SHARED_BLOCKS / threads(options)).max(MIN_BLOCKS)
 }
 
-/// Refuses what [`open`] would refuse, as far as that shows without opening anything.
+/// Refuses what [`History::new`] and [`open`] would refuse, as far as that shows without opening anything.
 ///
 /// # Errors
 /// See [`OpenError`].
 pub fn check(interface: &InterfaceName, options: &RingOptions) -> Result<(), OpenError> {
     find_link(interface)?;
-    check_memory(interface, options)
+    check_memory(interface, options, History::bytes(options))
 }
 
-fn check_memory(interface: &InterfaceName, options: &RingOptions) -> Result<(), OpenError> {
-    let threads = options.node_threads.max(1) as usize;
-    let (history, reserve) = blocks_per_queue(options.history_bytes, threads);
-    let bytes = ((history + reserve) * BLOCK_BYTES * threads) as u64;
-    memory_budget::check(interface.as_str(), bytes, ChargedTo::Machine)
+/// Checks that the rings fit beside a history of so many bytes that does not exist yet.
+fn check_memory(
+    interface: &InterfaceName,
+    options: &RingOptions,
+    history_bytes: u64,
+) -> Result<(), OpenError> {
+    let rings = (blocks_per_queue(options) * BLOCK_BYTES * threads(options)) as u64;
+    let allocations = [(history_bytes, ChargedTo::HugePages), (rings, ChargedTo::Machine)];
+    memory_budget::check(interface.as_str(), &allocations)
 }
 
 /// Opens the ring on a node interface, with one queue per thread. The kernel distributes flows over the queues by
@@ -74,7 +69,7 @@ fn check_memory(interface: &InterfaceName, options: &RingOptions) -> Result<(), 
 ///
 /// # Errors
 /// See [`OpenError`].
-pub fn open(interface: &NodeInterface, options: &RingOptions) -> Result<OpenRings<PacketQueue>, OpenError> {
+pub fn open(interface: &NodeInterface, options: &RingOptions) -> Result<OpenRings, OpenError> {
     let link = find_link(&interface.name)?;
     let selection = FrameSelection {
         promiscuous: interface.promiscuous,
@@ -88,6 +83,7 @@ pub(super) fn check_mirror(interface: &MirrorInterface, options: &RingOptions) -
     check_memory(
         &interface.0,
         &mirror_options(find_mirror_link(interface)?, options),
+        History::bytes(options),
     )
 }
 
@@ -105,7 +101,7 @@ fn mirror_options(link: Link, options: &RingOptions) -> RingOptions {
 pub(super) fn open_mirror(
     interface: &MirrorInterface,
     options: &RingOptions,
-) -> Result<OpenRings<PacketQueue>, OpenError> {
+) -> Result<OpenRings, OpenError> {
     let name = &interface.0;
     let link = find_mirror_link(interface)?;
     let drop = drop_received(interface)?;
@@ -144,17 +140,16 @@ fn open_queues(
     link: Link,
     selection: FrameSelection,
     options: &RingOptions,
-) -> Result<OpenRings<PacketQueue>, OpenError> {
-    check_memory(interface, options)?;
+) -> Result<OpenRings, OpenError> {
+    check_memory(interface, options, 0)?;
     let name = interface.as_str();
-    let threads = options.node_threads.max(1) as usize;
-    let (history, reserve) = blocks_per_queue(options.history_bytes, threads);
+    let threads = threads(options);
     let mut queues = Vec::with_capacity(threads);
     let received_only = selection.is_mirror || link.loopback;
     let mut group = None;
     for _ in 0..threads {
         let fd = open_blocked_socket(received_only).map_err(|(step, e)| OpenError::at(name, step, e))?;
-        let queue = PacketQueue::new(fd, history, reserve)
+        let queue = PacketQueue::new(fd, blocks_per_queue(options))
             .map_err(|e| OpenError::at(name, "set up the TPACKET_V3 ring", e))?;
         bind(queue.socket(), link.index, libc::ETH_P_ALL as u16)
             .map_err(|e| OpenError::at(name, "bind the AF_PACKET socket", e))?;
@@ -185,7 +180,10 @@ fn open_queues(
     }
     Ok(OpenRings {
         guard: Guard::of(promiscuity),
-        queues,
+        queues: queues
+            .into_iter()
+            .map(|queue| Box::new(queue) as Box<dyn Ring>)
+            .collect(),
         mode: CaptureMode::AfPacket,
         refusals: Vec::new(),
     })
@@ -233,24 +231,4 @@ fn join_fanout(fd: BorrowedFd<'_>, group: Option<u16>) -> io::Result<u16> {
     set_option(fd, libc::SOL_PACKET, libc::PACKET_FANOUT, &option)?;
     let option: u32 = get_option(fd, libc::SOL_PACKET, libc::PACKET_FANOUT)?;
     Ok(option as u16)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn memory_does_not_depend_on_the_number_of_queues() {
-        assert_eq!(blocks_per_queue(64 << 20, 1), (512, 128));
-        assert_eq!(blocks_per_queue(64 << 20, 4), (128, 32));
-        assert_eq!(blocks_per_queue(64 << 20, 64), (5, 5));
-        assert_eq!(blocks_per_queue(0, 1), (64, 64));
-        assert_eq!(blocks_per_queue(0, 64), (4, 4));
-    }
-
-    #[test]
-    fn the_reserve_is_never_a_quarter_of_the_ring() {
-        assert_eq!(blocks_per_queue(48 << 20, 1), (385, 127));
-        assert_eq!(blocks_per_queue(64 << 20, 5), (97, 31));
-    }
 }

@@ -5,9 +5,7 @@
 //! back. All queues use the same mode. The XDP program stamps each frame. The fill rings get their buffers before the
 //! sockets enter the map of the program, so no frame is redirected to a socket without a buffer.
 
-mod clock_offsets;
-mod history;
-mod hold_counts;
+mod clock_offset;
 mod program;
 mod queue;
 mod socket;
@@ -21,18 +19,19 @@ use std::time::{Duration, Instant};
 use trawl_control::CaptureMode;
 use xsk_rs::config::BindFlags;
 
+use super::history::History;
 use super::memory_budget::{self, ChargedTo};
-use super::{Guard, OpenError, OpenRings, RingOptions, find_mirror_link};
+use super::{Guard, OpenError, OpenRings, Ring, RingOptions, find_mirror_link};
 use crate::interface::MirrorInterface;
 use crate::sys::device::{self, Link};
 use crate::sys::ethtool::Ethtool;
 use crate::sys::interface_state;
 use crate::sys::nic_losses::NicLosses;
 use crate::sys::packet_socket::enter_promiscuous_mode;
-use clock_offsets::ClockOffsets;
+use clock_offset::ClockOffset;
 pub(super) use program::owned;
 use program::{Hook, XdpProgram};
-pub use queue::XdpQueue;
+use queue::XdpQueue;
 use socket::{BoundSocket, RegisteredUmem};
 use umem_layout::UmemLayout;
 
@@ -48,8 +47,9 @@ struct Plan {
     layout: UmemLayout,
 }
 
-/// Plans the rings, and refuses what shows without changing the interface.
-fn plan(interface: &MirrorInterface, options: &RingOptions) -> Result<Plan, OpenError> {
+/// Plans the rings beside a history of so many bytes that does not exist yet. Refuses what shows without changing the
+/// interface.
+fn plan(interface: &MirrorInterface, history_bytes: u64) -> Result<Plan, OpenError> {
     let name = interface.0.as_str();
     let link = find_mirror_link(interface)?;
     let tool = Ethtool::open().map_err(|e| OpenError::at(name, "open an ethtool socket", e))?;
@@ -59,25 +59,29 @@ fn plan(interface: &MirrorInterface, options: &RingOptions) -> Result<Plan, Open
     let driver = tool
         .driver(&interface.0)
         .map_or_else(|_| String::new(), |driver| driver.name);
-    let layout = UmemLayout::new(mtu, &driver, options.history_bytes, queues);
-    if !socket::fits_huge_pages(&layout, queues) {
-        memory_budget::check(name, layout.byte_length() * u64::from(queues), ChargedTo::Cgroup)?;
-    }
+    let layout = UmemLayout::new(mtu, &driver, queues);
+    let charged_to = if layout.fills_huge_pages() {
+        ChargedTo::HugePages
+    } else {
+        ChargedTo::Cgroup
+    };
+    let buffers = (layout.byte_length() * u64::from(queues), charged_to);
+    memory_budget::check(name, &[(history_bytes, ChargedTo::HugePages), buffers])?;
     Ok(Plan { link, queues, layout })
 }
 
-/// Refuses what [`open`] would refuse, as far as that shows without changing the interface.
+/// Refuses what [`History::new`] and [`open`] would refuse, as far as that shows without changing the interface.
 pub(super) fn check(interface: &MirrorInterface, options: &RingOptions) -> Result<(), OpenError> {
-    plan(interface, options).map(drop)
+    plan(interface, History::bytes(options)).map(drop)
 }
 
 /// Opens every receive queue of a mirror interface in the best mode that all of them support.
 ///
 /// # Errors
 /// See [`OpenError`].
-pub fn open(interface: &MirrorInterface, options: &RingOptions) -> Result<OpenRings<XdpQueue>, OpenError> {
+pub fn open(interface: &MirrorInterface, options: &RingOptions) -> Result<OpenRings, OpenError> {
     let name = interface.0.as_str();
-    let Plan { link, queues, layout } = plan(interface, options)?;
+    let Plan { link, queues, layout } = plan(interface, 0)?;
     let mut refusals = Vec::new();
     let mut attempt = Opener {
         name,
@@ -92,7 +96,10 @@ pub fn open(interface: &MirrorInterface, options: &RingOptions) -> Result<OpenRi
             Ok((queues, mode, guard)) => {
                 return Ok(OpenRings {
                     guard,
-                    queues,
+                    queues: queues
+                        .into_iter()
+                        .map(|queue| Box::new(queue) as Box<dyn Ring>)
+                        .collect(),
                     mode,
                     refusals,
                 });
@@ -179,12 +186,18 @@ impl Opener<'_> {
         }
         let counts = Arc::new(redirect.into_counters());
         // The same offset for all queues, or its measuring error would reorder their frames.
-        let clock_offsets = ClockOffsets::new();
+        let clock_offset = ClockOffset::new();
         let mut queues: Vec<_> = (0..)
             .zip(bound)
             .map(|(queue, socket)| {
-                let (counts, clock_offsets) = (Arc::clone(&counts), clock_offsets.clone());
-                XdpQueue::new(queue, socket, &self.layout, mode, counts, clock_offsets)
+                XdpQueue::new(
+                    queue,
+                    socket,
+                    &self.layout,
+                    mode,
+                    Arc::clone(&counts),
+                    clock_offset,
+                )
             })
             .collect();
         if let Some(first) = queues.first_mut() {
@@ -238,9 +251,7 @@ fn explain(step: &str, error: &io::Error, name: &str, multi_buffer: bool) -> Str
         Some(libc::EBUSY | libc::EEXIST) => {
             "; another program holds the interface: find it with `ip link` or `bpftool net`"
         }
-        Some(libc::ENOBUFS | libc::ENOMEM) => {
-            "; give the process CAP_IPC_LOCK or a higher RLIMIT_MEMLOCK, or less history"
-        }
+        Some(libc::ENOBUFS | libc::ENOMEM) => "; give the process CAP_IPC_LOCK or a higher RLIMIT_MEMLOCK",
         Some(libc::ERANGE | libc::E2BIG) => "; the MTU is too large for it",
         Some(libc::ENETDOWN) => "; bring the interface up with `ip link set up`",
         _ => "",

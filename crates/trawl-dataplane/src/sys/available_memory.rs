@@ -1,8 +1,11 @@
 //! Memory that this process can still allocate, before the kernel ends it for taking more: by the limits of its
-//! cgroups (version 1 and 2), and by what the machine has left.
+//! cgroups (version 1 and 2), and by what the machine has left. Memory that was promised is not available.
 
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+pub(crate) const HUGE_PAGE: u64 = 2 << 20;
 
 /// Files of a cgroup: limit, usage, and the statistics that are reclaimable.
 const V1: [&str; 4] = [
@@ -22,6 +25,42 @@ pub(crate) struct AvailableMemory {
     pub cgroup_limit: Option<u64>,
 }
 
+impl AvailableMemory {
+    fn without_promises(self) -> Self {
+        let bytes = self.bytes.saturating_sub(PROMISED.load(Ordering::Relaxed));
+        Self { bytes, ..self }
+    }
+}
+
+/// The bytes of all promises of this process.
+static PROMISED: AtomicU64 = AtomicU64::new(0);
+
+/// Memory that a history may still take without another check. The kernel does not know of it yet.
+#[derive(Debug, Default)]
+pub(crate) struct Promise(u64);
+
+impl Promise {
+    pub fn set(&mut self, bytes: u64) {
+        PROMISED.fetch_add(bytes.wrapping_sub(self.0), Ordering::Relaxed);
+        self.0 = bytes;
+    }
+}
+
+impl Drop for Promise {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
+/// The bytes of the free huge pages, which count neither for a cgroup nor for what the machine has left.
+pub(crate) fn in_huge_pages() -> u64 {
+    let table = read_to_string("/proc/meminfo").unwrap_or_default();
+    let free = table
+        .lines()
+        .find_map(|line| line.strip_prefix("HugePages_Free:"));
+    free.and_then(|pages| pages.trim().parse().ok()).unwrap_or(0) * HUGE_PAGE
+}
+
 /// What the machine has left. `None` when the kernel does not say.
 pub(crate) fn on_machine() -> Option<AvailableMemory> {
     let table = read_to_string("/proc/meminfo").ok()?;
@@ -29,10 +68,11 @@ pub(crate) fn on_machine() -> Option<AvailableMemory> {
         .lines()
         .find_map(|line| line.strip_prefix("MemAvailable:"))?;
     let kib: u64 = available.trim().trim_end_matches(" kB").parse().ok()?;
-    Some(AvailableMemory {
+    let available = AvailableMemory {
         bytes: kib * 1024,
         cgroup_limit: None,
-    })
+    };
+    Some(available.without_promises())
 }
 
 /// What the cgroup of this process and those above it leave; the least. `None` without a limit.
@@ -43,7 +83,8 @@ pub(crate) fn in_cgroup() -> Option<AvailableMemory> {
     let limits = directories
         .iter()
         .flat_map(|directory| [read(directory, V1), read(directory, V2)]);
-    limits.flatten().min_by_key(|available| available.bytes)
+    let least = limits.flatten().min_by_key(|available| available.bytes);
+    least.map(AvailableMemory::without_promises)
 }
 
 /// The memory cgroups of a process, each followed by those above it, as far as they are mounted.

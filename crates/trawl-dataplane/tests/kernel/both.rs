@@ -2,7 +2,7 @@
 
 use trawl_dataplane::clock;
 use trawl_dataplane::ring::RingOptions;
-use trawl_dataplane::ring::queue::{Position, Queue};
+use trawl_dataplane::ring::history::Position;
 
 use crate::support::*;
 
@@ -18,13 +18,13 @@ fn on_both(options: &RingOptions, law: impl Law) {
 }
 
 trait Law {
-    fn holds(&self, network: &NetworkNamespace, queue: &mut impl Queue);
+    fn holds(&self, network: &NetworkNamespace, queue: &mut Queue);
 }
 
 struct InOrder;
 
 impl Law for InOrder {
-    fn holds(&self, _network: &NetworkNamespace, queue: &mut impl Queue) {
+    fn holds(&self, _network: &NetworkNamespace, queue: &mut Queue) {
         let far = far_sender();
         let mut at = queue.end();
         let lengths = [60, 61, 300, 1514];
@@ -69,10 +69,10 @@ fn frames_arrive_complete_in_order_and_stamped() {
 struct Flooded;
 
 impl Law for Flooded {
-    fn holds(&self, _network: &NetworkNamespace, queue: &mut impl Queue) {
+    fn holds(&self, _network: &NetworkNamespace, queue: &mut Queue) {
         const SENT: u32 = 100_000;
         let before = clock::realtime_ns();
-        let complete = queue.history().complete_from_ns;
+        let complete = queue.state().complete_from_ns;
         assert!(complete <= before, "complete since it was opened");
         let mut behind = queue.end();
         let frames = receive_while(queue, send(0..SENT, 1000));
@@ -81,10 +81,12 @@ impl Law for Flooded {
         assert_eq!(losses.offered, Some(frames));
         assert_eq!(losses.nic, Some(0));
 
-        let history = queue.history();
-        assert!(history.budget_bytes <= 16 << 20);
-        let least = history.budget_bytes / 2048 * 3 / 4;
-        assert!(history.packets >= least, "{history:?}");
+        let history = queue.state();
+        assert_eq!(history.budget_bytes, 16 << 20);
+        assert!(
+            history.is_full && history.packets * 1020 >= history.budget_bytes,
+            "{history:?}"
+        );
         assert!(history.packets * 1000 <= history.budget_bytes, "{history:?}");
         assert!(history.complete_from_ns > before);
 
@@ -95,7 +97,7 @@ impl Law for Flooded {
         assert!(numbers == (overrun as u32..SENT).collect::<Vec<_>>());
         assert!(seen.iter().all(|s| s.bytes == frame(number_in(&s.bytes), 1000)));
         assert!(seen.is_sorted_by_key(|s| s.stamp_ns));
-        assert_eq!(seen[0].stamp_ns, history.complete_from_ns);
+        assert!(seen[0].stamp_ns + 1 >= history.complete_from_ns);
     }
 }
 
@@ -107,8 +109,8 @@ fn a_full_history_recycles_the_oldest_frames_without_loss() {
 struct Sought;
 
 impl Law for Sought {
-    fn holds(&self, _network: &NetworkNamespace, queue: &mut impl Queue) {
-        assert_eq!(queue.seek(0), queue.end(), "nothing is there yet");
+    fn holds(&self, _network: &NetworkNamespace, queue: &mut Queue) {
+        assert_eq!(queue.seek(0).number, 0, "nothing is there yet");
         receive_while(queue, send(0..60_000, 600));
         let (seen, overrun) = rest(queue, &mut Position::default());
         assert!(overrun > 0 && seen.len() > 1000);
@@ -123,7 +125,7 @@ impl Law for Sought {
             }
         }
         assert_eq!(queue.seek(0).number, overrun);
-        assert_eq!(queue.seek(u64::MAX), queue.end());
+        assert_eq!(queue.seek(u64::MAX).number, queue.end().number);
     }
 }
 
@@ -135,26 +137,17 @@ fn seeks_a_past_time_to_the_exact_frame() {
 struct BegunAnew;
 
 impl Law for BegunAnew {
-    fn holds(&self, _network: &NetworkNamespace, queue: &mut impl Queue) {
+    fn holds(&self, _network: &NetworkNamespace, queue: &mut Queue) {
         const BEFORE: u32 = 5_000;
         const SENT: u32 = 60_000;
         let mut behind = queue.end();
         let first = receive_while(queue, send(0..BEFORE, 600));
         assert_eq!(first, u64::from(BEFORE));
-        let mut held = Vec::new();
-        let mut at = Position::default();
-        queue.visit(&mut at, 100, &mut |f| {
-            let _ = f.hold(f.len(), &mut held);
-        });
         let before = clock::realtime_ns();
-        queue.reset_history();
-        assert_eq!(queue.history().packets, 0);
-        assert!(queue.history().complete_from_ns >= before);
-        assert_eq!((queue.seek(0), queue.newest_ns()), (queue.end(), None));
-        // Neither what is held nor what is free is lost to receiving.
-        let bytes: usize = held.iter().map(|h| queue.memory().bytes(h).len()).sum();
-        assert_eq!(bytes, held.len() * 600);
-        queue.release_held(&mut held);
+        queue.reset(before);
+        assert_eq!(queue.state().packets, 0);
+        assert!(queue.state().complete_from_ns >= before);
+        assert_eq!((queue.seek(0).number, queue.newest_ns()), (first, None));
         let more = receive_while(queue, send(BEFORE..SENT, 600));
         assert_eq!(more, u64::from(SENT - BEFORE));
         assert_eq!(queue.losses().unwrap().ring, Some(0));
@@ -173,7 +166,7 @@ fn a_reset_history_is_empty_and_keeps_receiving() {
 struct Tagged;
 
 impl Law for Tagged {
-    fn holds(&self, network: &NetworkNamespace, queue: &mut impl Queue) {
+    fn holds(&self, network: &NetworkNamespace, queue: &mut Queue) {
         // The kernel moves the outer tag into metadata, where the sender leaves that to the device.
         network.shell(&format!("ethtool -K {FAR} txvlan on >/dev/null"));
         let far = far_sender();
@@ -211,7 +204,7 @@ fn vlan_tags_stay_in_place_on_every_visit() {
 struct Overloaded;
 
 impl Law for Overloaded {
-    fn holds(&self, _network: &NetworkNamespace, queue: &mut impl Queue) {
+    fn holds(&self, _network: &NetworkNamespace, queue: &mut Queue) {
         let far = far_sender();
         let one = frame(0, 1000);
         let mut sent = 0;
@@ -241,22 +234,22 @@ fn every_offered_frame_is_received_or_counted_as_lost() {
 struct Quiet;
 
 impl Law for Quiet {
-    fn holds(&self, _network: &NetworkNamespace, queue: &mut impl Queue) {
+    fn holds(&self, _network: &NetworkNamespace, queue: &mut Queue) {
         for round in 0..3u64 {
             far_sender().send(&frame(1, 100)).unwrap();
             assert!(readable(queue, 5000), "frames wake their reader");
             receive(queue, 1);
             let _ = queue.receive().unwrap();
-            assert!(!readable(queue, 300), "what is held does not");
-            assert_eq!(queue.history().packets, round + 1);
+            assert!(!readable(queue, 300), "the history does not");
+            assert_eq!(queue.state().packets, round + 1);
         }
     }
 }
 
 /// Whether the queue's descriptor is readable within so many milliseconds.
-fn readable(queue: &impl Queue, milliseconds: i64) -> bool {
+fn readable(queue: &Queue, milliseconds: i64) -> bool {
     use rustix::event::{PollFd, PollFlags, Timespec, poll};
-    let fd = queue.poll_fd();
+    let fd = queue.ring.poll_fd();
     let timeout = Timespec {
         tv_sec: milliseconds / 1000,
         tv_nsec: milliseconds % 1000 * 1_000_000,

@@ -10,13 +10,10 @@ use std::time::Instant;
 use rustix::thread::{
     CapabilitySet, CapabilitySets, LinkNameSpaceType, move_into_link_name_space, set_capabilities,
 };
-use trawl_dataplane::buffers::batch::{Batch, BatchedPacket, Packet, PacketLocation};
+use trawl_dataplane::InterfaceName;
+use trawl_dataplane::buffers::batch::{Batch, BatchedPacket};
 use trawl_dataplane::feed::{self, FeedError, FeedOutput, SendReport, TapLink, Veth};
-use trawl_dataplane::ring::OpenRings;
-use trawl_dataplane::ring::memory::FrameMemory;
-use trawl_dataplane::ring::queue::Queue;
-use trawl_dataplane::ring::tpacket::PacketQueue;
-use trawl_dataplane::{Engine, InterfaceName};
+use trawl_dataplane::ring::queue::Frame;
 use trawl_fixtures::process::KillOnDrop;
 use trawl_traffic::test_support::unused_namespace_name;
 
@@ -77,7 +74,7 @@ impl Analyzer {
         there.join().unwrap()
     }
 
-    pub fn reader(&self) -> OpenRings<PacketQueue> {
+    pub fn reader(&self) -> support::Opened {
         self.inside(|| support::node_at(MON, &history(8 << 20)))
     }
 }
@@ -88,30 +85,17 @@ impl Drop for Analyzer {
     }
 }
 
-/// The memory of a ring that keeps nothing, for batches whose bytes are copied.
-pub fn no_memory() -> FrameMemory {
-    support::node(&history(1 << 20)).queues[0].memory()
-}
-
-pub fn batch(frames: &[Vec<u8>], memory: &FrameMemory) -> Batch {
-    let (mut packets, mut copied) = (Vec::new(), Vec::new());
-    for frame in frames {
-        packets.push(Packet {
+pub fn batch(frames: &[Vec<u8>]) -> Batch {
+    let mut batch = Batch::default();
+    for bytes in frames {
+        batch.push(&Frame {
+            bytes,
+            wire_length: bytes.len() as u32,
             stamp_ns: 1,
-            wire_length: frame.len() as u32,
-            kept: frame.len() as u32,
             unfinished_checksum: false,
-            location: PacketLocation::Copied(copied.len()),
         });
-        copied.extend_from_slice(frame);
     }
-    Batch {
-        queue: 0,
-        packets,
-        copied,
-        held: vec![],
-        memory: memory.clone(),
-    }
+    batch
 }
 
 pub fn all(batch: &Batch) -> Vec<BatchedPacket<'_>> {
@@ -146,7 +130,7 @@ fn copied_frames_of_all_sizes_and_tags_arrive_unchanged() {
     let mut reader = analyzer.reader();
     let queue = &mut reader.queues[0];
     let (frames, mut from) = (all_sorts(), queue.end());
-    let sent = veth.send(&all(&batch(&frames, &no_memory())));
+    let sent = veth.send(&all(&batch(&frames)));
     let length = frames.iter().map(|f| f.len() as u64).sum();
     assert_eq!(
         sent,
@@ -161,7 +145,7 @@ fn copied_frames_of_all_sizes_and_tags_arrive_unchanged() {
 }
 
 #[test]
-fn sends_multi_buffer_frames_from_af_xdp_memory() {
+fn sends_multi_buffer_frames_that_af_xdp_received() {
     let network = enter_network();
     network.shell("ip link set near0 mtu 9000; ip link set far0 mtu 9000");
     let mut mirror = support::mirror(&history(16 << 20));
@@ -180,25 +164,10 @@ fn sends_multi_buffer_frames_from_af_xdp_memory() {
         far.send(frame).unwrap();
     }
     receive(from, frames.len() as u64);
-    let mut batch = batch(&[], &from.memory());
-    from.visit(&mut at, 100, &mut |frame| {
-        let first = batch.held.len();
-        assert!(
-            frame.hold(frame.len(), &mut batch.held),
-            "this ring can hold frames"
-        );
-        batch.packets.push(Packet {
-            stamp_ns: frame.stamp_ns,
-            wire_length: frame.wire_length,
-            kept: frame.len() as u32,
-            unfinished_checksum: false,
-            location: PacketLocation::Held(first, batch.held.len() - first),
-        });
-    });
-    assert!(batch.held.len() > frames.len(), "none had several buffers");
+    let mut batch = Batch::default();
+    from.visit(&mut at, 100, &mut |frame| batch.push(frame));
     let sent = veth.send(&all(&batch));
     assert_eq!((sent.packets, sent.dropped, sent.problem), (6, 0, None));
-    from.release_held(&mut batch.held);
     receive(to, frames.len() as u64);
     assert_eq!(bytes(rest(to, &mut read_from).0), frames);
 }
@@ -244,7 +213,6 @@ fn the_link_carries_only_unchanged_copies() {
 fn a_stuck_reader_does_not_affect_other_feeds() {
     let _network = enter_network();
     let (lazy, eager) = (Analyzer::new(), Analyzer::new());
-    let memory = no_memory();
     let mut feeds = [&lazy, &eager].map(veth);
     let _unread = lazy.reader();
     let mut reader = eager.reader();
@@ -253,7 +221,7 @@ fn a_stuck_reader_does_not_affect_other_feeds() {
     let mut slow_sends = 0;
     for round in 0..200u32 {
         let frames: Vec<_> = (0..100).map(|n| frame(round * 100 + n, 1400)).collect();
-        let batch = batch(&frames, &memory);
+        let batch = batch(&frames);
         for feed in &mut feeds {
             let began = Instant::now();
             let sent = feed.send(&all(&batch));
@@ -275,7 +243,7 @@ fn a_stuck_reader_does_not_affect_other_feeds() {
 fn reports_an_interface_that_is_down_or_deleted() {
     let _network = enter_network();
     let analyzer = Analyzer::new();
-    let batch = batch(&[frame(1, 60), frame(2, 60)], &no_memory());
+    let batch = batch(&[frame(1, 60), frame(2, 60)]);
     let mut veth = veth(&analyzer);
     assert_eq!(veth.send(&all(&batch)).packets, 2);
     analyzer.shell(&format!("ip link set {MON} down"));
@@ -322,7 +290,7 @@ fn an_engine_feed_carries_all_frames_and_reports_problems() {
     const FRAMES: u32 = 5000;
     let network = enter_network();
     let analyzer = Analyzer::new();
-    let engine = Engine::start(support::mirror(&history(16 << 20))).unwrap();
+    let engine = support::mirror_engine(&history(16 << 20));
     let veth = veth(&analyzer);
     let feed = engine
         .feed(MON.into(), &Default::default(), vec![Box::new(veth)])
@@ -387,10 +355,9 @@ fn conversations_stay_on_one_queue_of_the_analyzer() {
     let mut senders = [veth.try_clone().unwrap(), veth];
     let mut reader = analyzer.inside(|| support::try_mirror(MON, &history(8 << 20)).unwrap());
     assert_eq!(reader.queues.len(), QUEUES as usize);
-    let memory = no_memory();
     for number in 0..10 * FLOWS {
         let datagram = datagram(number);
-        let pair = batch(&[datagram.clone(), reply(&datagram)], &memory);
+        let pair = batch(&[datagram.clone(), reply(&datagram)]);
         let sent = senders[(number % FLOWS % 2) as usize].send(&all(&pair));
         assert_eq!((sent.packets, sent.problem), (2, None));
     }
@@ -419,7 +386,7 @@ fn a_loopback_can_be_fed() {
     let _network = enter_network();
     let analyzer = Analyzer::new();
     let mut veth = Veth::create(&mon(), analyzer.netns(), tap(LOOPBACK_MTU)).unwrap();
-    let sent = veth.send(&all(&batch(&[frame(1, 65_000)], &no_memory())));
+    let sent = veth.send(&all(&batch(&[frame(1, 65_000)])));
     assert_eq!((sent.packets, sent.problem), (1, None));
 }
 
@@ -429,7 +396,7 @@ fn drops_only_the_frame_that_is_too_long() {
     let analyzer = Analyzer::new();
     let mut veth = veth(&analyzer);
     let frames = [frame(1, 60), frame(2, 20_000), frame(3, 60)];
-    let sent = veth.send(&all(&batch(&frames, &no_memory())));
+    let sent = veth.send(&all(&batch(&frames)));
     assert_eq!((sent.packets, sent.dropped), (2, 1));
     assert!(sent.problem.unwrap().contains("20000 bytes"));
 }
@@ -510,12 +477,10 @@ fn with_capabilities<T: Send + 'static>(
 fn a_feed_needs_only_net_admin_and_net_raw() {
     let network = enter_network();
     let analyzer = Analyzer::new();
-    let (netns, memory) = (analyzer.netns(), no_memory());
+    let netns = analyzer.netns();
     let enough = CapabilitySet::NET_ADMIN | CapabilitySet::NET_RAW;
     let sent = with_capabilities(enough, move || {
-        create(&mon(), netns)
-            .unwrap()
-            .send(&all(&batch(&[frame(1, 60)], &memory)))
+        create(&mon(), netns).unwrap().send(&all(&batch(&[frame(1, 60)])))
     });
     assert_eq!((sent.packets, sent.problem), (1, None));
     assert!(!network.shell("ip -o link").contains("trawlf"));

@@ -2,7 +2,7 @@
 
 use trawl_dataplane::feed::{FeedOutput, Veth};
 
-use crate::feed::{Analyzer, MON, all, batch, mon, no_memory, tap};
+use crate::feed::{Analyzer, MON, all, batch, mon, tap};
 use crate::support::{datagram, enter_network, receive};
 
 /// Prints the number of packets that IPv4 has received.
@@ -35,7 +35,7 @@ fn mirrored_broadcasts_do_not_reach_the_stack_of_the_analyzer() {
     let mut veth = Veth::create(&mon(), analyzer.netns(), tap(1500)).unwrap();
     let (mut reader, mut broadcast) = (analyzer.reader(), datagram(1));
     broadcast[..6].fill(0xff);
-    veth.send(&all(&batch(&[broadcast], &no_memory())));
+    veth.send(&all(&batch(&[broadcast])));
     receive(&mut reader.queues[0], 1);
     assert_eq!(analyzer.shell(IP_PACKETS).trim(), "0");
 }

@@ -6,10 +6,10 @@ use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::thread::JoinHandle;
 
 use trawl_dataplane::feed::{FeedOutput, Veth};
-use trawl_dataplane::ring::queue::{Position, Queue};
+use trawl_dataplane::ring::history::Position;
 use trawl_dataplane::{Engine, FeedHandle};
 
-use crate::feed::{Analyzer, MON, all, batch, mon, no_memory, tap};
+use crate::feed::{Analyzer, MON, all, batch, mon, tap};
 use crate::support::*;
 
 const SENT: usize = 1 << 20;
@@ -100,7 +100,7 @@ fn sum(bytes: &[u8]) -> u32 {
 fn check_feed(to: &str, header_bytes: usize) {
     let hosts = Hosts::new();
     let analyzer = Analyzer::new();
-    let engine = Engine::start(node(&history(32 << 20))).unwrap();
+    let engine = node_engine(&history(32 << 20));
     let feed = feed(&engine, &analyzer, 1500);
     let mut reader = analyzer.reader();
     let queue = &mut reader.queues[0];
@@ -182,7 +182,7 @@ fn frames_of_full_length_with_two_tags_fit_every_mtu() {
         let inner_first = double.clone();
         double[12..14].copy_from_slice(&[0x88, 0xa8]);
         let frames = [plain.clone(), tagged(&plain, 7), inner_first, double];
-        let sent = veth.send(&all(&batch(&frames, &no_memory())));
+        let sent = veth.send(&all(&batch(&frames)));
         assert_eq!((sent.packets, sent.problem), (4, None));
         let mut from = queue.end();
         receive(queue, 4);

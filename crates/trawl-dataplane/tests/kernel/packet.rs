@@ -3,7 +3,7 @@
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use trawl_control::CaptureMode;
 use trawl_dataplane::ring::RingOptions;
-use trawl_dataplane::ring::queue::{Position, Queue};
+use trawl_dataplane::ring::history::Position;
 use trawl_traffic::sender::packet::PacketSender;
 
 use crate::support::*;
@@ -73,40 +73,32 @@ fn captures_loopback_frames_once_and_sent_frames_too() {
     }
 }
 
-/// Sends on two CPUs, so that frames arrive on one while the other retires a block. With 48 MiB, the reserve would be
-/// exactly a quarter of the ring.
+/// Sends on two CPUs, so that frames arrive on one while the other retires a block.
 #[test]
 fn full_history_loses_no_frames_from_two_cpus() {
-    // Both senders together fill less than half of the reserve.
+    // Both senders together fill less than a quarter of the ring.
     const BURST: u64 = 2000;
-    for history_bytes in [64 << 20, 48 << 20] {
-        let _network = enter_network();
-        let mut opened = node(&history(history_bytes));
-        let (queue, one) = (&mut opened.queues[0], frame(0, 1500));
-        let send_on = |cpu, far: &PacketSender| {
-            let mut cpus = CpuSet::new();
-            cpus.set(cpu);
-            sched_setaffinity(None, &cpus).unwrap();
-            (0..BURST).for_each(|_| far.send(&one).unwrap());
-        };
-        let allowed = sched_getaffinity(None).unwrap();
-        let cpus = (0..CpuSet::MAX_CPU).filter(|cpu| allowed.is_set(*cpu));
-        let senders = Vec::from_iter(cpus.take(2).map(|cpu| (cpu, far_sender())));
-        let mut lost_after = |rounds| {
-            for _ in 0..rounds {
-                std::thread::scope(|scope| {
-                    for (cpu, far) in &senders {
-                        scope.spawn(|| send_on(*cpu, far));
-                    }
-                });
-                while queue.receive().unwrap().frames > 0 {}
+    let _network = enter_network();
+    let mut opened = node(&history(8 << 20));
+    let (queue, one) = (&mut opened.queues[0], frame(0, 1500));
+    let send_on = |cpu, far: &PacketSender| {
+        let mut cpus = CpuSet::new();
+        cpus.set(cpu);
+        sched_setaffinity(None, &cpus).unwrap();
+        (0..BURST).for_each(|_| far.send(&one).unwrap());
+    };
+    let allowed = sched_getaffinity(None).unwrap();
+    let cpus = (0..CpuSet::MAX_CPU).filter(|cpu| allowed.is_set(*cpu));
+    let senders = Vec::from_iter(cpus.take(2).map(|cpu| (cpu, far_sender())));
+    for _ in 0..100 {
+        std::thread::scope(|scope| {
+            for (cpu, far) in &senders {
+                scope.spawn(|| send_on(*cpu, far));
             }
-            queue.losses().unwrap().ring.unwrap()
-        };
-        // While the history fills, the kernel's room check passes the oldest block once.
-        let while_filling = lost_after(30);
-        assert_eq!(lost_after(100), while_filling, "with {history_bytes} bytes");
+        });
+        while queue.receive().unwrap().frames > 0 {}
     }
+    assert_eq!(queue.losses().unwrap().ring, Some(0));
 }
 
 #[test]

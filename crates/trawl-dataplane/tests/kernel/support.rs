@@ -1,16 +1,17 @@
 //! A network namespace that the thread of the test enters, senders, and what the rings return.
 
-use std::ops::Range;
+use std::io;
+use std::ops::{Deref, DerefMut, Range};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use trawl_dataplane::ring::queue::{Frame, Position, Queue, VisitTotals};
-use trawl_dataplane::ring::tpacket::{self, PacketQueue};
-use trawl_dataplane::ring::xdp::{self, XdpQueue};
-use trawl_dataplane::ring::{OpenRings, RingOptions};
-use trawl_dataplane::{MirrorInterface, NodeInterface, OpenError};
+use trawl_control::CaptureMode;
+use trawl_dataplane::ring::history::{Position, QueueHistory, VisitTotals};
+use trawl_dataplane::ring::queue::{Frame, Losses, ReceivedTotals};
+use trawl_dataplane::ring::{Guard, OpenRings, Ring, RingOptions, tpacket, xdp};
+use trawl_dataplane::{Engine, History, MirrorInterface, NodeInterface, OpenError};
 pub use trawl_fixtures::wait::blocking;
 use trawl_traffic::sender::packet::PacketSender;
 pub use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace, run};
@@ -68,19 +69,93 @@ pub fn history(bytes: u64) -> RingOptions {
     }
 }
 
-pub fn mirror(options: &RingOptions) -> OpenRings<XdpQueue> {
+/// A ring with its part of the history, to which it dereferences.
+#[derive(Debug)]
+pub struct Queue {
+    pub ring: Box<dyn Ring>,
+    history: QueueHistory,
+}
+
+impl Queue {
+    pub fn receive(&mut self) -> io::Result<ReceivedTotals> {
+        self.ring.receive(&mut self.history)
+    }
+
+    pub fn losses(&mut self) -> io::Result<Losses> {
+        self.ring.losses()
+    }
+}
+
+impl Deref for Queue {
+    type Target = QueueHistory;
+
+    fn deref(&self) -> &QueueHistory {
+        &self.history
+    }
+}
+
+impl DerefMut for Queue {
+    fn deref_mut(&mut self) -> &mut QueueHistory {
+        &mut self.history
+    }
+}
+
+/// The rings of an interface with their history, for a test that receives by itself.
+#[derive(Debug)]
+pub struct Opened {
+    pub guard: Guard,
+    pub queues: Vec<Queue>,
+    pub mode: CaptureMode,
+    pub refusals: Vec<String>,
+}
+
+fn new_history(options: &RingOptions) -> History {
+    History::new(&NEAR.parse().unwrap(), options).unwrap()
+}
+
+fn with_history(rings: OpenRings, options: &RingOptions) -> Opened {
+    let history = new_history(options);
+    let queues = rings.queues.into_iter().map(|ring| Queue {
+        history: history.add_queue(ring.opened_ns()).unwrap(),
+        ring,
+    });
+    Opened {
+        guard: rings.guard,
+        queues: queues.collect(),
+        mode: rings.mode,
+        refusals: rings.refusals,
+    }
+}
+
+pub fn mirror_engine(options: &RingOptions) -> Engine {
+    Engine::start(mirror_rings(NEAR, options).unwrap(), &new_history(options)).unwrap()
+}
+
+pub fn node_engine(options: &RingOptions) -> Engine {
+    Engine::start(node_rings(NEAR, options), &new_history(options)).unwrap()
+}
+
+pub fn mirror(options: &RingOptions) -> Opened {
     try_mirror(NEAR, options).unwrap()
 }
 
-pub fn try_mirror(name: &str, options: &RingOptions) -> Result<OpenRings<XdpQueue>, OpenError> {
+pub fn try_mirror(name: &str, options: &RingOptions) -> Result<Opened, OpenError> {
+    mirror_rings(name, options).map(|rings| with_history(rings, options))
+}
+
+fn mirror_rings(name: &str, options: &RingOptions) -> Result<OpenRings, OpenError> {
     xdp::open(&MirrorInterface(name.parse().unwrap()), options)
 }
 
-pub fn node(options: &RingOptions) -> OpenRings<PacketQueue> {
+pub fn node(options: &RingOptions) -> Opened {
     node_at(NEAR, options)
 }
 
-pub fn node_at(name: &str, options: &RingOptions) -> OpenRings<PacketQueue> {
+pub fn node_at(name: &str, options: &RingOptions) -> Opened {
+    with_history(node_rings(name, options), options)
+}
+
+fn node_rings(name: &str, options: &RingOptions) -> OpenRings {
     let interface = NodeInterface {
         name: name.parse().unwrap(),
         promiscuous: true,
@@ -135,17 +210,15 @@ pub struct ReceivedFrame {
 }
 
 pub fn received(frame: &Frame<'_>) -> ReceivedFrame {
-    let mut bytes = Vec::new();
-    frame.copy(frame.len(), &mut bytes);
     ReceivedFrame {
-        bytes,
+        bytes: frame.bytes.to_vec(),
         wire_length: frame.wire_length,
         stamp_ns: frame.stamp_ns,
     }
 }
 
 /// Receives until so many frames have arrived; their bytes as the ring tells them.
-pub fn receive(queue: &mut impl Queue, frames: u64) -> u64 {
+pub fn receive(queue: &mut Queue, frames: u64) -> u64 {
     let (mut arrived, mut bytes) = (0, 0);
     blocking::until_true("the frames have arrived", || {
         let more = queue.receive().unwrap();
@@ -157,7 +230,7 @@ pub fn receive(queue: &mut impl Queue, frames: u64) -> u64 {
 }
 
 /// Receives while a sender runs, and what is left then; how many frames that were.
-pub fn receive_while(queue: &mut impl Queue, sending: Sending) -> u64 {
+pub fn receive_while(queue: &mut Queue, sending: Sending) -> u64 {
     let mut frames = 0;
     while !sending.thread.is_finished() {
         frames += queue.receive().unwrap().frames;
@@ -182,7 +255,7 @@ pub struct Sending {
 }
 
 /// Receives what there is, until nothing comes for a while.
-pub fn drain(queue: &mut impl Queue) -> u64 {
+pub fn drain(queue: &mut Queue) -> u64 {
     let (mut frames, mut quiet) = (0, Instant::now());
     while quiet.elapsed() < Duration::from_millis(100) {
         let arrived = queue.receive().unwrap().frames;
@@ -196,7 +269,7 @@ pub fn drain(queue: &mut impl Queue) -> u64 {
 }
 
 /// All that lies behind a position, in slices.
-pub fn rest(queue: &mut impl Queue, at: &mut Position) -> (Vec<ReceivedFrame>, u64) {
+pub fn rest(queue: &mut Queue, at: &mut Position) -> (Vec<ReceivedFrame>, u64) {
     let (mut all, mut overrun) = (Vec::new(), 0);
     loop {
         let VisitTotals {
@@ -205,7 +278,7 @@ pub fn rest(queue: &mut impl Queue, at: &mut Position) -> (Vec<ReceivedFrame>, u
         } = queue.visit(at, 100, &mut |f| all.push(received(f)));
         overrun += gone;
         if frames == 0 {
-            assert_eq!(*at, queue.end());
+            assert_eq!(at.number, queue.end().number);
             return (all, overrun);
         }
     }

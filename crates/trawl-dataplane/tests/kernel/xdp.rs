@@ -5,91 +5,9 @@ use std::time::Duration;
 use trawl_control::CaptureMode;
 use trawl_dataplane::clock;
 use trawl_dataplane::ring::RingOptions;
-use trawl_dataplane::ring::queue::{Position, Queue};
+use trawl_dataplane::ring::history::Position;
 
 use crate::support::*;
-
-#[test]
-fn held_bytes_outlive_their_ring_but_free_the_queue() {
-    let _network = enter_network();
-    let far = far_sender();
-    let mut opened = mirror(&history(0));
-    let queue = &mut opened.queues[0];
-    let mut at = queue.end();
-    far.send(&frame(7, 200)).unwrap();
-    receive(queue, 1);
-    let mut held = Vec::new();
-    queue.visit(&mut at, 1, &mut |f| assert!(f.hold(150, &mut held)));
-    let memory = queue.memory();
-    drop(opened);
-    let mut again = mirror(&history(0));
-    assert_eq!(again.mode, CaptureMode::Copy);
-    for i in 0..20_000 {
-        far.send(&frame(i, 200)).unwrap();
-        again.queues[0].receive().unwrap();
-    }
-    assert_eq!(memory.bytes(&held[0]), &frame(7, 200)[..150]);
-}
-
-#[test]
-fn a_held_frame_is_never_overwritten() {
-    let _network = enter_network();
-    let mut opened = mirror(&history(8 << 20));
-    let queue = &mut opened.queues[0];
-    let memory = queue.memory();
-    let mut at = queue.end();
-    let (mut held, mut numbers) = (Vec::new(), Vec::new());
-    receive_while(queue, send(0..4000, 500));
-    // Every third frame, every ninth of them twice.
-    queue.visit(&mut at, 4000, &mut |f| {
-        let number = number_in(f.bytes);
-        for _ in 0..match number % 9 {
-            0 => 2,
-            3 | 6 => 1,
-            _ => 0,
-        } {
-            assert!(f.hold(500, &mut held));
-            numbers.push(number);
-        }
-    });
-    assert_eq!(receive_while(queue, send(4000..60_000, 400)), 56_000);
-    for (held, number) in held.iter().zip(&numbers) {
-        assert_eq!(memory.bytes(held), frame(*number, 500));
-    }
-    // In any order, and the doubly held ones only with their second return.
-    while held.len() > numbers.len() / 2 {
-        let mut some = held.split_off(held.len() - held.len() / 3);
-        some.reverse();
-        queue.release_held(&mut some);
-        assert!(some.is_empty());
-        receive_while(queue, send(0..10_000, 300));
-        for (held, number) in held.iter().zip(&numbers) {
-            assert_eq!(memory.bytes(held), frame(*number, 500));
-        }
-    }
-    queue.release_held(&mut held);
-    assert_eq!(queue.losses().unwrap().ring, Some(0));
-    let all = receive_while(queue, send(0..30_000, 300));
-    let history = queue.history();
-    assert_eq!((all, history.packets), (30_000, history.budget_bytes / 2048));
-}
-
-#[test]
-fn limits_held_buffers_to_keep_receiving() {
-    let _network = enter_network();
-    let mut opened = mirror(&history(0));
-    let queue = &mut opened.queues[0];
-    let mut at = queue.end();
-    let mut held = Vec::new();
-    for round in 0..20 {
-        assert_eq!(receive_while(queue, send(0..1000, 60)), 1000);
-        queue.visit(&mut at, 1000, &mut |f| {
-            let _ = f.hold(60, &mut held);
-        });
-        assert_eq!(held.len(), queue.max_held().min(1000 * (round + 1)));
-    }
-    assert_eq!(queue.losses().unwrap().ring, Some(0));
-}
 
 #[test]
 fn the_queues_together_receive_every_frame_once() {
@@ -153,26 +71,18 @@ fn a_frame_without_socket_passes_on_unchanged() {
 }
 
 #[test]
-fn receives_and_holds_multi_buffer_frames_in_driver_mode() {
+fn receives_multi_buffer_frames_in_driver_mode() {
     let _network = enter_network_with(&["mtu", "9000"], &["mtu", "9000"]);
     let mut opened = mirror(&history(32 << 20));
     assert_eq!(opened.mode, CaptureMode::Copy, "{:?}", opened.refusals);
     let queue = &mut opened.queues[0];
-    let memory = queue.memory();
     let far = far_sender();
     let length = |n: u32| [60, 3000, 3824, 3825, 9014, 1514][n as usize % 6];
     let mut at = queue.end();
-    let (mut held, mut frames) = (Vec::new(), 0);
+    let mut frames = 0;
     for n in 0..30_000 {
         far.send(&frame(n, length(n))).unwrap();
         frames += queue.receive().unwrap().frames;
-        if n < 600 {
-            queue.visit(&mut at, 10, &mut |f| {
-                let start = held.len();
-                assert!(f.hold(f.len(), &mut held));
-                assert_eq!(held.len() - start, 1 + f.more.len());
-            });
-        }
     }
     frames += drain(queue);
     let losses = queue.losses().unwrap();
@@ -181,15 +91,7 @@ fn receives_and_holds_multi_buffer_frames_in_driver_mode() {
         (30_000, Some(0), Some(30_000))
     );
 
-    let bytes: Vec<u8> = held.iter().flat_map(|h| memory.bytes(h).to_vec()).collect();
-    let sent: Vec<u8> = (0..)
-        .flat_map(|n| frame(n, length(n)))
-        .take(bytes.len())
-        .collect();
-    assert!(bytes.len() > 1_000_000 && bytes == sent);
-    queue.release_held(&mut held);
-
-    let history = queue.history();
+    let history = queue.state();
     let (seen, overrun) = rest(queue, &mut at);
     assert_eq!(seen.len() as u64, history.packets);
     for (n, seen) in ((30_000 - history.packets as u32)..).zip(&seen) {
@@ -296,7 +198,7 @@ fn busy_polling_receives_every_frame() {
     };
     let mut opened = mirror(&options);
     let queue = &mut opened.queues[0];
-    assert_eq!(queue.batch_delay(), None);
+    assert_eq!(queue.ring.batch_delay(), None);
     assert_eq!(receive_while(queue, send(0..10_000, 100)), 10_000);
 }
 
@@ -314,27 +216,15 @@ fn a_deleted_interface_keeps_its_history_and_counters() {
 }
 
 #[test]
-fn memory_stays_within_budget_and_reserve() {
-    let _network = enter_network();
-    let mut opened = mirror(&history(48 << 20));
-    let queue = &mut opened.queues[0];
-    far_sender().send(&frame(1, 100)).unwrap();
-    receive(queue, 1);
-    let mut place = 0;
-    queue.visit(&mut Position::default(), 1, &mut |f| {
-        place = f.bytes.as_ptr() as usize;
-    });
-    // In the list of mappings: "first-last rights ...", then lines like "Rss: 12 kB".
-    let list = std::fs::read_to_string("/proc/self/smaps").unwrap();
-    let mut lines = list.lines().skip_while(|line| {
-        let range = line.split(' ').next().unwrap_or_default().split_once('-');
-        let ends = range.map(|(a, b)| (usize::from_str_radix(a, 16), usize::from_str_radix(b, 16)));
-        !matches!(ends, Some((Ok(first), Ok(last))) if (first..last).contains(&place))
-    });
-    let resident = lines.find_map(|line| line.strip_prefix("Rss:")).unwrap();
-    let resident: u64 = resident.trim().trim_end_matches(" kB").parse().unwrap();
-    assert_eq!(queue.history().budget_bytes, 48 << 20);
-    assert!((48 << 10..=80 << 10).contains(&resident), "{resident} KiB");
+fn a_frame_whose_buffers_arrive_in_two_calls_is_whole() {
+    let _network = enter_network_with(&["mtu", "9000"], &["mtu", "9000"]);
+    let mut opened = mirror(&history(32 << 20));
+    let (queue, far) = (&mut opened.queues[0], far_sender());
+    // Each has three buffers, and a call takes a power of two.
+    (0..1000).for_each(|n| far.send(&frame(n, 9014)).unwrap());
+    assert_eq!(receive(queue, 1000), 1000 * 9014);
+    let (seen, _) = rest(queue, &mut Position::default());
+    assert!((0..).zip(&seen).all(|(n, seen)| seen.bytes == frame(n, 9014)));
 }
 
 #[test]

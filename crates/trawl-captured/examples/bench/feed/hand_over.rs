@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
 use trawl_dataplane::feed::{RingOutput, Selection};
-use trawl_dataplane::ring::memory::{PREFETCH_DISTANCE, prefetch_bytes};
+use trawl_dataplane::ring::prefetch::{PREFETCH_DISTANCE, prefetch_bytes};
 use trawl_dataplane::ring::queue::Frame;
 use trawl_feed::format::Ring;
 use trawl_feed::reader::Reader;
@@ -79,19 +79,13 @@ fn write_round(
         }
         let began = Instant::now();
         for slot in batch.chunks(slot_bytes) {
-            // As a queue of AF_XDP does for a feed.
-            prefetch_bytes(
-                slot.as_ptr()
-                    .wrapping_add(PREFETCH_DISTANCE as usize * slot_bytes),
-                bytes,
-            );
+            // As a queue of AF_XDP does for the history.
+            prefetch_bytes(slot.as_ptr().wrapping_add(PREFETCH_DISTANCE * slot_bytes), bytes);
             output.offer(&Frame {
                 bytes: &slot[..bytes],
-                more: &[],
                 wire_length: bytes as u32,
                 stamp_ns: written,
                 unfinished_checksum: false,
-                hold_state: None,
             });
         }
         written += output.publish().packets;

@@ -7,17 +7,16 @@ use trawl_control::StopReason;
 use super::ReceiveLoop;
 use crate::clock;
 use crate::feed::direct::DirectFeed;
-use crate::ring::queue::Queue;
 
 /// Interval at which partly filled buffers are written and loss counters are read.
 pub(super) const TICK_NS: u64 = 200_000_000;
 
-impl<Q: Queue> ReceiveLoop<Q> {
+impl ReceiveLoop {
     /// Closes captures whose windows have ended, and flushes buffers that waited long enough.
     pub(super) fn close_due(&mut self, now: u64, drained: bool) {
         // While the ring has frames, the clock says nothing about them: the first one behind a window closes it.
         let complete_until = if drained {
-            now.saturating_sub(self.queue.visibility_delay_ns())
+            now.saturating_sub(self.ring.visibility_delay_ns())
         } else {
             0
         };
@@ -48,10 +47,15 @@ impl<Q: Queue> ReceiveLoop<Q> {
         let behind = self.cursors.iter_mut().flat_map(|c| c.captures.sinks());
         let sinks = self.captures.sinks().chain(behind);
         sinks.for_each(|sink| sink.flush(pool));
+        let readers = self.cursors.iter().map(|cursor| cursor.at);
+        let slowest = readers
+            .chain(self.disk.as_ref().map(|disk| disk.at))
+            .min_by_key(|at| at.number);
+        self.history.expire(now, slowest.unwrap_or(self.live));
         self.sample(now);
         // On a quiet link nothing else tells its writer that time passes.
         self.requests.extend(self.disk.as_ref().map(|disk| disk.id));
-        let traffic = self.traffic.sample(&mut self.queue);
+        let traffic = self.traffic.sample(&mut self.history);
         self.totals.report().traffic = traffic;
         self.direct_feeds.iter_mut().for_each(|f| f.tick(now));
         for ended in self.direct_feeds.extract_if(.., |f| f.feed.is_over()) {
@@ -64,15 +68,15 @@ impl<Q: Queue> ReceiveLoop<Q> {
     }
 
     fn publish_newest(&mut self) {
-        if let Some(newest) = self.queue.newest_ns() {
+        if let Some(newest) = self.history.newest_ns() {
             self.totals.last_packet_ns.store(newest, Ordering::Relaxed);
         }
     }
 
     /// Reads the counters and publishes them.
     fn sample(&mut self, now: u64) {
-        let losses = self.queue.losses();
-        let history = self.queue.history();
+        let losses = self.ring.losses();
+        let history = self.history.state();
         let mut report = self.totals.report();
         report.at_ns = now;
         report.history = history;
@@ -101,7 +105,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
             return;
         }
         self.sample(now);
-        let (clock_source, is_bound) = (self.queue.clock_source(), self.queue.is_bound());
+        let (clock_source, is_bound) = (self.ring.clock_source(), self.ring.is_bound());
         let (samples, pool) = (&self.samples, &mut self.pool);
         let behind = self.cursors.iter_mut().flat_map(|c| c.captures.take_closed());
         for sink in self.captures.take_closed().into_iter().chain(behind) {
@@ -134,13 +138,13 @@ impl<Q: Queue> ReceiveLoop<Q> {
         let Some(mut disk) = self.disk.take() else {
             return;
         };
-        while disk.can_advance(self.queue.end(), &self.pool) {
-            disk.advance(&mut self.queue, &mut self.pool);
+        while disk.can_advance(self.history.end(), &self.pool) {
+            disk.advance(&mut self.history, &mut self.pool);
         }
         let is_drained = self.receive().frames == 0;
         self.deliver_arrived();
         let live_ns = self.live_until_ns(now, is_drained);
-        disk.report((self.queue.end(), live_ns), &mut self.pool);
+        disk.report((self.history.end(), live_ns), &mut self.pool);
         disk.finish(&self.pool);
     }
 

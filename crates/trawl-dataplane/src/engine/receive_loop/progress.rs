@@ -2,9 +2,8 @@
 
 use super::ReceiveLoop;
 use crate::engine::history_cursor::HistoryCursor;
-use crate::ring::queue::Queue;
 
-impl<Q: Queue> ReceiveLoop<Q> {
+impl ReceiveLoop {
     /// Answers requests of writers and senders. `drained`: the last call to the queue returned no frames.
     pub(super) fn report_progress(&mut self, now: u64, drained: bool) {
         if self.requests.is_empty() {
@@ -36,9 +35,9 @@ impl<Q: Queue> ReceiveLoop<Q> {
 
     /// The time until which every frame was received.
     pub(super) fn live_until_ns(&mut self, now: u64, drained: bool) -> u64 {
-        let newest_ns = self.queue.newest_ns().unwrap_or(0);
+        let newest_ns = self.history.newest_ns().unwrap_or(0);
         if drained {
-            newest_ns.max(self.queue.complete_until_ns(now))
+            newest_ns.max(self.ring.complete_until_ns(now))
         } else {
             newest_ns
         }
@@ -50,9 +49,9 @@ impl<Q: Queue> ReceiveLoop<Q> {
         if single_queue || !self.cursors.iter().any(HistoryCursor::waits_for_writer) {
             return;
         }
-        let oldest = self.live.number - self.queue.history().packets;
+        let oldest = self.live.number - self.history.state().packets;
         for cursor in &mut self.cursors {
-            if cursor.must_flush(oldest, self.pool.held) {
+            if cursor.must_flush(oldest) {
                 cursor
                     .captures
                     .sinks()

@@ -7,16 +7,15 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use super::ReceiveLoop;
 use super::closing::TICK_NS;
 use crate::engine::history_cursor::HistoryCursor;
-use crate::ring::queue::Queue;
 
-impl<Q: Queue> ReceiveLoop<Q> {
+impl ReceiveLoop {
     /// Nanoseconds until a capture must be closed, or until the next tick.
     fn until_due(&self, now: u64) -> u64 {
         // Those that wait for their writers cannot be closed before they have read their windows.
         let reading = self.cursors.iter().filter(|c| !c.waits_for_writer());
         let behind = reading.map(|c| c.captures.next_end_ns());
         let next_end_ns = behind.fold(self.captures.next_end_ns(), u64::min);
-        let close_at_ns = next_end_ns.saturating_add(self.queue.visibility_delay_ns());
+        let close_at_ns = next_end_ns.saturating_add(self.ring.visibility_delay_ns());
         close_at_ns.saturating_sub(now).min(TICK_NS)
     }
 
@@ -28,12 +27,12 @@ impl<Q: Queue> ReceiveLoop<Q> {
                 return;
             }
         }
-        let timeout = if self.queue.polls_driver() {
+        let timeout = if self.ring.polls_driver() {
             Duration::ZERO
         } else {
             Duration::from_nanos(self.until_due(now))
         };
-        let ring = self.queue.poll_fd();
+        let ring = self.ring.poll_fd();
         let mut fds = [
             PollFd::from_borrowed_fd(ring, PollFlags::IN),
             PollFd::new(&self.wake, PollFlags::IN),
@@ -53,7 +52,7 @@ impl<Q: Queue> ReceiveLoop<Q> {
 
     fn report_socket_error(&mut self) {
         // A link that is down is reported as such elsewhere, and recovers without reopening the ring.
-        if let Ok(Err(e)) = rustix::net::sockopt::socket_error(self.queue.poll_fd())
+        if let Ok(Err(e)) = rustix::net::sockopt::socket_error(self.ring.poll_fd())
             && e != rustix::io::Errno::NETDOWN
         {
             self.report_problem(Some(format!("receive socket error: {e}")));

@@ -5,12 +5,15 @@ use super::*;
 
 const FRAMES: u64 = 6000;
 
-/// An engine whose frames are stamped from the first one that is sent.
-fn engine(queues: usize, budget: u64, max_held: usize) -> (Engine, Vec<Arc<Wire>>) {
+/// An engine whose frames are stamped from the first one that is sent. Its history has about `budget` frames of
+/// each queue.
+fn engine(queues: usize, budget: u64) -> (Engine, Vec<Arc<Wire>>) {
     let first_ns = Arc::default();
     let wires: Vec<_> = (0..queues).map(|_| Wire::new(&first_ns)).collect();
-    let queues = wires.iter().map(|w| WireQueue::new(w, FRAMES, budget, max_held));
-    (Engine::start(opened(queues.collect())).unwrap(), wires)
+    (
+        Engine::start(opened(&wires), &wire::history(queues, budget)).unwrap(),
+        wires,
+    )
 }
 
 /// Waits until a running capture has written this many packets.
@@ -29,7 +32,7 @@ fn numbers(packets: &[Read]) -> Vec<u64> {
 
 #[test]
 fn frames_of_all_queues_arrive_in_one_file_in_order() {
-    let (engine, wires) = engine(2, 1000, 10_000);
+    let (engine, wires) = engine(2, FRAMES);
     let capture = begin(&engine, spec("udp port 53"));
     for _ in 0..20 {
         wires.iter().for_each(|w| w.send(100));
@@ -66,7 +69,7 @@ impl FeedOutput for Stamps {
 
 #[test]
 fn a_feed_with_one_output_gets_frames_of_all_queues_in_order() {
-    let (engine, wires) = engine(3, 100, 10_000);
+    let (engine, wires) = engine(3, FRAMES);
     let stamps = Arc::default();
     let output = Box::new(Stamps(Arc::clone(&stamps)));
     let feed = engine
@@ -88,7 +91,7 @@ fn a_feed_with_one_output_gets_frames_of_all_queues_in_order() {
 #[test]
 fn the_size_limit_holds_across_queues_and_ends_all() {
     for limit in [20_000, 20_001, 33_333, 50_000] {
-        let (engine, wires) = engine(3, 1000, 10_000);
+        let (engine, wires) = engine(3, FRAMES);
         let capture = begin(
             &engine,
             CaptureSpec {
@@ -117,7 +120,7 @@ fn the_size_limit_holds_across_queues_and_ends_all() {
 
 #[test]
 fn captures_with_equal_filters_get_the_same_packets() {
-    let (engine, wires) = engine(1, 50, 200);
+    let (engine, wires) = engine(1, 100);
     let all: Vec<_> = (0..8)
         .map(|i| {
             begin(
@@ -146,18 +149,17 @@ fn captures_with_equal_filters_get_the_same_packets() {
         assert_eq!(ended.balance.seen, FRAMES);
     }
     assert_eq!(engine.active_captures(), 0);
-    blocking::until_true("all buffers are back", || wires[0].held.load(Relaxed) == 0);
 }
 
 #[test]
 fn captures_a_past_window_from_the_history_at_once() {
-    let (engine, wires) = engine(1, 1000, 64);
+    let (engine, wires) = engine(1, 1000);
     wires[0].send(2000);
     blocking::until_true("all has arrived", || engine.counters().packets == 2000);
     blocking::until_true("the history is reported", || {
         engine
             .history()
-            .is_some_and(|history| history.complete_from_ns == wires[0].stamp(1000))
+            .is_some_and(|history| history.complete_from_ns > wires[0].stamp(990))
     });
     let capture = begin(
         &engine,
@@ -184,7 +186,7 @@ fn captures_a_past_window_from_the_history_at_once() {
 
 #[test]
 fn reports_the_covered_start_when_the_history_is_shorter() {
-    let (engine, wires) = engine(1, 1000, 0);
+    let (engine, wires) = engine(1, 1000);
     wires[0].send(3000);
     blocking::until_true("all has arrived", || engine.counters().packets == 3000);
     // Beside traffic the oldest frames are left out.
@@ -199,19 +201,48 @@ fn reports_the_covered_start_when_the_history_is_shorter() {
         },
     );
     assert_eq!(capture.running.requested_from_ns, wires[0].stamp(490));
-    assert_eq!(capture.running.covered_from_ns, wires[0].stamp(2000));
+    let covered_ns = capture.running.covered_from_ns;
+    let first = (0..3000).find(|n| wires[0].stamp(*n) >= covered_ns).unwrap();
+    assert!((1990..2015).contains(&first), "{first}");
     blocking::until_true("it has come out of the way", || capture.running.written().0 > 500);
     wires[0].send(100);
     blocking::until_true("all has arrived", || engine.counters().packets == 3100);
     engine.stop("done");
     let (ended, packets) = capture.end();
-    assert_eq!(numbers(&packets), (2000..3100).collect::<Vec<_>>());
+    assert_eq!(numbers(&packets), (first..3100).collect::<Vec<_>>());
     assert_eq!(ended.message.as_deref(), Some("done"));
 }
 
 #[test]
+fn a_busy_queue_takes_the_history_of_quiet_ones() {
+    let (engine, wires) = engine(4, 1000);
+    wires[0].send(1000);
+    blocking::until_true("all has arrived", || engine.counters().packets == 1000);
+    wires[1].send(4500);
+    blocking::until_true("all has arrived", || engine.counters().packets == 5500);
+    let quiet_ns = wires[1].stamp(4500) + 100_000_000;
+    blocking::until_true("the link is quiet", || clock::realtime_ns() > quiet_ns);
+    let past = CaptureSpec {
+        trigger_ns: Some(wires[1].stamp(0)),
+        duration_ns: 4500 * wire::STEP_NS,
+        ..spec("")
+    };
+    let capture = begin(&engine, past);
+    let covered_ns = capture.running.covered_from_ns;
+    let first = (0..4500).find(|n| wires[0].stamp(*n) >= covered_ns).unwrap();
+    // Both queues have the same stamps, and lose their oldest frames alike.
+    assert!((740..780).contains(&first), "{first}");
+    let (ended, packets) = capture.end();
+    assert_eq!(ended.balance.lost_history, 0);
+    for (queue, sent) in [(0, 1000), (1, 4500)] {
+        let of_queue = packets.iter().filter(|p| p.queue == Some(queue));
+        assert!(of_queue.map(Read::number).eq(first..sent), "queue {queue}");
+    }
+}
+
+#[test]
 fn rejects_a_trigger_in_the_future() {
-    let (engine, _) = engine(1, 10, 0);
+    let (engine, _) = engine(1, 100);
     let spec = CaptureSpec {
         trigger_ns: Some(clock::realtime_ns() + 5_000_000_000),
         ..spec("")
@@ -227,7 +258,7 @@ fn rejects_a_trigger_in_the_future() {
 
 #[test]
 fn rejects_a_size_limit_below_an_empty_file() {
-    let (engine, _) = engine(1, 10, 0);
+    let (engine, _) = engine(1, 100);
     let with = |max_size| CaptureSpec { max_size, ..spec("") };
     let refused = engine.capture(with(100), empty_file(), Box::new(|_| {}));
     let Err(EngineError::NoRoom { needed }) = refused else {
@@ -247,7 +278,7 @@ fn rejects_a_size_limit_below_an_empty_file() {
 
 #[test]
 fn a_window_without_frames_ends_in_time() {
-    let (engine, _) = engine(2, 10, 0);
+    let (engine, _) = engine(2, FRAMES);
     let capture = begin(
         &engine,
         CaptureSpec {
@@ -263,7 +294,7 @@ fn a_window_without_frames_ends_in_time() {
 
 #[test]
 fn a_slow_feed_loses_only_its_own_frames() {
-    let (engine, wires) = engine(1, 100, 300);
+    let (engine, wires) = engine(1, 100);
     let (quick, slow) = (Arc::default(), Arc::default());
     let output = |to: &Arc<Mutex<Vec<Vec<u8>>>>, pause| {
         let output: Box<dyn FeedOutput> = Box::new(Collect(Arc::clone(to), pause));
@@ -300,12 +331,11 @@ fn a_slow_feed_loses_only_its_own_frames() {
     engine.cancel(capture.running.id, StopReason::Cancelled, None);
     assert_eq!(capture.end().1.len() as u64, FRAMES);
     blocking::until_true("the feeds are over", || engine.feeds().is_empty());
-    blocking::until_true("all buffers are back", || wires[0].held.load(Relaxed) == 0);
 }
 
 #[test]
 fn each_queue_has_a_sender_when_there_are_as_many_outputs() {
-    let (engine, wires) = engine(2, 100, 0);
+    let (engine, wires) = engine(2, FRAMES);
     let collected: [Arc<Mutex<Vec<Vec<u8>>>>; 2] = Default::default();
     let outputs = collected.each_ref().map(|to| {
         let output: Box<dyn FeedOutput> = Box::new(Collect(Arc::clone(to), Duration::ZERO));
@@ -329,8 +359,8 @@ impl FeedOutput for Panics {
 }
 
 #[test]
-fn held_buffers_return_after_a_sender_or_writer_panicked() {
-    let (engine, wires) = engine(1, 100, 300);
+fn receiving_goes_on_after_a_sender_or_writer_panicked() {
+    let (engine, wires) = engine(1, 100);
     let feed = engine
         .feed("ends".into(), &Default::default(), vec![Box::new(Panics)])
         .unwrap();
@@ -342,12 +372,21 @@ fn held_buffers_return_after_a_sender_or_writer_panicked() {
     }
     blocking::until_true("the feed has ended", || feed.has_ended());
     engine.end_captures("enough");
-    blocking::until_true("all buffers are back", || wires[0].held.load(Relaxed) == 0);
+    let capture = begin(
+        &engine,
+        CaptureSpec {
+            trigger_ns: Some(wires[0].stamp(1000)),
+            ..spec("")
+        },
+    );
+    wires[0].send(50);
+    wait_for_written(&capture, 50);
+    assert_eq!(engine.problem(), None);
 }
 
 #[test]
 fn a_blocked_writer_loses_only_its_own_packets() {
-    let (engine, wires) = engine(1, 100, 300);
+    let (engine, wires) = engine(1, 100);
     let (unread, stuck) = io::pipe().unwrap();
     let (done, ended) = channel();
     let stuck_file = File::from(OwnedFd::from(stuck));
@@ -374,7 +413,7 @@ fn a_blocked_writer_loses_only_its_own_packets() {
 
 #[test]
 fn counts_ring_losses_since_the_start_of_the_window() {
-    let (engine, wires) = engine(1, 100, 0);
+    let (engine, wires) = engine(1, 100);
     wires[0].lost.store(7, Relaxed);
     blocking::until_true("it is sampled", || engine.counters().dropped_ring == Some(7));
     let capture = begin(&engine, spec(""));

@@ -51,7 +51,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 struct Harness {
-    receive_loop: ReceiveLoop<WireQueue>,
+    receive_loop: ReceiveLoop,
     wire: Arc<Wire>,
     captures: Vec<TestCapture>,
     _commands: Sender<Command>,
@@ -68,9 +68,12 @@ struct TestCapture {
 }
 
 impl Harness {
-    fn new(budget: u64, max_held: usize, max_pending_bytes: usize) -> Self {
+    fn new(budget: u64, max_pending_bytes: usize) -> Self {
         let wire = Wire::new(&Arc::new(FIRST_NS.into()));
-        let queue = WireQueue::new(&wire, FRAMES, budget, max_held);
+        let queue = (
+            WireQueue::open(&wire),
+            wire::history(1, budget).add_queue(1).unwrap(),
+        );
         let (commands, inbox) = channel();
         let wake = Arc::new(eventfd(0, EventfdFlags::NONBLOCK).unwrap());
         let mut receive_loop = ReceiveLoop::new(queue, inbox, wake, Arc::default(), (0, 1));
@@ -157,9 +160,9 @@ impl Harness {
     fn finish(mut self) -> Vec<TestCapture> {
         while !self.poll_once() {}
         let captures = std::mem::take(&mut self.captures);
-        blocking::until_true("all captures have ended and all buffers are back", || {
+        blocking::until_true("all captures have ended", || {
             self.receive_loop.poll_once(u64::MAX);
-            self.receive_loop.is_idle() && self.wire.held.load(Ordering::Relaxed) == 0
+            self.receive_loop.is_idle()
         });
         captures
     }
@@ -219,7 +222,7 @@ impl TestCapture {
 #[test]
 fn a_backward_clock_step_ends_captures_and_resets_the_history() {
     const HOUR_NS: u64 = 3_600_000_000_000;
-    let mut h = Harness::new(1000, 64, 1 << 20);
+    let mut h = Harness::new(1000, 1 << 20);
     let stamp = |n: u64| FIRST_NS + n * STEP_NS;
     h.wire.send(50);
     h.poll_once();
@@ -262,10 +265,9 @@ proptest! {
     fn captures_have_no_gap_no_duplicate_and_a_correct_balance(
         steps in prop::collection::vec(step(), 1..80),
         budget in 1u64..400,
-        max_held in prop_oneof![Just(0usize), 1usize..64, Just(100_000)],
         max_pending_bytes in prop_oneof![500usize..5000, Just(16 << 20)],
     ) {
-        let mut harness = Harness::new(budget, max_held, max_pending_bytes);
+        let mut harness = Harness::new(budget, max_pending_bytes);
         steps.iter().for_each(|step| harness.run(step));
         let sent = harness.sent();
         harness.finish().into_iter().for_each(|capture| capture.check(sent));
@@ -275,7 +277,7 @@ proptest! {
 #[test]
 fn a_capture_becomes_live_without_gap_from_any_start() {
     for ago in 0..200 {
-        let mut harness = Harness::new(300, 16, 16 << 20);
+        let mut harness = Harness::new(300, 16 << 20);
         harness.wire.send(250);
         while !harness.poll_once() {}
         harness.run(&Step::CaptureStart {

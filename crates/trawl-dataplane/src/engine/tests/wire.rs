@@ -1,22 +1,20 @@
-//! A receive queue in memory. Its frames are numbered and known beforehand; the test says which have arrived.
+//! A receive queue in memory. Its frames are numbered, and the test says which have arrived.
 
-use std::cell::Cell;
-use std::collections::HashMap;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use rustix::event::{EventfdFlags, eventfd};
 
 use crate::clock;
-use crate::ring::memory::{FrameMemory, HeldBuffer};
-use crate::ring::queue::{
-    Frame, HistoryState, HoldState, Losses, Position, Queue, ReceivedTotals, VisitTotals,
-};
+use crate::ring::history::{History, QueueHistory};
+use crate::ring::queue::{Frame, Losses, ReceivedTotals, Ring};
 
-/// Room of each frame.
-const SLOT: usize = 320;
+/// Small, so that many frames lie in two blocks.
+const BLOCK_BYTES: usize = 1000;
+/// What a frame takes in the history, on average.
+const FRAME_BYTES: usize = 225;
 /// Stamps of neighbours differ by this.
 pub const STEP_NS: u64 = 10;
 /// Frames that are received at once.
@@ -29,8 +27,6 @@ pub struct Wire {
     first_ns: Arc<OnceLock<u64>>,
     /// Frames that have arrived at the ring.
     pub sent: AtomicU64,
-    /// Buffers that are held now.
-    pub held: AtomicI64,
     pub lost: AtomicU64,
     wake: OwnedFd,
 }
@@ -40,7 +36,6 @@ impl Wire {
         Arc::new(Self {
             first_ns: Arc::clone(first_ns),
             sent: AtomicU64::new(0),
-            held: AtomicI64::new(0),
             lost: AtomicU64::new(0),
             wake: eventfd(0, EventfdFlags::NONBLOCK).unwrap(),
         })
@@ -78,133 +73,50 @@ pub fn port_of(number: u64) -> u16 {
     }
 }
 
+/// A history for about so many frames of each queue.
+pub fn history(queues: usize, frames: u64) -> History {
+    let blocks = frames as usize * FRAME_BYTES / BLOCK_BYTES + 1;
+    History::of_blocks(queues * blocks, BLOCK_BYTES).unwrap()
+}
+
 #[derive(Debug)]
 pub struct WireQueue {
     wire: Arc<Wire>,
-    memory: FrameMemory,
-    id: u32,
-    /// Frames that are held: from the first to before the second number.
-    range: (u64, u64),
-    budget: u64,
-    max_held: usize,
-    holds: Mutex<HashMap<u64, u32>>,
+    received: u64,
 }
 
 impl WireQueue {
-    /// A queue for `frames` frames, of which `budget` are held as history.
-    pub fn new(wire: &Arc<Wire>, frames: u64, budget: u64, max_held: usize) -> Self {
-        let mut content = vec![0; frames as usize * SLOT];
-        for number in 0..frames {
-            let bytes = bytes_of(number);
-            content[number as usize * SLOT..][..bytes.len()].copy_from_slice(&bytes);
-        }
-        let memory = FrameMemory::with_content(content.into_boxed_slice());
-        Self {
-            wire: Arc::clone(wire),
-            id: memory.id(),
-            memory,
-            range: (0, 0),
-            budget,
-            max_held,
-            holds: Mutex::default(),
-        }
-    }
-
-    fn show(&self, number: u64, each: &mut impl FnMut(&Frame<'_>)) {
-        let bytes = bytes_of(number);
-        let offset = number * SLOT as u64;
-        let offsets = [offset];
-        let frame = Frame {
-            bytes: &bytes,
-            more: &[],
-            wire_length: bytes.len() as u32,
-            stamp_ns: self.wire.stamp(number),
-            unfinished_checksum: false,
-            hold_state: (self.max_held > 0).then_some(HoldState {
-                memory: self.id,
-                offsets: &offsets,
-                times: Cell::new(0),
-            }),
-        };
-        each(&frame);
-        let times = frame.hold_state.map_or(0, |h| h.times.get());
-        *self.holds.lock().unwrap().entry(offset).or_default() += times;
-        let held = self.wire.held.fetch_add(i64::from(times), Ordering::Relaxed);
-        assert!(
-            held + i64::from(times) <= self.max_held as i64,
-            "more is held than may be"
-        );
+    pub fn open(wire: &Arc<Wire>) -> Box<dyn Ring> {
+        let wire = Arc::clone(wire);
+        Box::new(Self { wire, received: 0 })
     }
 }
 
-impl Queue for WireQueue {
-    fn receive(&mut self) -> io::Result<ReceivedTotals> {
+impl Ring for WireQueue {
+    fn receive(&mut self, history: &mut QueueHistory) -> io::Result<ReceivedTotals> {
         let _ = rustix::io::read(&self.wire.wake, &mut [0; 8]);
         let sent = self.wire.sent.load(Ordering::Relaxed);
-        let frames = (sent - self.range.1).min(MOST).min(self.budget);
-        self.range.1 += frames;
-        self.range.0 = self.range.0.max(self.range.1.saturating_sub(self.budget));
-        Ok(ReceivedTotals { frames, bytes: 0 })
-    }
-
-    fn end(&self) -> Position {
-        Position {
-            number: self.range.1,
-            hint: 0,
+        let mut arrived = ReceivedTotals::default();
+        for number in self.received..sent.min(self.received + MOST) {
+            let bytes = bytes_of(number);
+            let frame = Frame {
+                bytes: &bytes,
+                wire_length: bytes.len() as u32,
+                stamp_ns: self.wire.stamp(number),
+                unfinished_checksum: false,
+            };
+            arrived.add(&frame, history);
         }
+        self.received += arrived.frames;
+        Ok(arrived)
     }
 
-    fn seek(&mut self, stamp_ns: u64) -> Position {
-        let number = (self.range.0..self.range.1)
-            .find(|n| self.wire.stamp(*n) >= stamp_ns)
-            .unwrap_or(self.range.1);
-        Position { number, hint: 0 }
+    fn opened_ns(&self) -> u64 {
+        1
     }
 
-    fn visit(&mut self, at: &mut Position, limit: u64, each: &mut impl FnMut(&Frame<'_>)) -> VisitTotals {
-        let overrun = self.range.0.saturating_sub(at.number);
-        let from = at.number.max(self.range.0);
-        let to = self.range.1.min(from.saturating_add(limit));
-        (from..to).for_each(|number| self.show(number, each));
-        at.number = to.max(from);
-        VisitTotals {
-            frames: to - from,
-            overrun,
-        }
-    }
-
-    fn reset_history(&mut self) {
-        self.range.0 = self.range.1;
-    }
-
-    fn release_held(&mut self, held: &mut Vec<HeldBuffer>) {
-        let mut holds = self.holds.lock().unwrap();
-        for held in held.drain(..) {
-            let times = holds.get_mut(&held.offset()).unwrap();
-            *times = times.checked_sub(1).expect("given back more often than taken");
-            self.wire.held.fetch_sub(1, Ordering::Relaxed);
-        }
-    }
-
-    fn max_held(&self) -> usize {
-        self.max_held
-    }
-
-    fn memory(&self) -> FrameMemory {
-        self.memory.clone()
-    }
-
-    fn history(&mut self) -> HistoryState {
-        let all = self.range.0 == 0;
-        HistoryState {
-            packets: self.range.1 - self.range.0,
-            budget_bytes: self.budget * SLOT as u64,
-            complete_from_ns: if all { 1 } else { self.wire.stamp(self.range.0) },
-        }
-    }
-
-    fn newest_ns(&mut self) -> Option<u64> {
-        self.range.1.checked_sub(1).map(|n| self.wire.stamp(n))
+    fn buffer_bytes(&self) -> u64 {
+        4096
     }
 
     fn losses(&mut self) -> io::Result<Losses> {
@@ -228,6 +140,6 @@ impl Queue for WireQueue {
 
     /// Stamps of this wire are those of its frames, not of a clock.
     fn complete_until_ns(&mut self, _now: u64) -> u64 {
-        self.wire.stamp(self.range.1)
+        self.wire.stamp(self.received)
     }
 }

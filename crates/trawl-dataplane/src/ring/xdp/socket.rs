@@ -4,10 +4,9 @@ use std::error::Error;
 use std::ffi::CString;
 use std::io;
 use std::num::NonZeroU32;
-use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
+use std::os::fd::{AsRawFd, BorrowedFd};
 use std::ptr::NonNull;
 
-use rustix::event::{EventfdFlags, eventfd};
 use rustix::net::RecvFlags;
 use trawl_control::CaptureMode;
 use xsk_rs::config::{BindFlags, FrameSize, Interface, LibxdpFlags, QueueSize, SocketConfig, UmemConfig};
@@ -17,8 +16,8 @@ use super::program::Hook;
 use super::umem_layout::{HEADROOM, KERNEL_HEADROOM, UmemLayout};
 use super::umem_region::UmemRegion;
 use crate::ring::RingOptions;
-use crate::ring::memory::{FrameMemory, MappingOwner};
 use crate::ring::memory_budget::{self, ChargedTo};
+use crate::sys::available_memory;
 use crate::sys::socket_option::{get_option, set_option};
 
 const OPTION_ZERO_COPY: u32 = 1;
@@ -26,7 +25,6 @@ const SO_PREFER_BUSY_POLL: i32 = 69;
 const SO_BUSY_POLL_BUDGET: i32 = 70;
 /// Maximum number of frames that one busy poll takes from the driver.
 const BUSY_BUDGET: u32 = 64;
-const HUGE_PAGE: u64 = 2 << 20;
 
 /// Registered memory that no socket uses yet.
 pub(super) struct RegisteredUmem {
@@ -43,41 +41,14 @@ pub(super) struct Rings {
     _tx: TxQueue,
 }
 
-/// A bound socket whose fill ring has its reserve of buffers.
+/// A bound socket whose fill ring has all buffers.
 pub(super) struct BoundSocket {
     pub rings: Rings,
-    /// Dropped after the rings, which need the descriptor to unmap.
-    pub closer: SocketCloser,
-    pub memory: FrameMemory,
     pub region: UmemRegion,
-    /// All buffers by number.
-    pub buffers: Box<[FrameDesc]>,
     pub busy_poll: bool,
-}
-
-/// Closes the socket while its memory, which uses the same descriptor, stays mapped for readers of held frames. No
-/// other socket can bind to the queue before that.
-#[derive(Debug)]
-pub(super) struct SocketCloser {
-    socket: RawFd,
-    /// Replaces the socket. Created early, because on drop the process may be out of descriptors.
-    replacement: OwnedFd,
-}
-
-impl Drop for SocketCloser {
-    fn drop(&mut self) {
-        // SAFETY: the memory still owns the descriptor number and closes it later. Nothing uses the socket after
-        // this.
-        unsafe { libc::dup3(self.replacement.as_raw_fd(), self.socket, libc::O_CLOEXEC) };
-    }
-}
-
-#[derive(Debug)]
-struct UmemOwner {
+    /// Keeps the region mapped. Dropped after the rings, which need its descriptor to unmap.
     _umem: Umem,
 }
-
-impl MappingOwner for UmemOwner {}
 
 impl RegisteredUmem {
     /// Maps and registers memory, on huge pages when enough of them are free.
@@ -85,12 +56,12 @@ impl RegisteredUmem {
     /// # Errors
     /// That of the system, or one that wraps [`crate::OpenError::NoMemory`].
     pub fn register(interface: &str, layout: &UmemLayout) -> io::Result<Self> {
-        if fits_huge_pages(layout, 1) {
+        if layout.fills_huge_pages() && available_memory::in_huge_pages() >= layout.byte_length() {
             if let Ok(memory) = Self::map(layout, true) {
                 return Ok(memory);
             }
             // A pod may use only the huge pages that it has requested, however many are free.
-            memory_budget::check(interface, layout.byte_length(), ChargedTo::Cgroup)
+            memory_budget::check(interface, &[(layout.byte_length(), ChargedTo::Cgroup)])
                 .map_err(io::Error::other)?;
         }
         Self::map(layout, false)
@@ -104,7 +75,7 @@ impl RegisteredUmem {
             .comp_queue_size(size(64)?)
             .build()
             .map_err(|e| other(&e))?;
-        let count = NonZeroU32::new(layout.buffers() as u32).ok_or_else(|| io::Error::other("no frames"))?;
+        let count = NonZeroU32::new(layout.buffers as u32).ok_or_else(|| io::Error::other("no frames"))?;
         let (umem, mut buffers) = Umem::new(config, count, huge).map_err(|e| system(&e))?;
         // SAFETY: the buffer is in no ring yet.
         let mut first = unsafe { umem.data_mut(&mut buffers[0]) };
@@ -112,7 +83,7 @@ impl RegisteredUmem {
         // SAFETY: the data of the first buffer begins at this offset in the mapping.
         let base = unsafe { data.sub(KERNEL_HEADROOM + HEADROOM) };
         // SAFETY: the mapping has this length, and every user of the region keeps `umem` alive.
-        let region = unsafe { UmemRegion::new(base, layout.buffers() * layout.bytes) };
+        let region = unsafe { UmemRegion::new(base, layout.buffers * layout.bytes) };
         Ok(Self {
             umem,
             buffers,
@@ -128,7 +99,7 @@ impl RegisteredUmem {
             BindFlags::empty()
         };
         let config = SocketConfig::builder()
-            .rx_queue_size(size(layout.reserve)?)
+            .rx_queue_size(size(layout.buffers)?)
             .tx_queue_size(size(64)?)
             .bind_flags(bind | several | BindFlags::XDP_USE_NEED_WAKEUP)
             .libxdp_flags(LibxdpFlags::XSK_LIBXDP_FLAGS_INHIBIT_PROG_LOAD)
@@ -148,7 +119,7 @@ impl RegisteredUmem {
 }
 
 impl BoundSocket {
-    /// Fills the ring of the kernel with its reserve: the last buffers.
+    /// Gives all buffers to the kernel.
     pub fn new(
         memory: RegisteredUmem,
         mut rings: Rings,
@@ -161,9 +132,9 @@ impl BoundSocket {
             region,
         } = memory;
         // SAFETY: the descriptors belong to this memory and are in no ring yet.
-        let filled = unsafe { rings.fill.produce(&buffers[layout.history..]) };
-        if filled != layout.reserve {
-            return Err(io::Error::other("the fill ring is smaller than the reserve"));
+        let filled = unsafe { rings.fill.produce(&buffers) };
+        if filled != layout.buffers {
+            return Err(io::Error::other("the fill ring has no room for the buffers"));
         }
         let fd = socket_fd(&rings.rx);
         if let Some(microseconds) = options.busy_poll_us {
@@ -171,25 +142,10 @@ impl BoundSocket {
             set_option(fd, libc::SOL_SOCKET, libc::SO_BUSY_POLL, &microseconds)?;
             set_option(fd, libc::SOL_SOCKET, SO_BUSY_POLL_BUDGET, &BUSY_BUDGET)?;
         }
-        let closer = SocketCloser {
-            socket: fd.as_raw_fd(),
-            replacement: eventfd(0, EventfdFlags::CLOEXEC)?,
-        };
-        // SAFETY: the mapping lives as long as `umem`. A `HeldBuffer` of this memory is made of received buffers
-        // only, which go back to the kernel after their release.
-        let memory = unsafe {
-            FrameMemory::new(
-                region.base(),
-                region.length(),
-                Box::new(UmemOwner { _umem: umem }),
-            )
-        };
         Ok(Self {
             rings,
-            closer,
-            memory,
             region,
-            buffers: buffers.into_boxed_slice(),
+            _umem: umem,
             busy_poll: options.busy_poll_us.is_some(),
         })
     }
@@ -241,21 +197,6 @@ pub(super) fn socket_fd(rx: &RxQueue) -> BorrowedFd<'_> {
 
 fn size(entries: usize) -> io::Result<QueueSize> {
     QueueSize::new(entries as u32).map_err(|e| other(&e))
-}
-
-/// Whether the memory of so many queues fits into free huge pages, which count neither for the cgroup nor for the
-/// available memory of the machine.
-pub(super) fn fits_huge_pages(layout: &UmemLayout, queues: u32) -> bool {
-    let bytes = layout.byte_length();
-    bytes.is_multiple_of(HUGE_PAGE) && free_huge_pages() * HUGE_PAGE >= bytes * u64::from(queues)
-}
-
-fn free_huge_pages() -> u64 {
-    let table = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let free = table
-        .lines()
-        .find_map(|line| line.strip_prefix("HugePages_Free:"));
-    free.and_then(|n| n.trim().parse().ok()).unwrap_or(0)
 }
 
 fn other(error: &dyn Error) -> io::Error {

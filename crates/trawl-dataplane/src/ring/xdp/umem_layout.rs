@@ -5,6 +5,7 @@ use std::time::Duration;
 use trawl_control::CaptureMode;
 
 use super::program::STAMP_BYTES;
+use crate::sys::available_memory::HUGE_PAGE;
 
 /// Headroom that the kernel reserves in each buffer (`XDP_PACKET_HEADROOM`).
 pub(super) const KERNEL_HEADROOM: usize = 256;
@@ -22,16 +23,15 @@ const KIB_DRIVERS: [&str; 3] = ["igb", "igc", "ixgbe"];
 const KIB: usize = 1024;
 /// The coarsest unit of other drivers.
 const UNIT: usize = 128;
-/// Memory that an interface takes beside the history, for the kernel to receive into. All queues share it, so that the
-/// memory of an interface does not depend on the number of its queues.
-const RESERVE_BYTES: usize = 32 << 20;
-/// Buffers that the kernel should have for each queue, as many as common NICs have descriptors. With many queues a part
-/// of the history is used for them.
-const WANTED_RESERVE: usize = 1024;
-/// Buffers below which a queue loses frames at any rate. More than 64 queues with large frames take more memory for it.
-const MIN_BUFFERS: usize = 384;
+/// Memory that the queues of an interface share for the kernel to receive into.
+const SHARED_BYTES: usize = 32 << 20;
+/// Buffers that each queue should have, as many as common NICs have descriptors. Many queues take up to twice the shared
+/// memory for it.
+const WANTED_BUFFERS: usize = 1024;
+/// Buffers below which a queue loses frames at any rate. More than 64 queues may take more memory for it.
+const MIN_BUFFERS: usize = 256;
 /// Maximum number of buffers received per call.
-const MAX_BATCH: usize = 2048;
+const MAX_BATCH: usize = 512;
 /// A longer sleep saves little more, and delays feeds.
 const MAX_BATCH_DELAY: Duration = Duration::from_millis(1);
 
@@ -42,59 +42,50 @@ pub(super) struct UmemLayout {
     pub bytes: usize,
     /// Whether a frame can need several buffers.
     pub multi_buffer: bool,
-    /// Buffers that stay with the kernel. A power of two, as the size of the rings.
-    pub reserve: usize,
-    /// Buffers of the history.
-    pub history: usize,
-    /// Buffers received per call. They must survive until the visits that follow it, while as many are held.
+    /// Number of buffers. A power of two, as the size of the rings.
+    pub buffers: usize,
+    /// Buffers received per call. The kernel lacks them until the call ends.
     pub batch: usize,
 }
 
 impl UmemLayout {
-    /// Computes the layout of one of `queues` queues, which share the bytes of the history. `driver` is empty when it
-    /// is unknown.
-    pub fn new(mtu: u32, driver: &str, history_bytes: u64, queues: u32) -> Self {
+    /// Computes the layout of one of `queues` queues. `driver` is empty when it is unknown.
+    pub fn new(mtu: u32, driver: &str, queues: u32) -> Self {
         let frame = mtu as usize + LINK_BYTES;
         let unit = if KIB_DRIVERS.contains(&driver) { KIB } else { UNIT };
         let room = |bytes| (bytes - STAMP_BYTES - HEADROOM - KERNEL_HEADROOM) / unit * unit;
         let bytes = if frame <= room(2048) { 2048 } else { 4096 };
-        let queues = queues.max(1) as usize;
-        let history_bytes = usize::try_from(history_bytes).unwrap_or(usize::MAX);
-        let all = history_bytes.saturating_add(RESERVE_BYTES) / bytes;
-        let buffers = (all / queues).clamp(MIN_BUFFERS, u32::MAX as usize / 2);
-        let reserve = (RESERVE_BYTES / bytes / queues).max(WANTED_RESERVE);
-        let reserve = power_of_two_up_to(reserve.min(buffers * 2 / 3));
-        let history = buffers - reserve;
+        let share = SHARED_BYTES / bytes / queues.max(1) as usize;
+        let buffers = power_of_two_up_to(share.max(WANTED_BUFFERS.min(2 * share)).max(MIN_BUFFERS));
         Self {
             bytes,
             multi_buffer: frame > MAX_SINGLE_BUFFER_FRAME.min(room(4096)),
-            reserve,
-            history,
-            batch: MAX_BATCH.min(history / 2),
+            buffers,
+            batch: MAX_BATCH.min(buffers / 4),
         }
     }
 
-    /// Entries of the fill ring: twice the reserve. The kernel publishes received frames before it frees the fill
+    /// Entries of the fill ring: twice the buffers. The kernel publishes received frames before it frees the fill
     /// entries that it used for them, so there must be more entries than buffers.
     pub fn fill_entries(&self) -> usize {
-        2 * self.reserve
+        2 * self.buffers
     }
 
-    /// How long the receive thread can sleep without the reserve running out: a NIC fills up to 30 million buffers a second,
+    /// How long the receive thread can sleep without the buffers running out: a NIC fills up to 30 million buffers a second,
     /// and a CPU that copies frames up to 4 million.
     pub fn batch_delay(&self, mode: CaptureMode) -> Duration {
         let ns_per_buffer = if mode == CaptureMode::ZeroCopy { 30 } else { 250 };
-        Duration::from_nanos(ns_per_buffer * self.reserve as u64).min(MAX_BATCH_DELAY)
+        Duration::from_nanos(ns_per_buffer * self.buffers as u64).min(MAX_BATCH_DELAY)
     }
 
-    /// Total number of buffers.
-    pub fn buffers(&self) -> usize {
-        self.reserve + self.history
+    /// Whether the buffers fill whole huge pages, and so can use them.
+    pub fn fills_huge_pages(&self) -> bool {
+        self.byte_length().is_multiple_of(HUGE_PAGE)
     }
 
     /// Bytes of all buffers.
     pub fn byte_length(&self) -> u64 {
-        (self.buffers() * self.bytes) as u64
+        (self.buffers * self.bytes) as u64
     }
 }
 
@@ -117,7 +108,7 @@ mod tests {
             (3479, 4096, true),
             (9000, 4096, true),
         ] {
-            let layout = UmemLayout::new(mtu, "veth", 64 << 20, 1);
+            let layout = UmemLayout::new(mtu, "veth", 1);
             assert_eq!((layout.bytes, layout.multi_buffer), (bytes, several), "{mtu}");
         }
     }
@@ -125,51 +116,28 @@ mod tests {
     #[test]
     fn nics_with_kib_buffer_sizes_get_buffers_for_whole_frames() {
         for driver in ["igb", "igc", "ixgbe"] {
-            assert_eq!(UmemLayout::new(1500, driver, 64 << 20, 1).bytes, 4096, "{driver}");
-            assert_eq!(UmemLayout::new(1002, driver, 64 << 20, 1).bytes, 2048, "{driver}");
-            assert!(
-                !UmemLayout::new(3050, driver, 64 << 20, 1).multi_buffer,
-                "{driver}"
-            );
-            assert!(
-                UmemLayout::new(3051, driver, 64 << 20, 1).multi_buffer,
-                "{driver}"
-            );
+            assert_eq!(UmemLayout::new(1500, driver, 1).bytes, 4096, "{driver}");
+            assert_eq!(UmemLayout::new(1002, driver, 1).bytes, 2048, "{driver}");
+            assert!(!UmemLayout::new(3050, driver, 1).multi_buffer, "{driver}");
+            assert!(UmemLayout::new(3051, driver, 1).multi_buffer, "{driver}");
         }
     }
 
     #[test]
-    fn memory_does_not_depend_on_the_number_of_queues() {
-        for (mtu, history) in [
-            (1500, 64 << 20),
-            (1500, 1 << 30),
-            (9000, 64 << 20),
-            (1500, 16 << 20),
+    fn queues_share_the_memory_and_each_keeps_enough_buffers() {
+        for (mtu, queues, buffers, mebibytes) in [
+            (1500, 1, 16_384, 32),
+            (1500, 7, 2048, 28),
+            (1500, 16, 1024, 32),
+            (1500, 32, 1024, 64),
+            (1500, 64, 512, 64),
+            (9000, 8, 1024, 32),
+            (9000, 64, 256, 64),
+            (9000, 512, 256, 512),
         ] {
-            for queues in [1, 2, 7, 8, 63, 64] {
-                let layout = UmemLayout::new(mtu, "", history, queues);
-                let all = layout.buffers() * layout.bytes * queues as usize;
-                let asked = (history + (32 << 20)) as usize;
-                assert!(
-                    all <= asked && all > asked - (1 << 20),
-                    "{mtu} {history} {queues}: {all}"
-                );
-                assert!(layout.reserve.is_power_of_two() && layout.batch <= layout.history / 2);
-            }
+            let layout = UmemLayout::new(mtu, "", queues);
+            let all = (layout.byte_length() * u64::from(queues)) >> 20;
+            assert_eq!((layout.buffers, all), (buffers, mebibytes), "{mtu} {queues}");
         }
-    }
-
-    #[test]
-    fn each_queue_keeps_buffers_to_receive_into() {
-        let shares = |mtu, history, queues| {
-            let layout = UmemLayout::new(mtu, "", history, queues);
-            (layout.history, layout.reserve, layout.batch)
-        };
-        assert_eq!(shares(1500, 256 << 20, 1), (131_072, 16_384, 2048));
-        assert_eq!(shares(1500, 256 << 20, 4), (32_768, 4_096, 2048));
-        assert_eq!(shares(1500, 64 << 20, 64), (256, 512, 128));
-        assert_eq!(shares(9000, 64 << 20, 64), (128, 256, 64));
-        assert_eq!(shares(1500, 0, 1), (8_192, 8_192, 2048));
-        assert_eq!(shares(9000, 0, 512), (128, 256, 64));
     }
 }

@@ -2,8 +2,8 @@
 
 use std::ptr::NonNull;
 
-use super::program::{self, STAMP_BYTES};
-use crate::ring::memory::{CACHE_LINE, prefetch, prefetch_bytes};
+use super::program;
+use crate::ring::prefetch::prefetch_bytes;
 
 /// The mapping. Addresses are offsets, as in descriptors.
 #[derive(Debug)]
@@ -27,19 +27,12 @@ impl UmemRegion {
         }
     }
 
-    pub fn base(&self) -> NonNull<u8> {
-        self.base
-    }
-
-    pub fn length(&self) -> usize {
-        self.length
-    }
-
     /// The received bytes at this address.
     ///
     /// # Safety
     /// The buffer is not with the kernel and does not go there while the result lives.
-    pub unsafe fn bytes<'a>(&self, address: usize, length: usize) -> &'a [u8] {
+    #[inline]
+    pub unsafe fn bytes(&self, address: usize, length: usize) -> &[u8] {
         assert!(
             address + length <= self.length,
             "the kernel gave a frame outside of the memory"
@@ -48,46 +41,20 @@ impl UmemRegion {
         unsafe { std::slice::from_raw_parts(self.base.as_ptr().add(address), length) }
     }
 
-    /// Prefetches the stamp and the headers of a frame. The first cache line ends before the ports.
-    pub fn prefetch(&self, address: usize) {
-        prefetch(self.base.as_ptr().wrapping_add(address));
-        prefetch(self.base.as_ptr().wrapping_add(address + CACHE_LINE));
-    }
-
-    pub fn prefetch_all(&self, address: usize, length: usize) {
+    #[inline]
+    pub fn prefetch(&self, address: usize, length: usize) {
         prefetch_bytes(self.base.as_ptr().wrapping_add(address), length);
     }
 
-    /// Reads the stamp before a frame. `None` when the XDP program wrote none.
-    ///
-    /// # Safety
-    /// The buffer is not with the kernel.
-    pub unsafe fn stamp(&self, address: usize) -> Option<u64> {
-        let (stamp, magic) = self.prefix(address)?;
-        // SAFETY: inside the mapping. Only the receive thread accesses the bytes before a frame.
-        unsafe { (magic.read_unaligned() == self.magic).then(|| stamp.read_unaligned()) }
-    }
-
-    /// Overwrites the stamp before a frame, if there is one.
-    ///
-    /// # Safety
-    /// The buffer is not with the kernel.
-    pub unsafe fn set_stamp(&mut self, address: usize, stamp: u64) {
-        // SAFETY: as required from the caller.
-        let stamped = unsafe { self.stamp(address) }.is_some();
-        if let Some((place, _)) = self.prefix(address).filter(|_| stamped) {
-            // SAFETY: as in `stamp`. Held buffers do not include these bytes.
-            unsafe { place.write_unaligned(stamp) };
+    /// Divides received bytes into the monotonic stamp, if the XDP program wrote one, and the frame.
+    #[inline]
+    pub fn split_stamp<'a>(&self, received: &'a [u8]) -> (Option<u64>, &'a [u8]) {
+        if let Some((stamp, rest)) = received.split_first_chunk()
+            && let Some((magic, frame)) = rest.split_first_chunk()
+            && u64::from_ne_bytes(*magic) == self.magic
+        {
+            return (Some(u64::from_ne_bytes(*stamp)), frame);
         }
-    }
-
-    fn prefix(&self, address: usize) -> Option<(*mut u64, *mut u64)> {
-        if address + STAMP_BYTES > self.length {
-            return None;
-        }
-        // SAFETY: both words lie inside the mapping.
-        let stamp = unsafe { self.base.as_ptr().add(address).cast::<u64>() };
-        // SAFETY: as above.
-        Some((stamp, unsafe { stamp.add(1) }))
+        (None, received)
     }
 }

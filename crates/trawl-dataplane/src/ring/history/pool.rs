@@ -1,0 +1,291 @@
+//! The blocks that the queues of a history share.
+//!
+//! A queue writes its newest block without a lock. When that is full it is sealed: it never changes again, and waits here
+//! until any queue needs it. A sealed block that is being read at that moment leaves the history all the same, and its
+//! reader puts it among the spare blocks afterwards. So no receive thread waits for another to read.
+
+use std::collections::VecDeque;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use super::HistoryState;
+use super::block::{Block, Pages};
+use super::record::BlockIndex;
+use crate::clock;
+use crate::sys::available_memory::Promise;
+
+/// Frames stay this much longer than the age, for the time from an event to its capture.
+const AGE_MARGIN: Duration = Duration::from_secs(1);
+/// A block that no queue has needed for this long goes back to the kernel.
+const SPARE_NS: u64 = 2_000_000_000;
+/// Blocks that go back per call: each costs the receive thread some microseconds.
+const MAX_RELEASED: usize = 128;
+
+#[derive(Debug)]
+pub(super) struct Pool {
+    blocks: usize,
+    block_bytes: usize,
+    max_age: Option<Duration>,
+    pages: Pages,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    queues: Vec<SealedBlocks>,
+    /// Empty blocks that have memory, with the monotonic time since when they are empty. The newest is last.
+    spare: VecDeque<(u64, Block)>,
+    /// Empty blocks that have no memory yet, and the promise of it.
+    released: Vec<Block>,
+    promise: Promise,
+}
+
+/// The sealed blocks of one queue.
+#[derive(Debug, Default)]
+struct SealedBlocks {
+    /// Oldest first.
+    blocks: VecDeque<(BlockIndex, Arc<Block>)>,
+    /// Number of the oldest frame in the history, or of the next one when there is none.
+    first_frame: u64,
+    complete_from_ns: u64,
+    is_full: bool,
+}
+
+impl SealedBlocks {
+    fn oldest(&self) -> Option<&BlockIndex> {
+        self.blocks.front().map(|(index, _)| index)
+    }
+
+    /// Takes the oldest block out of the history. Returns it, unless it is being read.
+    fn evict(&mut self) -> Option<Block> {
+        let (index, block) = self.blocks.pop_front()?;
+        self.first_frame = index.end_frame;
+        self.complete_from_ns = self.complete_from_ns.max(index.last_ns + 1);
+        self.is_full = true;
+        Arc::into_inner(block)
+    }
+
+    fn by_number(&self, number: u64) -> Option<&(BlockIndex, Arc<Block>)> {
+        let place = number.checked_sub(self.oldest()?.number)?;
+        self.blocks.get(usize::try_from(place).ok()?)
+    }
+}
+
+impl State {
+    /// Takes an empty block, or else the one whose newest frame is the oldest.
+    fn take(&mut self) -> Option<Block> {
+        if let Some((_, block)) = self.spare.pop_back() {
+            return Some(block);
+        }
+        if let Some(block) = self.released.pop() {
+            self.promise.set((self.released.len() * block.len()) as u64);
+            return Some(block);
+        }
+        loop {
+            let filled = self.queues.iter_mut().filter(|queue| !queue.blocks.is_empty());
+            let oldest = filled.min_by_key(|queue| queue.oldest().map(|index| index.last_ns))?;
+            if let Some(block) = oldest.evict() {
+                return Some(block);
+            }
+        }
+    }
+
+    /// Makes the oldest blocks of a queue spare, as long as `is_unwanted` holds for them.
+    fn discard_while(&mut self, queue: usize, is_unwanted: impl Fn(&BlockIndex) -> bool) {
+        let (sealed, now) = (&mut self.queues[queue], clock::monotonic_ns());
+        while sealed.oldest().is_some_and(&is_unwanted) {
+            self.spare.extend(sealed.evict().map(|block| (now, block)));
+        }
+    }
+
+    fn empty_blocks(&self) -> usize {
+        self.spare.len() + self.released.len()
+    }
+}
+
+impl Pool {
+    pub fn new(blocks: Vec<Block>, pages: Pages, max_age: Option<Duration>) -> Self {
+        let (count, block_bytes) = (blocks.len(), blocks.first().map_or(0, |block| block.len()));
+        let (mut state, lowest_last) = (State::default(), blocks.into_iter().rev());
+        if pages == Pages::OnDemand {
+            state.released.extend(lowest_last);
+            state.promise.set((count * block_bytes) as u64);
+        } else {
+            state.spare.extend(lowest_last.map(|block| (0, block)));
+        }
+        Self {
+            blocks: count,
+            block_bytes,
+            max_age,
+            pages,
+            state: Mutex::new(state),
+        }
+    }
+
+    /// Returns the number of a new queue and its first block. `None` when the other queues write all blocks.
+    pub fn add_queue(&self, opened_ns: u64) -> Option<(usize, Block)> {
+        let mut state = self.state.lock();
+        let block = state.take()?;
+        state.queues.push(SealedBlocks {
+            complete_from_ns: opened_ns,
+            ..SealedBlocks::default()
+        });
+        Some((state.queues.len() - 1, block))
+    }
+
+    /// Seals the newest block of a queue, and returns the next one to write.
+    pub fn exchange(&self, queue: usize, index: BlockIndex, full: Block) -> Block {
+        let full = Arc::new(full);
+        let mut state = self.state.lock();
+        state.queues[queue].blocks.push_back((index, full));
+        state
+            .take()
+            .expect("nothing reads the block that was just sealed")
+    }
+
+    /// Finds the oldest frame of a queue from this number on. Returns its number and, unless it begins in the block that
+    /// the queue writes, its block. `likely_block` saves the search.
+    pub fn find_frame(&self, queue: usize, frame: u64, likely_block: u64) -> (u64, Option<Pinned<'_>>) {
+        let state = self.state.lock();
+        let sealed = &state.queues[queue];
+        let frame = frame.max(sealed.first_frame);
+        let likely = sealed.by_number(likely_block);
+        let found = likely
+            .filter(|(index, _)| (index.first_frame..index.end_frame).contains(&frame))
+            .or_else(|| {
+                let before = sealed
+                    .blocks
+                    .partition_point(|(index, _)| index.end_frame <= frame);
+                sealed.blocks.get(before)
+            });
+        (frame, found.map(|found| self.pin(found)))
+    }
+
+    /// A sealed block of a queue by its number.
+    pub fn find_block(&self, queue: usize, number: u64) -> Option<Pinned<'_>> {
+        let state = self.state.lock();
+        state.queues[queue].by_number(number).map(|found| self.pin(found))
+    }
+
+    fn pin(&self, (index, block): &(BlockIndex, Arc<Block>)) -> Pinned<'_> {
+        Pinned {
+            pool: self,
+            index: *index,
+            block: Some(Arc::clone(block)),
+        }
+    }
+
+    /// The first sealed block of a queue with a frame at or after this time.
+    pub fn find_stamp(&self, queue: usize, stamp_ns: u64) -> Option<BlockIndex> {
+        let state = self.state.lock();
+        let blocks = &state.queues[queue].blocks;
+        let before = blocks.partition_point(|(index, _)| index.last_ns < stamp_ns);
+        blocks.get(before).map(|(index, _)| *index)
+    }
+
+    /// The state of a queue whose next frame has this number.
+    pub fn state(&self, queue: usize, end_frame: u64) -> HistoryState {
+        let state = self.state.lock();
+        let sealed = &state.queues[queue];
+        HistoryState {
+            packets: end_frame - sealed.first_frame,
+            complete_from_ns: sealed.complete_from_ns,
+            is_full: sealed.is_full,
+            budget_bytes: (self.blocks * self.block_bytes) as u64,
+            used_bytes: ((self.blocks - state.empty_blocks()) * self.block_bytes) as u64,
+            max_age_ms: self.max_age.map(|age| age.as_millis() as u64),
+        }
+    }
+
+    /// The time from which on the history stays complete while all queues fill as many blocks as they did since `since_ns`,
+    /// and one more. Leaves out at most a quarter of the history. 0 when no frame has to leave for them.
+    pub fn lasting_from_ns(&self, since_ns: u64) -> u64 {
+        let state = self.state.lock();
+        let recent = state.queues.iter().map(|sealed| {
+            let before = sealed
+                .blocks
+                .partition_point(|(index, _)| index.last_ns < since_ns);
+            sealed.blocks.len() - before
+        });
+        let needed = (recent.sum::<usize>() + 1).min(self.blocks / 4);
+        let leaving = needed.saturating_sub(state.empty_blocks());
+        let oldest = state
+            .queues
+            .iter()
+            .flat_map(|sealed| sealed.blocks.iter().take(leaving));
+        let mut stamps: Vec<u64> = oldest.map(|(index, _)| index.last_ns).collect();
+        drop(state);
+        let last = leaving.min(stamps.len()).checked_sub(1);
+        last.map_or(0, |last| *stamps.select_nth_unstable(last).1 + 1)
+    }
+
+    /// Discards the blocks of a queue that are older than the age and have no frame from `needed_frame` on. Gives the
+    /// memory of blocks that stayed spare back to the kernel.
+    pub fn expire(&self, queue: usize, now_ns: u64, needed_frame: u64) {
+        let Some(max_age) = self.max_age else { return };
+        let kept_ns = u64::try_from(max_age.saturating_add(AGE_MARGIN).as_nanos()).unwrap_or(u64::MAX);
+        let oldest_ns = now_ns.saturating_sub(kept_ns);
+        let is_expired = |index: &BlockIndex| index.last_ns < oldest_ns && index.end_frame <= needed_frame;
+        self.state.lock().discard_while(queue, is_expired);
+        if self.pages == Pages::OnDemand {
+            self.release_spare(clock::monotonic_ns().saturating_sub(SPARE_NS));
+        }
+    }
+
+    /// Releases some of the blocks that are spare since before this monotonic time.
+    fn release_spare(&self, before_ns: u64) {
+        let mut state = self.state.lock();
+        let count = state.spare.partition_point(|(since_ns, _)| *since_ns < before_ns);
+        if count == 0 {
+            return;
+        }
+        let idle = state.spare.drain(..count.min(MAX_RELEASED));
+        let mut idle: Vec<Block> = idle.map(|(_, block)| block).collect();
+        drop(state);
+        idle.iter_mut().for_each(Block::release);
+        let mut state = self.state.lock();
+        state.released.append(&mut idle);
+        let bytes = state.released.len() * self.block_bytes;
+        state.promise.set(bytes as u64);
+    }
+
+    /// Discards all frames of a queue before this number, and lets its history begin at this time.
+    pub fn reset(&self, queue: usize, end_frame: u64, now_ns: u64) {
+        let mut state = self.state.lock();
+        state.discard_while(queue, |_| true);
+        state.queues[queue] = SealedBlocks {
+            first_frame: end_frame,
+            complete_from_ns: now_ns,
+            ..SealedBlocks::default()
+        };
+    }
+}
+
+/// A sealed block that is not written while this exists, even if it leaves the history. Must not be dropped while the
+/// pool is locked.
+pub(super) struct Pinned<'a> {
+    pool: &'a Pool,
+    pub index: BlockIndex,
+    block: Option<Arc<Block>>,
+}
+
+impl Deref for Pinned<'_> {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        self.block.as_ref().map_or(&[], |block| block)
+    }
+}
+
+impl Drop for Pinned<'_> {
+    fn drop(&mut self) {
+        // Of the reader and the queue that evicts the block, exactly one gets it.
+        if let Some(evicted) = self.block.take().and_then(Arc::into_inner) {
+            let mut state = self.pool.state.lock();
+            state.spare.push_back((clock::monotonic_ns(), evicted));
+        }
+    }
+}
