@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -123,6 +124,7 @@ impl Directory {
     pub fn ring(&self, owner: RingOwner) -> Arc<DiskRing> {
         let ring = self.ring_in(self.path.join(owner.directory_name()));
         *ring.owner.lock() = Some(owner);
+        ring.state.lock().attached_at = Some(Instant::now());
         ring
     }
 

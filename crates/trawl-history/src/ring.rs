@@ -73,6 +73,8 @@ pub(crate) struct State {
     /// The most that the segments have taken.
     pub peak_bytes: u64,
     pub is_recovered: bool,
+    /// When its tap was last attached. The writer begins a moment later.
+    pub attached_at: Option<Instant>,
     /// When the writer began, while there is one.
     pub writing_since: Option<Instant>,
     pub packets: u64,
@@ -173,6 +175,7 @@ impl DiskRing {
             .is_some_and(|until| now_ns.abs_diff(until) < STALL_NS);
         let is_starting = state
             .writing_since
+            .or(state.attached_at)
             .is_some_and(|since| since.elapsed() < Duration::from_nanos(STALL_NS));
         let stalled = (!is_fresh && !is_starting).then(|| {
             let seconds = STALL_NS / SECOND_NS;

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
+use std::time::Instant;
 
 use trawl_control::Period;
 
@@ -115,6 +116,30 @@ fn damaged_block_loses_only_its_packets() {
     file.write_all_at(b"damage", 500_000).unwrap();
     let kept = assert_accounted_for(&ring, 0..10_000).len();
     assert!((8950..10_000).contains(&kept), "{kept}");
+}
+
+#[test]
+fn a_ring_warns_only_when_its_writer_had_time_to_write() {
+    let mut host = Host::new();
+    let long_ago = Instant::now().checked_sub(Duration::from_secs(11));
+    let problem = |ring: &DiskRing| ring.status(stamp(1_000_000)).problem;
+    let is_stalled = |ring: &DiskRing| problem(ring).is_some_and(|text| text.contains("slow or hangs"));
+    // A new ring, and then one with the old packets of an earlier process.
+    for numbers in [0..2000, 2000..4000] {
+        let ring = host.start(settings());
+        assert_eq!(problem(&ring), None);
+        ring.state.lock().attached_at = long_ago;
+        assert!(is_stalled(&ring), "no writer has begun");
+        let writer = write(&ring, numbers.clone());
+        assert_eq!(problem(&ring), None);
+        ring.state.lock().writing_since = long_ago;
+        ring.state.lock().attached_at = Some(Instant::now());
+        assert!(
+            is_stalled(&ring),
+            "attaching again does not hide a writer that hangs"
+        );
+        writer.finish(stamp(numbers.end));
+    }
 }
 
 #[test]

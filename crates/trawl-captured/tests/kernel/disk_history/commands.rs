@@ -16,6 +16,14 @@ async fn two_flows(host: &TestHost, arguments: &[&str]) -> Daemon {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn first_attach_of_a_healthy_ring_reports_no_problem() {
+    let host = TestHost::new();
+    let _daemon = daemon(&host, &host.path("history"), &[]);
+    let attachment = attach(&host.client(), mirror(NEAR)).await;
+    assert_eq!(attachment.status().disk_history.as_ref().unwrap().problem, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn lists_finds_and_exports_with_and_without_the_daemon() {
     let host = TestHost::new();
     let daemon = two_flows(&host, &[]).await;
