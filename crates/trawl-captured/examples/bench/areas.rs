@@ -22,6 +22,7 @@ pub enum Area {
     Ladder,
     Resources,
     Feed,
+    Reach,
 }
 
 impl Area {
@@ -34,6 +35,7 @@ impl Area {
             Self::Ladder => "ladder",
             Self::Resources => "resources",
             Self::Feed => "feed",
+            Self::Reach => "reach",
         }
     }
 }
@@ -132,8 +134,8 @@ pub fn comparisons(arguments: &Arguments) -> Vec<Comparison> {
             Area::Queues => sizes(&[1500])
                 .flat_map(|size| [1, 2, 8].map(|queues| from_socket(arguments, size, queues)))
                 .collect(),
-            // `ladder` and `resources` have no comparisons of this kind.
-            Area::Packets | Area::Ladder | Area::Resources | Area::Feed => vec![],
+            // The other areas have no comparisons of this kind.
+            Area::Packets | Area::Ladder | Area::Resources | Area::Feed | Area::Reach => vec![],
         }
     };
     match arguments.area {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use trawl_control::{
     Attach, Attachment, AttachmentStatus, CancelHandle, Capture, ChecksumAlgorithm, Client, InterfaceSpec,
-    Replies, Reply, Source, StopReason, TapIdentity,
+    Replies, Reply, Source, Started, StopReason, TapIdentity,
 };
 
 use crate::Outcome;
@@ -53,13 +53,26 @@ impl Daemon {
         listen: Listen,
         filters: &[String],
     ) -> Outcome<Self> {
+        let mut daemon = Self::start_with(network, captured, listen, &[])?;
+        daemon.start_captures(network, filters)?;
+        Ok(daemon)
+    }
+
+    /// Starts the daemon with these options of `serve`, and attaches the interface.
+    pub fn start_with(
+        network: &BenchNetwork,
+        captured: &Path,
+        listen: Listen,
+        options: &[String],
+    ) -> Outcome<Self> {
         let socket = network.path("captured.sock");
         let _ = std::fs::remove_file(&socket);
         let mut command = network.command();
         command
             .arg(captured)
             .args(["serve", "--socket-group", "0", "--socket"])
-            .arg(&socket);
+            .arg(&socket)
+            .args(options);
         let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         let began = Instant::now();
         while std::os::unix::net::UnixStream::connect(&socket).is_err() {
@@ -86,27 +99,26 @@ impl Daemon {
             source,
         };
         let _attachment = runtime.block_on(client.attach(attach))?;
-        let mut daemon = Self {
+        Ok(Self {
             child,
             client,
             runtime,
             _attachment,
             captures: vec![],
-        };
-        daemon.start_captures(network, filters)?;
-        Ok(daemon)
+        })
     }
 
     /// Starts a capture for each filter.
     pub fn start_captures(&mut self, network: &BenchNetwork, filters: &[String]) -> Outcome<()> {
         for (i, filter) in filters.iter().enumerate() {
-            self.capture(network.path(&format!("capture-{i}")), filter)?;
+            self.capture(network.path(&format!("capture-{i}")), filter, 0)?;
         }
         std::thread::sleep(Duration::from_millis(100));
         Ok(())
     }
 
-    fn capture(&mut self, path: PathBuf, filter: &str) -> Outcome<()> {
+    /// Starts a capture that begins so many milliseconds ago.
+    pub fn capture(&mut self, path: PathBuf, filter: &str, pre_trigger_ms: u64) -> Outcome<Started> {
         let file = File::options()
             .read(true)
             .write(true)
@@ -122,7 +134,7 @@ impl Daemon {
             max_size_bytes: 1 << 30,
             snaplen: 0,
             trigger_ns: None,
-            pre_trigger_ms: 0,
+            pre_trigger_ms,
             comments: vec![],
             checksum: ChecksumAlgorithm::Crc32,
         };
@@ -130,12 +142,15 @@ impl Daemon {
             let (mut replies, cancel) = self.client.capture(request, &file).await?;
             loop {
                 match replies.next().await? {
-                    Some(Reply::Started(_)) => {
-                        return Ok(Running {
-                            replies,
-                            cancel,
-                            file: path,
-                        });
+                    Some(Reply::Started(started)) => {
+                        return Ok((
+                            started,
+                            Running {
+                                replies,
+                                cancel,
+                                file: path,
+                            },
+                        ));
                     }
                     Some(_) => {}
                     None => {
@@ -146,8 +161,9 @@ impl Daemon {
                 }
             }
         });
-        self.captures.push(running?);
-        Ok(())
+        let (started, running) = running?;
+        self.captures.push(running);
+        Ok(started)
     }
 
     /// The status of the interface.

@@ -1,5 +1,5 @@
 //! `dev/bench packets|capture|needle|queues|ladder`: compares captured with tcpdump, dumpcap and netsniff-ng, in interleaved
-//! rounds of one run. `dev/bench resources`: what captured alone needs.
+//! rounds of one run. `dev/bench resources`: what captured alone needs. `dev/bench reach`: how far back its history reaches.
 //!
 //! Frames go through a veth pair whose receiving end has NAPI threads of its own. These threads and the receiver share
 //! one core, the generator has another. Counted are the packets in the files that were written, and without a capture what
@@ -12,6 +12,7 @@ mod ladder;
 mod measure;
 mod network;
 mod peers;
+mod reach;
 mod report;
 mod resources;
 mod results;
@@ -34,6 +35,12 @@ struct Arguments {
     /// The program to measure.
     #[arg(long)]
     captured: PathBuf,
+    /// reach: an earlier build of the program, which is measured too.
+    #[arg(long)]
+    before: Option<PathBuf>,
+    /// reach: sizes of the history in MiB.
+    #[arg(long, value_delimiter = ',', default_value = "64,1024")]
+    histories: Vec<u64>,
     /// JSON file to write.
     #[arg(long)]
     output: PathBuf,
@@ -73,6 +80,9 @@ fn main() -> Outcome<()> {
     }
     if arguments.area == areas::Area::Feed {
         return report::write(&feed::run(&arguments)?, &conditions, &arguments);
+    }
+    if arguments.area == areas::Area::Reach {
+        return report::write(&reach::run(&arguments)?, &conditions, &arguments);
     }
     let (mut rows, mut failed) = (vec![], 0);
     for comparison in areas::comparisons(&arguments) {

@@ -175,7 +175,7 @@ impl BenchNetwork {
         Ok(self.namespace.shell(&format!("cat {path}")).trim().parse()?)
     }
 
-    /// Sends numbered frames from the sending core, in several flows where there are several queues.
+    /// Sends numbered frames from the sending core, in several flows where a socket sends to several queues.
     pub fn send(&self, shape: Shape, size: usize, rate: Option<u64>, time: Duration) -> Outcome<Sent> {
         let generator = self.generator(shape, size, rate);
         let sender = self.namespace.spawn(move || generator()?(time));
@@ -218,7 +218,11 @@ impl BenchNetwork {
         let interface = far.clone();
         move || {
             move_to_core(SENDING_CORE)?;
-            let flows = if queues > 1 { FLOWS } else { shape.flows };
+            let flows = if from_socket && queues > 1 {
+                FLOWS
+            } else {
+                shape.flows
+            };
             let shape = Shape { flows, ..shape };
             let numbered = move |time: Duration| {
                 let sizes = [size];
