@@ -81,6 +81,8 @@ pub const MAX_SNAPLEN: i32 = 262_144;
 pub const MAX_FILTER: usize = 1024;
 /// Longest interface name, in bytes (IFNAMSIZ less its terminator).
 pub const MAX_INTERFACE: usize = 15;
+/// Most interfaces of a tap beside its first.
+pub const MAX_ADDITIONAL_INTERFACES: usize = 7;
 /// Longest name of an object, and of a node.
 pub const MAX_NAME: usize = 253;
 /// Longest UID of an object.

@@ -40,6 +40,8 @@ pub fn namespace() -> String {
     "must be the name of a namespace: at most 63 lower-case letters, digits and -, beginning and ending with a letter or a digit".into()
 }
 
+pub const REPEATS_INTERFACE: &str = "must not repeat interface: name each interface once";
+
 pub fn interface() -> String {
     format!(
         "must be the name of a Linux interface, such as enp5s0: at most {} letters, digits, _ . and -, beginning with a letter, a digit or _",

@@ -81,6 +81,11 @@ trawl_artifact::wire_names!(TapType: MirrorInterface NodeInterface);
 pub struct InterfaceSource {
     /// Name of the interface on the node: 1 to 15 bytes, for example enp5s0. Immutable.
     pub interface: String,
+    /// Up to 7 more interfaces of the same node, such as the second port of a network TAP, which delivers each direction on
+    /// its own NIC. The packets of all interfaces are merged in time order into one history, one capture and one feed. A
+    /// change restarts the pods of the tap, and its history begins anew. Absent: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub additional_interfaces: Option<Vec<String>>,
     /// Whether the interface also accepts frames that are not addressed to it. Absent: false; admission sets true for a
     /// mirror interface, which receives almost nothing otherwise.
     #[serde(default)]
@@ -88,6 +93,14 @@ pub struct InterfaceSource {
     /// Labels of the nodes to observe traffic on. It must name at least one label. A mirror interface needs exactly one
     /// matching node before the tap becomes active; a node interface is observed on every matching node.
     pub node_selector: LabelSelector,
+}
+
+impl InterfaceSource {
+    /// The names of all interfaces, beginning with `interface`.
+    pub fn interfaces(&self) -> impl Iterator<Item = &str> {
+        let all = std::iter::once(&self.interface).chain(self.additional_interfaces.iter().flatten());
+        all.map(String::as_str)
+    }
 }
 
 /// The analyzers of a tap.

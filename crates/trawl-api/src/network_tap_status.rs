@@ -58,8 +58,11 @@ pub struct NetworkTapStatus {
 pub struct TargetStatus {
     /// Node that reports; the key of the list.
     pub node_name: String,
-    /// Name of the observed interface on the node.
+    /// Name of the observed interface on the node; the first one, if the tap has several.
     pub interface: String,
+    /// Each interface of a tap that has several. The other fields are about all of them together. Absent: the tap has one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub interfaces: Vec<TargetInterface>,
     /// Pod of the sensor that reports. Absent: the sensor does not know its pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_ref: Option<LocalRef>,
@@ -84,6 +87,10 @@ pub struct TargetStatus {
     /// Earliest time at which a capture could begin without a gap, at heartbeatTime. Absent: not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_from: Option<Time>,
+    /// How far back the history in memory and on disk reaches at the present rate of traffic. Absent: it is not full yet,
+    /// or that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_reach_milliseconds: Option<i64>,
     /// The packet history on the node's disk. Absent: the node keeps none, or that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_history: Option<DiskHistory>,
@@ -92,6 +99,20 @@ pub struct TargetStatus {
     /// Health of each analyzer on this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub analyzers: Vec<AnalyzerStatus>,
+}
+
+/// One of several interfaces of a tap on a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TargetInterface {
+    /// Name of the interface; the key of the list.
+    pub name: String,
+    /// Packets that arrived on it since captured attached it.
+    pub packets_observed: i64,
+    /// Why its packets are missing: its link is down, or it is silent while the others receive. At most 256 characters.
+    /// Absent: nothing is wrong.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
 }
 
 /// The ring of one tap on the disk of a node.

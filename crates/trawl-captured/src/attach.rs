@@ -38,13 +38,15 @@ pub(crate) async fn run(args: AttachArgs) -> anyhow::Result<ExitCode> {
 /// other's attachment for ever.
 pub(crate) fn request_for(interface: &InterfaceName, is_node: bool, history_bytes: Option<u64>) -> Attach {
     Attach {
-        tap: TapIdentity {
-            namespace: "trawl-attach".into(),
-            name: interface.to_string(),
-            uid: if is_node { "node" } else { "mirror" }.into(),
-        },
-        source: open::source(interface, is_node),
         history_bytes,
+        ..Attach::new(
+            TapIdentity {
+                namespace: "trawl-attach".into(),
+                name: interface.to_string(),
+                uid: if is_node { "node" } else { "mirror" }.into(),
+            },
+            open::source(interface, is_node),
+        )
     }
 }
 

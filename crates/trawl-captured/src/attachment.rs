@@ -218,6 +218,7 @@ impl Attachment {
             nic: self.nic.lock().clone(),
             feeds: self.engine.feeds(),
             holds: Some(self.engine.hold_status()),
+            interfaces: Vec::new(),
         }
     }
 

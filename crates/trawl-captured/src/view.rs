@@ -262,11 +262,13 @@ mod tests {
                 packets: 4000,
                 budget_bytes: 64 << 20,
                 complete_from_ns: NOW - 2_500_000_000,
+                ..HistoryStatus::default()
             }),
             traffic: None,
             nic: vec![],
             feeds: vec![],
             holds: None,
+            interfaces: vec![],
             disk_history: None,
         }
     }

@@ -74,6 +74,9 @@ pub struct SensorSpec {
     pub tap: ObjectIdentity,
     pub source: SensorSource,
     pub interface: String,
+    /// Absent when empty. An older sensor refuses the field, and so never watches a part of a tap.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub additional_interfaces: Vec<String>,
     pub promiscuous: bool,
     /// The analyzers that the tap enables; the sensor reports on each of them.
     pub analyzers: Vec<AnalyzerSpec>,

@@ -129,9 +129,42 @@ pub struct InterfaceSpec {
 pub struct Attach {
     pub tap: TapIdentity,
     pub source: Source,
+    /// Up to 7 more interfaces of the same kind, whose frames are merged with those of `source` in time order. Only for
+    /// daemons with [`Feature::AdditionalInterfaces`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub additional_interfaces: Vec<String>,
     /// Memory for packet history in bytes, 0 to 4 GiB; absent takes the daemon's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_bytes: Option<u64>,
+    /// How long packets stay in that memory at most, 1 s to 24 h; absent takes the daemon's default. Only for daemons with
+    /// [`Feature::HistorySizing`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_ms: Option<u64>,
+    /// Whether the history is sized from the machine's memory when neither this request nor the daemon's options name a
+    /// size. Only for daemons with [`Feature::HistorySizing`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub history_from_memory: bool,
+}
+
+impl Attach {
+    /// One interface, with the daemon's history.
+    #[must_use]
+    pub fn new(tap: TapIdentity, source: Source) -> Self {
+        Self {
+            tap,
+            source,
+            additional_interfaces: Vec::new(),
+            history_bytes: None,
+            history_ms: None,
+            history_from_memory: false,
+        }
+    }
+
+    /// The names of all interfaces, beginning with that of `source`.
+    pub fn interfaces(&self) -> impl Iterator<Item = &str> {
+        let all = std::iter::once(&self.source.spec().interface).chain(&self.additional_interfaces);
+        all.map(String::as_str)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -184,6 +217,10 @@ pub struct Capture {
 /// `Error` ends any of them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", content = "value")]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "replies are sent one at a time, and never collected"
+)]
 pub enum Reply {
     Attached(AttachmentStatus),
     Detached,

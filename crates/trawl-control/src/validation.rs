@@ -14,6 +14,10 @@ pub const SHORT_PRE_TRIGGER_MS: u64 = 300_000;
 const MAX_COMMENTS: usize = 16;
 /// Largest history of one attachment, in bytes.
 pub const MAX_HISTORY_BYTES: u64 = 4 << 30;
+/// How long a history may be asked to keep packets, in milliseconds.
+pub const HISTORY_MS: std::ops::RangeInclusive<u64> = 1_000..=MAX_PRE_TRIGGER_MS;
+/// Most interfaces of one attachment.
+pub const MAX_INTERFACES: usize = 8;
 /// How far in the future a trigger may be, in nanoseconds: the clocks of two machines differ.
 pub const TRIGGER_SLACK_NS: u64 = 1_000_000_000;
 /// Most holds of one tap.
@@ -116,20 +120,37 @@ pub fn validate_trigger(capture: &Capture, now_ns: u64) -> Result<(), ErrorReply
     }
 }
 
-/// Validates the history size of an attachment.
+/// Validates the interfaces and the history of an attachment.
 ///
 /// # Errors
-/// The refusal of more history than [`MAX_HISTORY_BYTES`].
+/// The refusal of the first field that is out of bounds.
 pub fn validate_attach(attach: &Attach) -> Result<(), ErrorReply> {
+    let wrong = |field, message: String| Err(ErrorReply::for_field(ErrorCode::InvalidBounds, field, message));
     if attach
         .history_bytes
         .is_some_and(|bytes| bytes > MAX_HISTORY_BYTES)
     {
-        return Err(ErrorReply::for_field(
-            ErrorCode::InvalidBounds,
+        return wrong(
             "historyBytes",
             format!("historyBytes must be 0 to {MAX_HISTORY_BYTES}"),
-        ));
+        );
+    }
+    if attach.history_ms.is_some_and(|ms| !HISTORY_MS.contains(&ms)) {
+        let (least, most) = HISTORY_MS.into_inner();
+        return wrong("historyMs", format!("historyMs must be {least} to {most}"));
+    }
+    let names = Vec::from_iter(attach.interfaces());
+    if names.len() > MAX_INTERFACES {
+        return wrong(
+            "additionalInterfaces",
+            format!("a tap has at most {MAX_INTERFACES} interfaces"),
+        );
+    }
+    if (1..names.len()).any(|at| names[..at].contains(&names[at])) {
+        return wrong(
+            "additionalInterfaces",
+            "an interface is named twice; name each one once".into(),
+        );
     }
     Ok(())
 }
@@ -270,16 +291,49 @@ mod tests {
         }
     }
 
+    fn attach() -> Attach {
+        let spec = crate::InterfaceSpec {
+            interface: "eth0".into(),
+            promiscuous: false,
+        };
+        Attach::new(capture().tap, crate::Source::NodeInterface(spec))
+    }
+
+    #[test]
+    fn interfaces_are_few_and_distinct() {
+        let is_valid = |names: &str| {
+            let additional_interfaces = names.split(' ').map(Into::into).collect();
+            validate_attach(&Attach {
+                additional_interfaces,
+                ..attach()
+            })
+            .is_ok()
+        };
+        assert!(is_valid("a") && is_valid("a b c d e f g"));
+        assert!(!is_valid("eth0") && !is_valid("a b a") && !is_valid("a b c d e f g h"));
+    }
+
+    #[test]
+    fn history_time_is_a_second_to_a_day() {
+        let is_valid = |ms| {
+            validate_attach(&Attach {
+                history_ms: Some(ms),
+                ..attach()
+            })
+            .is_ok()
+        };
+        assert_eq!(
+            [999, 1000, 86_400_000, 86_400_001].map(is_valid),
+            [false, true, true, false]
+        );
+    }
+
     #[test]
     fn history_size_is_optional_and_limited() {
         let validate = |history_bytes| {
             validate_attach(&Attach {
-                tap: capture().tap,
-                source: crate::messages::Source::NodeInterface(crate::messages::InterfaceSpec {
-                    interface: "eth0".into(),
-                    promiscuous: false,
-                }),
                 history_bytes,
+                ..attach()
             })
         };
         for fine in [None, Some(0), Some(MAX_HISTORY_BYTES)] {

@@ -33,8 +33,9 @@ impl Health {
     pub fn from_status(status: &AttachmentStatus) -> Self {
         match &status.problem {
             Some(message) if status.closed => Self::failed(SensorProblemKind::InterfaceMissing, message),
-            Some(message) => Self::failed(SensorProblemKind::Other, message),
-            None => Self::Attached {
+            Some(message) if !status.is_partial() => Self::failed(SensorProblemKind::Other, message),
+            // Captures go on with the interfaces that work. The status of the tap names the others.
+            _ => Self::Attached {
                 mode: status.mode.as_str().into(),
                 refusals: status.mode_refusals.clone(),
                 nic: status.nic.iter().filter_map(describe_wrong).collect(),
@@ -128,9 +129,8 @@ pub fn attach_request(spec: &SensorSpec) -> Attach {
         SensorSource::NodeInterface => Source::NodeInterface(interface),
     };
     Attach {
-        history_bytes: None,
-        tap: identity(spec),
-        source,
+        additional_interfaces: spec.additional_interfaces.clone(),
+        ..Attach::new(identity(spec), source)
     }
 }
 
@@ -182,6 +182,25 @@ mod tests {
         };
         assert_eq!(kind(true), SensorProblemKind::InterfaceMissing);
         assert_eq!(kind(false), SensorProblemKind::Other);
+    }
+
+    #[test]
+    fn sensor_stays_ready_while_one_of_its_interfaces_receives() {
+        let is_ready = |problems: [Option<&str>; 2]| {
+            let counters = trawl_control::Counters::default();
+            let interfaces = problems.map(|problem| {
+                serde_json::json!({"name": "a", "ifindex": 3, "mode": "copy", "linkUp": true, "counters": counters, "problem": problem})
+            });
+            let status = serde_json::from_value(serde_json::json!({
+                "tap": {"namespace": "n", "name": "t", "uid": "u"},
+                "source": {"type": "MirrorInterface", "value": {"interface": "a", "promiscuous": true}},
+                "ifindex": 3, "mode": "copy", "modeProved": true, "modeRefusals": [], "linkUp": false,
+                "attachedAtNs": 1, "activeCaptures": 0, "problem": "down", "counters": counters, "interfaces": interfaces,
+            }));
+            Health::from_status(&status.unwrap()).readiness().is_ok()
+        };
+        assert!(is_ready([None, Some("down")]));
+        assert!(!is_ready([Some("down"), Some("down")]));
     }
 
     #[test]

@@ -154,7 +154,9 @@ impl Heartbeat {
             )
         };
         let pairs = || written.analyzers.iter().zip(&target.analyzers);
+        let problems = |t: &TargetStatus| Vec::from_iter(t.interfaces.iter().map(|one| one.problem.clone()));
         at.elapsed() >= self.timing.heartbeat_interval
+            || problems(written) != problems(target)
             || (written.packets_observed > 0) != (target.packets_observed > 0)
             || pairs().any(|(old, new)| significant_fields(old) != significant_fields(new))
             || at.elapsed() >= self.timing.reason_interval

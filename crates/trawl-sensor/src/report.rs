@@ -5,9 +5,9 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Api, Client};
 use trawl_api::names::sensor_field_manager;
-use trawl_api::{DiskHistory, LocalRef, NetworkTap, TargetStatus};
+use trawl_api::{DiskHistory, LocalRef, NetworkTap, TargetInterface, TargetStatus};
 use trawl_config::pods::{SensorNote, SensorSpec, tap_objects_name};
-use trawl_control::DiskHistoryStatus;
+use trawl_control::{DiskHistoryStatus, InterfaceStatus};
 use trawl_kube::apply::{apply, apply_status};
 
 use crate::health::Health;
@@ -65,6 +65,11 @@ impl Reporter {
         TargetStatus {
             node_name: self.node.clone(),
             interface: self.spec.interface.clone(),
+            interfaces: attachment
+                .iter()
+                .flat_map(|own| &own.interfaces)
+                .map(target_interface)
+                .collect(),
             pod_ref: Some(LocalRef::new(&self.pod)),
             reporter_instance: self.instance.clone(),
             heartbeat_time: Time(now),
@@ -77,6 +82,11 @@ impl Reporter {
                 .as_ref()
                 .and_then(|own| timestamp(own.history_from_ns()?))
                 .map(Time),
+            // By the clock of the node, as the stamps of its packets.
+            history_reach_milliseconds: attachment
+                .as_ref()
+                .and_then(|own| own.history_reach_ns(Timestamp::now().as_nanosecond().try_into().ok()?))
+                .map(|ns| counter(ns / 1_000_000)),
             disk_history: attachment
                 .as_ref()
                 .and_then(|own| own.disk_history.as_ref())
@@ -144,6 +154,17 @@ impl Reporter {
         let api = Api::<ConfigMap>::namespaced(self.client.clone(), &self.spec.tap.namespace);
         apply(&api, &sensor_field_manager(&self.node), &name, &body).await?;
         Ok(())
+    }
+}
+
+fn target_interface(status: &InterfaceStatus) -> TargetInterface {
+    TargetInterface {
+        name: status.name.clone(),
+        packets_observed: counter(status.counters.packets),
+        problem: status
+            .problem
+            .as_ref()
+            .map(|problem| trawl_api::clean(problem, 256)),
     }
 }
 

@@ -48,12 +48,14 @@ impl Captured {
             promiscuous: true,
         };
         let request = Attach {
-            tap: tap_identity(tap),
-            source: match args.mirror {
-                true => Source::MirrorInterface(interface),
-                false => Source::NodeInterface(interface),
-            },
             history_bytes: args.history,
+            ..Attach::new(
+                tap_identity(tap),
+                match args.mirror {
+                    true => Source::MirrorInterface(interface),
+                    false => Source::NodeInterface(interface),
+                },
+            )
         };
         let attachment = client
             .attach(request.clone())

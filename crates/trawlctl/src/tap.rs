@@ -89,14 +89,14 @@ pub fn is_stale(target: &TargetStatus, now: Timestamp) -> bool {
     now.duration_since(target.heartbeat_time.0) > STALE
 }
 
-/// The interface that the spec names.
+/// The interfaces that the spec names.
 pub fn interface(tap: &NetworkTap) -> Option<String> {
     let source = tap
         .spec
         .mirror_interface
         .as_ref()
         .or(tap.spec.node_interface.as_ref());
-    source.map(|source| source.interface.clone())
+    source.map(|source| Vec::from_iter(source.interfaces()).join("+"))
 }
 
 fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) {
@@ -105,7 +105,7 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
     description
         .section(&format!("Node {node}"))
         .optional("Pod", target.pod_ref.as_ref().map(|pod| &pod.name))
-        .field("Interface", &target.interface)
+        .field("Interface", reported_interfaces(target))
         .field(
             "Reported",
             format!("{} ago{stale}", age(target.heartbeat_time.0, now)),
@@ -134,6 +134,23 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
         description.section(&format!("{} on {node}", analyzer.name));
         analyzer_report(description, analyzer, is_stale(target, now));
     }
+}
+
+/// The interface of a report; if it has several, each with its packets and its problem.
+pub fn reported_interfaces(target: &TargetStatus) -> String {
+    if target.interfaces.is_empty() {
+        return target.interface.clone();
+    }
+    let each = target.interfaces.iter().map(|one| {
+        let problem = one.problem.as_ref().map(|problem| format!("; {problem}"));
+        format!(
+            "{} ({} packets{})",
+            one.name,
+            one.packets_observed,
+            problem.unwrap_or_default()
+        )
+    });
+    Vec::from_iter(each).join(" + ")
 }
 
 /// How far back a capture could begin when a node reported.
@@ -230,6 +247,20 @@ mod tests {
     fn tap_without_reports_shows_dashes() {
         let cells = ["t", "MirrorInterface", "-", "-", "-", "-", "30s", "enp5s0", "-"];
         assert_columns(&tap(json!({})), &cells);
+    }
+
+    #[test]
+    fn describes_each_of_several_interfaces() {
+        let interfaces = json!([{"name": "a", "packetsObserved": 7}, {"name": "b", "packetsObserved": 0, "problem": "link of b is down"}]);
+        let target = json!({"nodeName": "n1", "interface": "a", "reporterInstance": "r", "packetsObserved": 7,
+            "heartbeatTime": "2026-03-01T12:00:00Z", "duplication": "Unknown", "rejectedRecords": 0, "interfaces": interfaces});
+        let text = tap(json!({"targets": [target]}))
+            .describe(Timestamp::UNIX_EPOCH)
+            .text();
+        assert!(
+            text.contains("a (7 packets) + b (0 packets; link of b is down)"),
+            "{text}"
+        );
     }
 
     #[test]

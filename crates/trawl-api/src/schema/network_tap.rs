@@ -40,6 +40,12 @@ pub fn overlay(root: &mut SchemaNode<'_>) {
 
 fn interface_source(node: &mut SchemaNode<'_>) {
     shared::interface(&mut node.at("interface"));
+    node.at("additionalInterfaces")
+        .items(0, limits::MAX_ADDITIONAL_INTERFACES)
+        .is_set();
+    shared::interface(&mut node.at("additionalInterfaces.[]"));
+    let is_distinct = "!has(self.additionalInterfaces) || !(self.interface in self.additionalInterfaces)";
+    node.rule(Rule::new(is_distinct, messages::REPEATS_INTERFACE).names(".additionalInterfaces"));
     let mut selector = node.at("nodeSelector");
     selector.set("x-kubernetes-map-type", "atomic").rule(Rule::new(
         "(has(self.matchLabels) && size(self.matchLabels) > 0) || (has(self.matchExpressions) && size(self.matchExpressions) > 0)",
@@ -195,6 +201,12 @@ fn status(status: &mut SchemaNode<'_>) {
     let mut target = targets.at("[]");
     shared::reported_name(&mut target.at("nodeName"));
     shared::reported_interface(&mut target.at("interface"));
+    target
+        .at("interfaces")
+        .items(0, limits::MAX_ADDITIONAL_INTERFACES + 1)
+        .is_map("name");
+    shared::reported_interface(&mut target.at("interfaces.[].name"));
+    target.at("interfaces.[].problem").length(0, 256);
     shared::reported_name(&mut target.at("podRef.name"));
     target.at("podRef").set("x-kubernetes-map-type", "atomic");
     target.at("reporterInstance").length(1, 253);
@@ -203,6 +215,8 @@ fn status(status: &mut SchemaNode<'_>) {
         "kernelDrops",
         "bytesObserved",
         "rejectedRecords",
+        "interfaces.[].packetsObserved",
+        "historyReachMilliseconds",
         "diskHistory.bytes",
         "diskHistory.limitBytes",
         "diskHistory.lostPackets",

@@ -77,6 +77,17 @@ impl NetworkTapSpec {
 
 fn interface_source(problems: &mut Problems, field: &str, source: &InterfaceSource) {
     problems.interface(&format!("{field}.interface"), &source.interface);
+    let at = format!("{field}.additionalInterfaces");
+    let additional = source.additional_interfaces.as_deref().unwrap_or_default();
+    problems.set(&at, additional, 0, limits::MAX_ADDITIONAL_INTERFACES);
+    for (index, name) in additional.iter().enumerate() {
+        problems.interface(&format!("{at}[{index}]"), name);
+    }
+    problems.require(
+        !additional.contains(&source.interface),
+        at,
+        messages::REPEATS_INTERFACE,
+    );
     selector(problems, &format!("{field}.nodeSelector"), &source.node_selector);
 }
 

@@ -93,11 +93,7 @@ impl Daemon {
             Listen::Mirror => Source::MirrorInterface(interface),
             Listen::Node => Source::NodeInterface(interface),
         };
-        let attach = Attach {
-            history_bytes: None,
-            tap: tap(),
-            source,
-        };
+        let attach = Attach::new(tap(), source);
         let _attachment = runtime.block_on(client.attach(attach))?;
         Ok(Self {
             child,

@@ -49,8 +49,7 @@ async fn another_history_size_takes_effect_when_nothing_uses_the_attachment() {
     let client = host.client();
     let request = |mib: u64| Attach {
         history_bytes: Some(mib << 20),
-        tap: tap("t"),
-        source: node(NEAR),
+        ..Attach::new(tap("t"), node(NEAR))
     };
     let budget = |a: &trawl_control::Attachment| a.status().history.map(|h| h.budget_bytes >> 20);
     let first = client.attach(request(16)).await.unwrap();

@@ -64,11 +64,7 @@ async fn idle_daemon_uses_little_cpu() {
     let daemon = host.daemon();
     let client = host.client();
     let _mirror = attach(&client, mirror(NEAR)).await;
-    let other = trawl_control::Attach {
-        history_bytes: None,
-        tap: tap("other"),
-        source: node(FAR),
-    };
+    let other = trawl_control::Attach::new(tap("other"), node(FAR));
     let _node = client.attach(other).await.unwrap();
     tokio::time::sleep(Duration::from_secs(1)).await;
     let before = ticks(daemon.0.id());

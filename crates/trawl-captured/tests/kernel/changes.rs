@@ -13,8 +13,7 @@ pub async fn foreign_program(host: &TestHost, client: &Client) -> u32 {
     host.namespace.add_veth(&["lender0"], &["lender1"]);
     let request = Attach {
         history_bytes: Some(0),
-        tap: tap("lender"),
-        source: mirror("lender0"),
+        ..Attach::new(tap("lender"), mirror("lender0"))
     };
     client.attach(request).await.unwrap();
     program_of(host, "lender0")
@@ -321,11 +320,7 @@ async fn repeated_requests_leave_a_refused_interface_alone() {
     let _daemon = host.daemon();
     let client = host.client();
     let queues = add_busy_interface(&host, "mirror0", "mirror1");
-    let request = || Attach {
-        history_bytes: None,
-        tap: tap("t"),
-        source: mirror("mirror0"),
-    };
+    let request = || Attach::new(tap("t"), mirror("mirror0"));
     let first = refusal(client.attach(request()).await);
     assert!(first.message.contains("bind the AF_XDP socket"), "{first:?}");
     let changes = LinkMonitor::start(&host, "mirror0");

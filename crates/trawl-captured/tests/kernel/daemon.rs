@@ -117,11 +117,7 @@ async fn mirror_interface_serves_one_tap_and_node_interface_many() {
     let held = attach(&client, mirror(NEAR)).await;
     for source in [mirror(NEAR), node(NEAR)] {
         let refused = client
-            .attach(Attach {
-                history_bytes: None,
-                tap: tap("second"),
-                source,
-            })
+            .attach(Attach::new(tap("second"), source))
             .await
             .unwrap_err();
         let trawl_control::ClientError::Refused(refused) = refused else {
@@ -132,32 +128,14 @@ async fn mirror_interface_serves_one_tap_and_node_interface_many() {
     }
     // An attachment without clients is replaced at once.
     drop(held);
-    let request = Attach {
-        history_bytes: None,
-        tap: tap("second"),
-        source: mirror(NEAR),
-    };
+    let request = Attach::new(tap("second"), mirror(NEAR));
     // The daemon must see the disconnect first. An attachment that is not replaced stays for 30 s.
     let wait = Wait::new("the attachment is replaced").within(Duration::from_secs(20));
     let second = wait.until(async || client.attach(request.clone()).await, Result::is_ok);
     let second = second.await.unwrap().unwrap();
     assert_eq!(client.status().await.unwrap().attachments.len(), 1);
-    let a = client
-        .attach(Attach {
-            history_bytes: None,
-            tap: tap("a"),
-            source: node(FAR),
-        })
-        .await
-        .unwrap();
-    let b = client
-        .attach(Attach {
-            history_bytes: None,
-            tap: tap("b"),
-            source: node(FAR),
-        })
-        .await
-        .unwrap();
+    let a = client.attach(Attach::new(tap("a"), node(FAR))).await.unwrap();
+    let b = client.attach(Attach::new(tap("b"), node(FAR))).await.unwrap();
     assert_eq!(client.status().await.unwrap().attachments.len(), 3);
     drop((second, a, b));
 }
@@ -282,11 +260,7 @@ async fn the_four_capabilities_are_enough_and_too_few_are_explained() {
     let _daemon = host.start_daemon(serve(""));
     for source in both_sources() {
         let refused = client
-            .attach(Attach {
-                history_bytes: None,
-                tap: tap("t"),
-                source,
-            })
+            .attach(Attach::new(tap("t"), source))
             .await
             .unwrap_err()
             .to_string();
@@ -327,11 +301,7 @@ async fn the_status_of_many_taps_with_their_verdicts_arrives_whole() {
     let client = host.client();
     let mut held = Vec::new();
     for i in 0..24 {
-        let request = Attach {
-            history_bytes: None,
-            tap: tap(&format!("t{i}")),
-            source: node(NEAR),
-        };
+        let request = Attach::new(tap(&format!("t{i}")), node(NEAR));
         held.push(client.attach(request).await.unwrap());
     }
     let status = client.status().await.unwrap();

@@ -91,11 +91,7 @@ async fn every_system_call_is_in_the_documented_list() {
         client.detach(tap("t")).await.unwrap();
         std::fs::remove_file(host.path("f")).unwrap();
     }
-    let gone = Attach {
-        history_bytes: None,
-        tap: tap("t"),
-        source: mirror("nope0"),
-    };
+    let gone = Attach::new(tap("t"), mirror("nope0"));
     client.attach(gone).await.unwrap_err();
     kill_process(Pid::from_child(&daemon.0), Signal::TERM).unwrap();
     assert!(daemon.0.wait().unwrap().success());

@@ -33,11 +33,7 @@ async fn an_attachment_beyond_the_memory_limit_is_refused_and_others_go_on() {
     let _daemon = daemon_in(&host, &cgroup, &["--history=64Mi"]);
     let client = host.client();
     let _attachment = attach(&client, mirror(NEAR)).await;
-    let large = |source| Attach {
-        tap: tap("large"),
-        source,
-        history_bytes: None,
-    };
+    let large = |source| Attach::new(tap("large"), source);
     host.shell("ethtool -K near1 gro on");
     let changes = LinkMonitor::start(&host, "near1");
     let refusal = refusal(client.attach(large(mirror("near1"))).await);

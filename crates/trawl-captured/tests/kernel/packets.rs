@@ -86,11 +86,7 @@ async fn captures_sent_packets_and_loopback_packets_once() {
     let client = host.client();
     let _attachment = attach(&client, node(NEAR)).await;
     let lo = client
-        .attach(trawl_control::Attach {
-            history_bytes: None,
-            tap: tap("lo"),
-            source: node("lo"),
-        })
+        .attach(trawl_control::Attach::new(tap("lo"), node("lo")))
         .await
         .unwrap();
     let out = start(&client, capture("t", "", 2_500), host.path("out"))
@@ -164,11 +160,7 @@ async fn reports_actual_capture_mode_and_refusals_of_better_ones() {
     host.ip(&["link", "add", "bridge0", "type", "bridge"]);
     host.ip(&["link", "set", "bridge0", "up"]);
     let bridge = client
-        .attach(trawl_control::Attach {
-            history_bytes: None,
-            tap: tap("b"),
-            source: mirror("bridge0"),
-        })
+        .attach(trawl_control::Attach::new(tap("b"), mirror("bridge0")))
         .await
         .unwrap();
     assert_eq!(bridge.status().mode, CaptureMode::Generic);
@@ -179,11 +171,7 @@ async fn reports_actual_capture_mode_and_refusals_of_better_ones() {
     host.ip(&["link", "set", "big0", "up"]);
     host.ip(&["link", "set", "big1", "up"]);
     let big = client
-        .attach(trawl_control::Attach {
-            history_bytes: None,
-            tap: tap("d"),
-            source: mirror("big0"),
-        })
+        .attach(trawl_control::Attach::new(tap("d"), mirror("big0")))
         .await
         .unwrap();
     assert_eq!(big.status().mode, CaptureMode::Copy, "{:?}", big.status());
@@ -196,11 +184,7 @@ async fn reports_actual_capture_mode_and_refusals_of_better_ones() {
     let (_, packets) = running.ended().await;
     assert_eq!(packets.into_iter().map(|p| p.bytes).collect::<Vec<_>>(), frames);
     let af_packet = client
-        .attach(trawl_control::Attach {
-            history_bytes: None,
-            tap: tap("n"),
-            source: node(FAR),
-        })
+        .attach(trawl_control::Attach::new(tap("n"), node(FAR)))
         .await
         .unwrap();
     assert_eq!(af_packet.status().mode, CaptureMode::AfPacket);

@@ -25,11 +25,7 @@ async fn captures_every_frame(queues: u32, mtu: usize, backend: &str) {
     let host = TestHost::with_queues(queues, mtu);
     let daemon = host.daemon_with(&["--history", "64Mi", "--backend", backend]);
     let client = host.client();
-    let attach = Attach {
-        tap: tap("t"),
-        source: mirror(NEAR),
-        history_bytes: None,
-    };
+    let attach = Attach::new(tap("t"), mirror(NEAR));
     let _attachment = client
         .attach(attach)
         .await

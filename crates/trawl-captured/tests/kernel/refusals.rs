@@ -73,11 +73,7 @@ async fn interface_with_ip_address_is_refused_as_mirror() {
         host.ip(&["addr", "add", address, "dev", NEAR]);
         let _daemon = host.daemon();
         let client = host.client();
-        let request = Attach {
-            history_bytes: None,
-            tap: tap("t"),
-            source: mirror(NEAR),
-        };
+        let request = Attach::new(tap("t"), mirror(NEAR));
         let refused = refusal(client.attach(request).await);
         assert_eq!(refused.code, ErrorCode::InterfaceUnavailable);
         assert!(
@@ -95,15 +91,7 @@ async fn missing_interface_is_named_with_what_to_do() {
     let _daemon = host.daemon();
     let client = host.client();
     for source in [mirror("nope0"), node("nope0")] {
-        let refused = refusal(
-            client
-                .attach(Attach {
-                    history_bytes: None,
-                    tap: tap("t"),
-                    source,
-                })
-                .await,
-        );
+        let refused = refusal(client.attach(Attach::new(tap("t"), source)).await);
         assert_eq!(refused.code, ErrorCode::InterfaceUnavailable);
         assert_eq!(refused.field.as_deref(), Some("source.interface"));
         assert!(
@@ -114,11 +102,7 @@ async fn missing_interface_is_named_with_what_to_do() {
     }
     let refused = refusal(
         client
-            .attach(Attach {
-                history_bytes: None,
-                tap: tap("t"),
-                source: mirror("name-that-is-too-long"),
-            })
+            .attach(Attach::new(tap("t"), mirror("name-that-is-too-long")))
             .await,
     );
     assert!(refused.message.contains("1 to 15"), "{}", refused.message);
@@ -162,8 +146,7 @@ async fn refuses_future_triggers_and_oversized_histories() {
         client
             .attach(Attach {
                 history_bytes: Some((4 << 30) + 1),
-                tap: tap("u"),
-                source: node(NEAR),
+                ..Attach::new(tap("u"), node(NEAR))
             })
             .await,
     );

@@ -143,11 +143,7 @@ async fn second_daemon_reports_socket_and_interface_in_use() {
         std::os::unix::net::UnixStream::connect(&other).is_ok()
     });
     let program = host.shell(&format!("ip -j -d link show {NEAR} | jq '.[0].xdp.prog.id'"));
-    let request = Attach {
-        history_bytes: None,
-        tap: tap("t"),
-        source: mirror(NEAR),
-    };
+    let request = Attach::new(tap("t"), mirror(NEAR));
     let refused = Client::new(&other).attach(request.clone()).await.unwrap_err();
     let ClientError::Refused(refused) = refused else {
         panic!("{refused}")

@@ -2,7 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Capture, CaptureMode, DiskHistoryStatus, FeedStatus, Source, TapIdentity};
+use super::{
+    Attach, Capture, CaptureMode, DiskHistoryStatus, ErrorCode, ErrorReply, FeedStatus, Source, TapIdentity,
+};
 use crate::checksum::ChecksumAlgorithm;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -34,6 +36,10 @@ pub enum Feature {
     SharedFeed,
     /// The request `SampleAddresses`.
     SampleAddresses,
+    /// `additionalInterfaces` in `Attach`.
+    AdditionalInterfaces,
+    /// `historyMs` and `historyFromMemory` in `Attach`.
+    HistorySizing,
     /// A feature of a later version.
     #[serde(other)]
     Unknown,
@@ -54,6 +60,36 @@ impl DaemonStatus {
             ..request
         }
     }
+
+    /// The request without the wish for a history that is sized from memory, if this daemon does not know it.
+    ///
+    /// # Errors
+    /// The request needs something else that this daemon cannot do.
+    pub fn adapt_attach(&self, mut request: Attach) -> Result<Attach, ErrorReply> {
+        let refuse = |field, what| {
+            let message = format!(
+                "its version {} cannot {what}; update and restart it",
+                self.daemon_version
+            );
+            Err(ErrorReply::for_field(
+                ErrorCode::UnsupportedVersion,
+                field,
+                message,
+            ))
+        };
+        if !request.additional_interfaces.is_empty()
+            && !self.features.contains(&Feature::AdditionalInterfaces)
+        {
+            return refuse("additionalInterfaces", "merge several interfaces");
+        }
+        if !self.features.contains(&Feature::HistorySizing) {
+            if request.history_ms.is_some() {
+                return refuse("historyMs", "keep the history by time");
+            }
+            request.history_from_memory = false;
+        }
+        Ok(request)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -67,13 +103,14 @@ pub struct AttachmentStatus {
     pub mode_proved: bool,
     /// Why each better mode was refused.
     pub mode_refusals: Vec<String>,
+    /// Whether the links of all interfaces are up.
     pub link_up: bool,
     /// When the interface was attached; `counters` start then, and go on when it is reopened.
     pub attached_at_ns: u64,
     pub last_packet_ns: Option<u64>,
     pub counters: Counters,
     pub active_captures: u32,
-    /// Why frames cannot arrive now (interface deleted, socket error); `None` when they can.
+    /// Why frames cannot arrive now (interface deleted, socket error), on one interface or on all; `None` when they can.
     pub problem: Option<String>,
     /// Whether captured has closed the interface until the problem is over. Absent when false, and in the first release.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -99,6 +136,22 @@ pub struct AttachmentStatus {
     /// Absent without [`Feature::Hold`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holds: Option<HoldStatus>,
+    /// Each interface of a tap that has several; empty with one. The other fields are about all of them together.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub interfaces: Vec<InterfaceStatus>,
+}
+
+/// One of several interfaces of an attachment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct InterfaceStatus {
+    pub name: String,
+    pub ifindex: u32,
+    pub mode: CaptureMode,
+    pub link_up: bool,
+    pub counters: Counters,
+    /// Why its frames are missing: its link is down, or it is silent while the others receive.
+    pub problem: Option<String>,
 }
 
 /// The holds of an attachment. The counters restart when the interface is reopened.
@@ -120,6 +173,32 @@ impl AttachmentStatus {
         let disk = self.disk_history.as_ref().filter(|disk| disk.is_recording);
         let recorded = disk.and_then(|disk| disk.recorded);
         Some(recorded.map_or(memory_ns, |period| period.from_ns.min(memory_ns)))
+    }
+
+    /// How far back memory and disk reach, in nanoseconds. `None` while that is not known, or still grows.
+    #[must_use]
+    pub fn history_reach_ns(&self, now_ns: u64) -> Option<u64> {
+        let has_room = |disk: &DiskHistoryStatus| {
+            // A ring deletes whole segments, so a full one stays a little below its size.
+            disk.is_recording && disk.problem.is_none() && disk.bytes < disk.budget_bytes / 4 * 3
+        };
+        let from_ns = self.history_from_ns()?;
+        let is_final = self.history?.is_full && !self.disk_history.as_ref().is_some_and(has_room);
+        is_final.then(|| now_ns.saturating_sub(from_ns))
+    }
+
+    /// Name and index of each interface, beginning with that of `source`.
+    pub fn links(&self) -> impl Iterator<Item = (&str, u32)> {
+        let first = (self.source.spec().interface.as_str(), self.ifindex);
+        let others = self.interfaces.iter().skip(1);
+        std::iter::once(first).chain(others.map(|one| (one.name.as_str(), one.ifindex)))
+    }
+
+    /// Whether some interfaces have a problem while another one receives.
+    #[must_use]
+    pub fn is_partial(&self) -> bool {
+        let failed = self.interfaces.iter().filter(|one| one.problem.is_some());
+        !self.closed && (1..self.interfaces.len()).contains(&failed.count())
     }
 
     /// How often the interface was reopened.
@@ -155,6 +234,21 @@ pub struct HistoryStatus {
     pub budget_bytes: u64,
     /// Since this time everything that was received is held.
     pub complete_from_ns: u64,
+    /// Whether packets have left it, for room or for their age. Until then it reaches further with every second.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_full: bool,
+    /// The part of `budget_bytes` that packets take.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub used_bytes: Option<u64>,
+    /// How long packets stay at most. Absent: as long as there is room.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_age_ms: Option<u64>,
+    /// Memory that the kernel receives into. It is not part of `budget_bytes`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub receive_buffer_bytes: Option<u64>,
+    /// Memory of the rings of feeds. It is not part of `budget_bytes`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub feed_ring_bytes: Option<u64>,
 }
 
 /// Counts in samples of the received frames, some hundred a second. Older ones weigh less.

@@ -102,3 +102,65 @@ fn daemon_with_later_features_is_understood() {
     let capture = status.adapt(capture);
     assert!(capture.drop_duplicates && capture.checksum == ChecksumAlgorithm::Crc32);
 }
+
+fn attach() -> Attach {
+    let tap = serde_json::json!({"namespace": "n", "name": "t", "uid": "u"});
+    let source =
+        serde_json::json!({"type": "MirrorInterface", "value": {"interface": "a", "promiscuous": true}});
+    serde_json::from_value(serde_json::json!({"tap": tap, "source": source})).unwrap()
+}
+
+#[test]
+fn older_daemon_is_never_asked_for_a_part_of_a_tap() {
+    let older = DaemonStatus::default();
+    let both = Attach {
+        additional_interfaces: vec!["b".into()],
+        ..attach()
+    };
+    let refusal = older.adapt_attach(both).unwrap_err();
+    assert!(
+        refusal.message.contains("cannot merge several interfaces"),
+        "{refusal:?}"
+    );
+    assert!(
+        older
+            .adapt_attach(Attach {
+                history_ms: Some(5000),
+                ..attach()
+            })
+            .is_err()
+    );
+    let adapted = older.adapt_attach(Attach {
+        history_from_memory: true,
+        ..attach()
+    });
+    let sent = serde_json::to_value(adapted.unwrap()).unwrap();
+    assert_eq!(sent.as_object().unwrap().len(), 2, "{sent}");
+}
+
+#[test]
+fn reach_is_unknown_while_memory_or_disk_have_room() {
+    let reach = |is_full: bool, disk_bytes: Option<u64>| {
+        let disk = disk_bytes.map(|bytes| DiskHistoryStatus {
+            bytes,
+            budget_bytes: 100,
+            is_recording: true,
+            recorded: Some(Period {
+                from_ns: 2,
+                until_ns: 9,
+            }),
+            ..DiskHistoryStatus::default()
+        });
+        let status = serde_json::json!({
+            "tap": attach().tap, "source": attach().source, "ifindex": 3, "mode": "copy", "modeProved": true,
+            "modeRefusals": [], "linkUp": true, "attachedAtNs": 1, "activeCaptures": 0, "diskHistory": disk,
+            "counters": Counters::default(),
+            "history": {"packets": 7, "budgetBytes": 64, "completeFromNs": 7, "isFull": is_full},
+        });
+        serde_json::from_value::<AttachmentStatus>(status)
+            .unwrap()
+            .history_reach_ns(10)
+    };
+    assert_eq!([reach(false, None), reach(true, None)], [None, Some(3)]);
+    assert_eq!([reach(true, Some(10)), reach(true, Some(95))], [None, Some(8)]);
+}

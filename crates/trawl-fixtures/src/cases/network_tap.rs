@@ -17,6 +17,29 @@ fn interface(name: &str) -> Case {
     )
 }
 
+/// The same mistakes in the additional interfaces of both kinds of source.
+fn additional_interfaces() -> Vec<Case> {
+    macro_rules! of {
+        ($sample:ident, $source:literal, $first:literal) => {{
+            let spoil = |names: Value, field| case($sample, json!({"spec": {$source: {"additionalInterfaces": names}}}), field);
+            let list = concat!("spec.", $source, ".additionalInterfaces");
+            let entry = concat!("spec.", $source, ".additionalInterfaces[1]");
+            [
+                spoil(json!([$first]), list),
+                spoil(json!(["a", "b", "c", "d", "e", "f", "g", "h"]), list),
+                spoil(json!(["a", "a"]), entry),
+                spoil(json!(["a", "eth 0"]), entry),
+                spoil(json!(["a", "sixteen-bytes-xx"]), entry),
+            ]
+        }};
+    }
+    let both = [
+        of!(MIRROR, "mirrorInterface", "enp5s0"),
+        of!(NODES, "nodeInterface", "eth0"),
+    ];
+    both.into_iter().flatten().collect()
+}
+
 /// The same selector on both kinds of source.
 fn selector(selector: Value) -> [Case; 2] {
     let spoil = |sample, branch: &str, own: &str, field| {
@@ -295,6 +318,7 @@ fn site_settings() -> Vec<Case> {
     of_both!({"filter": "x".repeat(1025)}, "filter");
     of_both!({"filter": "é".repeat(600)}, "filter");
     of_both!({"filter": "tcp\nor udp"}, "filter");
+    cases.extend(additional_interfaces());
     cases
 }
 

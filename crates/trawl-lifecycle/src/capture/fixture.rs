@@ -193,6 +193,8 @@ impl Fixture {
             bytes_observed: None,
             duplication: Duplication::Unknown,
             history_from: None,
+            history_reach_milliseconds: None,
+            interfaces: Vec::new(),
             disk_history: None,
             rejected_records: 0,
             analyzers: vec![],

@@ -2,7 +2,7 @@
 
 use k8s_openapi::jiff::SignedDuration;
 use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, Reason};
-use trawl_api::{TapType, TargetStatus};
+use trawl_api::{InterfaceSource, TapType, TargetStatus};
 
 use super::facts::{ProblemKind, SensorNote, TapFacts, WorkloadFact};
 
@@ -39,7 +39,8 @@ pub(super) fn targets_resolved(f: &TapFacts<'_>, targets: &[String]) -> Observed
 
 /// Whether every sensor runs and has its interface, and in which mode it captures.
 pub(super) fn workload(f: &TapFacts<'_>, targets: &[String]) -> ObservedCondition {
-    let interface = f.spec.source().map_or("", |s| s.interface.as_str());
+    let interface =
+        &Vec::from_iter(f.spec.source().into_iter().flat_map(InterfaceSource::interfaces)).join("+");
     let obstacle = workload_missing(f)
         .or_else(|| node_not_ready(f))
         .or_else(|| sensor_problem(f, targets, interface))
@@ -194,6 +195,18 @@ fn erspan(f: &TapFacts<'_>, nodes: &[&str]) -> String {
     format!("; in ERSPAN on {nodes}: filters match the mirrored packets inside")
 }
 
+/// Why a node gets the packets of only some interfaces of the tap. It can still capture those.
+pub(super) fn missing_interface(f: &TapFacts<'_>, report: &TargetStatus) -> Option<String> {
+    let source = f.spec.source()?;
+    let problem = source.interfaces().find_map(|name| {
+        match report.interfaces.iter().find(|reported| reported.name == name) {
+            Some(reported) => reported.problem.clone(),
+            None => (name != source.interface).then(|| format!("the sensor does not watch {name} yet")),
+        }
+    })?;
+    Some(format!("{}: {problem}", report.node_name))
+}
+
 /// How long ago the last packet may have arrived for packets to be arriving.
 const RECENT_PACKET: SignedDuration = SignedDuration::from_mins(10);
 
@@ -216,6 +229,9 @@ pub(super) fn packets(
     } else if fresh.is_empty() {
         let message = "no sensor is ready and has reported recently".to_owned();
         (Unknown, Reason::ProbeUnavailable, message)
+    } else if let Some(problem) = fresh.iter().find_map(|report| missing_interface(f, report)) {
+        let message = format!("a part of the traffic is missing on {problem}");
+        (False, Reason::NoPacketsObserved, message)
     } else if nodes.is_empty() {
         let message = "no packet has arrived for ten minutes, or since the sensor attached".to_owned();
         (False, Reason::NoPacketsObserved, message)

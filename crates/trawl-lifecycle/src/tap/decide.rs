@@ -4,7 +4,7 @@ use k8s_openapi::jiff::SignedDuration;
 use trawl_api::conditions::{ConditionStatus, ObservedCondition, Reason};
 use trawl_api::{TapPhase, TargetStatus};
 
-use super::conditions::{accepted, packets, targets_resolved, workload};
+use super::conditions::{accepted, missing_interface, packets, targets_resolved, workload};
 use super::facts::{TapDecision, TapFacts, WorkloadAction, WorkloadFact};
 use super::status::{count, status};
 use super::{analyzers, placement};
@@ -42,15 +42,18 @@ pub fn decide(f: &TapFacts<'_>) -> TapDecision {
     let is_fault = |c: &&ObservedCondition| {
         c.status == ConditionStatus::False && c.reason != Reason::WorkloadProgressing
     };
+    let is_whole = |t: &&TargetStatus| missing_interface(f, t).is_none();
+    let are_whole = current.iter().all(is_whole);
     let health = [&resolved, &workload, &analyzers];
     // A node that never reports must not keep the tap Pending, and so the other nodes from capturing.
     let is_starting = matches!(f.status.phase, None | Some(TapPhase::Pending))
         && f.now.duration_since(f.claim.created_at) < START_GRACE
         && current.len() == reports.len()
+        && are_whole
         && !health.iter().any(is_fault);
     let (phase, action) = if f.workload == WorkloadFact::Foreign {
         (TapPhase::Error, WorkloadAction::Leave)
-    } else if health.iter().all(holds) {
+    } else if are_whole && health.iter().all(holds) {
         (TapPhase::Active, WorkloadAction::Apply)
     } else if reports.is_empty() || is_starting {
         (TapPhase::Pending, WorkloadAction::Apply)
@@ -59,7 +62,7 @@ pub fn decide(f: &TapFacts<'_>) -> TapDecision {
     };
     let ready = current
         .iter()
-        .filter(|t| t.analyzers.iter().all(|a| a.healthy))
+        .filter(|t| is_whole(t) && t.analyzers.iter().all(|a| a.healthy))
         .count();
     let mut status = status(f, phase, &[accepted(), resolved, workload, analyzers, packets]);
     status.ready_targets = Some(count(ready));

@@ -42,11 +42,11 @@ pub struct NodeMatch {
     pub ready: bool,
 }
 
-/// Another mirror tap, and the interface that it needs.
+/// Another mirror tap, and the interfaces that it needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CompetingTap {
     pub claim: Claim,
-    pub interface: String,
+    pub interfaces: Vec<String>,
     /// The sensor nodes that its selector matches.
     pub nodes: Vec<String>,
 }

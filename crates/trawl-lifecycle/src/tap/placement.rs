@@ -5,7 +5,7 @@ use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, R
 use trawl_api::validation::summary;
 
 use super::conditions::{accepted, targets_resolved};
-use super::facts::{TapDecision, TapFacts, WorkloadAction};
+use super::facts::{CompetingTap, TapDecision, TapFacts, WorkloadAction};
 use super::status::error;
 
 /// The decision for a tap that gets no workload; `None` when it can be placed.
@@ -58,11 +58,11 @@ fn interface_conflict(f: &TapFacts<'_>, targets: &[String]) -> Option<ObservedCo
     if f.spec.type_ != TapType::MirrorInterface {
         return None;
     }
-    let interface = &f.spec.source()?.interface;
-    let holder = f
-        .competing
-        .iter()
-        .find(|t| t.interface == *interface && t.nodes == targets && f.claim.yields_to(&t.claim))?;
+    let older = |t: &&CompetingTap| t.nodes == targets && f.claim.yields_to(&t.claim);
+    let (holder, interface) = f.spec.source()?.interfaces().find_map(|name| {
+        let holds = |t: &&CompetingTap| t.interfaces.iter().any(|held| held == name);
+        Some((f.competing.iter().filter(older).find(holds)?, name))
+    })?;
     let (name, node) = (&holder.claim.name, targets.first()?);
     let message = format!("NetworkTap {name} is older and holds {interface} on {node}");
     Some(not_accepted(Reason::InterfaceConflict, message))

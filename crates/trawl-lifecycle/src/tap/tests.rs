@@ -1,6 +1,7 @@
 //! Every state and fact of a NetworkTap, and the decision that follows from it.
 
 mod health;
+mod interfaces;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -66,6 +67,8 @@ fn target(node: &str, age: i64, healthy: bool) -> TargetStatus {
         bytes_observed: None,
         duplication: Duplication::Unknown,
         history_from: None,
+        history_reach_milliseconds: None,
+        interfaces: Vec::new(),
         disk_history: None,
         rejected_records: 0,
         analyzers: vec![AnalyzerStatus {
@@ -153,7 +156,7 @@ impl Fixture {
                 uid: uid.into(),
                 created_at: at(created),
             },
-            interface: interface.into(),
+            interfaces: interface.split('+').map(Into::into).collect(),
             nodes: vec![node.into()],
         });
     }

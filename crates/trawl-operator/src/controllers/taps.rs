@@ -68,17 +68,18 @@ fn all_taps(cache: &Store<NetworkTap>) -> Vec<ObjectRef<NetworkTap>> {
     cache.state().iter().map(|t| ObjectRef::from_obj(&**t)).collect()
 }
 
-/// Other mirror taps on the interface of `tap`: a change of one decides which of them holds it.
+/// Other mirror taps that have an interface of `tap`: a change of one decides which of them holds it.
 fn taps_on_same_interface(cache: &Store<NetworkTap>, tap: &NetworkTap) -> Vec<ObjectRef<NetworkTap>> {
-    let mirror_interface = |t: &NetworkTap| {
-        let source = t.spec.source();
-        let mirror = source.filter(|_| t.spec.type_ == TapType::MirrorInterface);
-        mirror.map(|s| s.interface.clone())
-    };
-    let Some(interface) = mirror_interface(tap) else {
-        return Vec::new();
-    };
-    let competes = |t: &NetworkTap| t.uid() != tap.uid() && mirror_interface(t).as_ref() == Some(&interface);
+    fn mirror_interfaces(tap: &NetworkTap) -> impl Iterator<Item = &str> {
+        let source = tap.spec.source();
+        let mirror = source.filter(|_| tap.spec.type_ == TapType::MirrorInterface);
+        mirror
+            .into_iter()
+            .flat_map(trawl_api::InterfaceSource::interfaces)
+    }
+    let own = Vec::from_iter(mirror_interfaces(tap));
+    let competes =
+        |t: &NetworkTap| t.uid() != tap.uid() && mirror_interfaces(t).any(|name| own.contains(&name));
     let taps = cache.state();
     let competing = taps.iter().filter(|t| competes(t));
     competing.map(|t| ObjectRef::from_obj(&**t)).collect()

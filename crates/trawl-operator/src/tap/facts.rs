@@ -80,7 +80,7 @@ impl ObservedTap {
                 nodes.sort();
                 Some(CompetingTap {
                     claim: claim(t, now),
-                    interface: source.interface.clone(),
+                    interfaces: source.interfaces().map(Into::into).collect(),
                     nodes,
                 })
             })

@@ -134,6 +134,7 @@ impl WorkloadBuilder<'_> {
                 TapType::NodeInterface => SensorSource::NodeInterface,
             },
             interface: self.source.interface.clone(),
+            additional_interfaces: self.source.additional_interfaces.clone().unwrap_or_default(),
             promiscuous: self.source.promiscuous,
             analyzers,
             content: self.config.content.clone(),

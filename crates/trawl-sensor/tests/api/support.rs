@@ -129,6 +129,7 @@ fn attachment(script: &Script, tap: TapIdentity) -> AttachmentStatus {
         nic: vec![],
         feeds: vec![],
         holds: None,
+        interfaces: Vec::new(),
         disk_history: None,
     }
 }
@@ -170,6 +171,7 @@ impl TestCluster {
             },
             source: SensorSource::MirrorInterface,
             interface: "mirror0".into(),
+            additional_interfaces: Vec::new(),
             promiscuous: true,
             analyzers: vec![AnalyzerSpec::new(
                 Analyzer::Zeek,

@@ -42,11 +42,7 @@ async fn denied_packets_are_captured_where_the_interface_carries_them() -> Resul
         promiscuous: false,
     });
     let _attachment = trawl_control::Client::new(&recorder.socket)
-        .attach(Attach {
-            tap: tap_identity(&tap),
-            source,
-            history_bytes: None,
-        })
+        .attach(Attach::new(tap_identity(&tap), source))
         .await?;
     let (mut client, directory) = (
         Client::start(config("http://127.0.0.1:4245", "")?),

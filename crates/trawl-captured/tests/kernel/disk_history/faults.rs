@@ -289,11 +289,7 @@ async fn daemon_killed_at_every_step_leaves_all_that_it_had_reported() {
     {
         let mut daemon = daemon(&host, &directory, &[]);
         let _kill = Injection::attach(&daemon, &format!("?{call}:signal=KILL:when={when}"), None);
-        let request = trawl_control::Attach {
-            tap: tap("t"),
-            source: node(NEAR),
-            history_bytes: None,
-        };
+        let request = trawl_control::Attach::new(tap("t"), node(NEAR));
         let (_attachment, mut reported) = (client.attach(request).await, None);
         let is_killed = async || {
             let Ok(mut status) = client.status().await else {

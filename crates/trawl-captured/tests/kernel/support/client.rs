@@ -67,14 +67,7 @@ pub fn feed(interface: &str) -> Feed {
 
 /// Attaches a source for tap `t`.
 pub async fn attach(client: &Client, source: Source) -> Attachment {
-    client
-        .attach(Attach {
-            history_bytes: None,
-            tap: tap("t"),
-            source,
-        })
-        .await
-        .unwrap()
+    client.attach(Attach::new(tap("t"), source)).await.unwrap()
 }
 
 /// A capture that has started.

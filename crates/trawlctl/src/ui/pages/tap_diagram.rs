@@ -203,7 +203,7 @@ fn lane(interval: Interval<'_>, now: Timestamp) -> (Level, Markup) {
         Level::Good
     };
     let sensor = html! {
-        span { (target.node_name) ", " (target.interface) }
+        span { (target.node_name) ", " (tap::reported_interfaces(target)) }
         small {
             "Reported " (age(target.heartbeat_time.0, now)) " ago"
             @if let Some(seconds) = interval.seconds().filter(|_| !is_stale) { "; rates over " (seconds) "s" }
