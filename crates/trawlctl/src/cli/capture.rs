@@ -322,7 +322,7 @@ pub struct WatchArgs {
 
 #[derive(Debug, Args)]
 pub struct ViewArgs {
-    /// Capture file (pcapng or pcap), or - for standard input
+    /// Capture file (pcapng or pcap, also with gzip or zstd), or - for standard input
     #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub file: PathBuf,
     /// Manifest of the capture; otherwise FILE.manifest.json where there is one

@@ -66,7 +66,7 @@ Examples:
   # Of a downloaded file, without a cluster
   trawlctl capture report evidence.pcapng -o report.html --manifest-key KEY")]
 pub struct ReportArgs {
-    /// Name of a capture, or a file: whatever contains a slash or ends in .pcapng or .pcap
+    /// Name of a capture, or a file: whatever contains a slash or ends in .pcapng or .pcap, also with .gz or .zst
     #[arg(value_name = "NAME|FILE", value_hint = ValueHint::FilePath)]
     pub capture: String,
     /// File to write; it must not exist
