@@ -59,7 +59,7 @@ pub fn to_ethernet(link_type: u16, data: &[u8]) -> Option<Frame<'_>> {
         IEEE802_11 => wifi::data_frame(data, false),
         RADIOTAP => wifi::radiotap(data),
         PPI => wrapped(le32(data, 4)?, data.get(usize::from(le16(data, 2)?)..)?),
-        PKTAP => wrapped(le32(data, 8)?, data.get(le32(data, 0)? as usize..)?),
+        PKTAP | USER2 => pktap(data),
         _ => None,
     }
 }
@@ -184,10 +184,21 @@ fn nflog(data: &[u8]) -> Option<Frame<'_>> {
     ip(attributes.get(4..end)?)
 }
 
+/// What `tcpdump -i any` writes on macOS.
+fn pktap(data: &[u8]) -> Option<Frame<'_>> {
+    const MIN_HEADER_BYTES: u32 = 108;
+    const RECORD_OF_PACKET: u32 = 1;
+    let (length, record) = (le32(data, 0)?, le32(data, 4)?);
+    if length < MIN_HEADER_BYTES || record != RECORD_OF_PACKET {
+        return None;
+    }
+    wrapped(le32(data, 8)?, data.get(length as usize..)?)
+}
+
 /// The packet after a header that names its link type. Such headers are not nested, which bounds the recursion.
 fn wrapped(link_type: u32, data: &[u8]) -> Option<Frame<'_>> {
     match u16::try_from(link_type).ok()? {
-        names::PPI | names::PKTAP => None,
+        names::PPI | names::PKTAP | names::USER2 => None,
         link_type => to_ethernet(link_type, data),
     }
 }

@@ -63,6 +63,7 @@ pub fn headers(packet: &[u8]) -> Vec<(u16, Vec<u8>)> {
             .concat(),
         ),
         (192, [b"\0\0\x08\0\x01\0\0\0", ethernet].concat()),
+        (149, [&pktap, ethernet].concat()),
         (258, [&pktap, ethernet].concat()),
     ]
 }

@@ -23,6 +23,8 @@ pub const ENC: u16 = 109;
 pub const LINUX_SLL: u16 = 113;
 pub const PFLOG: u16 = 117;
 pub const RADIOTAP: u16 = 127;
+/// For private use. macOS writes it in place of [`PKTAP`].
+pub const USER2: u16 = 149;
 pub const PPP_PPPD: u16 = 166;
 pub const PPI: u16 = 192;
 pub const PPP_WITH_DIR: u16 = 204;

@@ -65,6 +65,11 @@ fn other_protocols_are_not_taken_for_ip() {
         ("encrypted", IEEE802_11, wifi([0x08, 0x41])),
         ("PPI in itself", PPI, b"\0\0\0\0\xc0\0\0\0".to_vec()),
         ("private", 147, ip.to_vec()),
+        (
+            "private, and not PKTAP",
+            USER2,
+            [b"\x0c\0\0\0\x01\0\0\0\x65\0\0\0", ip].concat(),
+        ),
     ] {
         assert_eq!(to_ethernet(link_type, &data), None, "{what}");
     }

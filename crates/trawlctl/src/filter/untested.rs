@@ -36,7 +36,10 @@ impl Untested {
 
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         [
-            (&self.undecoded, "their link layer is not decoded"),
+            (
+                &self.undecoded,
+                "their link type, or what it carries, is not decoded",
+            ),
             (
                 &self.without_header,
                 "the filter reads Ethernet addresses or bytes, and they have no Ethernet header",

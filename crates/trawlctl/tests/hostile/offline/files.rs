@@ -118,7 +118,9 @@ async fn flows_of_mixed_link_types_are_those_of_tshark() {
     for first_flow in [3, 2] {
         let ip = |number: usize| frame(first_flow + 5 * number as u16, false, 10)[14..].to_vec();
         let with_header = |(number, (link_type, header))| (link_type, [header, ip(number)].concat());
-        let packets = Vec::from_iter(headers(&ip(0)).into_iter().enumerate().map(with_header));
+        let mut packets = Vec::from_iter(headers(&ip(0)).into_iter().enumerate().map(with_header));
+        // tshark leaves the direction byte of this link type out of the length.
+        packets.retain(|(link_type, _)| *link_type != 204);
         count += packets.len();
         file.extend(section(&packets));
     }
