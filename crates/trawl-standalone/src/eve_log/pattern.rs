@@ -13,7 +13,7 @@ use super::file_name::{self, NamePattern};
 pub struct LogPattern {
     /// As the user has written it.
     pub given: PathBuf,
-    /// The directory that exists, without links.
+    /// The part of the path that exists.
     base: PathBuf,
     directories: Vec<NamePattern>,
     file: NamePattern,
@@ -60,7 +60,7 @@ impl LogPattern {
         }
         Ok(Self {
             given: given.into(),
-            base: base.canonicalize()?,
+            base: base.into(),
             directories: names
                 .into_iter()
                 .map(NamePattern::parse)
