@@ -6,6 +6,7 @@
 
 pub mod capture;
 pub mod cases;
+pub mod encapsulations;
 pub mod oci;
 pub mod process;
 pub mod stored;
