@@ -1,5 +1,7 @@
 //! Analysis of a syntax tree: the headers that the filter tests itself and therefore must not be skipped, and warnings.
 
+use std::net::IpAddr;
+
 use crate::expansion::{Layer, LeftOut, Warning};
 use crate::lexer::Token;
 use crate::program::SkippedLayers;
@@ -147,6 +149,9 @@ pub(crate) fn warnings(tree: &Expression<'_>, skipped: SkippedLayers) -> Vec<War
             }
         }
     }
+    if has_only_mapped_address(tree) {
+        order.warnings.push(Warning::MappedAddress);
+    }
     let negated = tree
         .tests()
         .iter()
@@ -155,6 +160,18 @@ pub(crate) fn warnings(tree: &Expression<'_>, skipped: SkippedLayers) -> Vec<War
         order.warnings.push(Warning::NegatedInTunnels);
     }
     order.warnings
+}
+
+/// Whether the filter names an IPv4 address in its IPv6 form, and not in its own.
+fn has_only_mapped_address(tree: &Expression<'_>) -> bool {
+    let address = |(test, _): (&Test<'_>, Polarity)| match &test.kind {
+        TestKind::Value(_, value) => value.first()?.text.parse::<IpAddr>().ok(),
+        _ => None,
+    };
+    let addresses: Vec<_> = tree.tests().into_iter().filter_map(address).collect();
+    addresses
+        .iter()
+        .any(|address| !addresses.contains(&address.to_canonical()))
 }
 
 /// Finds tests after `vlan` that also have to match untagged frames: libpcap reads every later test behind the tag.

@@ -12,7 +12,7 @@ use crate::Filter;
 pub struct Options {
     /// Compile exactly as libpcap does, without expansion.
     pub literal: bool,
-    /// Also match the inner packet of VXLAN, GRE and Geneve.
+    /// Also match the packets inside tunnels and other encapsulations.
     pub tunnels: bool,
 }
 
@@ -28,7 +28,7 @@ pub struct Expansion {
     pub ip6_extension_headers: bool,
     /// Judges the mirrored frame inside ERSPAN in place of the packet that carries it.
     pub erspan: bool,
-    /// Also matches the inner packets of VXLAN, GRE and Geneve.
+    /// Also matches the packets inside tunnels and other encapsulations.
     pub tunnels: bool,
     /// What would have been added otherwise.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -124,7 +124,7 @@ impl Expansion {
             ),
             (
                 self.tunnels,
-                "A frame also matches when the packet inside its VXLAN, GRE or Geneve tunnel does.".into(),
+                "A frame also matches when a packet inside its tunnels, MPLS, PPPoE or other encapsulations does.".into(),
             ),
         ];
         let added = added
@@ -157,6 +157,12 @@ pub enum Warning {
         "the filter reads bytes of the {0} header, which libpcap finds behind IPv4 only: no IPv6 packet passes this test"
     )]
     HeaderBytesOfIp4(&'static str),
+    /// `host ::ffff:192.0.2.1` without `host 192.0.2.1`.
+    #[error(
+        "the filter has an IPv4 address inside IPv6, which matches IPv6 packets only; if a program has logged an IPv4 \
+         peer in this form, write the IPv4 address"
+    )]
+    MappedAddress,
     /// `not` together with tunnels.
     #[error(
         "the filter says not, and tunnels are looked into: the outer and the inner packet are each asked, so a frame \

@@ -4,13 +4,16 @@
 
 mod frame_shape;
 mod relevant_bytes;
+mod tunnel_fragments;
 mod verdict_cache;
 
 use frame_shape::FrameShape;
 use relevant_bytes::RelevantBytes;
+use tunnel_fragments::TunnelFragments;
 use verdict_cache::VerdictCache;
 
-use crate::{Filter, Program, erspan};
+use crate::view::FrameStart;
+use crate::{Filter, Program, decode};
 
 /// The verdicts of a flow are found in the time that about so many filters take to judge a frame.
 const LOOKUP_COST: usize = 3;
@@ -35,6 +38,8 @@ pub struct FilterSet {
     verdicts: Vec<u64>,
     /// All filters look at the frame inside ERSPAN.
     skips_erspan: bool,
+    /// Present when a filter opens tunnels.
+    fragments: Option<TunnelFragments>,
 }
 
 /// What is cached for frames of one shape.
@@ -73,13 +78,30 @@ impl FilterSet {
                 .iter()
                 .filter_map(Filter::program)
                 .all(|program| program.skipped_layers().erspan),
+            fragments: TunnelFragments::of(&filters),
             filters,
         }
     }
 
-    /// The filters that keep a frame: for each of them the result is that of [`Filter::matches`].
+    /// A set of one filter, for a reader of frames in their order.
+    #[must_use]
+    pub fn of_one(filter: Filter) -> Self {
+        Self::new(vec![filter], 0)
+    }
+
+    /// Whether any filter keeps a frame.
+    #[inline]
+    pub fn keeps(&mut self, frame: &[u8], wire_length: u32) -> bool {
+        self.matches(frame, wire_length).next().is_some()
+    }
+
+    /// The filters that keep a frame: for each of them the result is that of [`Filter::matches`]. A filter that opens
+    /// tunnels also keeps the later fragments of a tunnel's packet whose first fragment it has kept.
     #[inline]
     pub fn matches(&mut self, frame: &[u8], wire_length: u32) -> Matches<'_> {
+        if self.fragments.is_some() && TunnelFragments::is_fragment(frame) {
+            return Matches::of(self.judge_fragment(frame, wire_length));
+        }
         if let [filter] = self.filters.as_slice() {
             return Matches {
                 word: filter.matches(frame, wire_length).into(),
@@ -92,22 +114,37 @@ impl FilterSet {
         } else {
             self.cacheable_frame(frame)
         };
-        let words = match cacheable {
+        Matches::of(match cacheable {
             Some((frame, shape)) => self.look_up(frame, shape, wire_length),
-            None => {
-                for (word, filters) in self.verdicts.iter_mut().zip(self.filters.chunks(64)) {
-                    *word = filters.iter().rev().fold(0, |verdicts, filter| {
-                        verdicts << 1 | u64::from(filter.matches(frame, wire_length))
-                    });
-                }
-                &self.verdicts
-            }
-        };
-        Matches {
-            word: words.first().copied().unwrap_or(0),
-            index: 0,
-            words,
+            None => self.judge_all(frame, wire_length),
+        })
+    }
+
+    /// Whether a later fragment may be kept that no filter matches by itself.
+    #[must_use]
+    pub fn follows_fragments(&self) -> bool {
+        self.fragments
+            .as_ref()
+            .is_some_and(|fragments| !fragments.is_empty())
+    }
+
+    #[inline]
+    fn judge_all(&mut self, frame: &[u8], wire_length: u32) -> &[u64] {
+        for (word, filters) in self.verdicts.iter_mut().zip(self.filters.chunks(64)) {
+            *word = filters.iter().rev().fold(0, |verdicts, filter| {
+                verdicts << 1 | u64::from(filter.matches(frame, wire_length))
+            });
         }
+        &self.verdicts
+    }
+
+    #[cold]
+    fn judge_fragment(&mut self, frame: &[u8], wire_length: u32) -> &[u64] {
+        self.judge_all(frame, wire_length);
+        if let Some(fragments) = &mut self.fragments {
+            fragments.follow(frame, &mut self.verdicts);
+        }
+        &self.verdicts
     }
 
     /// The frame, or the one inside ERSPAN, when verdicts on it can be cached.
@@ -116,11 +153,17 @@ impl FilterSet {
         let (frame, shape) = match FrameShape::of(frame) {
             Some(shape) => (frame, shape),
             None if self.skips_erspan => {
-                let mirrored = erspan::mirrored_frame(frame)?;
+                let mirrored = decode::mirrored_frame(frame)?;
                 (mirrored, FrameShape::of(mirrored)?)
             }
             None => return None,
         };
+        // The key of the cache does not tell the flows inside a tunnel apart.
+        if self.fragments.is_some()
+            && FrameStart::of(frame).is_some_and(|start| decode::may_carry_packet(frame, &start))
+        {
+            return None;
+        }
         let plan = self.plans[shape.index()].get_or_insert_with(|| {
             let plan = Plan::new(&self.filters, shape);
             self.cache.fit(plan.key_words);
@@ -218,8 +261,7 @@ impl Filter {
         let skipped = program.skipped_layers();
         let found = RelevantBytes::of(program.code(), shape, skipped.tags)?;
         let is_stable = (0..127).all(|at| found.bytes >> at & 1 == 0 || shape.is_stable(at));
-        let may_be_tunnel = skipped.tunnels && shape.is_udp();
-        (is_stable && !may_be_tunnel).then_some(found)
+        is_stable.then_some(found)
     }
 }
 
@@ -256,6 +298,17 @@ pub struct Matches<'a> {
     /// What is left of the word at `index`.
     word: u64,
     index: usize,
+}
+
+impl<'a> Matches<'a> {
+    #[inline]
+    fn of(words: &'a [u64]) -> Self {
+        Self {
+            word: words.first().copied().unwrap_or(0),
+            index: 0,
+            words,
+        }
+    }
 }
 
 impl Iterator for Matches<'_> {

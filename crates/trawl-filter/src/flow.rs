@@ -2,11 +2,9 @@
 
 use std::net::IpAddr;
 
-use crate::view::{IP4, IP6, Layers, TCP, UDP, be16};
-use crate::{erspan, tunnel};
+use crate::decode::Packets;
+use crate::view::{SCTP, TCP, UDP};
 
-const SCTP: u8 = 132;
-const WITH_PORTS: [u8; 3] = [TCP, UDP, SCTP];
 pub(crate) const PROTOCOLS: [(u8, &str); 5] = [
     (1, "icmp"),
     (TCP, "tcp"),
@@ -40,93 +38,6 @@ pub struct Flow {
     pub endpoints: [Endpoint; 2],
 }
 
-/// A packet within a frame: the frame itself, or what ERSPAN or a tunnel carries.
-#[derive(Clone, Copy)]
-pub(crate) struct Headers<'a> {
-    pub bytes: &'a [u8],
-    pub layers: Layers,
-}
-
-impl<'a> Headers<'a> {
-    fn of(bytes: &'a [u8]) -> Option<Self> {
-        Layers::of(bytes).map(|layers| Self { bytes, layers })
-    }
-
-    /// Visits every packet of a frame that a filter may test, from the outside in.
-    #[inline]
-    pub fn visit(frame: &'a [u8], mut each: impl FnMut(Self)) {
-        for packet in [Some(frame), erspan::mirrored_frame(frame)] {
-            if let Some(outer) = packet.and_then(Self::of) {
-                each(outer);
-                outer.tunneled().map(&mut each);
-            }
-        }
-    }
-
-    fn tunneled(&self) -> Option<Self> {
-        let inner = tunnel::inner(self.bytes, &self.layers)?;
-        match inner.ethertype {
-            Some(ethertype) => Some(Self {
-                bytes: self.bytes,
-                layers: Layers::from_payload(self.bytes, ethertype, inner.at, 0),
-            }),
-            None => Self::of(self.bytes.get(inner.at..)?),
-        }
-    }
-
-    /// The address of `N` bytes at this offset behind the Ethernet header.
-    pub fn address<const N: usize>(&self, at: usize) -> Option<IpAddr>
-    where
-        IpAddr: From<[u8; N]>,
-    {
-        let rest = self.bytes.get(self.layers.payload + at..)?;
-        rest.first_chunk().map(|octets| IpAddr::from(*octets))
-    }
-
-    /// Source and destination.
-    pub fn addresses(&self) -> [Option<IpAddr>; 2] {
-        match self.layers.ethertype {
-            IP4 => [self.address::<4>(12), self.address::<4>(16)],
-            IP6 => [self.address::<16>(8), self.address::<16>(24)],
-            _ => [None; 2],
-        }
-    }
-
-    /// Source and destination.
-    pub fn ports(&self) -> [Option<u16>; 2] {
-        match self.layers.transport(self.bytes) {
-            Some((protocol, at)) if WITH_PORTS.contains(&protocol) => {
-                [be16(self.bytes, at), be16(self.bytes, at + 2)]
-            }
-            _ => [None; 2],
-        }
-    }
-
-    /// Also of later fragments.
-    pub fn protocol(&self) -> Option<u8> {
-        let layers = Layers {
-            later_fragment: false,
-            ..self.layers
-        };
-        layers.transport(self.bytes).map(|(protocol, _)| protocol)
-    }
-
-    fn flow(&self) -> Option<Flow> {
-        let (addresses, ports) = (self.addresses(), self.ports());
-        let endpoint = |side: usize| {
-            addresses[side].map(|address| Endpoint {
-                address,
-                port: ports[side],
-            })
-        };
-        let (source, destination) = (endpoint(0)?, endpoint(1)?);
-        Some(Flow {
-            protocol: self.protocol()?,
-            endpoints: [source.min(destination), source.max(destination)],
-        })
-    }
-}
-
 /// What a frame is to its flow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
@@ -141,14 +52,19 @@ impl Flow {
     /// `None` when the frame has no IP packet.
     #[must_use]
     pub fn of(frame: &[u8]) -> Option<(Self, Role)> {
-        let mut innermost = None;
-        Headers::visit(frame, |headers| {
-            innermost = headers.flow().map(|flow| (flow, headers)).or(innermost);
+        let packet = Packets::of(frame).innermost_ip()?;
+        let (addresses, ports) = (packet.addresses()?, packet.ports());
+        let [source, destination] = [0, 1].map(|side| Endpoint {
+            address: addresses[side],
+            port: ports.map(|ports| ports[side]),
         });
-        let (flow, Headers { bytes, layers }) = innermost?;
-        let role = match layers.transport(bytes) {
+        let flow = Self {
+            protocol: packet.protocol()?,
+            endpoints: [source.min(destination), source.max(destination)],
+        };
+        let role = match packet.layers.transport(frame) {
             None => Role::LaterFragment,
-            Some((TCP, at)) if bytes.get(at + 13).is_some_and(|flags| flags & 0x12 == 0x02) => Role::Syn,
+            Some((TCP, at)) if frame.get(at + 13).is_some_and(|flags| flags & 0x12 == 0x02) => Role::Syn,
             Some(_) => Role::Other,
         };
         Some((flow, role))

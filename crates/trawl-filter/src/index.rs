@@ -2,11 +2,11 @@
 
 use std::net::IpAddr;
 
-use crate::flow::{Headers, PROTOCOLS};
+use crate::decode::{Packets, ip_address};
+use crate::flow::PROTOCOLS;
 use crate::syntax_tree::{Expression, Test, TestKind};
-use crate::view::IP6;
+use crate::view::{ARP, IP4, IP6, be16};
 
-const ARP: [u16; 2] = [0x0806, 0x8035];
 const IP6_FRAGMENT: u8 = 44;
 
 /// A value in the headers of a frame, or of a packet inside it.
@@ -23,32 +23,32 @@ impl IndexKey {
     /// Visits the keys of a frame.
     #[inline]
     pub fn visit(frame: &[u8], mut each: impl FnMut(Self)) {
-        Headers::visit(frame, |headers| {
-            let Headers { bytes, layers } = headers;
-            let addresses = if ARP.contains(&layers.ethertype) {
-                [headers.address::<4>(14), headers.address::<4>(24)]
-            } else {
-                headers.addresses()
+        for packet in Packets::of(frame) {
+            // libpcap reads each field by itself, also of a header that is cut off or has a wrong version.
+            let bytes = packet.network();
+            let places = match packet.ethertype() {
+                IP4 => [12..16, 16..20],
+                IP6 => [8..24, 24..40],
+                other if ARP.contains(&other) => [14..18, 24..28],
+                _ => continue,
             };
+            let addresses = places.map(|place| bytes.get(place).and_then(ip_address));
             addresses
                 .into_iter()
                 .flatten()
                 .map(Self::Address)
                 .for_each(&mut each);
-            headers
-                .ports()
-                .into_iter()
-                .flatten()
-                .map(Self::Port)
-                .for_each(&mut each);
-            headers.protocol().map(Self::Protocol).map(&mut each);
+            if let Some(header) = packet.header_with_ports() {
+                let ports = [be16(header, 0), be16(header, 2)];
+                ports.into_iter().flatten().map(Self::Port).for_each(&mut each);
+            }
+            packet.protocol().map(Self::Protocol).map(&mut each);
             // libpcap looks behind a fragment header by itself, also where the other headers cannot be walked.
-            let has_fragment_header =
-                layers.ethertype == IP6 && bytes.get(layers.payload + 6) == Some(&IP6_FRAGMENT);
-            if layers.later_fragment || has_fragment_header {
+            let has_fragment_header = packet.ethertype() == IP6 && bytes.get(6) == Some(&IP6_FRAGMENT);
+            if packet.layers.later_fragment || has_fragment_header {
                 each(Self::Fragment);
             }
-        });
+        }
     }
 }
 

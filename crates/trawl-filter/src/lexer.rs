@@ -401,10 +401,6 @@ fn colon_address(token: &str, position: usize) -> Result<TokenKind, FilterError>
         return Ok(TokenKind::Address);
     }
     match token.parse::<Ipv6Addr>() {
-        Ok(address) if address.to_ipv4_mapped().is_some() => Err(refuse(
-            position,
-            "an IPv4 address inside IPv6 matches nothing; write the IPv4 address",
-        )),
         Ok(_) => Ok(TokenKind::Address),
         Err(_) => Err(refuse(
             position,
@@ -482,7 +478,6 @@ mod tests {
             "host 010.0.0.50",
             "host 80",
             "port 0080",
-            "host ::ffff:10.0.0.50",
             "host fe80::1%eth0",
             "ip broadcast",
             "port 99999999999",

@@ -5,17 +5,17 @@
 //! its optimizer makes is used only if it is equivalent. The parser reads the same text into a syntax tree, from which the
 //! analysis finds the headers that the filter tests itself, the positions of errors, and warnings. A [`Program`]
 //! interprets the checked code without `unsafe`, on frames without their VLAN tags, IPv6 extension headers and ERSPAN, and on
-//! request on the packets inside tunnels. Errors name a position and what to do, and never repeat the text.
+//! request on every packet that [`decode`] finds in them. Errors name a position and what to do, and never repeat the text.
 #![forbid(unsafe_code)]
 
 mod analysis;
 mod compile;
 mod conversation;
 mod deadline;
+pub mod decode;
 mod disassembly;
 mod equivalence;
 mod error;
-mod erspan;
 mod expansion;
 mod fast_path;
 mod filter_set;
@@ -30,13 +30,12 @@ mod syntax_tree;
 #[cfg(test)]
 mod test_support;
 mod trace;
-mod tunnel;
 mod view;
 
 pub use compile::{COMPILE_DEADLINE, compile, compile_with};
 pub use conversation::{Conversation, Datagram, Fragment, Segment, Tcp};
+pub use decode::mirrored_frame;
 pub use error::FilterError;
-pub use erspan::mirrored_frame;
 pub use expansion::{Compiled, Expansion, Layer, LeftOut, Options, Warning};
 pub use filter_set::{FilterSet, Matches};
 pub use flow::{Endpoint, Flow, Role, protocol_name};
@@ -65,6 +64,12 @@ impl Filter {
             Self::Everything => true,
             Self::Program(program) => program.matches(frame, wire_length),
         }
+    }
+
+    /// Whether it also judges the packets inside tunnels and other encapsulations.
+    #[must_use]
+    pub fn opens_tunnels(&self) -> bool {
+        matches!(self, Self::Program(program) if program.skipped_layers().tunnels)
     }
 
     /// What an index may use to skip frames.

@@ -1,15 +1,14 @@
 //! A compiled filter: the code, and the headers that are skipped for it.
 
+use crate::decode::{self, Packet, Packets};
 use crate::disassembly;
-use crate::erspan;
 use crate::fast_path::{FastPath, MIN_FRAME_BYTES};
 use crate::index::KeyCondition;
 use crate::interpreter::Code;
-use crate::tunnel::{self, Inner};
 use crate::view::{FrameStart, FrameView, IP4, IP6, Layers, be16};
 
 /// Headers that are cut out of a frame before code runs on it, whether the frame inside ERSPAN takes its place, and
-/// whether code also runs on the packet inside a tunnel.
+/// whether code also runs on the packets inside tunnels and other encapsulations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct SkippedLayers {
     pub(crate) tags: bool,
@@ -62,7 +61,7 @@ impl Program {
     pub fn matches(&self, frame: &[u8], wire_length: u32) -> bool {
         if self.skipped.erspan
             && FrameStart::of(frame).is_some_and(|start| start.may_be_gre())
-            && let Some(mirrored) = erspan::mirrored_frame(frame)
+            && let Some(mirrored) = decode::mirrored_frame(frame)
         {
             return self.matches_itself(mirrored, wire_length);
         }
@@ -88,7 +87,7 @@ impl Program {
             };
             return fast_path.accepts(frame, cut, ethertype, wire_length)
                 || (self.skipped.tunnels
-                    && start.may_be_tunnel()
+                    && decode::may_carry_packet(frame, &start)
                     && self.matches_inside(frame, wire_length));
         }
         self.matches_slowly(frame, wire_length)
@@ -115,22 +114,39 @@ impl Program {
 
     #[inline(never)]
     fn matches_inside(&self, frame: &[u8], wire_length: u32) -> bool {
-        Layers::of(frame)
-            .and_then(|layers| tunnel::inner(frame, &layers))
-            .is_some_and(|inner| self.accepts_inner(frame, &inner, wire_length))
+        Packets::of(frame).any(|packet| self.accepts_inner(&packet, wire_length))
     }
 
-    /// Whether the packet inside a tunnel is accepted.
-    pub(crate) fn accepts_inner(&self, frame: &[u8], inner: &Inner, wire_length: u32) -> bool {
-        if let Some(ethertype) = inner.ethertype {
-            let layers = Layers::from_payload(frame, ethertype, inner.at, 0);
-            let view = FrameView::inner(frame, &layers, self.skipped.extensions);
-            return self.routine_for(&layers).code.accepts(&view, wire_length);
+    /// Whether a packet is accepted that the first headers of its frame do not show.
+    pub(crate) fn accepts_inner(&self, packet: &Packet<'_>, wire_length: u32) -> bool {
+        if let Some(start) = packet.own_link
+            && let Some(layers) = Layers::of(&packet.frame[start..])
+        {
+            if start > 0 && self.accepts_outer(&packet.frame[start..], &layers, wire_length) {
+                return true;
+            }
+            if start + layers.payload == packet.layers.payload {
+                return false;
+            }
         }
-        let Some(carried) = frame.get(inner.at..) else {
-            return false;
-        };
-        Layers::of(carried).is_some_and(|layers| self.accepts_outer(carried, &layers, wire_length))
+        packet
+            .link
+            .is_some_and(|link| self.accepts_bare(packet, link, wire_length))
+    }
+
+    /// Whether a packet is accepted as if it followed the Ethernet header at `link` directly.
+    fn accepts_bare(&self, packet: &Packet<'_>, link: usize, wire_length: u32) -> bool {
+        let frame = &packet.frame[link..];
+        let layers = Layers::from_payload(frame, packet.ethertype(), packet.layers.payload - link, 0);
+        let routine = self.routine_for(&layers);
+        // A filter that tests tags still sees those of the packet's own Ethernet header.
+        let shows_tags = !self.skipped.tags && packet.own_link.is_some();
+        let tags = shows_tags
+            .then(|| Layers::of(frame))
+            .flatten()
+            .map_or(0, |outer| outer.tags);
+        let view = FrameView::inner(frame, &layers, 4 * tags, self.skipped.extensions);
+        routine.code.accepts(&view, wire_length)
     }
 
     /// Whether a frame is accepted by its own headers, tunnels apart.

@@ -18,13 +18,7 @@ pub(crate) fn compile_with_libpcap(text: &str) -> pcap::BpfProgram {
 
 /// The 16 packets of the matrix of encapsulations.
 pub(crate) fn matrix() -> Vec<Vec<u8>> {
-    let (mut rest, mut frames) = (&MATRIX[24..], Vec::new());
-    while rest.len() >= 16 {
-        let length = u32::from_le_bytes(rest[8..12].try_into().unwrap()) as usize;
-        frames.push(rest[16..16 + length].to_vec());
-        rest = &rest[16 + length..];
-    }
-    frames
+    trawl_fixtures::encapsulations::frames_of(MATRIX)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

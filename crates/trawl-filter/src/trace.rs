@@ -3,12 +3,11 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use crate::compile::{COMPILE_DEADLINE, ParsedFilter, program};
-use crate::erspan;
+use crate::decode::{self, Packet, Packets};
 use crate::expansion::Options;
 use crate::interpreter::Instruction;
 use crate::program::Program;
 use crate::syntax_tree::{Polarity, Test, TestKind};
-use crate::tunnel::{self, Inner};
 use crate::view::{IP4, IP6, Layers, be16};
 use crate::{Filter, FilterError, compile_with, deadline, lexer, libpcap};
 
@@ -39,12 +38,12 @@ pub struct Trace {
 /// See [`FilterError`].
 pub fn trace(text: &str, options: &Options, frame: &[u8], wire_length: u32) -> Result<Trace, FilterError> {
     let compiled = compile_with(text, options)?;
-    let mirrored = compiled.expansion.erspan.then(|| erspan::mirrored_frame(frame));
+    let mirrored = compiled.expansion.erspan.then(|| decode::mirrored_frame(frame));
     let Some(mirrored) = mirrored.flatten() else {
         return trace_itself((text, options), &compiled.filter, frame, wire_length);
     };
     let trace = trace_itself((text, options), &compiled.filter, mirrored, wire_length)?;
-    let carrier = describe(frame, Layers::of(frame), None);
+    let carrier = describe(frame, Layers::of(frame), &[]);
     Ok(Trace {
         headers: format!("{carrier}, ERSPAN with {}", trace.headers),
         ..trace
@@ -59,11 +58,14 @@ fn trace_itself(
     wire_length: u32,
 ) -> Result<Trace, FilterError> {
     let outer = Layers::of(frame);
-    let inner = outer.as_ref().filter(|_| options.tunnels && !options.literal);
-    let inner = inner.and_then(|layers| tunnel::inner(frame, layers));
+    let is_hidden = |packet: &Packet<'_>| outer.is_some_and(|outer| outer.payload != packet.layers.payload);
+    let inner = Packets::of(frame).filter(|_| options.tunnels && !options.literal);
+    let inner: Vec<_> = inner.filter(is_hidden).collect();
     let inside = match (filter, &outer) {
         (Filter::Program(program), Some(layers)) if !program.accepts_outer(frame, layers, wire_length) => {
-            inner.filter(|inner| program.accepts_inner(frame, inner, wire_length))
+            inner
+                .iter()
+                .find(|inner| program.accepts_inner(inner, wire_length))
         }
         _ => None,
     };
@@ -75,7 +77,7 @@ fn trace_itself(
         }
     };
     let holds = |program: &Program| match (&inside, &outer) {
-        (Some(inner), _) => program.accepts_inner(frame, inner, wire_length),
+        (Some(inner), _) => program.accepts_inner(inner, wire_length),
         (None, Some(layers)) => program.accepts_outer(frame, layers, wire_length),
         (None, None) => program.matches_itself(frame, wire_length),
     };
@@ -84,7 +86,7 @@ fn trace_itself(
             Filter::Everything => true,
             Filter::Program(program) => program.matches_itself(frame, wire_length),
         },
-        headers: describe(frame, outer, inner),
+        headers: describe(frame, outer, &inner),
         tests: programs
             .into_iter()
             .map(|(text, program)| TracedTest {
@@ -121,20 +123,25 @@ fn later(before: &str, test: &Test<'_>, polarity: Polarity) -> Option<Vec<Instru
     libpcap::compile_part(&format!("{before}({text})")).ok()
 }
 
-fn describe(frame: &[u8], outer: Option<Layers>, inner: Option<Inner>) -> String {
+fn describe(frame: &[u8], outer: Option<Layers>, inner: &[Packet<'_>]) -> String {
     let Some(outer) = outer else {
         return "too short for an Ethernet frame".into();
     };
     let mut parts = layers(frame, &outer);
-    if let Some(inner) = inner {
-        let carried = frame.get(inner.at..).unwrap_or_default();
-        let inside = match inner.ethertype {
-            Some(ethertype) => layers(frame, &Layers::from_payload(frame, ethertype, inner.at, 0)),
-            None => Layers::of(carried)
-                .map(|found| layers(carried, &found))
-                .unwrap_or_default(),
+    for packet in inner {
+        let ethernet = packet
+            .ethernet()
+            .and_then(|bytes| Some((bytes, Layers::of(bytes)?)));
+        let inside = match ethernet {
+            Some((bytes, found)) if bytes.len() - found.payload == packet.network().len() => {
+                layers(bytes, &found)
+            }
+            _ => layers(frame, &packet.layers),
         };
-        parts.push(format!("{} with {}", inner.tunnel, inside.join(", ")));
+        let name = packet.encapsulation().unwrap_or("further tags");
+        // The outer headers end with the EtherType of what is now named.
+        parts.pop_if(|last| last.starts_with("EtherType") || last == "MPLS");
+        parts.push(format!("{name} with {}", inside.join(", ")));
     }
     parts.join(", ")
 }

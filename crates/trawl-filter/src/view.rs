@@ -1,14 +1,18 @@
 //! Views of a frame without its VLAN tags and IPv6 extension headers.
 
+use crate::decode::Problem;
 use crate::interpreter::{Load, Size};
 
 pub(crate) const VLAN: [u16; 3] = [0x8100, 0x88a8, 0x9100];
 pub(crate) const IP4: u16 = 0x0800;
 pub(crate) const IP6: u16 = 0x86dd;
+/// ARP and RARP.
+pub(crate) const ARP: [u16; 2] = [0x0806, 0x8035];
 pub(crate) const TCP: u8 = 6;
 pub(crate) const UDP: u8 = 17;
 pub(crate) const GRE: u8 = 47;
-/// Most VLAN tags that are skipped.
+pub(crate) const SCTP: u8 = 132;
+/// Most VLAN tags that are skipped for a filter that does not look into tunnels.
 pub(crate) const MAX_TAGS: usize = 2;
 /// Most IPv6 extension headers that are skipped.
 const MAX_EXTENSIONS: usize = 8;
@@ -18,6 +22,7 @@ pub(crate) const PAYLOAD: usize = 14;
 const IP6_HEADER: usize = 40;
 const NEXT_HEADER: usize = 6;
 
+#[inline]
 pub(crate) fn be16(frame: &[u8], at: usize) -> Option<u16> {
     frame.get(at..)?.first_chunk().map(|b| u16::from_be_bytes(*b))
 }
@@ -44,6 +49,8 @@ pub(crate) struct Extensions {
     pub(crate) end: usize,
     /// What they carry.
     pub(crate) protocol: u8,
+    /// Where the first fragment header among them is.
+    pub(crate) fragment: Option<usize>,
 }
 
 /// Bit n is set when n is the protocol number of an extension header.
@@ -89,31 +96,36 @@ impl<'a> FrameStart<'a> {
         u16::from_be_bytes([self.bytes[at], self.bytes[at + 1]]) & 0x1fff != 0
     }
 
+    /// If it is IPv4: whether it is any fragment.
+    #[inline]
+    pub(crate) fn is_fragment(&self) -> bool {
+        self.bytes[PAYLOAD + self.tags + 6] & 0x20 != 0 || self.is_later_fragment()
+    }
+
     /// If it is IPv6: whether an extension header follows.
     #[inline]
     pub(crate) fn is_extended(&self) -> bool {
-        let next = self.bytes[PAYLOAD + self.tags + NEXT_HEADER];
-        next < 64 && EXTENSION_BITS >> next & 1 == 1
-    }
-
-    /// Whether the frame may carry a tunnel; `false` is certain.
-    #[inline]
-    pub(crate) fn may_be_tunnel(&self) -> bool {
-        self.may_carry(|protocol| matches!(protocol, UDP | GRE))
+        is_extension(self.protocol(true))
     }
 
     /// Whether the frame may carry GRE; `false` is certain.
     #[inline]
     pub(crate) fn may_be_gre(&self) -> bool {
-        self.may_carry(|protocol| protocol == GRE)
+        match self.payload {
+            IP4 => self.protocol(false) == GRE,
+            IP6 => self.protocol(true) == GRE || self.is_extended(),
+            _ => false,
+        }
     }
 
+    /// The offset behind an IP header without extension headers.
     #[inline]
-    fn may_carry(&self, is_wanted: impl Fn(u8) -> bool) -> bool {
-        match self.payload {
-            IP4 => is_wanted(self.protocol(false)),
-            IP6 => is_wanted(self.protocol(true)) || self.is_extended(),
-            _ => false,
+    pub(crate) fn transport(&self, ip6: bool) -> usize {
+        let at = PAYLOAD + self.tags;
+        at + if ip6 {
+            IP6_HEADER
+        } else {
+            4 * usize::from(self.bytes[at] & 0xf)
         }
     }
 
@@ -132,8 +144,14 @@ impl<'a> FrameStart<'a> {
 
 /// Whether a frame of this EtherType has a VLAN tag.
 #[inline]
-fn is_tag(ethertype: u16) -> bool {
+pub(crate) fn is_tag(ethertype: u16) -> bool {
     (ethertype == VLAN[0]) | (ethertype == VLAN[1]) | (ethertype == VLAN[2])
+}
+
+/// Whether this protocol number is that of an IPv6 extension header.
+#[inline]
+pub(crate) fn is_extension(protocol: u8) -> bool {
+    protocol < 64 && EXTENSION_BITS >> protocol & 1 == 1
 }
 
 impl Layers {
@@ -149,6 +167,7 @@ impl Layers {
     }
 
     /// The protocol that the IP packet carries, and where its header begins. `None` for a later fragment, which has none.
+    #[inline]
     pub(crate) fn transport(&self, frame: &[u8]) -> Option<(u8, usize)> {
         if self.later_fragment {
             return None;
@@ -165,6 +184,7 @@ impl Layers {
     }
 
     /// Finds the layers of the packet at `payload`.
+    #[inline]
     pub(crate) fn from_payload(frame: &[u8], ethertype: u16, payload: usize, tags: usize) -> Self {
         let mut layers = Self {
             tags,
@@ -176,7 +196,7 @@ impl Layers {
         if ethertype == IP4 {
             layers.later_fragment = be16(frame, payload + 6).is_some_and(|word| word & 0x1fff != 0);
         } else if ethertype == IP6
-            && let Some((extensions, later)) = extensions(frame, payload)
+            && let Ok(Some((extensions, later))) = extensions(frame, payload)
         {
             (layers.extensions, layers.later_fragment) = (Some(extensions), later);
         }
@@ -184,38 +204,44 @@ impl Layers {
     }
 }
 
-/// Walks the extension headers. `None` when there are none, or too many, or the frame ends within them.
-fn extensions(frame: &[u8], ip6: usize) -> Option<(Extensions, bool)> {
-    let mut protocol = *frame.get(ip6 + NEXT_HEADER)?;
-    let (start, mut end) = (ip6 + IP6_HEADER, ip6 + IP6_HEADER);
-    for _ in 0..=MAX_EXTENSIONS {
-        let [next, length] = *frame
-            .get(end..)
-            .and_then(|rest| rest.first_chunk())
-            .unwrap_or(&[0, 0]);
-        let length = usize::from(length);
-        let bytes = match protocol {
-            0 | 43 | 60 => 8 * (length + 1),
-            51 => 4 * (length + 2),
-            44 => 8,
-            _ => return (end > start).then_some((Extensions { end, protocol }, false)),
-        };
-        if end + 2 > frame.len() {
-            return None;
+/// Walks the extension headers, if there are any. Also returns whether the packet is a later fragment.
+pub(crate) fn extensions(frame: &[u8], ip6: usize) -> Result<Option<(Extensions, bool)>, Problem> {
+    let protocol = *frame.get(ip6 + NEXT_HEADER).ok_or(Problem::Truncated)?;
+    let mut found = Extensions {
+        end: ip6 + IP6_HEADER,
+        protocol,
+        fragment: None,
+    };
+    for count in 0..=MAX_EXTENSIONS {
+        if !is_extension(found.protocol) {
+            return Ok((count > 0).then_some((found, false)));
         }
-        let later = protocol == 44 && be16(frame, end + 2)? & 0xfff8 != 0;
-        (protocol, end) = (next, end + bytes);
+        let [next, length] = be16(frame, found.end).ok_or(Problem::Truncated)?.to_be_bytes();
+        let (bytes, later) = match found.protocol {
+            44 => {
+                found.fragment = found.fragment.or(Some(found.end));
+                (
+                    8,
+                    be16(frame, found.end + 2).ok_or(Problem::Truncated)? & 0xfff8 != 0,
+                )
+            }
+            51 => (4 * (usize::from(length) + 2), false),
+            _ => (8 * (usize::from(length) + 1), false),
+        };
+        (found.protocol, found.end) = (next, found.end + bytes);
         if later {
-            return Some((Extensions { end, protocol }, true));
+            return Ok(Some((found, true)));
         }
     }
-    None
+    Err(Problem::TooDeep)
 }
 
 /// A frame from which bytes are cut out, and of which a few are replaced.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FrameView<'a> {
     frame: &'a [u8],
+    /// Where the EtherType is in the view.
+    ethertype_at: usize,
     /// Bytes left out before the EtherType.
     cut: usize,
     /// The EtherType, when the frame holds none at that place.
@@ -239,10 +265,11 @@ impl<'a> FrameView<'a> {
         Self::cut(frame, layers, cut, extensions)
     }
 
-    /// A packet without Ethernet header of its own, behind the addresses of the frame that carries it.
-    pub(crate) fn inner(frame: &'a [u8], layers: &Layers, extensions: bool) -> Self {
-        let cut = layers.payload - PAYLOAD;
+    /// A packet directly behind the addresses of a frame and `tag_bytes` of its tags, whatever headers are between them.
+    pub(crate) fn inner(frame: &'a [u8], layers: &Layers, tag_bytes: usize, extensions: bool) -> Self {
+        let cut = layers.payload - PAYLOAD - tag_bytes;
         Self {
+            ethertype_at: ETHERTYPE + tag_bytes,
             ethertype: Some(layers.ethertype),
             ..Self::cut(frame, layers, cut, extensions)
         }
@@ -253,6 +280,7 @@ impl<'a> FrameView<'a> {
         let found = layers.extensions.filter(|_| extensions);
         Self {
             frame,
+            ethertype_at: ETHERTYPE,
             cut,
             ethertype: None,
             extensions: found.map(|found| CutExtensions {
@@ -266,9 +294,9 @@ impl<'a> FrameView<'a> {
 
     fn byte(&self, at: usize) -> Option<u8> {
         let mut place = at;
-        if at >= ETHERTYPE {
-            if let Some(ethertype) = self.ethertype.filter(|_| at < PAYLOAD) {
-                return Some(ethertype.to_be_bytes()[at - ETHERTYPE]);
+        if let Some(behind) = at.checked_sub(self.ethertype_at) {
+            if let Some(ethertype) = self.ethertype.filter(|_| behind < 2) {
+                return Some(ethertype.to_be_bytes()[behind]);
             }
             place = place.checked_add(self.cut)?;
         }
@@ -292,6 +320,9 @@ impl Load for FrameView<'_> {
             Size::Byte => 1,
         };
         let end = at.checked_add(bytes)?;
+        if self.extensions.is_none() && at >= self.ethertype_at + 2 {
+            return self.frame.load(size, at.checked_add(self.cut)?);
+        }
         (at..end).try_fold(0, |value, at| Some(value << 8 | u32::from(self.byte(at)?)))
     }
 }

@@ -284,7 +284,7 @@ fn invalid_filter_is_denied_without_repeating_it() {
         ("tcp port", "filter"),
         ("(tcp", "byte 1"),
         ("tcp\nudp", "printable ASCII"),
-        ("host ::ffff:10.0.0.1", "byte 6"),
+        ("host 010.0.0.1", "byte 6"),
     ] {
         let verdict = must_refuse(&rules(), &manual(json!({"filter": filter})), "spec.filter", words);
         assert!(!format!("{verdict:?}").contains("secretserver"));

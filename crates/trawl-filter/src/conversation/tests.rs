@@ -1,7 +1,10 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::view::GRE;
 
+const GTP_PORT: u16 = 2152;
+const TEREDO_PORT: u16 = 3544;
 const SEED: [u64; 2] = [0x9e37_79b9_7f4a_7c15, 0xbf58_476d_1ce4_e5b9];
 
 fn ethernet(ethertypes: &[u8], packet: &[u8]) -> Vec<u8> {
@@ -36,7 +39,8 @@ fn ip6([from, to]: [u8; 2], protocol: u8, payload: &[u8]) -> Vec<u8> {
 }
 
 fn udp([from, to]: [u16; 2], payload: &[u8]) -> Vec<u8> {
-    [&from.to_be_bytes()[..], &to.to_be_bytes(), &[0; 4], payload].concat()
+    let fields = [from, to, 8 + payload.len() as u16, 0].map(u16::to_be_bytes);
+    [fields.as_flattened(), payload].concat()
 }
 
 fn tcp([from, to]: [u16; 2]) -> Vec<u8> {
@@ -125,7 +129,10 @@ fn fragments_of_a_datagram_name_the_same_one() {
         let payload = [&options_and_fragment(offset)[..], &datagram].concat();
         ethernet(&[0x86, 0xdd], &ip6([1, 2], 0, &payload))
     });
-    let wholes = [ip4([1, 2], UDP, 0, &datagram), ip6([1, 2], UDP, &datagram)];
+    let wholes = [
+        ethernet(&[8, 0], &ip4([1, 2], UDP, 0, &datagram)),
+        ethernet(&[0x86, 0xdd], &ip6([1, 2], UDP, &datagram)),
+    ];
     for (frames, whole) in [four, six].into_iter().zip(wholes) {
         let mut found = Vec::new();
         for frame in &frames {
@@ -137,7 +144,6 @@ fn fragments_of_a_datagram_name_the_same_one() {
             [true, false]
         );
         assert_eq!(found[0].datagram, found[1].datagram);
-        let whole = ethernet(&[8, 0], &whole);
         assert!(!Conversation::of(&whole).is_fragment);
         assert_eq!(
             Conversation::of(&frames[0]).hash(SEED),

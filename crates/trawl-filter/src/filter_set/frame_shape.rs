@@ -41,10 +41,6 @@ impl FrameShape {
         4 * self.tags
     }
 
-    pub(super) fn is_udp(self) -> bool {
-        self.udp
-    }
-
     /// Bits of a byte that are equal in all frames of this shape, and their values.
     pub(super) fn known_bits(self, at: usize) -> (u8, u8) {
         let ip = PAYLOAD + self.tag_bytes();

@@ -44,14 +44,14 @@ fn literal_filters_match_the_recorded_frames() {
 fn expanded_filters_match_behind_encapsulations() {
     let nested = format!("{BOTH} or (vlan and ({BOTH} or (vlan and {BOTH})))");
     let table = [
-        (BOTH.to_owned(), "1111111100000110", "1111111100011110"),
-        (nested, "1111111100000110", "1111111100011110"),
+        (BOTH.to_owned(), "1111111100000110", "1111111100011111"),
+        (nested, "1111111100000110", "1111111100011111"),
         (
             "host 10.0.0.50 and port 443".to_owned(),
             "1111111100000000",
-            "1111111100011000",
+            "1111111100011001",
         ),
-        ("tcp port 443".to_owned(), "1111110011000000", "1111110011011000"),
+        ("tcp port 443".to_owned(), "1111110011000000", "1111110011011001"),
         (
             "host 2001:db8::1 and tcp port 443".to_owned(),
             "0000000011000000",

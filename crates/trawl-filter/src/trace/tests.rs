@@ -42,7 +42,10 @@ fn headers_are_described_in_one_line() {
         headers(11)
     );
     assert_eq!(headers(13), "ARP");
-    assert_eq!(headers(15), "MPLS");
+    assert_eq!(
+        headers(15),
+        "MPLS with IPv4 10.0.0.50 > 192.168.1.100, TCP 49832 > 443"
+    );
     assert_eq!(
         traced("tcp", true, &[0; 9]).headers,
         "too short for an Ethernet frame"

@@ -2,13 +2,9 @@
 
 use proptest::prelude::*;
 
+use super::{INSIDE, keeps};
 use crate::test_support::{Fragment, Shape, gre, shapes};
-use crate::{Filter, Options, Warning, compile_with};
-
-const INSIDE: Options = Options {
-    literal: false,
-    tunnels: true,
-};
+use crate::{Options, Warning, compile_with};
 
 #[derive(Clone, Copy, Debug)]
 enum Tunnel {
@@ -74,10 +70,6 @@ fn outer() -> impl Strategy<Value = Shape> {
     })
 }
 
-fn keeps(filter: &Filter, frame: &[u8]) -> bool {
-    filter.matches(frame, frame.len() as u32)
-}
-
 proptest! {
     #![proptest_config(ProptestConfig { cases: 4000, ..ProptestConfig::default() })]
     #[test]
@@ -119,25 +111,6 @@ proptest! {
 }
 
 #[test]
-fn a_tunnel_inside_a_tunnel_is_not_decoded() {
-    let plain = Shape::tcp();
-    let far = Shape {
-        hosts: (200, 201),
-        ..Shape::tcp()
-    };
-    let once = Tunnel::Vxlan(4789).around(&far, &plain);
-    let twice = Shape {
-        protocol: 17,
-        ports: (1, 4789),
-        payload: [vec![8, 0, 0, 0, 0, 0, 7, 0], once.clone()].concat(),
-        ..far
-    };
-    let filter = compile_with("host 10.0.0.1", &INSIDE).unwrap().filter;
-    assert!(keeps(&filter, &once));
-    assert!(!keeps(&filter, &twice.frame()));
-}
-
-#[test]
 fn headers_that_only_resemble_a_tunnel_are_ignored() {
     let plain = Shape::tcp();
     let far = Shape {
@@ -154,10 +127,8 @@ fn headers_that_only_resemble_a_tunnel_are_ignored() {
     let mut other = good;
     other[header - 6..header - 4].copy_from_slice(&4790u16.to_be_bytes());
     assert!(!keeps(&filter, &other), "another port");
-    let routed = Tunnel::Gre(0x4000).around(&far, &plain);
-    assert!(!keeps(&filter, &routed), "GRE with source routes");
-    let point_to_point = Tunnel::Gre(0x0001).around(&far, &plain);
-    assert!(!keeps(&filter, &point_to_point), "GRE of PPTP");
+    let unknown = Tunnel::Gre(0x0002).around(&far, &plain);
+    assert!(!keeps(&filter, &unknown), "GRE of version 2");
 }
 
 #[test]

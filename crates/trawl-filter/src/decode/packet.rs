@@ -1,0 +1,132 @@
+//! A packet within a frame, and the fields of its headers.
+
+use std::net::IpAddr;
+
+use super::header::Header;
+use crate::view::{IP4, IP6, Layers, SCTP, TCP, UDP, be16};
+
+/// What an Ethernet header or a tunnel carries, behind all tags and labels.
+#[derive(Clone, Copy, Debug)]
+pub struct Packet<'a> {
+    /// The whole frame. All offsets count from its beginning.
+    pub(crate) frame: &'a [u8],
+    pub(crate) layers: Layers,
+    /// Offset of the first Ethernet header behind the previous packet.
+    pub(crate) own_link: Option<usize>,
+    /// Offset of the last Ethernet header before it, which may be that of an outer packet.
+    pub(crate) link: Option<usize>,
+    /// The first header behind the previous packet that is neither Ethernet nor a VLAN tag.
+    pub(crate) carrier: Option<Header>,
+}
+
+impl<'a> Packet<'a> {
+    /// Its EtherType, or the length of an 802.3 frame.
+    #[must_use]
+    #[inline]
+    pub fn ethertype(&self) -> u16 {
+        self.layers.ethertype
+    }
+
+    /// The bytes from its IP header, or whatever else it begins with, to the end of the frame.
+    #[must_use]
+    #[inline]
+    pub fn network(&self) -> &'a [u8] {
+        self.frame.get(self.layers.payload..).unwrap_or_default()
+    }
+
+    /// The bytes from its own Ethernet header to the end of the frame. Most tunnels carry packets without one.
+    #[must_use]
+    #[inline]
+    pub fn ethernet(&self) -> Option<&'a [u8]> {
+        self.frame.get(self.own_link?..)
+    }
+
+    /// The name of the tunnel or encapsulation that it is in. VLAN tags are none.
+    #[must_use]
+    pub fn encapsulation(&self) -> Option<&'static str> {
+        self.carrier.map(Header::name)
+    }
+
+    /// Whether it begins with a whole IP header of the announced version.
+    #[must_use]
+    #[inline]
+    pub fn is_ip(&self) -> bool {
+        self.address_bytes().is_some()
+    }
+
+    /// Source and destination, as they are in the header.
+    #[inline]
+    pub(crate) fn address_bytes(&self) -> Option<[&'a [u8]; 2]> {
+        let bytes = self.network();
+        match (self.layers.ethertype, bytes.first()? >> 4) {
+            (IP4, 4) => Some([bytes.get(12..16)?, bytes.get(16..20)?]),
+            (IP6, 6) => Some([bytes.get(8..24)?, bytes.get(24..40)?]),
+            _ => None,
+        }
+    }
+
+    /// Source and destination.
+    #[must_use]
+    #[inline]
+    pub fn addresses(&self) -> Option<[IpAddr; 2]> {
+        let [source, destination] = self.address_bytes()?;
+        Some([ip_address(source)?, ip_address(destination)?])
+    }
+
+    /// Source and destination. Absent in protocols without ports, and in later fragments.
+    #[must_use]
+    #[inline]
+    pub fn ports(&self) -> Option<[u16; 2]> {
+        let bytes = self.header_with_ports()?;
+        Some([be16(bytes, 0)?, be16(bytes, 2)?])
+    }
+
+    /// The bytes from its header of TCP, UDP or SCTP.
+    #[inline]
+    pub(crate) fn header_with_ports(&self) -> Option<&'a [u8]> {
+        match self.layers.transport(self.frame)? {
+            (TCP | UDP | SCTP, at) => Some(self.frame.get(at..).unwrap_or_default()),
+            _ => None,
+        }
+    }
+
+    /// The IP protocol number, also of later fragments.
+    #[must_use]
+    #[inline]
+    pub fn protocol(&self) -> Option<u8> {
+        let layers = Layers {
+            later_fragment: false,
+            ..self.layers
+        };
+        layers.transport(self.frame).map(|(protocol, _)| protocol)
+    }
+
+    /// The offset behind its last byte, as its IP header states it.
+    #[inline]
+    pub(crate) fn stated_end(&self) -> Option<usize> {
+        let length = match self.layers.ethertype {
+            IP4 => usize::from(be16(self.network(), 2)?),
+            _ => usize::from(be16(self.network(), 4)?) + 40,
+        };
+        Some(self.layers.payload + length)
+    }
+
+    /// Identification and protocol, if it is a fragment. IPv6 does not tell datagrams apart by their protocol.
+    #[inline]
+    pub(crate) fn fragment_id(&self) -> Option<(u32, u8)> {
+        let bytes = self.network();
+        if self.layers.ethertype == IP4 {
+            return (be16(bytes, 6)? & 0x3fff != 0).then_some((be16(bytes, 4)?.into(), *bytes.get(9)?));
+        }
+        let id = self.frame.get(self.layers.extensions?.fragment? + 4..)?;
+        Some((u32::from_be_bytes(*id.first_chunk()?), 0))
+    }
+}
+
+/// An address of 4 or 16 bytes.
+#[inline]
+pub(crate) fn ip_address(bytes: &[u8]) -> Option<IpAddr> {
+    let four = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+    four.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
+        .ok()
+}

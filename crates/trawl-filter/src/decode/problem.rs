@@ -1,0 +1,89 @@
+//! What is wrong with the headers of a frame.
+
+use std::fmt;
+
+use super::{MAX_DEPTH, Packet, Packets};
+use crate::view::{IP4, IP6, TCP, UDP, be16, extensions, is_extension};
+
+/// Why the flow of a frame may be another than the one that was decoded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Problem {
+    /// More than [`MAX_DEPTH`] IP headers, or more IPv6 extension headers than are skipped.
+    TooDeep,
+    /// The frame ends within a header.
+    Truncated,
+    /// A header states a length or an IP version that cannot be true.
+    Malformed,
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::TooDeep => write!(f, "headers nested beyond the limit ({MAX_DEPTH} IP headers)"),
+            Self::Truncated => f.write_str("a header that is cut off"),
+            Self::Malformed => f.write_str("a header with an impossible length or version"),
+        }
+    }
+}
+
+/// The first problem of an Ethernet frame. `wire_length` is its length on the wire, of which `frame` may be the beginning.
+#[must_use]
+pub fn problem(frame: &[u8], wire_length: u32) -> Option<Problem> {
+    let mut packets = Packets::of(frame);
+    let mut limit = (wire_length as usize).max(frame.len());
+    for packet in &mut packets {
+        if let Err(problem) = check(&packet, limit) {
+            return Some(problem);
+        }
+        // The packet inside a fragment goes on in other frames.
+        if packet.fragment_id().is_some() {
+            limit = usize::MAX;
+        }
+    }
+    packets.problem()
+}
+
+/// `limit` is the offset at which the packet must have ended.
+fn check(packet: &Packet<'_>, limit: usize) -> Result<(), Problem> {
+    let (version, fixed_bytes) = match packet.ethertype() {
+        IP4 => (4, 20),
+        IP6 => (6, 40),
+        _ => return Ok(()),
+    };
+    let (bytes, start) = (packet.network(), packet.layers.payload);
+    let first = bytes.first().ok_or(Problem::Truncated)?;
+    ensure(first >> 4 == version, Problem::Malformed)?;
+    ensure(bytes.len() >= fixed_bytes, Problem::Truncated)?;
+    // Segmentation offload and jumbograms leave the length field 0.
+    let is_stated = be16(bytes, if version == 4 { 2 } else { 4 }) != Some(0);
+    let end = packet.stated_end().filter(|_| is_stated).unwrap_or(limit);
+    ensure(end <= limit, Problem::Malformed)?;
+    let Some((protocol, at)) = packet.layers.transport(packet.frame) else {
+        return Ok(());
+    };
+    if version == 6 && is_extension(protocol) {
+        return Err(extensions(packet.frame, start)
+            .err()
+            .unwrap_or(Problem::Malformed));
+    }
+    ensure((start + fixed_bytes..=end).contains(&at), Problem::Malformed)?;
+    let transport = packet.frame.get(at..).ok_or(Problem::Truncated)?;
+    let room = if packet.fragment_id().is_some() {
+        usize::MAX
+    } else {
+        end - at
+    };
+    let is_possible = match protocol {
+        TCP => (20..=room).contains(&(4 * usize::from(transport.get(12).ok_or(Problem::Truncated)? >> 4))),
+        UDP => match usize::from(be16(transport, 4).ok_or(Problem::Truncated)?) {
+            0 => !is_stated,
+            length => (8..=room).contains(&length),
+        },
+        _ => true,
+    };
+    ensure(is_possible, Problem::Malformed)
+}
+
+fn ensure(holds: bool, problem: Problem) -> Result<(), Problem> {
+    if holds { Ok(()) } else { Err(problem) }
+}

@@ -1,0 +1,128 @@
+//! Everything that reads frames finds the same flow in them.
+
+mod bad_headers;
+mod erspan;
+mod tunnels;
+mod variants;
+
+use std::net::SocketAddr;
+use std::sync::LazyLock;
+
+use proptest::prelude::*;
+use trawl_fixtures::encapsulations::{self, Conversation as Ends, Encapsulation};
+
+use super::*;
+use crate::{Conversation, Filter, FilterSet, Flow, IndexKey, Options, compile, compile_with};
+
+const INSIDE: Options = Options {
+    literal: false,
+    tunnels: true,
+};
+
+fn inside(text: &str) -> Filter {
+    compile_with(text, &INSIDE).unwrap().filter
+}
+
+fn keeps(filter: &Filter, frame: &[u8]) -> bool {
+    filter.matches(frame, frame.len() as u32)
+}
+
+fn flow_filter(Ends { client, server }: Ends) -> Filter {
+    let end = |end: SocketAddr| format!("host {} and tcp port {}", end.ip(), end.port());
+    inside(&format!("{} and {}", end(client), end(server)))
+}
+
+/// Asserts that filter, index, flow and hash treat these frames as they treat the conversation without encapsulation.
+fn assert_is_conversation(frames: &[Vec<u8>], ends: Ends, name: &str) {
+    static FILTERS: LazyLock<[[Filter; 2]; 2]> = LazyLock::new(|| {
+        [Ends::IP4, Ends::IP6].map(|ends| [ends, ends.with_client_port(40_001)].map(flow_filter))
+    });
+    let [own, other] = &FILTERS[usize::from(ends == Ends::IP6)];
+    assert_eq!(frames.len(), 8, "{name}");
+    for (frame, plain) in frames.iter().zip(ends.frames(&[])) {
+        assert!(keeps(own, frame) && !keeps(other, frame), "{name}");
+        let mut keys = Vec::new();
+        IndexKey::visit(frame, |key| keys.push(key));
+        assert!(
+            own.key_condition().is_satisfied_by(&|key| keys.contains(&key)),
+            "{name}"
+        );
+        assert_eq!(Flow::of(frame), Flow::of(&plain), "{name}");
+        assert_eq!(Conversation::of(frame), Conversation::of(&plain), "{name}");
+        assert_eq!(problem(frame, frame.len() as u32), None, "{name}");
+    }
+}
+
+fn nestings() -> impl Strategy<Value = Vec<Encapsulation>> {
+    prop::collection::vec(prop::sample::select(&Encapsulation::ALL[..]), 0..6)
+}
+
+#[test]
+fn finds_the_conversation_of_every_recorded_case() {
+    for (name, frames) in encapsulations::cases() {
+        let ends = if name == "6in4" { Ends::IP6 } else { Ends::IP4 };
+        assert_is_conversation(&frames, ends, name);
+    }
+}
+
+#[test]
+fn finds_the_conversation_in_every_pair_of_encapsulations() {
+    for outer in Encapsulation::ALL {
+        for inner in Encapsulation::ALL {
+            for ends in [Ends::IP4, Ends::IP6] {
+                assert_is_conversation(
+                    &ends.frames(&[outer, inner]),
+                    ends,
+                    &format!("{outer:?} {inner:?}"),
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn skips_any_number_of_vlan_tags() {
+    assert_is_conversation(
+        &Ends::IP4.frames(&[Encapsulation::Vlan; 300]),
+        Ends::IP4,
+        "300 tags",
+    );
+}
+
+#[test]
+fn filters_open_no_encapsulation_by_default() {
+    let filter = compile("host 192.0.2.1 or host 2001:db8:1::1").unwrap();
+    for (name, frames) in encapsulations::cases() {
+        assert!(!frames.iter().any(|frame| keeps(&filter, frame)), "{name}");
+    }
+}
+
+#[test]
+fn filter_that_tests_a_tag_finds_the_packet_behind_it() {
+    let frame = &Ends::IP4.frames(&[Encapsulation::Vlan, Encapsulation::Pppoe])[0];
+    assert!(keeps(
+        &inside("vlan 100 and host 192.0.2.1 and tcp port 7000"),
+        frame
+    ));
+    assert!(!keeps(&inside("vlan 101 and host 192.0.2.1"), frame));
+    assert!(keeps(&inside("ether src 02:00:00:00:00:01 and tcp"), frame));
+}
+
+proptest! {
+    #[test]
+    fn finds_the_conversation_in_any_nesting(nesting in nestings(), ip6: bool) {
+        let ends = if ip6 { Ends::IP6 } else { Ends::IP4 };
+        assert_is_conversation(&ends.frames(&nesting), ends, "");
+    }
+
+    #[test]
+    fn cached_verdicts_tell_the_flows_of_one_tunnel_apart(nesting in nestings()) {
+        let flows = [1, 2, 3, 4, 5].map(|port| Ends::IP4.with_client_port(port));
+        let mut set = FilterSet::new(flows.map(flow_filter).into(), 1 << 20);
+        for (number, ends) in flows.iter().enumerate() {
+            for frame in ends.frames(&nesting) {
+                prop_assert_eq!(set.matches(&frame, frame.len() as u32).collect::<Vec<_>>(), [number]);
+            }
+        }
+    }
+}
