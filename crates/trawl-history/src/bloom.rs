@@ -1,12 +1,16 @@
 //! A Bloom filter of index keys. Each key sets four bits of one word, so it costs one access to memory.
 
 use std::net::IpAddr;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
-use trawl_filter::{IndexKey, KeyCondition};
+use trawl_filter::{Filter, IndexKey};
 
 /// 32 KiB. With 30,000 keys, 3 % of the other keys seem to be there.
 const MAX_WORDS: usize = 4096;
+/// Keys that no frame has. They mark a filter that has the keys of all encapsulations: the first writers of this format
+/// indexed only one level of VXLAN, GRE and Geneve. There are several, so that they are not all there by chance.
+const MARKER_KEYS: Range<u64> = 5 << 32..5 << 32 | 16;
 
 /// The number of its words is a power of two.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,23 +23,44 @@ impl Default for Bloom {
 }
 
 impl Bloom {
+    /// An empty filter for a writer that indexes every packet of a frame.
+    pub fn of_all_encapsulations() -> Self {
+        let mut bloom = Self::default();
+        MARKER_KEYS.for_each(|key| bloom.insert_hash(mix(key)));
+        bloom
+    }
+
     #[inline]
     pub fn insert(&mut self, key: IndexKey) {
-        let (word, bits) = self.locate(key);
+        self.insert_hash(hash(key));
+    }
+
+    #[inline]
+    fn insert_hash(&mut self, hash: u64) {
+        let (word, bits) = self.locate(hash);
         self.0[word] |= bits;
     }
 
-    /// Whether frames with its keys may satisfy the condition.
-    pub fn may_satisfy(&self, condition: &KeyCondition) -> bool {
-        condition.is_satisfied_by(&|key| {
-            let (word, bits) = self.locate(key);
-            self.0.get(word).is_none_or(|found| found & bits == bits)
-        })
+    /// Whether the filter may keep one of the frames whose keys these are.
+    pub fn may_match(&self, filter: &Filter) -> bool {
+        let lacks_inner_keys = || !MARKER_KEYS.into_iter().all(|key| self.contains(mix(key)));
+        filter
+            .key_condition()
+            .is_satisfied_by(&|key| self.contains(hash(key)))
+            || (filter.opens_tunnels() && lacks_inner_keys())
+    }
+
+    pub fn has_fragments(&self) -> bool {
+        self.contains(hash(IndexKey::Fragment))
+    }
+
+    fn contains(&self, hash: u64) -> bool {
+        let (word, bits) = self.locate(hash);
+        self.0.get(word).is_none_or(|found| found & bits == bits)
     }
 
     #[inline]
-    fn locate(&self, key: IndexKey) -> (usize, u64) {
-        let hash = hash(key);
+    fn locate(&self, hash: u64) -> (usize, u64) {
         let bits = [58, 52, 46, 40]
             .iter()
             .fold(0, |bits, shift| bits | 1 << (hash >> shift & 63));
@@ -96,7 +121,7 @@ mod tests {
 
     #[test]
     fn folded_filter_keeps_every_key_and_excludes_most_others() {
-        let has = |bloom: &Bloom, port| bloom.may_satisfy(&KeyCondition::Has(IndexKey::Port(port)));
+        let has = |bloom: &Bloom, port| bloom.contains(hash(IndexKey::Port(port)));
         let mut bloom = Bloom::default();
         (0..1000).for_each(|port| bloom.insert(IndexKey::Port(port)));
         let folded = bloom.folded();

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-use trawl_filter::Filter;
+use trawl_filter::{Filter, FilterSet};
 
 use crate::block::{Contents, IndexEntry, Packet, Packets};
 use crate::encryption::EncryptionKey;
@@ -18,6 +18,8 @@ pub use progress::{Progress, Totals};
 /// Never fails: what cannot be read is counted as lost, or is a gap.
 pub struct Reader {
     filter: Filter,
+    /// The same filter, with the fragments that it has seen.
+    selection: FilterSet,
     key: Option<EncryptionKey>,
     pieces: VecDeque<Piece>,
     planned_until_ns: u64,
@@ -37,6 +39,7 @@ impl Reader {
     #[must_use]
     pub fn new(filter: Filter, from_ns: u64) -> Self {
         Self {
+            selection: FilterSet::of_one(filter.clone()),
             filter,
             key: None,
             pieces: VecDeque::new(),
@@ -108,8 +111,11 @@ impl Reader {
     fn skip(&mut self, contents: &Contents, period: &Range<u64>) -> bool {
         let covered = overlap(contents, period);
         let is_whole = covered == (contents.from_ns..contents.until_ns);
-        let is_skipped =
-            contents.packets == 0 || (is_whole && !contents.keys.may_satisfy(self.filter.key_condition()));
+        let may_match = || {
+            contents.keys.may_match(&self.filter)
+                || (self.selection.follows_fragments() && contents.keys.has_fragments())
+        };
+        let is_skipped = contents.packets == 0 || (is_whole && !may_match());
         if is_skipped {
             self.progress.cover(contents, covered);
             self.progress.frames += contents.packets;
@@ -133,7 +139,7 @@ impl Reader {
         };
         for packet in Packets(records).filter(|packet| covered.contains(&packet.stamp_ns)) {
             progress.frames += 1;
-            if self.filter.matches(packet.bytes, packet.wire_length) {
+            if self.selection.keeps(packet.bytes, packet.wire_length) {
                 progress.matched += 1;
                 if each(&packet).is_break() {
                     progress.until_ns = packet.stamp_ns;

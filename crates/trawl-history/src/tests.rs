@@ -1,6 +1,7 @@
 //! Laws of a ring, on real files and with stamps that the tests choose.
 
 mod faults;
+mod index;
 mod version;
 
 use std::ops::{ControlFlow, Range};

@@ -56,6 +56,7 @@ impl<'a> Writer<'a> {
             appender: Appender::new(ring, files),
             start_ns: 0,
             block: Contents {
+                keys: Bloom::of_all_encapsulations(),
                 cut_off_bytes: settings.cut_off_bytes,
                 measures_ring,
                 measures_nic,
@@ -161,7 +162,7 @@ impl<'a> Writer<'a> {
             ));
         }
         (self.block.packets, self.packets_from_ns) = (0, until_ns);
-        self.block.keys = Bloom::default();
+        self.block.keys = Bloom::of_all_encapsulations();
         envelope::begin(&mut self.packets);
         self.throttle.wait(bytes);
     }
