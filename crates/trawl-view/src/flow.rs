@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use etherparse::{IpNumber, LaxNetSlice, LaxSlicedPacket};
+use trawl_filter::decode::{Packet, Packets};
 
 /// Address and port. The port is 0 where the protocol or the packet has none.
 pub type Endpoint = (IpAddr, u16);
@@ -26,65 +26,53 @@ pub struct DecodedPacket {
     pub flow: Option<(FlowKey, Endpoint)>,
 }
 
-/// Decodes an Ethernet frame, which may be truncated.
+/// Decodes an Ethernet frame, which may be truncated. The flow is that of the innermost IP packet.
 pub fn decode(frame: &[u8]) -> DecodedPacket {
-    let Ok(sliced) = LaxSlicedPacket::from_ethernet(frame) else {
+    let innermost = Packets::of(frame).innermost_ip();
+    if let Some(decoded) = innermost.as_ref().and_then(of_ip) {
+        return decoded;
+    }
+    let Some(packet) = Packets::of(frame).next() else {
         return other("not decoded");
     };
-    let (source, destination, payload, has_head) = match &sliced.net {
-        Some(LaxNetSlice::Ipv4(ip)) => {
-            let head = ip.header();
-            (
-                IpAddr::V4(head.source_addr()),
-                IpAddr::V4(head.destination_addr()),
-                ip.payload(),
-                head.fragments_offset().value() == 0,
-            )
-        }
-        Some(LaxNetSlice::Ipv6(ip)) => {
-            let head = ip.header();
-            (
-                IpAddr::V6(head.source_addr()),
-                IpAddr::V6(head.destination_addr()),
-                ip.payload(),
-                !ip.is_payload_fragmented(),
-            )
-        }
-        Some(LaxNetSlice::Arp(_)) => return other("ARP"),
-        None => {
-            return match sliced.ether_payload() {
-                Some(payload) if sliced.stop_err.is_none() => DecodedPacket {
-                    protocol: format!("EtherType 0x{:04x}", payload.ether_type.0).into(),
-                    flow: None,
-                },
-                _ => other("not decoded"),
-            };
-        }
-    };
-    let (protocol, ports) = match payload.ip_number {
-        IpNumber::TCP => ("TCP".into(), true),
-        IpNumber::UDP => ("UDP".into(), true),
-        IpNumber::SCTP => ("SCTP".into(), true),
-        IpNumber::ICMP => ("ICMP".into(), false),
-        IpNumber::IPV6_ICMP => ("ICMPv6".into(), false),
-        IpNumber::IGMP => ("IGMP".into(), false),
-        IpNumber(number) => (Cow::from(format!("IP protocol {number}")), false),
-    };
-    // Both ports come first in these protocols, so that a truncated header still has them.
-    let (from, to) = match payload.payload {
-        [a, b, c, d, ..] if ports && has_head => (u16::from_be_bytes([*a, *b]), u16::from_be_bytes([*c, *d])),
-        _ => (0, 0),
-    };
-    let (from, to) = ((source, from), (destination, to));
+    match (packet.ethertype(), packet.network()) {
+        (0x0800 | 0x86dd, _) => other("not decoded"),
+        (0x0806, _) => other("ARP"),
+        // A value up to 1500 is the length of an 802.3 frame. Cisco's spanning tree for each VLAN is in SNAP.
+        (..=1500, [0x42, 0x42, ..] | [0xaa, 0xaa, 3, 0, 0, 0x0c, 1, 0x0b, ..]) => other("STP"),
+        (..=1500, _) => other("LLC"),
+        (ethertype, _) => DecodedPacket {
+            protocol: format!("EtherType 0x{ethertype:04x}").into(),
+            flow: None,
+        },
+    }
+}
+
+fn of_ip(packet: &Packet<'_>) -> Option<DecodedPacket> {
+    let (addresses, number) = (packet.addresses()?, packet.protocol()?);
+    let ports = packet.ports().unwrap_or_default();
+    let [from, to] = [0, 1].map(|side| (addresses[side], ports[side]));
     let key = FlowKey {
-        protocol: payload.ip_number.0,
+        protocol: number,
         low: from.min(to),
         high: from.max(to),
     };
-    DecodedPacket {
-        protocol,
+    Some(DecodedPacket {
+        protocol: known_name(number).map_or_else(|| format!("IP protocol {number}").into(), Cow::from),
         flow: Some((key, from)),
-    }
+    })
+}
+
+fn known_name(protocol: u8) -> Option<&'static str> {
+    Some(match protocol {
+        1 => "ICMP",
+        2 => "IGMP",
+        6 => "TCP",
+        17 => "UDP",
+        58 => "ICMPv6",
+        132 => "SCTP",
+        _ => return None,
+    })
 }
 
 fn other(protocol: &'static str) -> DecodedPacket {
@@ -102,15 +90,7 @@ impl FlowKey {
 
     /// Name of the protocol.
     pub fn protocol_name(&self) -> Cow<'static, str> {
-        match IpNumber(self.protocol) {
-            IpNumber::TCP => "TCP".into(),
-            IpNumber::UDP => "UDP".into(),
-            IpNumber::SCTP => "SCTP".into(),
-            IpNumber::ICMP => "ICMP".into(),
-            IpNumber::IPV6_ICMP => "ICMPv6".into(),
-            IpNumber::IGMP => "IGMP".into(),
-            IpNumber(number) => format!("IP {number}").into(),
-        }
+        known_name(self.protocol).map_or_else(|| format!("IP {}", self.protocol).into(), Cow::from)
     }
 }
 
@@ -140,6 +120,7 @@ pub fn key(number: u32) -> (FlowKey, Endpoint) {
 #[cfg(test)]
 mod tests {
     use etherparse::PacketBuilder;
+    use trawl_fixtures::encapsulations::{Conversation, Encapsulation, frames_of};
 
     use super::*;
 
@@ -191,6 +172,34 @@ mod tests {
         tagged[12..14].copy_from_slice(&[0x88, 0xa8]);
         tagged[16..18].copy_from_slice(&[0x81, 0x00]);
         assert_eq!(decode(&tagged), decode(&tcp()));
+    }
+
+    #[test]
+    fn flow_is_that_of_the_innermost_packet() {
+        let plain = decode(&Conversation::IP4.frames(&[])[0]);
+        for encapsulation in Encapsulation::ALL {
+            let frames = Conversation::IP4.frames(&[encapsulation]);
+            assert_eq!(decode(&frames[0]), plain, "{encapsulation:?}");
+        }
+    }
+
+    #[test]
+    fn only_later_fragments_lack_ports() {
+        let frames = frames_of(include_bytes!("../tests/data/fragments.pcap"));
+        let ports: Vec<_> = frames
+            .iter()
+            .map(|frame| decode(frame).flow.unwrap().1.1)
+            .collect();
+        assert_eq!(ports, [5060, 0, 5060, 0]);
+    }
+
+    #[test]
+    fn length_of_802_3_is_no_ethertype() {
+        let mut frames = frames_of(include_bytes!("../tests/data/llc.pcap"));
+        let names: Vec<_> = frames.iter().map(|frame| decode(frame).protocol).collect();
+        assert_eq!(names[..2], ["STP", "TCP"]);
+        frames[0][14..16].fill(0xf0);
+        assert_eq!(decode(&frames[0]).protocol, "LLC");
     }
 
     #[test]

@@ -6,6 +6,7 @@ use crate::flow::{self, DecodedPacket};
 use crate::flows::{Count, Flows};
 use crate::link::{self, LinkCounts};
 use crate::timeline::Timeline;
+use trawl_filter::decode::{self, Problem};
 use trawl_pcapng::Packet;
 
 /// Most protocols that are counted apart; further ones are counted together.
@@ -23,6 +24,8 @@ pub struct Tally {
     pub link_types: LinkCounts,
     /// Packets that could not be translated into an Ethernet frame.
     pub untranslated: LinkCounts,
+    /// Packets whose headers could not be decoded to their end.
+    pub undecoded: BTreeMap<Problem, u64>,
     /// Times of the first and the last packet in the file.
     pub first_ns: Option<u64>,
     pub last_ns: Option<u64>,
@@ -40,7 +43,14 @@ impl Tally {
         self.cut += u64::from((packet.data.len() as u64) < bytes);
         self.link_types.add(packet.link_type);
         let seen = match link::to_ethernet(packet.link_type, &packet.data) {
-            Some(frame) => flow::decode(&frame.bytes),
+            Some(frame) => {
+                let missing = packet.wire_length.saturating_sub(packet.data.len() as u32);
+                let wire_length = missing.saturating_add(frame.bytes.len() as u32);
+                if let Some(problem) = decode::problem(&frame.bytes, wire_length) {
+                    *self.undecoded.entry(problem).or_default() += 1;
+                }
+                flow::decode(&frame.bytes)
+            }
             None => {
                 self.untranslated.add(packet.link_type);
                 DecodedPacket {
@@ -87,7 +97,42 @@ impl Tally {
 
 #[cfg(test)]
 mod tests {
+    use trawl_fixtures::encapsulations::{Conversation, Encapsulation};
+
     use super::*;
+
+    #[test]
+    fn counts_packets_whose_headers_cannot_be_decoded() {
+        let nested = |tunnels| {
+            Conversation::IP4
+                .frames(&vec![Encapsulation::Gre; tunnels])
+                .remove(0)
+        };
+        let (whole, mut lying) = (nested(1), nested(1));
+        lying[16] = 0xff;
+        let mut tally = Tally::default();
+        for (frame, captured) in [
+            (&whole, 82),
+            (&whole, 50),
+            (&whole, 40),
+            (&lying, 82),
+            (&nested(30), 894),
+        ] {
+            tally.add(&Packet {
+                link_type: link::ETHERNET,
+                wire_length: frame.len() as u32,
+                data: frame[..captured].to_vec(),
+                time_ns: None,
+                comment: None,
+            });
+        }
+        let expected = [
+            (Problem::TooDeep, 1),
+            (Problem::Truncated, 2),
+            (Problem::Malformed, 1),
+        ];
+        assert_eq!((tally.count.packets, tally.undecoded), (5, expected.into()));
+    }
 
     #[test]
     fn counts_all_packets_in_a_bounded_number_of_protocols() {

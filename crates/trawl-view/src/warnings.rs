@@ -13,6 +13,11 @@ impl View {
                 untranslated.total()
             ));
         }
+        for (problem, packets) in &self.tally.undecoded {
+            warnings.push(format!(
+                "{packets} packets have {problem}, so their flow may be wrong or missing"
+            ));
+        }
         warnings
     }
 }

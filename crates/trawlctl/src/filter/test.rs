@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use trawl_decompress::Decompressor;
-use trawl_filter::Trace;
+use trawl_filter::{FilterSet, Trace};
 use trawl_pcapng::{Packet, PacketReader, ReadError};
 use trawl_view::link;
 
@@ -33,6 +33,7 @@ pub fn test(args: &TestArgs) -> Result<(), Failure> {
         .map_err(|error| Failure::new(format!("{name}: {error}")))?;
     let (mut packets, mut matched, mut shown) = (0_u64, 0_u64, Vec::new());
     let mut untested = Untested::new(&compiled.normalized);
+    let mut filter = FilterSet::of_one(compiled.filter.clone());
     let end = loop {
         let packet = match file.next_packet() {
             Ok(Some(packet)) => packet,
@@ -41,14 +42,21 @@ pub fn test(args: &TestArgs) -> Result<(), Failure> {
         };
         packets += 1;
         let frame = untested.frame_of(&packet);
-        let keeps = |frame| compiled.filter.matches(frame, packet.wire_length);
-        matched += u64::from(frame.as_deref().is_some_and(keeps));
+        let is_kept = frame
+            .as_deref()
+            .is_some_and(|frame| filter.keeps(frame, packet.wire_length));
+        matched += u64::from(is_kept);
         if packets <= args.limit {
             let trace = frame
                 .map(|frame| trawl_filter::trace(&args.expression, &options, &frame, packet.wire_length));
             let trace = trace
                 .transpose()
                 .map_err(|error| Failure::new(error.to_string()))?;
+            // A later fragment of a tunnel is kept for the sake of an earlier frame.
+            let trace = trace.map(|trace| Trace {
+                matched: is_kept,
+                ..trace
+            });
             match args.output {
                 Some(_) => shown.push(entry(packets, &packet, trace.as_ref())),
                 None => output::line(&text(packets, &packet, trace.as_ref()))?,
