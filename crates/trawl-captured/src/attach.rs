@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 use trawl_control::{Attach, Attachment, AttachmentStatus, Client, TapIdentity};
-use trawl_dataplane::InterfaceName;
 use trawl_serve::signals::ShutdownSignals;
 
 use crate::cli::AttachArgs;
-use crate::open;
+use crate::interfaces::{Interfaces, label};
 use crate::output::message;
 use crate::quantity::format_bytes;
 use crate::record::print_notes;
@@ -19,7 +18,12 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) async fn run(args: AttachArgs) -> anyhow::Result<ExitCode> {
     let mut signals = ShutdownSignals::new()?;
     let client = Client::new(&args.daemon.socket);
-    let request = request_for(&args.interface, args.node, args.history);
+    let interfaces = Interfaces::of_options(&args.interface, args.node)?;
+    let request = Attach {
+        history_bytes: args.history,
+        history_ms: args.history_time.map(|time| time.as_millis() as u64),
+        ..request_for(&interfaces)
+    };
     let first = tokio::select! {
         attached = client.attach(request.clone()) => attached?,
         () = signals.recv() => return Ok(ExitCode::SUCCESS),
@@ -28,26 +32,20 @@ pub(crate) async fn run(args: AttachArgs) -> anyhow::Result<ExitCode> {
         () = keep_attached(&client, &request, first) => {}
         () = signals.recv() => {
             let seconds = trawl_control::ATTACH_LINGER_SECS;
-            message!("stopped; the daemon closes {} in {seconds} s unless another client holds it", args.interface);
+            message!("stopped; the daemon closes {interfaces} in {seconds} s unless another client holds it");
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// The kind of interface is part of the identity. Otherwise two commands that disagree about it would replace each
-/// other's attachment for ever.
-pub(crate) fn request_for(interface: &InterfaceName, is_node: bool, history_bytes: Option<u64>) -> Attach {
-    Attach {
-        history_bytes,
-        ..Attach::new(
-            TapIdentity {
-                namespace: "trawl-attach".into(),
-                name: interface.to_string(),
-                uid: if is_node { "node" } else { "mirror" }.into(),
-            },
-            open::source(interface, is_node),
-        )
-    }
+/// The kind and all interfaces are part of the identity. Otherwise two commands that disagree about them would replace
+/// each other's attachment for ever.
+pub(crate) fn request_for(interfaces: &Interfaces) -> Attach {
+    interfaces.request(TapIdentity {
+        namespace: "trawl-attach".into(),
+        name: interfaces.to_string(),
+        uid: if interfaces.is_mirror() { "mirror" } else { "node" }.into(),
+    })
 }
 
 /// Attaches the interface again whenever the daemon has closed it.
@@ -75,7 +73,8 @@ fn print_attached(status: &AttachmentStatus) {
         .map(|disk| format!(" and {} on disk", format_bytes(disk.budget_bytes)));
     let history = history.map(|memory| memory + disk.as_deref().unwrap_or_default());
     message!(
-        "{interface} is attached ({}, history {}); `trawl-captured record -i {interface} --pre 1m` includes it",
+        "{} is attached ({}, history {}); `trawl-captured record -i {interface} --pre 1m` includes it",
+        label(status),
         status.mode.as_str(),
         history.as_deref().unwrap_or("not known yet")
     );

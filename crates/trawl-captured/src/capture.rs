@@ -13,7 +13,6 @@ use trawl_control::validation::{validate_capture, validate_trigger};
 use trawl_control::{
     Capture, Connection, Ended, ErrorCode, ErrorReply, PeerFd, Progress, Reply, Started, StopReason,
 };
-use trawl_dataplane::sys::device;
 use trawl_dataplane::{CaptureSpec, RunningCapture, clock};
 use trawl_filter::Compiled;
 
@@ -64,7 +63,7 @@ pub(crate) async fn serve(
     let (running, ended) = start(&attachment, spec, output, Arc::clone(&permit)).await?;
     drop(kept_open);
     let started = Reply::Started(Started {
-        interface: attachment.name.to_string(),
+        interface: attachment.interfaces.first().to_string(),
         mode: attachment.engine.mode(),
         started_at_ns: running.started_at_ns,
         requested_from_ns: running.requested_from_ns,
@@ -187,9 +186,9 @@ pub(crate) fn capture_spec(attachment: &Attachment, request: &Capture, compiled:
         snaplen: request.snaplen,
         drop_duplicates: request.drop_duplicates,
         comments: request.comments.clone(),
-        interface: attachment.name.to_string(),
+        interface: attachment.interfaces.to_string(),
         application: APPLICATION.into(),
-        speed: device::speed(&attachment.name),
+        speed: attachment.interfaces.speed(),
         // The sender's clock may be ahead by as much as `validate_trigger` allows; the engine takes no future trigger.
         trigger_ns: request.trigger_ns.map(|ns| ns.min(clock::realtime_ns())),
         pre_trigger_ns: request.pre_trigger_ms * 1_000_000,

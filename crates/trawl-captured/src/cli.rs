@@ -2,6 +2,7 @@
 
 pub(crate) mod feed;
 pub(crate) mod history;
+mod memory;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,6 +15,7 @@ use trawl_dataplane::cpu::CpuList;
 use trawl_dataplane::ring::Backend;
 use trawl_serve::logs::LogArgs;
 
+use crate::history_limits::{HistoryLimits, HistorySize};
 use crate::quantity;
 use history::{DiskArgs, HistoryCommand};
 
@@ -43,8 +45,8 @@ group as its own, primary or supplementary (or CAP_CHOWN, to give the socket to 
 before it accepts connections.
 
 --history is the memory for each attachment: received packets stay in it until new ones need the room, so a capture \
-may begin before it was requested. Frames of 2 KiB (4 KiB on links with a large MTU) are the unit: 64 MiB are \
-32,768 frames, ten seconds at 3,000 packets a second. `status` and `watch` show how far back it reaches. With \
+may begin before it was requested. A packet takes its length and 16 bytes: 64 MiB are six seconds at 20,000 packets \
+of 512 bytes a second. --history-time asks for a time instead, and --history then bounds the memory for it. `status` and `watch` show how far back it reaches. With \
 --disk-history it reaches minutes or hours: all packets, with their payloads, are then stored on this machine.
 
 Logs JSON lines on stderr. SIGTERM finishes all files, closes all interfaces, reverts \
@@ -53,17 +55,19 @@ NIC settings and exits 0.
 Examples:
   trawl-captured serve
   trawl-captured serve --history 1Gi --socket-group 65532
+  trawl-captured serve --history-time 30s --history 2Gi
   trawl-captured serve --disk-history 100Gi --disk-history-cut-off 64Ki
 
 Exit codes: 0 stopped by a signal, 1 could not start, 2 wrong usage.")]
     Serve(ServeArgs),
-    /// Record one interface into a pcapng file, without Kubernetes.
+    /// Record an interface into a pcapng file, without Kubernetes.
     #[command(after_help = "\
 Examples:
   trawl-captured record --interface eth0 --node --filter 'host 192.0.2.7 and tcp port 443' \\
     -o web.pcapng
   trawl-captured record --interface mirror0 --duration 1m --max-size 1Gi -o all.pcapng
   trawl-captured record --interface eth0 --node --pre 30s --wait --duration 10s -o crash.pcapng
+  trawl-captured record -i tap0 -i tap1 -o both-directions.pcapng
 
 Without --node captured TAKES EVERY FRAME AWAY from this machine: right for a port that \
 only receives mirrored traffic, wrong for a port that the machine itself uses.
@@ -94,6 +98,7 @@ has a systemd unit that runs this command for an interface.
 Examples:
   trawl-captured attach --interface mirror0 --history 1Gi
   trawl-captured attach --interface eth0 --node
+  trawl-captured attach -i tap0 -i tap1 --history-time 1m
 
 Exit codes: 0 ended by a signal, 1 the interface could not be attached, 2 wrong usage.")]
     Attach(AttachArgs),
@@ -201,9 +206,14 @@ pub(crate) struct SocketArgs {
 /// Options of the receive rings.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct RingArgs {
-    /// Memory for packet history, for each interface: 0 to 4Gi. Its receive queues share it equally.
-    #[arg(long, value_name = "SIZE", default_value = DEFAULT_HISTORY, value_parser = quantity::parse_history_size)]
-    pub history: u64,
+    /// Memory for the packet history of each tap: 0 to 4Gi, or auto for a share of the machine's memory. With
+    /// --history-time and without this option it is auto.
+    #[arg(long, env = "TRAWL_HISTORY", value_name = "SIZE", default_value = DEFAULT_HISTORY, value_parser = memory::SizeParser)]
+    pub history: HistorySize,
+    /// Keep packets in memory for this long, 1s to 24h, as far as --history allows. Without it they stay as long as there
+    /// is room.
+    #[arg(long, env = "TRAWL_HISTORY_TIME", value_name = "TIME", value_parser = memory::parse_time)]
+    pub history_time: Option<Duration>,
     /// Receive threads for a node's own interface, 1 to 64; a mirror interface has one for each of its queues.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub node_threads: u32,
@@ -222,13 +232,18 @@ pub(crate) struct RingArgs {
 }
 
 impl RingArgs {
+    pub fn history_limits(&self) -> HistoryLimits {
+        HistoryLimits {
+            size: self.history,
+            time: self.history_time,
+        }
+    }
+
     /// Names the given options, for an interface that the daemon has opened with its own. `None` when none was given.
     pub fn ignored_note(&self) -> Option<String> {
         let options = [
-            (
-                "--history",
-                quantity::parse_history_size(DEFAULT_HISTORY) != Ok(self.history),
-            ),
+            ("--history", !matches!(self.history, HistorySize::Unstated(_))),
+            ("--history-time", self.history_time.is_some()),
             ("--node-threads", self.node_threads != 1),
             ("--backend", self.backend.is_some()),
             ("--busy-poll", self.busy_poll.is_some()),
@@ -295,24 +310,28 @@ pub(crate) struct CheckArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct AttachArgs {
-    /// Interface to attach.
-    #[arg(long, short, value_name = "IF")]
-    pub interface: InterfaceName,
+    /// Interface to attach. Repeat it for each port of a network TAP: their packets are merged in time order.
+    #[arg(long, short, value_name = "IF", required = true)]
+    pub interface: Vec<InterfaceName>,
     /// The machine uses this interface itself: listen beside it (AF_PACKET) instead of taking its frames.
     #[arg(long)]
     pub node: bool,
     /// Memory for packet history, 0 to 4Gi; without it, that of `serve --history`.
     #[arg(long, value_name = "SIZE", value_parser = quantity::parse_history_size)]
     pub history: Option<u64>,
+    /// Keep packets in memory for this long, 1s to 24h, as far as the memory allows; without it, as `serve --history-time`
+    /// says.
+    #[arg(long, value_name = "TIME", value_parser = memory::parse_time)]
+    pub history_time: Option<Duration>,
     #[command(flatten)]
     pub daemon: SocketArgs,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct WatchArgs {
-    /// Interface to watch; without it, all that the daemon has attached.
+    /// Interface to watch; without it, all that the daemon has attached. Repeat it for each port of a network TAP.
     #[arg(long, short, value_name = "IF")]
-    pub interface: Option<InterfaceName>,
+    pub interface: Vec<InterfaceName>,
     /// The machine uses this interface itself: listen beside it (AF_PACKET) instead of taking its frames.
     #[arg(long, requires = "interface", conflicts_with_all = ["backend", "busy_poll"])]
     pub node: bool,
@@ -333,9 +352,9 @@ pub(crate) struct WatchArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct RecordArgs {
-    /// Interface to record.
-    #[arg(long, short, value_name = "IF")]
-    pub interface: InterfaceName,
+    /// Interface to record. Repeat it for each port of a network TAP: their packets are merged in time order.
+    #[arg(long, short, value_name = "IF", required = true)]
+    pub interface: Vec<InterfaceName>,
     /// The machine uses this interface itself: listen beside it (AF_PACKET) instead of taking its frames.
     #[arg(long, conflicts_with_all = ["backend", "busy_poll"])]
     pub node: bool,

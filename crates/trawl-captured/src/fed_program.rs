@@ -113,7 +113,7 @@ struct Feeder<'a> {
 impl Feeder<'_> {
     async fn open(&mut self) -> anyhow::Result<FeedGuard> {
         let request = Feed {
-            tap: self.tap.attach(self.args).await?,
+            tap: self.tap.attach().await?,
             interface: self.name.clone(),
             selection: FeedSelection {
                 filter: self.args.filter.clone(),

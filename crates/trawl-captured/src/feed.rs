@@ -3,7 +3,6 @@
 pub(crate) mod shared;
 pub(crate) mod veth;
 
-use std::io;
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -11,10 +10,12 @@ use tokio::time::{MissedTickBehavior, interval};
 use trawl_control::validation::validate_selection;
 use trawl_control::{Connection, ErrorCode, ErrorReply, Feed};
 use trawl_dataplane::feed::Selection;
+use trawl_dataplane::sys::device;
 use trawl_dataplane::{EngineError, FeedHandle, InterfaceName};
 
 use crate::attachment::Attachment;
 use crate::filter;
+use crate::interfaces::Interfaces;
 
 /// Feeds at a time, of all taps.
 const MAX_FEEDS: usize = 64;
@@ -53,9 +54,14 @@ fn start_failed() -> ErrorReply {
     )
 }
 
-fn unreadable_mtu(tap: &InterfaceName, error: &io::Error) -> ErrorReply {
-    let message = format!("cannot read the MTU of {tap}: {error}");
-    ErrorReply::for_field(ErrorCode::FeedFailed, "tap", message)
+/// The largest MTU among the interfaces of a tap.
+fn tap_mtu(tap: &Interfaces) -> Result<u32, ErrorReply> {
+    tap.names().iter().try_fold(0, |largest, name| {
+        device::mtu(name).map(|mtu| mtu.max(largest)).map_err(|error| {
+            let message = format!("cannot read the MTU of {name}: {error}");
+            ErrorReply::for_field(ErrorCode::FeedFailed, "tap", message)
+        })
+    })
 }
 
 fn engine_error(error: &EngineError) -> ErrorReply {
@@ -81,7 +87,7 @@ async fn watch(
                 return fail("the interface of the tap was detached; attach it and request the feed again");
             }
             _ = checks.tick() => {
-                let was_closed = || feed.has_ended().then(|| format!("{} was closed", attachment.name));
+                let was_closed = || feed.has_ended().then(|| format!("{} was closed", attachment.interfaces));
                 if let Some(reason) = attachment.unavailable_reason().or_else(&obstacle).or_else(was_closed) {
                     return fail(&format!("{reason}; request the feed again"));
                 }

@@ -12,6 +12,7 @@ use anyhow::{Context, anyhow, bail};
 use trawl_history::{EncryptionKey, RingOwner, Snapshot, StoredRing};
 
 use crate::cli::history::{HistoryCommand, RingChoice};
+use crate::interfaces::SEPARATOR;
 pub(crate) use query::gap_lines;
 
 pub(crate) fn run(command: &HistoryCommand) -> anyhow::Result<ExitCode> {
@@ -40,7 +41,11 @@ fn rings(choice: &RingChoice) -> anyhow::Result<Vec<StoredRing>> {
     }
     let is = |wanted: &Option<String>, found: &String| wanted.as_ref().is_none_or(|wanted| wanted == found);
     let is_chosen = |ring: &&StoredRing| {
-        is(&choice.interface, &ring.owner.interface)
+        let all = &ring.owner.interface;
+        (is(&choice.interface, all)
+            || all
+                .split(SEPARATOR)
+                .any(|one| choice.interface.as_deref() == Some(one)))
             && (is(&choice.tap, &ring.owner.name) || is(&choice.tap, &tap_of(&ring.owner)))
     };
     let chosen: Vec<_> = all.iter().filter(is_chosen).cloned().collect();

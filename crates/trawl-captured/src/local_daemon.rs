@@ -10,8 +10,9 @@ use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 use rustix::process::{Gid, getgroups};
 use rustix::thread::set_thread_groups;
 use trawl_control::{AttachmentStatus, Client, ClientError};
-use trawl_dataplane::InterfaceName;
 use trawl_dataplane::sys::device;
+
+use crate::interfaces::Interfaces;
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -36,30 +37,36 @@ impl LocalDaemon {
     /// As [`Self::attachment_of`], for commands that can also open the interface themselves.
     pub async fn attachment_or_advice(
         &self,
-        name: &InterfaceName,
+        wanted: &Interfaces,
     ) -> anyhow::Result<Option<AttachmentStatus>> {
-        let found = self.attachment_of(name).await;
-        found.map_err(|error| anyhow!("{error}; or open {name} without the daemon: --alone"))
+        let found = self.attachment_of(wanted).await;
+        found.map_err(|error| anyhow!("{error}; or open {wanted} without the daemon: --alone"))
     }
 
-    /// The daemon's attachment of this interface. `None` when no daemon listens, when it has not attached the interface, and
-    /// when it runs in another network namespace.
+    /// The daemon's attachment that has all these interfaces, and as few others as possible. `None` when no daemon listens,
+    /// when it has none, and when it runs in another network namespace.
     ///
     /// # Errors
-    /// A daemon may listen, and it is not known whether it has the interface: it may not be asked, or does not answer.
-    pub async fn attachment_of(&self, name: &InterfaceName) -> Result<Option<AttachmentStatus>, ClientError> {
-        let index = device::link(name).ok().flatten().map(|link| link.index);
-        if self.elsewhere || index.is_none() {
+    /// A daemon may listen, and it is not known whether it has them: it may not be asked, or does not answer.
+    pub async fn attachment_of(&self, wanted: &Interfaces) -> Result<Option<AttachmentStatus>, ClientError> {
+        let links = wanted
+            .names()
+            .iter()
+            .map(|name| Some((name.as_str(), device::link(name).ok()??.index)));
+        let Some(links) = links.collect::<Option<Vec<_>>>().filter(|_| !self.elsewhere) else {
             return Ok(None);
-        }
+        };
         let client = self.client.clone().with_answer_timeout(STATUS_TIMEOUT);
         let status = match client.status().await {
             Err(error) if error.is_not_running() => return Ok(None),
             status => status?,
         };
-        let matches =
-            |a: &AttachmentStatus| Some(a.ifindex) == index && a.source.spec().interface == name.as_str();
-        Ok(status.attachments.into_iter().find(matches))
+        let has_all = |a: &AttachmentStatus| links.iter().all(|link| a.links().any(|own| own == *link));
+        Ok(status
+            .attachments
+            .into_iter()
+            .filter(has_all)
+            .min_by_key(|a| a.interfaces.len()))
     }
 }
 

@@ -1,63 +1,51 @@
-//! Opens the rings of an interface, and turns failures into replies.
+//! Opens the rings of the interfaces of a tap, and turns failures into replies.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use trawl_control::{CaptureMode, ErrorCode, ErrorReply, InterfaceSpec, NicVerdict, Source};
-use trawl_dataplane::nic::{self, Purpose, Repairs};
-use trawl_dataplane::ring::{RingOptions, mirror, tpacket};
+use trawl_control::{CaptureMode, ErrorCode, ErrorReply, Source};
+use trawl_dataplane::nic::{self, Repairs};
+use trawl_dataplane::ring::{OpenRings, RingOptions, mirror, tpacket};
 use trawl_dataplane::sys::interface_state::{self, InterfaceState};
 use trawl_dataplane::{
     Engine, EngineError, History, InterfaceName, MirrorInterface, NodeInterface, OpenError, cpu,
 };
 
 use crate::cli::RingArgs;
+use crate::interfaces::Interfaces;
 use crate::mirror_lock::MirrorLock;
 use crate::{privileges, settings_directory};
 
 /// How long a daemon that is ending may keep an interface.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Ring options of the command line.
+/// Ring options of the command line, without those of the history.
 pub(crate) fn ring_options(args: &RingArgs) -> RingOptions {
     RingOptions {
-        history_bytes: args.history,
-        history_age: None,
         node_threads: args.node_threads,
         busy_poll_us: args.busy_poll,
         backend: args.backend,
+        ..RingOptions::default()
     }
-}
-
-/// The source that the options of a command name: a node interface when the machine itself uses it (`node`), else a
-/// mirror interface.
-pub(crate) fn source(name: &InterfaceName, node: bool) -> Source {
-    let spec = InterfaceSpec {
-        interface: name.to_string(),
-        promiscuous: true,
-    };
-    if node {
-        Source::NodeInterface(spec)
-    } else {
-        Source::MirrorInterface(spec)
-    }
-}
-
-/// The validated interface name of a source.
-pub(crate) fn interface_name(source: &Source) -> Result<InterfaceName, ErrorReply> {
-    let name = source.spec().interface.parse::<InterfaceName>();
-    name.map_err(|e| unavailable(format!("source.interface is {e}")))
 }
 
 /// An open interface.
 pub(crate) struct OpenInterface {
-    pub engine: Engine,
+    /// Its queues among those of the engine.
+    pub queues: Range<usize>,
+    pub mode: CaptureMode,
     /// Whether the other backend could read it too.
     pub has_alternative: bool,
-    pub nic: Vec<NicVerdict>,
+    /// Absent for a node interface.
+    pub mirror: Option<PreparedMirror>,
+}
+
+/// A mirror interface that this process has taken.
+pub(crate) struct PreparedMirror {
     /// Changed NIC settings, to be reverted when the interface is closed.
-    pub repairs: Option<Repairs>,
+    pub repairs: Repairs,
     /// To be dropped after that.
-    pub lock: Option<MirrorLock>,
+    pub lock: MirrorLock,
 }
 
 /// The former opening of a mirror interface whose receive modes are compared because it lost packets.
@@ -67,58 +55,80 @@ pub(crate) struct LosingMode {
     pub repairs: Option<Repairs>,
 }
 
-/// Refuses what [`interface`] would refuse, as far as that shows without changing the interface. Returns its state.
-pub(crate) fn check(
-    source: &Source,
+/// Refuses what [`interfaces`] would refuse, as far as that shows without changing any. Returns the state of each.
+pub(crate) fn check(interfaces: &Interfaces, ring: &RingOptions) -> Result<Vec<InterfaceState>, ErrorReply> {
+    let each = interfaces.names().iter();
+    each.map(|name| check_one(name, interfaces.is_mirror(), ring))
+        .collect()
+}
+
+fn check_one(
     name: &InterfaceName,
+    is_mirror: bool,
     ring: &RingOptions,
 ) -> Result<InterfaceState, ErrorReply> {
     let state = interface_state(name)?;
-    let checked = match source {
-        Source::MirrorInterface(_) => {
-            if let Some(reason) = nic::mirror_conflict(name) {
-                return Err(unavailable(reason));
-            }
-            if privileges::missing().iter().any(|name| *name != "CAP_IPC_LOCK") {
-                let (interface, step) = (name.to_string(), "open AF_XDP sockets");
-                return Err(open_error(&OpenError::NotPermitted { interface, step }));
-            }
-            mirror::check(&MirrorInterface(name.clone()), ring)
+    let checked = if is_mirror {
+        if let Some(reason) = nic::mirror_conflict(name) {
+            return Err(unavailable(reason));
         }
-        Source::NodeInterface(_) => tpacket::check(name, ring),
+        if privileges::missing().iter().any(|name| *name != "CAP_IPC_LOCK") {
+            let (interface, step) = (name.to_string(), "open AF_XDP sockets");
+            return Err(open_error(&OpenError::NotPermitted { interface, step }));
+        }
+        mirror::check(&MirrorInterface(name.clone()), ring)
+    } else {
+        tpacket::check(name, ring)
     };
     checked.map_err(|e| open_error(&e))?;
     Ok(state)
 }
 
-/// Opens the rings that belong to the kind of source, with memory and threads on the NUMA node of the NIC. Blocks, for
-/// seconds when a queue is busy.
-pub(crate) fn interface(
-    source: &Source,
-    name: &InterfaceName,
+/// Opens the rings of all interfaces or of none, with memory and threads on the NUMA node of the first NIC. `losing` is
+/// empty, or has an entry for each. Blocks, for seconds when a queue is busy.
+pub(crate) fn interfaces(
+    interfaces: &Interfaces,
     ring: &RingOptions,
-    losing: Option<LosingMode>,
-) -> Result<OpenInterface, ErrorReply> {
-    check(source, name, ring)?;
-    let _near = cpu::move_near(name);
-    let history = History::new(name, ring).map_err(|e| open_error(&e))?;
-    match source {
-        Source::MirrorInterface(_) => mirror(name, (ring, &history), losing),
-        Source::NodeInterface(spec) => {
-            let node = NodeInterface {
-                name: name.clone(),
-                promiscuous: spec.promiscuous,
-            };
-            let opened = tpacket::open(&node, ring).map_err(|e| open_error(&e))?;
-            Ok(OpenInterface {
-                engine: Engine::start(opened, &history).map_err(|e| engine_error(&e))?,
-                has_alternative: false,
-                nic: nic::check(name, Purpose::Node),
-                repairs: None,
-                lock: None,
-            })
-        }
+    losing: Vec<LosingMode>,
+) -> Result<(Engine, Vec<OpenInterface>), ErrorReply> {
+    check(interfaces, ring)?;
+    let _near = cpu::move_near(interfaces.first());
+    let history = History::new(interfaces.first(), ring).map_err(|e| open_error(&e))?;
+    // All NICs are prepared before the first ring opens, because nothing empties a ring until the engine starts.
+    let (mut losing, mut prepared) = (losing.into_iter(), Vec::new());
+    for name in interfaces.names() {
+        let (lost, repairs) = losing
+            .next()
+            .map_or((None, None), |losing| (Some(losing.mode), losing.repairs));
+        let mirror = interfaces.is_mirror().then(|| prepare(name, ring, repairs));
+        prepared.push((name, mirror.transpose()?, lost));
     }
+    // In this order, so that after a failure the rings close before the NIC settings are reverted.
+    let mut opened: Vec<OpenInterface> = Vec::new();
+    let mut all_rings = Vec::new();
+    for (name, mirror, lost) in prepared {
+        let (mut rings, has_alternative) =
+            rings(&interfaces.source, name, ring, lost).map_err(|e| open_error(&e))?;
+        rings
+            .refusals
+            .extend(mirror.iter().flat_map(|mirror| mirror.repairs.notes.clone()));
+        if interfaces.names().len() > 1 {
+            rings
+                .refusals
+                .iter_mut()
+                .for_each(|refusal| *refusal = format!("{name}: {refusal}"));
+        }
+        let first_queue = opened.last().map_or(0, |before| before.queues.end);
+        opened.push(OpenInterface {
+            queues: first_queue..first_queue + rings.queues.len(),
+            mode: rings.mode,
+            has_alternative,
+            mirror,
+        });
+        all_rings.push(rings);
+    }
+    let engine = Engine::start_joined(all_rings, &history).map_err(|e| engine_error(&e))?;
+    Ok((engine, opened))
 }
 
 /// Reads an interface that is to be opened.
@@ -128,28 +138,38 @@ pub(crate) fn interface_state(name: &InterfaceName) -> Result<InterfaceState, Er
     state.ok_or_else(|| open_error(&OpenError::NoSuchInterface(name.to_string())))
 }
 
-fn mirror(
+/// Call it before the rings are opened, because some drivers reset their queues when settings change. Call it after
+/// [`check`], because such a change takes the link of some NICs down for a moment.
+fn prepare(
     name: &InterfaceName,
-    (ring, history): (&RingOptions, &History),
-    losing: Option<LosingMode>,
-) -> Result<OpenInterface, ErrorReply> {
+    ring: &RingOptions,
+    repairs: Option<Repairs>,
+) -> Result<PreparedMirror, ErrorReply> {
     let lock = wait_until_free(name)?;
     let interface = MirrorInterface(name.clone());
-    let (lost, repairs) = losing.map_or((None, None), |losing| (Some(losing.mode), losing.repairs));
-    // Before the rings are opened, because some drivers reset their queues when settings change. After `check`, because
-    // such a change takes the link of some NICs down for a moment.
     let prepare = || nic::prepare(&interface, ring.busy_poll_us.is_some(), settings_directory::get());
     let repairs = repairs.unwrap_or_else(prepare);
-    let mut opened = mirror::open(&interface, ring, lost).map_err(|e| open_error(&e))?;
-    opened.rings.refusals.extend_from_slice(&repairs.notes);
-    let engine = Engine::start(opened.rings, history).map_err(|e| engine_error(&e))?;
-    Ok(OpenInterface {
-        has_alternative: opened.has_alternative,
-        nic: repairs.check(engine.mode(), engine.tagged_frames()),
-        engine,
-        repairs: Some(repairs),
-        lock: Some(lock),
-    })
+    Ok(PreparedMirror { repairs, lock })
+}
+
+/// Opens the rings that belong to the kind of source. Also returns whether the other backend could read the interface.
+fn rings(
+    kind: &Source,
+    name: &InterfaceName,
+    ring: &RingOptions,
+    lost: Option<CaptureMode>,
+) -> Result<(OpenRings, bool), OpenError> {
+    let name = name.clone();
+    match kind {
+        Source::MirrorInterface(_) => {
+            let opened = mirror::open(&MirrorInterface(name), ring, lost)?;
+            Ok((opened.rings, opened.has_alternative))
+        }
+        Source::NodeInterface(spec) => {
+            let promiscuous = spec.promiscuous;
+            Ok((tpacket::open(&NodeInterface { name, promiscuous }, ring)?, false))
+        }
+    }
 }
 
 /// Waits for a daemon that is ending, and locks the interface. An XDP program that stays is never replaced, because it may

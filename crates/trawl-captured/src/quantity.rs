@@ -58,7 +58,7 @@ pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
 pub(crate) fn parse_history_size(text: &str) -> Result<u64, String> {
     match parse_size(text)? {
         bytes if bytes <= MAX_HISTORY_BYTES => Ok(bytes),
-        _ => Err("at most 4Gi for each interface".into()),
+        _ => Err("at most 4Gi for each tap".into()),
     }
 }
 

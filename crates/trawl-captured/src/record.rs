@@ -13,12 +13,13 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 pub(crate) use report::{balance_lines, print_notes, stop_reason};
 use trawl_control::validation::validate_capture;
-use trawl_control::{Capture, ChecksumAlgorithm, Ended, StopReason, TapIdentity};
+use trawl_control::{AttachmentStatus, Capture, ChecksumAlgorithm, Ended, StopReason, TapIdentity};
 use trawl_dataplane::sys::device;
 use trawl_filter::Compiled;
 use trigger::Signals;
 
 use crate::cli::RecordArgs;
+use crate::interfaces::Interfaces;
 use crate::local_daemon::LocalDaemon;
 use crate::output::message;
 use crate::{WrongUsage, filter, privileges};
@@ -26,6 +27,7 @@ use crate::{WrongUsage, filter, privileges};
 /// What `prepare` has checked and created.
 pub(crate) struct Prepared {
     args: RecordArgs,
+    interfaces: Interfaces,
     file: File,
     compiled: Compiled,
     /// Absent with `--alone`.
@@ -42,11 +44,19 @@ struct Outcome {
     pre_covered_ns: u64,
     /// How to get more from before the trigger.
     advice: &'static str,
+    /// Why the packets of some interfaces were missing at the end.
+    missing: Option<String>,
+}
+
+/// The problem of a tap of which only some interfaces receive.
+fn missing_part(status: &AttachmentStatus) -> Option<String> {
+    status.problem.clone().filter(|_| status.is_partial())
 }
 
 /// Checks the arguments, creates the file with all rights of the user, and then drops capabilities that recording does not
 /// need. Must run before the first thread, because threads inherit capabilities.
 pub(crate) fn prepare(args: RecordArgs) -> anyhow::Result<Prepared> {
+    let interfaces = Interfaces::of_options(&args.interface, args.node)?;
     check(&args)?;
     let compiled = filter::compile(args.filter.as_deref().unwrap_or_default(), args.tunnels)
         .context(WrongUsage("--filter"))?;
@@ -68,6 +78,7 @@ pub(crate) fn prepare(args: RecordArgs) -> anyhow::Result<Prepared> {
     let daemon = (!args.alone).then(|| LocalDaemon::new(&args.daemon.socket));
     let prepared = Prepared {
         args,
+        interfaces,
         file,
         compiled,
         daemon,
@@ -101,7 +112,7 @@ pub(crate) async fn run(prepared: Prepared) -> anyhow::Result<ExitCode> {
 
 async fn record(mut prepared: Prepared) -> anyhow::Result<(RecordArgs, Outcome)> {
     if let Some(daemon) = prepared.daemon.take()
-        && let Some(attachment) = daemon.attachment_or_advice(&prepared.args.interface).await?
+        && let Some(attachment) = daemon.attachment_or_advice(&prepared.interfaces).await?
     {
         return daemon::record(prepared, &daemon.client, &attachment).await;
     }
@@ -139,12 +150,13 @@ fn check(args: &RecordArgs) -> anyhow::Result<()> {
             args.output.display()
         );
     }
-    let name = &args.interface;
-    if device::link(name)
-        .with_context(|| format!("cannot read the state of {name}"))?
-        .is_none()
-    {
-        bail!("interface {name} not found in this network namespace; check the name with `ip link`");
+    for name in &args.interface {
+        if device::link(name)
+            .with_context(|| format!("cannot read the state of {name}"))?
+            .is_none()
+        {
+            bail!("interface {name} not found in this network namespace; check the name with `ip link`");
+        }
     }
     Ok(())
 }

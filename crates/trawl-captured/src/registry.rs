@@ -7,10 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use trawl_control::validation::validate_attach;
 use trawl_control::{
-    ATTACH_LINGER_SECS, Attach, AttachmentStatus, DaemonStatus, ErrorCode, ErrorReply, Feature, Source,
-    TapIdentity,
+    ATTACH_LINGER_SECS, Attach, AttachmentStatus, DaemonStatus, ErrorCode, ErrorReply, Feature, TapIdentity,
 };
 use trawl_dataplane::clock;
 use trawl_dataplane::ring::RingOptions;
@@ -18,11 +16,13 @@ use trawl_history::RingOwner;
 
 use crate::attachment::{Attachment, Predecessor, RingsGuard};
 use crate::disk_history::DiskHistory;
-use crate::open;
+use crate::history_limits::HistoryLimits;
+use crate::interfaces::Interfaces;
 use refusals::Refusals;
 
 struct Entry {
     attachment: Arc<Attachment>,
+    limits: HistoryLimits,
     /// Connections that hold the attachment.
     holders: usize,
     /// When an attachment without holders is closed.
@@ -35,45 +35,49 @@ pub(crate) struct Registry {
     /// Locked while interfaces are opened or closed, so that two requests never race for one.
     opening: tokio::sync::Mutex<Refusals>,
     started_at_ns: u64,
-    /// For attachments whose request names no history size.
-    default_ring: RingOptions,
+    ring: RingOptions,
+    /// For what a request leaves open.
+    default_limits: HistoryLimits,
     history: DiskHistory,
 }
 
 impl Registry {
-    pub fn new(default_ring: RingOptions, history: DiskHistory) -> Self {
+    pub fn new(ring: RingOptions, default_limits: HistoryLimits, history: DiskHistory) -> Self {
         Self {
             entries: Mutex::default(),
             opening: tokio::sync::Mutex::default(),
             started_at_ns: clock::realtime_ns(),
-            default_ring,
+            ring,
+            default_limits,
             history,
         }
     }
 
-    /// Opens an interface for a tap, or joins its open attachment.
+    /// Opens the interfaces of a tap, or joins its open attachment.
     pub async fn attach(&self, request: Attach) -> Result<Arc<Attachment>, ErrorReply> {
-        validate_attach(&request)?;
-        open::interface_name(&request.source)?;
+        let interfaces = Interfaces::of_request(&request)?;
+        let limits = self.default_limits.for_request(&request);
         let mut refusals = self.opening.lock().await;
-        if let Some(attachment) = self.join(&request) {
+        if let Some(attachment) = self.join(&request.tap, &interfaces, limits) {
             return Ok(attachment);
         }
-        close(self.remove_conflicting(&request)?).await;
-        let mut ring = self.default_ring;
-        ring.history_bytes = request.history_bytes.unwrap_or(ring.history_bytes);
-        let attempt = refusals.begin(&request.source, ring)?;
+        close(self.remove_conflicting(&request.tap, &interfaces)?).await;
+        let promised = self.all().iter().map(|other| other.ring.history_bytes).sum();
+        let ring = limits.apply(self.ring, promised);
+        let attempt = refusals.begin(&interfaces, ring)?;
         let owner = RingOwner {
-            interface: request.source.spec().interface.clone(),
+            // With all names, so that the ring of one direction is never taken for a record of both.
+            interface: interfaces.to_string(),
             namespace: request.tap.namespace.clone(),
             name: request.tap.name.clone(),
         };
         let predecessor = Predecessor::with_history(self.history.ring(owner));
-        let opened = Attachment::open(request.tap, request.source, ring, predecessor).await;
+        let opened = Attachment::open(request.tap, interfaces, ring, predecessor).await;
         let opened = refusals.end(attempt, opened)?;
         let attachment = Arc::new(opened);
         let entry = Entry {
             attachment: Arc::clone(&attachment),
+            limits,
             holders: 1,
             expires: None,
         };
@@ -150,6 +154,8 @@ impl Registry {
                 Feature::LongPreTrigger,
                 Feature::SharedFeed,
                 Feature::SampleAddresses,
+                Feature::AdditionalInterfaces,
+                Feature::HistorySizing,
             ],
         }
     }
@@ -201,13 +207,17 @@ impl Registry {
         close(all).await;
     }
 
-    fn join(&self, request: &Attach) -> Option<Arc<Attachment>> {
+    fn join(
+        &self,
+        tap: &TapIdentity,
+        interfaces: &Interfaces,
+        limits: HistoryLimits,
+    ) -> Option<Arc<Attachment>> {
         let mut entries = self.entries.lock();
-        let entry = entries.get_mut(&request.tap)?;
-        let history = request.history_bytes.unwrap_or(self.default_ring.history_bytes);
+        let entry = entries.get_mut(tap)?;
         let unused = entry.holders == 0 && entry.attachment.engine.active_captures() == 0;
-        let resized = unused && entry.attachment.ring.history_bytes != history;
-        if entry.attachment.source != request.source || resized {
+        let resized = unused && !entry.limits.has_same_effect(limits);
+        if entry.attachment.interfaces != *interfaces || resized {
             return None;
         }
         entry.holders += 1;
@@ -217,19 +227,19 @@ impl Registry {
 
     /// Removes what keeps the interface from being opened: the tap's own former attachment, and attachments of other
     /// taps that have no holder. Refuses when another tap holds the interface.
-    fn remove_conflicting(&self, request: &Attach) -> Result<Vec<Arc<Attachment>>, ErrorReply> {
-        let interface = &request.source.spec().interface;
+    fn remove_conflicting(
+        &self,
+        own: &TapIdentity,
+        interfaces: &Interfaces,
+    ) -> Result<Vec<Arc<Attachment>>, ErrorReply> {
         let mut entries = self.entries.lock();
-        let conflicts = |e: &Entry| {
-            let other = &e.attachment.source;
-            // A mirror interface gives its frames to no other reader.
-            let exclusive = [other, &request.source]
-                .iter()
-                .any(|s| matches!(s, Source::MirrorInterface(_)));
-            e.attachment.tap != request.tap && exclusive && other.spec().interface == *interface
+        let conflict = |e: &Entry| {
+            interfaces
+                .conflict_with(&e.attachment.interfaces)
+                .filter(|_| e.attachment.tap != *own)
         };
-        if let Some(holder) = entries.values().find(|e| conflicts(e) && e.holders > 0) {
-            let tap = &holder.attachment.tap;
+        let mut held = entries.iter().filter(|(_, e)| e.holders > 0);
+        if let Some((tap, interface)) = held.find_map(|(tap, e)| Some((tap, conflict(e)?))) {
             let message = format!(
                 "interface {interface} is held by tap {}/{}; a mirror interface serves one tap: delete one of the two",
                 tap.namespace, tap.name
@@ -240,7 +250,7 @@ impl Registry {
                 message,
             ));
         }
-        let removed = entries.extract_if(|tap, e| *tap == request.tap || conflicts(e));
+        let removed = entries.extract_if(|tap, e| tap == own || conflict(e).is_some());
         Ok(removed.map(|(_, e)| e.attachment).collect())
     }
 }

@@ -50,7 +50,11 @@ pub(crate) async fn run(
     restore_leftover_settings().await;
     remove_leftover_feeds().await;
     let mut signals = ShutdownSignals::new().context("cannot handle signals")?;
-    let registry = Arc::new(Registry::new(open::ring_options(&args.ring), history.clone()));
+    let registry = Arc::new(Registry::new(
+        open::ring_options(&args.ring),
+        args.ring.history_limits(),
+        history.clone(),
+    ));
     tokio::spawn(history.clone().expire());
     let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let supervisor = tokio::spawn(supervise(Arc::clone(&registry)));

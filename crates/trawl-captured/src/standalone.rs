@@ -4,21 +4,17 @@ use std::sync::Arc;
 
 use anyhow::anyhow;
 use trawl_control::TapIdentity;
-use trawl_dataplane::InterfaceName;
 
 use crate::attachment::{Attachment, Predecessor};
 use crate::cli::RingArgs;
+use crate::interfaces::Interfaces;
 use crate::open;
 use crate::output::message;
 
 /// Opens an interface for this command alone.
-pub(crate) async fn open(
-    name: &InterfaceName,
-    node: bool,
-    ring: &RingArgs,
-) -> anyhow::Result<Arc<Attachment>> {
-    let ring = open::ring_options(ring);
-    let opened = Attachment::open(tap(), open::source(name, node), ring, Predecessor::default());
+pub(crate) async fn open(interfaces: Interfaces, args: &RingArgs) -> anyhow::Result<Arc<Attachment>> {
+    let ring = args.history_limits().apply(open::ring_options(args), 0);
+    let opened = Attachment::open(tap(), interfaces, ring, Predecessor::default());
     opened
         .await
         .map(Arc::new)
@@ -31,7 +27,7 @@ pub(crate) async fn supervise(attachment: &mut Arc<Attachment>) {
     let before = problem(attachment);
     if let Some(reopened) = attachment.supervise().await {
         *attachment = Arc::new(reopened);
-        message!("{} was reopened; its history begins now", attachment.name);
+        message!("{} was reopened; its history begins now", attachment.interfaces);
     }
     if let Some(problem) = problem(attachment).filter(|now| before.as_ref() != Some(now)) {
         message!("{problem}");

@@ -3,10 +3,10 @@
 use std::fmt::Write;
 
 use serde::Serialize;
-use trawl_control::{AttachmentStatus, DiskHistoryStatus, NicState, QueueStatus};
+use trawl_control::{AttachmentStatus, DiskHistoryStatus, HistoryStatus, NicState, QueueStatus};
 
-use crate::check;
 use crate::quantity::{format_bit_rate, format_bytes, format_seconds};
+use crate::{check, interfaces};
 
 /// One attachment at one time.
 #[derive(Clone, Debug, Serialize)]
@@ -32,7 +32,7 @@ impl Row {
             .map(|from_ns| time_ns.saturating_sub(from_ns) as f64 / 1e9);
         Self {
             time_ns,
-            interface: status.source.spec().interface.clone(),
+            interface: interfaces::label(status),
             packets_per_second: rate.map(|(packets, _)| packets.round() as u64),
             bits_per_second: rate.map(|(_, bits)| bits.round() as u64),
             history_seconds: held,
@@ -151,6 +151,21 @@ fn write_row(text: &mut String, row: &Row) {
         row.lost()
     );
     let _ = writeln!(text, "  history   {}", row.history());
+    if let Some(history) = &s.history {
+        write_memory(text, history);
+    }
+    for one in &s.interfaces {
+        let (link, c) = (if one.link_up { "up" } else { "down" }, &one.counters);
+        let _ = writeln!(
+            text,
+            "  {:<9} {link}, {}  {} packets; lost: ring {}, nic {}",
+            one.name,
+            one.mode.as_str(),
+            c.packets,
+            measured(c.dropped_ring),
+            measured(c.dropped_nic)
+        );
+    }
     if let Some(traffic) = s.traffic.filter(|t| t.duplicates > 0 || t.erspan > 0) {
         let percent = |part: u64| part * 100 / traffic.frames.max(1);
         let (duplicates, erspan) = (percent(traffic.duplicates), percent(traffic.erspan));
@@ -191,6 +206,22 @@ fn write_row(text: &mut String, row: &Row) {
     }
 }
 
+/// Older daemons report none of it.
+fn write_memory(text: &mut String, history: &HistoryStatus) {
+    let parts = [
+        ("history", history.used_bytes),
+        ("receive buffers", history.receive_buffer_bytes),
+        ("feed rings", history.feed_ring_bytes),
+    ];
+    let known = parts
+        .iter()
+        .filter_map(|(name, bytes)| Some(format!("{name} {}", format_bytes((*bytes)?))));
+    let known = Vec::from_iter(known).join(", ");
+    if !known.is_empty() {
+        let _ = writeln!(text, "  memory    {known}");
+    }
+}
+
 fn write_queue(text: &mut String, queue: &QueueStatus) {
     let c = &queue.counters;
     let _ = write!(
@@ -223,7 +254,7 @@ fn time_of_day(time_ns: u64) -> String {
 #[cfg(test)]
 mod tests {
     use trawl_control::{
-        CaptureMode, Counters, HistoryStatus, InterfaceSpec, NicVerdict, Source, TapIdentity, TrafficSample,
+        CaptureMode, Counters, InterfaceSpec, NicVerdict, Source, TapIdentity, TrafficSample,
     };
 
     use super::*;

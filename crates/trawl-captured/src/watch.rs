@@ -14,6 +14,7 @@ use trawl_serve::signals::ShutdownSignals;
 
 use crate::attachment::Attachment;
 use crate::cli::WatchArgs;
+use crate::interfaces::Interfaces;
 use crate::local_daemon::LocalDaemon;
 use crate::output::message;
 use crate::view::{self, Row};
@@ -68,15 +69,16 @@ pub(crate) async fn run(args: WatchArgs, daemon: LocalDaemon) -> anyhow::Result<
 impl StatusSource {
     async fn open(args: &WatchArgs, daemon: LocalDaemon) -> anyhow::Result<Self> {
         let client = daemon.client.clone().with_answer_timeout(Duration::from_secs(5));
-        let Some(name) = &args.interface else {
+        if args.interface.is_empty() {
             client.status().await?;
             return Ok(Self::Daemon(client, None));
-        };
+        }
+        let interfaces = Interfaces::of_options(&args.interface, args.node)?;
         if !args.alone
-            && let Some(found) = daemon.attachment_or_advice(name).await?
+            && let Some(found) = daemon.attachment_or_advice(&interfaces).await?
         {
             message!(
-                "{name} is attached by the daemon for tap {}; showing its counters",
+                "{interfaces} is attached by the daemon for tap {}; showing its counters",
                 found.tap.name
             );
             if let Some(note) = args.ring.ignored_note() {
@@ -84,7 +86,7 @@ impl StatusSource {
             }
             return Ok(Self::Daemon(client, Some(found.tap)));
         }
-        let attachment = standalone::open(name, args.node, &args.ring).await?;
+        let attachment = standalone::open(interfaces, &args.ring).await?;
         Ok(Self::Standalone(attachment))
     }
 

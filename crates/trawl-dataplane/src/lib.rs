@@ -9,6 +9,7 @@
 //! allowed in [`ring`] and [`sys`] alone.
 #![deny(unsafe_code)]
 
+pub mod automatic_size;
 pub mod buffers;
 mod capture;
 pub mod clock;

@@ -67,6 +67,10 @@ impl Guard {
         Self(descriptors.into_iter().collect())
     }
 
+    pub(crate) fn extend(&mut self, other: Self) {
+        self.0.extend(other.0);
+    }
+
     pub(crate) fn add(&mut self, descriptor: OwnedFd) {
         self.0.push(descriptor);
     }

@@ -1,4 +1,4 @@
-//! Notices what changes on the interface of an attachment, once a second, and closes or reopens its rings. The only place
+//! Notices what changes on the interfaces of an attachment, once a second, and closes or reopens its rings. The only place
 //! that does, for the daemon and for the commands that run without it.
 
 use std::io;
@@ -6,15 +6,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use trawl_dataplane::clock;
-use trawl_dataplane::sys::interface_state;
 
 use super::backoff::MAX_DELAY;
-use super::stall::{Finding, FrameCounts, StallDetector, interface_packets};
+use super::link::{Link, LinkCheck};
 use super::{Action, Attachment, Predecessor};
 use crate::open::LosingMode;
 
-/// Whether the link is up, what to do, and the problem to report.
-type Checked = (bool, Action, Option<String>);
+/// What was found of each interface, what to do, and the problem to report.
+type Checked = (Vec<LinkCheck>, Action, Option<String>);
 
 impl Attachment {
     /// Compares the interface with what was opened, and closes or reopens its rings when they no longer fit. Returns
@@ -32,7 +31,7 @@ impl Attachment {
             action = self.check();
         }
         match action {
-            Action::Reopen(reason) => self.reopen(reopening(&reason), None).await,
+            Action::Reopen(reason) => self.reopen(reopening(&reason), Vec::new()).await,
             Action::CompareModes if !self.is_used() => self.compare_modes().await,
             _ => None,
         }
@@ -48,14 +47,15 @@ impl Attachment {
             self.check_open(may_reopen)
         };
         let mut state = self.state.lock();
-        let (link_up, action, problem) = checked.unwrap_or_else(|e| {
-            let problem = format!("cannot read the state of interface {}: {e}", self.name);
-            (state.link_up, Action::Keep, Some(problem))
+        let (links, action, problem) = checked.unwrap_or_else(|e| {
+            let problem = format!("cannot read the state of interface {}: {e}", self.interfaces);
+            (state.links.clone(), Action::Keep, Some(problem))
         });
-        if (state.link_up, &state.problem) != (link_up, &problem) {
-            tracing::info!(interface = %self.name, up = link_up, problem, "interface changed");
+        let is_up = |links: &[LinkCheck]| !links.is_empty() && links.iter().all(|link| link.is_up);
+        if (is_up(&state.links), &state.problem) != (is_up(&links), &problem) {
+            tracing::info!(interface = %self.interfaces, up = is_up(&links), problem, "interface changed");
         }
-        (state.link_up, state.problem) = (link_up, problem);
+        (state.links, state.problem) = (links, problem);
         match action {
             Action::Reopen(_) | Action::CompareModes if !may_reopen => Action::Keep,
             action => action,
@@ -63,30 +63,30 @@ impl Attachment {
     }
 
     fn check_open(&self, may_reopen: bool) -> io::Result<Checked> {
-        let now = interface_state::by_index(self.opened.state.index)?;
-        let link_up = now.as_ref().is_some_and(|now| now.up);
-        self.check_disk_history(link_up);
-        let mut action = self.opened.compare(now.as_ref());
-        let foreign = now.as_ref().and_then(|now| self.opened.foreign_program(now));
-        let mut suspicion = None;
-        if action == Action::Keep {
-            (action, suspicion) = self.check_rings(foreign.is_some());
-        }
-        if action == Action::Keep && suspicion.is_none() {
-            self.align_node_totals();
-            action = self.check_mode();
-        }
-        let name = &self.name;
+        let links = self.links.iter().map(|link| link.check_open(&self.engine));
+        let links = links.collect::<io::Result<Vec<_>>>()?;
+        // One direction on disk is better than none.
+        self.check_disk_history(links.iter().any(|link| link.is_up));
+        let actions = links
+            .iter()
+            .map(|link| &link.action)
+            .filter(|action| **action != Action::Keep);
+        // An interface that has another user is released before any is reopened.
+        let action = actions
+            .min_by_key(|action| !matches!(action, Action::Release(_)))
+            .cloned();
+        let action = match (action, problems(&links)) {
+            (Some(action), _) => action,
+            (None, Some(_)) => Action::Keep,
+            (None, None) => self.check_mode(),
+        };
         let problem = match &action {
             Action::Reopen(reason) if may_reopen => Some(reopening(reason)),
             Action::Reopen(reason) => Some(retrying(reason)),
             Action::Release(reason) => Some(reason.clone()),
-            _ if link_up => suspicion,
-            _ => Some(format!(
-                "link of {name} is down; set it up with `ip link set {name} up` and check the cable"
-            )),
+            _ => problems(&links),
         };
-        Ok((link_up, action, problem))
+        Ok((links, action, problem))
     }
 
     /// Keeps its writer running, and logs when its problem changes.
@@ -95,81 +95,26 @@ impl Attachment {
             return;
         };
         if let Err(error) = self.engine.ensure_disk_writer(ring, link_up) {
-            tracing::warn!(interface = %self.name, %error, "cannot start the history on disk; retrying");
+            tracing::warn!(interface = %self.interfaces, %error, "cannot start the history on disk; retrying");
         }
         let problem = ring.status(clock::realtime_ns()).problem;
         let before = std::mem::replace(&mut self.state.lock().disk_problem, problem.clone());
         if before.is_some() != problem.is_some() {
-            tracing::warn!(interface = %self.name, problem, "the history on disk changed");
+            tracing::warn!(interface = %self.interfaces, problem, "the history on disk changed");
         }
     }
 
     /// Whether closed rings can be opened again.
     fn check_closed(&self) -> io::Result<Checked> {
-        let opened = interface_state::by_index(self.opened.state.index)?;
-        let named = interface_state::by_name(&self.name)?;
-        let link_up = named.as_ref().is_some_and(|now| now.up);
-        let obstacle = self.opened.obstacle(opened.as_ref(), named.as_ref());
+        let links = self.links.iter().map(Link::check_closed);
+        let links = links.collect::<io::Result<Vec<_>>>()?;
+        let obstacle = problems(&links);
         let action = match obstacle {
             Some(_) => Action::Keep,
             None => Action::Reopen(self.unavailable_reason().unwrap_or_default()),
         };
         let problem = obstacle.or_else(|| self.unavailable_reason());
-        Ok((link_up, action, problem))
-    }
-
-    /// Each count of frames before a ring, with the frames that came out of the ring. What the interface counts says
-    /// nothing about the rings when an XDP program filters before them.
-    fn frame_counts(&self, filtered: bool) -> Vec<Option<FrameCounts>> {
-        let received = |c: &trawl_control::Counters| c.packets + c.dropped_ring.unwrap_or_default();
-        let interface = interface_packets(&self.name)
-            .filter(|_| !filtered)
-            .map(|offered| FrameCounts {
-                offered,
-                received: received(&self.engine.counters()),
-            });
-        let queues = self.engine.queues().into_iter().map(|queue| {
-            queue.offered.map(|offered| FrameCounts {
-                offered,
-                received: received(&queue.counters),
-            })
-        });
-        std::iter::once(interface).chain(queues).collect()
-    }
-
-    /// Whether frames reach the rings, and a suspicion that they do not.
-    fn check_rings(&self, filtered: bool) -> (Action, Option<String>) {
-        let name = &self.name;
-        if self.engine.has_ended() {
-            let reason = format!("receiving on {name} ended unexpectedly");
-            return (Action::Reopen(reason), None);
-        }
-        let counts = self.frame_counts(filtered);
-        let mut stalls = self.stalls.lock();
-        stalls.resize_with(counts.len(), StallDetector::default);
-        let findings: Vec<_> = counts
-            .iter()
-            .zip(stalls.iter_mut())
-            .filter_map(|(counts, stall)| counts.map(|counts| stall.check(counts)))
-            .collect();
-        let message = format!("frames arrive at {name} and none of them reaches captured");
-        if findings.contains(&Finding::Stalled) {
-            (Action::Reopen(message), None)
-        } else if findings.contains(&Finding::Suspect) {
-            (Action::Keep, Some(message))
-        } else {
-            (Action::Keep, None)
-        }
-    }
-
-    /// The rings of a node interface also count sent and merged frames, so its counts drift apart while they receive.
-    fn align_node_totals(&self) {
-        let second_ago = clock::realtime_ns().saturating_sub(1_000_000_000);
-        if !self.opened.is_mirror && self.engine.last_packet_ns() > Some(second_ago) {
-            self.totals
-                .lock()
-                .align(interface_packets(&self.name), self.engine.counters());
-        }
+        Ok((links, action, problem))
     }
 
     /// Whether a capture or feed runs, which closing the rings would end.
@@ -183,7 +128,7 @@ impl Attachment {
             .mode_review
             .lock()
             .is_due(self.engine.counters(), Instant::now());
-        if is_due && self.has_alternative && !self.is_used() {
+        if is_due && self.links.iter().any(|link| link.has_alternative) && !self.is_used() {
             Action::CompareModes
         } else {
             Action::Keep
@@ -196,11 +141,11 @@ impl Attachment {
         self.mode_review.lock().begin(Instant::now());
         let reason = format!(
             "{} keeps losing packets in {} mode; reopening it to compare the modes",
-            self.name,
+            self.interfaces,
             mode.as_str()
         );
-        let repairs = self.repairs.lock().take();
-        self.reopen(reason, Some(LosingMode { mode, repairs })).await
+        let losing = self.links.iter().map(Link::take_losing_mode).collect();
+        self.reopen(reason, losing).await
     }
 
     /// Closes the rings until the interface is available again.
@@ -211,21 +156,22 @@ impl Attachment {
     }
 
     /// Opens the interface that has the name now. Holders keep their hold.
-    async fn reopen(self: &Arc<Self>, reason: String, losing: Option<LosingMode>) -> Option<Self> {
+    async fn reopen(self: &Arc<Self>, reason: String, losing: Vec<LosingMode>) -> Option<Self> {
         let mut worked = Duration::ZERO;
         if self.unavailable_reason().is_none() {
             worked = self.opened_at.elapsed();
             self.release(reason).await;
         }
+        let totals = |link: &Link| (*link.totals.lock(), link.ring_counters(&self.engine));
         let predecessor = Predecessor {
             lease: Arc::clone(&self.lease),
             disk_history: self.disk_history.clone(),
             rebinds: self.rebinds + 1,
-            totals: Some((*self.totals.lock(), self.engine.counters())),
+            totals: self.links.iter().map(totals).collect(),
             mode_review: *self.mode_review.lock(),
             losing,
         };
-        let opened = Self::open(self.tap.clone(), self.source.clone(), self.ring, predecessor).await;
+        let opened = Self::open(self.tap.clone(), self.interfaces.clone(), self.ring, predecessor).await;
         let mut state = self.state.lock();
         state.backoff.attempt(Instant::now(), worked);
         match opened {
@@ -234,12 +180,17 @@ impl Attachment {
                 Some(reopened)
             }
             Err(refused) => {
-                tracing::warn!(interface = %self.name, error = %refused.message, "cannot reopen the interface; retrying");
+                tracing::warn!(interface = %self.interfaces, error = %refused.message, "cannot reopen the interface; retrying");
                 state.close(retrying(&refused.message));
                 None
             }
         }
     }
+}
+
+fn problems(links: &[LinkCheck]) -> Option<String> {
+    let all = Vec::from_iter(links.iter().filter_map(|link| link.problem.as_deref()));
+    (!all.is_empty()).then(|| all.join("; "))
 }
 
 fn reopening(reason: &str) -> String {

@@ -30,6 +30,10 @@ impl Totals {
         }
     }
 
+    pub fn is_of(&self, index: u32) -> bool {
+        self.index == index
+    }
+
     /// Notes what the interface and its rings have counted at one time. Missed frames are counted from then on.
     pub fn align(&mut self, interface_packets: Option<u64>, rings: Counters) {
         let counted = rings.packets + rings.dropped_ring.unwrap_or(0);

@@ -12,9 +12,9 @@ use crate::quantity;
 
 #[derive(Debug, Args)]
 pub(crate) struct FeedArgs {
-    /// Interface whose packets the program gets.
-    #[arg(long, short, value_name = "IF")]
-    pub interface: InterfaceName,
+    /// Interface whose packets the program gets. Repeat it for each port of a network TAP: their packets are merged in time order.
+    #[arg(long, short, value_name = "IF", required = true)]
+    pub interface: Vec<InterfaceName>,
     /// The machine uses this interface itself: listen beside it (AF_PACKET) instead of taking its frames.
     #[arg(long)]
     pub node: bool,

@@ -50,6 +50,9 @@ impl Report {
         };
         let before = std::mem::replace(&mut self.problem, tap.problem.clone());
         (before != self.problem).then(|| match &self.problem {
+            Some(problem) if tap.is_partial() => {
+                format!("warning: a part of the traffic is missing: {problem}")
+            }
             Some(problem) => format!("warning: no packets arrive: {problem}"),
             None => "the interface works again".into(),
         })

@@ -10,12 +10,14 @@ use tokio::process::{Child, Command};
 use trawl_control::{Attach, Attachment, Client, DEFAULT_SOCKET, Feature, TapIdentity};
 
 use crate::cli::feed::FeedArgs;
+use crate::interfaces::Interfaces;
 use crate::local_daemon::LocalDaemon;
 use crate::record::print_notes;
 use crate::{attach, privileges};
 
 pub(super) struct Tap {
     daemon: LocalDaemon,
+    interfaces: Interfaces,
     request: Attach,
     attachment: Option<Attachment>,
     /// Whether another client had attached the interface first.
@@ -26,6 +28,7 @@ pub(super) struct Tap {
 impl Tap {
     /// Starts a daemon with a socket in `directory` when none listens at the default socket.
     pub async fn new(args: &FeedArgs, mut daemon: LocalDaemon, directory: &Path) -> anyhow::Result<Self> {
+        let interfaces = Interfaces::of_options(&args.interface, args.node)?;
         let mut own_daemon = None;
         let is_default = args.daemon.socket == Path::new(DEFAULT_SOCKET);
         if is_default
@@ -41,7 +44,8 @@ impl Tap {
         }
         Ok(Self {
             daemon,
-            request: attach::request_for(&args.interface, args.node, None),
+            request: attach::request_for(&interfaces),
+            interfaces,
             attachment: None,
             is_shared: false,
             own_daemon,
@@ -53,13 +57,13 @@ impl Tap {
     }
 
     /// Attaches the interface, unless the daemon has it already.
-    pub async fn attach(&mut self, args: &FeedArgs) -> anyhow::Result<TapIdentity> {
+    pub async fn attach(&mut self) -> anyhow::Result<TapIdentity> {
         let features = self.client().status().await?.features;
         ensure!(
             features.contains(&Feature::SharedFeed),
             "the running trawl-captured has no feeds through shared memory; update and restart it"
         );
-        let found = self.daemon.attachment_of(&args.interface).await?;
+        let found = self.daemon.attachment_of(&self.interfaces).await?;
         if let Some(other) = found.filter(|found| found.tap != self.request.tap) {
             self.is_shared = self.attachment.is_none();
             return Ok(other.tap);
@@ -68,7 +72,7 @@ impl Tap {
         ensure!(
             !self.is_shared,
             "the owner of {} has not attached it again",
-            args.interface
+            self.interfaces
         );
         let attachment = self.client().attach(self.request.clone()).await?;
         print_notes(attachment.status());

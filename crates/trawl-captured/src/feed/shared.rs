@@ -7,10 +7,9 @@ use tokio::time::timeout;
 use trawl_control::server::REPLY_DEADLINE;
 use trawl_control::{Connection, ErrorCode, ErrorReply, PeerFd, Reply, SharedFeed};
 use trawl_dataplane::feed::RingOutput;
-use trawl_dataplane::sys::device;
 use trawl_feed::{FeedFiles, Geometry, Producer};
 
-use super::{acquire_permit, engine_error, name_and_selection, start_failed, unreadable_mtu, watch};
+use super::{acquire_permit, engine_error, name_and_selection, start_failed, tap_mtu, watch};
 use crate::registry::Registry;
 use crate::reply::send_reply;
 
@@ -30,7 +29,7 @@ pub(crate) async fn serve(
     let (name, selection) = name_and_selection(&request.feed).await?;
     let _permit = acquire_permit()?;
     let (attachment, kept_open) = registry.available(&request.feed.tap).await?;
-    let mtu = device::mtu(&attachment.name).map_err(|e| unreadable_mtu(&attachment.name, &e))?;
+    let mtu = tap_mtu(&attachment.interfaces)?;
     let (tap, feed_name) = (Arc::clone(&attachment), name.to_string());
     let started = tokio::task::spawn_blocking(move || {
         let (data, cursors) = (data.take(), cursors.take());

@@ -9,8 +9,9 @@ use trawl_dataplane::feed::{FeedError, FeedOutput, Selected, Selection, TapLink,
 use trawl_dataplane::sys::device;
 use trawl_dataplane::{FeedHandle, InterfaceName};
 
-use super::{acquire_permit, engine_error, name_and_selection, start_failed, unreadable_mtu, watch};
+use super::{acquire_permit, engine_error, name_and_selection, start_failed, tap_mtu, watch};
 use crate::attachment::Attachment;
+use crate::interfaces::Interfaces;
 use crate::registry::Registry;
 use crate::reply::send_reply;
 
@@ -31,13 +32,13 @@ pub(crate) async fn serve(
     };
     let _permit = acquire_permit()?;
     let (attachment, kept_open) = registry.available(&request.tap).await?;
-    let mtu = device::mtu(&attachment.name).map_err(|e| unreadable_mtu(&attachment.name, &e))?;
+    let mtu = tap_mtu(&attachment.interfaces)?;
     let (feed, host_end) = start(&attachment, (name.clone(), selection), namespace, mtu).await?;
     drop(kept_open);
     tracing::info!(tap = %request.tap.name, feed = %name, "feed started");
     let mut result = Ok(());
     if send_reply(connection, &Reply::Fed(feed.status())).await {
-        let obstacle = || obstacle(&attachment.name, &host_end, mtu);
+        let obstacle = || obstacle(&attachment.interfaces, &host_end, mtu);
         result = watch(connection, &attachment, &feed, obstacle).await;
     }
     // Dropping waits for the sending thread and removes the interface.
@@ -62,7 +63,8 @@ async fn start(
         let host_end = veth.end().clone();
         let mut outputs: Vec<Box<dyn FeedOutput>> = Vec::new();
         let status = attachment.status();
-        if has_symmetric_queues(status.mode, &status.nic) {
+        // With several interfaces the two directions arrive in different queues, whatever their hash.
+        if status.interfaces.is_empty() && has_symmetric_queues(status.mode, &status.nic) {
             for _ in 1..tap.queues {
                 let sender = veth.try_clone().map_err(|e| veth_error(&e))?;
                 outputs.push(Box::new(Selected::new(&selection, sender)));
@@ -88,8 +90,8 @@ fn veth_error(error: &FeedError) -> ErrorReply {
 }
 
 /// Why the veth of a feed that began with this MTU no longer carries all frames of its tap.
-fn obstacle(tap: &InterfaceName, host_end: &InterfaceName, mtu: u32) -> Option<String> {
-    if let Some(now) = device::mtu(tap).ok().filter(|now| *now > mtu) {
+fn obstacle(tap: &Interfaces, host_end: &InterfaceName, mtu: u32) -> Option<String> {
+    if let Some(now) = tap_mtu(tap).ok().filter(|now| *now > mtu) {
         return Some(format!("the MTU of {tap} was raised from {mtu} to {now}"));
     }
     let is_gone = device::link(host_end).is_ok_and(|link| link.is_none());

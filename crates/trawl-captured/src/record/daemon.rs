@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use trawl_control::{AttachmentStatus, Client, Ended, Replies, Reply, Source, Started};
+use trawl_control::{AttachmentStatus, Client, Ended, HistoryStatus, Replies, Reply, Source, Started};
 
 use super::report::ProgressLine;
 use super::trigger::Signals;
-use super::{Outcome, Prepared, request};
+use super::{Outcome, Prepared, missing_part, request};
 use crate::cli::RecordArgs;
+use crate::interfaces::label;
 use crate::output::message;
 
 pub(super) async fn record(
@@ -49,7 +50,17 @@ pub(super) async fn record(
         }
     };
     progress.finish();
-    Ok((args, outcome(ended, &started, attachment, trigger_ns)))
+    let mut outcome = outcome(ended, &started, attachment, trigger_ns);
+    if !attachment.interfaces.is_empty()
+        && let Ok(status) = client.status().await
+    {
+        let own = status
+            .attachments
+            .iter()
+            .find(|other| other.tap == attachment.tap);
+        outcome.missing = own.and_then(missing_part).or(outcome.missing);
+    }
+    Ok((args, outcome))
 }
 
 fn incomplete(args: &RecordArgs) -> String {
@@ -65,20 +76,31 @@ fn outcome(ended: Ended, started: &Started, attachment: &AttachmentStatus, trigg
         trigger_ns,
         pre_requested_ns: trigger_ns.saturating_sub(started.requested_from_ns),
         pre_covered_ns: trigger_ns.saturating_sub(started.covered_from_ns),
+        missing: missing_part(attachment),
         advice: if attachment.disk_history.is_some() {
             "`trawl-captured history list` shows what the disk has"
         } else if started.covered_from_ns <= attachment.attached_at_ns {
             "the daemon attached the interface only then"
+        } else if attachment
+            .history
+            .is_some_and(|history| is_limited_by_time(&history, started))
+        {
+            "give it more time: `--history-time` of `attach`, or else of `serve`"
         } else {
             "give it more memory: `--history` of `attach`, or else of `serve`; or a disk: `serve --disk-history`"
         },
     }
 }
 
+fn is_limited_by_time(history: &HistoryStatus, started: &Started) -> bool {
+    let reach_ms = started.started_at_ns.saturating_sub(started.covered_from_ns) / 1_000_000;
+    history.max_age_ms.is_some_and(|age_ms| reach_ms >= age_ms)
+}
+
 fn print_attachment(args: &RecordArgs, attachment: &AttachmentStatus) {
     message!(
         "the daemon has {} attached ({}, tap {}) and records into {}; Ctrl-C ends it early",
-        args.interface,
+        label(attachment),
         attachment.mode.as_str(),
         attachment.tap.name,
         args.output.display()

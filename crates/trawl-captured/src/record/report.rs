@@ -18,7 +18,12 @@ pub(crate) fn print_notes(status: &AttachmentStatus) {
         message!("note: {refusal}");
     }
     if let Some(problem) = &status.problem {
-        message!("note: {problem}; no frames arrive until then");
+        let missing = if status.is_partial() {
+            "a part of the traffic is missing"
+        } else {
+            "no frames arrive"
+        };
+        message!("note: {problem}; {missing} until then");
     }
     if let Some(problem) = status
         .disk_history
@@ -102,6 +107,9 @@ pub(super) fn print(args: &RecordArgs, outcome: &Outcome, sha256: &anyhow::Resul
             "ENDS {} BEFORE the trigger; raise --max-size, or add a --filter\n",
             format_seconds(before_ns)
         );
+    }
+    if let Some(problem) = &outcome.missing {
+        text += &format!("A PART OF THE TRAFFIC IS MISSING: {problem}\n");
     }
     let sha256 = match sha256 {
         Ok(hash) => hash.clone(),

@@ -8,15 +8,15 @@ use anyhow::{Context, bail};
 use tokio::sync::oneshot;
 use tokio::time::interval;
 use trawl_control::{ChecksumAlgorithm, Ended, StopReason};
-use trawl_dataplane::sys::device;
 use trawl_dataplane::{CaptureSpec, RunningCapture};
 use trawl_filter::Compiled;
 
 use super::report::{self, ProgressLine};
 use super::trigger::Signals;
-use super::{Outcome, Prepared};
+use super::{Outcome, Prepared, missing_part};
 use crate::attachment::{Action, Attachment};
 use crate::cli::RecordArgs;
+use crate::interfaces::Interfaces;
 use crate::output::message;
 use crate::{APPLICATION, standalone};
 
@@ -24,36 +24,43 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) async fn record(prepared: Prepared) -> anyhow::Result<(RecordArgs, Outcome)> {
     let Prepared {
-        args, file, compiled, ..
+        args,
+        interfaces,
+        file,
+        compiled,
+        ..
     } = prepared;
     let mut signals = Signals::new()?;
-    let mut attachment = open(&args).await?;
+    let mut attachment = open(interfaces, &args).await?;
     report::print_notes(&attachment.status());
     let trigger_ns = supervise_until(&mut attachment, signals.wait_for_trigger(&args, args.pre)).await?;
     if let Some(reason) = attachment.unavailable_reason() {
         bail!("{reason}; nothing was recorded");
     }
-    let spec = capture_spec(&args, compiled, trigger_ns);
+    let spec = capture_spec(&args, &attachment.interfaces, compiled, trigger_ns);
     let pre_requested_ns = spec.pre_trigger_ns;
     let (sender, ended) = oneshot::channel();
     let on_end = Box::new(move |ended| drop(sender.send(ended)));
     let running = attachment.engine.capture(spec, file, on_end)?;
     message!(
         "recording {} ({}) into {}; Ctrl-C ends it early",
-        args.interface,
+        attachment.interfaces,
         attachment.engine.mode().as_str(),
         args.output.display()
     );
     let ended = follow(&attachment, &running, ended, &mut signals).await?;
-    let opened_at_ns = attachment.opened_at_ns;
+    let (opened_at_ns, missing) = (attachment.opened_at_ns, missing_part(&attachment.status()));
     tokio::task::spawn_blocking(move || attachment.close("the recording is over")).await?;
     let outcome = Outcome {
         ended,
         trigger_ns,
         pre_requested_ns,
         pre_covered_ns: trigger_ns.saturating_sub(running.covered_from_ns),
+        missing,
         advice: if running.covered_from_ns <= opened_at_ns {
             "start the recording earlier"
+        } else if args.ring.history_time.is_some_and(|time| time < args.pre) {
+            "give it more time: --history-time"
         } else {
             "give it more memory: --history"
         },
@@ -61,8 +68,8 @@ pub(super) async fn record(prepared: Prepared) -> anyhow::Result<(RecordArgs, Ou
     Ok((args, outcome))
 }
 
-async fn open(args: &RecordArgs) -> anyhow::Result<Arc<Attachment>> {
-    let opened = standalone::open(&args.interface, args.node, &args.ring).await;
+async fn open(interfaces: Interfaces, args: &RecordArgs) -> anyhow::Result<Arc<Attachment>> {
+    let opened = standalone::open(interfaces, &args.ring).await;
     if args.node {
         opened
     } else {
@@ -81,7 +88,12 @@ async fn supervise_until<T>(attachment: &mut Arc<Attachment>, trigger: impl Futu
     }
 }
 
-fn capture_spec(args: &RecordArgs, compiled: Compiled, trigger_ns: u64) -> CaptureSpec {
+fn capture_spec(
+    args: &RecordArgs,
+    interfaces: &Interfaces,
+    compiled: Compiled,
+    trigger_ns: u64,
+) -> CaptureSpec {
     CaptureSpec {
         filter: compiled.filter,
         filter_text: args.filter.clone().unwrap_or_default(),
@@ -91,9 +103,9 @@ fn capture_spec(args: &RecordArgs, compiled: Compiled, trigger_ns: u64) -> Captu
         drop_duplicates: args.drop_duplicates,
         comments: vec![],
         checksum: ChecksumAlgorithm::Crc32,
-        interface: args.interface.to_string(),
+        interface: interfaces.to_string(),
         application: APPLICATION.into(),
-        speed: device::speed(&args.interface),
+        speed: interfaces.speed(),
         trigger_ns: Some(trigger_ns),
         pre_trigger_ns: args.pre.as_nanos() as u64,
     }

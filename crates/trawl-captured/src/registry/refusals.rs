@@ -3,11 +3,12 @@
 
 use std::time::{Duration, Instant};
 
-use trawl_control::{ErrorReply, Source};
+use trawl_control::ErrorReply;
 use trawl_dataplane::ring::RingOptions;
 use trawl_dataplane::sys::interface_state::InterfaceState;
 
 use crate::attachment::backoff::{Backoff, MAX_DELAY};
+use crate::interfaces::Interfaces;
 use crate::open;
 
 /// The refusals of all interfaces that are not open.
@@ -21,12 +22,12 @@ struct Refusal {
     reply: ErrorReply,
 }
 
-/// What is to be opened, and how its interface looked before.
+/// What is to be opened, and how each interface looked before.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Attempt {
-    source: Source,
+    interfaces: Interfaces,
     ring: RingOptions,
-    interface: InterfaceState,
+    states: Vec<InterfaceState>,
 }
 
 impl Refusals {
@@ -34,16 +35,13 @@ impl Refusals {
     ///
     /// # Errors
     /// Why it cannot be opened, when that shows without changing it or was found out lately.
-    pub fn begin(&mut self, source: &Source, ring: RingOptions) -> Result<Attempt, ErrorReply> {
-        let interface = open::check(source, &open::interface_name(source)?, &ring)?;
+    pub fn begin(&mut self, interfaces: &Interfaces, ring: RingOptions) -> Result<Attempt, ErrorReply> {
+        let states = open::check(interfaces, &ring)?.into_iter();
         let attempt = Attempt {
-            source: source.clone(),
+            interfaces: interfaces.clone(),
             ring,
             // Attempts can take the link down.
-            interface: InterfaceState {
-                up: true,
-                ..interface
-            },
+            states: states.map(|state| InterfaceState { up: true, ..state }).collect(),
         };
         match self.find(&attempt, Instant::now()) {
             Some(reply) => Err(reply.clone()),
@@ -55,7 +53,8 @@ impl Refusals {
     pub fn end<T>(&mut self, attempt: Attempt, result: Result<T, ErrorReply>) -> Result<T, ErrorReply> {
         match result {
             Ok(opened) => {
-                self.0.retain(|refusal| refusal.attempt.source != attempt.source);
+                self.0
+                    .retain(|refusal| refusal.attempt.interfaces != attempt.interfaces);
                 Ok(opened)
             }
             Err(reply) => Err(self.add(attempt, reply, Instant::now())),
@@ -71,7 +70,7 @@ impl Refusals {
     fn add(&mut self, attempt: Attempt, mut reply: ErrorReply, now: Instant) -> ErrorReply {
         let before = self
             .0
-            .extract_if(.., |refusal| refusal.attempt.source == attempt.source);
+            .extract_if(.., |refusal| refusal.attempt.interfaces == attempt.interfaces);
         let same = before.last().filter(|refusal| refusal.attempt == attempt);
         let mut backoff = same.map(|refusal| refusal.backoff).unwrap_or_default();
         backoff.attempt(now, Duration::ZERO);
@@ -88,22 +87,18 @@ impl Refusals {
 
 #[cfg(test)]
 mod tests {
-    use trawl_control::{ErrorCode, InterfaceSpec};
+    use trawl_control::ErrorCode;
 
     use super::*;
 
     fn attempt(index: u32) -> Attempt {
-        let spec = InterfaceSpec {
-            interface: "eth1".into(),
-            promiscuous: true,
-        };
         Attempt {
-            source: Source::MirrorInterface(spec),
+            interfaces: Interfaces::of_options(&["eth1".parse().unwrap()], false).unwrap(),
             ring: RingOptions::default(),
-            interface: InterfaceState {
+            states: vec![InterfaceState {
                 index,
                 ..InterfaceState::default()
-            },
+            }],
         }
     }
 

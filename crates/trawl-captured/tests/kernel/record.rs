@@ -122,10 +122,7 @@ fn wrong_arguments_are_explained_and_leave_no_file() {
         (&["-o", "f", "--max-size", "10"], "--max-size must be 1Mi to 1Gi"),
         (&["-o", "f", "--snaplen", "3"], "--snaplen must be"),
         (&["-o", "f", "--pre", "25h"], "--pre must be at most 24h"),
-        (
-            &["-o", "f", "--interface", "nope0"],
-            "cannot be used multiple times",
-        ),
+        (&["-o", "f", "--interface", NEAR], "an interface is named twice"),
         (&["-o", "no/such/dir/f"], "cannot create"),
     ];
     for (arguments, wanted) in cases {

@@ -240,10 +240,10 @@ impl Writer {
     fn counts(&self) -> Counts {
         let parts = &self.summaries;
         let sum = |of: fn(&QueueSummary) -> u64| parts.iter().map(of).sum::<u64>();
-        // The ring losses are known only if all queues report them. One queue reports those of the NIC.
+        // The ring losses are known only if all queues report them. One queue of each interface reports those of its NIC.
         let all = parts.len() == self.expected;
         let ring = parts.iter().map(|p| p.losses.ring).sum::<Option<u64>>();
-        let nic = parts.iter().find_map(|p| p.losses.nic);
+        let nic = parts.iter().filter_map(|p| p.losses.nic).reduce(|a, b| a + b);
         Counts {
             frames: sum(|p| p.frames),
             matched: sum(|p| p.matched),

@@ -112,3 +112,6 @@ impl Engine {
         Ok(())
     }
 }
+
+#[path = "joined.rs"]
+mod joined;

@@ -1,0 +1,238 @@
+//! One interface of an attachment: its queues, its NIC settings, and whether its frames arrive.
+
+use std::io;
+use std::ops::Range;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+use trawl_control::{CaptureMode, Counters, InterfaceStatus, NicVerdict};
+use trawl_dataplane::nic::{self, Purpose, Repairs};
+use trawl_dataplane::sys::interface_state::{self, InterfaceState};
+use trawl_dataplane::{Engine, InterfaceName, clock};
+
+use super::changes::{Action, OpenedInterface};
+use super::silence::SilenceDetector;
+use super::stall::{Finding, FrameCounts, StallDetector, interface_packets};
+use super::totals::Totals;
+use crate::mirror_lock::MirrorLock;
+use crate::open::{LosingMode, OpenInterface};
+
+pub(super) struct Link {
+    pub name: InterfaceName,
+    pub opened: OpenedInterface,
+    /// Among those of the engine.
+    pub queues: Range<usize>,
+    pub mode: CaptureMode,
+    /// Whether the other backend could read the interface too.
+    pub has_alternative: bool,
+    pub totals: Mutex<Totals>,
+    stalls: Mutex<Vec<StallDetector>>,
+    silence: Mutex<SilenceDetector>,
+    nic: Mutex<Vec<NicVerdict>>,
+    repairs: Mutex<Option<Repairs>>,
+    mirror_lock: Mutex<Option<MirrorLock>>,
+}
+
+/// What a check of one interface found.
+#[derive(Clone, Debug)]
+pub(super) struct LinkCheck {
+    pub is_up: bool,
+    pub action: Action,
+    /// What is wrong beside the reason of the action.
+    pub problem: Option<String>,
+}
+
+impl Link {
+    /// `state` has the XDP program that the interface has with its rings open. `former` is the totals and last counters of
+    /// the rings that these replace.
+    pub fn new(
+        (name, state): (InterfaceName, InterfaceState),
+        opened: OpenInterface,
+        (engine, opened_at_ns): (&Engine, u64),
+        former: Option<(Totals, Counters)>,
+    ) -> Self {
+        let mut totals = Totals::new(opened_at_ns, state.index);
+        totals.align(
+            interface_packets(&name),
+            engine.counters_of(opened.queues.clone()),
+        );
+        if let Some((former, counters)) = former {
+            totals = totals.after(former, counters);
+        }
+        let (repairs, lock) = opened.mirror.map(|mirror| (mirror.repairs, mirror.lock)).unzip();
+        Self {
+            name,
+            opened: OpenedInterface {
+                state,
+                is_mirror: lock.is_some(),
+                uses_af_xdp: opened.mode != CaptureMode::AfPacket,
+            },
+            queues: opened.queues,
+            mode: opened.mode,
+            has_alternative: opened.has_alternative,
+            totals: Mutex::new(totals),
+            stalls: Mutex::default(),
+            silence: Mutex::default(),
+            nic: Mutex::default(),
+            repairs: Mutex::new(repairs),
+            mirror_lock: Mutex::new(lock),
+        }
+    }
+
+    /// Those of its present rings.
+    pub fn ring_counters(&self, engine: &Engine) -> Counters {
+        engine.counters_of(self.queues.clone())
+    }
+
+    pub fn status(&self, engine: &Engine, checked: Option<&LinkCheck>) -> InterfaceStatus {
+        InterfaceStatus {
+            name: self.name.to_string(),
+            ifindex: self.opened.state.index,
+            mode: self.mode,
+            link_up: checked.is_some_and(|checked| checked.is_up),
+            counters: self.totals.lock().with(self.ring_counters(engine)),
+            problem: checked.and_then(|checked| checked.problem.clone()),
+        }
+    }
+
+    pub fn nic(&self) -> Vec<NicVerdict> {
+        self.nic.lock().clone()
+    }
+
+    /// Checks the NIC settings again. Blocks.
+    pub fn check_nic(&self, engine: &Engine) {
+        let verdicts = match self.repairs.lock().as_ref() {
+            Some(repairs) => repairs.check(self.mode, engine.tagged_frames_of(self.queues.clone())),
+            None if self.opened.is_mirror => nic::check(&self.name, Purpose::Mirror),
+            None => nic::check(&self.name, Purpose::Node),
+        };
+        *self.nic.lock() = verdicts;
+    }
+
+    /// Hands its NIC settings to the next opening, which compares the receive modes.
+    pub fn take_losing_mode(&self) -> LosingMode {
+        LosingMode {
+            mode: self.mode,
+            repairs: self.repairs.lock().take(),
+        }
+    }
+
+    /// Reverts the NIC settings and unlocks the interface. Call it when the rings are closed.
+    pub fn restore(&self) {
+        let repairs = self.repairs.lock().take();
+        for problem in repairs.into_iter().flat_map(Repairs::undo) {
+            tracing::warn!(interface = %self.name, problem, "cannot revert a NIC setting");
+        }
+        self.mirror_lock.lock().take();
+    }
+
+    /// Compares the interface with what was opened.
+    pub fn check_open(&self, engine: &Engine) -> io::Result<LinkCheck> {
+        let now = interface_state::by_index(self.opened.state.index)?;
+        let is_up = now.as_ref().is_some_and(|now| now.up);
+        let mut action = self.opened.compare(now.as_ref());
+        let foreign = now.as_ref().and_then(|now| self.opened.foreign_program(now));
+        let mut suspicion = None;
+        if action == Action::Keep {
+            (action, suspicion) = self.check_rings(engine, foreign.is_some());
+        }
+        if action == Action::Keep && suspicion.is_none() {
+            self.align_node_totals(engine);
+        }
+        let (name, silence) = (&self.name, self.check_silence(engine));
+        let problem = match is_up {
+            true => suspicion.or(silence),
+            false => Some(format!(
+                "link of {name} is down; set it up with `ip link set {name} up` and check the cable"
+            )),
+        };
+        Ok(LinkCheck {
+            is_up,
+            action,
+            problem,
+        })
+    }
+
+    /// The problem is what keeps its closed rings from being opened again.
+    pub fn check_closed(&self) -> io::Result<LinkCheck> {
+        let opened = interface_state::by_index(self.opened.state.index)?;
+        let named = interface_state::by_name(&self.name)?;
+        Ok(LinkCheck {
+            is_up: named.as_ref().is_some_and(|now| now.up),
+            action: Action::Keep,
+            problem: self.opened.obstacle(opened.as_ref(), named.as_ref()),
+        })
+    }
+
+    fn check_silence(&self, engine: &Engine) -> Option<String> {
+        let before = self.queues.start;
+        let others = [0..before, self.queues.end..engine.queues().len()]
+            .map(|queues| engine.counters_of(queues).packets);
+        let own = self.ring_counters(engine).packets;
+        let is_silent = self
+            .silence
+            .lock()
+            .is_silent(own, others.iter().sum(), Instant::now());
+        is_silent.then(|| {
+            format!(
+                "{} is silent while the rest of its tap receives, so one direction may be missing; check its cable and its port on the TAP",
+                self.name
+            )
+        })
+    }
+
+    /// Each count of frames before a ring, with the frames that came out of the ring. What the interface counts says
+    /// nothing about the rings when an XDP program filters before them.
+    fn frame_counts(&self, engine: &Engine, filtered: bool) -> Vec<Option<FrameCounts>> {
+        let received = |c: &Counters| c.packets + c.dropped_ring.unwrap_or_default();
+        let interface = interface_packets(&self.name)
+            .filter(|_| !filtered)
+            .map(|offered| FrameCounts {
+                offered,
+                received: received(&self.ring_counters(engine)),
+            });
+        let queues = engine.queues();
+        let queues = queues[self.queues.clone()].iter().map(|queue| {
+            queue.offered.map(|offered| FrameCounts {
+                offered,
+                received: received(&queue.counters),
+            })
+        });
+        std::iter::once(interface).chain(queues).collect()
+    }
+
+    /// Whether frames reach the rings, and a suspicion that they do not.
+    fn check_rings(&self, engine: &Engine, filtered: bool) -> (Action, Option<String>) {
+        let name = &self.name;
+        if engine.has_ended() {
+            let reason = format!("receiving on {name} ended unexpectedly");
+            return (Action::Reopen(reason), None);
+        }
+        let counts = self.frame_counts(engine, filtered);
+        let mut stalls = self.stalls.lock();
+        stalls.resize_with(counts.len(), StallDetector::default);
+        let findings: Vec<_> = counts
+            .iter()
+            .zip(stalls.iter_mut())
+            .filter_map(|(counts, stall)| counts.map(|counts| stall.check(counts)))
+            .collect();
+        let message = format!("frames arrive at {name} and none of them reaches captured");
+        if findings.contains(&Finding::Stalled) {
+            (Action::Reopen(message), None)
+        } else if findings.contains(&Finding::Suspect) {
+            (Action::Keep, Some(message))
+        } else {
+            (Action::Keep, None)
+        }
+    }
+
+    /// The rings of a node interface also count sent and merged frames, so its counts drift apart while they receive.
+    fn align_node_totals(&self, engine: &Engine) {
+        let second_ago = clock::realtime_ns().saturating_sub(1_000_000_000);
+        if !self.opened.is_mirror && engine.last_packet_of(self.queues.clone()) > second_ago {
+            self.totals
+                .lock()
+                .align(interface_packets(&self.name), self.ring_counters(engine));
+        }
+    }
+}
