@@ -8,6 +8,7 @@
 }:
 let
   isEmbedded = config.services.trawl.cluster.mode == "embedded";
+  inherit (config.services.trawl) captured;
 in
 {
   imports = [
@@ -23,6 +24,9 @@ in
 
   services.trawl = {
     captured.enable = true;
+    captured.historyFromMemory = lib.mkDefault (
+      captured.historyMiB == 256 && captured.memoryMaxMiB == 1536 && captured.hugePages == 0
+    );
     captured.diskHistory.size = lib.mkDefault "25%";
     captured.mirrorInterfaces = lib.mkDefault [
       "en*"

@@ -17,11 +17,9 @@ let
   systemCalls =
     builtins.concatMap (rule: rule.names)
       (lib.importJSON ../deploy/captured-seccomp.json).syscalls;
-  flags = [
-    "--history=${toString cfg.historyMiB}Mi"
-  ]
-  ++ lib.optional (cfg.cpus != [ ]) "--cpus=${lib.concatMapStringsSep "," toString cfg.cpus}"
-  ++ diskFlags;
+  flags =
+    lib.optional (cfg.cpus != [ ]) "--cpus=${lib.concatMapStringsSep "," toString cfg.cpus}"
+    ++ diskFlags;
   disk = cfg.diskHistory;
   # systemd reads % as the start of a specifier.
   escape = builtins.replaceStrings [ "%" ] [ "%%" ];
@@ -34,9 +32,13 @@ let
   ) "--disk-history-rate=${toString disk.maxMegabytesPerSecond}M"
   ++ lib.optional (disk.cutOffKiB != null) "--disk-history-cut-off=${toString disk.cutOffKiB}Ki";
   # These are variables, so that captured.env, written from trawl.json, overrides them.
-  diskVariables = {
+  variables = {
+    TRAWL_HISTORY = if cfg.historyFromMemory then "auto" else "${toString cfg.historyMiB}Mi";
     TRAWL_DISK_HISTORY = if disk.size == null then "0" else escape disk.size;
     TRAWL_DISK_HISTORY_AGE = "${toString disk.maxAgeHours}h";
+  }
+  // lib.optionalAttrs (cfg.historySeconds != null) {
+    TRAWL_HISTORY_TIME = "${toString cfg.historySeconds}s";
   }
   // lib.optionalAttrs disk.encrypted { TRAWL_DISK_HISTORY_KEY = "/run/trawl/history.key"; };
 
@@ -66,7 +68,7 @@ let
         "trawl-storage.service"
       ];
       before = [ "k3s.service" ];
-      environment = diskVariables;
+      environment = variables;
       unitConfig.StartLimitIntervalSec = 0;
       serviceConfig = {
         EnvironmentFile = "-/run/trawl-node/captured.env";

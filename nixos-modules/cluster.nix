@@ -23,7 +23,8 @@ let
         "trawl.cloud/appliance=true"
       ];
       extraFlags = [
-        "--kubelet-arg=system-reserved=memory=${toString reservedMiB}Mi"
+        # systemd fills in the variable. reserved.env overrides it when the limit of captured has grown with the machine.
+        "--kubelet-arg=system-reserved=memory=\${TRAWL_RESERVED_MIB}Mi"
         # Turns off eviction on disk pressure, which would evict the operator that deletes captures.
         "--kubelet-arg=eviction-hard=memory.available<100Mi"
       ];
@@ -31,9 +32,14 @@ let
     systemd.services.k3s = {
       requires = [ "trawl-first-boot.service" ];
       after = [ "trawl-first-boot.service" ];
+      environment.TRAWL_RESERVED_MIB = toString reservedMiB;
       # NixOS sets a single file or null, which cannot be merged with a list.
       serviceConfig.EnvironmentFile = lib.mkForce (
-        lib.optional (environmentFile != null) "${environmentFile}" ++ [ "-/run/trawl-node/proxy.env" ]
+        lib.optional (environmentFile != null) "${environmentFile}"
+        ++ [
+          "-/run/trawl-node/proxy.env"
+          "-/run/trawl-node/reserved.env"
+        ]
       );
     };
 

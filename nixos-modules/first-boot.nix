@@ -47,6 +47,8 @@ in
     environment.etc."trawl/appliance.json".text = builtins.toJSON {
       inherit (cfg) file;
       inherit (captured) mirrorInterfaces;
+      leastCapturedMemoryMib =
+        if captured.enable && captured.historyFromMemory then captured.memoryMaxMiB else null;
       mode = if cluster.enable then cluster.mode else null;
       acceptsUsb = isImage && cfg.acceptUsb;
       searchPath = lib.makeBinPath programs;

@@ -37,6 +37,18 @@ in
         example = 1024;
         description = "Memory for the last packets of each tap, so that a capture can begin in the past.";
       };
+      historyFromMemory = mkOption {
+        type = types.bool;
+        default = false;
+        example = true;
+        description = "Sizes the history of each tap from the machine's memory, in place of `historyMiB`. With `firstBoot`, the memory limit then grows from `memoryMaxMiB` to a quarter of the machine. The images turn it on unless `historyMiB`, `memoryMaxMiB` or `hugePages` is set to another value.";
+      };
+      historySeconds = mkOption {
+        type = types.nullOr (types.ints.between 1 86400);
+        default = null;
+        example = 30;
+        description = "Keeps packets in memory for so many seconds, as far as the size of the history allows. With `null` they stay as long as there is room.";
+      };
       diskHistory = {
         size = mkOption {
           type = types.nullOr diskSpace;
@@ -85,13 +97,13 @@ in
         type = types.ints.between 128 1048576;
         default = 1536;
         example = 8192;
-        description = "Memory limit of the daemon, which the kubelet reserves too. Each tap needs its history and 64 MiB, and the daemon 64 MiB more.";
+        description = "Memory limit of the daemon, which the kubelet reserves too. Each tap needs its history and 64 MiB for each interface, and the daemon 64 MiB more.";
       };
       hugePages = mkOption {
         type = types.ints.between 0 524288;
         default = 0;
         example = 288;
-        description = "Huge pages of 2 MiB to reserve. A tap uses them when they hold its history and 32 MiB.";
+        description = "Huge pages of 2 MiB to reserve. A tap uses them for its history first, and then for 32 MiB of receive buffers for each interface.";
       };
       cpus = mkOption {
         type = cpuList;
@@ -115,13 +127,13 @@ in
         type = types.nullOr (types.ints.between 1 64);
         default = null;
         example = 2;
-        description = "Receive queues of each mirror interface, which share its history. With `null` the driver chooses.";
+        description = "Receive queues of each mirror interface. With `null` the driver chooses.";
       };
       mtu = mkOption {
         type = types.ints.between 1500 9702;
         default = 1500;
         example = 9216;
-        description = "MTU of the mirror interfaces. Most NICs drop longer frames; a large MTU halves the packets in the history.";
+        description = "MTU of the mirror interfaces. Most NICs drop longer frames.";
       };
     };
 

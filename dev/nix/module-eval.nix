@@ -48,6 +48,7 @@ let
           3
         ];
         irqCpus = [ 0 ];
+        historySeconds = 30;
         hugePages = 288;
         queues = 2;
         mtu = 9216;

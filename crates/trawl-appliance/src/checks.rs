@@ -267,6 +267,17 @@ fn mirrors(settings: &Settings, configuration: Option<&Configuration>, facts: &F
         !is_management(link) && patterns.iter().any(matches)
     };
     let is_missing = |name: &&String| !name.ends_with('*') && !links.iter().any(|link| link.ifname == **name);
+    let tap = configuration.and_then(|valid| valid.tap.as_ref());
+    if let Some(name) = tap
+        .iter()
+        .flat_map(|tap| &tap.additional_interfaces)
+        .find(is_missing)
+    {
+        return Err(format!(
+            "there is no interface {name}; put one of these into tap.additionalInterfaces, and reboot{}",
+            lines_of(links.iter().filter(is_mirror))
+        ));
+    }
     match (
         patterns.iter().find(is_missing),
         lines_of(links.iter().filter(is_mirror)),
@@ -290,10 +301,22 @@ fn captured(facts: &Facts) -> Outcome {
 }
 
 fn taps(attachments: &[AttachmentStatus]) -> Outcome {
-    let modes = attachments
-        .iter()
-        .map(|found| format!("{}: {}", found.tap.name, found.mode.as_str()));
+    let modes = attachments.iter().map(|found| {
+        let each = found
+            .interfaces
+            .iter()
+            .map(|one| format!("{} {}", one.name, one.mode.as_str()));
+        match Vec::from_iter(each).join(" + ") {
+            several if !several.is_empty() => format!("{}: {several}", found.tap.name),
+            _ => format!("{}: {}", found.tap.name, found.mode.as_str()),
+        }
+    });
     match attachments.iter().find(|found| found.problem.is_some()) {
+        Some(found) if !found.interfaces.is_empty() => Err(format!(
+            "{} does not receive all its traffic: {}",
+            found.tap.name,
+            found.problem.as_deref().unwrap_or_default()
+        )),
         Some(found) => Err(format!(
             "{0} does not receive; see trawlctl tap describe {0}",
             found.tap.name

@@ -12,7 +12,9 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use trawl_config::names::{is_dns_label, is_dns_subdomain};
 
-use self::site::{BucketStore, DiskHistory, InstallTarget, Rules, StarterPolicy, StarterTap, UpdateSource};
+use self::site::{
+    BucketStore, DiskHistory, InstallTarget, MemoryHistory, Rules, StarterPolicy, StarterTap, UpdateSource,
+};
 use crate::token::Token;
 
 pub(crate) mod ranges;
@@ -21,7 +23,16 @@ pub(crate) mod syntax;
 mod unusable;
 
 const MAX_BYTES: usize = 65_536;
-const OBJECTS: [&str; 7] = ["history", "install", "policy", "rules", "store", "tap", "update"];
+const OBJECTS: [&str; 8] = [
+    "history",
+    "install",
+    "memoryHistory",
+    "policy",
+    "rules",
+    "store",
+    "tap",
+    "update",
+];
 
 /// The role of a machine in its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, clap::ValueEnum)]
@@ -51,6 +62,8 @@ pub struct Configuration {
     pub(crate) store: Option<BucketStore>,
     #[serde(default)]
     pub(crate) history: DiskHistory,
+    #[serde(default)]
+    pub(crate) memory_history: MemoryHistory,
     pub(crate) data_disk: Option<String>,
     pub(crate) proxy: Option<String>,
     #[serde(default)]

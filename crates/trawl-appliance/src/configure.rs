@@ -13,6 +13,8 @@ use crate::configuration::{self, Configuration, Management, Mode, is_mac_address
 use crate::settings::Settings;
 use crate::{installation, restore, state, usb};
 
+mod memory;
+
 /// Only root can enter it.
 pub const DIRECTORY: &str = "/run/trawl-node";
 /// Its name sorts before that of the mirror interfaces, whose pattern may match too.
@@ -23,7 +25,10 @@ const CAPTURED: &str = "captured.env";
 const NODE_NAME: &str = "node-name";
 /// The fields of `trawl.json` that every version knows, and those that this one knows besides.
 const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
-const LATER_FIELDS: &str = "tap policy rules retention store history dataDisk proxy update install usb";
+const LATER_FIELDS: &str =
+    "tap policy rules retention store history memoryHistory dataDisk proxy update install usb";
+/// Fields that are younger than the object that has them.
+const INNER_FIELDS: [(&str, &str); 1] = [("tap", "additionalInterfaces")];
 
 pub fn run(settings: &Settings) -> anyhow::Result<()> {
     // Without a valid file, the size and age of the image would delete a longer history.
@@ -50,9 +55,14 @@ pub fn run(settings: &Settings) -> anyhow::Result<()> {
     if let Some(storage) = usb::Storage::of(&configuration) {
         remember(usb::STORAGE, &serde_json::to_string(&storage)?);
     }
+    let memory = &configuration.memory_history;
     for (name, text) in [
         ("authorized_keys", configuration.ssh_keys.join("\n")),
-        (CAPTURED, captured_environment(&configuration.history)),
+        (
+            CAPTURED,
+            captured_environment(&configuration.history) + &memory::environment(memory),
+        ),
+        ("reserved.env", memory::raise_limit(settings, memory)),
         (
             "installation.json",
             installation::describe(&configuration, &node_name).to_string(),
@@ -70,7 +80,7 @@ pub fn run(settings: &Settings) -> anyhow::Result<()> {
         write(&Path::new(DIRECTORY).join("update-key.pgp"), 0o600, &keyring)?;
         remember(
             &format!("fields-{}", image.version.replace('.', "_")),
-            LATER_FIELDS,
+            &known_fields(),
         );
     }
     rustix::system::sethostname(configuration.name.as_bytes()).context("cannot set the host name")
@@ -114,10 +124,18 @@ pub fn fields_unknown_to(version: &str, settings: &Settings) -> Vec<String> {
 fn unknown_fields(bytes: &[u8], later_fields: &str) -> Vec<String> {
     let file: Map<String, Value> = syntax::decode(bytes).unwrap_or_default();
     let known = Vec::from_iter(FIRST_FIELDS.split(' ').chain(later_fields.split(' ')));
-    file.keys()
-        .filter(|field| !known.contains(&field.as_str()))
-        .cloned()
-        .collect()
+    let inner = INNER_FIELDS
+        .iter()
+        .filter(|(object, field)| file.get(*object).is_some_and(|found| found.get(field).is_some()))
+        .map(|(object, field)| format!("{object}.{field}"));
+    let all = file.keys().cloned().chain(inner);
+    all.filter(|field| !known.contains(&field.as_str())).collect()
+}
+
+/// What this version records for [`unknown_fields`].
+fn known_fields() -> String {
+    let inner = INNER_FIELDS.map(|(object, field)| format!(" {object}.{field}"));
+    format!("{LATER_FIELDS}{}", inner.concat())
 }
 
 /// For this boot.
@@ -266,6 +284,13 @@ mod tests {
             .concat();
         let all = Vec::from_iter(all.split('`').skip(3).step_by(2)).join(" ");
         assert_eq!(all, format!("{FIRST_FIELDS} {LATER_FIELDS}"));
+    }
+
+    #[test]
+    fn version_with_one_interface_per_tap_does_not_know_more() {
+        let file = br#"{"tap": {"interface": "a", "additionalInterfaces": ["b"]}}"#;
+        assert_eq!(unknown_fields(file, "tap"), ["tap.additionalInterfaces"]);
+        assert!(unknown_fields(file, &known_fields()).is_empty());
     }
 
     #[test]

@@ -142,10 +142,14 @@ fn network_tap(tap: &StarterTap, node_name: &str) -> Value {
         analyzers["homeNetworks"] = json!(tap.home_networks);
     }
     let node = json!({"matchLabels": {"kubernetes.io/hostname": node_name}});
+    let mut source = json!({"interface": tap.interface, "promiscuous": true, "nodeSelector": node});
+    if !tap.additional_interfaces.is_empty() {
+        source["additionalInterfaces"] = json!(tap.additional_interfaces);
+    }
     let spec = json!({
         "mode": "Passive",
         "type": "MirrorInterface",
-        "mirrorInterface": {"interface": tap.interface, "promiscuous": true, "nodeSelector": node},
+        "mirrorInterface": source,
         "analyzers": analyzers,
     });
     object("trawl.cloud/v1alpha1", "NetworkTap", TAP, "spec", spec)
@@ -197,6 +201,18 @@ mod tests {
         assert_eq!(tap["spec"]["analyzers"]["homeNetworks"], json!(["10.0.0.0/8"]));
         assert_eq!(policy["tapRef"]["name"], tap["metadata"]["name"]);
         assert_eq!(policy["armed"], true);
+    }
+
+    #[test]
+    fn tap_gets_its_additional_interfaces() {
+        let additional = |tap| {
+            of(&json!({"tap": tap}))["starter"][0]["spec"]["mirrorInterface"]["additionalInterfaces"].clone()
+        };
+        assert_eq!(
+            additional(json!({"interface": "a", "additionalInterfaces": ["b"]})),
+            json!(["b"])
+        );
+        assert_eq!(additional(json!({"interface": "a"})), Value::Null);
     }
 
     #[test]

@@ -16,6 +16,8 @@ pub struct Settings {
     pub file: PathBuf,
     /// Names, which may end in `*`.
     pub mirror_interfaces: Vec<String>,
+    /// The memory limit of captured, if it may grow with the machine.
+    pub least_captured_memory_mib: Option<u64>,
     /// `None` without k3s.
     pub mode: Option<Mode>,
     /// `None` on a machine that was not flashed.

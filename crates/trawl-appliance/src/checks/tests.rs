@@ -203,3 +203,31 @@ fn addresses_from_dhcp_can_be_unusable_too() {
     assert!(unusable(&["10.42.0.77"]).is_some_and(|why| why.starts_with("10.42.0.77 lies in 10.42.0.0/16")));
     assert!(unusable(&["2001:db8::5"]).is_some_and(|why| why.contains("IPv4 only")));
 }
+
+#[test]
+fn missing_or_failed_interface_of_a_tap_is_named() {
+    let mut facts = healthy();
+    let tap = json!({"interface": "enp2s0", "additionalInterfaces": ["enp3s0"]});
+    facts.configuration = Some(Ok(embedded(&json!({"tap": tap}))));
+    let found = problems(&settings(), &facts).concat();
+    assert!(
+        found.contains("no interface enp3s0; put one of these into tap.additionalInterfaces"),
+        "{found}"
+    );
+
+    let status = |problem: Option<&str>| {
+        let counters = trawl_control::Counters::default();
+        let one =
+            |name| json!({"name": name, "ifindex": 3, "mode": "copy", "linkUp": true, "counters": counters});
+        let status = json!({
+            "tap": {"namespace": "n", "name": "mirror", "uid": "u"},
+            "source": {"type": "MirrorInterface", "value": {"interface": "a", "promiscuous": true}},
+            "ifindex": 3, "mode": "copy", "modeProved": true, "modeRefusals": [], "linkUp": true, "attachedAtNs": 1,
+            "activeCaptures": 0, "problem": problem, "counters": counters, "interfaces": [one("a"), one("b")],
+        });
+        taps(&[serde_json::from_value(status).expect("status")])
+    };
+    assert_eq!(status(None), Ok("mirror: a copy + b copy".into()));
+    let failed = "mirror does not receive all its traffic: link of b is down";
+    assert_eq!(status(Some("link of b is down")), Err(failed.into()));
+}

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use trawl_config::admission::Retention;
 use trawl_config::analyzers::{Archive, is_proxy};
 use trawl_config::store::S3Config;
+use trawl_control::validation::MAX_INTERFACES;
 
 use super::{Configuration, Mode, is_interface_name};
 
@@ -18,9 +19,17 @@ use super::{Configuration, Mode, is_interface_name};
 pub(crate) struct StarterTap {
     pub interface: String,
     #[serde(default)]
+    pub additional_interfaces: Vec<String>,
+    #[serde(default)]
     pub home_networks: Vec<String>,
     #[serde(default)]
     pub zeek: bool,
+}
+
+impl StarterTap {
+    pub fn interfaces(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.interface).chain(&self.additional_interfaces)
+    }
 }
 
 /// The CapturePolicy `alerts`.
@@ -49,6 +58,25 @@ pub(crate) struct DiskHistory {
     pub size: Option<String>,
     pub max_age_hours: Option<u32>,
     pub encrypted: bool,
+}
+
+/// The history in memory of each tap. What is absent stays as the image has it.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct MemoryHistory {
+    pub size: Option<String>,
+    pub seconds: Option<u32>,
+}
+
+impl MemoryHistory {
+    /// `None` without a valid size.
+    pub fn size_mib(&self) -> Option<u64> {
+        match number_and_unit(self.size.as_deref()?)? {
+            (mib @ 8..=4096, "Mi") => Some(mib),
+            (gib @ 1..=4, "Gi") => Some(gib << 10),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Deserialize)]
@@ -139,6 +167,7 @@ type Rule = (bool, &'static str);
 
 fn detection_rules(file: &Configuration) -> Vec<Rule> {
     let (tap, policy) = (file.tap.as_ref(), file.policy.as_ref());
+    let additional = tap.map_or(&[][..], |tap| &tap.additional_interfaces);
     let are_networks =
         |all: &[String]| all.len() <= 256 && is_set(all) && all.iter().all(|one| is_network(one));
     let are_severities =
@@ -151,6 +180,21 @@ fn detection_rules(file: &Configuration) -> Vec<Rule> {
         (
             tap.is_none_or(|tap| tap.interface != file.management.interface),
             "tap.interface: is the management interface; name the NIC that gets the mirrored traffic",
+        ),
+        (
+            additional.len() < MAX_INTERFACES
+                && additional
+                    .iter()
+                    .all(|name| is_interface_name(name) && name != "lo"),
+            "tap.additionalInterfaces: must be at most 7 names of NICs, as the console lists them",
+        ),
+        (
+            tap.is_none_or(|tap| is_set(&Vec::from_iter(tap.interfaces()))),
+            "tap.additionalInterfaces: must name each NIC once, and not that of tap.interface",
+        ),
+        (
+            !additional.contains(&file.management.interface),
+            "tap.additionalInterfaces: has the management interface; name only NICs that get the mirrored traffic",
         ),
         (
             tap.is_none_or(|tap| are_networks(&tap.home_networks)),
@@ -190,6 +234,14 @@ fn storage_rules(file: &Configuration) -> Vec<Rule> {
         (
             (file.history.max_age_hours).is_none_or(|hours| (1..=10_000).contains(&hours)),
             "history.maxAgeHours: must be 1 to 10000",
+        ),
+        (
+            file.memory_history.size.is_none() || file.memory_history.size_mib().is_some(),
+            "memoryHistory.size: must be 8Mi to 4Gi as a whole number with Mi or Gi, such as 512Mi",
+        ),
+        (
+            (file.memory_history.seconds).is_none_or(|seconds| (1..=86_400).contains(&seconds)),
+            "memoryHistory.seconds: must be 1 to 86400",
         ),
         (
             (file.store.as_ref()).is_none_or(|store| Url::parse(&store.s3.endpoint).is_ok()),

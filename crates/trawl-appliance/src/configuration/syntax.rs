@@ -48,30 +48,43 @@ fn in_plain_words(expected: &str) -> String {
     format!("{kind}{place}")
 }
 
+/// The byte at which the parser stopped.
+fn offset_of(text: &str, error: &serde_json::Error) -> usize {
+    let lines_before = text.split_inclusive('\n').take(error.line().saturating_sub(1));
+    // Columns count bytes from 1. A line break is reported as column 0 of the next line.
+    let offset = (lines_before.map(str::len).sum::<usize>() + error.column()).saturating_sub(1);
+    (0..=offset).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0)
+}
+
 fn explain(text: &str, error: &serde_json::Error) -> String {
-    let (mut line, mut column) = (error.line(), error.column());
-    let line_text = |line: usize| text.split('\n').nth(line.saturating_sub(1)).unwrap_or_default();
-    // A line break is reported as column 0 of the next line.
-    if column == 0 && line > 1 {
-        line -= 1;
-        column = line_text(line).len() + 1;
-    }
-    let rest = line_text(line)
-        .get(column.saturating_sub(1)..)
-        .unwrap_or_default();
     let message = error.to_string();
     let says = |start: &str| message.starts_with(start);
+    let mut offset = offset_of(text, error);
+    if says("trailing comma") {
+        offset = text[..offset].rfind(',').unwrap_or(offset);
+    }
+    let (before, rest) = text.split_at(offset);
+    let line_start = before.rsplit('\n').next().unwrap_or_default();
+    let (line, column) = (before.matches('\n').count() + 1, line_start.chars().count() + 1);
+    // A text that a curly mark should have ended runs on to the next straight one, or to the end of its line.
+    let last_text = line_start.rsplit('"').find(|part| !part.is_empty());
+    let is_curly = rest.starts_with(CURLY_QUOTES)
+        || last_text.is_some_and(|text| text.contains(CURLY_QUOTES)) && !rest.starts_with(['"', ',']);
     let cause = match () {
         () if text.trim().is_empty() => "it is empty",
         () if text.starts_with("{\\rtf") => "it is rich text; save it as plain text",
         () if says("invalid escape") => "a backslash must be written twice, as \\\\",
-        () if says("trailing comma") => "remove the comma after the last item before this bracket",
-        () if line_text(line).contains(CURLY_QUOTES) => "replace the curly quotation marks by straight ones",
+        () if says("trailing comma") => "remove the comma after the last item",
+        () if rest.starts_with(',') && !error.is_eof() => {
+            "remove this comma, or put the missing value before it"
+        }
+        () if is_curly => "replace the curly quotation marks by straight ones",
         () if says("control character") => {
             "a line break or tab is inside quotation marks; keep each value on one line, and end it with a quotation mark"
         }
         () if rest.starts_with(['/', '#']) => "JSON has no comments",
         () if rest.starts_with('\u{a0}') => "replace the non-breaking space by a plain one",
+        () if rest.starts_with(['\u{200b}', '\u{feff}']) => "remove the invisible character at this place",
         () if rest.starts_with('\'') || says("key must be") => "names and texts need double quotation marks",
         () if says("expected `,`") => "a comma or a closing bracket is missing before this place",
         () if says("expected `:`") => "a colon is missing before this place",

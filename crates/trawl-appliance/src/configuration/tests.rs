@@ -176,7 +176,19 @@ fn mistakes_in_json_name_their_cause_and_line() {
             "line 2, column 12: a backslash must be written twice",
         ),
         (r#""a": "CORP\user""#, "a backslash must be written twice"),
-        (r#""a": [1,]"#, "line 2, column 9: remove the comma"),
+        (r#""a": [1,]"#, "line 2, column 8: remove the comma"),
+        (r#""a": 1,, "b": 2"#, "line 2, column 8: remove this comma"),
+        (r#""a": , "b": 2"#, "line 2, column 6: remove this comma"),
+        ("\"a\": \"b\u{201d},", "replace the curly"),
+        ("\"a\": \"b\u{201d}, \"c\": 1", "replace the curly"),
+        (
+            "\"a\": \"Ana\u{2019}s\" \"b\": 2",
+            "line 2, column 14: a comma or a closing",
+        ),
+        ("\u{200b}\"a\": 1", "line 2, column 1: remove the invisible"),
+        ("/* a */", "no comments"),
+        ("\"a\": 1 # b", "no comments"),
+        ("\"a\": 'b'", "double quotation marks"),
         ("\"a\": \u{201c}b\u{201d}", "line 2, column 6: replace the curly"),
         ("\u{201c}a\u{201d}: 1", "replace the curly"),
         ("\"a\": \"b\n\"", "line 2, column 8: a line break"),
@@ -418,5 +430,60 @@ fn mac_address_is_read_in_every_common_notation() {
     for text in ["3C-EC-EF-00-11-22", "3cec.ef00.1122", "3CECEF001122"] {
         let file = joining(&json!({"management": {"interface": text}}));
         assert_eq!(file.management.interface, "3c:ec:ef:00:11:22");
+    }
+}
+
+#[test]
+fn hand_edited_files_get_place_and_cause_without_their_text() {
+    for (file, words) in [
+        (
+            include_str!("../../tests/data/comma.json.txt"),
+            "line 4, column 110: remove the comma",
+        ),
+        (
+            include_str!("../../tests/data/curly.json.txt"),
+            "line 2, column 11: replace the curly",
+        ),
+        (
+            include_str!("../../tests/data/backslash.json.txt"),
+            "line 4, column 102: a backslash",
+        ),
+        (
+            include_str!("../../tests/data/key-newline.json.txt"),
+            "line 4, column 108: a line break",
+        ),
+    ] {
+        let found = problems(file.as_bytes(), Mode::Embedded);
+        assert!(found.contains(words), "{words}: {found}");
+        assert!(
+            !["AAAA", "CORP", "sensor-1"]
+                .iter()
+                .any(|value| found.contains(value)),
+            "{found}"
+        );
+    }
+}
+
+#[test]
+fn additional_interfaces_and_the_history_in_memory_are_checked() {
+    let tap = |names: &[&str]| json!({"tap": {"interface": "a", "additionalInterfaces": names}});
+    for (fields, words) in [
+        (tap(&["a"]), "must name each NIC once"),
+        (tap(&["b", "b"]), "must name each NIC once"),
+        (tap(&["b c"]), "at most 7 names"),
+        (tap(&["b", "c", "d", "e", "f", "g", "h", "i"]), "at most 7 names"),
+        (tap(&["enp1s0"]), "has the management interface"),
+        (
+            json!({"memoryHistory": {"size": "5Gi"}}),
+            "memoryHistory.size: must be",
+        ),
+        (
+            json!({"memoryHistory": {"seconds": 0}}),
+            "memoryHistory.seconds: must be",
+        ),
+        (json!({"memoryHistory": []}), "memoryHistory: expected an object"),
+    ] {
+        let found = problems(&embedded_file(&fields), Mode::Embedded);
+        assert!(found.contains(words), "{fields}: {found}");
     }
 }
