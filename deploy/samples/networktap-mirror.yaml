@@ -9,6 +9,8 @@ spec:
   type: MirrorInterface
   mirrorInterface:
     interface: enp5s0
+    # A network TAP delivers each direction on its own NIC. Name the second one here.
+    # additionalInterfaces: [enp6s0]
     promiscuous: true
     nodeSelector:
       matchLabels:

@@ -66,6 +66,8 @@ installation() {
   write_values >"$WORK/values.yaml"
   check "the chart has the optional components" 'resourceNames:.*- lab-switch.*TRAWL_DISK_HISTORY_KEY.*kind: PrometheusRule' sh -c "helm template '$WORK'/release/trawl-*.tgz -f '$WORK/values.yaml' \
     --set monitoring.enabled=true,diskHistory.encrypted=true,hubble.enabled=true,store.webIdentity=true,portMirror.secrets={lab-switch} | tr -d '\n'"
+  check "the chart sizes the history" '=65532 *- --history=auto *- --history-time=30s.*memory: 2Gi' sh -c "helm template '$WORK'/release/trawl-*.tgz -f '$WORK/values.yaml' \
+    --set history.time=30s,history.memoryLimit=2Gi | tr -d '\n'"
   succeeds "one command installs it" install_chart
   kube get configmap trawl-config -o 'jsonpath={.data.trawl\.yaml}' >"$WORK/trawl.yaml"
   check "the pod policy holds there" "ValidatingAdmissionPolicy 'trawl-pods'" kube run root --image=localhost/x --privileged --dry-run=server \

@@ -29,6 +29,17 @@
     {{- if and (eq $name "DaemonSet/trawl-captured") $v.diskHistory.size }}
       {{- $_ := set (first $object.spec.template.spec.containers) "env" (include "trawl.diskHistory" $v.diskHistory | fromYamlArray) }}
     {{- end }}
+    {{- if eq $name "DaemonSet/trawl-captured" }}
+      {{- /* `helm upgrade --reuse-values` from an older chart has no `history`. */}}
+      {{- $history := $v.history | default dict }}
+      {{- $captured := first $object.spec.template.spec.containers }}
+      {{- if or $history.size $history.time }}
+        {{- $args := append (without $captured.args "--history=64Mi") (printf "--history=%v" ($history.size | default "auto")) }}
+        {{- with $history.time }}{{ $args = append $args (printf "--history-time=%v" .) }}{{ end }}
+        {{- $_ := set $captured "args" $args }}
+      {{- end }}
+      {{- with $history.memoryLimit }}{{ $_ := set $captured.resources.limits "memory" . }}{{ end }}
+    {{- end }}
     {{- /* They read their configuration when they start. */}}
     {{- if has $name (list "Deployment/trawl-operator" "Deployment/trawl-gateway") }}
       {{- $_ := set $object.spec.template.metadata "annotations" (dict "trawl.cloud/configuration" (include "trawl.config" $ | sha256sum)) }}
