@@ -361,7 +361,7 @@ pub(crate) struct RecordArgs {
     /// Record only packets that match; without it, all.
     #[arg(long, short, value_name = "EXPR")]
     pub filter: Option<String>,
-    /// Also record packets that match inside VXLAN, GRE and Geneve.
+    /// Also record packets that match inside tunnels and other encapsulations.
     #[arg(long, requires = "filter")]
     pub tunnels: bool,
     /// Write frames once that arrive twice within 5 ms, as from switches that mirror both directions of their ports.

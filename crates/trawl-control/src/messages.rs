@@ -182,7 +182,7 @@ pub struct Capture {
     /// BPF text, at most 1024 bytes of printable ASCII; absent or empty captures everything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<String>,
-    /// Whether the filter also matches packets inside VXLAN, GRE and Geneve.
+    /// Whether the filter also matches packets inside tunnels and other encapsulations.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub filter_tunnels: bool,
     /// Whether matching frames that arrived twice within 5 ms are written once. Only for daemons with

@@ -136,7 +136,7 @@ pub(crate) struct QueryArgs {
     /// Only packets that match; without it, all.
     #[arg(long, short, value_name = "EXPR")]
     pub filter: Option<String>,
-    /// Also packets that match inside VXLAN, GRE and Geneve.
+    /// Also packets that match inside tunnels and other encapsulations.
     #[arg(long, requires = "filter")]
     pub tunnels: bool,
     #[command(flatten)]
