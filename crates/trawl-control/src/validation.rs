@@ -20,8 +20,10 @@ pub const HISTORY_MS: std::ops::RangeInclusive<u64> = 1_000..=MAX_PRE_TRIGGER_MS
 pub const MAX_INTERFACES: usize = 8;
 /// How far in the future a trigger may be, in nanoseconds: the clocks of two machines differ.
 pub const TRIGGER_SLACK_NS: u64 = 1_000_000_000;
-/// Most holds of one tap.
+/// Most holds of one tap for events.
 pub const MAX_HOLDS: usize = 16;
+/// Most holds of one tap for manual captures, which have no trigger.
+pub const MAX_MANUAL_HOLDS: usize = 48;
 /// Longest time that a hold waits for its capture, in milliseconds.
 pub const MAX_HOLD_MS: u64 = 120_000;
 /// Longest comment, in bytes.
@@ -98,8 +100,12 @@ pub fn validate_hold(hold: &Hold) -> Result<(), ErrorReply> {
     if !(1..=MAX_HOLD_MS).contains(&hold.lifetime_ms) {
         return wrong("lifetimeMs", format!("lifetimeMs must be 1 to {MAX_HOLD_MS}"));
     }
-    if hold.capture.trigger_ns.is_none() {
-        return wrong("triggerNs", "triggerNs is required for a hold".into());
+    // Without a trigger, the comments tell which capture may claim it.
+    if hold.capture.trigger_ns.is_none() && hold.capture.comments.is_empty() {
+        return wrong(
+            "triggerNs",
+            "triggerNs is required for a hold without comments".into(),
+        );
     }
     validate_capture(&hold.capture)
 }

@@ -60,9 +60,17 @@ pub struct CaptureSpec {
 impl CaptureSpec {
     /// Whether both files would hold the same packets.
     pub(crate) fn selects_same_packets(&self, other: &Self) -> bool {
-        let window = |s: &Self| (s.trigger_ns, s.pre_trigger_ns, s.duration_ns);
+        let is_same_start = match self.trigger_ns {
+            Some(_) => self.pre_trigger_ns == other.pre_trigger_ns,
+            // Both reach back to one request, from different times. The comments name that request.
+            None => self.comments == other.comments,
+        };
+        let window = |s: &Self| (s.trigger_ns, s.duration_ns);
         let limits = |s: &Self| (s.max_size, s.snaplen, s.drop_duplicates);
-        window(self) == window(other) && limits(self) == limits(other) && self.filter == other.filter
+        is_same_start
+            && window(self) == window(other)
+            && limits(self) == limits(other)
+            && self.filter == other.filter
     }
 
     /// Section header and interface description of the file.

@@ -22,7 +22,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use trawl_control::validation::MAX_HOLDS;
+use trawl_control::validation::{MAX_HOLDS, MAX_MANUAL_HOLDS};
 use trawl_control::{CaptureMode, HoldStatus, StopReason};
 
 pub use self::feeds::FeedHandle;
@@ -66,7 +66,7 @@ pub enum EngineError {
     },
     /// The holds of the interface are at their limit.
     #[error(
-        "the tap has {MAX_HOLDS} holds, which is the limit; the capture will get what is left of the history"
+        "the tap has {MAX_HOLDS} holds for events or {MAX_MANUAL_HOLDS} for manual captures, which is the limit; the capture will get what is left of the history"
     )]
     TooManyHolds,
     /// The trigger lies in the future.
@@ -164,6 +164,8 @@ impl Engine {
         if header_bytes <= MAX_HEADER_BYTES
             && let Some(hold) = self.holds.claim(&spec)
         {
+            // The claim of a manual hold has moved the end of its window.
+            refresh(&self.receivers);
             return self.claim(hold, &spec, destination);
         }
         let id = self.new_id();
@@ -191,7 +193,8 @@ impl Engine {
     /// See [`EngineError`].
     pub fn hold(&self, spec: &CaptureSpec, limits: HoldLimits) -> Result<(), EngineError> {
         let id = self.new_id();
-        let start = |buffer| self.start_capture(id, spec, MAX_HEADER_BYTES, Output::Hold(buffer));
+        let start =
+            |spec: &CaptureSpec, buffer| self.start_capture(id, spec, MAX_HEADER_BYTES, Output::Hold(buffer));
         self.holds.place((id, spec), limits, start)
     }
 

@@ -155,3 +155,86 @@ async fn hold_on_a_bulk_flow_leaves_room_for_others() {
         "{ended:?}"
     );
 }
+
+fn manual(job: usize) -> Capture {
+    Capture {
+        comments: vec![format!("job {job}")],
+        ..capture("t", "udp port 99", 500)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn thirty_manual_captures_keep_their_windows_until_they_start() {
+    let host = TestHost::new();
+    let _daemon = host.daemon_with(&["--history", "16Mi"]);
+    let client = host.client();
+    let _attachment = attach(&client, mirror(NEAR)).await;
+    for job in 0..30 {
+        client.hold(hold(&manual(job), 120_000)).await.unwrap();
+    }
+    let (requested, far) = (realtime_ns(), host.sender(FAR));
+    let send = |number| far.send(&frame(number, 99, 100)).unwrap();
+    send(0);
+    let sent = realtime_ns();
+    for number in 0..30_000 {
+        far.send(&frame(number, 7, 1000)).unwrap();
+        if number % 100 == 0 {
+            sleep(Duration::from_millis(2)).await;
+        }
+    }
+    wait_for(&client, "a recycled history", |s| {
+        s.history.is_some_and(|h| h.complete_from_ns > sent)
+    })
+    .await;
+    sleep(Duration::from_millis(600)).await;
+    send(1);
+    let mut running = Vec::new();
+    // The last one has no hold.
+    for job in 0..=30 {
+        let request = Capture {
+            pre_trigger_ms: (realtime_ns() - requested) / 1_000_000,
+            ..manual(job)
+        };
+        let claimed = realtime_ns();
+        running.push((
+            claimed,
+            start(&client, request, host.path(&format!("{job}")))
+                .await
+                .unwrap(),
+        ));
+    }
+    assert!(running.pop().unwrap().1.started.covered_from_ns > sent);
+    for (claimed, capture) in running {
+        let started = capture.started.clone();
+        assert!(started.covered_from_ns <= requested && started.started_at_ns >= claimed);
+        let (ended, packets) = capture.ended().await;
+        assert_eq!(Vec::from_iter(packets.iter().map(number_of)), [0, 1]);
+        assert_eq!(
+            (ended.stop_reason, ended.ended_at_ns),
+            (StopReason::Duration, started.started_at_ns + 500_000_000)
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn manual_holds_are_bounded_and_leave_room_for_events() {
+    let host = TestHost::new();
+    let _daemon = host.daemon_with(&["--history", "16Mi"]);
+    let client = host.client();
+    let _attachment = attach(&client, mirror(NEAR)).await;
+    let everything = |job| Capture {
+        filter: None,
+        ..manual(job)
+    };
+    for job in 0..48 {
+        client.hold(hold(&everything(job), 60_000)).await.unwrap();
+    }
+    let refused = refusal(client.hold(hold(&everything(48), 60_000)).await);
+    assert_eq!(refused.code, ErrorCode::TooManyCaptures);
+    let load = Load::start(&host, 2000);
+    wait_for(&client, "full holds", |s| s.holds.unwrap().bytes >= 7 << 20).await;
+    sleep(Duration::from_millis(500)).await;
+    load.stop();
+    assert!(status_of(&client, "t").await.holds.unwrap().bytes <= 12 << 20);
+    client.hold(hold(&from_now("", 1000), 60_000)).await.unwrap();
+}

@@ -1,4 +1,6 @@
 //! Holds: captures that start before they have a file. Their packets wait in memory until an equal capture claims them.
+//!
+//! A hold without a trigger is that of a manual capture, whose duration counts from the claim.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use trawl_control::HoldStatus;
-use trawl_control::validation::MAX_HOLDS;
+use trawl_control::validation::{MAX_HOLDS, MAX_MANUAL_HOLDS};
 use trawl_history::{DiskRing, Spool, Spooled};
 
 use super::destination::Destination;
@@ -67,18 +69,27 @@ impl Holds {
         self: &Arc<Self>,
         (id, spec): (u64, &CaptureSpec),
         limits: HoldLimits,
-        start: impl FnOnce(HoldBuffer) -> Result<RunningCapture, EngineError>,
+        start: impl FnOnce(&CaptureSpec, HoldBuffer) -> Result<RunningCapture, EngineError>,
     ) -> Result<(), EngineError> {
         let mut entries = self.entries.lock();
         if entries.iter().any(|entry| entry.spec.selects_same_packets(spec)) {
             return Ok(());
         }
-        if entries.len() >= MAX_HOLDS {
+        let is_manual = spec.trigger_ns.is_none();
+        let of_its_kind = entries
+            .iter()
+            .filter(|entry| entry.spec.trigger_ns.is_none() == is_manual);
+        if of_its_kind.count() >= if is_manual { MAX_MANUAL_HOLDS } else { MAX_HOLDS } {
             self.refused.fetch_add(1, Ordering::Relaxed);
             return Err(EngineError::TooManyHolds);
         }
-        let (buffer, claim) = self.buffer(id, limits);
-        let running = start(buffer)?;
+        let (mut buffer, claim) = self.buffer(id, limits);
+        buffer.is_manual = is_manual;
+        let mut until_claim = spec.clone();
+        if is_manual {
+            until_claim.duration_ns += limits.lifetime.as_nanos() as u64;
+        }
+        let running = start(&until_claim, buffer)?;
         entries.push(Entry {
             spec: spec.clone(),
             running,
@@ -96,6 +107,7 @@ impl Holds {
             claims,
             deadline: Instant::now() + limits.lifetime,
             total_bytes: limits.total_bytes,
+            is_manual: false,
             chunks: VecDeque::new(),
             bytes: 0,
             spool: None,
@@ -105,7 +117,12 @@ impl Holds {
 
     /// Removes the hold of a capture. Its writer waits for the destination.
     pub fn claim(&self, spec: &CaptureSpec) -> Option<(RunningCapture, Sender<Destination>)> {
-        let entry = self.remove(|entry| entry.spec.selects_same_packets(spec))?;
+        let mut entry = self.remove(|entry| entry.spec.selects_same_packets(spec))?;
+        if spec.trigger_ns.is_none() {
+            let now = clock::realtime_ns();
+            entry.running.started_at_ns = now;
+            entry.running.window.shorten(now.saturating_add(spec.duration_ns));
+        }
         self.claimed.fetch_add(1, Ordering::Relaxed);
         Some((entry.running, entry.claim))
     }
@@ -136,6 +153,7 @@ pub(crate) struct HoldBuffer {
     claims: Receiver<Destination>,
     deadline: Instant,
     total_bytes: u64,
+    is_manual: bool,
     chunks: VecDeque<(Chunk, PacketSummary)>,
     /// Of the chunks in memory.
     bytes: u64,
@@ -184,12 +202,17 @@ impl HoldBuffer {
     fn reserve(&mut self, blocks: &[u8]) -> bool {
         // A quarter of the memory is divided in advance, so that a hold on a bulk flow cannot starve the others.
         let reserved = self.total_bytes / 4;
-        let is_reserved = self.bytes + blocks.len() as u64 <= reserved / MAX_HOLDS as u64;
+        let is_small = |holds: usize| self.bytes + blocks.len() as u64 <= reserved / holds as u64;
+        let limit = match self.is_manual {
+            false if is_small(MAX_HOLDS) => u64::MAX,
+            // Manual holds never take what is reserved for events, and the large ones leave a quarter to the small ones.
+            true if !is_small(MAX_MANUAL_HOLDS) => self.total_bytes - 2 * reserved,
+            _ => self.total_bytes - reserved,
+        };
         let grow = |before: u64| {
             let after = before + blocks.len() as u64;
             let is_checked = before / MEMORY_CHECK_BYTES == after / MEMORY_CHECK_BYTES;
-            let has_room = is_reserved || after <= self.total_bytes - reserved;
-            (has_room && (is_checked || has_free_memory())).then_some(after)
+            (after <= limit && (is_checked || has_free_memory())).then_some(after)
         };
         let fits = self
             .holds

@@ -40,7 +40,7 @@ pub(crate) struct Window {
     pub begun_ns: u64,
     /// 0 until all receive threads have reported how far back their history reaches.
     start_ns: AtomicU64,
-    /// Changes only to an earlier time, when the capture is cancelled.
+    /// Changes only to an earlier time, when the capture is cancelled or its manual hold is claimed.
     end_ns: AtomicU64,
     /// Size limit for packets: that of the file without header and closing statistics.
     room: u64,
@@ -131,6 +131,11 @@ impl Window {
         }
         self.note(reason, at_ns, message);
         self.end_ns.fetch_min(at_ns, Ordering::AcqRel);
+    }
+
+    /// Moves the regular end of the window to this earlier time.
+    pub fn shorten(&self, end_ns: u64) {
+        self.end_ns.fetch_min(end_ns, Ordering::AcqRel);
     }
 
     fn note(&self, reason: StopReason, at_ns: u64, message: Option<String>) {
