@@ -122,7 +122,7 @@ pub(crate) const INSTALLATION: &[Field] = &[
                 "filterTunnels",
                 ValueType::Bool,
                 "false",
-                "Whether filters also match packets inside VXLAN, GRE and Geneve.",
+                "Whether the filters of manual captures also match packets inside tunnels. Captures for an event always do.",
             ),
             with_default(
                 "dropDuplicates",

@@ -240,7 +240,7 @@ impl Default for Captured {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CaptureDefaults {
-    /// Whether filters also match packets inside VXLAN, GRE and Geneve.
+    /// Whether the filters of manual captures also match packets inside tunnels.
     #[serde(default)]
     pub filter_tunnels: bool,
     /// Whether frames that arrive twice are stored once.

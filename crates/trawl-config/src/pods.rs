@@ -1,5 +1,7 @@
 //! Arguments of the pods that the operator creates, one JSON text each. None of them is secret.
 
+use std::net::IpAddr;
+
 use serde::{Deserialize, Serialize};
 pub use trawl_artifact::manifest::ObjectIdentity;
 
@@ -20,7 +22,7 @@ pub struct RunnerSpec {
 }
 
 /// How the packet that caused an event is recognised.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TriggerPacket {
     /// Matches the packets of its flow in its direction.
@@ -28,6 +30,41 @@ pub struct TriggerPacket {
     /// See [`trawl_artifact::trigger_packet::digest`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
+    /// Matches the packets of its flow in the other direction.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reverse_filter: Option<String>,
+    /// Absent when the event names no protocol that Trawl knows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flow: Option<TriggerFlow>,
+    /// Whether the alert was raised at the timeout of its flow, and so has no packet of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_late: bool,
+    /// In nanoseconds since the epoch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flow_start_ns: Option<u64>,
+}
+
+/// The flow of an event, each pair with the source first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct TriggerFlow {
+    pub addresses: [IpAddr; 2],
+    /// The number in the IP header.
+    pub protocol: u8,
+    pub ports: Option<[u16; 2]>,
+}
+
+impl TriggerFlow {
+    /// The other direction.
+    #[must_use]
+    pub fn reversed(self) -> Self {
+        let [source, destination] = self.addresses;
+        Self {
+            addresses: [destination, source],
+            ports: self.ports.map(|[source, destination]| [destination, source]),
+            ..self
+        }
+    }
 }
 
 /// What to capture, and what the file says about it.

@@ -3,6 +3,7 @@
 mod adoption;
 mod blocked;
 mod cleanup;
+mod content;
 mod decide;
 mod decision;
 mod facts;
@@ -29,4 +30,4 @@ pub use facts::{
     ArtifactFact, CaptureFacts, CleanupFact, JobFact, NodeFact, ObjectsFact, RunnerFact, TapFact, TapView,
     VerifiedArtifact,
 };
-pub use recording::recording;
+pub use recording::{manual_request_ns, recording};

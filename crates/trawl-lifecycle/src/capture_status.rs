@@ -6,13 +6,15 @@ use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, R
 use trawl_api::{CaptureJobSpec, CaptureJobStatus, JobPhase, LegalHold};
 
 /// The condition types that the operator writes. The reporter writes the other two.
-const OPERATOR_CONDITIONS: [ConditionType; 6] = [
+const OPERATOR_CONDITIONS: [ConditionType; 8] = [
     ConditionType::Accepted,
     ConditionType::TargetReady,
     ConditionType::ArtifactVerified,
     ConditionType::Downloadable,
     ConditionType::RetentionEnforced,
     ConditionType::MirrorComplete,
+    ConditionType::EventCaptured,
+    ConditionType::WindowCovered,
 ];
 
 /// `completedAt + retention`, or the end of a legal hold if that is later. The default retention is 30 days.

@@ -44,6 +44,10 @@ pub async fn write(ctx: &Context, job: &CaptureJob, status: &CaptureJobStatus) -
         return Ok(false);
     }
     ctx.metrics.transition(&stored, status);
+    // The event of a restored job was counted when it was captured.
+    if adopted_uid(&job.metadata).is_none() {
+        ctx.metrics.event_captured(status);
+    }
     Ok(true)
 }
 
@@ -62,6 +66,18 @@ pub async fn announce(ctx: &Context, job: &CaptureJob, status: &CaptureJobStatus
     ctx.events
         .publish(job, phase == JobPhase::Failed, reason, "Capture", &message)
         .await;
+    // The Event of a failure without a file has said it all.
+    let has_new_file = phase != JobPhase::Expired && status.artifact.is_some();
+    if let Some(warning) = status.content_warning().filter(|_| has_new_file) {
+        let (reason, detail) = (warning.reason.as_str(), warning.message.as_str());
+        tracing::warn!(
+            capturejob = job.name_any(),
+            reason,
+            detail,
+            "a capture may lack packets"
+        );
+        ctx.events.publish(job, true, reason, "Verify", detail).await;
+    }
 }
 
 /// What has happened when a job gets the phase of `status`.

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use parking_lot::Mutex;
-use trawl_api::{CaptureJobStatus, FailureReason, JobPhase, StopReason};
+use trawl_api::{CaptureJobStatus, ConditionType, FailureReason, JobPhase, StopReason, conditions};
+use trawl_artifact::verdict::Finding;
 use trawl_serve::metrics::metrics::counter::Counter;
 use trawl_serve::metrics::metrics::family::Family;
 use trawl_serve::metrics::metrics::gauge::Gauge;
@@ -41,6 +42,15 @@ const RESULTS: [&str; 2] = ["ok", "error"];
 const SECONDS: [f64; 12] = [0.05, 0.1, 0.25, 0.5, 1.0, 2.0, 3.0, 5.0, 10.0, 30.0, 120.0, 600.0];
 const LAGS: [f64; 8] = [1.0, 10.0, 60.0, 600.0, 3600.0, 7200.0, 86_400.0, 604_800.0];
 
+fn verdict_labels(finding: Finding) -> [(&'static str, &'static str); 2] {
+    let result = match finding.is_captured() {
+        Some(true) => "found",
+        Some(false) => "missing",
+        None => "unknown",
+    };
+    [("result", result), ("reason", finding.as_str())]
+}
+
 /// The metrics of the operator. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Metrics {
@@ -49,6 +59,7 @@ pub struct Metrics {
     transitions: Labelled<1>,
     failures: Labelled<1>,
     stops: Labelled<1>,
+    verdicts: Labelled<2>,
     start_seconds: Histogram,
     downloadable_seconds: Histogram,
     /// Phase changes that waited for the audit ledger.
@@ -84,6 +95,7 @@ impl Metrics {
             transitions: Family::default(),
             failures: Family::default(),
             stops: Family::default(),
+            verdicts: Family::default(),
             start_seconds: seconds(),
             downloadable_seconds: seconds(),
             held: Counter::default(),
@@ -116,6 +128,9 @@ impl Metrics {
         for reason in FailureReason::ALL {
             drop(self.failures.get_or_create(&[("reason", reason.as_str())]));
         }
+        for finding in Finding::ALL {
+            drop(self.verdicts.get_or_create(&verdict_labels(*finding)));
+        }
         for bound in StopReason::ALL {
             drop(self.stops.get_or_create(&[("bound", bound.as_str())]));
         }
@@ -143,6 +158,11 @@ impl Metrics {
             "capture_stops",
             "Captures that ended, by the bound or error that ended them",
             self.stops.clone(),
+        );
+        r.register(
+            "capture_verdicts",
+            "Captures for an event, by whether they hold its packets",
+            self.verdicts.clone(),
         );
         r.register(
             "capture_start_seconds",
@@ -249,6 +269,20 @@ impl Metrics {
         }
     }
 
+    /// Counts the verdict on a capture for an event that has entered the phase of `status`.
+    pub fn event_captured(&self, status: &CaptureJobStatus) {
+        let has_ended = matches!(status.phase, Some(JobPhase::Completed | JobPhase::Failed));
+        let finding =
+            conditions::find(&status.conditions, ConditionType::EventCaptured).and_then(|condition| {
+                Finding::ALL
+                    .iter()
+                    .find(|finding| finding.as_str() == condition.reason)
+            });
+        if let Some(finding) = finding.filter(|_| has_ended) {
+            self.verdicts.get_or_create(&verdict_labels(*finding)).inc();
+        }
+    }
+
     /// Counts a verified object.
     pub fn verified(&self, bytes: u64, took: Duration) {
         self.verified_bytes.inc_by(bytes);
@@ -293,6 +327,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn verdict_is_counted_when_the_capture_ends_and_not_when_it_expires() {
+        let registry = metrics::Metrics::default();
+        let operator = Metrics::new(&registry);
+        for phase in ["Completed", "Expired"] {
+            let condition = serde_json::json!({"type": "EventCaptured", "status": "False", "reason": "PacketsLost",
+                "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+            let status = serde_json::json!({"phase": phase, "conditions": [condition]});
+            operator.event_captured(&serde_json::from_value(status).unwrap());
+        }
+        let line = "trawl_capture_verdicts_total{result=\"missing\",reason=\"PacketsLost\"} 1";
+        assert!(registry.text().contains(line));
+    }
+
+    #[test]
     fn all_labels_exist_from_the_start() {
         let registry = metrics::Metrics::default();
         let operator = Metrics::new(&registry);
@@ -302,6 +350,7 @@ mod tests {
             "trawl_capture_transitions_total{phase=\"Expired\"} 0",
             "trawl_capture_failures_total{reason=\"ArtifactMismatch\"} 0",
             "trawl_capture_stops_total{bound=\"Size\"} 0",
+            "trawl_capture_verdicts_total{result=\"missing\",reason=\"FlowNotOnTap\"} 0",
             "trawl_retention_overdue 0",
             "trawl_leading 0",
         ] {

@@ -104,17 +104,33 @@ async fn attempt(
         .map_err(|e| StartError::Final(Failure::internal(format!("capture file: {}", e.kind()))))?;
     let mut request = status.adapt(request::request(job, request::now_ns()));
     if !status.features.contains(&Feature::LongPreTrigger) {
-        // An older captured allows five minutes. Trims only the lead: if the job itself asks for more, captured refuses it.
-        request.pre_trigger_ms = request
-            .pre_trigger_ms
-            .min(job.pre_trigger_ms.max(SHORT_PRE_TRIGGER_MS));
+        // An older captured allows five minutes. The capture of an event is better short than refused; a manual one is
+        // refused if the job itself asks for more.
+        let required = if job.trigger_ns.is_some() {
+            0
+        } else {
+            job.pre_trigger_ms
+        };
+        request.pre_trigger_ms = request.pre_trigger_ms.min(required.max(SHORT_PRE_TRIGGER_MS));
     }
     if job.drop_duplicates && !request.drop_duplicates {
         tracing::warn!(version = %status.daemon_version, "captured cannot drop duplicates, and keeps them; update it");
     }
-    let lead_ms = request.pre_trigger_ms - job.pre_trigger_ms;
+    let asked_ms = request.pre_trigger_ms;
     let (mut replies, cancel) = client.capture(request, file).await.map_err(|e| start_error(&e))?;
-    let started = wait_for_start(&mut replies, &cancel, progress, sigterm).await?;
+    let mut started = wait_for_start(&mut replies, &cancel, progress, sigterm).await?;
+    // The manifest shows the window of the job, so that a shortened one is seen as not covered.
+    let trimmed_ns = job.pre_trigger_ms.saturating_sub(asked_ms) * 1_000_000;
+    started.requested_from_ns = started.requested_from_ns.saturating_sub(trimmed_ns);
+    let before_ms = match job.asked_ns {
+        // The window of a claimed hold began when the sensor learnt of the request.
+        Some(_) => started
+            .started_at_ns
+            .saturating_sub(started.requested_from_ns)
+            .div_ceil(1_000_000),
+        None => asked_ms,
+    };
+    let lead_ms = before_ms.saturating_sub(job.pre_trigger_ms);
     let last_reply = wait_for_end(
         &mut replies,
         &cancel,

@@ -5,6 +5,7 @@ use std::fs::File;
 use jiff::Timestamp;
 use trawl_artifact::outcome::{FailureReason, StopReason};
 use trawl_artifact::progress::{CaptureEnded, ProgressBody};
+use trawl_artifact::verdict::Verdict;
 use trawl_artifact::verify::timestamp;
 use trawl_artifact::{Measured, text};
 use trawl_config::pods::RecordingSpec;
@@ -13,7 +14,7 @@ use trawl_pcapng::FileSummary;
 use crate::capture::{CaptureRun, LastReply};
 use crate::capture_file::MeasuredFile;
 use crate::manifest::CaptureEnd;
-use crate::{Failure, Progress, capture_file, trigger_packet};
+use crate::{Failure, Progress, capture_file, manifest, trigger_packet};
 
 /// A file that is to be stored.
 pub(crate) struct CheckedFile {
@@ -41,8 +42,8 @@ pub(crate) async fn check_file(
             };
             let found = blocking(file, capture_file::measure).await?;
             let contents = compare(ended, &found);
-            let measured = match contents {
-                Ok(_) => mark_trigger_packet(spec, &end, file, found.measured).await?,
+            let measured = match &contents {
+                Ok(_) => judge_event(spec, run, &end, file, found.measured).await?,
                 Err(_) => found.measured,
             };
             progress(ended_record(&end, ended.packets, &measured));
@@ -58,14 +59,17 @@ pub(crate) async fn check_file(
         LastReply::Ended(ended) => {
             let problem = ended.message.as_deref().unwrap_or("captured gave no reason");
             let problem = format!("the capture failed: {}", text::clean(problem, 256));
-            salvage(spec, file, progress, problem, Some(ended)).await
+            salvage(spec, run, file, progress, problem, Some(ended)).await
         }
-        LastReply::Missing(problem) => salvage(spec, file, progress, text::clean(problem, 256), None).await,
+        LastReply::Missing(problem) => {
+            salvage(spec, run, file, progress, text::clean(problem, 256), None).await
+        }
     }
 }
 
 async fn salvage(
     spec: &RecordingSpec,
+    run: &CaptureRun,
     file: &File,
     progress: Progress<'_>,
     problem: String,
@@ -91,7 +95,7 @@ async fn salvage(
         summary: ended.filter(|_| whole).cloned(),
         salvaged: !whole,
     };
-    let measured = mark_trigger_packet(spec, &end, file, found.measured).await?;
+    let measured = judge_event(spec, run, &end, file, found.measured).await?;
     progress(ended_record(&end, contents.packets, &measured));
     Ok(CheckedFile {
         end,
@@ -101,22 +105,29 @@ async fn salvage(
     })
 }
 
-/// Comments the trigger packet, and measures the file again if that has changed it.
-async fn mark_trigger_packet(
+/// Writes into the capture of an event whether it holds the packets of that event, and measures it again.
+async fn judge_event(
     spec: &RecordingSpec,
+    run: &CaptureRun,
     end: &CaptureEnd,
     file: &File,
     before: Measured,
 ) -> Result<Measured, Failure> {
-    let Some((packet, event_ns)) = spec.trigger_packet.clone().zip(spec.trigger_ns) else {
+    // A file without the placeholder has no room for a verdict, and readers take it for not checked.
+    let has_room = before
+        .salvageable
+        .comments
+        .contains(&Verdict::placeholder().to_comment());
+    let Some(event_ns) = spec.trigger_ns.filter(|_| has_room) else {
         return Ok(before);
     };
-    let is_cut_short = end.stop_reason != StopReason::Duration;
-    let mark = move |file: &mut File| match trigger_packet::mark(file, &packet, event_ns, is_cut_short)? {
-        true => Ok(capture_file::measure(file)?.measured),
-        false => Ok(before),
+    let manifest = manifest::build(spec, run, end, &before, &before.salvageable);
+    let spec = spec.clone();
+    let judge = move |file: &mut File| {
+        trigger_packet::judge(file, &spec, event_ns, &manifest)?;
+        Ok(capture_file::measure(file)?.measured)
     };
-    blocking(file, mark).await
+    blocking(file, judge).await
 }
 
 fn ended_record(end: &CaptureEnd, packet_count: u64, measured: &Measured) -> ProgressBody {

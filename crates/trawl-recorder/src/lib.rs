@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::progress::ProgressBody;
+use trawl_artifact::verdict::Verdict;
 use trawl_config::pods::RecordingSpec;
 
 pub use failure::Failure;
@@ -42,6 +43,8 @@ pub struct Recording {
     pub manifest: Manifest,
     /// Why the file is partial.
     pub problem: Option<String>,
+    /// Whether the file holds the packets of its event. `None` for a manual capture.
+    pub verdict: Option<Verdict>,
 }
 
 impl Recorder {
@@ -59,8 +62,12 @@ impl Recorder {
         request::check(spec)?;
         let run = capture::capture(spec, self, &capture_file::create(path)?, progress, sigterm).await?;
         let checked = check::check_file(spec, &run, &capture_file::open(path)?, progress).await?;
+        let manifest = manifest::build(spec, &run, &checked.end, &checked.measured, &checked.contents);
+        let comments = &checked.measured.salvageable.comments;
+        let verdict = Verdict::of_file(comments, manifest.packet_count, Some(&manifest));
         Ok(Recording {
-            manifest: manifest::build(spec, &run, &checked.end, &checked.measured, &checked.contents),
+            manifest,
+            verdict,
             problem: checked.problem,
         })
     }

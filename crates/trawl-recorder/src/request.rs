@@ -1,11 +1,13 @@
 //! Turns a recording's spec into the request to captured.
 
 use trawl_artifact::text::clean;
+use trawl_artifact::trigger_packet;
+use trawl_artifact::verdict::Verdict;
 use trawl_config::pods::{ObjectIdentity, RecordingSpec};
 use trawl_control::validation::{self, MAX_COMMENT_BYTES};
 use trawl_control::{Capture, ChecksumAlgorithm, ClientError, TapIdentity};
 
-use crate::{Failure, trigger_packet};
+use crate::Failure;
 
 /// Checks the bounds before anything is started: a mistake of the operator must not fill the disk.
 pub(crate) fn check(spec: &RecordingSpec) -> Result<(), Failure> {
@@ -13,9 +15,8 @@ pub(crate) fn check(spec: &RecordingSpec) -> Result<(), Failure> {
         .map_err(|refusal| Failure::from(&ClientError::Refused(refusal)))
 }
 
-/// Longest lead, in milliseconds. A start usually takes a second. After a slow one, for example when an image was pulled,
-/// a longer lead would displace live traffic.
-const MAX_LEAD_MS: u64 = 5_000;
+/// Longest lead of a manual capture, in milliseconds: as long as its hold waits for it.
+const MAX_LEAD_MS: u64 = validation::MAX_HOLD_MS;
 
 /// Least time that a window begins before its event, in milliseconds. An analyzer stamps the copy of a packet, and Hubble
 /// the report of a drop, so an event is later than its packet: by up to 60 ms with several queues, more on a busy node.
@@ -57,6 +58,7 @@ pub fn request(spec: &RecordingSpec, now_ns: u64) -> Capture {
             .iter()
             .map(|_| trigger_packet::NOT_FOUND.into()),
     );
+    comments.extend(spec.trigger_ns.map(|_| Verdict::placeholder().to_comment()));
     Capture {
         tap: tap_identity(&spec.tap),
         filter: spec.filter.clone(),
@@ -127,7 +129,12 @@ mod tests {
         assert_eq!(window(&spec, MS), (None, 0), "clocks differ");
         spec.pre_trigger_ms = 10;
         assert_eq!(window(&spec, 5 * MS), (None, 13));
-        assert_eq!(window(&spec, 60_000 * MS), (None, 10 + MAX_LEAD_MS));
+        assert_eq!(
+            window(&spec, 60_002 * MS),
+            (None, 60_010),
+            "a pod that takes a minute"
+        );
+        assert_eq!(window(&spec, 600_000 * MS), (None, 10 + MAX_LEAD_MS));
         spec.pre_trigger_ms = validation::MAX_PRE_TRIGGER_MS;
         assert_eq!(window(&spec, 60_000 * MS), (None, validation::MAX_PRE_TRIGGER_MS));
     }

@@ -1,159 +1,161 @@
-//! Finds the packet that caused the event, and comments it.
+//! Finds the packet that caused the event in a capture file.
+
+mod probe;
+#[cfg(test)]
+mod tests;
 
 use std::fs::File;
 use std::io::{self, BufReader, Seek};
 
-use trawl_artifact::trigger_packet::{COMMENT, digest};
-use trawl_config::pods::TriggerPacket;
-use trawl_filter::{Options, mirrored_frame};
-use trawl_pcapng::{PacketReader, comment};
+use trawl_artifact::manifest::Manifest;
+use trawl_artifact::trigger_packet::{COMMENT, NOT_FOUND, digest};
+use trawl_artifact::verdict::{Search, TriggerMatch, Verdict};
+use trawl_artifact::verify::timestamp;
+use trawl_config::pods::{RecordingSpec, TriggerPacket};
+use trawl_filter::decode::{self, Packets, Problem};
+use trawl_filter::{Filter, Options, mirrored_frame};
+use trawl_pcapng::{Packet, PacketReader, comment};
 
-/// In the section header until the packet is found, whose comment then takes its bytes.
-pub(crate) const NOT_FOUND: &str =
-    "trawl trigger packet not found: it was filtered, lost, or not in the window";
 const BY_DIGEST: &str = "matched by the headers in the alert";
 const BY_TIME: &str = "the last of its flow before the event";
-/// How long before its event a packet is searched for.
-const BEFORE_NS: u64 = 2_000_000_000;
-/// An analyzer with a socket of its own on the interface may stamp a packet before captured does.
-const AFTER_NS: u64 = 1_000_000;
+/// How far from its event a packet is searched for, unless the alert is late.
+const SEARCH_NS: u64 = 2_000_000_000;
+/// Two stamps of one packet, by captured and by an analyzer with a socket of its own, differ by less than this.
+const SAME_STAMP_NS: u64 = 100_000;
 
-/// Returns whether the packet was found. `is_cut_short`: the file ends before its window does.
-pub(crate) fn mark(
+/// Comments the trigger packet, and writes the verdict into the section header. The file keeps its size.
+pub(crate) fn judge(
     mut file: &File,
-    wanted: &TriggerPacket,
+    spec: &RecordingSpec,
     event_ns: u64,
-    is_cut_short: bool,
-) -> io::Result<bool> {
+    manifest: &Manifest,
+) -> io::Result<()> {
     file.rewind()?;
-    let Some((end, how)) = find(file, wanted, event_ns, is_cut_short) else {
-        return Ok(false);
+    let wanted = spec.trigger_packet.as_ref();
+    let candidates = wanted
+        .ok_or("the event names no flow")
+        .and_then(|wanted| Ok((wanted, Candidates::find(file, wanted, event_ns)?)));
+    let (trigger, mark) = match &candidates {
+        Ok((wanted, candidates)) => candidates.best(wanted, spec.drop_duplicates),
+        Err(why) => (TriggerMatch::NotSearched(why), None),
     };
-    comment::move_to_packet(file, NOT_FOUND, end, &format!("{COMMENT}: {how}"))?;
-    Ok(true)
+    let search = Search {
+        event: timestamp(event_ns).unwrap_or(manifest.started_at),
+        is_late: wanted.is_some_and(|wanted| wanted.is_late),
+        flow_start: wanted.and_then(|wanted| timestamp(wanted.flow_start_ns?)),
+        trigger,
+        has_flow: Some(candidates.is_ok_and(|(_, candidates)| candidates.has_flow)),
+        is_excluded: probe::is_excluded(spec),
+    };
+    let verdict = search.judge(manifest);
+    if let Some((end, how)) = mark.filter(|_| verdict.finding.is_captured() != Some(false)) {
+        comment::move_to_packet(file, NOT_FOUND, end, &format!("{COMMENT}: {how}"))?;
+    }
+    comment::replace(file, &Verdict::placeholder().to_comment(), &verdict.to_comment())
 }
 
-/// Where the packet's block ends, and how it was recognised.
-fn find(
-    file: &File,
-    wanted: &TriggerPacket,
-    event_ns: u64,
-    is_cut_short: bool,
-) -> Option<(u64, &'static str)> {
+fn compile(text: &str, tunnels: bool) -> Option<Filter> {
     let options = Options {
         literal: false,
-        tunnels: true,
+        tunnels,
     };
-    let flow = trawl_filter::compile_with(&wanted.filter, &options).ok()?.filter;
-    let mut packets = PacketReader::open(BufReader::new(file)).ok()?;
-    let (mut by_digest, mut by_time) = (None, None);
-    let mut reaches_event = !is_cut_short;
-    while let Some(packet) = packets.next_packet().ok()? {
-        let stamp_ns = packet.time_ns?;
-        reaches_event |= stamp_ns >= event_ns;
-        if stamp_ns > event_ns.saturating_add(AFTER_NS) {
-            break;
-        }
-        if stamp_ns < event_ns.saturating_sub(BEFORE_NS) {
-            continue;
-        }
-        let frame = mirrored_frame(&packet.data).unwrap_or(&packet.data);
-        if wanted
-            .digest
-            .as_ref()
-            .is_some_and(|wanted| *wanted == digest(frame))
-        {
-            by_digest = Some((packets.position(), BY_DIGEST));
-        }
-        // EVE has microseconds.
-        if stamp_ns / 1000 <= event_ns / 1000 && flow.matches(&packet.data, packet.wire_length) {
-            by_time = Some((packets.position(), BY_TIME));
-        }
-    }
-    by_digest.or(by_time.filter(|_| reaches_event))
+    Some(trawl_filter::compile_with(text, &options).ok()?.filter)
 }
 
-#[cfg(test)]
-mod tests {
-    use std::io::Write;
+/// The packets of a file that may have caused an event, each as the offset where its block ends.
+#[derive(Default)]
+struct Candidates {
+    /// Has the headers that the alert logged.
+    by_digest: Option<u64>,
+    /// Belongs to the flow, and has the time of the event.
+    by_stamp: Option<u64>,
+    /// The last one of the flow before the event.
+    by_time: Option<u64>,
+    /// Whether snaplen has shortened `by_time`, whose digest may then differ from that in the alert.
+    is_cut: bool,
+    has_flow: bool,
+    /// Whether snaplen has cut a packet inside its headers, so that its flow is not known.
+    has_cut_headers: bool,
+}
 
-    use etherparse::PacketBuilder;
-    use trawl_pcapng::write::{self, FileHeader};
-
-    use super::*;
-    use crate::capture_file::measure;
-
-    const MS: u64 = 1_000_000;
-
-    /// Even numbers go to port 80.
-    fn frame(number: u64) -> Vec<u8> {
-        let builder = PacketBuilder::ethernet2([2; 6], [4; 6]).ipv4([10, 0, 0, 1], [10, 0, 0, 2], 9);
-        let (mut frame, payload) = (Vec::new(), number.to_be_bytes().repeat(100));
-        builder
-            .udp(7, 80 + (number % 2) as u16)
-            .write(&mut frame, &payload)
-            .unwrap();
-        frame
-    }
-
-    /// Marks a file with one packet a millisecond that was full after a second. Returns the comments by packet number.
-    fn comments(queue: Option<u32>, named: Option<u64>, event_ms: u64) -> Vec<(u64, String)> {
-        let comments = &["first".into(), NOT_FOUND.into()];
-        let mut bytes = write::header(&FileHeader {
-            comments,
-            ..FileHeader::default()
-        });
-        for (number, frame) in (0..1000).map(|number| (number, frame(number))) {
-            write::packet_head(&mut bytes, number * MS, frame.len(), frame.len() as u32, queue);
-            bytes.extend(&frame);
-            write::packet_tail(&mut bytes, frame.len(), queue);
+impl Candidates {
+    /// The error says why the file cannot be searched.
+    fn find(file: &File, wanted: &TriggerPacket, event_ns: u64) -> Result<Self, &'static str> {
+        const UNREADABLE: &str = "its packets cannot be read";
+        let compile = |text| compile(text, true).ok_or("no filter describes the flow of the event");
+        let forward = compile(&wanted.filter)?;
+        let reverse = wanted.reverse_filter.as_deref().map(compile).transpose()?;
+        let mut packets = PacketReader::open(BufReader::new(file)).map_err(|_| UNREADABLE)?;
+        let mut found = Self::default();
+        while let Some(packet) = packets.next_packet().map_err(|_| UNREADABLE)? {
+            let stamp_ns = packet.time_ns.ok_or(UNREADABLE)?;
+            if found.by_digest.is_some() && stamp_ns > event_ns.saturating_add(SAME_STAMP_NS) {
+                break;
+            }
+            let matches = |filter: &Filter| filter.matches(&packet.data, packet.wire_length);
+            let is_forward = matches(&forward);
+            let is_of_flow = is_forward || reverse.as_ref().is_some_and(matches);
+            let is_near = stamp_ns.abs_diff(event_ns) <= SEARCH_NS;
+            let end = Some(packets.position());
+            found.has_flow |= is_of_flow;
+            found.has_cut_headers |= is_near && !is_of_flow && has_cut_headers(&packet);
+            if (is_of_flow || is_near) && has_digest(&packet.data, wanted) {
+                found.by_digest = end;
+            }
+            // EVE has microseconds.
+            let is_before = stamp_ns / 1000 <= event_ns / 1000;
+            let may_be_trigger = if wanted.is_late {
+                is_of_flow
+            } else {
+                is_forward && is_near
+            };
+            if may_be_trigger && is_before {
+                (found.by_time, found.is_cut) = (end, is_cut(&packet));
+            }
+            let has_event_time = !wanted.is_late && stamp_ns.abs_diff(event_ns) <= SAME_STAMP_NS;
+            if is_forward && has_event_time && (is_before || found.by_stamp.is_none()) {
+                found.by_stamp = end;
+            }
         }
-        let mut file = tempfile::tempfile().unwrap();
-        file.write_all(&bytes).unwrap();
-        let wanted = TriggerPacket {
-            filter: "dst port 80".into(),
-            digest: named.map(|number| digest(&frame(number))),
-        };
-        let is_marked = mark(&file, &wanted, event_ms * MS, true).unwrap();
-
-        let measured = measure(&mut file).unwrap().measured;
-        assert_eq!(measured.size_bytes, bytes.len() as u64);
-        assert_eq!(
-            measured.contents.unwrap().comments,
-            comments[..2 - usize::from(is_marked)]
-        );
-        file.rewind().unwrap();
-        let mut packets = PacketReader::open(file).unwrap();
-        let comment = |number| {
-            let packet = packets.next_packet().unwrap().unwrap();
-            assert_eq!(packet.data, frame(number));
-            Some((number, packet.comment?.trim_end().into()))
-        };
-        (0..1000).filter_map(comment).collect()
+        Ok(found)
     }
 
-    #[test]
-    fn marks_the_named_packet_although_later_ones_precede_the_event() {
-        for (queue, number) in [(None, 0), (None, 900), (Some(3), 900)] {
-            assert_eq!(
-                comments(queue, Some(number), 951),
-                [(number, format!("{COMMENT}: {BY_DIGEST}"))]
-            );
-        }
-    }
-
-    #[test]
-    fn falls_back_to_the_last_packet_of_the_flow() {
-        for named in [None, Some(5000)] {
-            assert_eq!(
-                comments(None, named, 951),
-                [(950, format!("{COMMENT}: {BY_TIME}"))]
-            );
+    /// How well the best one fits, where it ends, and how it was recognised.
+    fn best(
+        &self,
+        wanted: &TriggerPacket,
+        drops_duplicates: bool,
+    ) -> (TriggerMatch, Option<(u64, &'static str)>) {
+        // Otherwise the file would have a packet with the digest. A dropped duplicate can differ from its original.
+        let digest_decides = wanted.digest.is_some() && !wanted.is_late && !self.is_cut && !drops_duplicates;
+        match (self.by_digest, self.by_stamp, self.by_time) {
+            (Some(end), ..) => (TriggerMatch::Exact, Some((end, BY_DIGEST))),
+            (_, Some(end), _) => (TriggerMatch::Exact, Some((end, BY_TIME))),
+            (.., Some(end)) if !digest_decides => (TriggerMatch::ByTime, Some((end, BY_TIME))),
+            _ if self.has_cut_headers && !self.has_flow => {
+                (TriggerMatch::NotSearched("snaplen has cut their headers"), None)
+            }
+            _ => (TriggerMatch::Missing, None),
         }
     }
+}
 
-    #[test]
-    fn file_says_when_the_packet_is_missing() {
-        assert_eq!(comments(None, None, 1500), []);
-    }
+fn is_cut(packet: &Packet) -> bool {
+    packet.data.len() < packet.wire_length as usize
+}
+
+fn has_cut_headers(packet: &Packet) -> bool {
+    is_cut(packet) && decode::problem(&packet.data, packet.wire_length) == Some(Problem::Truncated)
+}
+
+/// Of a packet in a tunnel, Suricata logs only the inner one.
+fn has_digest(frame: &[u8], wanted: &TriggerPacket) -> bool {
+    let Some(wanted) = wanted.digest.as_deref() else {
+        return false;
+    };
+    digest(mirrored_frame(frame).unwrap_or(frame)) == wanted
+        || Packets::of(frame).any(|packet| {
+            digest(packet.network()) == wanted
+                || packet.ethernet().is_some_and(|inner| digest(inner) == wanted)
+        })
 }

@@ -126,6 +126,7 @@ async fn capture_and_store(
     let Recording {
         mut manifest,
         problem,
+        ..
     } = recorder
         .record(&job.recording, &path, &progress, sigterm.clone())
         .await?;

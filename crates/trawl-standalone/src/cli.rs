@@ -41,7 +41,7 @@ pub struct Args {
     /// Memory for the packets before an alert, such as 512Mi [default: that of trawl-captured]
     #[arg(long, value_name = "SIZE", value_parser = history_bytes)]
     pub history: Option<u64>,
-    /// Lets filters match packets inside VXLAN, GRE and Geneve, whose inner addresses alerts name
+    /// Has no effect: filters always match packets inside tunnels, whose inner addresses alerts name
     #[arg(long)]
     pub filter_tunnels: bool,
     /// Socket of a trawl-captured to wait for [default: /run/trawl/captured.sock if one listens there]

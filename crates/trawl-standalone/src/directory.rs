@@ -87,7 +87,7 @@ impl Directory {
         Ok(job)
     }
 
-    /// Has `record` fill the file of a job, and ends the job. Returns a line about the result.
+    /// Has `record` fill the file of a job, and ends the job. Returns a line about the result, and another with its warning.
     pub async fn record(
         &self,
         mut job: CaptureJob,
@@ -117,6 +117,7 @@ impl Directory {
     ) -> anyhow::Result<String> {
         let (part, capture) = (self.file(job, PART), self.file(job, CAPTURE));
         let mut summary = "finished before the restart".to_owned();
+        let mut warning = None;
         // The manifest is written first, so that no capture is ever without one.
         if !self.file(job, MANIFEST).exists() {
             self.rename_interrupted(job)?;
@@ -125,10 +126,20 @@ impl Directory {
             tokio::fs::File::open(&part).await?.sync_all().await?;
             write_durably(&self.file(job, MANIFEST), &recording.manifest.to_json()?)?;
             summary = summarize(job, &recording);
+            warning = recording.verdict.and_then(|verdict| verdict.warning());
         }
         ignore_missing(fs::rename(part, &capture))?;
         File::open(&self.path)?.sync_all()?;
-        Ok(format!("{summary}: {}", capture.display()))
+        let mut lines = format!("{summary}: {}", capture.display());
+        if let Some(warning) = warning {
+            tracing::warn!(
+                capture = name(job),
+                warning,
+                "a capture may lack the packets of its alert"
+            );
+            lines += &format!("\n{}: warning: {warning}", name(job));
+        }
+        Ok(lines)
     }
 
     /// Saves what a crash or a full disk has left. The first such file has the packets before the alert.
@@ -168,7 +179,12 @@ impl Directory {
     }
 }
 
-fn summarize(job: &CaptureJob, Recording { manifest, problem }: &Recording) -> String {
+fn summarize(
+    job: &CaptureJob,
+    Recording {
+        manifest, problem, ..
+    }: &Recording,
+) -> String {
     if manifest.covers_nothing() {
         return "failed, the window was over before the history began".into();
     }

@@ -9,6 +9,7 @@ use trawl_api::conditions::ObservedCondition;
 use trawl_api::{CaptureJobSpec, CaptureJobStatus, LegalHold, NetworkTapStatus, TapType};
 use trawl_artifact::manifest::DiskPart;
 use trawl_artifact::outcome::Outcome;
+use trawl_artifact::verdict::Verdict;
 
 use super::decision::Transition;
 use crate::timing::Timing;
@@ -131,6 +132,10 @@ pub struct VerifiedArtifact {
     pub sha256: String,
     /// From the manifest; `Failed` is a partial capture.
     pub outcome: Outcome,
+    /// From the file: whether it holds the packets of its event.
+    pub verdict: Option<Verdict>,
+    /// From the manifest: where the window was to begin.
+    pub requested_from: Timestamp,
     /// From the manifest: where the history let the capture begin, when that is later than requested.
     pub late_start: Option<Timestamp>,
     /// From the manifest: packets that were lost at any stage.

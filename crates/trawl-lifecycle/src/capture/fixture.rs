@@ -61,6 +61,8 @@ pub(crate) fn verified(outcome: Outcome) -> VerifiedArtifact {
         size_bytes: 900,
         sha256: "ab".repeat(32),
         outcome,
+        verdict: None,
+        requested_from: Timestamp::UNIX_EPOCH,
         late_start: None,
         lost: 0,
         disk: None,

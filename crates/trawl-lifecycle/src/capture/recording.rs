@@ -1,9 +1,14 @@
 //! What is recorded for a CaptureJob. A hold is claimed only by an equal capture, so both come from here.
 
+use std::net::IpAddr;
+use std::time::Duration;
+
+use k8s_openapi::jiff::Timestamp;
 use trawl_api::names::REQUESTER_ANNOTATION;
-use trawl_api::{CaptureJob, GoDuration, TriggerSnapshot};
+use trawl_api::{CaptureJob, FlowSnapshot, GoDuration, TriggerSnapshot};
 use trawl_config::installation::CaptureDefaults;
-use trawl_config::pods::{ObjectIdentity, RecordingSpec, TriggerPacket};
+use trawl_config::pods::{ObjectIdentity, RecordingSpec, TriggerFlow, TriggerPacket};
+use trawl_policy::Protocol;
 
 use super::trigger;
 
@@ -19,13 +24,13 @@ pub fn recording(job: &CaptureJob, tap: ObjectIdentity, defaults: CaptureDefault
         tap,
         node: spec.target_node.clone().unwrap_or_default(),
         filter: spec.filter.clone(),
-        // Hubble names pods, whose addresses an overlay network carries inside tunnels.
-        filter_tunnels: defaults.filter_tunnels || event.is_some_and(|event| event.hubble.is_some()),
+        // Suricata names the flow inside a tunnel, and Hubble names pods, whose packets an overlay network carries in one.
+        filter_tunnels: defaults.filter_tunnels || event.is_some(),
         drop_duplicates: defaults.drop_duplicates,
         duration_ms: spec.duration.as_millis(),
         max_size_bytes: spec.max_size.bytes(),
         snaplen: u32::try_from(spec.snaplen).unwrap_or(0),
-        trigger_ns: event.and_then(|event| u64::try_from(event.event_time.0.as_nanosecond()).ok()),
+        trigger_ns: event.and_then(|event| nanoseconds(event.event_time.0)),
         asked_ns: None,
         pre_trigger_ms: spec.pre_trigger.as_ref().map_or(0, GoDuration::as_millis),
         trigger: trigger::policy_line(job)
@@ -41,24 +46,128 @@ pub fn recording(job: &CaptureJob, tap: ObjectIdentity, defaults: CaptureDefault
     }
 }
 
+/// Time from which packets belong to a manual request, in nanoseconds since the epoch. `None` for the job of an event.
+///
+/// The creation time has whole seconds, rounded down, and no packet from before the request may be in the file.
+pub fn manual_request_ns(job: &CaptureJob, now: Timestamp) -> Option<u64> {
+    let created = job.metadata.creation_timestamp.as_ref();
+    let requested = created.map_or(now, |created| now.min(created.0 + Duration::from_secs(1)));
+    nanoseconds(requested).filter(|_| job.spec.trigger.is_none())
+}
+
+fn nanoseconds(time: Timestamp) -> Option<u64> {
+    time.as_nanosecond().try_into().ok()
+}
+
 fn trigger_packet(event: &TriggerSnapshot) -> Option<TriggerPacket> {
-    let flow = event.flow.as_ref()?;
-    let mut tests = vec![
-        format!("src host {}", flow.source_ip.as_ref()?),
-        format!("dst host {}", flow.destination_ip.as_ref()?),
-    ];
-    let protocol = flow
-        .protocol
-        .as_ref()
-        .and_then(|name| trawl_policy::Protocol::parse(name).ok());
-    tests.extend(protocol.map(|protocol| protocol.word().into()));
-    tests.extend(flow.source_port.map(|port| format!("src port {port}")));
-    tests.extend(flow.destination_port.map(|port| format!("dst port {port}")));
+    let (flow, alert) = (event.flow.as_ref()?, event.suricata.as_ref());
+    let address = |text: &Option<String>| text.as_ref()?.parse::<IpAddr>().ok();
+    let addresses = [address(&flow.source_ip)?, address(&flow.destination_ip)?];
+    let unverified = alert.and_then(|alert| address(&alert.unverified_ip));
+    let protocol = flow.protocol.as_ref().and_then(|name| Protocol::parse(name).ok());
+    let ports = ports(flow, protocol);
+    let filter = |sides: [&str; 2]| {
+        let hosts = sides.into_iter().zip(addresses);
+        let hosts = hosts
+            .filter(|(_, address)| Some(*address) != unverified)
+            .map(|(side, address)| match address {
+                // An event names an IPv4 address also for IPv6 packets that have it in mapped form.
+                IpAddr::V4(_) => format!("({side} host {address} or {side} host ::ffff:{address})"),
+                IpAddr::V6(_) => format!("{side} host {address}"),
+            });
+        let ports = sides.into_iter().zip(ports.into_iter().flatten());
+        let tests = hosts
+            .chain(protocol.map(|protocol| protocol.word().into()))
+            .chain(ports.map(|(side, port)| format!("{side} port {port}")));
+        Vec::from_iter(tests).join(" and ")
+    };
     Some(TriggerPacket {
-        filter: tests.join(" and "),
-        digest: event
-            .suricata
-            .as_ref()
-            .and_then(|alert| alert.packet_digest.clone()),
+        filter: filter(["src", "dst"]),
+        reverse_filter: Some(filter(["dst", "src"])),
+        digest: alert.and_then(|alert| alert.packet_digest.clone()),
+        flow: protocol.map(|protocol| TriggerFlow {
+            addresses,
+            protocol: number(protocol),
+            ports,
+        }),
+        is_late: alert.is_some_and(|alert| alert.late == Some(true)),
+        flow_start_ns: alert.and_then(|alert| nanoseconds(alert.flow_start.as_ref()?.0)),
     })
+}
+
+/// Suricata states the port 0 for protocols that have none.
+fn ports(flow: &FlowSnapshot, protocol: Option<Protocol>) -> Option<[u16; 2]> {
+    let port = |port: Option<i32>| u16::try_from(port?).ok();
+    let has_ports = matches!(protocol?, Protocol::Tcp | Protocol::Udp | Protocol::Sctp);
+    Some([port(flow.source_port)?, port(flow.destination_port)?])
+        .filter(|ports| has_ports && *ports != [0, 0])
+}
+
+fn number(protocol: Protocol) -> u8 {
+    match protocol {
+        Protocol::Icmp => 1,
+        Protocol::Tcp => 6,
+        Protocol::Udp => 17,
+        Protocol::Icmp6 => 58,
+        Protocol::Sctp => 132,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::capture::fixture::Fixture;
+
+    fn packet(flow: Value, alert: Value) -> TriggerPacket {
+        let time = "2026-01-02T03:04:05Z";
+        let event = json!({"source": "SuricataAlert", "fingerprint": "", "eventTime": time, "observedAt": time,
+            "flow": flow, "suricata": alert});
+        let packet = trigger_packet(&serde_json::from_value(event).unwrap()).unwrap();
+        for filter in [&packet.filter, packet.reverse_filter.as_ref().unwrap()] {
+            trawl_filter::compile(filter).unwrap();
+        }
+        packet
+    }
+
+    #[test]
+    fn only_captures_for_events_look_inside_tunnels_by_default() {
+        for (fixture, expected) in [(Fixture::policy(), true), (Fixture::new(), false)] {
+            let tap = serde_json::from_value(json!({"namespace": "n", "name": "t", "uid": "u"})).unwrap();
+            let spec = recording(
+                &CaptureJob::new("j", fixture.spec),
+                tap,
+                CaptureDefaults::default(),
+            );
+            assert_eq!(spec.filter_tunnels, expected);
+        }
+    }
+
+    #[test]
+    fn search_leaves_out_an_address_from_an_http_header() {
+        let flow = json!({"sourceIP": "10.0.0.1", "sourcePort": 5, "destinationIP": "10.0.0.2", "destinationPort": 80,
+            "protocol": "TCP"});
+        let alert = json!({"ruleID": 1, "severity": 1, "unverifiedIP": "10.0.0.1", "late": true,
+            "flowStart": "1970-01-01T00:00:01Z"});
+        let packet = packet(flow, alert);
+        assert_eq!(
+            packet.reverse_filter.unwrap(),
+            "(src host 10.0.0.2 or src host ::ffff:10.0.0.2) and tcp and dst port 5 and src port 80"
+        );
+        assert_eq!(
+            (packet.is_late, packet.flow_start_ns),
+            (true, Some(1_000_000_000))
+        );
+    }
+
+    #[test]
+    fn search_tests_no_ports_of_protocols_that_have_none() {
+        for (protocol, word) in [("IPv6-ICMP", " and icmp6"), ("ESP", "")] {
+            let flow = json!({"sourceIP": "fd00::1", "sourcePort": 0, "destinationIP": "fd00::2", "destinationPort": 0,
+                "protocol": protocol});
+            let expected = format!("src host fd00::1 and dst host fd00::2{word}");
+            assert_eq!(packet(flow, Value::Null).filter, expected);
+        }
+    }
 }

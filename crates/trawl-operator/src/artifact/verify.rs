@@ -11,6 +11,7 @@ use trawl_artifact::Verifier;
 use trawl_artifact::keys::{capture_key, manifest_key};
 use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
 use trawl_artifact::signature::TrustedKeys;
+use trawl_artifact::verdict::Verdict;
 use trawl_artifact::verify::VerifyReport;
 use trawl_config::installation::Installation;
 use trawl_lifecycle::capture::{ArtifactFact, VerifiedArtifact};
@@ -82,6 +83,8 @@ async fn read_back(
         size_bytes: report.size_bytes,
         sha256: report.sha256,
         outcome: manifest.outcome,
+        verdict: Verdict::of_file(&report.file.comments, report.packet_count, Some(&manifest)),
+        requested_from: manifest.requested_from,
         late_start: (manifest.covered_from > manifest.requested_from).then_some(manifest.covered_from),
         lost: manifest.lost().unwrap_or(0),
         disk: manifest.disk.clone(),

@@ -17,7 +17,7 @@ use trawl_config::installation::Installation;
 use trawl_config::pods::{ObjectIdentity, RunnerSpec, capture_objects_name};
 use trawl_config::signing::PRIVATE_KEY_FILE;
 use trawl_config::store::{StoreBackend, WEB_IDENTITY_DIRECTORY};
-use trawl_lifecycle::capture::recording;
+use trawl_lifecycle::capture::{manual_request_ns, recording};
 use trawl_lifecycle::timing::{START_BUDGET, STOP_BUDGET, UPLOAD_BUDGET};
 
 use crate::dependents::{OWNER_ANNOTATION, labels, metadata, rule};
@@ -49,13 +49,6 @@ pub struct JobBuilder<'a> {
     pub now: Timestamp,
 }
 
-/// Time from which packets belong to a manual request. The creation time has whole seconds, rounded down, and no packet
-/// from before the request may be in the file.
-fn requested_at(job: &CaptureJob, now: Timestamp) -> Timestamp {
-    let created = job.metadata.creation_timestamp.as_ref();
-    created.map_or(now, |created| now.min(created.0 + Duration::from_secs(1)))
-}
-
 impl JobBuilder<'_> {
     /// Metadata of all objects of this capture.
     pub fn metadata(&self) -> ObjectMeta {
@@ -79,9 +72,7 @@ impl JobBuilder<'_> {
     /// The specification that the runner gets.
     pub fn runner_spec(&self) -> RunnerSpec {
         let mut recording = recording(self.job, self.tap.clone(), self.config.capture);
-        if self.job.spec.trigger.is_none() {
-            recording.asked_ns = u64::try_from(requested_at(self.job, self.now).as_nanosecond()).ok();
-        }
+        recording.asked_ns = manual_request_ns(self.job, self.now);
         RunnerSpec {
             recording,
             upload_budget_ms: UPLOAD_BUDGET.as_millis() as u64,

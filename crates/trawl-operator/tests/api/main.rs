@@ -17,5 +17,6 @@ mod store;
 mod support;
 mod sweep;
 mod taps;
+mod verdict;
 mod watches;
 mod webhooks;

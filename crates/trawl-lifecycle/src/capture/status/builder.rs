@@ -9,6 +9,7 @@ use trawl_api::{
 };
 
 use super::{capture_phase, ever_created, initial_conditions, reported_phase};
+use crate::capture::content;
 use crate::capture::facts::{CaptureFacts, JobFact, TapView, VerifiedArtifact};
 use crate::capture::failure::failed_phase;
 use crate::capture::readiness::{NotReady, readiness};
@@ -145,6 +146,9 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
         self.status.phase = Some(JobPhase::Failed);
         self.status.completed_at = Some(Time(self.completed_at));
         self.set_retention_enforced("no artifact is stored");
+        if self.status.artifact.is_none() {
+            self.conditions.extend(content::of_failure(self.facts, reason));
+        }
     }
 
     /// Ends in `Completed`.
@@ -199,6 +203,7 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
             parts.join("; "),
         );
         self.conditions.extend(artifact.mirror_condition.clone());
+        self.conditions.extend(content::of_artifact(self.facts, artifact));
     }
 
     /// Sets the deadline of a stored artifact, counted from the completion.

@@ -1,0 +1,209 @@
+//! Conditions on what a capture file holds: the packets of its event, or the window of its manual request.
+
+use std::time::Duration;
+
+use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, Reason};
+use trawl_api::{FailureReason, GoDuration, Outcome, TriggerSnapshot};
+use trawl_artifact::verdict::{Finding, Verdict};
+
+use super::facts::{CaptureFacts, VerifiedArtifact};
+use super::trigger::{manual_shortfalls, why_not_on_interface};
+
+/// A manual window begins at most this long after the creation time, which is rounded down to whole seconds.
+const MAX_REQUEST_DELAY: Duration = Duration::from_secs(2);
+
+/// The condition of a capture whose file was verified.
+pub(super) fn of_artifact(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Option<ObservedCondition> {
+    match (&f.spec.trigger, &artifact.verdict) {
+        (Some(trigger), _) => Some(event_captured(&verdict(trigger, artifact))),
+        // A job that was made from a stored capture does not name the event, but its file does.
+        (None, Some(verdict)) => Some(event_captured(verdict)),
+        // The time of the request is not stored with the capture.
+        (None, None) if f.adopts => None,
+        (None, None) => Some(window_covered(f, artifact)),
+    }
+}
+
+/// The condition of a capture for an event that has failed without a file.
+pub(super) fn of_failure(f: &CaptureFacts<'_>, failure: FailureReason) -> Option<ObservedCondition> {
+    let message = format!("no file was stored: the capture failed with {failure}; see status.failure");
+    (f.spec.trigger.is_some() && !f.adopts)
+        .then(|| event_captured(&Verdict::new(Finding::CaptureFailed, message)))
+}
+
+/// The verdict in the file, with what only the CaptureJob knows.
+fn verdict(trigger: &TriggerSnapshot, artifact: &VerifiedArtifact) -> Verdict {
+    let stored = artifact
+        .verdict
+        .clone()
+        .unwrap_or_else(|| match artifact.packet_count {
+            0 => Verdict::new(Finding::TriggerPacketMissing, "the file is empty"),
+            _ => Verdict::new(
+                Finding::NotChecked,
+                "the file was not searched for the packets of the event",
+            ),
+        });
+    match why_not_on_interface(trigger) {
+        Some(why) if stored.finding.is_captured() == Some(false) => Verdict::new(
+            Finding::FlowNotOnTap,
+            format!("the dropped packet is not in the file: {why}"),
+        ),
+        _ => stored,
+    }
+}
+
+fn event_captured(verdict: &Verdict) -> ObservedCondition {
+    let status = match verdict.finding.is_captured() {
+        Some(true) => ConditionStatus::True,
+        Some(false) => ConditionStatus::False,
+        None => ConditionStatus::Unknown,
+    };
+    let reason = Reason::from_wire(verdict.finding.as_str()).unwrap_or(Reason::NotChecked);
+    ObservedCondition::new(ConditionType::EventCaptured, status, reason, &verdict.message)
+}
+
+fn window_covered(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> ObservedCondition {
+    let condition = |status, reason, message| {
+        ObservedCondition::new(ConditionType::WindowCovered, status, reason, message)
+    };
+    let pre_trigger = f
+        .spec
+        .pre_trigger
+        .as_ref()
+        .map_or(Duration::ZERO, GoDuration::get);
+    let since_request = artifact.requested_from.duration_since(f.created_at).as_secs_f64();
+    let skipped = since_request + pre_trigger.as_secs_f64();
+    let is_late = skipped > MAX_REQUEST_DELAY.as_secs_f64();
+    let has_gaps = artifact.disk.as_ref().is_some_and(|disk| !disk.gaps.is_empty());
+    let has_failed = artifact.outcome == Outcome::Failed;
+    let causes = [
+        (is_late, Reason::StartedLate),
+        (artifact.late_start.is_some() || has_gaps, Reason::HistoryTooShort),
+        (
+            artifact.full_at.is_some_and(|at| at < artifact.run_period.start),
+            Reason::SizeLimitReached,
+        ),
+        (artifact.lost > 0, Reason::PacketsLost),
+        (has_failed, Reason::CaptureFailed),
+    ];
+    let Some((_, reason)) = causes.into_iter().find(|(holds, _)| *holds) else {
+        let message = format!("the file covers the time from {:.3} on", artifact.window.start);
+        return condition(ConditionStatus::True, Reason::WindowCovered, message);
+    };
+    let late = is_late.then(|| format!("the pod started so late that the first {skipped:.0} s are missing"));
+    let failed = has_failed.then(|| "the capture failed before its end".to_owned());
+    let parts = Vec::from_iter(late.into_iter().chain(manual_shortfalls(artifact)).chain(failed));
+    condition(
+        ConditionStatus::False,
+        reason,
+        format!(
+            "the file lacks a part of the requested window: {}",
+            parts.join("; ")
+        ),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use trawl_api::JobPhase;
+    use trawl_api::conditions::find;
+
+    use super::*;
+    use crate::capture::ArtifactFact;
+    use crate::capture::fixture::{Fixture, at, verified};
+
+    /// Phase, and status, reason and message of the condition.
+    fn decide(mut fixture: Fixture, artifact: VerifiedArtifact, type_: ConditionType) -> (JobPhase, String) {
+        fixture.artifact = ArtifactFact::Verified(artifact.into());
+        let status = fixture.decide().status.unwrap();
+        let found = find(&status.conditions, type_).unwrap();
+        let kept = crate::capture_status::operator_part(&status, 9);
+        assert!(
+            find(&kept.conditions, type_).is_some(),
+            "outlives a new retention"
+        );
+        let text = format!("{} {}: {}", found.status, found.reason, found.message);
+        (status.phase.unwrap(), text)
+    }
+
+    #[test]
+    fn every_finding_becomes_its_reason_and_leaves_the_phase() {
+        for (finding, adopts) in Finding::ALL.iter().flat_map(|f| [(*f, false), (*f, true)]) {
+            let artifact = VerifiedArtifact {
+                verdict: Some(Verdict::new(finding, "why")),
+                run_period: at(-9)..at(0),
+                ..verified(Outcome::Succeeded)
+            };
+            let status = match finding {
+                Finding::TriggerPacketFound | Finding::FlowFound => "True",
+                Finding::NotChecked => "Unknown",
+                _ => "False",
+            };
+            let fixture = Fixture {
+                adopts,
+                ..if adopts { Fixture::new() } else { Fixture::policy() }
+            };
+            assert_eq!(
+                decide(fixture, artifact, ConditionType::EventCaptured),
+                (JobPhase::Completed, format!("{status} {finding}: why"))
+            );
+        }
+    }
+
+    #[test]
+    fn file_without_a_verdict_is_never_taken_for_found() {
+        for (packet_count, start) in [(7, "Unknown NotChecked"), (0, "False TriggerPacketMissing")] {
+            let artifact = VerifiedArtifact {
+                packet_count,
+                ..verified(Outcome::Succeeded)
+            };
+            let (_, text) = decide(Fixture::policy(), artifact, ConditionType::EventCaptured);
+            assert!(text.starts_with(start), "{text}");
+        }
+    }
+
+    #[test]
+    fn failure_without_a_file_has_not_captured_its_event() {
+        let mut fixture = Fixture::policy();
+        fixture.spec.target_node = None;
+        let status = fixture.decide().status.unwrap();
+        let warning = status.content_warning().unwrap();
+        assert_eq!((&*warning.status, &*warning.reason), ("False", "CaptureFailed"));
+    }
+
+    #[test]
+    fn manual_capture_says_whether_its_window_was_kept() {
+        type Change = fn(&mut VerifiedArtifact);
+        let table: [(Change, &str, &str); 6] = [
+            (|_| {}, "True WindowCovered", "covers"),
+            (|a| a.full_at = Some(at(65)), "True WindowCovered", "covers"),
+            (|a| a.requested_from = at(30), "False StartedLate", "first 30 s"),
+            (
+                |a| a.late_start = Some(at(58)),
+                "False HistoryTooShort",
+                "2.0 s back",
+            ),
+            (
+                |a| a.full_at = Some(at(20)),
+                "False SizeLimitReached",
+                "40.0 s before",
+            ),
+            (|a| a.lost = 3, "False PacketsLost", "3 packets"),
+        ];
+        for (change, start, words) in table {
+            let mut artifact = VerifiedArtifact {
+                requested_from: at(1),
+                run_period: at(60)..at(70),
+                ..verified(Outcome::Succeeded)
+            };
+            change(&mut artifact);
+            let fixture = Fixture {
+                created_at: at(0),
+                ..Fixture::new()
+            };
+            let (phase, text) = decide(fixture, artifact, ConditionType::WindowCovered);
+            assert!(text.starts_with(start) && text.contains(words), "{text}");
+            assert_eq!(phase, JobPhase::Completed);
+        }
+    }
+}

@@ -1,0 +1,180 @@
+use std::io::Write;
+
+use serde_json::json;
+use trawl_artifact::verdict::Finding::{self, *};
+use trawl_config::pods::TriggerFlow;
+use trawl_fixtures::capture::{FIRST_PACKET_NS, manifest};
+use trawl_fixtures::encapsulations::{Conversation, Encapsulation};
+use trawl_pcapng::write::{self, FileHeader};
+
+use super::*;
+use crate::capture_file::measure;
+
+const MS: u64 = 1_000_000;
+/// The packet of the conversation that has the text.
+const REQUEST: usize = 3;
+
+/// A capture with one frame a millisecond, and an alert about the conversation.
+struct Case {
+    frames: Vec<Vec<u8>>,
+    snaplen: usize,
+    queue: Option<u32>,
+    spec: RecordingSpec,
+    /// Since the first frame.
+    event_ns: u64,
+}
+
+impl Case {
+    /// The alert is stamped after the last frame, and has no digest.
+    fn new(nesting: &[Encapsulation]) -> Self {
+        let Conversation { client, server } = Conversation::IP4;
+        let identity = json!({"namespace": "n", "name": "x", "uid": "u"});
+        let spec = json!({"job": identity, "tap": identity, "node": "n", "durationMs": 1000, "maxSizeBytes": 1 << 20,
+            "snaplen": 0, "filter": "host 192.0.2.1", "filterTunnels": true});
+        let mut spec: RecordingSpec = serde_json::from_value(spec).unwrap();
+        spec.trigger_packet = Some(TriggerPacket {
+            filter: "src host 192.0.2.1 and dst port 7000".into(),
+            reverse_filter: Some("dst host 192.0.2.1 and src port 7000".into()),
+            flow: Some(TriggerFlow {
+                addresses: [client.ip(), server.ip()],
+                protocol: 6,
+                ports: Some([client.port(), server.port()]),
+            }),
+            ..TriggerPacket::default()
+        });
+        Self {
+            frames: Conversation::IP4.frames(nesting),
+            snaplen: usize::MAX,
+            queue: None,
+            spec,
+            event_ns: 50 * MS,
+        }
+    }
+
+    fn alert(&mut self) -> &mut TriggerPacket {
+        self.spec.trigger_packet.as_mut().unwrap()
+    }
+
+    /// The alert logs the request from its IP header on, as for a tunnel.
+    fn with_digest(mut self) -> Self {
+        self.alert().digest = Some(digest(&Conversation::IP4.frames(&[])[REQUEST][14..]));
+        self
+    }
+
+    /// The finding in the file, and the number and the comment of the marked packet.
+    fn judge(&self) -> (Finding, Option<(usize, String)>) {
+        let comments = &[NOT_FOUND.into(), Verdict::placeholder().to_comment()];
+        let mut bytes = write::header(&FileHeader {
+            comments,
+            ..FileHeader::default()
+        });
+        let kept = |frame: &[u8]| frame[..frame.len().min(self.snaplen)].to_vec();
+        for (number, frame) in (0..).zip(&self.frames) {
+            let (stamp_ns, data) = (FIRST_PACKET_NS + number * MS, kept(frame));
+            write::packet_head(&mut bytes, stamp_ns, data.len(), frame.len() as u32, self.queue);
+            bytes.extend(&data);
+            write::packet_tail(&mut bytes, data.len(), self.queue);
+        }
+        let mut file = tempfile::tempfile().unwrap();
+        file.write_all(&bytes).unwrap();
+        let manifest = manifest("n", "x", "u", &bytes);
+        judge(&file, &self.spec, FIRST_PACKET_NS + self.event_ns, &manifest).unwrap();
+
+        let measured = measure(&mut file).unwrap().measured;
+        assert_eq!(measured.size_bytes, bytes.len() as u64);
+        let contents = measured.contents.unwrap();
+        file.rewind().unwrap();
+        let (mut packets, mut marks) = (PacketReader::open(file).unwrap(), Vec::new());
+        for (number, frame) in self.frames.iter().enumerate() {
+            let packet = packets.next_packet().unwrap().unwrap();
+            assert_eq!(packet.data, kept(frame));
+            marks.extend(packet.comment.map(|text| (number, text.trim_end().to_owned())));
+        }
+        assert_eq!(contents.comments.len() + marks.len(), 2, "{marks:?}");
+        let verdict = Verdict::of_file(&contents.comments, contents.packets, None).unwrap();
+        (verdict.finding, marks.pop())
+    }
+}
+
+fn marked(finding: Finding, number: usize, how: &str) -> (Finding, Option<(usize, String)>) {
+    (finding, Some((number, format!("{COMMENT}: {how}"))))
+}
+
+#[test]
+fn finds_the_logged_packet_in_every_encapsulation() {
+    let nested = [Encapsulation::Mpls, Encapsulation::Vxlan, Encapsulation::Gtp];
+    for nesting in Encapsulation::ALL.chunks(1).chain([&nested[..]]) {
+        let found = Case::new(nesting).with_digest().judge();
+        assert_eq!(
+            found,
+            marked(TriggerPacketFound, REQUEST, BY_DIGEST),
+            "{nesting:?}"
+        );
+    }
+}
+
+#[test]
+fn finds_a_logged_frame_whatever_addresses_the_alert_names() {
+    for (queue, number) in [(None, 0), (Some(3), REQUEST)] {
+        let mut case = Case::new(&[Encapsulation::Pppoe]);
+        case.alert().digest = Some(digest(&case.frames[number]));
+        (case.queue, case.alert().filter) = (queue, "host 10.9.9.9".into());
+        assert_eq!(case.judge(), marked(TriggerPacketFound, number, BY_DIGEST));
+    }
+}
+
+#[test]
+fn other_packets_of_the_flow_do_not_pass_for_the_logged_one() {
+    let mut case = Case::new(&[]).with_digest();
+    case.frames.remove(REQUEST);
+    assert_eq!(case.judge(), (TriggerPacketMissing, None));
+}
+
+#[test]
+fn packet_with_the_time_of_the_alert_needs_no_equal_bytes() {
+    let mut case = Case::new(&[]);
+    (case.alert().digest, case.event_ns) = (Some("other".into()), 3 * MS);
+    assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, BY_TIME));
+}
+
+#[test]
+fn without_a_usable_digest_the_last_packet_before_the_event_counts() {
+    let mut case = Case::new(&[Encapsulation::Gre]);
+    case.event_ns = 9 * MS / 2;
+    assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, BY_TIME));
+    let mut case = case.with_digest();
+    case.snaplen = 84;
+    assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, BY_TIME));
+}
+
+#[test]
+fn only_a_late_alert_is_matched_with_old_packets() {
+    let mut case = Case::new(&[Encapsulation::Vxlan]);
+    case.frames.truncate(5);
+    case.event_ns = 604_000 * MS;
+    assert_eq!(case.judge(), (TriggerPacketMissing, None));
+    case.alert().is_late = true;
+    assert_eq!(case.judge(), marked(FlowFound, 4, BY_TIME));
+}
+
+#[test]
+fn missing_flow_is_blamed_on_the_filter_only_if_that_excludes_it() {
+    let mut case = Case::new(&[]);
+    let other = Conversation::IP6.frames(&[]);
+    for frames in [other, Vec::new()] {
+        case.frames = frames;
+        for (filter, finding) in [("tcp port 7000", FlowNotOnTap), ("udp", FilterExcludesFlow)] {
+            case.spec.filter = Some(filter.into());
+            assert_eq!(case.judge(), (finding, None), "{filter}");
+        }
+    }
+}
+
+#[test]
+fn file_that_cannot_be_searched_is_not_checked() {
+    let mut case = Case::new(&[Encapsulation::Vxlan]);
+    case.snaplen = 70;
+    assert_eq!(case.judge(), (NotChecked, None));
+    case.spec.trigger_packet = None;
+    assert_eq!(case.judge(), (NotChecked, None));
+}
