@@ -1,4 +1,4 @@
-//! Places holds at captured, so that the packets before an event outlast the start of its capture.
+//! Places holds at captured, so that the packets of an event or a manual request outlast the start of the capture pod.
 //!
 //! The sensor runs the worker's engine on its own alerts, and so places a hold without waiting for the worker.
 
@@ -15,10 +15,10 @@ use trawl_api::CaptureJob;
 use trawl_config::installation::CaptureDefaults;
 use trawl_config::pods::tap_objects_name;
 use trawl_control::Hold;
-use trawl_control::validation::{MAX_HOLD_MS, MAX_HOLDS};
+use trawl_control::validation::{MAX_HOLD_MS, MAX_HOLDS, MAX_MANUAL_HOLDS};
 use trawl_events::Observation;
 use trawl_events::event::Event;
-use trawl_lifecycle::capture::recording;
+use trawl_lifecycle::capture::{manual_request_ns, recording};
 use trawl_lifecycle::policy::orders::{ArmedPolicies, POLICIES_KEY};
 use trawl_lifecycle::policy::{Engine, Outcome, Policy, ResolvedTap};
 use trawl_recorder::request::{now_ns, request};
@@ -35,7 +35,7 @@ pub struct Holds {
 impl Holds {
     /// The task places the holds until it is dropped.
     pub fn new(sensor: &Sensor) -> (Self, impl Future<Output = ()>) {
-        let (jobs, queue) = mpsc::channel(MAX_HOLDS * 2);
+        let (jobs, queue) = mpsc::channel((MAX_HOLDS + MAX_MANUAL_HOLDS) * 2);
         let holds = Self {
             engine: Arc::default(),
             jobs,
@@ -108,7 +108,9 @@ impl Holds {
 }
 
 async fn place(sensor: &Sensor, job: &CaptureJob, defaults: CaptureDefaults) {
-    let capture = request(&recording(job, sensor.spec.tap.clone(), defaults), now_ns());
+    let mut spec = recording(job, sensor.spec.tap.clone(), defaults);
+    spec.asked_ns = manual_request_ns(job, Timestamp::now());
+    let capture = request(&spec, now_ns());
     if let Err(error) = sensor
         .captured
         .hold(Hold {

@@ -8,8 +8,9 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use kube::runtime::watcher::Event;
 use tokio::sync::{Notify, oneshot};
-use trawl_api::{CaptureJob, CapturePolicy, NetworkTap};
+use trawl_api::{CaptureJob, CapturePolicy, NetworkTap, adopted_uid};
 use trawl_kube::watch::{cache, config, events};
+use trawl_lifecycle::policy::orders::Order;
 use trawl_lifecycle::policy::{Policy, ResolvedTap};
 
 use crate::leader::Term;
@@ -68,6 +69,9 @@ async fn watch_jobs(term: &Term, listed: &Notify) {
     let mut changes = events(term.api::<CaptureJob>(), config());
     let mut unlisted = BTreeSet::new();
     while let Some(change) = changes.next().await {
+        if let Event::Apply(job) | Event::InitApply(job) = &change {
+            order_manual_hold(term, job);
+        }
         let engine = &mut term.worker.state.lock().engine;
         match change {
             Event::Init => unlisted = engine.history.job_names(),
@@ -83,5 +87,19 @@ async fn watch_jobs(term: &Term, listed: &Notify) {
                 listed.notify_one();
             }
         }
+    }
+}
+
+/// Has the sensor save the packets of a new manual capture while its pod starts.
+fn order_manual_hold(term: &Term, job: &CaptureJob) {
+    let is_new = job.status.is_none() && job.metadata.deletion_timestamp.is_none();
+    if !is_new || job.spec.trigger.is_some() || adopted_uid(&job.metadata).is_some() {
+        return;
+    }
+    let tap = term.worker.state.lock().taps.get(&job.spec.tap_ref.name).cloned();
+    if let (Some(uid), Some(node)) = (tap.and_then(|tap| tap.uid()), &job.spec.target_node) {
+        term.worker
+            .orders
+            .add(&uid, node, Order::Hold(Box::new(job.clone())));
     }
 }

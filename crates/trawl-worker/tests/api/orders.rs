@@ -2,8 +2,8 @@
 
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
-use trawl_api::CapturePolicy;
-use trawl_api::names::DRILL_ANNOTATION;
+use trawl_api::names::{CAPTURE_UID_ANNOTATION, DRILL_ANNOTATION};
+use trawl_api::{CaptureJob, CapturePolicy};
 use trawl_lifecycle::policy::drill;
 use trawl_lifecycle::policy::orders::{DrillReport, Order, Poll};
 
@@ -113,5 +113,31 @@ async fn drill_is_ordered_and_its_failure_is_recorded() -> Result<()> {
     })
     .await;
     assert_eq!((result.id, result.problem.as_deref()), (id, Some(problem)));
+    site.end().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_manual_job_gets_a_hold_and_a_restored_one_does_not() -> Result<()> {
+    let (site, sensor) = Site::new().await?;
+    let worker = site.start_leader(&sensor, short_timers()).await?;
+    worker.push(&sensor, &sensor.alert(1)).await?;
+    let of_event = site.jobs().await?.remove(0).spec;
+    let spec = serde_json::json!({"tapRef": of_event.tap_ref, "targetNode": of_event.target_node, "duration": "1s",
+        "maxSize": "1Mi"});
+    for (name, adopted) in [("restored", Some("earlier")), ("manual", None)] {
+        let mut job = CaptureJob::new(name, serde_json::from_value(spec.clone())?);
+        job.annotations_mut()
+            .extend(adopted.map(|uid| (CAPTURE_UID_ANNOTATION.into(), uid.into())));
+        site.api::<CaptureJob>().create(&Default::default(), &job).await?;
+    }
+    let held = async || {
+        let orders = worker.poll(&sensor, &Poll::default()).await.ok()?;
+        let manual = orders.into_iter().filter_map(|(_, order)| match order {
+            Order::Hold(job) if job.spec.trigger.is_none() => Some(job.name_any()),
+            _ => None,
+        });
+        Some(Vec::from_iter(manual)).filter(|names| !names.is_empty())
+    };
+    assert_eq!(wait::until_some("a manual hold", held).await, ["manual"]);
     site.end().await
 }
