@@ -201,7 +201,7 @@ fn without_manifest(fields: &mut Vec<Field>, view: &View) {
 
 /// Comments of the file and of packets that name the reason of the capture.
 fn reasons(fields: &mut Vec<Field>, view: &View) {
-    let told = ["CaptureJob", "NetworkTap", "node", "requester"];
+    let told = ["CaptureJob", "NetworkTap", "node", "requester", "verdict"];
     let mut name = "Why";
     for comment in &view.measured.salvageable.comments {
         let ours = comment.strip_prefix(COMMENT_PREFIX);
@@ -226,6 +226,9 @@ fn reasons(fields: &mut Vec<Field>, view: &View) {
             None => "not in the file",
         };
         field(fields, name, words);
+    }
+    if let Some(verdict) = view.verdict() {
+        field(fields, "Verdict", verdict.to_string());
     }
 }
 

@@ -13,6 +13,7 @@ pub mod table;
 mod tally;
 mod text;
 mod timeline;
+mod verdict;
 mod view;
 mod warnings;
 

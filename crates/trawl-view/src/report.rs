@@ -45,6 +45,11 @@ pub fn report(view: &View, most: usize) -> Value {
         "annex": view.annex,
         "problems": view.problems,
         "warnings": view.warnings(),
+        "verdict": view.verdict().map(|verdict| json!({
+            "captured": verdict.finding.is_captured(),
+            "reason": verdict.finding.as_str(),
+            "message": verdict.message,
+        })),
         "comments": file.comments,
         "packetComments": view.tally.comments.iter()
             .map(|(at, text)| json!({"time": time(*at), "text": text})).collect::<Vec<_>>(),

@@ -5,6 +5,12 @@ use crate::View;
 impl View {
     /// One sentence for each, without control characters.
     pub fn warnings(&self) -> Vec<String> {
+        let verdict = self.verdict().and_then(|verdict| verdict.warning());
+        verdict.into_iter().chain(self.file_warnings()).collect()
+    }
+
+    /// The warnings without that of [`Self::verdict`].
+    pub fn file_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         let untranslated = &self.tally.untranslated;
         if untranslated.total() > 0 {

@@ -8,6 +8,7 @@ use serde_json::json;
 use trawl_api::CaptureJob;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::text::clean;
+use trawl_artifact::verdict::Verdict;
 use trawl_artifact::verify::{compare, timestamp};
 use trawl_artifact::{Measured, Verifier};
 
@@ -51,6 +52,9 @@ pub async fn run(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Fai
         None => output::line(&text(&args.file, &measured, &compared_with))?,
     }
     if problems.is_empty() {
+        if let Reference::Manifest(manifest, _) = &reference {
+            warn_of_missing_event(&args.file, manifest);
+        }
         if args.output.is_none() {
             output::line(match reference {
                 Reference::Nothing => "valid: every block was read; give --manifest or --job to compare it",
@@ -94,6 +98,25 @@ async fn reference(cluster_args: &ClusterArgs, args: &VerifyArgs) -> Result<Refe
 }
 
 /// Reads a capture file to its end.
+/// Prints a warning if a verified file says that it lacks the packets of its event.
+pub fn warn_of_missing_event(path: &Path, manifest: &Manifest) {
+    // The longest section header.
+    const HEADER_BYTES: u64 = 64 << 10;
+    let (mut head, mut verifier) = (Vec::new(), Verifier::new());
+    if File::open(path)
+        .and_then(|file| file.take(HEADER_BYTES).read_to_end(&mut head))
+        .is_err()
+    {
+        return;
+    }
+    verifier.push(&head);
+    let comments = verifier.measure().salvageable.comments;
+    let verdict = Verdict::of_file(&comments, manifest.packet_count, Some(manifest));
+    if let Some(verdict) = verdict.filter(|verdict| verdict.finding.is_captured() == Some(false)) {
+        eprintln!("warning: {verdict}");
+    }
+}
+
 fn measure(path: &Path) -> Result<Measured, Failure> {
     let fail = |error: std::io::Error| Failure::usage(format!("cannot read {}: {error}", path.display()));
     let mut file = File::open(path).map_err(fail)?;

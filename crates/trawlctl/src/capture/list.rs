@@ -5,7 +5,7 @@ use kube::core::Request;
 use kube::{Client, Resource};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use trawl_api::CaptureJob;
+use trawl_api::{CaptureJob, ConditionType, Reason};
 
 use crate::Failure;
 use crate::cli::{CaptureListArgs, ClusterArgs, Format};
@@ -54,15 +54,28 @@ pub async fn summaries(client: &Client, namespace: &str, fields: &str) -> kube::
         )
         .body(Vec::new());
     let table: Table = client.request(request.map_err(kube::Error::HttpError)?).await?;
-    let summary = |row: &Row| {
+    let rows = table.rows.iter().flatten();
+    rows.map(|row| table.summary(row))
+        .collect::<Result<_, _>>()
+        .map_err(kube::Error::SerdeError)
+}
+
+impl Table {
+    fn summary(&self, row: &Row) -> serde_json::Result<CaptureJob> {
         let cell = |name| {
-            row.cells.get(
-                table
-                    .column_definitions
-                    .iter()
-                    .position(|column| column.name == name)?,
-            )
+            let mut columns = self.column_definitions.iter();
+            row.cells.get(columns.position(|column| column.name == name)?)
         };
+        let conditions = [
+            ("Event", ConditionType::EventCaptured),
+            ("Window", ConditionType::WindowCovered),
+        ];
+        let conditions = conditions.into_iter().filter_map(|(column, type_)| {
+            Some(condition(
+                type_,
+                cell(column)?.as_str().filter(|text| !text.is_empty())?,
+            ))
+        });
         serde_json::from_value(json!({
             "metadata": {"name": cell("Name"), "creationTimestamp": cell("Created")},
             "spec": {
@@ -70,11 +83,56 @@ pub async fn summaries(client: &Client, namespace: &str, fields: &str) -> kube::
                 // Required, and not shown.
                 "duration": "1s", "maxSize": "1Mi",
             },
-            "status": {"phase": cell("Phase"), "sizeBytes": cell("Size"), "retentionDeadline": cell("Expires")},
+            "status": {"phase": cell("Phase"), "sizeBytes": cell("Size"), "retentionDeadline": cell("Expires"),
+                "conditions": Vec::from_iter(conditions)},
         }))
-    };
-    let rows = table.rows.iter().flatten();
-    rows.map(summary)
-        .collect::<Result<_, _>>()
-        .map_err(kube::Error::SerdeError)
+    }
+}
+
+/// The condition of which a column has only the reason.
+fn condition(type_: ConditionType, reason: &str) -> Value {
+    let good = [
+        Reason::TriggerPacketFound,
+        Reason::FlowFound,
+        Reason::WindowCovered,
+    ];
+    let is_good = good.iter().any(|good| good.as_str() == reason);
+    json!({
+        "type": type_.as_str(), "status": if is_good { "True" } else { "False" }, "reason": reason,
+        // Required, and not shown.
+        "message": "", "lastTransitionTime": "1970-01-01T00:00:00Z",
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::resource::Printable;
+
+    #[test]
+    fn list_warns_of_captures_that_lack_packets() {
+        let names = ["Name", "Type", "Tap", "Event", "Window"].map(|name| json!({"name": name}));
+        let table: Table = serde_json::from_value(json!({"columnDefinitions": names})).unwrap();
+        let column = CaptureJob::COLUMNS
+            .iter()
+            .position(|name| *name == "WARNING")
+            .unwrap();
+        for (event, window, shown) in [
+            (Some("FlowNotOnTap"), None, "FlowNotOnTap"),
+            (Some("NotChecked"), None, "NotChecked"),
+            (None, Some("StartedLate"), "StartedLate"),
+            (Some("TriggerPacketFound"), None, "-"),
+            (None, None, "-"),
+        ] {
+            let cells = vec![
+                json!("j"),
+                json!("Policy"),
+                json!("t"),
+                json!(event),
+                json!(window),
+            ];
+            let job = table.summary(&Row { cells }).unwrap();
+            assert_eq!(job.row(jiff::Timestamp::UNIX_EPOCH)[column], shown);
+        }
+    }
 }

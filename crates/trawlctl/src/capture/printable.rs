@@ -9,8 +9,9 @@ use trawl_view::table::{age, bytes, or_dash, until};
 impl Printable for CaptureJob {
     const SINGULAR: &'static str = "capture";
     const PREFIX: &'static str = "capturejob.trawl.cloud";
-    const COLUMNS: &'static [&'static str] =
-        &["NAME", "TYPE", "TAP", "NODE", "PHASE", "SIZE", "EXPIRES", "AGE"];
+    const COLUMNS: &'static [&'static str] = &[
+        "NAME", "TYPE", "TAP", "NODE", "PHASE", "SIZE", "EXPIRES", "AGE", "WARNING",
+    ];
     const WIDE_COLUMNS: &'static [&'static str] = &["PACKETS", "STOP", "REASON", "REQUESTER", "SHA256"];
 
     fn row(&self, now: Timestamp) -> Vec<String> {
@@ -20,6 +21,7 @@ impl Printable for CaptureJob {
             .runner_result
             .as_ref()
             .and_then(|result| result.stop_reason);
+        let warning = status.content_warning().map(|condition| condition.reason.clone());
         vec![
             self.name_any(),
             self.spec.request_type.to_string(),
@@ -29,6 +31,7 @@ impl Printable for CaptureJob {
             or_dash(size.map(bytes)),
             or_dash(status.retention_deadline.map(|deadline| until(deadline.0, now))),
             or_dash(self.creation_timestamp().map(|created| age(created.0, now))),
+            or_dash(warning),
             or_dash(status.packet_count),
             or_dash(stop),
             or_dash(status.failure.map(|failure| failure.reason)),
@@ -43,7 +46,13 @@ impl Printable for CaptureJob {
         description
             .field("Name", self.name_any())
             .optional("Namespace", self.namespace())
-            .optional("Phase", status.phase);
+            .optional("Phase", status.phase)
+            .optional(
+                "Warning",
+                status
+                    .content_warning()
+                    .map(|c| format!("{}: {}", c.reason, c.message)),
+            );
         self.requested(&mut description);
         self.triggered(&mut description);
         self.result(&mut description);
@@ -178,7 +187,7 @@ mod tests {
             "spec": {"tapRef": {"name": "t"}, "targetNode": "n1", "duration": "10s", "maxSize": "1Mi"},
         }))
         .expect("job");
-        let dashes = ["-"; 5];
+        let dashes = ["-"; 6];
         let first = ["j", "Manual", "t", "n1", "-", "-", "-", "30s"];
         assert_columns(&job, &[&first[..], &dashes].concat());
     }

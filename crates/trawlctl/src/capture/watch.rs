@@ -88,6 +88,9 @@ fn describe(name: &str, status: &CaptureJobStatus) -> String {
     if let Some(failure) = &status.failure {
         line.push_str(&format!(", {}: {}", failure.reason, failure.message));
     }
+    if let Some(warning) = status.content_warning().filter(|_| status.artifact.is_some()) {
+        line.push_str(&format!("; warning: {}: {}", warning.reason, warning.message));
+    }
     line
 }
 

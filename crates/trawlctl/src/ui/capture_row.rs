@@ -36,6 +36,8 @@ pub struct CaptureRow {
     pub phase: Option<JobPhase>,
     /// Why it has Failed, or is still Pending.
     pub reason: Option<String>,
+    /// Says that the file lacks, or may lack, packets of its event or window.
+    pub warning: Option<Box<Condition>>,
     /// What the switch lost.
     pub mirror: Option<Box<Condition>>,
     /// All that can be searched for, in lower case.
@@ -55,6 +57,7 @@ impl CacheEntry for CaptureRow {
         let policy = spec.policy_ref;
         let failure = status.failure.as_ref().map(|failure| failure.reason.to_string());
         let reason = failure.or_else(|| Some(waiting_for(&status)?.reason.clone()));
+        let warning = status.content_warning().cloned().map(Box::new);
         let flow = spec.trigger.as_ref().and_then(|trigger| trigger.flow.as_ref());
         let moment = spec
             .trigger
@@ -84,6 +87,7 @@ impl CacheEntry for CaptureRow {
             flow.and_then(|flow| flow.destination_ip.as_deref()),
             status.phase.map(JobPhase::as_str),
             reason.as_deref(),
+            warning.as_ref().map(|warning| warning.reason.as_str()),
             status.sha256.as_deref(),
         ];
         let search_text = Vec::from_iter(words.into_iter().flatten())
@@ -107,6 +111,7 @@ impl CacheEntry for CaptureRow {
             is_drill,
             why,
             reason,
+            warning,
             search_text,
         }
     }

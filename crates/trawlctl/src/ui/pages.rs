@@ -13,3 +13,4 @@ pub mod policies;
 pub mod report;
 mod tap_diagram;
 mod timeline;
+mod warning;

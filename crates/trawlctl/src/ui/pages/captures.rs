@@ -6,6 +6,7 @@ use maud::{Markup, html};
 use trawl_api::JobPhase;
 use trawl_view::table::bytes;
 
+use super::warning::Warning;
 use crate::ui::capture_row::{CaptureRow, PAGE_SIZE};
 use crate::ui::html::{self, Level, badge, number};
 use crate::ui::watch::{Listing, Snapshot};
@@ -76,7 +77,13 @@ pub fn table(rows: &[&CaptureRow]) -> Markup {
         @for row in rows {
             tr id={ "capture-" (row.name) } {
                 th.prose scope="row" { a href=(html::link("capture", &row.name)) { (row.name) } small { "on " (row.tap) } }
-                td { (phase(row.phase)) @if let Some(reason) = &row.reason { small { (reason) } } }
+                td {
+                    (phase(row.phase))
+                    @if let Some(reason) = &row.reason { small { (reason) } }
+                    @if let Some(warning) = row.warning.as_deref().map(Warning::of_condition) {
+                        small { (badge(warning.level, warning.title)) " " (warning.reason) }
+                    }
+                }
                 td.prose {
                     @match (&row.policy, &row.requester) {
                         (Some(policy), _) => { "Policy " (policy.name) }

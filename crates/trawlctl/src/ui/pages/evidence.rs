@@ -7,6 +7,7 @@ use trawl_artifact::manifest::Manifest;
 use trawl_view::table::bytes;
 use trawl_view::{FlowTable, SignatureCheck, View};
 
+use super::warning::Warning;
 use super::{chain, losses, timeline};
 use crate::resource::Printable;
 use crate::ui::chart;
@@ -67,6 +68,7 @@ impl Evidence<'_> {
 
     pub fn content(&self) -> Markup {
         html! {
+            div { @if let Some(warning) = Warning::of(self.job, self.view) { (warning.notice()) } }
             div { @if let Some(view) = self.view { (self.file_content(view)) } }
             (section("Filter", self.filter()))
             (section("Chain of evidence", chain::content(self)))
@@ -81,7 +83,7 @@ impl Evidence<'_> {
             div role="status" {
                 @if let Some((level, title, words)) = self.verification() { (notice(level, title, html! { (words) })) }
                 @if let Err(failure) = self.check() { (html::failure(&failure)) }
-                @for warning in view.warnings() { (notice(Level::Warn, "Warning.", html! { (html::capitalized(&warning)) })) }
+                @for warning in view.file_warnings() { (notice(Level::Warn, "Warning.", html! { (html::capitalized(&warning)) })) }
                 @if let Some(manifest) = view.manifest().filter(|manifest| manifest.outcome == Outcome::Failed) {
                     (notice(Level::Warn, "Partial.", html! { "The capture failed at " (html::time(manifest.ended_at)) "." }))
                 }
