@@ -74,6 +74,21 @@ tests:
           - exp_labels: {severity: critical, reason: ArtifactMismatch}
             exp_annotations: {summary: a stored capture differs from what was captured}
       - {eval_time: 60m, alertname: TrawlCapturesFail, exp_alerts: []}
+  - name: a capture without the packets of its event fires with the cause, and no other verdict does
+    interval: 1m
+    input_series:
+      - {series: 'trawl_capture_verdicts_total{result="missing",reason="FlowNotOnTap"}', values: '0x5 1x60'}
+      - {series: 'trawl_capture_verdicts_total{result="missing",reason="PacketsLost"}', values: '0x65'}
+      - {series: 'trawl_capture_verdicts_total{result="found",reason="TriggerPacketFound"}', values: '0+1x65'}
+      - {series: 'trawl_capture_verdicts_total{result="unknown",reason="NotChecked"}', values: '0x5 1x60'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: TrawlEventNotCaptured, exp_alerts: []}
+      - eval_time: 10m
+        alertname: TrawlEventNotCaptured
+        exp_alerts:
+          - exp_labels: {severity: warning, reason: FlowNotOnTap}
+            exp_annotations: {summary: 'a capture lacks the packets of its event: FlowNotOnTap'}
+      - {eval_time: 60m, alertname: TrawlEventNotCaptured, exp_alerts: []}
   - name: an unavailable ledger fires within two minutes
     interval: 1m
     input_series:

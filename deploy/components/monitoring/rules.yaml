@@ -115,6 +115,11 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "captures fail: {{ $labels.reason }}"
+        - alert: TrawlEventNotCaptured
+          expr: sum by (reason) (increase(trawl_capture_verdicts_total{result="missing"}[30m])) > 0
+          labels: {severity: warning}
+          annotations:
+            summary: "a capture lacks the packets of its event: {{ $labels.reason }}"
         - alert: TrawlArtifactMismatch
           expr: increase(trawl_capture_failures_total{reason="ArtifactMismatch"}[1h]) > 0
           labels: {severity: critical}
