@@ -7,6 +7,7 @@ pub mod capture_files;
 pub mod cluster;
 pub mod command;
 pub mod crds;
+pub mod encapsulations;
 pub mod gateway;
 pub mod hubble;
 pub mod interpose;

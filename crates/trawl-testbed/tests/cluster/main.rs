@@ -20,3 +20,4 @@ mod site;
 mod support;
 mod tickets;
 mod two_nodes;
+mod verdicts;
