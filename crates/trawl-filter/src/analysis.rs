@@ -6,9 +6,8 @@ use crate::expansion::{Layer, LeftOut, Warning};
 use crate::lexer::Token;
 use crate::program::SkippedLayers;
 use crate::syntax_tree::{Expression, HeaderField, Polarity, Qualifiers, Test, TestKind, number};
+use crate::view::is_extension;
 
-/// Protocol numbers of the IPv6 extension headers that are skipped.
-const EXTENSIONS: [u32; 5] = [0, 43, 44, 51, 60];
 const TAG_TYPES: [u32; 3] = [0x8100, 0x88a8, 0x9100];
 const GRE: u32 = 47;
 /// Protocols of IPv4 and IPv6 whose header bytes libpcap finds behind IPv4 only.
@@ -77,7 +76,7 @@ fn tests_header_number(qualifiers: &Qualifiers<'_>, value: &[Token<'_>]) -> Opti
         ("proto", Some("ether" | "link")) if TAG_TYPES.contains(&number) => {
             Some((Layer::VlanTags, "the filter tests the type of a tag itself"))
         }
-        ("proto", None | Some("ip6")) if EXTENSIONS.contains(&number) => Some((
+        ("proto", None | Some("ip6")) if u8::try_from(number).is_ok_and(is_extension) => Some((
             Layer::Ip6ExtensionHeaders,
             "the filter tests the protocol number of such a header itself",
         )),

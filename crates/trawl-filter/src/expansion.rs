@@ -53,7 +53,7 @@ pub enum Layer {
     VlanTags,
     /// Later fragments for tests of ports.
     LaterFragments,
-    /// Hop-by-hop, routing, fragment, destination options, authentication.
+    /// Hop-by-hop, routing, fragment, destination options, authentication, mobility, HIP, Shim6.
     Ip6ExtensionHeaders,
     /// Remote mirroring, types I, II and III.
     Erspan,

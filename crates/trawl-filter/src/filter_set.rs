@@ -4,12 +4,10 @@
 
 mod frame_shape;
 mod relevant_bytes;
-mod tunnel_fragments;
 mod verdict_cache;
 
 use frame_shape::FrameShape;
 use relevant_bytes::RelevantBytes;
-use tunnel_fragments::TunnelFragments;
 use verdict_cache::VerdictCache;
 
 use crate::view::FrameStart;
@@ -38,8 +36,8 @@ pub struct FilterSet {
     verdicts: Vec<u64>,
     /// All filters look at the frame inside ERSPAN.
     skips_erspan: bool,
-    /// Present when a filter opens tunnels.
-    fragments: Option<TunnelFragments>,
+    /// A filter looks into tunnels, whose flows the key of the cache does not tell apart.
+    opens_tunnels: bool,
 }
 
 /// What is cached for frames of one shape.
@@ -78,30 +76,21 @@ impl FilterSet {
                 .iter()
                 .filter_map(Filter::program)
                 .all(|program| program.skipped_layers().erspan),
-            fragments: TunnelFragments::of(&filters),
+            opens_tunnels: filters.iter().any(Filter::opens_tunnels),
             filters,
         }
     }
 
-    /// A set of one filter, for a reader of frames in their order.
+    /// Whether any of the filters looks into tunnels.
     #[must_use]
-    pub fn of_one(filter: Filter) -> Self {
-        Self::new(vec![filter], 0)
-    }
-
-    /// Whether any filter keeps a frame.
     #[inline]
-    pub fn keeps(&mut self, frame: &[u8], wire_length: u32) -> bool {
-        self.matches(frame, wire_length).next().is_some()
+    pub fn opens_tunnels(&self) -> bool {
+        self.opens_tunnels
     }
 
-    /// The filters that keep a frame: for each of them the result is that of [`Filter::matches`]. A filter that opens
-    /// tunnels also keeps the later fragments of a tunnel's packet whose first fragment it has kept.
+    /// The filters that keep a frame: for each of them the result is that of [`Filter::matches`].
     #[inline]
     pub fn matches(&mut self, frame: &[u8], wire_length: u32) -> Matches<'_> {
-        if self.fragments.is_some() && TunnelFragments::is_fragment(frame) {
-            return Matches::of(self.judge_fragment(frame, wire_length));
-        }
         if let [filter] = self.filters.as_slice() {
             return Matches {
                 word: filter.matches(frame, wire_length).into(),
@@ -114,37 +103,22 @@ impl FilterSet {
         } else {
             self.cacheable_frame(frame)
         };
-        Matches::of(match cacheable {
+        let words = match cacheable {
             Some((frame, shape)) => self.look_up(frame, shape, wire_length),
-            None => self.judge_all(frame, wire_length),
-        })
-    }
-
-    /// Whether a later fragment may be kept that no filter matches by itself.
-    #[must_use]
-    pub fn follows_fragments(&self) -> bool {
-        self.fragments
-            .as_ref()
-            .is_some_and(|fragments| !fragments.is_empty())
-    }
-
-    #[inline]
-    fn judge_all(&mut self, frame: &[u8], wire_length: u32) -> &[u64] {
-        for (word, filters) in self.verdicts.iter_mut().zip(self.filters.chunks(64)) {
-            *word = filters.iter().rev().fold(0, |verdicts, filter| {
-                verdicts << 1 | u64::from(filter.matches(frame, wire_length))
-            });
+            None => {
+                for (word, filters) in self.verdicts.iter_mut().zip(self.filters.chunks(64)) {
+                    *word = filters.iter().rev().fold(0, |verdicts, filter| {
+                        verdicts << 1 | u64::from(filter.matches(frame, wire_length))
+                    });
+                }
+                &self.verdicts
+            }
+        };
+        Matches {
+            word: words.first().copied().unwrap_or(0),
+            index: 0,
+            words,
         }
-        &self.verdicts
-    }
-
-    #[cold]
-    fn judge_fragment(&mut self, frame: &[u8], wire_length: u32) -> &[u64] {
-        self.judge_all(frame, wire_length);
-        if let Some(fragments) = &mut self.fragments {
-            fragments.follow(frame, &mut self.verdicts);
-        }
-        &self.verdicts
     }
 
     /// The frame, or the one inside ERSPAN, when verdicts on it can be cached.
@@ -158,8 +132,7 @@ impl FilterSet {
             }
             None => return None,
         };
-        // The key of the cache does not tell the flows inside a tunnel apart.
-        if self.fragments.is_some()
+        if self.opens_tunnels
             && FrameStart::of(frame).is_some_and(|start| decode::may_carry_packet(frame, &start))
         {
             return None;
@@ -298,17 +271,6 @@ pub struct Matches<'a> {
     /// What is left of the word at `index`.
     word: u64,
     index: usize,
-}
-
-impl<'a> Matches<'a> {
-    #[inline]
-    fn of(words: &'a [u64]) -> Self {
-        Self {
-            word: words.first().copied().unwrap_or(0),
-            index: 0,
-            words,
-        }
-    }
 }
 
 impl Iterator for Matches<'_> {

@@ -26,6 +26,7 @@ pub mod lexer;
 mod libpcap;
 mod parser;
 mod program;
+mod selection;
 mod syntax_tree;
 #[cfg(test)]
 mod test_support;
@@ -41,6 +42,7 @@ pub use filter_set::{FilterSet, Matches};
 pub use flow::{Endpoint, Flow, Role, protocol_name};
 pub use index::{IndexKey, KeyCondition};
 pub use program::Program;
+pub use selection::Selection;
 pub use trace::{Trace, TracedTest, trace};
 
 /// Longest filter text, in bytes.
@@ -68,6 +70,7 @@ impl Filter {
 
     /// Whether it also judges the packets inside tunnels and other encapsulations.
     #[must_use]
+    #[inline]
     pub fn opens_tunnels(&self) -> bool {
         matches!(self, Self::Program(program) if program.skipped_layers().tunnels)
     }

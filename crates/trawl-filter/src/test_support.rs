@@ -199,7 +199,7 @@ pub(crate) fn shapes() -> impl Strategy<Value = Shape> {
     let ports = (0u16..4, 0u16..4);
     (
         (prop::collection::vec(tag, 0..=2), any::<bool>(), (1u8..4, 1u8..4)),
-        prop::collection::vec(prop::sample::select(vec![0u8, 43, 51, 60]), 0..3),
+        prop::collection::vec(prop::sample::select(vec![0u8, 43, 51, 60, 135, 139, 140]), 0..3),
         (fragment, prop::sample::select(vec![6u8, 17, 132, 1, 58, 47, 50])),
         (ports, prop::collection::vec(0u8..4, 24..60)),
     )

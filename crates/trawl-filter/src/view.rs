@@ -53,7 +53,7 @@ pub(crate) struct Extensions {
     pub(crate) fragment: Option<usize>,
 }
 
-/// Bit n is set when n is the protocol number of an extension header.
+/// Bit n is set when n is the protocol number of an extension header, for the numbers below 64.
 const EXTENSION_BITS: u64 = 1 | 1 << 43 | 1 << 44 | 1 << 51 | 1 << 60;
 /// Bytes that [`FrameStart`] reads: two addresses, two tags, an EtherType, and a header up to its protocol.
 const START_BYTES: usize = PAYLOAD + 4 * MAX_TAGS + 10;
@@ -151,7 +151,12 @@ pub(crate) fn is_tag(ethertype: u16) -> bool {
 /// Whether this protocol number is that of an IPv6 extension header.
 #[inline]
 pub(crate) fn is_extension(protocol: u8) -> bool {
-    protocol < 64 && EXTENSION_BITS >> protocol & 1 == 1
+    // The last three are mobility, HIP and Shim6.
+    if protocol < 64 {
+        EXTENSION_BITS >> protocol & 1 == 1
+    } else {
+        matches!(protocol, 135 | 139 | 140)
+    }
 }
 
 impl Layers {

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-use trawl_filter::{Filter, FilterSet};
+use trawl_filter::{Filter, Selection};
 
 use crate::block::{Contents, IndexEntry, Packet, Packets};
 use crate::encryption::EncryptionKey;
@@ -17,9 +17,7 @@ pub use progress::{Progress, Totals};
 
 /// Never fails: what cannot be read is counted as lost, or is a gap.
 pub struct Reader {
-    filter: Filter,
-    /// The same filter, with the fragments that it has seen.
-    selection: FilterSet,
+    selection: Selection,
     key: Option<EncryptionKey>,
     pieces: VecDeque<Piece>,
     planned_until_ns: u64,
@@ -39,8 +37,7 @@ impl Reader {
     #[must_use]
     pub fn new(filter: Filter, from_ns: u64) -> Self {
         Self {
-            selection: FilterSet::of_one(filter.clone()),
-            filter,
+            selection: filter.into(),
             key: None,
             pieces: VecDeque::new(),
             planned_until_ns: from_ns,
@@ -112,7 +109,7 @@ impl Reader {
         let covered = overlap(contents, period);
         let is_whole = covered == (contents.from_ns..contents.until_ns);
         let may_match = || {
-            contents.keys.may_match(&self.filter)
+            contents.keys.may_match(self.selection.filter())
                 || (self.selection.follows_fragments() && contents.keys.has_fragments())
         };
         let is_skipped = contents.packets == 0 || (is_whole && !may_match());

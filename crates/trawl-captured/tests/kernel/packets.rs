@@ -189,3 +189,30 @@ async fn reports_actual_capture_mode_and_refusals_of_better_ones() {
         .unwrap();
     assert_eq!(af_packet.status().mode, CaptureMode::AfPacket);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn later_fragment_of_a_tunnel_is_kept_while_captures_start() {
+    use trawl_fixtures::encapsulations::{Conversation, Encapsulation, fragments};
+    let host = TestHost::new();
+    let _daemon = host.daemon();
+    let client = host.client();
+    let _attachment = attach(&client, mirror(NEAR)).await;
+    let mut request = capture("t", "host 192.0.2.1 and tcp port 7000", 60_000);
+    request.filter_tunnels = true;
+    let flow = start(&client, request, host.path("flow")).await.unwrap();
+    let [first, later] = fragments(&Conversation::IP4.frames(&[Encapsulation::Vxlan])[3]);
+    let far = host.sender(FAR);
+    far.send(&first).unwrap();
+    wait_for_frames(&client, 1).await;
+    let _other = start(&client, capture("t", "icmp", 60_000), host.path("other"))
+        .await
+        .unwrap();
+    far.send(&later).unwrap();
+    wait_for_frames(&client, 2).await;
+    flow.cancel.cancel().unwrap();
+    let (_, read) = flow.ended().await;
+    assert_eq!(
+        read.into_iter().map(|packet| packet.bytes).collect::<Vec<_>>(),
+        [first, later]
+    );
+}

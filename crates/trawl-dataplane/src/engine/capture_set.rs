@@ -1,6 +1,6 @@
 //! Captures that read the same frames. All of their filters are applied to a frame at once, and equal ones only once.
 
-use trawl_filter::{Filter, FilterSet};
+use trawl_filter::{FilterSet, Selection};
 
 use crate::buffers::pool::BufferPool;
 use crate::capture::sink::{CaptureSink, FilterCounts};
@@ -22,7 +22,7 @@ pub(crate) struct CaptureSet {
 
 /// Captures with the same filter.
 struct FilterGroup {
-    filter: Filter,
+    selection: Selection,
     sinks: Vec<CaptureSink>,
     matched: u64,
 }
@@ -40,18 +40,24 @@ impl CaptureSet {
     }
 
     /// Adds a capture that is at the position of this set.
-    pub fn add(&mut self, filter: Filter, mut sink: CaptureSink) {
+    pub fn add(&mut self, selection: Selection, mut sink: CaptureSink) {
         self.next_end_ns = self.next_end_ns.min(sink.window.end_ns());
-        let equal = self.groups.iter().position(|group| group.filter == filter);
-        let index = equal.unwrap_or_else(|| {
+        let equal = self
+            .groups
+            .iter()
+            .position(|group| group.selection.filter() == selection.filter());
+        let index = if let Some(index) = equal {
+            self.groups[index].selection.merge(selection);
+            index
+        } else {
             self.filters = None;
             self.groups.push(FilterGroup {
-                filter,
+                selection,
                 sinks: Vec::new(),
                 matched: 0,
             });
             self.groups.len() - 1
-        });
+        };
         let group = &mut self.groups[index];
         sink.join(group.counts(self.frames));
         group.sinks.push(sink);
@@ -78,37 +84,40 @@ impl CaptureSet {
         }
         self.frames += 1;
         let filters = self.filters.get_or_insert_with(|| {
-            let filters = self.groups.iter().map(|group| group.filter.clone());
+            let filters = self.groups.iter().map(|group| group.selection.filter().clone());
             FilterSet::new(filters.collect(), self.verdict_bytes)
         });
-        for matching in filters.matches(frame.bytes, frame.wire_length) {
-            let group = &mut self.groups[matching];
-            group.matched += 1;
-            let counts = group.counts(self.frames);
-            for sink in &mut group.sinks {
-                sink.take_frame(frame, index, counts, pool);
+        if filters.opens_tunnels() && Selection::is_fragment(frame.bytes) {
+            for group in &mut self.groups {
+                if group.selection.keeps(frame.bytes, frame.wire_length) {
+                    group.take_frame(frame, index, self.frames, pool);
+                }
             }
+            return;
+        }
+        for matching in filters.matches(frame.bytes, frame.wire_length) {
+            self.groups[matching].take_frame(frame, index, self.frames, pool);
         }
     }
 
     /// Takes all captures out, with their filters.
-    pub fn into_captures(self) -> impl Iterator<Item = (Filter, CaptureSink)> {
+    pub fn into_captures(self) -> impl Iterator<Item = (Selection, CaptureSink)> {
         self.groups.into_iter().flat_map(move |group| {
             let counts = group.counts(self.frames);
             group.sinks.into_iter().map(move |mut sink| {
                 sink.leave(counts);
-                (group.filter.clone(), sink)
+                (group.selection.clone(), sink)
             })
         })
     }
 
     /// Removes a capture that was stopped during this visit. Returns it with its filter and the index of the frame at
     /// which it continues. The filter stays in the set, since the capture soon comes back.
-    pub fn take_blocked(&mut self) -> Option<(Filter, CaptureSink, u64)> {
+    pub fn take_blocked(&mut self) -> Option<(Selection, CaptureSink, u64)> {
         self.groups.iter_mut().find_map(|group| {
             let mut sinks = group.sinks.iter().enumerate();
             let (place, index) = sinks.find_map(|(i, sink)| Some((i, sink.blocked_at()?)))?;
-            Some((group.filter.clone(), group.sinks.swap_remove(place), index))
+            Some((group.selection.clone(), group.sinks.swap_remove(place), index))
         })
     }
 
@@ -150,6 +159,16 @@ impl CaptureSet {
 }
 
 impl FilterGroup {
+    /// Passes a matching frame to its captures. `frames` were offered so far.
+    #[inline]
+    fn take_frame(&mut self, frame: &Frame<'_>, index: u64, frames: u64, pool: &mut BufferPool) {
+        self.matched += 1;
+        let counts = self.counts(frames);
+        for sink in &mut self.sinks {
+            sink.take_frame(frame, index, counts, pool);
+        }
+    }
+
     fn counts(&self, frames: u64) -> FilterCounts {
         FilterCounts {
             frames,

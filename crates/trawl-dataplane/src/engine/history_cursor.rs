@@ -1,6 +1,6 @@
 //! Reads the history for one capture, until it has caught up with live traffic.
 
-use trawl_filter::Filter;
+use trawl_filter::Selection;
 
 use super::capture_set::CaptureSet;
 use crate::buffers::pool::BufferPool;
@@ -30,9 +30,9 @@ pub(crate) struct HistoryCursor {
 }
 
 impl HistoryCursor {
-    pub fn new(filter: Filter, sink: CaptureSink, at: Position) -> Self {
+    pub fn new(selection: Selection, sink: CaptureSink, at: Position) -> Self {
         let mut captures = CaptureSet::new(1);
-        captures.add(filter, sink);
+        captures.add(selection, sink);
         Self {
             captures,
             at,
@@ -45,11 +45,11 @@ impl HistoryCursor {
     }
 
     /// Creates the cursor of a capture that was live up to the frame with this number.
-    pub fn resume_at(filter: Filter, sink: CaptureSink, number: u64) -> Self {
+    pub fn resume_at(selection: Selection, sink: CaptureSink, number: u64) -> Self {
         Self {
             entered_window: true,
             waits_for_writer: true,
-            ..Self::new(filter, sink, Position::of(number))
+            ..Self::new(selection, sink, Position::of(number))
         }
     }
 
@@ -89,8 +89,8 @@ impl HistoryCursor {
             index += 1;
         });
         self.count_lost(from, from + visited.overrun);
-        if let Some((filter, sink, index)) = self.captures.take_blocked() {
-            self.captures.add(filter, sink);
+        if let Some((selection, sink, index)) = self.captures.take_blocked() {
+            self.captures.add(selection, sink);
             (self.waits_for_writer, self.flush_at) = (true, None);
             self.at = Position::of(from + visited.overrun + index);
         } else {

@@ -321,7 +321,8 @@ impl ReceiveLoop {
                 }
                 let readable_ns = readable_from_ns(&self.history, self.latest_clock_ns, start.has_disk);
                 let (at, from_ns) = seek_complete(&mut self.history, start.from_ns.max(readable_ns));
-                self.cursors.push(HistoryCursor::new(start.filter, sink, at));
+                self.cursors
+                    .push(HistoryCursor::new(start.filter.into(), sink, at));
                 self.divide_pool();
                 let _ = reply.send(from_ns);
             }

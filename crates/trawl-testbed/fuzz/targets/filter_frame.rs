@@ -6,7 +6,7 @@
 use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
-use trawl_filter::{Conversation, Filter, FilterSet, Flow, IndexKey, Options, compile_with};
+use trawl_filter::{Filter, FilterSet, Flow, IndexKey, Options, compile_with};
 
 const TEXTS: [&str; 11] = [
     "src 10.0.0.50 or ip6 dst 2001:db8::1",
@@ -45,13 +45,10 @@ fuzz_target!(|input: &[u8]| {
         let found: Vec<_> = set.matches(frame, wire_length as u32).collect();
         let each = FILTERS.iter().enumerate();
         let each = each.filter(|(_, filter)| filter.matches(frame, wire_length as u32));
-        let each: Vec<_> = each.map(|(number, _)| number).collect();
-        // Only the later fragments of a tunnel depend on earlier frames.
-        let is_followed = set.follows_fragments() && Conversation::of(frame).is_fragment;
-        assert!(found == each || (is_followed && each.iter().all(|number| found.contains(number))));
+        assert_eq!(found, each.map(|(number, _)| number).collect::<Vec<_>>());
         let mut keys = Vec::new();
         IndexKey::visit(frame, |key| keys.push(key));
-        for number in each {
+        for number in found {
             assert!(
                 FILTERS[number]
                     .key_condition()

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use trawl_decompress::Decompressor;
-use trawl_filter::{FilterSet, Trace};
+use trawl_filter::{Selection, Trace};
 use trawl_pcapng::{Packet, PacketReader, ReadError};
 use trawl_view::link;
 
@@ -33,7 +33,7 @@ pub fn test(args: &TestArgs) -> Result<(), Failure> {
         .map_err(|error| Failure::new(format!("{name}: {error}")))?;
     let (mut packets, mut matched, mut shown) = (0_u64, 0_u64, Vec::new());
     let mut untested = Untested::new(&compiled.normalized);
-    let mut filter = FilterSet::of_one(compiled.filter.clone());
+    let mut filter = Selection::from(compiled.filter.clone());
     let end = loop {
         let packet = match file.next_packet() {
             Ok(Some(packet)) => packet,
