@@ -260,8 +260,8 @@ impl Scene<'_> {
             |bytes| *bytes > 0.0,
         )
         .await?;
-        // Not IP, so that it costs the analyzers little.
-        let (mut sender, mut other) = (Sender::open(&tap.peer())?, frame(0, 0, 60));
+        // Large, so that few fill the history. Not IP, so that they cost the analyzers little.
+        let (mut sender, mut other) = (Sender::open(&tap.peer())?, frame(0, 0, 1500));
         other[12] = 0x88;
         let flood = async || {
             (0..5000).for_each(|_| drop(sender.send(&other)));
