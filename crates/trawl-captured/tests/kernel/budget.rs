@@ -6,7 +6,7 @@ use crate::support::*;
 
 const HISTORY: u64 = 64 << 20;
 /// Frames that the kernel receives into.
-const RESERVE: u64 = 48 << 20;
+const RESERVE: u64 = 32 << 20;
 /// Everything else.
 const REST: u64 = 30 << 20;
 /// Copied packets that wait for the writer of one capture.
@@ -48,12 +48,7 @@ async fn memory_use_is_history_size_and_thirty_mebibytes() {
             history.packets > 10_000,
             "this test is about memory in use: {history:?}"
         );
-        let waiting = if matches!(source, trawl_control::Source::NodeInterface(_)) {
-            WAITING
-        } else {
-            0
-        };
-        assert!(used < HISTORY + RESERVE + REST + waiting, "{used} bytes");
+        assert!(used < HISTORY + RESERVE + REST + WAITING, "{used} bytes");
         running.ended().await;
     }
 }

@@ -26,6 +26,7 @@ mod preallocation;
 mod privileges;
 mod queue_matrix;
 mod queues;
+mod reach;
 mod readers;
 mod record;
 mod refusals;

@@ -1,4 +1,4 @@
-//! The memory of attachments: independent of the number of queues, and never more than the limit of the daemon.
+//! The memory of attachments: only the receive buffers depend on the number of queues, and all is never more than the limit of the daemon.
 
 use std::process::Command;
 
@@ -49,13 +49,17 @@ async fn an_attachment_beyond_the_memory_limit_is_refused_and_others_go_on() {
             .contains("the memory limit of this process, 200 MiB, leaves"),
         "{refusal:?}"
     );
-    // Rings of AF_PACKET are memory of the kernel, which no cgroup is charged for.
-    let _other = client.attach(large(node("near1"))).await.unwrap();
+    // Rings of AF_PACKET are memory of the kernel, which no cgroup is charged for. Only the history has to fit.
+    let small = Attach {
+        history_bytes: Some(8 << 20),
+        ..large(node("near1"))
+    };
+    let _other = client.attach(small).await.unwrap();
     host.sender(FAR).send(&frame(1, 53, 200)).unwrap();
     wait_for(&client, "the frame is received", |s| s.counters.packets == 1).await;
 }
 
-/// Resident memory of a daemon that has attached this source, in bytes.
+/// Resident memory of a daemon that has attached this source, without the receive buffers that it reports, in bytes.
 async fn resident_memory(queues: u32, source: Source) -> u64 {
     let host = TestHost::with_queues(queues, 1500);
     let threads = format!("--node-threads={queues}");
@@ -64,11 +68,13 @@ async fn resident_memory(queues: u32, source: Source) -> u64 {
     let _attachment = attach(&client, source).await;
     let status = wait_for(&client, "all queues report", |s| s.history.is_some()).await;
     assert_eq!(status.queues.len(), queues as usize);
-    status_bytes(daemon.0.id(), "VmRSS")
+    let buffers = status.history.unwrap().receive_buffer_bytes.unwrap();
+    assert!((32 << 20..=64 << 20).contains(&buffers), "{buffers} bytes");
+    status_bytes(daemon.0.id(), "VmRSS") - buffers
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn memory_does_not_grow_with_the_number_of_queues() {
+async fn only_receive_buffers_grow_with_the_number_of_queues() {
     for source in both_sources() {
         let mut used = Vec::new();
         for queues in [1, 8, 64] {

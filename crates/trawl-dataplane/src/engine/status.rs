@@ -50,10 +50,14 @@ impl Engine {
             .collect()
     }
 
-    /// Extent of the history. `None` while a receive thread does not respond.
+    /// Extent of the history, and the memory beside it. `None` while a receive thread does not respond.
     #[must_use]
     pub fn history(&self) -> Option<HistoryStatus> {
-        totals::history(&self.totals())
+        let feed_ring_bytes = self.feeds.lock().iter().map(|feed| feed.ring_bytes()).sum();
+        Some(HistoryStatus {
+            feed_ring_bytes: Some(feed_ring_bytes),
+            ..totals::history(&self.totals())?
+        })
     }
 
     /// What was found in samples of the traffic. `None` before the first one.

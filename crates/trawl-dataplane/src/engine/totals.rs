@@ -85,7 +85,12 @@ pub(crate) fn history(all: &[impl AsRef<QueueTotals>]) -> Option<HistoryStatus> 
             return None;
         }
         sum.packets += report.history.packets;
+        sum.is_full |= report.history.is_full;
+        *sum.receive_buffer_bytes.get_or_insert(0) += report.buffer_bytes;
+        // Each queue reports these for all of them.
         sum.budget_bytes = report.history.budget_bytes;
+        sum.max_age_ms = report.history.max_age_ms;
+        sum.used_bytes = sum.used_bytes.max(Some(report.history.used_bytes));
         sum.complete_from_ns = sum.complete_from_ns.max(report.history.complete_from_ns);
     }
     Some(sum)

@@ -61,6 +61,11 @@ impl Feed {
         self.over.load(Ordering::Relaxed)
     }
 
+    /// The memory of its rings in bytes; 0 for a veth feed.
+    pub fn ring_bytes(&self) -> u64 {
+        self.rings.as_ref().map_or(0, Gauge::bytes)
+    }
+
     pub fn status(&self) -> FeedStatus {
         let problem = self.problems.lock().iter().flatten().next().cloned();
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);

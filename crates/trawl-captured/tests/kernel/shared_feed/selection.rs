@@ -26,6 +26,11 @@ async fn what_is_left_out_is_counted_apart_and_still_captured() {
         .feed(request("mon0"), analyzer.namespace.open())
         .await
         .unwrap();
+    let ring_bytes = status_of(&client, "t").await.history.unwrap().feed_ring_bytes;
+    assert_eq!(
+        ring_bytes,
+        Some((geometry.data_bytes() + geometry.cursor_bytes()) as u64)
+    );
     let running = start(&client, capture("t", "ip", 60_000), host.path("f"))
         .await
         .unwrap();
