@@ -6,8 +6,8 @@ use trawl_control::{Attach, CaptureMode};
 use crate::support::*;
 
 const HISTORY: u64 = 64 << 20;
-/// Buffers that the kernel receives into, bookkeeping, and the daemon itself.
-const REST: u64 = 96 << 20;
+/// Packets on their way to the writer, bookkeeping, and the daemon itself.
+const REST: u64 = 64 << 20;
 const FRAMES: u32 = 4_000;
 /// Frames sent between two waits for the writer. The queues hold that many; with more, a stalled writer gives up their order.
 const BURST: u32 = 500;
@@ -77,7 +77,9 @@ async fn captures_every_frame(queues: u32, mtu: usize, backend: &str) {
         "{case}: only {busy} queues received frames"
     );
     let used = status_bytes(daemon.0.id(), "VmHWM");
-    assert!(used < HISTORY + REST, "{case}: {} MiB", used >> 20);
+    let buffers = status.history.unwrap().receive_buffer_bytes.unwrap();
+    assert!(buffers <= 64 << 20, "{case}: {buffers} bytes");
+    assert!(used < HISTORY + buffers + REST, "{case}: {} MiB", used >> 20);
 }
 
 async fn captures_with_each_mtu_and_backend(queues: u32) {

@@ -5,7 +5,7 @@ use trawl_filter::Selection;
 use super::capture_set::CaptureSet;
 use crate::buffers::pool::BufferPool;
 use crate::capture::sink::CaptureSink;
-use crate::ring::history::{Position, QueueHistory};
+use crate::ring::history::{Position, QueueHistory, Recycling};
 
 /// Time that a capture may need until it reads the history of all queues.
 const START_NS: u64 = 50_000_000;
@@ -21,7 +21,7 @@ pub(crate) struct HistoryCursor {
     entered_window: bool,
     /// It is paused until its writer has room.
     waits_for_writer: bool,
-    /// While it is paused: the writer must go on once the history begins with this frame.
+    /// While it is paused: the writer must go on once all queues have filled so many blocks.
     flush_at: Option<u64>,
     /// Number of the first frame behind its window, once that has arrived.
     window_end: Option<u64>,
@@ -126,14 +126,15 @@ impl HistoryCursor {
         self.waits_for_writer
     }
 
-    /// Whether it is paused and frames that it needs will be recycled soon: the history begins with frame `oldest` now.
-    /// Its writer must go on then, and has time for it until this is true again.
-    pub fn must_flush(&mut self, oldest: u64) -> bool {
+    /// Whether it is paused and frames that it needs will be recycled soon, by any queue. Its writer must go on then, and has
+    /// time for it until this is true again.
+    pub fn must_flush(&mut self, history: &QueueHistory) -> bool {
         if !self.waits_for_writer {
             return false;
         }
-        let next_limit = flush_at(oldest, self.at.number);
-        let is_urgent = oldest >= *self.flush_at.get_or_insert(next_limit);
+        let recycling = history.recycling(self.at);
+        let next_limit = flush_at(recycling);
+        let is_urgent = recycling.now >= *self.flush_at.get_or_insert(next_limit);
         if is_urgent {
             self.flush_at = Some(next_limit);
         }
@@ -160,12 +161,10 @@ pub(super) fn seek_complete(history: &mut QueueHistory, from_ns: u64) -> (Positi
     (at, from_ns.max(history.state().complete_from_ns))
 }
 
-/// Number of the first frame in the history at which the writer of a cursor that is paused at frame `next` must go on.
-/// New frames recycle those between `oldest` and `next` first. Half of them
-/// are left for the time that the writer needs. While nothing is recycled, a cursor can wait even at the oldest frame.
-fn flush_at(oldest: u64, next: u64) -> u64 {
-    let spare = next.saturating_sub(oldest);
-    oldest + (spare / 2).max(1)
+/// The number of filled blocks at which the writer of a paused cursor must go on. Half of the blocks until its frame is
+/// recycled are left for the time that the writer needs. While no block is filled, a cursor can wait even at the oldest frame.
+fn flush_at(Recycling { now, due }: Recycling) -> u64 {
+    now + (due.saturating_sub(now) / 2).max(1)
 }
 
 #[cfg(test)]
@@ -173,10 +172,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flush_is_forced_when_half_of_the_spare_frames_are_recycled() {
-        assert_eq!(flush_at(1000, 2000), 1500);
-        // It reads the oldest frames: any new frame recycles one that it needs.
-        assert_eq!(flush_at(1000, 1001), 1001);
-        assert_eq!(flush_at(1000, 1000), 1001);
+    fn flush_is_forced_when_half_of_the_spare_blocks_are_filled() {
+        for (due, wanted) in [(2000, 1500), (1001, 1001), (990, 1001)] {
+            assert_eq!(flush_at(Recycling { now: 1000, due }), wanted);
+        }
     }
 }

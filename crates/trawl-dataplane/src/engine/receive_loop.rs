@@ -231,6 +231,7 @@ impl ReceiveLoop {
         while self.live.number < self.history.end().number {
             self.deliver_consecutive();
         }
+        self.history.mark_delivered();
     }
 
     fn deliver_consecutive(&mut self) {

@@ -55,6 +55,15 @@ pub struct HistoryState {
     pub max_age_ms: Option<u64>,
 }
 
+/// When a frame leaves the history, measured in blocks that all queues have filled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Recycling {
+    /// The blocks that were filled so far.
+    pub now: u64,
+    /// The frame may be gone once so many are.
+    pub due: u64,
+}
+
 impl History {
     /// Takes the memory of a history, from huge pages when enough of them are free. A history with an age takes other
     /// memory only as it needs it. Call this before the rings are opened: it takes a moment, in which they would overflow.
@@ -104,8 +113,7 @@ impl History {
     /// There are more queues than blocks.
     pub fn add_queue(&self, opened_ns: u64) -> io::Result<QueueHistory> {
         let too_small = || io::Error::other("the history is too small for so many queues; raise `--history`");
-        let (queue, block) = self.0.add_queue(opened_ns).ok_or_else(too_small)?;
-        Ok(QueueHistory::new(Arc::clone(&self.0), queue, block))
+        QueueHistory::new(Arc::clone(&self.0), opened_ns).ok_or_else(too_small)
     }
 }
 

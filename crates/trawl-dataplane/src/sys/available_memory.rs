@@ -1,5 +1,5 @@
 //! Memory that this process can still allocate, before the kernel ends it for taking more: by the limits of its
-//! cgroups (version 1 and 2), and by what the machine has left. Memory that was promised is not available.
+//! cgroups (version 1 and 2), and by what the machine has left. Memory that is reserved is not available.
 
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
@@ -26,27 +26,27 @@ pub(crate) struct AvailableMemory {
 }
 
 impl AvailableMemory {
-    fn without_promises(self) -> Self {
-        let bytes = self.bytes.saturating_sub(PROMISED.load(Ordering::Relaxed));
+    fn without_reservations(self) -> Self {
+        let bytes = self.bytes.saturating_sub(RESERVED.load(Ordering::Relaxed));
         Self { bytes, ..self }
     }
 }
 
-/// The bytes of all promises of this process.
-static PROMISED: AtomicU64 = AtomicU64::new(0);
+/// The bytes of all reservations of this process.
+static RESERVED: AtomicU64 = AtomicU64::new(0);
 
 /// Memory that a history may still take without another check. The kernel does not know of it yet.
 #[derive(Debug, Default)]
-pub(crate) struct Promise(u64);
+pub(crate) struct MemoryReservation(u64);
 
-impl Promise {
+impl MemoryReservation {
     pub fn set(&mut self, bytes: u64) {
-        PROMISED.fetch_add(bytes.wrapping_sub(self.0), Ordering::Relaxed);
+        RESERVED.fetch_add(bytes.wrapping_sub(self.0), Ordering::Relaxed);
         self.0 = bytes;
     }
 }
 
-impl Drop for Promise {
+impl Drop for MemoryReservation {
     fn drop(&mut self) {
         self.set(0);
     }
@@ -72,7 +72,7 @@ pub(crate) fn on_machine() -> Option<AvailableMemory> {
         bytes: kib * 1024,
         cgroup_limit: None,
     };
-    Some(available.without_promises())
+    Some(available.without_reservations())
 }
 
 /// What the cgroup of this process and those above it leave; the least. `None` without a limit.
@@ -84,7 +84,7 @@ pub(crate) fn in_cgroup() -> Option<AvailableMemory> {
         .iter()
         .flat_map(|directory| [read(directory, V1), read(directory, V2)]);
     let least = limits.flatten().min_by_key(|available| available.bytes);
-    least.map(AvailableMemory::without_promises)
+    least.map(AvailableMemory::without_reservations)
 }
 
 /// The memory cgroups of a process, each followed by those above it, as far as they are mounted.

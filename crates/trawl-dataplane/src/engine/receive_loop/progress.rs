@@ -43,15 +43,18 @@ impl ReceiveLoop {
         }
     }
 
+    /// Whether a capture is paused whose writer may be waiting for other queues.
+    pub(super) fn may_force_flush(&self) -> bool {
+        self.pool.queue_option.is_some() && self.cursors.iter().any(HistoryCursor::waits_for_writer)
+    }
+
     /// Tells writers that wait for other queues to go on, before frames that they need are recycled.
     pub(super) fn force_flushes(&mut self) {
-        let single_queue = self.pool.queue_option.is_none();
-        if single_queue || !self.cursors.iter().any(HistoryCursor::waits_for_writer) {
+        if !self.may_force_flush() {
             return;
         }
-        let oldest = self.live.number - self.history.state().packets;
         for cursor in &mut self.cursors {
-            if cursor.must_flush(oldest) {
+            if cursor.must_flush(&self.history) {
                 cursor
                     .captures
                     .sinks()

@@ -8,6 +8,9 @@ use super::ReceiveLoop;
 use super::closing::TICK_NS;
 use crate::engine::history_cursor::HistoryCursor;
 
+/// Longest sleep while a capture is paused: other queues recycle its frames, and do not wake this one.
+const PAUSED_NS: u64 = 5_000_000;
+
 impl ReceiveLoop {
     /// Nanoseconds until a capture must be closed, or until the next tick.
     fn until_due(&self, now: u64) -> u64 {
@@ -16,7 +19,12 @@ impl ReceiveLoop {
         let behind = reading.map(|c| c.captures.next_end_ns());
         let next_end_ns = behind.fold(self.captures.next_end_ns(), u64::min);
         let close_at_ns = next_end_ns.saturating_add(self.ring.visibility_delay_ns());
-        close_at_ns.saturating_sub(now).min(TICK_NS)
+        let longest = if self.may_force_flush() {
+            PAUSED_NS
+        } else {
+            TICK_NS
+        };
+        close_at_ns.saturating_sub(now).min(longest)
     }
 
     pub(super) fn wait_for_events(&mut self, now: u64) {

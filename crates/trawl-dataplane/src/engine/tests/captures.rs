@@ -216,9 +216,11 @@ fn reports_the_covered_start_when_the_history_is_shorter() {
 #[test]
 fn a_busy_queue_takes_the_history_of_quiet_ones() {
     let (engine, wires) = engine(4, 1000);
-    wires[0].send(1000);
-    blocking::until_true("all has arrived", || engine.counters().packets == 1000);
-    wires[1].send(4500);
+    for round in 1..=10 {
+        wires[..2].iter().for_each(|wire| wire.send(100));
+        blocking::until_true("all has arrived", || engine.counters().packets == round * 200);
+    }
+    wires[1].send(3500);
     blocking::until_true("all has arrived", || engine.counters().packets == 5500);
     let quiet_ns = wires[1].stamp(4500) + 100_000_000;
     blocking::until_true("the link is quiet", || clock::realtime_ns() > quiet_ns);
@@ -231,7 +233,7 @@ fn a_busy_queue_takes_the_history_of_quiet_ones() {
     let covered_ns = capture.running.covered_from_ns;
     let first = (0..4500).find(|n| wires[0].stamp(*n) >= covered_ns).unwrap();
     // Both queues have the same stamps, and lose their oldest frames alike.
-    assert!((740..780).contains(&first), "{first}");
+    assert!((700..=800).contains(&first), "{first}");
     let (ended, packets) = capture.end();
     assert_eq!(ended.balance.lost_history, 0);
     for (queue, sent) in [(0, 1000), (1, 4500)] {

@@ -7,6 +7,8 @@ use proptest::prelude::*;
 use rustix::event::{EventfdFlags, eventfd};
 
 use super::*;
+use crate::buffers::merged_queues::QueueMessage;
+use crate::capture::writer::FromQueue;
 use crate::engine::receive_loop::ReceiveLoop;
 use wire::STEP_NS;
 
@@ -256,6 +258,45 @@ fn a_backward_clock_step_ends_captures_and_resets_the_history() {
     let _ = capture.ended.recv_timeout(TIMEOUT).expect("it ends");
     let numbers: Vec<_> = read(&content(&capture.file)).iter().map(Read::number).collect();
     assert_eq!(numbers, (60..65).collect::<Vec<_>>(), "nothing from before");
+}
+
+#[test]
+fn a_paused_capture_is_flushed_before_another_queue_recycles_its_frames() {
+    let history = wire::history(2, 500);
+    let [quiet, busy] = [(); 2].map(|()| Wire::new(&Arc::new(FIRST_NS.into())));
+    let [mut paused, mut other] = [(0, &quiet), (1, &busy)].map(|(number, wire)| {
+        let queue = (WireQueue::open(wire), history.add_queue(1).unwrap());
+        let wake = Arc::new(eventfd(0, EventfdFlags::NONBLOCK).unwrap());
+        ReceiveLoop::new(queue, channel().1, wake, Arc::default(), (number, 2))
+    });
+    paused.set_max_pending_bytes(500);
+    // The test is the writer, and returns no buffer.
+    let (out, messages) = channel();
+    let window = Arc::new(Window::new(1, (0, u64::MAX), u64::MAX / 2, 0));
+    let start = CaptureStart {
+        filter: COMPILED[0].clone(),
+        drop_duplicates: false,
+        window: Arc::clone(&window),
+        from_ns: FIRST_NS,
+        has_disk: false,
+        out,
+    };
+    paused.handle_command(Command::Capture(Box::new(start), sync_channel(1).0));
+    window.begin(FIRST_NS);
+    quiet.send(60);
+    let mut unreturned = Vec::new();
+    let mut is_flushed_after = |frames| {
+        busy.send(frames);
+        while !other.poll_once(FIRST_NS) {}
+        while !paused.poll_once(FIRST_NS) {}
+        unreturned.extend(messages.try_iter().map(|(_, message)| message));
+        unreturned
+            .iter()
+            .any(|message| matches!(message, FromQueue::Packets(QueueMessage::ForceFlush)))
+    };
+    assert!(!is_flushed_after(0) && !is_flushed_after(300));
+    // The history has room for 1,000 frames, so none is recycled yet.
+    assert!(is_flushed_after(400));
 }
 
 proptest! {

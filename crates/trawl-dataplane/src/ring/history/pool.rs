@@ -3,19 +3,23 @@
 //! A queue writes its newest block without a lock. When that is full it is sealed: it never changes again, and waits here
 //! until any queue needs it. A sealed block that is being read at that moment leaves the history all the same, and its
 //! reader puts it among the spare blocks afterwards. So no receive thread waits for another to read.
+//!
+//! Blocks are reused in the order in which they were sealed, not by their stamps: a queue with a backlog seals blocks with
+//! old stamps, which its captures and feeds have not read yet.
 
 use std::collections::VecDeque;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::HistoryState;
 use super::block::{Block, Pages};
 use super::record::BlockIndex;
+use super::{HistoryState, Recycling};
 use crate::clock;
-use crate::sys::available_memory::Promise;
+use crate::sys::available_memory::MemoryReservation;
 
 /// Frames stay this much longer than the age, for the time from an event to its capture.
 const AGE_MARGIN: Duration = Duration::from_secs(1);
@@ -36,11 +40,13 @@ pub(super) struct Pool {
 #[derive(Debug, Default)]
 struct State {
     queues: Vec<SealedBlocks>,
+    /// The sequence number of the block that is sealed next.
+    sequence: u64,
     /// Empty blocks that have memory, with the monotonic time since when they are empty. The newest is last.
     spare: VecDeque<(u64, Block)>,
-    /// Empty blocks that have no memory yet, and the promise of it.
+    /// Empty blocks that have no memory yet, and the memory that is reserved for them.
     released: Vec<Block>,
-    promise: Promise,
+    reservation: MemoryReservation,
 }
 
 /// The sealed blocks of one queue.
@@ -52,11 +58,19 @@ struct SealedBlocks {
     first_frame: u64,
     complete_from_ns: u64,
     is_full: bool,
+    /// Number of the first frame that live captures and feeds have not read.
+    undelivered: Arc<AtomicU64>,
 }
 
 impl SealedBlocks {
     fn oldest(&self) -> Option<&BlockIndex> {
         self.blocks.front().map(|(index, _)| index)
+    }
+
+    /// Whether live captures and feeds have read its oldest block.
+    fn is_oldest_delivered(&self) -> bool {
+        let undelivered = self.undelivered.load(Ordering::Relaxed);
+        self.oldest().is_some_and(|index| index.end_frame <= undelivered)
     }
 
     /// Takes the oldest block out of the history. Returns it, unless it is being read.
@@ -75,22 +89,37 @@ impl SealedBlocks {
 }
 
 impl State {
-    /// Takes an empty block, or else the one whose newest frame is the oldest.
+    /// Takes an empty block, or else the oldest. Takes one with undelivered frames only when there is no other.
     fn take(&mut self) -> Option<Block> {
         if let Some((_, block)) = self.spare.pop_back() {
             return Some(block);
         }
         if let Some(block) = self.released.pop() {
-            self.promise.set((self.released.len() * block.len()) as u64);
+            self.reservation.set((self.released.len() * block.len()) as u64);
             return Some(block);
         }
         loop {
-            let filled = self.queues.iter_mut().filter(|queue| !queue.blocks.is_empty());
-            let oldest = filled.min_by_key(|queue| queue.oldest().map(|index| index.last_ns))?;
-            if let Some(block) = oldest.evict() {
+            let mut queue = self.queue_with_oldest(|_| true)?;
+            // Rare. Asking every queue each time would read a cache line of every receive thread.
+            if !self.queues[queue].is_oldest_delivered() {
+                queue = self
+                    .queue_with_oldest(SealedBlocks::is_oldest_delivered)
+                    .unwrap_or(queue);
+            }
+            if let Some(block) = self.queues[queue].evict() {
                 return Some(block);
             }
         }
+    }
+
+    fn queue_with_oldest(&self, is_eligible: impl Fn(&SealedBlocks) -> bool) -> Option<usize> {
+        let eligible = self
+            .queues
+            .iter()
+            .enumerate()
+            .filter(|(_, sealed)| is_eligible(sealed));
+        let oldest = eligible.filter_map(|(queue, sealed)| Some((sealed.oldest()?.sequence, queue)));
+        oldest.min().map(|(_, queue)| queue)
     }
 
     /// Makes the oldest blocks of a queue spare, as long as `is_unwanted` holds for them.
@@ -112,7 +141,7 @@ impl Pool {
         let (mut state, lowest_last) = (State::default(), blocks.into_iter().rev());
         if pages == Pages::OnDemand {
             state.released.extend(lowest_last);
-            state.promise.set((count * block_bytes) as u64);
+            state.reservation.set((count * block_bytes) as u64);
         } else {
             state.spare.extend(lowest_last.map(|block| (0, block)));
         }
@@ -126,11 +155,12 @@ impl Pool {
     }
 
     /// Returns the number of a new queue and its first block. `None` when the other queues write all blocks.
-    pub fn add_queue(&self, opened_ns: u64) -> Option<(usize, Block)> {
+    pub fn add_queue(&self, opened_ns: u64, undelivered: Arc<AtomicU64>) -> Option<(usize, Block)> {
         let mut state = self.state.lock();
         let block = state.take()?;
         state.queues.push(SealedBlocks {
             complete_from_ns: opened_ns,
+            undelivered,
             ..SealedBlocks::default()
         });
         Some((state.queues.len() - 1, block))
@@ -140,7 +170,11 @@ impl Pool {
     pub fn exchange(&self, queue: usize, index: BlockIndex, full: Block) -> Block {
         let full = Arc::new(full);
         let mut state = self.state.lock();
-        state.queues[queue].blocks.push_back((index, full));
+        let sequence = state.sequence;
+        state.sequence += 1;
+        state.queues[queue]
+            .blocks
+            .push_back((BlockIndex { sequence, ..index }, full));
         state
             .take()
             .expect("nothing reads the block that was just sealed")
@@ -148,7 +182,7 @@ impl Pool {
 
     /// Finds the oldest frame of a queue from this number on. Returns its number and, unless it begins in the block that
     /// the queue writes, its block. `likely_block` saves the search.
-    pub fn find_frame(&self, queue: usize, frame: u64, likely_block: u64) -> (u64, Option<Pinned<'_>>) {
+    pub fn find_frame(&self, queue: usize, frame: u64, likely_block: u64) -> (u64, Option<BlockGuard<'_>>) {
         let state = self.state.lock();
         let sealed = &state.queues[queue];
         let frame = frame.max(sealed.first_frame);
@@ -161,17 +195,19 @@ impl Pool {
                     .partition_point(|(index, _)| index.end_frame <= frame);
                 sealed.blocks.get(before)
             });
-        (frame, found.map(|found| self.pin(found)))
+        (frame, found.map(|found| self.guard(found)))
     }
 
     /// A sealed block of a queue by its number.
-    pub fn find_block(&self, queue: usize, number: u64) -> Option<Pinned<'_>> {
+    pub fn find_block(&self, queue: usize, number: u64) -> Option<BlockGuard<'_>> {
         let state = self.state.lock();
-        state.queues[queue].by_number(number).map(|found| self.pin(found))
+        state.queues[queue]
+            .by_number(number)
+            .map(|found| self.guard(found))
     }
 
-    fn pin(&self, (index, block): &(BlockIndex, Arc<Block>)) -> Pinned<'_> {
-        Pinned {
+    fn guard(&self, (index, block): &(BlockIndex, Arc<Block>)) -> BlockGuard<'_> {
+        BlockGuard {
             pool: self,
             index: *index,
             block: Some(Arc::clone(block)),
@@ -216,10 +252,27 @@ impl Pool {
             .queues
             .iter()
             .flat_map(|sealed| sealed.blocks.iter().take(leaving));
-        let mut stamps: Vec<u64> = oldest.map(|(index, _)| index.last_ns).collect();
+        let mut oldest: Vec<_> = oldest.map(|(index, _)| (index.sequence, index.last_ns)).collect();
         drop(state);
-        let last = leaving.min(stamps.len()).checked_sub(1);
-        last.map_or(0, |last| *stamps.select_nth_unstable(last).1 + 1)
+        if leaving < oldest.len() {
+            oldest.select_nth_unstable(leaving);
+        }
+        oldest
+            .iter()
+            .take(leaving)
+            .map(|(_, last_ns)| last_ns + 1)
+            .max()
+            .unwrap_or(0)
+    }
+
+    /// When the block with this sequence number is reused; without one, a block that is sealed now.
+    pub fn recycling(&self, sequence: Option<u64>) -> Recycling {
+        let state = self.state.lock();
+        let sealed_blocks = (self.blocks - state.queues.len()) as u64;
+        Recycling {
+            now: state.sequence,
+            due: sequence.unwrap_or(state.sequence) + sealed_blocks + 1,
+        }
     }
 
     /// Discards the blocks of a queue that are older than the age and have no frame from `needed_frame` on. Gives the
@@ -249,30 +302,27 @@ impl Pool {
         let mut state = self.state.lock();
         state.released.append(&mut idle);
         let bytes = state.released.len() * self.block_bytes;
-        state.promise.set(bytes as u64);
+        state.reservation.set(bytes as u64);
     }
 
     /// Discards all frames of a queue before this number, and lets its history begin at this time.
     pub fn reset(&self, queue: usize, end_frame: u64, now_ns: u64) {
         let mut state = self.state.lock();
         state.discard_while(queue, |_| true);
-        state.queues[queue] = SealedBlocks {
-            first_frame: end_frame,
-            complete_from_ns: now_ns,
-            ..SealedBlocks::default()
-        };
+        let sealed = &mut state.queues[queue];
+        (sealed.first_frame, sealed.complete_from_ns, sealed.is_full) = (end_frame, now_ns, false);
     }
 }
 
 /// A sealed block that is not written while this exists, even if it leaves the history. Must not be dropped while the
 /// pool is locked.
-pub(super) struct Pinned<'a> {
+pub(super) struct BlockGuard<'a> {
     pool: &'a Pool,
     pub index: BlockIndex,
     block: Option<Arc<Block>>,
 }
 
-impl Deref for Pinned<'_> {
+impl Deref for BlockGuard<'_> {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
@@ -280,7 +330,7 @@ impl Deref for Pinned<'_> {
     }
 }
 
-impl Drop for Pinned<'_> {
+impl Drop for BlockGuard<'_> {
     fn drop(&mut self) {
         // Of the reader and the queue that evicts the block, exactly one gets it.
         if let Some(evicted) = self.block.take().and_then(Arc::into_inner) {

@@ -3,11 +3,12 @@
 
 use std::mem::take;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::HistoryState;
 use super::block::Block;
 use super::pool::Pool;
 use super::record::{BlockIndex, HEADER_BYTES, Header};
+use super::{HistoryState, Recycling};
 use crate::ring::prefetch::{prefetch, prefetch_bytes};
 use crate::ring::queue::Frame;
 
@@ -59,18 +60,22 @@ pub struct QueueHistory {
     filled: usize,
     /// Room to put together a frame that lies in several blocks.
     joined: Vec<u8>,
+    undelivered: Arc<AtomicU64>,
 }
 
 impl QueueHistory {
-    pub(super) fn new(pool: Arc<Pool>, queue: usize, open: Block) -> Self {
-        Self {
+    pub(super) fn new(pool: Arc<Pool>, opened_ns: u64) -> Option<Self> {
+        let undelivered = Arc::default();
+        let (queue, open) = pool.add_queue(opened_ns, Arc::clone(&undelivered))?;
+        Some(Self {
             pool,
             queue,
             open,
             index: BlockIndex::default(),
             filled: 0,
             joined: Vec::new(),
-        }
+            undelivered,
+        })
     }
 
     /// Appends a copy of a frame. Raises its stamp to that of the frame before, because CPUs stamp frames before they
@@ -231,6 +236,19 @@ impl QueueHistory {
                 offset: 0,
             }
         }
+    }
+
+    /// Notes that live captures and feeds have read all frames. Until then a frame is recycled only when nothing else can
+    /// be, however long this thread is held up.
+    pub fn mark_delivered(&mut self) {
+        self.undelivered.store(self.index.end_frame, Ordering::Relaxed);
+    }
+
+    /// When the next frame of a position is recycled, or the oldest one if that is gone already.
+    #[must_use]
+    pub fn recycling(&self, at: Position) -> Recycling {
+        let (_, block) = self.pool.find_frame(self.queue, at.number, 0);
+        self.pool.recycling(block.map(|block| block.index.sequence))
     }
 
     /// The extent of the history.

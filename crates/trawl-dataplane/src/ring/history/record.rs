@@ -67,6 +67,8 @@ impl Header {
 pub(super) struct BlockIndex {
     /// Number of the block in its queue.
     pub number: u64,
+    /// Number among the sealed blocks of all queues, once it is sealed.
+    pub sequence: u64,
     /// Number of the first of these frames, and offset of its header.
     pub first_frame: u64,
     pub first_offset: usize,

@@ -98,7 +98,7 @@ fn an_age_bounds_the_memory_that_is_used() {
     }
     let reach_ns = 10 * SECOND_NS - complete_from_ns(&queues);
     assert!(
-        (3 * SECOND_NS..3 * SECOND_NS + 20_000_000).contains(&reach_ns),
+        (3 * SECOND_NS..3 * SECOND_NS + 30_000_000).contains(&reach_ns),
         "{reach_ns}"
     );
     let state = queues[0].state();
@@ -174,6 +174,51 @@ fn threads_that_take_blocks_from_each_other_read_only_their_frames() {
         }
     });
     assert!(has_overrun.into_inner());
+}
+
+#[test]
+fn a_backlog_with_old_stamps_is_not_recycled_first() {
+    let history = History::of_blocks(16, 256).unwrap();
+    let [mut late, mut busy] = [1, 1].map(|ns| history.add_queue(ns).unwrap());
+    (1000..1100).for_each(|stamp| busy.push(&frame(&[0; 48], stamp)));
+    (1..=20).for_each(|stamp| late.push(&frame(&[0; 48], stamp)));
+    assert_eq!(late.state().packets, 20);
+    assert!(late.lasting_from_ns(u64::MAX) > busy.state().complete_from_ns);
+}
+
+#[test]
+fn frames_stay_until_they_are_delivered() {
+    let history = History::of_blocks(16, 256).unwrap();
+    let [mut held_up, mut busy] = [1, 1].map(|ns| history.add_queue(ns).unwrap());
+    let mut flood = || {
+        for _ in 0..200 {
+            busy.push(&frame(&[0; 48], 100));
+            busy.mark_delivered();
+        }
+    };
+    (1..=20).for_each(|stamp| held_up.push(&frame(&[0; 48], stamp)));
+    flood();
+    assert_eq!(held_up.state().packets, 20);
+    held_up.mark_delivered();
+    flood();
+    assert_eq!(
+        held_up.state().packets,
+        4,
+        "only the block that it writes is left"
+    );
+}
+
+#[test]
+fn a_frame_is_recycled_when_it_is_due() {
+    let history = History::of_blocks(16, 256).unwrap();
+    let [mut quiet, mut busy] = [1, 1].map(|ns| history.add_queue(ns).unwrap());
+    (1..=20).for_each(|stamp| quiet.push(&frame(&[0; 48], stamp)));
+    let due = quiet.recycling(Position::of(9)).due;
+    while quiet.state().packets > 10 {
+        assert!(quiet.recycling(quiet.end()).now < due);
+        busy.push(&frame(&[0; 48], 100));
+    }
+    assert_eq!(quiet.recycling(quiet.end()).now, due);
 }
 
 #[test]
