@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::metadata::RuleMetadata;
 use crate::observation::object;
 use crate::text::{MAX_ITEMS, Text, TextList};
-use crate::values::Severity;
+use crate::values::{Address, Severity};
 
 macro_rules! observation_types {
     ($($body:ident = $name:literal,)*) => {
@@ -80,6 +80,19 @@ object! {
         drill: Text<32>,
         /// The `metadata` of the rule, such as `cve` and `mitre_technique_id`.
         metadata: RuleMetadata,
+        /// When the flow began.
+        #[schemars(with = "Option<String>", extend("format" = "date-time"))]
+        flow_start: Timestamp,
+        /// Present when Suricata raised the alert at the timeout of the flow, and so later than its packets.
+        late: bool,
+        /// The interface that Suricata read the packet from.
+        interface: Text<64>,
+        /// Present when the packets may be IPv6 packets that carry the IPv4 addresses of the flow as `::ffff:a.b.c.d`.
+        ipv4_mapped: bool,
+        /// The address that Suricata took from an X-Forwarded-For header. The flow has the address of the packet.
+        forwarded_for: Address,
+        /// An address of the flow that may come from an X-Forwarded-For header, in an alert without its packet.
+        unverified_ip: Address,
     }
 }
 
@@ -199,7 +212,7 @@ object! {
         message: Text<1024>,
         /// Zeek's `sub`, such as the subject of an invalid certificate.
         detail: Text<1024>,
-        source_ip: crate::values::Address,
+        source_ip: Address,
     }
 }
 

@@ -1,30 +1,44 @@
 //! Parses Suricata's EVE, versions 7 and 8: alerts, anomalies, statistics and the retained further types.
 
+mod addresses;
+mod alert;
 mod blindness;
+mod packet;
 
 use std::borrow::Cow;
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use jiff::Timestamp;
-use trawl_artifact::trigger_packet;
 
 pub use self::blindness::Blindness;
-use crate::details::{Details, Signature, Weird};
+use crate::details::{Details, Weird};
 use crate::extra_logs::Retained;
 use crate::extra_logs::bounded::LogBuilder;
 use crate::fields::Fields;
 use crate::observation::{Endpoint, Flow, SourceKind};
 use crate::record::{Record, Rejection, Statistics};
-use crate::text::{Text, http_path};
 use crate::time;
-use crate::values::{Protocol, Severity};
+use crate::values::Protocol;
+
+/// Longest text before a record. The header of a syslog line takes about 100 bytes.
+const MAX_PREFIX_BYTES: usize = 1024;
+
+/// The JSON object of a line that begins with a syslog header, a byte order mark, or the `prefix` of Suricata's
+/// `eve-log`, such as `@cee: `. Any other line is returned whole.
+pub fn without_prefix(line: &[u8]) -> &[u8] {
+    let begins_object = |rest: &&[u8]| {
+        rest.strip_prefix(b"{")
+            .is_some_and(|fields| fields.trim_ascii_start().starts_with(b"\""))
+    };
+    let mut rests = (0..line.len().min(MAX_PREFIX_BYTES)).map(|at| &line[at..]);
+    rests.find(begins_object).unwrap_or(line)
+}
 
 pub fn parse(line: &str, retained: &Retained) -> Result<Record, Rejection> {
-    let record = Fields::from_json(line)?;
+    let record = Fields::from_json(&line[line.len() - without_prefix(line.as_bytes()).len()..])?;
     let time =
         time::from_iso(&record.required::<Cow<str>>("timestamp")?).ok_or(Rejection::Field("timestamp"))?;
     let details = match record.required::<Cow<str>>("event_type")?.as_ref() {
-        "alert" => Details::Signature(signature(&record)?),
+        "alert" => return alert::parse(&record, time),
         "anomaly" => Details::Weird(anomaly(&record.required("anomaly")?)?),
         "stats" => return statistics(&record.required("stats")?).map(Record::Statistics),
         name if retained.includes(name, &[]) => return Ok(extra_log(name, time, &record, retained)),
@@ -91,49 +105,6 @@ fn flow(record: &Fields) -> Result<Option<Flow>, Rejection> {
             .optional::<Vec<u16>>("vlan")?
             .and_then(|tags| tags.first().copied()),
     }))
-}
-
-fn signature(record: &Fields) -> Result<Signature, Rejection> {
-    let alert: Fields = record.required("alert")?;
-    let http: Option<Fields> = record.if_valid("http");
-    let rule_id = alert.required("signature_id")?;
-    Ok(Signature {
-        rule_id,
-        severity: Severity::new(alert.required("severity")?).map_err(|_| Rejection::Priority(rule_id))?,
-        category: alert.optional("category")?.unwrap_or_default(),
-        message: alert.optional("signature")?.unwrap_or_default(),
-        revision: alert.optional("rev")?,
-        generator_id: alert.optional("gid")?,
-        application_protocol: record
-            .if_valid("app_proto")
-            .filter(|name: &Text<64>| name.as_str() != "failed"),
-        host: http
-            .as_ref()
-            .map_or_else(|| server_name(record), |http| http.if_valid("hostname")),
-        path: http.and_then(|http| http_path(&http.if_valid::<Cow<str>>("url")?)),
-        packet_digest: packet_digest(record),
-        drill: record.if_valid("trawl_drill"),
-        metadata: alert.if_valid("metadata"),
-    })
-}
-
-fn packet_digest(record: &Fields) -> Option<Text<16>> {
-    let encoded: Cow<str> = record.if_valid("packet")?;
-    // 96 bytes are more than the digest reads.
-    let head = BASE64_STANDARD
-        .decode(encoded.get(..128).unwrap_or(&encoded))
-        .ok()?;
-    (!head.is_empty()).then(|| trigger_packet::digest(&head).into())
-}
-
-fn server_name(record: &Fields) -> Option<Text> {
-    if let Some(tls) = record.if_valid::<Fields>("tls") {
-        return tls.if_valid("sni");
-    }
-    let dns: Fields = record.if_valid("dns")?;
-    // Suricata 8 renamed the list.
-    let queries: Vec<Fields> = dns.if_valid("queries").or_else(|| dns.if_valid("query"))?;
-    queries.first()?.if_valid("rrname")
 }
 
 fn anomaly(anomaly: &Fields) -> Result<Weird, Rejection> {

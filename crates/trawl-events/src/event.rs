@@ -29,6 +29,10 @@ pub struct Event {
 }
 
 #[derive(Clone, Debug, PartialEq)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "an event is kept only until it is decided"
+)]
 pub enum EventKind {
     Alert { tap: Tap, signature: Signature },
     Drop(DroppedPacket),

@@ -26,7 +26,7 @@ mod time;
 pub mod values;
 mod zeek;
 
-pub use eve::Blindness;
+pub use eve::{Blindness, without_prefix};
 pub use extra_logs::{DEFAULT_ZEEK_LOGS, Retained};
 pub use normalizer::{Counters, Format, Normalized, Normalizer, Origin};
 pub use observation::Observation;

@@ -94,8 +94,8 @@ pub struct Counters {
     pub duplicates: u64,
     /// Observations, in the order of [`ObservationType::ALL`].
     pub by_type: [u64; ObservationType::ALL.len()],
-    /// Alerts of severity 1 to 4.
-    pub by_severity: [u64; 4],
+    /// Alerts of severity 1 to 4, and all others.
+    pub by_severity: [u64; 5],
 }
 
 /// A line that was not rejected.
@@ -226,7 +226,7 @@ impl Normalizer {
                 counters.duplicates += u64::from(observation.duplication.is_some());
                 counters.by_type[observation.observation_type as usize] += 1;
                 if let Details::Signature(alert) = &observation.details {
-                    counters.by_severity[usize::from(alert.severity.get() - 1)] += 1;
+                    counters.by_severity[usize::from(alert.severity.get().min(5) - 1)] += 1;
                 }
             }
             Ok(

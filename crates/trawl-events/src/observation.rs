@@ -182,7 +182,10 @@ impl Observation {
             self.observation_type == self.details.observation_type(),
             "details",
         )?;
-        require(self.flow.is_some() || !self.observation_type.needs_flow(), "flow")
+        match self.flow.is_none() && self.observation_type.needs_flow() {
+            true => Err(Rejection::NoAddresses),
+            false => Ok(()),
+        }
     }
 
     /// Whether a drill made it up.

@@ -6,6 +6,10 @@ use crate::details::Details;
 use crate::eve::Blindness;
 use crate::observation::Flow;
 
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly every line is an event, and none is kept"
+)]
 pub(crate) enum Record {
     Event {
         /// `None` stands for the time of reading.
@@ -50,6 +54,8 @@ pub enum Rejection {
     Syntax,
     #[error("field {0} is missing, invalid, or repeated with another value")]
     Field(&'static str),
-    #[error("rule {0} needs a priority from 1 to 4")]
+    #[error("rule {0} needs a priority of 1 or more")]
     Priority(u32),
+    #[error("the record has no IP addresses, so no filter can select its packets")]
+    NoAddresses,
 }

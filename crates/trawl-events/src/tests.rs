@@ -12,6 +12,7 @@ use crate::duplicates::{DuplicateDetector, MAX_ENTRIES};
 use crate::observation::{Source, SourceKind, Tap, Target};
 use crate::*;
 
+mod alerts;
 mod duplicates;
 mod extra_logs;
 mod health;
@@ -137,7 +138,7 @@ fn schema_and_validation_refuse_the_same_observations() {
         ("/schema_version", json!("trawl.observation/v2")),
         ("/observation_type", json!("dns")),
         ("/details", json!({})),
-        ("/details/signature/severity", json!(5)),
+        ("/details/signature/severity", json!(0)),
         ("/flow", Value::Null),
         ("/flow/source/port", json!(0)),
         ("/event_time", json!("yesterday")),
@@ -172,7 +173,7 @@ fn every_recorded_eve_line_has_its_documented_outcome() {
         Ok(("/flow/source", json!({"ip": "2001:db8::1", "port": 44321}))),
         Ok(("/flow/protocol", json!("icmp6"))),
         Ok(("/flow/vlan", json!(100))),
-        Err(Rejection::Priority(2_019_401)),
+        Ok(("/details/signature/severity", json!(7))),
         Ok(("/details/signature/category", json!(""))),
         Err(Field("alert")),
         Err(Syntax),
@@ -182,7 +183,7 @@ fn every_recorded_eve_line_has_its_documented_outcome() {
         Ok(("", json!([918_273, 42]))),
         Ok(("", json!([918_300, null]))),
         Err(Field("timestamp")),
-        Err(Field("flow")),
+        Err(Rejection::NoAddresses),
     ];
     let mut counting = normalizer();
     for (line, expected) in lines("eve/eve.json").iter().zip(expected) {
@@ -196,9 +197,9 @@ fn every_recorded_eve_line_has_its_documented_outcome() {
     let c = counting.counters;
     assert_eq!(
         (c.accepted, c.unsupported, c.malformed, c.duplicates),
-        (11, 1, 8, 6)
+        (12, 1, 7, 7)
     );
-    assert_eq!(c.by_severity, [1, 8, 0, 0]);
+    assert_eq!(c.by_severity, [1, 8, 0, 0, 1]);
 }
 
 #[test]

@@ -19,8 +19,8 @@ pub enum ValueError {
     /// A protocol that templates have no word for.
     #[error("not one of the protocols tcp, udp, icmp, icmp6 and sctp")]
     Protocol,
-    /// A severity outside the range of the API, 1 to 4.
-    #[error("not a severity from 1 to 4")]
+    /// A severity below 1.
+    #[error("not a severity of 1 or more")]
     Severity,
 }
 
@@ -44,6 +44,15 @@ impl Address {
     #[must_use]
     pub fn get(self) -> IpAddr {
         self.0
+    }
+
+    /// An IPv4 address as IPv6 packets carry it, such as `::ffff:c000:201`.
+    #[must_use]
+    pub fn mapped(self) -> Option<String> {
+        match self.0 {
+            IpAddr::V4(v4) => Some(plain(v4.to_ipv6_mapped())),
+            IpAddr::V6(_) => None,
+        }
     }
 }
 
@@ -156,10 +165,10 @@ impl Protocol {
     }
 }
 
-/// Severity of an alert, 1 (highest) to 4.
+/// Priority of the rule, 1 (highest) to 255. Policies select 1 to 4.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "i64")]
-pub struct Severity(#[schemars(range(min = 1, max = 4))] u8);
+pub struct Severity(#[schemars(range(min = 1, max = 255))] u8);
 
 impl TryFrom<i64> for Severity {
     type Error = ValueError;
@@ -176,13 +185,13 @@ impl Severity {
         self.0
     }
 
-    /// A severity from 1 to 4.
+    /// A severity of 1 or more. Suricata documents 255 as the last and accepts more, which count as 255.
     ///
     /// # Errors
     /// [`ValueError::Severity`].
     pub fn new(number: i64) -> Result<Self, ValueError> {
-        match u8::try_from(number) {
-            Ok(n @ 1..=4) => Ok(Self(n)),
+        match u8::try_from(number.min(u8::MAX.into())) {
+            Ok(n @ 1..) => Ok(Self(n)),
             _ => Err(ValueError::Severity),
         }
     }
@@ -271,11 +280,11 @@ mod tests {
     }
 
     #[test]
-    fn severities_begin_at_1_and_end_at_4() {
-        for number in 1..=4 {
-            assert!(Severity::new(number).is_ok(), "{number}");
+    fn severities_begin_at_1_and_end_at_255() {
+        for (number, severity) in [(1, 1), (5, 5), (255, 255), (256 + 1, 255), (i64::MAX, 255)] {
+            assert_eq!(Severity::new(number).map(Severity::get), Ok(severity));
         }
-        for number in [i64::MIN, -1, 0, 5, 256 + 1, i64::MAX] {
+        for number in [i64::MIN, -1, 0] {
             assert_eq!(Severity::new(number), Err(ValueError::Severity), "{number}");
         }
     }

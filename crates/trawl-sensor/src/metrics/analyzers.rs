@@ -156,7 +156,7 @@ const FAMILIES: [Family; 18] = [
         |r| match r.status.name {
             AnalyzerName::Suricata => labelled(
                 "severity",
-                ["1", "2", "3", "4"].into_iter().zip(r.records.by_severity),
+                ["1", "2", "3", "4", "5+"].into_iter().zip(r.records.by_severity),
             ),
             AnalyzerName::Zeek => Vec::new(),
         },

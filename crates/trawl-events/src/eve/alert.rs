@@ -1,0 +1,83 @@
+//! Parses an alert of Suricata.
+
+use std::borrow::Cow;
+
+use jiff::Timestamp;
+
+use super::addresses;
+use super::packet::LoggedPacket;
+use crate::details::{Details, Signature};
+use crate::fields::Fields;
+use crate::record::{Record, Rejection};
+use crate::text::{Text, http_path};
+use crate::values::Severity;
+
+pub(super) fn parse(record: &Fields, time: Timestamp) -> Result<Record, Rejection> {
+    let mut signature = signature(record, time)?;
+    let mut flow = super::flow(record)?;
+    if let Some(flow) = &mut flow {
+        let packet = LoggedPacket::of(record, flow);
+        let source = record.if_valid::<Cow<str>>("pkt_src").unwrap_or_default();
+        // "stream (flow timeout)", "capture timeout flush", "detect reload flush" and "shutdown flush".
+        let is_late = source.contains("timeout") || source.contains("flush");
+        // Suricata made such a packet up or reassembled it, so no capture has it.
+        let is_synthetic = is_late || source.starts_with("stream") || source == "defrag";
+        signature.late = is_late.then_some(true);
+        addresses::correct(
+            record,
+            packet.as_ref().and_then(|packet| packet.addresses),
+            flow,
+            &mut signature,
+        );
+        signature.packet_digest = packet.filter(|_| !is_synthetic).map(|packet| packet.digest);
+    }
+    Ok(Record::Event {
+        time: Some(time),
+        flow,
+        details: Details::Signature(signature),
+    })
+}
+
+/// All but what the packet and the addresses tell.
+fn signature(record: &Fields, time: Timestamp) -> Result<Signature, Rejection> {
+    let alert: Fields = record.required("alert")?;
+    let http: Option<Fields> = record.if_valid("http");
+    let rule_id = alert.required("signature_id")?;
+    Ok(Signature {
+        rule_id,
+        severity: Severity::new(alert.required("severity")?).map_err(|_| Rejection::Priority(rule_id))?,
+        category: alert.optional("category")?.unwrap_or_default(),
+        message: alert.optional("signature")?.unwrap_or_default(),
+        revision: alert.optional("rev")?,
+        generator_id: alert.optional("gid")?,
+        application_protocol: record
+            .if_valid("app_proto")
+            .filter(|name: &Text<64>| name.as_str() != "failed"),
+        host: http
+            .as_ref()
+            .map_or_else(|| server_name(record), |http| http.if_valid("hostname")),
+        path: http.and_then(|http| http_path(&http.if_valid::<Cow<str>>("url")?)),
+        drill: record.if_valid("trawl_drill"),
+        metadata: alert.if_valid("metadata"),
+        flow_start: record
+            .if_valid::<Fields>("flow")
+            .and_then(|flow| flow.if_valid("start"))
+            .filter(|start| *start <= time),
+        interface: record.if_valid("in_iface"),
+        packet_digest: None,
+        late: None,
+        ipv4_mapped: None,
+        forwarded_for: None,
+        unverified_ip: None,
+    })
+}
+
+fn server_name(record: &Fields) -> Option<Text> {
+    if let Some(tls) = record.if_valid::<Fields>("tls") {
+        return tls.if_valid("sni");
+    }
+    let dns: Fields = record.if_valid("dns")?;
+    // Suricata 8 renamed the list.
+    let queries: Vec<Fields> = dns.if_valid("queries").or_else(|| dns.if_valid("query"))?;
+    queries.first()?.if_valid("rrname")
+}
