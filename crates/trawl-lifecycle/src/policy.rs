@@ -3,22 +3,26 @@
 //! [`decide`] is the decision for one event and one policy. The [`Engine`] applies it to many of both, and is the same in
 //! the worker, in a sensor that places holds, in a dry run, and on one machine.
 
+mod completeness;
 mod decide;
 pub mod drill;
 mod engine;
 pub mod file;
+mod filter;
 mod history;
 mod index;
 mod job;
 mod known_events;
 pub mod orders;
 mod outcome;
+mod reach;
 mod resolved;
 pub mod sources;
 pub mod status;
 #[cfg(test)]
 mod tests;
 mod threshold;
+mod window;
 pub mod witness;
 
 pub use decide::decide;

@@ -16,4 +16,4 @@ pub use placeholder::Placeholder;
 pub use specimen::{Checked, Event, Family, SpecimenError, check, describe};
 pub use template::{RenderError, Template, TemplateError};
 pub use trawl_events::values::{Address, Port, Protocol, Severity, ValueError};
-pub use values::Values;
+pub use values::{AddressForm, Values};

@@ -3,7 +3,7 @@
 use trawl_api::TriggerType;
 use trawl_api::limits::MAX_FILTER;
 
-use crate::{Placeholder, Values, context};
+use crate::{AddressForm, Placeholder, Values, context};
 
 /// Why a template is refused. Positions are 1-based bytes of the template, which itself is never repeated.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -183,13 +183,21 @@ impl Template {
     /// # Errors
     /// See [`RenderError`]. A filter that leaves out what is missing would be a wider one, so there is none.
     pub fn render(&self, values: &Values) -> Result<String, RenderError> {
+        self.render_as(values, AddressForm::Plain)
+    }
+
+    /// As [`Self::render`], with the addresses in another form.
+    ///
+    /// # Errors
+    /// See [`RenderError`].
+    pub fn render_as(&self, values: &Values, form: AddressForm) -> Result<String, RenderError> {
         let mut text = String::new();
         for piece in &self.pieces {
             match &piece.kind {
                 PieceKind::Text(words) => text.push_str(words),
                 PieceKind::Slot(placeholder) => {
-                    let word = values.word(*placeholder);
-                    text.push_str(&word.ok_or(RenderError::Missing(*placeholder))?);
+                    form.append(&mut text, *placeholder, values)
+                        .ok_or(RenderError::Missing(*placeholder))?;
                 }
             }
         }

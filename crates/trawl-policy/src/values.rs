@@ -42,3 +42,39 @@ impl Values {
         }
     }
 }
+
+/// How a filter names the addresses of an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AddressForm {
+    /// As the event has them.
+    Plain,
+    /// An IPv4 address as IPv6 packets carry it, `::ffff:a.b.c.d`.
+    Mapped,
+    /// An IPv4 address in either of those forms.
+    PlainOrMapped,
+    /// The test `host` of this address becomes a test of its port. That alone selects more than the template does.
+    ByPort(Address),
+}
+
+impl AddressForm {
+    /// Appends the value of `placeholder` to the `filter` before it. `None` when the event has no such value.
+    pub(crate) fn append(self, filter: &mut String, placeholder: Placeholder, values: &Values) -> Option<()> {
+        let plain = values.word(placeholder)?;
+        let (address, port) = match placeholder {
+            Placeholder::SourceIp => (values.source_ip, values.source_port),
+            Placeholder::DestinationIp => (values.destination_ip, values.destination_port),
+            _ => (None, None),
+        };
+        let word = match (self, address.and_then(Address::mapped)) {
+            (Self::Mapped, Some(mapped)) => mapped,
+            (Self::PlainOrMapped, Some(mapped)) => format!("({plain} or {mapped})"),
+            (Self::ByPort(unknown), _) if address == Some(unknown) => {
+                filter.truncate(filter.trim_end().strip_suffix("host")?.len());
+                format!("port {}", port?.get())
+            }
+            _ => plain,
+        };
+        filter.push_str(&word);
+        Some(())
+    }
+}

@@ -107,7 +107,8 @@ async fn write(term: &Term, policy: Arc<CapturePolicy>, next: CapturePolicyStatu
                 reason::ARMED,
                 "a matching event starts a capture".into(),
             ),
-            (Some(ConditionType::Ready), _) | (_, Some(Reason::SourceGap)) => {
+            (Some(ConditionType::Ready), _)
+            | (_, Some(Reason::SourceGap | Reason::HistoryTooShort | Reason::CapturesIncomplete)) => {
                 term.publish_event(policy.clone(), type_, &new.reason, new.message.clone());
             }
             _ => {}

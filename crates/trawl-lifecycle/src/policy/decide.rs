@@ -38,6 +38,12 @@ fn outcome(event: &Event, policy: &Policy, history: &DecisionHistory, now: Times
     if matches!(&event.kind, EventKind::Alert { tap: origin, .. } if origin.uid.as_str() != tap.uid) {
         return Outcome::Failed(Failure::TapRecreated);
     }
+    if let EventKind::Alert { signature, .. } = &event.kind
+        && let Some(interface) = &signature.interface
+        && tap.other_interfaces.contains(interface.as_str())
+    {
+        return Outcome::NotMatched(Mismatch::OtherInterface(interface.as_str().into()));
+    }
     let Some(flow) = &event.flow else {
         return Outcome::Failed(Failure::NoAddresses);
     };

@@ -1,6 +1,6 @@
 //! Applies the decision to all policies, and counts its outcomes.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use k8s_openapi::jiff::Timestamp;
@@ -80,6 +80,16 @@ impl Engine {
         }
         self.counts
             .retain(|uid, _| triggers.contains_key(uid) || self.history.has_jobs(uid));
+    }
+
+    /// Names the interfaces that are known to carry other traffic than the tap of the present policies.
+    pub fn set_other_interfaces(&mut self, names: BTreeSet<String>) {
+        let names = Arc::new(names);
+        for policy in &mut self.policies {
+            if let Ok(tap) = &mut Arc::make_mut(policy).tap {
+                tap.other_interfaces = names.clone();
+            }
+        }
     }
 
     pub fn policies(&self) -> &[Arc<Policy>] {

@@ -12,6 +12,7 @@ use trawl_events::event::Event;
 use trawl_events::observation::{Endpoint, Flow};
 use trawl_policy::{Address, Protocol};
 
+use super::completeness::Completeness;
 use super::threshold::DropCounts;
 use super::{Policy, drill};
 use crate::clock::MAX_CLOCK_SKEW;
@@ -64,6 +65,7 @@ struct JobRecord {
     requested_at: Timestamp,
     is_active: bool,
     failure: Option<FailureReason>,
+    completeness: Option<Completeness>,
 }
 
 impl JobRecord {
@@ -85,6 +87,7 @@ impl JobRecord {
                 .or(job.metadata.creation_timestamp.as_ref())
                 .map_or(now, |time| time.0),
             failure: status.and_then(|status| Some(status.failure.as_ref()?.reason)),
+            completeness: status.and_then(Completeness::of),
             is_active: !phase.is_some_and(JobPhase::is_terminal),
         })
     }
@@ -189,6 +192,15 @@ impl DecisionHistory {
 
     pub(super) fn failure_of(&self, job: &str) -> Option<FailureReason> {
         self.jobs.get(job)?.failure
+    }
+
+    /// The jobs of a policy whose completeness is known, with the time of their request, the newest first.
+    pub(super) fn checked_jobs(
+        &self,
+        policy_uid: &str,
+    ) -> impl Iterator<Item = (Timestamp, &str, &Completeness)> {
+        let jobs = self.by_policy.get(policy_uid).into_iter().flatten().rev();
+        jobs.filter_map(|(time, name)| Some((*time, name.as_str(), self.jobs[name].completeness.as_ref()?)))
     }
 
     pub(super) fn has_jobs(&self, policy_uid: &str) -> bool {

@@ -15,7 +15,7 @@ use trawl_events::observation::Flow;
 use trawl_events::text::Text;
 
 use super::history::FlowKey;
-use super::{Failure, Policy, ResolvedTap, drill};
+use super::{Failure, Policy, ResolvedTap, drill, window};
 
 pub(super) fn sha256(text: &str) -> String {
     hex(&Sha256::digest(text))
@@ -47,7 +47,7 @@ pub(super) fn build(
         duration: bounds.duration.clone(),
         snaplen: bounds.snaplen,
         max_size: bounds.max_size.clone(),
-        pre_trigger: Some(bounds.effective_pre_trigger()),
+        pre_trigger: Some(window::pre_trigger(event, bounds)),
         retention: policy.spec.retention.clone(),
         policy_ref: Some(policy.reference.clone()),
         trigger: Some(trigger_snapshot(event, flow)),
@@ -143,9 +143,9 @@ fn alert_snapshot(alert: &Signature) -> SuricataSnapshot {
         category: unless_empty(&alert.category),
         message: unless_empty(&alert.message),
         packet_digest: alert.packet_digest.as_ref().and_then(unless_empty),
-        flow_start: None,
-        late: None,
-        unverified_ip: None,
+        flow_start: alert.flow_start.map(Time),
+        late: alert.late,
+        unverified_ip: alert.unverified_ip.map(|address| address.to_string()),
     }
 }
 

@@ -36,7 +36,7 @@ pub enum Failure {
 }
 
 /// Why a trigger does not select an event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mismatch {
     /// The list of the trigger with this name lacks the event's value.
     NotListed(&'static str),
@@ -44,6 +44,8 @@ pub enum Mismatch {
         count: usize,
         needed: usize,
     },
+    /// The alert is from this interface, which is known to carry other traffic than the tap.
+    OtherInterface(String),
 }
 
 impl Outcome {
@@ -79,6 +81,12 @@ impl fmt::Display for Outcome {
             }
             Self::NotMatched(Mismatch::BelowThreshold { count, needed }) => {
                 write!(f, "drop {count} of {needed} between these hosts")
+            }
+            Self::NotMatched(Mismatch::OtherInterface(name)) => {
+                write!(
+                    f,
+                    "from interface {name}, which carries other traffic than the tap"
+                )
             }
             Self::Disarmed => f.write_str("the policy is not armed"),
             Self::Created(job) => f.write_str(job.metadata.name.as_deref().unwrap_or_default()),

@@ -1,5 +1,6 @@
 //! A policy as decisions need it: validated, with its template parsed and its tap resolved.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use trawl_api::conditions::is_true;
@@ -14,9 +15,9 @@ use trawl_events::drop_reason;
 use trawl_events::event::{Event, EventKind};
 use trawl_events::observation::Flow;
 use trawl_filter::Filter;
-use trawl_policy::{Template, Values};
+use trawl_policy::Template;
 
-use super::{Failure, Mismatch, drill};
+use super::{Failure, Mismatch, drill, filter};
 
 /// Why a policy cannot start captures, for a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +41,8 @@ pub struct ResolvedTap {
     pub uid: String,
     /// The nodes whose sensors have reported.
     pub nodes: Arc<[String]>,
+    /// Interfaces that are known to carry other traffic. None in a cluster, where Suricata reads only the feed of its tap.
+    pub other_interfaces: Arc<BTreeSet<String>>,
 }
 
 impl ResolvedTap {
@@ -48,6 +51,7 @@ impl ResolvedTap {
         Self {
             uid: uid.into(),
             nodes: [node.into()].into(),
+            other_interfaces: Arc::default(),
         }
     }
 
@@ -87,6 +91,7 @@ impl ResolvedTap {
                 .iter()
                 .map(|target| target.node_name.clone())
                 .collect(),
+            other_interfaces: Arc::default(),
         })
     }
 }
@@ -214,17 +219,6 @@ impl Policy {
     /// # Errors
     /// The event lacks a value, or its values contradict the template.
     pub fn render(&self, flow: &Flow, alert: Option<&Signature>) -> Result<(String, Filter), Failure> {
-        let values = Values {
-            source_ip: Some(flow.source.ip),
-            source_port: flow.source.port,
-            destination_ip: Some(flow.destination.ip),
-            destination_port: flow.destination.port,
-            protocol: flow.known_protocol(),
-            rule_id: alert.map(|alert| alert.rule_id),
-            severity: alert.map(|alert| alert.severity),
-        };
-        let text = self.template.render(&values)?;
-        let filter = trawl_filter::compile(&text)?;
-        Ok((text, filter))
+        filter::render(&self.template, flow, alert)
     }
 }

@@ -87,6 +87,11 @@ impl Sources {
         self.gaps.retain(|_, recent| recent.at > now - SHOWN_FOR);
     }
 
+    /// Whether the sensor of a tap on a node is connected, and so still writes its reports.
+    pub(super) fn is_polling(&self, tap_uid: &str, node: &str) -> bool {
+        self.sensors.contains_key(&(tap_uid.into(), node.into()))
+    }
+
     /// The number of connected sensors.
     pub fn sensors(&self) -> usize {
         self.sensors.len()
@@ -130,10 +135,7 @@ impl Sources {
 
     fn sensor_problem(&self, tap: &NetworkTap, target: &TargetStatus) -> Option<String> {
         let node = &target.node_name;
-        if !self
-            .sensors
-            .contains_key(&(tap.metadata.uid.clone().unwrap_or_default(), node.clone()))
-        {
+        if !self.is_polling(tap.metadata.uid.as_deref().unwrap_or_default(), node) {
             return Some(format!(
                 "the sensor on node {node} is not connected to the worker; see the log of its pod"
             ));

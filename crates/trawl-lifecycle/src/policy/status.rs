@@ -11,7 +11,7 @@ use trawl_api::{
 use trawl_events::category::known_category;
 
 use super::sources::{SHOWN_FOR, Source, Sources};
-use super::{Counts, Engine, Policy, Problem, ResolvedTap, drill};
+use super::{Counts, Engine, Policy, Problem, ResolvedTap, completeness, drill, reach};
 
 pub struct PolicyFacts<'a> {
     pub policy: &'a CapturePolicy,
@@ -62,6 +62,14 @@ pub fn derive(f: &PolicyFacts<'_>) -> CapturePolicyStatus {
         ),
     };
 
+    // These change no phase: the policy still starts captures.
+    let warnings = [
+        reach::condition(&spec.capture, f.tap.filter(|_| tap.is_ok()), |node| {
+            tap.as_ref().is_ok_and(|tap| f.sources.is_polling(&tap.uid, node))
+        }),
+        completeness::condition(f.engine.history.checked_jobs(uid), f.now),
+    ];
+
     let generation = f.policy.metadata.generation.unwrap_or(0);
     let stored = f.policy.conditions();
     CapturePolicyStatus {
@@ -78,6 +86,7 @@ pub fn derive(f: &PolicyFacts<'_>) -> CapturePolicyStatus {
         decisions: Some(counts.decisions),
         conditions: conditions
             .iter()
+            .chain(&warnings)
             .chain([&ready])
             .map(|condition| merge(stored, condition, generation, f.now))
             .collect(),
@@ -111,8 +120,8 @@ pub fn new_reasons<'a>(
 }
 
 fn accepted(policy: &Result<Policy, Problem>) -> ObservedCondition {
-    let trigger = match policy {
-        Ok(policy) => &policy.spec.trigger,
+    let (trigger, wants_whole_flow) = match policy {
+        Ok(policy) => (&policy.spec.trigger, policy.spec.capture.whole_flow == Some(true)),
         Err(problem) => {
             return ObservedCondition::new(ConditionType::Accepted, False, problem.reason, &problem.message);
         }
@@ -139,6 +148,8 @@ fn accepted(policy: &Result<Policy, Problem>) -> ObservedCondition {
         )
     } else if lists("POLICY_DENIED") && !lists("POLICY_DENY") {
         "drops by an explicit deny rule do not match: their reason is POLICY_DENY".into()
+    } else if wants_whole_flow && trigger.type_ == TriggerType::HubbleDrop {
+        "wholeFlow has no effect: a drop does not state when its flow began".into()
     } else {
         String::new()
     };

@@ -1,5 +1,6 @@
 //! The samples of the API as policies, and events for them.
 
+mod alerts;
 mod cases;
 mod laws;
 mod status;

@@ -1,5 +1,6 @@
 //! Status, witness and the schedule of drills.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use trawl_api::{CapturePolicyStatus, NetworkTap, Reason};
 
 use super::super::sources::{Source, Sources};
@@ -153,6 +154,7 @@ fn failure_of_the_last_capture_is_shown() {
     job.status = serde_json::from_value(json!({"phase": "Failed", "failure": failure})).unwrap();
     scene.engine.add_job(&job, at(0));
     scene.shows("Ready", "Armed True Accepted: its last capture auto-");
+    scene.shows("CapturesComplete", "Armed False CapturesIncomplete");
 }
 
 #[test]
@@ -240,4 +242,66 @@ fn proof_belongs_to_one_policy_and_one_spec() {
     assert!(drill::describe(&policy).ends_with("before its spec or its tap was changed"));
     policy.metadata.uid = Some("copy".into());
     assert!(drill::is_due(&policy, at(0)) && drill::describe(&policy).starts_with("never"));
+}
+
+#[test]
+fn pre_trigger_beyond_a_full_history_is_a_warning() {
+    let mut scene = Scene::new(ON_ALERTS);
+    for (held_ms, reach_ms, expected) in [
+        (
+            None,
+            None,
+            "Armed Unknown HistoryUnknown: node sensor-1 does not report",
+        ),
+        (
+            Some(2_000),
+            None,
+            "Armed Unknown HistoryUnknown: the history on node sensor-1",
+        ),
+        (Some(600_000), None, "Armed True HistorySufficient"),
+        (Some(10_000), Some(10_000), "Armed True HistorySufficient"),
+        (
+            Some(1_600),
+            Some(1_600),
+            "Armed False HistoryTooShort: preTrigger is 10s, but the history on node sensor-1 reaches only 1.6 s",
+        ),
+    ] {
+        let target = &mut scene.tap().status.as_mut().unwrap().targets[0];
+        target.history_from = held_ms.map(|held| Time(at(0) - Duration::from_millis(held)));
+        target.history_reach_milliseconds = reach_ms;
+        scene.shows("HistorySufficient", expected);
+    }
+    scene.sources.expire(at(25_000));
+    scene.shows("HistorySufficient", "Degraded Unknown HistoryUnknown");
+    scene.tap = None;
+    scene.shows("HistorySufficient", "Degraded Unknown HistoryUnknown: no node");
+}
+
+#[test]
+fn capture_without_its_packets_is_reported_for_a_day() {
+    let mut scene = Scene::new(ON_ALERTS);
+    scene.policy.spec.rate_limit.max_captures_per_hour = 9;
+    let template = jobs(&mut scene.engine, &alert(0, json!({})), at(0)).remove(0);
+    scene.shows("CapturesComplete", "Armed Unknown NoCaptures");
+    let finish = |scene: &mut Scene, name: &str, hours_ago: u64, status: &str| {
+        let checked = json!({"type": "EventCaptured", "status": status, "message": "the cause", "lastTransitionTime": at(0)});
+        let requested_at = at(0) - Duration::from_secs(hours_ago * 3600);
+        let status = json!({"phase": "Completed", "requestedAt": requested_at, "conditions": [checked]});
+        let job = merged(
+            json!(template),
+            json!({"metadata": {"name": name}, "status": status}),
+        );
+        scene.engine.add_job(&serde_json::from_value(job).unwrap(), at(0));
+    };
+    finish(&mut scene, "unchecked", 1, "Unknown");
+    scene.shows("CapturesComplete", "Armed Unknown NoCaptures");
+    finish(&mut scene, "old", 30, "False");
+    scene.shows("CapturesComplete", "Armed False CapturesIncomplete");
+    finish(&mut scene, "good", 2, "True");
+    scene.shows("CapturesComplete", "Armed True CapturesComplete");
+    finish(&mut scene, "empty", 20, "False");
+    scene.shows(
+        "CapturesComplete",
+        "Armed False CapturesIncomplete: packets of the event are missing in 1 of 2 recent captures, last in empty: the cause",
+    );
 }

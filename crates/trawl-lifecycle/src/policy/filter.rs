@@ -1,0 +1,79 @@
+//! The filter for an event, also where its packets have other addresses than it names.
+
+use trawl_events::details::Signature;
+use trawl_events::observation::Flow;
+use trawl_filter::{Filter, Options};
+use trawl_policy::{Address, AddressForm, Template, Values};
+
+use super::Failure;
+
+/// The first filter that compiles among those that fit the event.
+pub(super) fn render(
+    template: &Template,
+    flow: &Flow,
+    alert: Option<&Signature>,
+) -> Result<(String, Filter), Failure> {
+    let values = Values {
+        source_ip: Some(flow.source.ip),
+        source_port: flow.source.port,
+        destination_ip: Some(flow.destination.ip),
+        destination_port: flow.destination.port,
+        protocol: flow.known_protocol(),
+        rule_id: alert.map(|alert| alert.rule_id),
+        severity: alert.map(|alert| alert.severity),
+    };
+    let plain = template.render(&values)?;
+    let in_form = |form| {
+        template
+            .render_as(&values, form)
+            .ok()
+            .filter(|text| *text != plain)
+    };
+    let try_form = |form| compile(in_form(form)?).ok();
+
+    if let Some(client) = alert.and_then(|alert| alert.unverified_ip)
+        && let Some(by_port) = in_form(AddressForm::ByPort(client))
+        && let Some(flow) = flow_without(flow, client)
+        // `by_port` keeps what else the template demands, and `flow` keeps other connections of that port out.
+        && let Ok(found) = compile(format!("({plain}) or (({by_port}) and ({flow}))"))
+    {
+        return Ok(found);
+    }
+    if alert.is_some_and(|alert| alert.ipv4_mapped == Some(true)) {
+        // A template with `ip host` or `ip6 host` takes only one of the two forms.
+        if let Some(found) = try_form(AddressForm::PlainOrMapped) {
+            return Ok(found);
+        }
+        return compile(plain.clone()).or_else(|failure| try_form(AddressForm::Mapped).ok_or(failure));
+    }
+    compile(plain)
+}
+
+fn compile(text: String) -> Result<(String, Filter), Failure> {
+    let options = Options {
+        tunnels: true,
+        ..Options::default()
+    };
+    let filter = trawl_filter::compile_with(&text, &options)?.filter;
+    Ok((text, filter))
+}
+
+/// Selects both directions of `flow` by its ports and the address of its server.
+fn flow_without(flow: &Flow, client: Address) -> Option<String> {
+    let (client, server) = match flow.source.ip == client {
+        true => (flow.source, flow.destination),
+        false => (flow.destination, flow.source),
+    };
+    let (client_port, server_port, host) = (client.port?.get(), server.port?.get(), server.ip);
+    let protocol = flow.known_protocol()?.word();
+    let direction = |server, client| {
+        format!(
+            "({server} host {host} and {protocol} {server} port {server_port} and {client} port {client_port})"
+        )
+    };
+    Some(format!(
+        "{} or {}",
+        direction("dst", "src"),
+        direction("src", "dst")
+    ))
+}

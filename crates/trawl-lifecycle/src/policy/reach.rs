@@ -1,0 +1,74 @@
+//! Whether the history of a tap reaches as far back as a policy asks.
+
+use std::time::Duration;
+
+use trawl_api::conditions::ConditionStatus::{False, True, Unknown};
+use trawl_api::conditions::ObservedCondition;
+use trawl_api::{CaptureBounds, ConditionType, NetworkTap, Reason, TargetStatus};
+
+/// Every capture begins at least this long before its event.
+const MIN_PRE_TRIGGER: Duration = Duration::from_millis(500);
+
+/// The condition `HistorySufficient`. `tap` is absent unless it works.
+pub(super) fn condition(
+    bounds: &CaptureBounds,
+    tap: Option<&NetworkTap>,
+    is_reporting: impl Fn(&str) -> bool,
+) -> ObservedCondition {
+    let condition = |status, reason, message| {
+        ObservedCondition::new(ConditionType::HistorySufficient, status, reason, message)
+    };
+    let unknown = |message| condition(Unknown, Reason::HistoryUnknown, message);
+    let pre_trigger = bounds.effective_pre_trigger();
+    let wanted = pre_trigger.get().max(MIN_PRE_TRIGGER);
+    let targets = tap
+        .and_then(|tap| tap.status.as_ref())
+        .map_or(&[][..], |status| &status.targets);
+
+    let reporting = targets.iter().filter(|target| is_reporting(&target.node_name));
+    let limits = reporting.filter_map(|target| Some((limit(target)?, &target.node_name)));
+    if let Some((reach, node)) = limits.min().filter(|(reach, _)| *reach < wanted) {
+        let message = format!(
+            "preTrigger is {pre_trigger}, but the history on node {node} reaches only {:.1} s back; enlarge the \
+             history, or shorten preTrigger",
+            reach.as_secs_f64()
+        );
+        return condition(False, Reason::HistoryTooShort, message);
+    }
+    for target in targets {
+        let node = &target.node_name;
+        match limit(target).or(held(target)).filter(|_| is_reporting(node)) {
+            None => {
+                return unknown(format!(
+                    "node {node} does not report how far back its history reaches"
+                ));
+            }
+            Some(held) if held < wanted => {
+                return unknown(format!(
+                    "the history on node {node} reaches less than preTrigger ({pre_trigger}) back, and may still be filling"
+                ));
+            }
+            Some(_) => {}
+        }
+    }
+    match targets.is_empty() {
+        true => unknown("no node of the tap reports its history".into()),
+        false => condition(True, Reason::HistorySufficient, String::new()),
+    }
+}
+
+/// The reach of a history that is full.
+fn limit(target: &TargetStatus) -> Option<Duration> {
+    Some(Duration::from_millis(
+        target.history_reach_milliseconds?.try_into().ok()?,
+    ))
+}
+
+/// The time that a history holds now. That is short on a tap that has just started.
+fn held(target: &TargetStatus) -> Option<Duration> {
+    let held = target
+        .heartbeat_time
+        .0
+        .duration_since(target.history_from.as_ref()?.0);
+    Some(held.try_into().unwrap_or_default())
+}
