@@ -169,7 +169,8 @@ Examples:
     /// Show which recorded events would have led to which captures, and why the others not; needs no cluster
     #[command(after_help = "\
 Prints one line for each event and policy, with the line number of the event. All policies count
-as armed and as being on one tap; the clock is that of the events.
+as armed and as being on one tap; the clock is that of the events. The events may be compressed
+with gzip or zstd, be UTF-16, or have syslog prefixes.
 
 Examples:
   trawlctl policy test -f policy.yaml --events /var/log/suricata/eve.json

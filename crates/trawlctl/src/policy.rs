@@ -2,12 +2,15 @@
 
 pub mod drill;
 pub mod dry_run;
+mod log_text;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
-use trawl_api::{CapturePolicy, PolicyPhase, TriggerType};
+use trawl_api::conditions::find;
+use trawl_api::{CapturePolicy, ConditionType, PolicyPhase, TriggerType};
 
 use crate::admission::retrying;
 use crate::cli::ClusterArgs;
@@ -48,6 +51,15 @@ pub fn current_phase(policy: &CapturePolicy) -> Option<PolicyPhase> {
         .phase
 }
 
+/// Why the captures of an armed policy lack packets, although it starts them.
+pub fn warnings(policy: &CapturePolicy) -> impl Iterator<Item = &Condition> {
+    let types = [ConditionType::CapturesComplete, ConditionType::HistorySufficient];
+    let conditions = types
+        .into_iter()
+        .filter_map(|type_| find(policy.conditions(), type_));
+    conditions.filter(|condition| policy.spec.armed && condition.status == "False")
+}
+
 impl Printable for CapturePolicy {
     const SINGULAR: &'static str = "policy";
     const PREFIX: &'static str = "capturepolicy.trawl.cloud";
@@ -61,12 +73,14 @@ impl Printable for CapturePolicy {
         "ACTIVE",
         "LAST TRIGGER",
         "AGE",
+        "WARNING",
     ];
     const WIDE_COLUMNS: &'static [&'static str] = &["DUPLICATE", "RATE LIMITED", "FAILED", "LAST CAPTURE"];
 
     fn row(&self, now: Timestamp) -> Vec<String> {
         let status = self.status.clone().unwrap_or_default();
         let decisions = status.decisions;
+        let warnings: Vec<_> = warnings(self).map(|warning| warning.reason.as_str()).collect();
         vec![
             self.name_any(),
             self.spec.armed.to_string(),
@@ -77,6 +91,7 @@ impl Printable for CapturePolicy {
             or_dash(status.active_captures),
             or_dash(status.last_trigger_time.map(|time| age(time.0, now))),
             or_dash(self.creation_timestamp().map(|time| age(time.0, now))),
+            or_dash(Some(warnings.join(",")).filter(|text| !text.is_empty())),
             or_dash(decisions.map(|d| d.duplicate)),
             or_dash(decisions.map(|d| d.rate_limited)),
             or_dash(decisions.map(|d| d.failed)),
@@ -98,12 +113,16 @@ impl Printable for CapturePolicy {
                 "Drill every",
                 self.annotations().get(trawl_api::names::DRILL_EVERY_ANNOTATION),
             );
+        for warning in warnings(self) {
+            description.field("Warning", &warning.message);
+        }
         trigger(&mut description, self);
         let filter = spec.capture.filter_template.clone();
         description
             .section("Capture")
             .field("Duration", &spec.capture.duration)
             .field("Pre-trigger", spec.capture.effective_pre_trigger())
+            .optional("Whole flow", spec.capture.whole_flow)
             .field("Max size", &spec.capture.max_size)
             .field("Filter", filter.unwrap_or_else(|| "none: everything".into()))
             .optional("Retention", spec.retention.clone())
@@ -171,6 +190,33 @@ mod tests {
     use crate::resource::tests::assert_columns;
 
     #[test]
+    fn list_and_description_warn_of_missing_packets() {
+        let condition = |type_, reason, message| {
+            json!({"type": type_, "status": "False", "reason": reason, "message": message,
+                "lastTransitionTime": "2026-03-01T12:00:00Z"})
+        };
+        let mut policy: CapturePolicy = serde_saphyr::from_str(include_str!(
+            "../../../deploy/samples/capturepolicy-suricata.yaml"
+        ))
+        .unwrap();
+        let conditions = [
+            condition("HistorySufficient", "HistoryTooShort", "only 1.6 s"),
+            condition("CapturesComplete", "CapturesIncomplete", "missing in 1 of 2"),
+        ];
+        policy.status = serde_json::from_value(json!({"phase": "Armed", "conditions": conditions})).unwrap();
+        let (now, column) = (Timestamp::now(), CapturePolicy::COLUMNS.len() - 1);
+        assert_eq!(policy.row(now)[column], "CapturesIncomplete,HistoryTooShort");
+        let text = policy.describe(now).text();
+        let warned = Vec::from_iter(
+            text.lines()
+                .filter_map(|line| Some(line.strip_prefix("Warning:")?.trim())),
+        );
+        assert_eq!(warned, ["missing in 1 of 2", "only 1.6 s"]);
+        policy.spec.armed = false;
+        assert_eq!(policy.row(now)[column], "-");
+    }
+
+    #[test]
     fn policy_without_status_shows_dashes() {
         let policy: CapturePolicy = serde_json::from_value(json!({
             "apiVersion": "trawl.cloud/v1alpha1", "kind": "CapturePolicy",
@@ -190,6 +236,7 @@ mod tests {
             "-",
             "-",
             "30s",
+            "-",
             "-",
             "-",
             "-",

@@ -12,7 +12,7 @@ use trawl_lifecycle::timing::Timing;
 
 use super::CheckContext;
 use super::check::Check;
-use crate::policy::current_phase;
+use crate::policy::{current_phase, warnings};
 use crate::{resource, tap};
 
 const TAPS: &str = "taps";
@@ -70,6 +70,11 @@ fn check_policies(policies: &[CapturePolicy]) -> Check {
         .filter(|policy| !works(policy))
         .map(ResourceExt::name_any)
         .collect();
+    let warned = armed().find_map(|policy| Some((policy.name_any(), warnings(policy).next()?)));
+    if let Some((name, warning)) = warned.filter(|_| failing.is_empty()) {
+        let found = format!("{name}: {}", trawl_api::clean(&warning.message, 512));
+        return Check::warn(POLICIES, found, "see more: trawlctl policy describe NAME");
+    }
     if failing.is_empty() {
         return Check::ok(
             POLICIES,

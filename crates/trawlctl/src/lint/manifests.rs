@@ -80,25 +80,5 @@ pub fn read(path: &Path) -> Result<Result<Vec<Value>, String>, Failure> {
             return Ok(Err(format!("is not UTF-8 from byte {at} on")));
         }
     };
-    Ok(serde_saphyr::from_multiple::<Value>(&text).map_err(|error| {
-        // Without a quote of the file, which may contain secrets.
-        let place = error
-            .location()
-            .map(|place| format!(" (line {}, column {})", place.line(), place.column()));
-        format!(
-            "is not YAML or JSON{}: {}",
-            place.unwrap_or_default(),
-            reason(&error)
-        )
-    }))
-}
-
-/// The reason in one line, without position and without advice for programmers.
-fn reason(error: &serde_saphyr::Error) -> String {
-    let text = error.without_snippet().to_string();
-    let line = text.lines().next().unwrap_or_default();
-    let line = [" at line ", ", set "]
-        .iter()
-        .fold(line, |line, end| line.split(end).next().unwrap_or(line));
-    line.chars().filter(|c| !c.is_control()).take(200).collect()
+    Ok(trawl_lifecycle::policy::file::documents(&text))
 }

@@ -9,13 +9,15 @@ use std::path::Path;
 use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::Value;
+use trawl_api::GoDuration;
 use trawl_events::category::known_category;
 use trawl_events::event::{Event, EventKind};
 use trawl_events::hubble::{self, Message};
 use trawl_events::observation::Flow;
-use trawl_events::{Format, Normalized, Normalizer, Observation, Origin, Rejection};
+use trawl_events::{Format, Normalized, Normalizer, Observation, Origin, Rejection, without_prefix};
 use trawl_lifecycle::policy::{Engine, Outcome, Policy, ResolvedTap, file};
 
+use super::log_text;
 use crate::cli::DryRunArgs;
 use crate::{Failure, output};
 
@@ -44,6 +46,9 @@ pub struct Decision {
     pub policy: String,
     /// Of the capture.
     pub filter: Option<String>,
+    /// How long before the event the capture begins, where the start of its flow makes that longer than the policy's.
+    #[serde(rename = "preTrigger", skip_serializing_if = "Option::is_none")]
+    pub pre_trigger: Option<GoDuration>,
     #[serde(skip)]
     pub is_captured: bool,
 }
@@ -106,8 +111,10 @@ fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
 impl Policies {
     /// The policies among `documents`.
     pub fn new(documents: Vec<Value>) -> Result<Self, String> {
+        let ignored = file::misspelled_kind(&documents);
         let mut policies = file::policies(documents, &ResolvedTap::on_node(TAP, TAP))?;
-        let mut notes = Vec::new();
+        let mut notes =
+            Vec::from_iter(ignored.map(|problem| format!("warning: a document is ignored: {problem}")));
         for Policy { reference, spec, .. } in &mut policies {
             let name = &reference.name;
             if !std::mem::replace(&mut spec.armed, true) {
@@ -134,7 +141,7 @@ impl Policies {
     /// Reads `events` to their end, and passes each finding to `report`.
     pub fn evaluate(
         self,
-        mut events: impl BufRead,
+        events: impl BufRead,
         unreadable: impl Fn(io::Error) -> Failure,
         report: &mut dyn FnMut(Finding) -> Result<(), Failure>,
     ) -> Result<Totals, Failure> {
@@ -145,7 +152,7 @@ impl Policies {
             now: Timestamp::UNIX_EPOCH,
             totals: Totals::default(),
         };
-        let mut line = Vec::new();
+        let (mut events, mut line) = (log_text::open(events).map_err(&unreadable)?, Vec::new());
         while (&mut events)
             .take(MAX_LINE_BYTES)
             .read_until(b'\n', &mut line)
@@ -157,7 +164,7 @@ impl Policies {
                 events.skip_until(b'\n').map_err(&unreadable)?;
                 run.note("Malformed", "longer than 1 MiB")?;
             } else if !line.trim_ascii().is_empty() {
-                run.read(line.trim_ascii())?;
+                run.read(without_prefix(line.trim_ascii()))?;
             }
             line.clear();
         }
@@ -192,7 +199,11 @@ impl Finding {
             false => String::new(),
         };
         let flow = decision.flow_text();
-        format!("{line:>6}  {outcome:<11}  {time:.3}  {event}  {flow}  {policy}: {reason}{filter}")
+        let begin = decision.pre_trigger.as_ref();
+        let begin = begin.map_or_else(String::new, |time| {
+            format!(", from the start of its flow {time} earlier")
+        });
+        format!("{line:>6}  {outcome:<11}  {time:.3}  {event}  {flow}  {policy}: {reason}{begin}{filter}")
     }
 }
 
@@ -279,6 +290,9 @@ impl DryRun<'_> {
             return self.note("Repeated", "the event of an earlier line");
         };
         for (policy, outcome) in outcomes {
+            if matches!(outcome, Outcome::Created(_)) {
+                self.engine.history.remove_old_jobs(self.now);
+            }
             self.add(
                 outcome.name(),
                 outcome.to_string(),
@@ -331,6 +345,9 @@ fn decision(event: &Event, policy: &Policy, outcome: &Outcome) -> Decision {
         flow: event.flow.clone(),
         policy: policy.reference.name.clone(),
         filter: job.and_then(|job| job.filter.clone()),
+        pre_trigger: job
+            .and_then(|job| job.pre_trigger.clone())
+            .filter(|time| time.get() > policy.spec.capture.effective_pre_trigger().get()),
         is_captured: job.is_some(),
     }
 }

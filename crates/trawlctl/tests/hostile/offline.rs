@@ -2,6 +2,7 @@
 
 mod files;
 mod policy;
+mod policy_logs;
 mod ui;
 mod view;
 

@@ -3,10 +3,10 @@
 use jiff::Timestamp;
 use kube::ResourceExt;
 use maud::{Markup, html};
-use trawl_api::{CapturePolicy, PolicyPhase};
+use trawl_api::{CapturePolicy, PolicyPhase, Reason};
 use trawl_lifecycle::policy::drill;
 
-use crate::policy::current_phase;
+use crate::policy::{current_phase, warnings};
 use crate::resource::Printable;
 use crate::ui::capture_row::CaptureRow;
 use crate::ui::chart;
@@ -54,6 +54,9 @@ pub fn anchor(policy: &CapturePolicy) -> String {
 pub fn phase(policy: &CapturePolicy) -> Markup {
     match current_phase(policy) {
         None => badge(Level::Unknown, "No current status"),
+        Some(PolicyPhase::Armed) if warnings(policy).next().is_some() => {
+            badge(Level::Warn, "Armed, but captures lack packets")
+        }
         Some(phase @ PolicyPhase::Armed) => badge(Level::Good, phase.as_str()),
         Some(phase @ PolicyPhase::Disarmed) => badge(Level::Info, phase.as_str()),
         Some(phase @ (PolicyPhase::Degraded | PolicyPhase::RateLimited)) => {
@@ -76,7 +79,8 @@ fn card(history: &PolicyHistory, captures: &Snapshot<CaptureRow>, now: Timestamp
     let obstacles = policy
         .conditions()
         .iter()
-        .filter(|condition| policy.spec.armed && condition.status != "True");
+        .filter(|condition| policy.spec.armed && condition.status != "True")
+        .filter(|condition| condition.reason != Reason::NoCaptures.as_str());
     html! {
         section.card id=(anchor(policy)) {
             h2 { (policy.name_any()) " " (phase(policy)) }

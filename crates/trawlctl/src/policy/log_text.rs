@@ -1,0 +1,31 @@
+//! Reads a log as UTF-8, whether it is compressed or was saved as UTF-16.
+
+use std::io::{self, BufRead, BufReader, Read};
+
+use encoding_rs::{UTF_16BE, UTF_16LE};
+use encoding_rs_io::DecodeReaderBytesBuilder;
+use trawl_decompress::Decompressor;
+
+/// The text of `log`. Its memory does not grow with the size of the log.
+pub fn open(log: impl Read) -> io::Result<impl BufRead> {
+    let (mut bytes, mut head) = (Decompressor::new(log)?, Vec::new());
+    (&mut bytes).take(4).read_to_end(&mut head)?;
+    // A byte order mark decides by itself. Without one, a log begins with ASCII, whose other byte is 0 in UTF-16.
+    let encoding = match head[..] {
+        [0xff, 0xfe, 0, 0] | [0, 0, 0xfe, 0xff] => {
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "it is UTF-32; save it as UTF-8",
+            ));
+        }
+        [1..0x80, 0, 1..0x80, 0] => Some(UTF_16LE),
+        [0, 1..0x80, 0, 1..0x80] => Some(UTF_16BE),
+        _ => None,
+    };
+    let text = DecodeReaderBytesBuilder::new()
+        .encoding(encoding)
+        .utf8_passthru(true)
+        .strip_bom(true)
+        .build(io::Cursor::new(head).chain(bytes));
+    Ok(BufReader::new(text))
+}
