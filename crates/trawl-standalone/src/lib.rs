@@ -7,6 +7,7 @@ mod cli;
 mod directory;
 mod eve_log;
 mod open_files;
+mod other_interfaces;
 #[cfg(test)]
 mod stored;
 
@@ -34,6 +35,7 @@ use captured::Captured;
 pub use cli::Args;
 use directory::Directory;
 use eve_log::EveLog;
+use other_interfaces::OtherInterfaces;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const RETENTION_INTERVAL: Duration = Duration::from_secs(60);
@@ -66,6 +68,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let mut captured = Captured::attach(&args, &tap).await?;
     let mut captures = Captures {
         engine,
+        other_interfaces: OtherInterfaces::new(vec![interface.clone()]),
         directory: Arc::new(directory),
         recorder: Recorder {
             socket: captured.socket().into(),
@@ -117,10 +120,14 @@ fn node_name() -> String {
 }
 
 fn load_policies(args: &Args, node: &str) -> anyhow::Result<Engine> {
-    let documents = serde_saphyr::from_multiple(&std::fs::read_to_string(&args.policy)?)
-        .map_err(|error| anyhow!("is not YAML: {}", error.without_snippet()))?;
+    let documents =
+        file::documents(&std::fs::read_to_string(&args.policy)?).map_err(|problem| anyhow!(problem))?;
+    let ignored = file::misspelled_kind(&documents);
     let policies = file::policies(documents, &ResolvedTap::on_node(&args.interface, node))
         .map_err(|problem| anyhow!(problem))?;
+    if let Some(problem) = ignored {
+        tracing::warn!(problem, "a document of --policy is ignored");
+    }
     if let Some(policy) = policies
         .iter()
         .find(|policy| policy.spec.trigger.hubble_drop.is_some())
@@ -141,6 +148,7 @@ fn load_policies(args: &Args, node: &str) -> anyhow::Result<Engine> {
 
 struct Captures {
     engine: Engine,
+    other_interfaces: OtherInterfaces,
     directory: Arc<Directory>,
     recorder: Recorder,
     tap: ObjectIdentity,
@@ -182,7 +190,11 @@ impl Captures {
 
     fn decide(&mut self, event: &Event) {
         let now = Timestamp::now();
-        for (policy, mut outcome) in self.engine.evaluate_all(event, now).unwrap_or_default() {
+        self.other_interfaces.refresh(&mut self.engine);
+        let outcomes = self.engine.evaluate_all(event, now).unwrap_or_default();
+        self.other_interfaces
+            .count(outcomes.iter().map(|(_, outcome)| outcome));
+        for (policy, mut outcome) in outcomes {
             if let Outcome::Created(job) = &outcome {
                 match self.directory.create_job(CaptureJob::clone(job), now) {
                     Ok(job) => self.start(job),

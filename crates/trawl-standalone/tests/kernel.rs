@@ -15,6 +15,8 @@ use trawl_testbed::capture_files::numbers;
 use trawl_testbed::policy::frame_from;
 use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace};
 
+#[path = "kernel/alerts.rs"]
+mod alerts;
 #[path = "kernel/logs.rs"]
 mod logs;
 
