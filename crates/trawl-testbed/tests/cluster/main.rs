@@ -13,6 +13,7 @@ mod isolation;
 mod metrics;
 mod network;
 mod policies;
+mod policy_alerts;
 mod port_mirror;
 mod privileges;
 mod refusals;
