@@ -82,11 +82,7 @@ impl Reporter {
                 .as_ref()
                 .and_then(|own| timestamp(own.history_from_ns()?))
                 .map(Time),
-            // By the clock of the node, as the stamps of its packets.
-            history_reach_milliseconds: attachment
-                .as_ref()
-                .and_then(|own| own.history_reach_ns(Timestamp::now().as_nanosecond().try_into().ok()?))
-                .map(|ns| counter(ns / 1_000_000)),
+            history_reach_milliseconds: history_reach(interface),
             disk_history: attachment
                 .as_ref()
                 .and_then(|own| own.disk_history.as_ref())
@@ -155,6 +151,16 @@ impl Reporter {
         apply(&api, &sensor_field_manager(&self.node), &name, &body).await?;
         Ok(())
     }
+}
+
+/// In milliseconds, at the time of the last poll and by the clock of the node, which stamps the packets.
+fn history_reach(interface: &InterfaceState) -> Option<i64> {
+    let polled = Timestamp::now() - interface.polled_at?.elapsed();
+    let reach_ns = interface
+        .attachment
+        .as_ref()?
+        .history_reach_ns(polled.as_nanosecond().try_into().ok()?)?;
+    Some(counter(reach_ns / 1_000_000))
 }
 
 fn target_interface(status: &InterfaceStatus) -> TargetInterface {
