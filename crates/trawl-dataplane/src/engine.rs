@@ -4,6 +4,7 @@ mod capture_set;
 mod disk_history;
 mod feeds;
 mod history_cursor;
+mod joined;
 mod receive_loop;
 mod receiver;
 mod status;

@@ -112,6 +112,3 @@ impl Engine {
         Ok(())
     }
 }
-
-#[path = "joined.rs"]
-mod joined;

@@ -42,7 +42,7 @@ impl Engine {
         let totals = self.receivers[queues]
             .iter()
             .map(|receiver| receiver.totals.clone());
-        crate::engine::totals::counters(&Vec::from_iter(totals))
+        super::totals::counters(&Vec::from_iter(totals))
     }
 
     /// Receive time of the newest frame in these queues; 0 before the first.
