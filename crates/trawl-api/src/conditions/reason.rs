@@ -53,7 +53,8 @@ words! {
     ProbeUnavailable
     /// Packets arrive. Do: nothing.
     PacketsObserved
-    /// No packet has arrived. Look: `trawl-captured watch` on the node; the mirror session of the switch.
+    /// No packet has arrived, or none on one of several interfaces, which the message names. Look: `trawl-captured watch` on the
+    /// node; the mirror session of the switch.
     /// Do: check the cable, the SPAN session and its VLANs.
     NoPacketsObserved
     /// The node has no interface of this name, or captured cannot open it. Look: the message; `ip link` on the node.
