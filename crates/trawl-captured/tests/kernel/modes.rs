@@ -112,14 +112,14 @@ async fn mirror_interface_belongs_to_captured_with_af_packet_too() {
     drop(attachment);
 }
 
-/// Makes the ring of a daemon without history overflow several times a second.
+/// Makes the ring of a daemon, which has 16,384 buffers, overflow several times a second.
 fn overflow_ring(host: &TestHost, daemon: &Daemon, time: Duration) {
     let (far, small, began) = (host.sender(FAR), frame(1, 53, 60), Instant::now());
     // So that other programs do not prolong the pauses.
     rustix::process::setpriority_process(None, -15).unwrap();
     while began.elapsed() < time {
         daemon.signal(Signal::STOP);
-        for _ in 0..200 {
+        for _ in 0..320 {
             far.send_batch(&[&small[..]; 64]).unwrap();
         }
         daemon.signal(Signal::CONT);
