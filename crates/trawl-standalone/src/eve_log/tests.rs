@@ -150,6 +150,31 @@ fn follows_a_named_link_to_each_new_target() {
 }
 
 #[test]
+fn follows_a_link_to_the_directory_to_its_new_target() {
+    let mut machine = Machine::new();
+    machine.alert("a/eve.json", 9);
+    std::os::unix::fs::symlink("a", machine.path("current")).unwrap();
+    let mut log = machine.open("current/eve.json").unwrap();
+    machine.alert("b/eve.json", 1);
+    fs::remove_file(machine.path("current")).unwrap();
+    std::os::unix::fs::symlink("b", machine.path("current")).unwrap();
+    assert_eq!(machine.read(&mut log), [1]);
+}
+
+#[test]
+fn reads_alerts_behind_a_syslog_prefix() {
+    let mut machine = Machine::new();
+    machine.alert("syslog", 9);
+    let mut log = machine.open("syslog").unwrap();
+    for (port, prefix) in [(1, "@cee: "), (2, "Dec 29 09:00:00 sensor-1 suricata[812]: ")] {
+        let mut file = File::options().append(true).open(machine.path("syslog")).unwrap();
+        file.write_all(prefix.as_bytes()).unwrap();
+        machine.alert("syslog", port);
+    }
+    assert_eq!(machine.read(&mut log), [1, 2]);
+}
+
+#[test]
 fn existing_name_is_no_pattern() {
     let mut machine = Machine::new();
     machine.alert("[a]/100%.json", 9);
