@@ -15,7 +15,7 @@ impl View {
         let untranslated = &self.tally.untranslated;
         if untranslated.total() > 0 {
             warnings.push(format!(
-                "{} packets are counted but belong to no flow, because their link layer is not decoded: {untranslated}",
+                "{} packets are counted but belong to no flow, because their link type, or what it carries, is not decoded: {untranslated}",
                 untranslated.total()
             ));
         }

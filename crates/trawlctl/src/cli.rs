@@ -279,7 +279,7 @@ pub struct FilterArgs {
     /// Read the filter exactly as tcpdump does: add nothing
     #[arg(long, conflicts_with = "tunnels")]
     pub literal: bool,
-    /// Also look at the packet inside VXLAN, GRE and Geneve
+    /// Also look inside tunnels and other encapsulations, as captures for events always do
     #[arg(long)]
     pub tunnels: bool,
 }
