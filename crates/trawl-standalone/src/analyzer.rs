@@ -26,7 +26,9 @@ impl Analyzer {
         let program = captured_program()?;
         let mut command = Command::new(&program);
         command
-            .args(["feed", "--interface", &args.interface, "--socket"])
+            .arg("feed")
+            .args(args.interfaces.iter().map(|name| format!("--interface={name}")))
+            .arg("--socket")
             .arg(socket);
         command.args((!args.mirror).then_some("--node"));
         for (flag, value) in [

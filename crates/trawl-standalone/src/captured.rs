@@ -5,29 +5,39 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow, ensure};
+use jiff::Timestamp;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 use trawl_config::pods::ObjectIdentity;
-use trawl_control::{Attach, Attachment, Client, DEFAULT_SOCKET, InterfaceSpec, Source};
+use trawl_control::{Attach, Attachment, AttachmentStatus, Client, DEFAULT_SOCKET, InterfaceSpec, Source};
 use trawl_recorder::request::tap_identity;
 
 use crate::Args;
 
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const REACH_WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
 pub struct Captured {
     client: Client,
     request: Attach,
     attachment: Attachment,
+    /// The longest of the armed policies.
+    pre_trigger: Duration,
+    warned_of_reach_at: Option<Instant>,
     /// Our own daemon, and the directory of its socket.
     daemon: Option<(Child, TempDir)>,
 }
 
 impl Captured {
-    pub async fn attach(args: &Args, tap: &ObjectIdentity) -> anyhow::Result<Self> {
+    pub async fn attach(args: &Args, tap: &ObjectIdentity, pre_trigger: Duration) -> anyhow::Result<Self> {
+        let (first, additional) = args.interfaces.split_first().context("--interface is required")?;
+        ensure!(
+            args.history_time.is_none_or(|time| time >= pre_trigger),
+            "--history-time is shorter than the preTrigger of a policy, {pre_trigger:?}; raise it, or leave it out"
+        );
         let (mut client, mut daemon) = (
             Client::new(args.socket.as_deref().unwrap_or(DEFAULT_SOCKET.as_ref())),
             None,
@@ -44,11 +54,14 @@ impl Captured {
             sleep(Duration::from_millis(50)).await;
         }
         let interface = InterfaceSpec {
-            interface: args.interface.clone(),
+            interface: first.clone(),
             promiscuous: true,
         };
         let request = Attach {
+            additional_interfaces: additional.to_vec(),
             history_bytes: args.history,
+            history_ms: args.history_time.map(|time| time.as_millis() as u64),
+            history_from_memory: true,
             ..Attach::new(
                 tap_identity(tap),
                 match args.mirror {
@@ -60,11 +73,13 @@ impl Captured {
         let attachment = client
             .attach(request.clone())
             .await
-            .with_context(|| format!("cannot attach {}", args.interface))?;
+            .with_context(|| format!("cannot attach {}", args.interfaces.join("+")))?;
         Ok(Self {
             client,
             request,
             attachment,
+            pre_trigger,
+            warned_of_reach_at: None,
             daemon,
         })
     }
@@ -93,18 +108,22 @@ impl Captured {
             let problem = refusal.or(self.check().await.err().map(|error| error.to_string()));
             match &problem {
                 _ if problem == reported => {}
-                Some(problem) => tracing::warn!(problem, "no packets arrive"),
+                Some(problem) if self.request.additional_interfaces.is_empty() => {
+                    tracing::warn!(problem, "no packets arrive")
+                }
+                Some(problem) => tracing::warn!(problem, "packets are missing"),
                 None => tracing::info!("the interface works again"),
             }
             reported = problem;
         }
     }
 
-    async fn check(&self) -> anyhow::Result<()> {
+    async fn check(&mut self) -> anyhow::Result<()> {
         let mut attachments = self.client.status().await?.attachments.into_iter();
         let own = attachments
             .find(|other| other.tap == self.request.tap)
             .context("the interface is not attached; retrying")?;
+        self.warn_of_short_reach(&own);
         own.problem.map_or(Ok(()), |problem| Err(anyhow!(problem)))?;
         ensure!(own.link_up, "the link is down");
         let is_taken = matches!(own.source, Source::MirrorInterface(_));
@@ -113,6 +132,22 @@ impl Captured {
             "with --mirror, Suricata gets packets only from a feed; put its command after --"
         );
         Ok(())
+    }
+
+    fn warn_of_short_reach(&mut self, own: &AttachmentStatus) {
+        let now_ns = Timestamp::now().as_nanosecond().try_into().unwrap_or_default();
+        let reach = own.history_reach_ns(now_ns).map(Duration::from_nanos);
+        if let Some(reach) = reach.filter(|reach| *reach < self.pre_trigger)
+            && self
+                .warned_of_reach_at
+                .is_none_or(|at| at.elapsed() >= REACH_WARNING_INTERVAL)
+        {
+            self.warned_of_reach_at = Some(Instant::now());
+            tracing::warn!(
+                "the history reaches {reach:.1?} back, and the preTrigger of a policy is {:?}; captures begin late until you raise --history",
+                self.pre_trigger
+            );
+        }
     }
 
     /// Stops our own daemon. Another one keeps the history for a restart.

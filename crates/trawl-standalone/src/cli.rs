@@ -2,8 +2,9 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::time::Duration;
 
-use trawl_control::validation::MAX_HISTORY_BYTES;
+use trawl_control::validation::{HISTORY_MS, MAX_HISTORY_BYTES};
 use trawl_serve::logs::LogArgs;
 
 /// Turns the alerts of a Suricata on this machine into captures that begin before them. Needs no cluster.
@@ -24,9 +25,10 @@ pub struct Args {
     /// File with CapturePolicies of type SuricataAlert; their tapRef is ignored
     #[arg(short = 'f', long, value_name = "FILE")]
     pub policy: PathBuf,
-    /// The interface that Suricata reads. It is shared, and set to promiscuous mode
-    #[arg(short, long)]
-    pub interface: String,
+    /// The interface that Suricata reads. It is shared, and set to promiscuous mode. Repeat it for each port of a
+    /// network TAP: their packets are merged in time order
+    #[arg(short, long = "interface", value_name = "INTERFACE", required = true)]
+    pub interfaces: Vec<String>,
     /// The interface receives only mirrored traffic: own it by AF_XDP. This takes every frame away from all other
     /// programs, so Suricata must run on a feed
     #[arg(long)]
@@ -38,9 +40,13 @@ pub struct Args {
     /// Directory for the captures
     #[arg(short, long, value_name = "DIR")]
     pub output: PathBuf,
-    /// Memory for the packets before an alert, such as 512Mi [default: that of trawl-captured]
+    /// Memory for the packets before an alert, such as 512Mi; a share of the machine's memory if trawl-captured states
+    /// none either [default: that of trawl-captured]
     #[arg(long, value_name = "SIZE", value_parser = history_bytes)]
     pub history: Option<u64>,
+    /// Keeps packets in memory for this long, such as 30s, as far as --history allows
+    #[arg(long, value_name = "TIME", value_parser = history_time)]
+    pub history_time: Option<Duration>,
     /// Has no effect: filters always match packets inside tunnels, whose inner addresses alerts name
     #[arg(long)]
     pub filter_tunnels: bool,
@@ -79,4 +85,11 @@ fn history_bytes(text: &str) -> Result<u64, &'static str> {
     bytes
         .filter(|bytes| (1 << 20..=MAX_HISTORY_BYTES).contains(bytes))
         .ok_or("must be 1Mi to 4Gi, such as 512Mi")
+}
+
+fn history_time(text: &str) -> Result<Duration, &'static str> {
+    let time = trawl_api::GoDuration::parse(text).ok();
+    time.filter(|time| HISTORY_MS.contains(&time.as_millis()))
+        .map(|time| time.get())
+        .ok_or("must be 1s to 24h, such as 30s")
 }

@@ -15,7 +15,7 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow, bail, ensure};
+use anyhow::{Context as _, anyhow, bail};
 use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -48,9 +48,10 @@ const START_BUDGET: Duration = Duration::from_secs(60);
 pub async fn run(args: Args) -> anyhow::Result<()> {
     args.logs.init();
     let mut signals = ShutdownSignals::new()?;
-    let (interface, node) = (&args.interface, node_name());
-    let engine =
-        load_policies(&args, &node).with_context(|| format!("--policy {}", args.policy.display()))?;
+    let interface = args.interfaces.first().context("--interface is required")?;
+    let (all_interfaces, node) = (args.interfaces.join("+"), node_name());
+    let (engine, pre_trigger) = load_policies(&args, interface, &node)
+        .with_context(|| format!("--policy {}", args.policy.display()))?;
     let directory =
         Directory::open(&args.output).with_context(|| format!("--output {}", args.output.display()))?;
     let log = EveLog::open(
@@ -63,12 +64,12 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     let tap = ObjectIdentity {
         namespace: "local".into(),
         name: interface.clone(),
-        uid: format!("standalone-{interface}"),
+        uid: format!("standalone-{all_interfaces}"),
     };
-    let mut captured = Captured::attach(&args, &tap).await?;
+    let mut captured = Captured::attach(&args, &tap, pre_trigger).await?;
     let mut captures = Captures {
         engine,
-        other_interfaces: OtherInterfaces::new(vec![interface.clone()]),
+        other_interfaces: OtherInterfaces::new(args.interfaces.clone()),
         directory: Arc::new(directory),
         recorder: Recorder {
             socket: captured.socket().into(),
@@ -85,7 +86,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     captures.resume()?;
     let mut analyzer = Analyzer::start(&args, captured.socket())?;
     print(&format!(
-        "watching {interface} and {}; captures go to {}",
+        "watching {all_interfaces} and {}; captures go to {}",
         args.eve.display(),
         args.output.display()
     ));
@@ -119,11 +120,12 @@ fn node_name() -> String {
     }
 }
 
-fn load_policies(args: &Args, node: &str) -> anyhow::Result<Engine> {
+/// Also returns the longest `preTrigger` of the armed policies.
+fn load_policies(args: &Args, interface: &str, node: &str) -> anyhow::Result<(Engine, Duration)> {
     let documents =
         file::documents(&std::fs::read_to_string(&args.policy)?).map_err(|problem| anyhow!(problem))?;
     let ignored = file::misspelled_kind(&documents);
-    let policies = file::policies(documents, &ResolvedTap::on_node(&args.interface, node))
+    let policies = file::policies(documents, &ResolvedTap::on_node(interface, node))
         .map_err(|problem| anyhow!(problem))?;
     if let Some(problem) = ignored {
         tracing::warn!(problem, "a document of --policy is ignored");
@@ -137,13 +139,14 @@ fn load_policies(args: &Args, node: &str) -> anyhow::Result<Engine> {
             policy.reference.name
         );
     }
-    ensure!(
-        policies.iter().any(|policy| policy.spec.armed),
-        "no policy is armed; set spec.armed: true"
-    );
+    let armed = policies.iter().filter(|policy| policy.spec.armed);
+    let pre_trigger = armed
+        .map(|policy| policy.spec.capture.effective_pre_trigger().get())
+        .max();
+    let pre_trigger = pre_trigger.context("no policy is armed; set spec.armed: true")?;
     let mut engine = Engine::default();
     engine.set_policies(policies);
-    Ok(engine)
+    Ok((engine, pre_trigger))
 }
 
 struct Captures {

@@ -24,7 +24,9 @@ async fn both_directions_reach_analyzer_and_capture_and_a_lost_one_is_named() ->
     // The next tap brings the second link, and must be the younger one: creation times have whole seconds.
     tokio::time::sleep(std::time::Duration::from_millis(1100)).await;
     let second = TestTap::create(&cluster, "south-alone", |_| {}).await?;
-    second.wait_condition(TapPhase::Error, "InterfaceConflict", "holds south").await?;
+    second
+        .wait_condition(TapPhase::Error, "InterfaceConflict", "holds south")
+        .await?;
     tap.wait_active().await?;
 
     let mut senders = [Sender::open(&tap.peer())?, Sender::open(&second.peer())?];
@@ -43,9 +45,14 @@ async fn both_directions_reach_analyzer_and_capture_and_a_lost_one_is_named() ->
     ensure!(numbers == Vec::from_iter(0..8), "{numbers:?}");
 
     shell(&format!("ip link set dev {} down", second.peer())).await?;
-    let status = tap.wait_condition(TapPhase::Degraded, "NoPacketsObserved", "link of south is down").await?;
+    let status = tap
+        .wait_condition(TapPhase::Degraded, "NoPacketsObserved", "link of south is down")
+        .await?;
     let interfaces = &status.targets[0].interfaces;
-    ensure!(interfaces.len() == 2 && interfaces[0].problem.is_none(), "{interfaces:?}");
+    ensure!(
+        interfaces.len() == 2 && interfaces[0].problem.is_none(),
+        "{interfaces:?}"
+    );
     shell(&format!("ip link set dev {} up", second.peer())).await?;
     tap.wait_active().await?;
     objects::delete_job(&cluster.client, &job).await
