@@ -109,7 +109,7 @@ impl Captured {
             match &problem {
                 _ if problem == reported => {}
                 Some(problem) if self.request.additional_interfaces.is_empty() => {
-                    tracing::warn!(problem, "no packets arrive")
+                    tracing::warn!(problem, "no packets arrive");
                 }
                 Some(problem) => tracing::warn!(problem, "packets are missing"),
                 None => tracing::info!("the interface works again"),

@@ -97,7 +97,7 @@ fn stored_jobs_keep_their_cooldown() {
     let (root, directory, jobs) = open();
     let policy = root.path().join("policy.yaml");
     let args = Args::parse_from(["", "-i", "mirror0", "-o", ".", "-f", policy.to_str().unwrap()]);
-    let mut engine = load_policies(&args, "sensor-1").unwrap();
+    let (mut engine, _) = load_policies(&args, &args.interfaces[0], "sensor-1").unwrap();
     let now = jobs[1].metadata.creation_timestamp.as_ref().unwrap().0;
     jobs.iter().for_each(|job| engine.add_job(job, now));
     fs::write(directory.cursor_file(), "[]").unwrap();
