@@ -50,7 +50,11 @@ impl Address {
     #[must_use]
     pub fn mapped(self) -> Option<String> {
         match self.0 {
-            IpAddr::V4(v4) => Some(plain(v4.to_ipv6_mapped())),
+            IpAddr::V4(v4) => Some(format!(
+                "::ffff:{:x}:{:x}",
+                v4.to_bits() >> 16,
+                v4.to_bits() & 0xffff
+            )),
             IpAddr::V6(_) => None,
         }
     }
@@ -237,6 +241,13 @@ mod tests {
         ] {
             assert_eq!(Address::parse(text), Err(ValueError::Address), "{text:?}");
         }
+    }
+
+    #[test]
+    fn only_ipv4_has_a_mapped_form() {
+        let mapped = |text| Address::parse(text).unwrap().mapped();
+        assert_eq!(mapped("192.0.2.1").as_deref(), Some("::ffff:c000:201"));
+        assert_eq!(mapped("2001:db8::1"), None);
     }
 
     #[test]
