@@ -75,11 +75,11 @@ impl EveLog {
 
     /// Finds the logs that were renamed while the program did not run.
     fn add_rotated(&mut self) {
-        let latest = self.files.members().max_by_key(|member| member.modified());
-        let log = latest
-            .map(|member| member.path.clone())
-            .or_else(|| self.pattern.plain_path());
-        for path in log.iter().flat_map(|log| pattern::generations(log)) {
+        let latest = pattern::latest_files(&self.files)
+            .into_iter()
+            .map(|member| member.path.clone());
+        let logs: Vec<_> = latest.chain(self.pattern.plain_path()).collect();
+        for path in logs.iter().flat_map(|log| pattern::generations(log)) {
             self.files.add_if_renamed(path);
         }
     }

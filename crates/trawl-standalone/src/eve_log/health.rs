@@ -2,12 +2,12 @@
 
 use std::fmt;
 use std::mem::discriminant;
-use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant, SystemTime};
 
-use trawl_tail::FileSet;
+use trawl_tail::{FileSet, Member};
 
-use super::pattern::{LogPattern, generations};
+use super::pattern::{LogPattern, generations, latest_files};
 
 /// A problem is reported when two checks in a row find it, because a rotation looks like one for a moment.
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -44,26 +44,33 @@ impl fmt::Display for Problem {
 
 impl Problem {
     pub fn find(pattern: &LogPattern, files: &FileSet) -> Option<Self> {
-        let latest = files
-            .members()
-            .max_by_key(|member| (member.modified(), member.is_listed));
-        let log = latest
-            .map(|member| member.path.clone())
-            .or_else(|| pattern.plain_path());
-        let newer = (log.iter().flat_map(|log| generations(log)))
-            .filter_map(|path| Some((path.metadata().ok()?.modified().ok()?, path)))
-            .filter(|(modified, path)| {
-                latest.is_none_or(|log| *modified > log.modified()) && !files.contains(path)
-            });
-        if let Some((_, path)) = newer.max() {
-            return Some(Self::Superseded(path));
+        let latest = latest_files(files);
+        if latest.is_empty() {
+            let other = pattern
+                .plain_path()
+                .and_then(|log| newer_generation(&log, SystemTime::UNIX_EPOCH, files));
+            return Some(other.map_or(Self::NotFound, Self::Superseded));
         }
-        let Some(latest) = latest else {
-            return Some(Self::NotFound);
-        };
+        latest.into_iter().find_map(|latest| Self::of_log(latest, files))
+    }
+
+    /// `latest` is the latest file of one log.
+    fn of_log(latest: &Member, files: &FileSet) -> Option<Self> {
+        if let Some(newer) = newer_generation(&latest.path, latest.modified(), files) {
+            return Some(Self::Superseded(newer));
+        }
         let is_gone = latest.is_deleted || !files.members().any(|member| member.is_listed);
         is_gone.then(|| Self::Gone(latest.path.clone()))
     }
+}
+
+/// The latest generation of a log that is not followed, if it was written after this time.
+fn newer_generation(log: &Path, after: SystemTime, files: &FileSet) -> Option<PathBuf> {
+    let dated = generations(log)
+        .into_iter()
+        .filter_map(|path| Some((path.metadata().ok()?.modified().ok()?, path)));
+    let newer = dated.filter(|(modified, path)| *modified > after && !files.contains(path));
+    newer.max().map(|(_, path)| path)
 }
 
 #[derive(Debug, PartialEq, Eq)]

@@ -1,10 +1,12 @@
 //! The files that `--eve` stands for.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
+use trawl_tail::{FileSet, Member};
 
 use super::file_name::{self, NamePattern};
 
@@ -128,6 +130,24 @@ fn is_file(entry: &fs::DirEntry) -> bool {
 
 fn is_directory(entry: &fs::DirEntry) -> bool {
     entry.file_type().is_ok_and(|kind| kind.is_dir())
+}
+
+/// The latest file of each log. The generations of a log, and the files of its threads, count as one log.
+pub fn latest_files(files: &FileSet) -> Vec<&Member> {
+    let mut members: Vec<_> = files.members().collect();
+    members.sort_by_key(|member| (member.modified(), member.is_listed));
+    let by_log: BTreeMap<_, _> = members
+        .into_iter()
+        .map(|member| (log_of(&member.path), member))
+        .collect();
+    by_log.into_values().collect()
+}
+
+/// What the paths of all generations of a log have in common.
+fn log_of(path: &Path) -> Vec<String> {
+    path.iter()
+        .map(|name| file_name::without_numbers(&name.to_string_lossy()))
+        .collect()
 }
 
 /// The files whose paths differ from `log` only in dates and numbers: its other generations.

@@ -116,6 +116,41 @@ fn reads_the_rest_of_a_log_that_was_rotated_meanwhile() {
 }
 
 #[test]
+fn reads_the_rest_of_every_log_that_was_rotated_meanwhile() {
+    let mut machine = Machine::new();
+    let logs = [("eth0/eve.json", 1), ("eth1/eve.json", 2)];
+    logs.iter().for_each(|(log, _)| drop(machine.alert(log, 9)));
+    drop(machine.open("*/eve.json").unwrap());
+    for (log, port) in logs {
+        machine.alert(log, port);
+        fs::rename(machine.path(log), machine.path(&format!("{log}.1"))).unwrap();
+        machine.alert(log, 10 + port);
+    }
+    let mut log = machine.open("*/eve.json").unwrap();
+    assert_eq!(machine.read(&mut log), [1, 2, 11, 12]);
+}
+
+#[test]
+fn busy_log_hides_no_problem_of_a_quiet_one() {
+    let mut machine = Machine::new();
+    machine.old_alert("eth1/eve.json", 2 * MINUTE);
+    machine.alert("eth0/eve.json", 9);
+    let mut log = machine.open("*/eve.json").unwrap();
+    let (quiet, dated) = (
+        machine.path("eth1/eve.json"),
+        machine.path("eth1/eve-20261229.json"),
+    );
+    machine.old_alert("eth1/eve-20261229.json", MINUTE);
+    assert_eq!(
+        machine.problem(&mut log),
+        Some(Problem::Superseded(dated.clone()))
+    );
+    fs::remove_file(dated).unwrap();
+    fs::remove_file(&quiet).unwrap();
+    assert_eq!(machine.problem(&mut log), Some(Problem::Gone(quiet)));
+}
+
+#[test]
 fn change_to_a_pattern_does_not_read_the_archive() {
     let mut machine = Machine::new();
     machine.old_alert("eve-01.json", 24 * 60 * MINUTE);
@@ -147,6 +182,7 @@ fn follows_a_named_link_to_each_new_target() {
     fs::remove_file(&link).unwrap();
     std::os::unix::fs::symlink(second, &link).unwrap();
     assert_eq!(machine.read(&mut log), [1, 2]);
+    assert_eq!(machine.problem(&mut log), None);
 }
 
 #[test]
@@ -159,6 +195,7 @@ fn follows_a_link_to_the_directory_to_its_new_target() {
     fs::remove_file(machine.path("current")).unwrap();
     std::os::unix::fs::symlink("b", machine.path("current")).unwrap();
     assert_eq!(machine.read(&mut log), [1]);
+    assert_eq!(machine.problem(&mut log), None);
 }
 
 #[test]
