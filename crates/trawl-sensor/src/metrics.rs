@@ -69,7 +69,10 @@ impl Collector for States {
         exporter.analyzers(&analyzers)?;
         exporter.alerts(&self.alerts.borrow())?;
         exporter.totals(latest.totals)?;
-        let attached = latest.attachment.as_ref().is_some_and(|a| a.problem.is_none());
+        let attached = latest
+            .attachment
+            .as_ref()
+            .is_some_and(|a| a.problem.is_none() || a.is_partial());
         exporter.gauge(
             "attached",
             "Whether the interface is attached",
@@ -133,6 +136,9 @@ impl Exporter<'_, '_> {
         let captures = f64::from(attachment.active_captures);
         self.gauge("active_captures", "Captures under way", captures)?;
         self.gauge("link_up", "Whether the link is up", f64::from(attachment.link_up))?;
+        let failed = attachment.interfaces.iter().filter(|one| one.problem.is_some());
+        let help = "Interfaces of a tap with several that are down, missing or silent";
+        self.gauge("failed_interfaces", help, failed.count() as f64)?;
         let wrong = attachment
             .nic
             .iter()
@@ -261,6 +267,38 @@ mod tests {
             "history": {"packets": 7, "budgetBytes": 64, "completeFromNs": 0},
         }))
         .unwrap()
+    }
+
+    #[test]
+    fn tap_with_one_silent_interface_is_attached_and_counts_it() {
+        let mut attachment = attachment();
+        attachment.problem = Some("silent".into());
+        attachment.interfaces = [None, attachment.problem.clone()]
+            .map(|problem| trawl_control::InterfaceStatus {
+                name: "mirror0".into(),
+                ifindex: 3,
+                mode: CaptureMode::Copy,
+                link_up: true,
+                counters: attachment.counters,
+                problem,
+            })
+            .into();
+        let (metrics, attachment) = (Metrics::default(), Some(attachment));
+        let states = States {
+            interface: watch::channel(InterfaceState {
+                attachment,
+                ..InterfaceState::default()
+            })
+            .1,
+            analyzers: Vec::new(),
+            alerts: watch::channel(Default::default()).1,
+        };
+        SensorMetrics::new(&metrics, states);
+        let page = metrics.text();
+        assert!(
+            page.contains("trawl_sensor_attached 1") && page.contains("trawl_sensor_failed_interfaces 1"),
+            "{page}"
+        );
     }
 
     #[test]

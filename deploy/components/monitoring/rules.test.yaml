@@ -170,6 +170,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations: {summary: "the mirror of a switch was changed outside Trawl"}
+  - name: one failed interface of a tap fires
+    interval: 1m
+    input_series:
+      - {series: 'trawl_sensor_failed_interfaces', values: '0x5 1x5'}
+    alert_rule_test:
+      - {eval_time: 7m, alertname: TrawlInterfaceFailed, exp_alerts: []}
+      - eval_time: 9m
+        alertname: TrawlInterfaceFailed
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations: {summary: "one of a tap's interfaces is down or silent, so a part of its traffic is missing"}
   - name: a history on disk that fails or loses packets fires
     interval: 1m
     input_series:

@@ -37,6 +37,12 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "the link of a tap's interface is down"
+        - alert: TrawlInterfaceFailed
+          expr: trawl_sensor_failed_interfaces > 0
+          for: 2m
+          labels: {severity: critical}
+          annotations:
+            summary: "one of a tap's interfaces is down or silent, so a part of its traffic is missing"
         - alert: TrawlPacketsLost
           expr: rate(trawl_sensor_drops_total[5m]) / (rate(trawl_sensor_packets_total[5m]) + rate(trawl_sensor_drops_total[5m])) > 0.001
           for: 5m
