@@ -2,6 +2,7 @@
 //!
 //! All histories together get an eighth of the machine, and half of a cgroup's limit at most, because holds can take the
 //! size of a history once more. It is not known how many taps will come, so each one takes half of what is left.
+//! Late taps may exceed the eighth to get a useful size, and the half only by the least size.
 
 use trawl_control::validation::MAX_HISTORY_BYTES;
 
@@ -34,11 +35,13 @@ fn machine_bytes() -> Option<u64> {
 }
 
 fn share(machine: u64, cgroup_limit: Option<u64>, free: Option<u64>, promised: u64) -> u64 {
-    let all = (machine / 8).min(cgroup_limit.map_or(u64::MAX, |limit| limit / 2));
+    let allowed = cgroup_limit.map_or(u64::MAX, |limit| limit / 2);
+    let all = (machine / 8).min(allowed);
     let own = (all.saturating_sub(promised) / 2).max(FAIR_BYTES.min(all / 2));
     let fitting = own.min(free.map_or(u64::MAX, |free| free / 3));
-    fitting
-        .next_multiple_of(STEP_BYTES)
+    let rounded = fitting.next_multiple_of(STEP_BYTES);
+    rounded
+        .min(allowed.saturating_sub(promised))
         .clamp(MIN_BYTES, MAX_HISTORY_BYTES)
 }
 
@@ -71,7 +74,8 @@ mod tests {
 
     #[test]
     fn limit_of_the_cgroup_and_scarce_memory_make_it_smaller() {
-        assert_eq!(sizes(65_536, Some(1536), 1500), [384, 256, 256]);
+        assert_eq!(sizes(65_536, Some(1536), 1500), [384, 256, 128]);
+        assert_eq!(sizes(65_536, Some(768), 750), [192, 192, 64]);
         assert_eq!(sizes(65_536, None, 384), [128; 3]);
     }
 }
