@@ -59,7 +59,8 @@ monitoring:
 
 # The last packets of each tap in memory: docs/history.md.
 history:
-  # Memory for each tap, up to 4Gi, or auto for a share of memoryLimit. Empty: 64Mi, or auto with a time.
+  # Memory for each tap, up to 4Gi, or auto for a share of memoryLimit. Empty: 64Mi, or auto with a time. captured
+  # requests memory for one such tap.
   size: ""
   # How long packets stay, such as 30s, as far as the size allows. Empty: as long as there is room.
   time: ""

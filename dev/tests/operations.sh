@@ -66,8 +66,9 @@ installation() {
   write_values >"$WORK/values.yaml"
   check "the chart has the optional components" 'resourceNames:.*- lab-switch.*TRAWL_DISK_HISTORY_KEY.*kind: PrometheusRule' sh -c "helm template '$WORK'/release/trawl-*.tgz -f '$WORK/values.yaml' \
     --set monitoring.enabled=true,diskHistory.encrypted=true,hubble.enabled=true,store.webIdentity=true,portMirror.secrets={lab-switch} | tr -d '\n'"
-  check "the chart sizes the history" '=65532 *- --history=auto *- --history-time=30s.*memory: 2Gi' sh -c "helm template '$WORK'/release/trawl-*.tgz -f '$WORK/values.yaml' \
+  check "the chart sizes the history" '=65532 *- --history=auto *- --history-time=30s.*memory: 2Gi.*memory: 576Mi' sh -c "helm template '$WORK'/release/trawl-*.tgz -f '$WORK/values.yaml' \
     --set history.time=30s,history.memoryLimit=2Gi | tr -d '\n'"
+  check "the chart refuses a history beyond the memory limit" 'set history.memoryLimit to 2176Mi' sh -c "! helm template '$WORK'/release/trawl-*.tgz -f '$WORK/values.yaml' --set history.size=1Gi 2>&1"
   succeeds "one command installs it" install_chart
   kube get configmap trawl-config -o 'jsonpath={.data.trawl\.yaml}' >"$WORK/trawl.yaml"
   check "the pod policy holds there" "ValidatingAdmissionPolicy 'trawl-pods'" kube run root --image=localhost/x --privileged --dry-run=server \

@@ -37,6 +37,14 @@
 {{- end }}
 {{- end }}
 
+{{/* A size in whole MiB. */}}
+{{- define "trawl.mebibytes" }}
+{{- $text := toString . }}
+{{- $factor := get (dict "M" 1000000 "G" 1000000000 "Mi" 1048576 "Gi" 1073741824) (regexReplaceAll "^[0-9]+" $text "") }}
+{{- if not $factor }}{{ fail (printf "history: %s must be a whole number with Mi, Gi, M or G" $text) }}{{ end }}
+{{- div (mul (regexFind "^[0-9]+" $text) $factor) 1048576 }}
+{{- end }}
+
 {{- define "trawl.egress" }}
   spec:
     egress:

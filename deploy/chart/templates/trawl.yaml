@@ -39,6 +39,16 @@
         {{- $_ := set $captured "args" $args }}
       {{- end }}
       {{- with $history.memoryLimit }}{{ $_ := set $captured.resources.limits "memory" . }}{{ end }}
+      {{- /* A patch that has the containers replaces all of this. */}}
+      {{- if and (or $history.size $history.time) (not (dig $name "spec" "template" "spec" "containers" "" $v.patches)) }}
+        {{- $limit := include "trawl.mebibytes" $captured.resources.limits.memory | int }}
+        {{- $size := $history.size | default "auto" | toString }}
+        {{- $tap := eq $size "auto" | ternary (printf "%dMi" (min 4096 (div $limit 4))) $size | include "trawl.mebibytes" | int }}
+        {{- if lt $limit (add $tap 128) }}
+          {{- fail (printf "history.size does not fit into the memory limit of captured, %dMi; set history.memoryLimit to %dMi or more for one tap" $limit (add $tap $tap 128)) }}
+        {{- end }}
+        {{- $_ := set $captured.resources.requests "memory" (printf "%dMi" (max 128 (add $tap 64))) }}
+      {{- end }}
     {{- end }}
     {{- /* They read their configuration when they start. */}}
     {{- if has $name (list "Deployment/trawl-operator" "Deployment/trawl-gateway") }}
