@@ -34,10 +34,6 @@ pub struct Captured {
 impl Captured {
     pub async fn attach(args: &Args, tap: &ObjectIdentity, pre_trigger: Duration) -> anyhow::Result<Self> {
         let (first, additional) = args.interfaces.split_first().context("--interface is required")?;
-        ensure!(
-            args.history_time.is_none_or(|time| time >= pre_trigger),
-            "--history-time is shorter than the preTrigger of a policy, {pre_trigger:?}; raise it, or leave it out"
-        );
         let (mut client, mut daemon) = (
             Client::new(args.socket.as_deref().unwrap_or(DEFAULT_SOCKET.as_ref())),
             None,
@@ -74,6 +70,13 @@ impl Captured {
             .attach(request.clone())
             .await
             .with_context(|| format!("cannot attach {}", args.interfaces.join("+")))?;
+        if args.history_time.is_some_and(|time| time < pre_trigger)
+            && attachment.status().disk_history.is_none()
+        {
+            tracing::warn!(
+                "--history-time is shorter than the preTrigger of a policy, {pre_trigger:?}; captures begin late until you raise it"
+            );
+        }
         Ok(Self {
             client,
             request,
@@ -144,7 +147,7 @@ impl Captured {
         {
             self.warned_of_reach_at = Some(Instant::now());
             tracing::warn!(
-                "the history reaches {reach:.1?} back, and the preTrigger of a policy is {:?}; captures begin late until you raise --history",
+                "the history reaches {reach:.1?} back, and the preTrigger of a policy is {:?}; captures begin late until you raise --history or --history-time",
                 self.pre_trigger
             );
         }

@@ -56,13 +56,10 @@ fn alert_of_suricata_gets_both_directions_in_order() {
 }
 
 #[test]
-fn history_that_is_shorter_than_a_pre_trigger_is_refused_or_reported() {
+fn history_that_is_shorter_than_a_pre_trigger_is_reported() {
     let machine = Machine::new();
-    let refused = command(&machine, &["--history-time=9s"]).current_dir(machine.root.path()).output().unwrap();
-    let message = String::from_utf8_lossy(&refused.stderr);
-    assert!(message.contains("shorter than the preTrigger of a policy, 10s"), "{message}");
-
-    let _running = machine.start(&mut command(&machine, &["--history=8Mi"]));
+    let _running = machine.start(&mut command(&machine, &["--history=8Mi", "--history-time=9s"]));
+    machine.wait_printed("--history-time is shorter than the preTrigger of a policy, 10s");
     let (far, frame) = (machine.namespace.sender(FAR), trawl_testbed::traffic::frame(0, 7, 1400));
     blocking::until_true("it warns", || {
         (0..500).for_each(|_| far.send(&frame).unwrap());
