@@ -110,6 +110,7 @@ impl Search {
         }
         self.begins_late(manifest)
             .or_else(|| self.ends_early(manifest))
+            .or_else(|| self.flow_precedes_window(manifest))
             .or_else(|| losses(manifest))
             .unwrap_or_else(|| self.not_seen(manifest))
     }
@@ -157,6 +158,15 @@ impl Search {
             let cause = "the capture failed before it reached the event";
             (Finding::CaptureFailed, cause.into())
         })
+    }
+
+    /// The window of a late alert misses its flow when the alert does not say, or no capture can reach, where that began.
+    fn flow_precedes_window(&self, manifest: &Manifest) -> Option<Cause> {
+        let cause = "the alert was raised at the timeout of its flow, which may have ended before the window began; raise preTrigger";
+        let may_precede = self
+            .flow_start
+            .is_none_or(|start| start < manifest.requested_from);
+        (self.is_late && may_precede).then(|| (Finding::HistoryTooShort, cause.into()))
     }
 
     /// The window is whole and nothing was lost.

@@ -107,6 +107,8 @@ fn missing_packets_are_explained_by_their_likely_cause() {
                 "no longer reached",
             ),
             (leave_gap, HistoryTooShort, "gap"),
+            (|s, _| s.is_late = true, HistoryTooShort, "raise preTrigger"),
+            (make_late, FlowNotOnTap, "none of this flow"),
             (fill, SizeLimitReached, "5.0 s before the event"),
             (lose, PacketsLost, "7 packets"),
             (
