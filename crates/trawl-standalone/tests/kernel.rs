@@ -1,4 +1,4 @@
-//! The program with a real captured on a link of its own. `dev/demo` adds a real Suricata.
+//! The program with a real captured on a link of its own.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -19,6 +19,8 @@ use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace};
 mod alerts;
 #[path = "kernel/logs.rs"]
 mod logs;
+#[path = "kernel/verdicts.rs"]
+mod verdicts;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_trawl-standalone");
 const USER: u32 = 65532;

@@ -10,8 +10,15 @@ use trawl_fixtures::encapsulations::{Conversation, Encapsulation, cases};
 
 use crate::capture_files;
 
-/// The encapsulations that Suricata 7 decodes with its default settings.
-const DECODED_BY_SURICATA: &[Encapsulation] = &Encapsulation::ALL;
+/// Suricata 7.0.10 raises no alert inside these with its default settings.
+const NOT_DECODED: [Encapsulation; 6] = [
+    Encapsulation::ETag,
+    Encapsulation::Snap,
+    Encapsulation::InIp4,
+    Encapsulation::GreInUdp,
+    Encapsulation::Gtp,
+    Encapsulation::Ayiya,
+];
 
 /// The eight frames of one TCP conversation.
 pub struct Encapsulated {
@@ -55,7 +62,8 @@ pub fn generated() -> Vec<Encapsulated> {
             frames: conversation.frames(&[*encapsulation]),
         }
     };
-    DECODED_BY_SURICATA.iter().zip(100..).map(generate).collect()
+    let decoded = Encapsulation::ALL.iter().filter(|one| !NOT_DECODED.contains(one));
+    decoded.zip(100..).map(generate).collect()
 }
 
 impl Encapsulated {
