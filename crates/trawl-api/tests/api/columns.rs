@@ -44,7 +44,9 @@ async fn the_printed_cells_hold_what_the_columns_promise() {
             "apiVersion": "trawl.cloud/v1alpha1",
             "kind": "CaptureJob",
             "metadata": {"name": object["metadata"]["name"]},
-            "status": {"phase": "Completed", "sizeBytes": 4096, "retentionDeadline": "2999-01-01T00:00:00Z"},
+            "status": {"phase": "Completed", "sizeBytes": 4096, "retentionDeadline": "2999-01-01T00:00:00Z",
+                "conditions": [{"type": "EventCaptured", "status": "False", "reason": "FlowNotOnTap", "message": "",
+                    "observedGeneration": 1, "lastTransitionTime": "2026-01-01T00:00:00Z"}]},
         });
         let path = format!("{}/status", api.path(&object));
         api.apply(&path, "trawl-operator", &status)
@@ -64,6 +66,7 @@ async fn the_printed_cells_hold_what_the_columns_promise() {
             json!("2999-01-01T00:00:00Z"),
         ];
         assert_eq!(cells[..7], expected);
+        assert_eq!(cells[9..], [json!("FlowNotOnTap"), json!(null)]);
     })
     .await;
 }
