@@ -2,6 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
+use trawl_artifact::verdict::Verdict;
 use trawl_pcapng::{Checker, PacketReader};
 
 fuzz_target!(|input: (u8, &[u8])| {
@@ -24,6 +25,13 @@ fuzz_target!(|input: (u8, &[u8])| {
         assert!((earliest..=latest).contains(&first) && (earliest..=latest).contains(&last));
     }
     let salvaged = whole.summary().clone();
+    if let Some(verdict) = Verdict::of_file(&salvaged.comments, salvaged.packets, None) {
+        assert!(!verdict.message.contains(char::is_control));
+        assert_eq!(
+            verdict.to_comment().len(),
+            Verdict::placeholder().to_comment().len()
+        );
+    }
     assert_eq!(whole.finish(), pieces.finish());
     let cut = &bytes[..salvaged.whole_bytes as usize];
     if !cut.is_empty() {

@@ -32,7 +32,7 @@ const TYPES: [(&str, &str, &str); 15] = [
 /// Output that is made by `json!({..})`: file below `crates/`, command, and the JSON path of each call in the file.
 #[rustfmt::skip]
 const LITERALS: [(&str, &str, &[&str]); 8] = [
-    ("trawl-view/src/report.rs", "trawlctl capture view", &[".flows[]", ".protocols[]", "", ".compressed", ".packetComments[]", ".linkTypes[]", ".timeline"]),
+    ("trawl-view/src/report.rs", "trawlctl capture view", &[".flows[]", ".protocols[]", "", ".compressed", ".verdict", ".packetComments[]", ".linkTypes[]", ".timeline"]),
     ("trawlctl/src/audit.rs", "trawlctl audit verify", &["(file) ", "(bucket) .findings[]", "(bucket) "]),
     ("trawlctl/src/doctor.rs", "trawlctl doctor", &[""]),
     ("trawlctl/src/filter/explain.rs", "trawlctl filter explain", &[""]),
