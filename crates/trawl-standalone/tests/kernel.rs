@@ -19,6 +19,8 @@ use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace};
 mod alerts;
 #[path = "kernel/logs.rs"]
 mod logs;
+#[path = "kernel/passive_tap.rs"]
+mod passive_tap;
 #[path = "kernel/verdicts.rs"]
 mod verdicts;
 

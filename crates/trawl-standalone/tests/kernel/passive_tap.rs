@@ -5,7 +5,8 @@ use trawl_traffic::conversation::{Connection, Side, ethernet};
 use super::*;
 
 /// The pattern spans two segments and needs the handshake, so it matches only when one thread gets both directions in order.
-const RULE: &str = r#"alert tcp any any -> any 80 (flow:established,only_stream; content:"FIELD-MARK"; priority:1; sid:1;)"#;
+const RULE: &str =
+    r#"alert tcp any any -> any 80 (flow:established,only_stream; content:"FIELD-MARK"; priority:1; sid:1;)"#;
 const SURICATA: &str = "%YAML 1.1
 ---
 stream: {checksum-validation: no}
@@ -28,11 +29,25 @@ fn alert_of_suricata_gets_both_directions_in_order() {
     let machine = Machine::new();
     machine.namespace.add_veth(&["near1"], &["far1"]);
     let policy = fs::read_to_string(machine.path("policy.yaml")).unwrap();
-    for (name, text) in [("policy.yaml", &*policy.replace("categories:", "#")), ("a.rules", RULE), ("suricata.yaml", SURICATA)] {
+    for (name, text) in [
+        ("policy.yaml", &*policy.replace("categories:", "#")),
+        ("a.rules", RULE),
+        ("suricata.yaml", SURICATA),
+    ] {
         fs::write(machine.path(name), text).unwrap();
     }
     let mut command = command(&machine, &["-i", "near1", "--mirror", "--threads=2", "--"]);
-    command.args(["suricata", "-c", "suricata.yaml", "-S", "a.rules", "-l", ".", "--pcap=trawl0", "--runmode=workers"]);
+    command.args([
+        "suricata",
+        "-c",
+        "suricata.yaml",
+        "-S",
+        "a.rules",
+        "-l",
+        ".",
+        "--pcap=trawl0",
+        "--runmode=workers",
+    ]);
     let _running = machine.start(&mut command);
     machine.wait_printed("Engine started");
 
@@ -40,7 +55,10 @@ fn alert_of_suricata_gets_both_directions_in_order() {
     let mut packets = connection.open().to_vec();
     packets.push(connection.send(Side::Client, b"GET /FIELD-"));
     packets.push(connection.send(Side::Client, b"MARK HTTP/1.1\r\nHost: a\r\n\r\n"));
-    packets.extend([connection.acknowledge(Side::Server), connection.send(Side::Server, b"HTTP/1.1 200 OK\r\n\r\n")]);
+    packets.extend([
+        connection.acknowledge(Side::Server),
+        connection.send(Side::Server, b"HTTP/1.1 200 OK\r\n\r\n"),
+    ]);
     packets.push(connection.acknowledge(Side::Client));
     let senders = [FAR, "far1"].map(|far| machine.namespace.sender(far));
     for (side, packet) in &packets {
@@ -48,7 +66,10 @@ fn alert_of_suricata_gets_both_directions_in_order() {
     }
     machine.wait_printed("completed");
     let captured = trawl_testbed::capture_files::packets(machine.files("", ".pcapng")[0].as_ref()).unwrap();
-    assert_eq!(captured, Vec::from_iter(packets.iter().map(|(_, packet)| ethernet(packet))));
+    assert_eq!(
+        captured,
+        Vec::from_iter(packets.iter().map(|(_, packet)| ethernet(packet)))
+    );
 
     machine.namespace.ip(&["link", "set", "far1", "down"]);
     machine.wait_printed("packets are missing");
@@ -60,9 +81,14 @@ fn history_that_is_shorter_than_a_pre_trigger_is_reported() {
     let machine = Machine::new();
     let _running = machine.start(&mut command(&machine, &["--history=8Mi", "--history-time=9s"]));
     machine.wait_printed("--history-time is shorter than the preTrigger of a policy, 10s");
-    let (far, frame) = (machine.namespace.sender(FAR), trawl_testbed::traffic::frame(0, 7, 1400));
+    let (far, frame) = (
+        machine.namespace.sender(FAR),
+        trawl_testbed::traffic::frame(0, 7, 1400),
+    );
     blocking::until_true("it warns", || {
         (0..500).for_each(|_| far.send(&frame).unwrap());
-        fs::read_to_string(machine.path("log")).unwrap().contains("the preTrigger of a policy is 10s")
+        fs::read_to_string(machine.path("log"))
+            .unwrap()
+            .contains("the preTrigger of a policy is 10s")
     });
 }
