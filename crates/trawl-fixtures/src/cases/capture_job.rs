@@ -162,7 +162,17 @@ pub fn create() -> Vec<Case> {
             json!({"suricata": {"ruleID": 4_294_967_296_i64}}),
             "spec.trigger.suricata.ruleID",
         ),
+        trigger(
+            json!({"suricata": {"unverifiedIP": "localhost"}}),
+            "spec.trigger.suricata.unverifiedIP",
+        ),
     ];
+    for time in ["1969-12-31T23:59:59Z", "9999-12-31T23:59:59Z"] {
+        cases.push(trigger(
+            json!({"suricata": {"flowStart": time}}),
+            "spec.trigger.suricata.flowStart",
+        ));
+    }
     for address in [
         "",
         "10.0.0.1/32",
