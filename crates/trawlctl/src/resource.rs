@@ -140,16 +140,23 @@ pub fn print_name<K: Printable>(object: &K) -> Result<(), Failure> {
 
 fn rows<K: Printable>(objects: &[K], wide: bool) -> String {
     let now = Timestamp::now();
-    let head: Vec<&str> = K::COLUMNS
+    let mut head: Vec<&str> = K::COLUMNS
         .iter()
         .chain(K::WIDE_COLUMNS.iter().filter(|_| wide))
         .copied()
         .collect();
+    // Scripts count the columns of `-o wide`, so the warning stays behind them.
+    let warning = head
+        .iter()
+        .position(|name| *name == "WARNING")
+        .unwrap_or(head.len() - 1);
+    head[warning..].rotate_left(1);
     let rows: Vec<Vec<String>> = objects
         .iter()
         .map(|object| {
             let mut row = object.row(now);
             row.truncate(head.len());
+            row[warning..].rotate_left(1);
             row
         })
         .collect();
@@ -159,6 +166,17 @@ fn rows<K: Printable>(objects: &[K], wide: bool) -> String {
 #[cfg(test)]
 pub mod tests {
     use super::*;
+
+    #[test]
+    fn warning_is_the_last_column_also_of_wide_lists() {
+        let sample = include_str!("../../../deploy/samples/capturepolicy-suricata.yaml");
+        let policies: [trawl_api::CapturePolicy; 1] = [serde_saphyr::from_str(sample).expect("sample")];
+        for (wide, before) in [(false, "AGE"), (true, "CAPTURE")] {
+            let table = rows(&policies, wide);
+            let head: Vec<_> = table.lines().next().expect("head").split_whitespace().collect();
+            assert!(head.ends_with(&[before, "WARNING"]), "{table}");
+        }
+    }
 
     /// Asserts the cells of all columns.
     pub fn assert_columns<K: Printable>(object: &K, cells: &[&str]) {
