@@ -1,6 +1,13 @@
 //! How the packet that caused an event is recognised, and marked in a capture file.
 
+use std::time::Duration;
+
 use crate::verify::short_digest;
+
+/// How long before its event the trigger packet may have arrived; every window begins at least this much earlier. An
+/// analyzer stamps the copy of a packet, and Hubble the report of a drop, so an event is later than its packet: by up to
+/// 60 ms with several queues, more on a busy node.
+pub const EVENT_DELAY: Duration = Duration::from_millis(500);
 
 /// Beginning of the packet's comment.
 pub const COMMENT: &str = "trawl trigger packet";

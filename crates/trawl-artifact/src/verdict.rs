@@ -46,6 +46,11 @@ crate::wire_names! {
 }
 
 impl Finding {
+    /// The finding with this name.
+    pub fn from_wire(name: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|finding| finding.as_str() == name)
+    }
+
     /// Whether the packets of the event are in the file. `None` when that is not known.
     pub fn is_captured(self) -> Option<bool> {
         match self {
@@ -111,10 +116,9 @@ impl Verdict {
 
     fn from_comment(comment: &str) -> Option<Self> {
         let text = comment.strip_prefix(COMMENT_PREFIX)?.trim_end();
-        let known = text.split_once(": ").and_then(|(name, message)| {
-            let finding = Finding::ALL.iter().find(|finding| finding.as_str() == name)?;
-            Some(Self::new(*finding, message))
-        });
+        let known = text
+            .split_once(": ")
+            .and_then(|(name, message)| Some(Self::new(Finding::from_wire(name)?, message)));
         // A finding of a later release is shown, but is not taken for a success.
         Some(known.unwrap_or_else(|| Self::new(Finding::NotChecked, text)))
     }

@@ -30,7 +30,20 @@ pub struct TriggerPacket {
     /// See [`trawl_artifact::trigger_packet::digest`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
-    /// Matches the packets of its flow in the other direction.
+    /// Reaches the runner in [`FLOW_DETAILS_VARIABLE`].
+    #[serde(skip)]
+    pub details: FlowDetails,
+}
+
+/// The runner's environment variable with the [`FlowDetails`] as JSON. A runner of 0.1.0 ignores it, but would refuse
+/// a new field anywhere in its `--spec`.
+pub const FLOW_DETAILS_VARIABLE: &str = "TRAWL_FLOW_DETAILS";
+
+/// What else is known of the flow of an event. Fields of later versions are ignored.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FlowDetails {
+    /// Matches the packets of the flow in the other direction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reverse_filter: Option<String>,
     /// Absent when the event names no protocol that Trawl knows.
@@ -46,7 +59,7 @@ pub struct TriggerPacket {
 
 /// The flow of an event, each pair with the source first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase")]
 pub struct TriggerFlow {
     pub addresses: [IpAddr; 2],
     /// The number in the IP header.

@@ -18,14 +18,10 @@ pub(crate) fn check(spec: &RecordingSpec) -> Result<(), Failure> {
 /// Longest lead of a manual capture, in milliseconds: as long as its hold waits for it.
 const MAX_LEAD_MS: u64 = validation::MAX_HOLD_MS;
 
-/// Least time that a window begins before its event, in milliseconds. An analyzer stamps the copy of a packet, and Hubble
-/// the report of a drop, so an event is later than its packet: by up to 60 ms with several queues, more on a busy node.
-const MIN_BEFORE_EVENT_MS: u64 = 500;
-
 /// How much earlier than its pre-trigger time the window begins, in milliseconds.
 fn lead_ms(spec: &RecordingSpec, now_ns: u64) -> u64 {
     if spec.trigger_ns.is_some() {
-        return MIN_BEFORE_EVENT_MS.saturating_sub(spec.pre_trigger_ms);
+        return (trigger_packet::EVENT_DELAY.as_millis() as u64).saturating_sub(spec.pre_trigger_ms);
     }
     let lead = spec
         .asked_ns

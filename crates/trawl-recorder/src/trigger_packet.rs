@@ -36,13 +36,13 @@ pub(crate) fn judge(
         .ok_or("the event names no flow")
         .and_then(|wanted| Ok((wanted, Candidates::find(file, wanted, event_ns)?)));
     let (trigger, mark) = match &candidates {
-        Ok((wanted, candidates)) => candidates.best(wanted, spec.drop_duplicates),
+        Ok((wanted, candidates)) => candidates.best(wanted, spec.drop_duplicates, manifest.lost() != Some(0)),
         Err(why) => (TriggerMatch::NotSearched(why), None),
     };
     let search = Search {
         event: timestamp(event_ns).unwrap_or(manifest.started_at),
-        is_late: wanted.is_some_and(|wanted| wanted.is_late),
-        flow_start: wanted.and_then(|wanted| timestamp(wanted.flow_start_ns?)),
+        is_late: wanted.is_some_and(|wanted| wanted.details.is_late),
+        flow_start: wanted.and_then(|wanted| timestamp(wanted.details.flow_start_ns?)),
         trigger,
         has_flow: Some(candidates.is_ok_and(|(_, candidates)| candidates.has_flow)),
         is_excluded: probe::is_excluded(spec),
@@ -84,7 +84,12 @@ impl Candidates {
         const UNREADABLE: &str = "its packets cannot be read";
         let compile = |text| compile(text, true).ok_or("no filter describes the flow of the event");
         let forward = compile(&wanted.filter)?;
-        let reverse = wanted.reverse_filter.as_deref().map(compile).transpose()?;
+        let reverse = wanted
+            .details
+            .reverse_filter
+            .as_deref()
+            .map(compile)
+            .transpose()?;
         let mut packets = PacketReader::open(BufReader::new(file)).map_err(|_| UNREADABLE)?;
         let mut found = Self::default();
         while let Some(packet) = packets.next_packet().map_err(|_| UNREADABLE)? {
@@ -104,7 +109,7 @@ impl Candidates {
             }
             // EVE has microseconds.
             let is_before = stamp_ns / 1000 <= event_ns / 1000;
-            let may_be_trigger = if wanted.is_late {
+            let may_be_trigger = if wanted.details.is_late {
                 is_of_flow
             } else {
                 is_forward && is_near
@@ -112,7 +117,7 @@ impl Candidates {
             if may_be_trigger && is_before {
                 (found.by_time, found.is_cut) = (end, is_cut(&packet));
             }
-            let has_event_time = !wanted.is_late && stamp_ns.abs_diff(event_ns) <= SAME_STAMP_NS;
+            let has_event_time = !wanted.details.is_late && stamp_ns.abs_diff(event_ns) <= SAME_STAMP_NS;
             if is_forward && has_event_time && (is_before || found.by_stamp.is_none()) {
                 found.by_stamp = end;
             }
@@ -125,12 +130,17 @@ impl Candidates {
         &self,
         wanted: &TriggerPacket,
         drops_duplicates: bool,
+        has_losses: bool,
     ) -> (TriggerMatch, Option<(u64, &'static str)>) {
         // Otherwise the file would have a packet with the digest. A dropped duplicate can differ from its original.
-        let digest_decides = wanted.digest.is_some() && !wanted.is_late && !self.is_cut && !drops_duplicates;
+        let digest_decides =
+            wanted.digest.is_some() && !wanted.details.is_late && !self.is_cut && !drops_duplicates;
         match (self.by_digest, self.by_stamp, self.by_time) {
             (Some(end), ..) => (TriggerMatch::Exact, Some((end, BY_DIGEST))),
-            (_, Some(end), _) => (TriggerMatch::Exact, Some((end, BY_TIME))),
+            // A neighbour of a lost packet has nearly the same time.
+            (_, Some(end), _) if !(digest_decides && has_losses) => {
+                (TriggerMatch::ByTime, Some((end, BY_TIME)))
+            }
             (.., Some(end)) if !digest_decides => (TriggerMatch::ByTime, Some((end, BY_TIME))),
             _ if self.has_cut_headers && !self.has_flow => {
                 (TriggerMatch::NotSearched("snaplen has cut their headers"), None)

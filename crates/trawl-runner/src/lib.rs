@@ -16,6 +16,7 @@ pub use run::{Settings, run};
 
 use tokio::time::Instant;
 use trawl_artifact::outcome::FailureReason;
+use trawl_config::pods::{FLOW_DETAILS_VARIABLE, RunnerSpec};
 pub use trawl_recorder::{Failure, SigtermTime};
 use trawl_serve::logs::LogArgs;
 use trawl_serve::signals::ShutdownSignals;
@@ -63,7 +64,7 @@ pub fn main(arguments: Arguments) -> ExitCode {
 }
 
 async fn start(arguments: Arguments) -> i32 {
-    let spec = match serde_json::from_str(&arguments.spec) {
+    let mut spec: RunnerSpec = match serde_json::from_str(&arguments.spec) {
         Ok(spec) => spec,
         Err(error) => {
             // Without the UID of the job no progress record can be written.
@@ -75,6 +76,17 @@ async fn start(arguments: Arguments) -> i32 {
             return FailureReason::InternalError.exit_code();
         }
     };
+    if let (Some(packet), Ok(json)) = (
+        &mut spec.recording.trigger_packet,
+        std::env::var(FLOW_DETAILS_VARIABLE),
+    ) {
+        match serde_json::from_str(&json) {
+            Ok(details) => packet.details = details,
+            Err(_) => {
+                tracing::warn!("cannot read {FLOW_DETAILS_VARIABLE}; searching only for the trigger packet");
+            }
+        }
+    }
     let (signal, sigterm) = tokio::sync::watch::channel(None);
     match ShutdownSignals::new() {
         Ok(mut signals) => {

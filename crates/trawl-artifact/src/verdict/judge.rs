@@ -7,16 +7,14 @@ use jiff::Timestamp;
 use super::{Finding, Verdict};
 use crate::manifest::Manifest;
 use crate::outcome::Outcome;
-
-/// How long before its event the trigger packet may have arrived. Every window begins at least this much earlier.
-const EVENT_DELAY: Duration = Duration::from_millis(500);
+use crate::trigger_packet::EVENT_DELAY;
 
 /// How well a packet of the file fits the event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TriggerMatch {
-    /// It has the headers that the alert logged, or it belongs to the flow and has the time of the event.
+    /// It has the headers that the alert logged.
     Exact,
-    /// It is the last one of the flow before the event, which offers nothing better to recognise it by.
+    /// It belongs to the flow and has the time of the event, or is the last one before it.
     ByTime,
     Missing,
     /// The packets cannot be compared with the event, for this reason.
@@ -81,12 +79,24 @@ impl Search {
 
     /// Any packet of the flow may have raised a late alert, so the file must cover all of them.
     fn judge_late_alert(&self, manifest: &Manifest) -> Verdict {
-        match self.begins_late(manifest).or_else(|| self.ends_early(manifest)) {
-            Some((finding, cause)) => Verdict::new(
+        let not_checked = |why: &str| {
+            let message = format!(
+                "the flow is in the file, but perhaps not what raised the alert at its timeout: {why}"
+            );
+            Verdict::new(Finding::NotChecked, message)
+        };
+        let cause = self
+            .begins_late(manifest)
+            .or_else(|| self.ends_early(manifest))
+            .or_else(|| self.flow_start.and(self.flow_precedes_window(manifest)));
+        match (cause, losses(manifest)) {
+            (Some((finding, cause)), _) => Verdict::new(
                 finding,
                 format!("only a part of the flow is in the file: {cause}"),
             ),
-            None => Verdict::new(
+            (None, Some((_, lost))) => not_checked(&lost),
+            _ if self.flow_start.is_none() => not_checked("the alert does not say when the flow began"),
+            _ => Verdict::new(
                 Finding::FlowFound,
                 "the flow is in the file; the alert was raised at its timeout, and has no packet of its own",
             ),
@@ -104,14 +114,16 @@ impl Search {
 
     /// Causes that are certain come before those that are only possible.
     fn likely_cause(&self, manifest: &Manifest) -> Cause {
-        if self.is_excluded {
+        // A made-up packet lacks the tags, flags and length of the real ones, so this is no proof.
+        let exclusion = (self.is_excluded && self.has_flow != Some(true)).then(|| {
             let cause = "the filter does not match the addresses and ports of the event; correct the policy's filterTemplate";
-            return (Finding::FilterExcludesFlow, cause.into());
-        }
+            (Finding::FilterExcludesFlow, cause.into())
+        });
         self.begins_late(manifest)
             .or_else(|| self.ends_early(manifest))
             .or_else(|| self.flow_precedes_window(manifest))
             .or_else(|| losses(manifest))
+            .or(exclusion)
             .unwrap_or_else(|| self.not_seen(manifest))
     }
 
@@ -141,8 +153,9 @@ impl Search {
     /// Why the file does not cover the time just before the event, although it begins earlier.
     fn ends_early(&self, manifest: &Manifest) -> Option<Cause> {
         let mut gaps = manifest.disk.iter().flat_map(|disk| &disk.gaps);
-        if gaps.any(|gap| (gap.from..gap.until).contains(&self.event)) {
-            let cause = "the history on disk has a gap at the time of the event";
+        let from = self.flow_start.filter(|_| self.is_late).unwrap_or(self.event);
+        if gaps.any(|gap| gap.from <= self.event && from < gap.until) {
+            let cause = "the history on disk has a gap at the time of the event's packets";
             return Some((Finding::HistoryTooShort, cause.into()));
         }
         if let Some(full_at) = manifest.full_at().filter(|at| *at < self.event) {
@@ -162,7 +175,7 @@ impl Search {
 
     /// The window of a late alert misses its flow when the alert does not say, or no capture can reach, where that began.
     fn flow_precedes_window(&self, manifest: &Manifest) -> Option<Cause> {
-        let cause = "the alert was raised at the timeout of its flow, which may have ended before the window began; raise preTrigger";
+        let cause = "the alert was raised at the timeout of its flow, which may have begun before the window; raise preTrigger";
         let may_precede = self
             .flow_start
             .is_none_or(|start| start < manifest.requested_from);

@@ -201,3 +201,51 @@ fn comment_has_one_length_and_no_control_characters() {
     assert_eq!(long.len(), Verdict::placeholder().to_comment().len());
     assert!(!long.contains('\n'));
 }
+
+#[test]
+fn late_alert_is_not_found_in_a_fragment_of_its_flow() {
+    let with_loss: Change = |search, manifest| {
+        make_late(search, manifest);
+        lose(search, manifest);
+    };
+    let with_gap: Change = |search, manifest| {
+        make_late(search, manifest);
+        leave_gap(search, manifest);
+        manifest.disk.as_mut().unwrap().gaps[0] = Gap {
+            from: at(92),
+            until: at(93),
+        };
+    };
+    check(
+        TriggerMatch::ByTime,
+        &[
+            (with_loss, NotChecked, "7 packets"),
+            (with_gap, HistoryTooShort, "gap"),
+            (|s, _| s.is_late = true, NotChecked, "when the flow began"),
+            (
+                |s, _| (s.is_late, s.flow_start) = (true, Some(at(5))),
+                HistoryTooShort,
+                "only a part",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn filter_is_blamed_only_when_nothing_else_explains_it() {
+    check(
+        TriggerMatch::Missing,
+        &[
+            (
+                |s, m| (s.is_excluded, m.covered_from) = (true, at(102)),
+                HistoryTooShort,
+                "no longer",
+            ),
+            (
+                |s, _| (s.is_excluded, s.has_flow) = (true, Some(true)),
+                TriggerPacketMissing,
+                "nothing was lost",
+            ),
+        ],
+    );
+}

@@ -7,7 +7,7 @@ use k8s_openapi::jiff::Timestamp;
 use trawl_api::names::REQUESTER_ANNOTATION;
 use trawl_api::{CaptureJob, FlowSnapshot, GoDuration, TriggerSnapshot};
 use trawl_config::installation::CaptureDefaults;
-use trawl_config::pods::{ObjectIdentity, RecordingSpec, TriggerFlow, TriggerPacket};
+use trawl_config::pods::{FlowDetails, ObjectIdentity, RecordingSpec, TriggerFlow, TriggerPacket};
 use trawl_policy::Protocol;
 
 use super::trigger;
@@ -83,15 +83,17 @@ fn trigger_packet(event: &TriggerSnapshot) -> Option<TriggerPacket> {
     };
     Some(TriggerPacket {
         filter: filter(["src", "dst"]),
-        reverse_filter: Some(filter(["dst", "src"])),
         digest: alert.and_then(|alert| alert.packet_digest.clone()),
-        flow: protocol.map(|protocol| TriggerFlow {
-            addresses,
-            protocol: number(protocol),
-            ports,
-        }),
-        is_late: alert.is_some_and(|alert| alert.late == Some(true)),
-        flow_start_ns: alert.and_then(|alert| nanoseconds(alert.flow_start.as_ref()?.0)),
+        details: FlowDetails {
+            reverse_filter: Some(filter(["dst", "src"])),
+            flow: protocol.map(|protocol| TriggerFlow {
+                addresses,
+                protocol: number(protocol),
+                ports,
+            }),
+            is_late: alert.is_some_and(|alert| alert.late == Some(true)),
+            flow_start_ns: alert.and_then(|alert| nanoseconds(alert.flow_start.as_ref()?.0)),
+        },
     })
 }
 
@@ -125,7 +127,7 @@ mod tests {
         let event = json!({"source": "SuricataAlert", "fingerprint": "", "eventTime": time, "observedAt": time,
             "flow": flow, "suricata": alert});
         let packet = trigger_packet(&serde_json::from_value(event).unwrap()).unwrap();
-        for filter in [&packet.filter, packet.reverse_filter.as_ref().unwrap()] {
+        for filter in [&packet.filter, packet.details.reverse_filter.as_ref().unwrap()] {
             trawl_filter::compile(filter).unwrap();
         }
         packet
@@ -151,6 +153,12 @@ mod tests {
         let alert = json!({"ruleID": 1, "severity": 1, "unverifiedIP": "10.0.0.1", "late": true,
             "flowStart": "1970-01-01T00:00:01Z"});
         let packet = packet(flow, alert);
+        assert_eq!(
+            json!(packet),
+            json!({"filter": packet.filter}),
+            "a runner of 0.1.0 accepts it"
+        );
+        let packet: FlowDetails = serde_json::from_value(json!(packet.details)).unwrap();
         assert_eq!(
             packet.reverse_filter.unwrap(),
             "(src host 10.0.0.2 or src host ::ffff:10.0.0.2) and tcp and dst port 5 and src port 80"

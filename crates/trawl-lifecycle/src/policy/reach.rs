@@ -5,9 +5,7 @@ use std::time::Duration;
 use trawl_api::conditions::ConditionStatus::{False, True, Unknown};
 use trawl_api::conditions::ObservedCondition;
 use trawl_api::{CaptureBounds, ConditionType, NetworkTap, Reason, TargetStatus};
-
-/// Every capture begins at least this long before its event.
-const MIN_PRE_TRIGGER: Duration = Duration::from_millis(500);
+use trawl_artifact::trigger_packet::EVENT_DELAY;
 
 /// The condition `HistorySufficient`. `tap` is absent unless it works.
 pub(super) fn condition(
@@ -20,7 +18,7 @@ pub(super) fn condition(
     };
     let unknown = |message| condition(Unknown, Reason::HistoryUnknown, message);
     let pre_trigger = bounds.effective_pre_trigger();
-    let wanted = pre_trigger.get().max(MIN_PRE_TRIGGER);
+    let wanted = pre_trigger.get().max(EVENT_DELAY);
     let targets = tap
         .and_then(|tap| tap.status.as_ref())
         .map_or(&[][..], |status| &status.targets);

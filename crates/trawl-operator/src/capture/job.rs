@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use k8s_openapi::api::batch::v1::{Job, JobSpec};
 use k8s_openapi::api::core::v1::{
-    Container, EmptyDirVolumeSource, KeyToPath, PodSpec, PodTemplateSpec, SecretVolumeSource, Volume,
+    Container, EmptyDirVolumeSource, EnvVar, KeyToPath, PodSpec, PodTemplateSpec, SecretVolumeSource, Volume,
     VolumeMount,
 };
 use k8s_openapi::api::rbac::v1::PolicyRule;
@@ -14,7 +14,7 @@ use k8s_openapi::jiff::Timestamp;
 use trawl_api::CaptureJob;
 use trawl_api::names::{CAPTURE_JOB_UID_LABEL, GROUP};
 use trawl_config::installation::Installation;
-use trawl_config::pods::{ObjectIdentity, RunnerSpec, capture_objects_name};
+use trawl_config::pods::{FLOW_DETAILS_VARIABLE, ObjectIdentity, RunnerSpec, capture_objects_name};
 use trawl_config::signing::PRIVATE_KEY_FILE;
 use trawl_config::store::{StoreBackend, WEB_IDENTITY_DIRECTORY};
 use trawl_lifecycle::capture::{manual_request_ns, recording};
@@ -131,7 +131,16 @@ impl JobBuilder<'_> {
     }
 
     fn runner(&self) -> Result<Container, serde_json::Error> {
-        let spec = serde_json::to_string(&self.runner_spec())?;
+        let spec = self.runner_spec();
+        let flow_details = match &spec.recording.trigger_packet {
+            Some(packet) => Some(vec![EnvVar {
+                name: FLOW_DETAILS_VARIABLE.into(),
+                value: Some(serde_json::to_string(&packet.details)?),
+                value_from: None,
+            }]),
+            None => None,
+        };
+        let spec = serde_json::to_string(&spec)?;
         let mut mounts = vec![
             pod::mount("socket", pod::SOCKET_DIR, false),
             pod::mount("work", "/work", false),
@@ -161,6 +170,7 @@ impl JobBuilder<'_> {
             image: Some(self.config.images.runner.clone()),
             image_pull_policy: Some("IfNotPresent".into()),
             args: Some(args.map(pod::argument).into()),
+            env: flow_details,
             volume_mounts: Some(mounts),
             security_context: Some(pod::container_security()),
             resources: Some(pod::resources("50m", "32Mi", "256Mi")),

@@ -14,8 +14,8 @@ pub(super) fn is_excluded(spec: &RecordingSpec) -> bool {
         let wanted = spec.trigger_packet.as_ref()?;
         let filter = super::compile(spec.filter.as_deref()?, spec.filter_tunnels)?;
         let rejects = |flow| frame(flow).is_some_and(|frame| !filter.matches(&frame, frame.len() as u32));
-        let flow = wanted.flow?;
-        Some(rejects(flow) && (!wanted.is_late || rejects(flow.reversed())))
+        let flow = wanted.details.flow?;
+        Some(rejects(flow) && (!wanted.details.is_late || rejects(flow.reversed())))
     };
     excludes().unwrap_or(false)
 }

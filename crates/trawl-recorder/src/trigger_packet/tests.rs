@@ -2,7 +2,7 @@ use std::io::Write;
 
 use serde_json::json;
 use trawl_artifact::verdict::Finding::{self, *};
-use trawl_config::pods::TriggerFlow;
+use trawl_config::pods::{FlowDetails, TriggerFlow};
 use trawl_fixtures::capture::{FIRST_PACKET_NS, manifest};
 use trawl_fixtures::encapsulations::{Conversation, Encapsulation};
 use trawl_pcapng::write::{self, FileHeader};
@@ -18,6 +18,7 @@ const REQUEST: usize = 3;
 struct Case {
     frames: Vec<Vec<u8>>,
     snaplen: usize,
+    lost: u64,
     queue: Option<u32>,
     spec: RecordingSpec,
     /// Since the first frame.
@@ -34,17 +35,21 @@ impl Case {
         let mut spec: RecordingSpec = serde_json::from_value(spec).unwrap();
         spec.trigger_packet = Some(TriggerPacket {
             filter: "src host 192.0.2.1 and dst port 7000".into(),
-            reverse_filter: Some("dst host 192.0.2.1 and src port 7000".into()),
-            flow: Some(TriggerFlow {
-                addresses: [client.ip(), server.ip()],
-                protocol: 6,
-                ports: Some([client.port(), server.port()]),
-            }),
-            ..TriggerPacket::default()
+            digest: None,
+            details: FlowDetails {
+                reverse_filter: Some("dst host 192.0.2.1 and src port 7000".into()),
+                flow: Some(TriggerFlow {
+                    addresses: [client.ip(), server.ip()],
+                    protocol: 6,
+                    ports: Some([client.port(), server.port()]),
+                }),
+                ..FlowDetails::default()
+            },
         });
         Self {
             frames: Conversation::IP4.frames(nesting),
             snaplen: usize::MAX,
+            lost: 0,
             queue: None,
             spec,
             event_ns: 50 * MS,
@@ -77,7 +82,8 @@ impl Case {
         }
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(&bytes).unwrap();
-        let manifest = manifest("n", "x", "u", &bytes);
+        let mut manifest = manifest("n", "x", "u", &bytes);
+        manifest.loss_balance.as_mut().unwrap().lost_ring = Some(self.lost);
         judge(&file, &self.spec, FIRST_PACKET_NS + self.event_ns, &manifest).unwrap();
 
         let measured = measure(&mut file).unwrap().measured;
@@ -135,6 +141,12 @@ fn packet_with_the_time_of_the_alert_needs_no_equal_bytes() {
     let mut case = Case::new(&[]);
     (case.alert().digest, case.event_ns) = (Some("other".into()), 3 * MS);
     assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, BY_TIME));
+    case.lost = 1;
+    assert_eq!(
+        case.judge(),
+        (PacketsLost, None),
+        "it may be a neighbour of the lost one"
+    );
 }
 
 #[test]
@@ -153,7 +165,8 @@ fn only_a_late_alert_is_matched_with_old_packets() {
     case.frames.truncate(5);
     case.event_ns = 604_000 * MS;
     assert_eq!(case.judge(), (TriggerPacketMissing, None));
-    case.alert().is_late = true;
+    case.alert().details.is_late = true;
+    case.alert().details.flow_start_ns = Some(FIRST_PACKET_NS);
     assert_eq!(case.judge(), marked(FlowFound, 4, BY_TIME));
 }
 

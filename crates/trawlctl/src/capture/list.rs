@@ -5,7 +5,9 @@ use kube::core::Request;
 use kube::{Client, Resource};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use trawl_api::conditions::ConditionStatus;
 use trawl_api::{CaptureJob, ConditionType, Reason};
+use trawl_artifact::verdict::Finding;
 
 use crate::Failure;
 use crate::cli::{CaptureListArgs, ClusterArgs, Format};
@@ -91,14 +93,14 @@ impl Table {
 
 /// The condition of which a column has only the reason.
 fn condition(type_: ConditionType, reason: &str) -> Value {
-    let good = [
-        Reason::TriggerPacketFound,
-        Reason::FlowFound,
-        Reason::WindowCovered,
-    ];
-    let is_good = good.iter().any(|good| good.as_str() == reason);
+    let status = match Finding::from_wire(reason).map(Finding::is_captured) {
+        Some(Some(true)) => ConditionStatus::True,
+        Some(None) => ConditionStatus::Unknown,
+        None if reason == Reason::WindowCovered.as_str() => ConditionStatus::True,
+        _ => ConditionStatus::False,
+    };
     json!({
-        "type": type_.as_str(), "status": if is_good { "True" } else { "False" }, "reason": reason,
+        "type": type_.as_str(), "status": status.as_str(), "reason": reason,
         // Required, and not shown.
         "message": "", "lastTransitionTime": "1970-01-01T00:00:00Z",
     })
@@ -134,5 +136,9 @@ mod tests {
             let job = table.summary(&Row { cells }).unwrap();
             assert_eq!(job.row(jiff::Timestamp::UNIX_EPOCH)[column], shown);
         }
+        assert_eq!(
+            condition(ConditionType::EventCaptured, "NotChecked")["status"],
+            "Unknown"
+        );
     }
 }
