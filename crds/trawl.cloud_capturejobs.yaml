@@ -53,6 +53,15 @@ spec:
       name: Created
       priority: 1
       type: string
+    - description: Whether the packets of the event are in the file, or why not.
+      jsonPath: .status.conditions[?(@.type=="EventCaptured")].reason
+      name: Event
+      type: string
+    - description: Whether a manual capture covers its window, or why not.
+      jsonPath: .status.conditions[?(@.type=="WindowCovered")].reason
+      name: Window
+      priority: 1
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -312,6 +321,18 @@ spec:
                         description: "Classification of the signature, at most 128 characters. Absent: it has none."
                         maxLength: 128
                         type: string
+                      flowStart:
+                        description: "When the flow of the alert began; RFC 3339, from 1970 to 9998. Absent: not stated."
+                        format: date-time
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be a time in RFC 3339 form from 1970 to 9998, such as 2026-08-29T19:30:20Z
+                          rule: >-
+                            self >= timestamp('1970-01-01T00:00:00Z') && self <
+                            timestamp('9999-01-01T00:00:00Z')
+                      late:
+                        description: "Whether Suricata raised the alert at the timeout of its flow, so that eventTime is later than its packets. Absent: false."
+                        type: boolean
                       message:
                         description: "Message of the signature, at most 512 characters. Absent: not stated."
                         maxLength: 512
@@ -338,6 +359,15 @@ spec:
                         maximum: 4
                         minimum: 1
                         type: integer
+                      unverifiedIP:
+                        description: "An address of the flow that Suricata may have taken from an X-Forwarded-For header, so that the packets have another one. Absent: both addresses are those of the packets."
+                        maxLength: 45
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be an IPv4 or IPv6 address, without a zone, a prefix length or an embedded
+                            IPv4 address
+                          rule: isIP(self)
                     required:
                     - ruleID
                     - severity
@@ -505,7 +535,7 @@ spec:
                 format: date-time
                 type: string
               conditions:
-                description: "Conditions: Accepted, TargetReady, FilterValid, CaptureStarted, ArtifactVerified, Downloadable, RetentionEnforced. A condition that is missing or of an older generation is stale."
+                description: "Conditions: Accepted, TargetReady, FilterValid, CaptureStarted, ArtifactVerified, Downloadable, RetentionEnforced, and at the end EventCaptured or WindowCovered. A condition that is missing or of an older generation is stale."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

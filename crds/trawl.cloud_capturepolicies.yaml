@@ -109,6 +109,9 @@ spec:
                     x-kubernetes-validations:
                     - message: must be 0, which keeps whole packets, or a number of bytes from 64 to 262144
                       rule: self == 0 || self >= 64
+                  wholeFlow:
+                    description: "Whether the capture of an alert begins at the start of its flow when that is earlier than preTrigger, as far as the sensor's history reaches and at most 24h before the alert. Dropped flows state no start. Absent: false; then only an alert that is raised at the timeout of its flow reaches back to the start."
+                    type: boolean
                 required:
                 - duration
                 - maxSize
@@ -327,7 +330,7 @@ spec:
                 minimum: 0
                 type: integer
               conditions:
-                description: "Conditions: Accepted, TapResolved, SourceConnected, WithinRateLimit, Ready. A condition that is missing or of an older generation is stale."
+                description: "Conditions: Accepted, TapResolved, SourceConnected, WithinRateLimit, HistorySufficient, CapturesComplete, Ready. A condition that is missing or of an older generation is stale."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

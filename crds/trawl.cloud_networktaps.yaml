@@ -593,6 +593,17 @@ spec:
                   The interface that receives a copy of traffic and carries no other traffic.
                   Required when type is MirrorInterface, forbidden otherwise.
                 properties:
+                  additionalInterfaces:
+                    description: "Up to 7 more interfaces of the same node, such as the second port of a network TAP, which delivers each direction on its own NIC. The packets of all interfaces are merged in time order into one history, one capture and one feed. A change restarts the pods of the tap, and its history begins anew. Absent: none."
+                    items:
+                      maxLength: 15
+                      type: string
+                      x-kubernetes-validations:
+                      - message: "must be the name of a Linux interface, such as enp5s0: at most 15 letters, digits, _ . and -, beginning with a letter, a digit or _"
+                        rule: self.matches(r'^[A-Za-z0-9_][A-Za-z0-9_.-]*$')
+                    maxItems: 7
+                    type: array
+                    x-kubernetes-list-type: set
                   interface:
                     description: "Name of the interface on the node: 1 to 15 bytes, for example enp5s0. Immutable."
                     maxLength: 15
@@ -695,6 +706,10 @@ spec:
                 - interface
                 - nodeSelector
                 type: object
+                x-kubernetes-validations:
+                - fieldPath: .additionalInterfaces
+                  message: "must not repeat interface: name each interface once"
+                  rule: "!has(self.additionalInterfaces) || !(self.interface in self.additionalInterfaces)"
               mode:
                 default: Passive
                 description: "Mode of the tap. Passive, the only mode and the default: the tap observes and never changes, delays or drops a packet."
@@ -706,6 +721,17 @@ spec:
                   The interface that the nodes communicate through, observed without affecting
                   its traffic. Required when type is NodeInterface, forbidden otherwise.
                 properties:
+                  additionalInterfaces:
+                    description: "Up to 7 more interfaces of the same node, such as the second port of a network TAP, which delivers each direction on its own NIC. The packets of all interfaces are merged in time order into one history, one capture and one feed. A change restarts the pods of the tap, and its history begins anew. Absent: none."
+                    items:
+                      maxLength: 15
+                      type: string
+                      x-kubernetes-validations:
+                      - message: "must be the name of a Linux interface, such as enp5s0: at most 15 letters, digits, _ . and -, beginning with a letter, a digit or _"
+                        rule: self.matches(r'^[A-Za-z0-9_][A-Za-z0-9_.-]*$')
+                    maxItems: 7
+                    type: array
+                    x-kubernetes-list-type: set
                   interface:
                     description: "Name of the interface on the node: 1 to 15 bytes, for example enp5s0. Immutable."
                     maxLength: 15
@@ -808,6 +834,10 @@ spec:
                 - interface
                 - nodeSelector
                 type: object
+                x-kubernetes-validations:
+                - fieldPath: .additionalInterfaces
+                  message: "must not repeat interface: name each interface once"
+                  rule: "!has(self.additionalInterfaces) || !(self.interface in self.additionalInterfaces)"
               type:
                 description: "Kind of source. MirrorInterface: a dedicated interface of one node that receives a copy of traffic. NodeInterface: an interface that nodes themselves communicate through. Selects which one of mirrorInterface and nodeInterface is set. Immutable."
                 enum:
@@ -1110,12 +1140,48 @@ spec:
                       description: "Earliest time at which a capture could begin without a gap, at heartbeatTime. Absent: not known."
                       format: date-time
                       type: string
+                    historyReachMilliseconds:
+                      description: "How far back the history in memory and on disk reaches at the present rate of traffic. Absent: it is not full yet, or that is not known."
+                      format: int64
+                      minimum: 0
+                      type: integer
                     interface:
-                      description: Name of the observed interface on the node.
+                      description: >-
+                        Name of the observed interface on the node; the first one, if the tap has
+                        several.
                       maxLength: 15
                       minLength: 1
                       pattern: ^[A-Za-z0-9_][A-Za-z0-9_.-]*$
                       type: string
+                    interfaces:
+                      description: "Each interface of a tap that has several. The other fields are about all of them together. Absent: the tap has one."
+                      items:
+                        description: One of several interfaces of a tap on a node.
+                        properties:
+                          name:
+                            description: Name of the interface; the key of the list.
+                            maxLength: 15
+                            minLength: 1
+                            pattern: ^[A-Za-z0-9_][A-Za-z0-9_.-]*$
+                            type: string
+                          packetsObserved:
+                            description: Packets that arrived on it since captured attached it.
+                            format: int64
+                            minimum: 0
+                            type: integer
+                          problem:
+                            description: "Why its packets are missing: its link is down, or it is silent while the others receive. At most 256 characters. Absent: nothing is wrong."
+                            maxLength: 256
+                            type: string
+                        required:
+                        - name
+                        - packetsObserved
+                        type: object
+                      maxItems: 8
+                      type: array
+                      x-kubernetes-list-map-keys:
+                      - name
+                      x-kubernetes-list-type: map
                     kernelDrops:
                       description: "Packets that the kernel or the NIC lost before Trawl received them. 0: none. Absent: not measured."
                       format: int64
