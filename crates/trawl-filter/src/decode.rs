@@ -98,6 +98,10 @@ impl<'a> Iterator for Packets<'a> {
                     }
                 }
                 Next::Unknown => break,
+                Next::Malformed => {
+                    self.problem = Some(Problem::Malformed);
+                    break;
+                }
             };
             let skipped = self.frame.get(at..).and_then(|bytes| header.skip(bytes));
             let Some(step) = skipped.filter(|step| at + step.length <= self.frame.len()) else {

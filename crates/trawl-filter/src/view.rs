@@ -1,6 +1,5 @@
 //! Views of a frame without its VLAN tags and IPv6 extension headers.
 
-use crate::decode::Problem;
 use crate::interpreter::{Load, Size};
 
 pub(crate) const VLAN: [u16; 3] = [0x8100, 0x88a8, 0x9100];
@@ -14,8 +13,6 @@ pub(crate) const GRE: u8 = 47;
 pub(crate) const SCTP: u8 = 132;
 /// Most VLAN tags that are skipped for a filter that does not look into tunnels.
 pub(crate) const MAX_TAGS: usize = 2;
-/// Most IPv6 extension headers that are skipped.
-const MAX_EXTENSIONS: usize = 8;
 /// Where the EtherType of a frame is, and the first byte behind it.
 const ETHERTYPE: usize = 12;
 pub(crate) const PAYLOAD: usize = 14;
@@ -201,7 +198,7 @@ impl Layers {
         if ethertype == IP4 {
             layers.later_fragment = be16(frame, payload + 6).is_some_and(|word| word & 0x1fff != 0);
         } else if ethertype == IP6
-            && let Ok(Some((extensions, later))) = extensions(frame, payload)
+            && let Some((extensions, later)) = extensions(frame, payload)
         {
             (layers.extensions, layers.later_fragment) = (Some(extensions), later);
         }
@@ -209,36 +206,29 @@ impl Layers {
     }
 }
 
-/// Walks the extension headers, if there are any. Also returns whether the packet is a later fragment.
-pub(crate) fn extensions(frame: &[u8], ip6: usize) -> Result<Option<(Extensions, bool)>, Problem> {
-    let protocol = *frame.get(ip6 + NEXT_HEADER).ok_or(Problem::Truncated)?;
+/// Walks the extension headers. Also returns whether the packet is a later fragment. `None` when there are none, or the
+/// frame ends within them.
+fn extensions(frame: &[u8], ip6: usize) -> Option<(Extensions, bool)> {
     let mut found = Extensions {
         end: ip6 + IP6_HEADER,
-        protocol,
+        protocol: *frame.get(ip6 + NEXT_HEADER).filter(|next| is_extension(**next))?,
         fragment: None,
     };
-    for count in 0..=MAX_EXTENSIONS {
-        if !is_extension(found.protocol) {
-            return Ok((count > 0).then_some((found, false)));
-        }
-        let [next, length] = be16(frame, found.end).ok_or(Problem::Truncated)?.to_be_bytes();
-        let (bytes, later) = match found.protocol {
+    let mut is_later = false;
+    while is_extension(found.protocol) && !is_later {
+        let [next, length] = be16(frame, found.end)?.to_be_bytes();
+        let bytes = match found.protocol {
             44 => {
                 found.fragment = found.fragment.or(Some(found.end));
-                (
-                    8,
-                    be16(frame, found.end + 2).ok_or(Problem::Truncated)? & 0xfff8 != 0,
-                )
+                is_later = be16(frame, found.end + 2)? & 0xfff8 != 0;
+                8
             }
-            51 => (4 * (usize::from(length) + 2), false),
-            _ => (8 * (usize::from(length) + 1), false),
+            51 => 4 * (usize::from(length) + 2),
+            _ => 8 * (usize::from(length) + 1),
         };
         (found.protocol, found.end) = (next, found.end + bytes);
-        if later {
-            return Ok(Some((found, true)));
-        }
     }
-    Err(Problem::TooDeep)
+    Some((found, is_later))
 }
 
 /// A frame from which bytes are cut out, and of which a few are replaced.

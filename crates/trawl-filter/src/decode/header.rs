@@ -41,6 +41,8 @@ pub(super) enum Next {
     EtherType(u16),
     /// Nothing that is decoded.
     Unknown,
+    /// The header states a length that cannot be.
+    Malformed,
 }
 
 /// The length of a header, and what follows it.
@@ -54,6 +56,11 @@ impl Step {
     pub const UNKNOWN: Self = Self {
         length: 0,
         next: Next::Unknown,
+    };
+
+    pub const MALFORMED: Self = Self {
+        length: 0,
+        next: Next::Malformed,
     };
 
     #[inline]

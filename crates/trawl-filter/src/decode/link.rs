@@ -36,12 +36,24 @@ pub(super) fn mpls(bytes: &[u8]) -> Option<Step> {
         })
     };
     Some(match bytes.get(end)? >> 4 {
-        4 | 6 => Step::to(Header::Ip, end),
+        4 | 6 if !is_ethernet(end) || has_ip_length(&bytes[end..]) => Step::to(Header::Ip, end),
         // An Ethernet pseudowire, with or without its control word (RFC 4448).
         0 if is_ethernet(end + 4) || !is_ethernet(end) => Step::to(Header::Ethernet, end + 4),
         _ if is_ethernet(end) => Step::to(Header::Ethernet, end),
         _ => Step::UNKNOWN,
     })
+}
+
+/// Whether the bytes are as long as an IP header at their beginning states, padding apart. An Ethernet address that begins
+/// with 4 or 6 seldom passes.
+fn has_ip_length(bytes: &[u8]) -> bool {
+    const MAX_PADDING: usize = 32;
+    let stated = match bytes.first() {
+        Some(0x45..=0x4f) => be16(bytes, 2).map(usize::from),
+        Some(0x60..=0x6f) => be16(bytes, 4).map(|payload| usize::from(payload) + 40),
+        _ => None,
+    };
+    stated.is_some_and(|stated| (stated..=stated + MAX_PADDING).contains(&bytes.len()))
 }
 
 /// Address and control may be left out, and an odd first byte is the whole protocol (RFC 1661).
@@ -64,10 +76,9 @@ pub(super) fn ppp(bytes: &[u8]) -> Option<Step> {
 pub(super) fn nsh(bytes: &[u8]) -> Option<Step> {
     let &[version, words, _, protocol] = bytes.first_chunk()?;
     let length = 4 * usize::from(words & 0x3f);
-    if version >> 6 != 0 || length < 8 {
-        return Some(Step::UNKNOWN);
-    }
     Some(match protocol {
+        _ if version >> 6 != 0 => Step::UNKNOWN,
+        _ if length < 8 => Step::MALFORMED,
         1 | 2 => Step::to(Header::Ip, length),
         3 => Step::to(Header::Ethernet, length),
         4 => Step::to(Header::Nsh, length),

@@ -3,12 +3,12 @@
 use std::fmt;
 
 use super::{MAX_DEPTH, Packet, Packets};
-use crate::view::{IP4, IP6, TCP, UDP, be16, extensions, is_extension};
+use crate::view::{IP4, IP6, TCP, UDP, be16, is_extension};
 
 /// Why the flow of a frame may be another than the one that was decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Problem {
-    /// More than [`MAX_DEPTH`] IP headers, or more IPv6 extension headers than are skipped.
+    /// More than [`MAX_DEPTH`] IP headers.
     TooDeep,
     /// The frame ends within a header.
     Truncated,
@@ -61,11 +61,7 @@ fn check(packet: &Packet<'_>, limit: usize) -> Result<(), Problem> {
     let Some((protocol, at)) = packet.layers.transport(packet.frame) else {
         return Ok(());
     };
-    if version == 6 && is_extension(protocol) {
-        return Err(extensions(packet.frame, start)
-            .err()
-            .unwrap_or(Problem::Malformed));
-    }
+    ensure(version == 4 || !is_extension(protocol), Problem::Truncated)?;
     ensure((start + fixed_bytes..=end).contains(&at), Problem::Malformed)?;
     let transport = packet.frame.get(at..).ok_or(Problem::Truncated)?;
     let room = if packet.fragment_id().is_some() {

@@ -173,7 +173,7 @@ pub(super) fn gtp(bytes: &[u8]) -> Option<Step> {
     // Each extension header begins with its length in words, and ends with the type of the next.
     while flags & 4 != 0 && *bytes.get(length - 1)? != 0 {
         match *bytes.get(length)? {
-            0 => return Some(Step::UNKNOWN),
+            0 => return Some(Step::MALFORMED),
             words => length += 4 * usize::from(words),
         }
     }

@@ -26,14 +26,18 @@ fn only_the_outermost_erspan_is_free_of_the_limit() {
 }
 
 #[test]
-fn reports_too_many_extension_headers() {
+fn skips_any_number_of_extension_headers() {
     let extended = |count| crate::test_support::Shape {
         ip6: true,
         extensions: vec![60; count],
         ..crate::test_support::Shape::tcp()
     };
-    assert_eq!(problem_of(&extended(8).frame()), None);
-    assert_eq!(problem_of(&extended(9).frame()), Some(Problem::TooDeep));
+    let frame = extended(80).frame();
+    assert!(problem_of(&frame).is_none() && keeps(&inside("tcp port 443"), &frame));
+    assert_eq!(
+        problem(&frame[..200], frame.len() as u32),
+        Some(Problem::Truncated)
+    );
 }
 
 #[test]
@@ -70,6 +74,15 @@ fn reports_impossible_lengths_and_versions() {
         let mut frame = Ends::IP4.frames(&[Encapsulation::Vxlan]).remove(0);
         frame[at] = byte;
         assert_eq!(problem_of(&frame), Some(Problem::Malformed), "{what}");
+    }
+}
+
+#[test]
+fn reports_tunnel_headers_of_length_zero() {
+    for (encapsulation, at) in [(Encapsulation::Nsh, 15), (Encapsulation::Gtp, 54)] {
+        let mut frame = Ends::IP4.frames(&[encapsulation]).remove(0);
+        frame[at] = 0;
+        assert_eq!(problem_of(&frame), Some(Problem::Malformed), "{encapsulation:?}");
     }
 }
 

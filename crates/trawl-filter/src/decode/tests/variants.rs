@@ -34,9 +34,19 @@ fn innermost_port(frame: &[u8]) -> Option<u16> {
 fn decodes_the_optional_parts_of_headers() {
     let (ip4, ip6, frame) = (packet(Ends::IP4), packet(Ends::IP6), &Ends::IP4.frames(&[])[3]);
     let snap = [0xaa, 0xaa, 3, 0, 0, 0, 8, 0];
+    let mut ip4_from_8_0 = ip4.clone();
+    ip4_from_8_0[12..14].copy_from_slice(&[8, 0]);
     let mut teredo_peer = ip6.clone();
     teredo_peer[10..12].fill(0);
     for (what, frame) in [
+        (
+            "pseudowire to an address like IP",
+            ethernet(&[&[0x88, 0x47, 0, 6, 0x41, 9, 0x45], &frame[1..]]),
+        ),
+        (
+            "IP with a source like an EtherType",
+            ethernet(&[&[0x88, 0x47, 0, 6, 0x41, 9], &ip4_from_8_0]),
+        ),
         (
             "compressed PPP",
             ethernet(&[&[0x88, 0x64, 0x11, 0, 0, 1, 0, 52, 0x21], &ip4]),
