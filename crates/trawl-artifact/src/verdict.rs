@@ -85,6 +85,19 @@ impl Verdict {
         )
     }
 
+    /// The verdict when one of the interfaces of the tap had this problem, so that a direction of the flow is missing.
+    #[must_use]
+    pub fn with_failed_interface(self, problem: &str) -> Self {
+        let what = match self.finding {
+            Finding::TriggerPacketFound | Finding::FlowFound | Finding::NotChecked => {
+                "the file may lack one direction of the flow"
+            }
+            Finding::FlowNotOnTap | Finding::TriggerPacketMissing => "the trigger packet is not in the file",
+            _ => return self,
+        };
+        Self::new(Finding::PacketsLost, format!("{what}: {problem}"))
+    }
+
     /// The comment for the section header. Its length is always the same.
     pub fn to_comment(&self) -> String {
         let text = clean(&format!("{COMMENT_PREFIX}{self}"), COMMENT_BYTES);

@@ -13,7 +13,8 @@ use trawl_artifact::verify::timestamp;
 use trawl_config::pods::RecordingSpec;
 use trawl_control::validation::SHORT_PRE_TRIGGER_MS;
 use trawl_control::{
-    CancelHandle, Client, ClientError, DaemonStatus, Ended, ErrorCode, Feature, Replies, Reply, Started,
+    CancelHandle, Client, ClientError, DaemonStatus, Ended, ErrorCode, Feature, InterfaceStatus, Replies,
+    Reply, Started,
 };
 
 use crate::{Failure, Progress, Recorder, SigtermTime, request};
@@ -32,6 +33,8 @@ pub(crate) struct CaptureRun {
     pub(crate) captured_version: String,
     /// How much earlier than its pre-trigger time the window begins, in milliseconds.
     pub(crate) lead_ms: u64,
+    /// The problem that one of several interfaces had at the start or at the end.
+    pub(crate) interface_problem: Option<String>,
 }
 
 /// What captured reported at the end.
@@ -138,12 +141,27 @@ async fn attempt(
         Duration::from_millis(job.duration_ms),
     )
     .await;
+    let problem = |status: &DaemonStatus| interfaces(status, job).iter().find_map(|one| one.problem.clone());
+    let mut interface_problem = problem(&status);
+    if interface_problem.is_none() && !interfaces(&status, job).is_empty() {
+        interface_problem = client.status().await.ok().as_ref().and_then(problem);
+    }
     Ok(CaptureRun {
+        interface_problem,
         started,
         last_reply,
         captured_version: status.daemon_version,
         lead_ms,
     })
+}
+
+/// The interfaces of the capture's tap. A tap with one interface lists none.
+fn interfaces<'a>(status: &'a DaemonStatus, job: &RecordingSpec) -> &'a [InterfaceStatus] {
+    let own = status
+        .attachments
+        .iter()
+        .find(|attachment| attachment.tap.uid == job.tap.uid);
+    own.map_or(&[], |own| &own.interfaces)
 }
 
 /// Waits for the reply `Started`.

@@ -122,9 +122,9 @@ async fn judge_event(
         return Ok(before);
     };
     let manifest = manifest::build(spec, run, end, &before, &before.salvageable);
-    let spec = spec.clone();
+    let (spec, interface_problem) = (spec.clone(), run.interface_problem.clone());
     let judge = move |file: &mut File| {
-        trigger_packet::judge(file, &spec, event_ns, &manifest)?;
+        trigger_packet::judge(file, &spec, event_ns, &manifest, interface_problem.as_deref())?;
         Ok(capture_file::measure(file)?.measured)
     };
     blocking(file, judge).await

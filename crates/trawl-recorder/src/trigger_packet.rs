@@ -29,6 +29,7 @@ pub(crate) fn judge(
     spec: &RecordingSpec,
     event_ns: u64,
     manifest: &Manifest,
+    interface_problem: Option<&str>,
 ) -> io::Result<()> {
     file.rewind()?;
     let wanted = spec.trigger_packet.as_ref();
@@ -51,6 +52,9 @@ pub(crate) fn judge(
     if let Some((end, how)) = mark.filter(|_| verdict.finding.is_captured() != Some(false)) {
         comment::move_to_packet(file, NOT_FOUND, end, &format!("{COMMENT}: {how}"))?;
     }
+    let verdict = interface_problem
+        .into_iter()
+        .fold(verdict, Verdict::with_failed_interface);
     comment::replace(file, &Verdict::placeholder().to_comment(), &verdict.to_comment())
 }
 

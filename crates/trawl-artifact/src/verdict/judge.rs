@@ -55,7 +55,10 @@ impl Search {
 
     /// The verdict on the file that `manifest` describes.
     pub fn judge(&self, manifest: &Manifest) -> Verdict {
-        let found = |how| Verdict::new(Finding::TriggerPacketFound, how);
+        let found = |how: &str| {
+            let beginning = self.missing_beginning(manifest).unwrap_or_default();
+            Verdict::new(Finding::TriggerPacketFound, format!("{how}{beginning}"))
+        };
         match self.trigger {
             TriggerMatch::Exact => found("the trigger packet is in the file"),
             TriggerMatch::NotSearched(why) if manifest.packet_count > 0 => Verdict::new(
@@ -75,6 +78,17 @@ impl Search {
             },
             _ => self.missing(manifest, self.likely_cause(manifest)),
         }
+    }
+
+    /// What to add to the message when the window asked for the start of the flow, and the history lacked it.
+    fn missing_beginning(&self, manifest: &Manifest) -> Option<String> {
+        let start = self
+            .flow_start
+            .filter(|start| (manifest.requested_from..manifest.covered_from).contains(start))?;
+        let missing = seconds(start, manifest.covered_from);
+        Some(format!(
+            "; the first {missing:.1} s of its flow are not, because the history reached no further"
+        ))
     }
 
     /// Any packet of the flow may have raised a late alert, so the file must cover all of them.
@@ -146,7 +160,9 @@ impl Search {
             format!("the alert was raised {age:.1} s after its flow began, and ")
         });
         let late = late.unwrap_or_default();
-        let cause = format!("{late}{reach}; raise --history, or keep the history on disk");
+        let cause = format!(
+            "{late}{reach}; raise --history, or keep the history on disk, unless the interface was only just attached"
+        );
         Some((Finding::HistoryTooShort, cause))
     }
 

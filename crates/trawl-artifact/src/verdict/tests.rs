@@ -64,6 +64,37 @@ fn check(trigger: TriggerMatch, table: &[(Change, Finding, &str)]) {
     }
 }
 
+#[test]
+fn found_trigger_packet_names_the_missing_beginning_of_its_flow() {
+    let verdict = judge(TriggerMatch::Exact, |search, manifest| {
+        (search.flow_start, manifest.covered_from) = (Some(at(91)), at(96));
+    });
+    assert_eq!(verdict.finding, TriggerPacketFound);
+    assert!(
+        verdict.message.contains("the first 5.0 s of its flow are not"),
+        "{verdict}"
+    );
+    let verdict = judge(TriggerMatch::Exact, |search, manifest| {
+        (search.flow_start, manifest.covered_from) = (Some(at(97)), at(96));
+    });
+    assert_eq!(verdict.message, "the trigger packet is in the file");
+}
+
+#[test]
+fn failed_interface_is_the_cause_unless_another_is_certain() {
+    for (before, after) in [
+        (TriggerPacketFound, PacketsLost),
+        (FlowNotOnTap, PacketsLost),
+        (SizeLimitReached, SizeLimitReached),
+    ] {
+        let verdict = Verdict::new(before, "").with_failed_interface("b0 is silent");
+        assert_eq!(
+            (verdict.finding, verdict.message.ends_with("b0 is silent")),
+            (after, before != after)
+        );
+    }
+}
+
 fn lose(_: &mut Search, manifest: &mut Manifest) {
     manifest.loss_balance.as_mut().unwrap().lost_ring = Some(7);
 }

@@ -84,7 +84,14 @@ impl Case {
         file.write_all(&bytes).unwrap();
         let mut manifest = manifest("n", "x", "u", &bytes);
         manifest.loss_balance.as_mut().unwrap().lost_ring = Some(self.lost);
-        judge(&file, &self.spec, FIRST_PACKET_NS + self.event_ns, &manifest).unwrap();
+        judge(
+            &file,
+            &self.spec,
+            FIRST_PACKET_NS + self.event_ns,
+            &manifest,
+            None,
+        )
+        .unwrap();
 
         let measured = measure(&mut file).unwrap().measured;
         assert_eq!(measured.size_bytes, bytes.len() as u64);

@@ -74,6 +74,15 @@ fn alert_of_suricata_gets_both_directions_in_order() {
     machine.namespace.ip(&["link", "set", "far1", "down"]);
     machine.wait_printed("packets are missing");
     machine.wait_printed("link of near1 is down");
+    let mut connection = Connection::new(2);
+    let mut packets = connection.open().to_vec();
+    packets.push(connection.send(Side::Client, b"GET /FIELD-MARK HTTP/1.1\r\nHost: a\r\n\r\n"));
+    packets.push(connection.acknowledge(Side::Server));
+    // Over the link that is left, so that Suricata raises an alert.
+    packets
+        .iter()
+        .for_each(|(_, packet)| senders[0].send(&ethernet(packet)).unwrap());
+    machine.wait_printed("PacketsLost: the file may lack one direction of the flow");
 }
 
 #[test]
