@@ -58,8 +58,17 @@ pub(crate) struct LosingMode {
 /// Refuses what [`interfaces`] would refuse, as far as that shows without changing any. Returns the state of each.
 pub(crate) fn check(interfaces: &Interfaces, ring: &RingOptions) -> Result<Vec<InterfaceState>, ErrorReply> {
     let each = interfaces.names().iter();
-    each.map(|name| check_one(name, interfaces.is_mirror(), ring))
-        .collect()
+    let states = each.map(|name| check_one(name, interfaces.is_mirror(), ring));
+    let states: Vec<_> = states.collect::<Result<_, _>>()?;
+    for (at, state) in states.iter().enumerate() {
+        if let Some(first) = states[..at].iter().position(|other| other.index == state.index) {
+            let [first, second] = [first, at].map(|at| &interfaces.names()[at]);
+            return Err(unavailable(format!(
+                "{first} and {second} are two names of one interface; name it once"
+            )));
+        }
+    }
+    Ok(states)
 }
 
 fn check_one(

@@ -230,6 +230,18 @@ async fn each_interface_belongs_to_one_mirror_tap() {
     assert_eq!(refused.code, ErrorCode::InterfaceConflict);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn one_interface_under_two_names_is_refused() {
+    let host = host();
+    host.ip(&["link", "property", "add", "dev", NEAR, "altname", "alias0"]);
+    let (_daemon, client) = (host.daemon(), host.client());
+    let refused = refusal(client.attach(request("t", node(NEAR), &["alias0"])).await);
+    assert!(
+        refused.message.contains("two names of one interface"),
+        "{refused:?}"
+    );
+}
+
 #[test]
 fn record_merges_the_interfaces_that_it_is_given() {
     let host = host();
