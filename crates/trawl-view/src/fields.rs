@@ -104,12 +104,21 @@ fn with_manifest(fields: &mut Vec<Field>, view: &View, manifest: &Manifest) {
     );
     field(fields, "Requester", or_dash(trawl_comment(view, "requester")));
     reasons(fields, view);
+    // The manifest has only the first of several interfaces.
+    let interface = view
+        .measured
+        .salvageable
+        .interfaces
+        .first()
+        .and_then(|found| found.name.as_deref())
+        .filter(|name| name.starts_with(&manifest.interface));
+    let interface = clean(interface.unwrap_or(&manifest.interface), MAX_TEXT);
     field(
         fields,
         "Where",
         format!(
             "tap {}, node {}, interface {}, mode {}, stamps {}",
-            manifest.tap.name, manifest.node, manifest.interface, manifest.mode, manifest.clock_source
+            manifest.tap.name, manifest.node, interface, manifest.mode, manifest.clock_source
         ),
     );
     field(fields, "Filter", filter(manifest));

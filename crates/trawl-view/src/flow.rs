@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use trawl_filter::decode::{Packet, Packets};
+use trawl_filter::decode::{Packet, Packets, Problem};
 
 /// Address and port. The port is 0 where the protocol or the packet has none.
 pub type Endpoint = (IpAddr, u16);
@@ -46,6 +46,12 @@ pub fn decode(frame: &[u8]) -> DecodedPacket {
             flow: None,
         },
     }
+}
+
+/// What is wrong with the headers of a packet. `frame` is the packet as Ethernet, whose header may have another length.
+pub fn problem(packet: &trawl_pcapng::Packet, frame: &[u8]) -> Option<Problem> {
+    let missing = packet.wire_length.saturating_sub(packet.data.len() as u32);
+    trawl_filter::decode::problem(frame, missing.saturating_add(frame.len() as u32))
 }
 
 fn of_ip(packet: &Packet<'_>) -> Option<DecodedPacket> {

@@ -6,7 +6,7 @@ use crate::flow::{self, DecodedPacket};
 use crate::flows::{Count, Flows};
 use crate::link::{self, LinkCounts};
 use crate::timeline::Timeline;
-use trawl_filter::decode::{self, Problem};
+use trawl_filter::decode::Problem;
 use trawl_pcapng::Packet;
 
 /// Most protocols that are counted apart; further ones are counted together.
@@ -44,9 +44,7 @@ impl Tally {
         self.link_types.add(packet.link_type);
         let seen = match link::to_ethernet(packet.link_type, &packet.data) {
             Some(frame) => {
-                let missing = packet.wire_length.saturating_sub(packet.data.len() as u32);
-                let wire_length = missing.saturating_add(frame.bytes.len() as u32);
-                if let Some(problem) = decode::problem(&frame.bytes, wire_length) {
+                if let Some(problem) = flow::problem(packet, &frame.bytes) {
                     *self.undecoded.entry(problem).or_default() += 1;
                 }
                 flow::decode(&frame.bytes)

@@ -1,6 +1,7 @@
 //! `trawlctl filter`: explains and tests filters without a cluster.
 
 mod explain;
+mod near_misses;
 mod test;
 mod untested;
 

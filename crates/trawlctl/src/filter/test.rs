@@ -10,6 +10,7 @@ use trawl_filter::{Selection, Trace};
 use trawl_pcapng::{Packet, PacketReader, ReadError};
 use trawl_view::link;
 
+use super::near_misses::NearMisses;
 use super::untested::Untested;
 use super::{compiled, options};
 use crate::cli::TestArgs;
@@ -34,6 +35,7 @@ pub fn test(args: &TestArgs) -> Result<(), Failure> {
     let (mut packets, mut matched, mut shown) = (0_u64, 0_u64, Vec::new());
     let mut untested = Untested::new(&compiled.normalized);
     let mut filter = Selection::from(compiled.filter.clone());
+    let mut near_misses = NearMisses::new(&args.expression, options)?;
     let end = loop {
         let packet = match file.next_packet() {
             Ok(Some(packet)) => packet,
@@ -46,6 +48,9 @@ pub fn test(args: &TestArgs) -> Result<(), Failure> {
             .as_deref()
             .is_some_and(|frame| filter.keeps(frame, packet.wire_length));
         matched += u64::from(is_kept);
+        if let Some(frame) = frame.as_deref().filter(|_| !is_kept) {
+            near_misses.add(&packet, frame);
+        }
         if packets <= args.limit {
             let trace = frame
                 .map(|frame| trawl_filter::trace(&args.expression, &options, &frame, packet.wire_length));
@@ -74,7 +79,7 @@ pub fn test(args: &TestArgs) -> Result<(), Failure> {
         }))?,
         None => output::line(&summary(packets, matched, untested.total(), args.limit))?,
     }
-    for warning in untested.warnings() {
+    for warning in untested.warnings().chain(near_misses.warnings()) {
         eprintln!("warning: {warning}");
     }
     match end {

@@ -112,6 +112,23 @@ async fn mapped_addresses_are_shown_and_matched() {
 }
 
 #[tokio::test]
+async fn filter_test_names_what_may_hide_a_match() {
+    use trawl_fixtures::encapsulations::{Conversation, Encapsulation, pcap};
+    let mut frames = Conversation::IP4.frames(&[Encapsulation::Vxlan]);
+    frames[0].truncate(60);
+    let directory = TempDir::new().unwrap();
+    let path = save(&directory, "vxlan.pcap", &pcap(&frames));
+    let (test, messages) = json_of(&["filter", "test", "--limit=0", HOSTS, &path]).await;
+    assert_eq!(test["matched"], 0);
+    for words in [
+        "7 more packets match with --tunnels",
+        "1 packets that do not match have a header",
+    ] {
+        assert!(messages.contains(words), "{messages}");
+    }
+}
+
+#[tokio::test]
 async fn flows_of_mixed_link_types_are_those_of_tshark() {
     let (mut file, mut count) = (Vec::new(), 0);
     // One section with IPv4 and one with IPv6; each packet is a flow of its own.
