@@ -146,8 +146,18 @@ impl Captured {
                 .is_none_or(|at| at.elapsed() >= REACH_WARNING_INTERVAL)
         {
             self.warned_of_reach_at = Some(Instant::now());
+            let is_limited_by_time = own
+                .history
+                .as_ref()
+                .and_then(|history| history.max_age_ms)
+                .is_some_and(|ms| reach >= Duration::from_millis(ms));
+            let flag = if is_limited_by_time {
+                "--history-time"
+            } else {
+                "--history"
+            };
             tracing::warn!(
-                "the history reaches {reach:.1?} back, and the preTrigger of a policy is {:?}; captures begin late until you raise --history or --history-time",
+                "the history reaches {reach:.1?} back, and the preTrigger of a policy is {:?}; captures begin late until you raise {flag}",
                 self.pre_trigger
             );
         }

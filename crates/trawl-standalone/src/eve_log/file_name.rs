@@ -16,6 +16,10 @@ pub fn is_pattern(text: &str) -> bool {
     text.contains(['*', '?', '[', '%'])
 }
 
+pub fn is_compressed(name: &str) -> bool {
+    COMPRESSED.iter().any(|ending| name.ends_with(ending))
+}
+
 impl NamePattern {
     /// With the wildcards of the shell and the date fields of `strftime`.
     pub fn parse(text: &str) -> anyhow::Result<Self> {
@@ -57,7 +61,7 @@ impl NamePattern {
 
     /// Whether Suricata writes a file of this name when the pattern is its `filename`.
     pub fn matches_log(&self, name: &str) -> bool {
-        !COMPRESSED.iter().any(|ending| name.ends_with(ending))
+        !is_compressed(name)
             && (self.matches(name) || without_thread(name).is_some_and(|name| self.matches(&name)))
     }
 }

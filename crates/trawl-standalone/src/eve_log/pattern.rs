@@ -47,6 +47,10 @@ impl LogPattern {
         let rest = path.strip_prefix(base)?.to_str().context("is not UTF-8")?;
         let mut names: Vec<&str> = rest.split('/').collect();
         let name = names.pop().context("not a file")?;
+        ensure!(
+            !file_name::is_compressed(name),
+            "is compressed; name the log that Suricata writes, or try this one with trawlctl policy test"
+        );
         let found = fs::symlink_metadata(&path);
         if let Err(error) = &found
             && error.kind() == ErrorKind::PermissionDenied

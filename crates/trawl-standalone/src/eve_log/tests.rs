@@ -263,6 +263,7 @@ fn refusal_to_start_names_its_cause() {
     for (eve, words) in [
         ("eve.json", "start Suricata first"),
         ("absent/eve-%d.json", "absent does not exist"),
+        ("eve.json.gz", "is compressed"),
         ("dated", "is a directory"),
         ("dated/eve.json", "eve-20261229.json does"),
         ("pipe", "not a regular file"),
