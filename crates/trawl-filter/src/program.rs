@@ -59,26 +59,34 @@ impl Program {
     /// Whether a frame is kept. `wire_length` is its length on the wire, of which `frame` may be the beginning.
     #[must_use]
     pub fn matches(&self, frame: &[u8], wire_length: u32) -> bool {
-        if self.skipped.erspan
-            && FrameStart::of(frame).is_some_and(|start| start.may_be_gre())
-            && let Some(mirrored) = decode::mirrored_frame(frame)
-        {
-            return self.matches_itself(mirrored, wire_length);
+        match FrameStart::of(frame) {
+            Some(start) if !(self.skipped.erspan && start.may_be_gre()) => {
+                self.judge(frame, &start, wire_length)
+            }
+            _ => self.matches_mirrored(frame, wire_length),
         }
-        self.judge(frame, wire_length)
     }
 
-    /// Whether a frame is kept, when it is not seen as ERSPAN. Not inlined, so that `judge` is where most frames pass.
+    /// Judges the frame inside ERSPAN, if there is one. Not inlined, so that plain frames do not pay for it.
+    #[inline(never)]
+    fn matches_mirrored(&self, frame: &[u8], wire_length: u32) -> bool {
+        let mirrored = self.skipped.erspan.then(|| decode::mirrored_frame(frame));
+        self.matches_itself(mirrored.flatten().unwrap_or(frame), wire_length)
+    }
+
+    /// Whether a frame is kept, when it is not seen as ERSPAN.
     #[inline(never)]
     pub(crate) fn matches_itself(&self, frame: &[u8], wire_length: u32) -> bool {
-        self.judge(frame, wire_length)
+        match FrameStart::of(frame) {
+            Some(start) => self.judge(frame, &start, wire_length),
+            None => self.matches_slowly(frame, wire_length),
+        }
     }
 
-    #[inline]
-    fn judge(&self, frame: &[u8], wire_length: u32) -> bool {
+    #[inline(always)]
+    fn judge(&self, frame: &[u8], start: &FrameStart<'_>, wire_length: u32) -> bool {
         if let Some(fast_path) = &self.main.fast_path
-            && let Some(start) = FrameStart::of(frame)
-            && !self.needs_layers(&start)
+            && !self.needs_layers(start)
         {
             let (cut, ethertype) = if self.skipped.tags {
                 (start.tags, start.payload)
@@ -86,9 +94,7 @@ impl Program {
                 (0, start.outermost)
             };
             return fast_path.accepts(frame, cut, ethertype, wire_length)
-                || (self.skipped.tunnels
-                    && decode::may_carry_packet(frame, &start)
-                    && self.matches_inside(frame, wire_length));
+                || (self.skipped.tunnels && !start.is_tcp() && self.matches_inside(frame, wire_length));
         }
         self.matches_slowly(frame, wire_length)
     }
@@ -114,7 +120,8 @@ impl Program {
 
     #[inline(never)]
     fn matches_inside(&self, frame: &[u8], wire_length: u32) -> bool {
-        Packets::of(frame).any(|packet| self.accepts_inner(&packet, wire_length))
+        FrameStart::of(frame).is_none_or(|start| decode::may_carry_packet(frame, &start))
+            && Packets::of(frame).any(|packet| self.accepts_inner(&packet, wire_length))
     }
 
     /// Whether a packet is accepted that the first headers of its frame do not show.

@@ -50,8 +50,15 @@ pub(crate) struct Extensions {
     pub(crate) fragment: Option<usize>,
 }
 
-/// Bit n is set when n is the protocol number of an extension header, for the numbers below 64.
-const EXTENSION_BITS: u64 = 1 | 1 << 43 | 1 << 44 | 1 << 51 | 1 << 60;
+/// By protocol number, whether it is that of an extension header. The last three are mobility, HIP and Shim6.
+const IS_EXTENSION: [bool; 256] = {
+    let (mut table, mut number) = ([false; 256], 0);
+    while number < table.len() {
+        table[number] = matches!(number, 0 | 43 | 44 | 51 | 60 | 135 | 139 | 140);
+        number += 1;
+    }
+    table
+};
 /// Bytes that [`FrameStart`] reads: two addresses, two tags, an EtherType, and a header up to its protocol.
 const START_BYTES: usize = PAYLOAD + 4 * MAX_TAGS + 10;
 
@@ -105,6 +112,12 @@ impl<'a> FrameStart<'a> {
         is_extension(self.protocol(true))
     }
 
+    /// Whether TCP directly follows an IP header.
+    #[inline]
+    pub(crate) fn is_tcp(&self) -> bool {
+        matches!(self.payload, IP4 | IP6) && self.protocol(self.payload == IP6) == TCP
+    }
+
     /// Whether the frame may carry GRE; `false` is certain.
     #[inline]
     pub(crate) fn may_be_gre(&self) -> bool {
@@ -148,12 +161,7 @@ pub(crate) fn is_tag(ethertype: u16) -> bool {
 /// Whether this protocol number is that of an IPv6 extension header.
 #[inline]
 pub(crate) fn is_extension(protocol: u8) -> bool {
-    // The last three are mobility, HIP and Shim6.
-    if protocol < 64 {
-        EXTENSION_BITS >> protocol & 1 == 1
-    } else {
-        matches!(protocol, 135 | 139 | 140)
-    }
+    IS_EXTENSION[usize::from(protocol)]
 }
 
 impl Layers {
