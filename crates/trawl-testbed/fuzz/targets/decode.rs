@@ -11,11 +11,18 @@ libfuzzer_sys::fuzz_target!(|frame: &[u8]| {
     }
     let _ = decode::problem(frame, frame.len() as u32);
 
-    let addresses = Packets::of(frame).innermost_ip().and_then(|packet| packet.addresses());
+    let addresses = Packets::of(frame)
+        .innermost_ip()
+        .and_then(|packet| packet.addresses());
     assert_eq!(Conversation::of(frame).ip_addresses(), addresses);
     let ends = Flow::of(frame).map(|(flow, _)| flow.endpoints.map(|end| end.address));
     assert_eq!(ends, addresses.map(|[a, b]| [a.min(b), a.max(b)]));
     let mut keys = Vec::new();
     IndexKey::visit(frame, |key| keys.push(key));
-    assert!(addresses.iter().flatten().all(|address| keys.contains(&IndexKey::Address(*address))));
+    assert!(
+        addresses
+            .iter()
+            .flatten()
+            .all(|address| keys.contains(&IndexKey::Address(*address)))
+    );
 });
