@@ -1,6 +1,6 @@
 //! A network TAP, which delivers each direction on its own NIC, and the size of the history.
 
-use trawl_traffic::conversation::{Connection, Side, ethernet};
+use trawl_traffic::conversation::{Connection, Packet, Side, ethernet};
 
 use super::*;
 
@@ -22,6 +22,20 @@ fn command(machine: &Machine, arguments: &[&str]) -> Command {
         .args(arguments)
         .env("TMPDIR", machine.root.path());
     command
+}
+
+/// Eight packets that match the rule.
+fn conversation(number: u32) -> Vec<Packet> {
+    let mut connection = Connection::new(number);
+    let mut packets = connection.open().to_vec();
+    packets.push(connection.send(Side::Client, b"GET /FIELD-"));
+    packets.push(connection.send(Side::Client, b"MARK HTTP/1.1\r\nHost: a\r\n\r\n"));
+    packets.extend([
+        connection.acknowledge(Side::Server),
+        connection.send(Side::Server, b"HTTP/1.1 200 OK\r\n\r\n"),
+    ]);
+    packets.push(connection.acknowledge(Side::Client));
+    packets
 }
 
 #[test]
@@ -51,15 +65,7 @@ fn alert_of_suricata_gets_both_directions_in_order() {
     let _running = machine.start(&mut command);
     machine.wait_printed("Engine started");
 
-    let mut connection = Connection::new(1);
-    let mut packets = connection.open().to_vec();
-    packets.push(connection.send(Side::Client, b"GET /FIELD-"));
-    packets.push(connection.send(Side::Client, b"MARK HTTP/1.1\r\nHost: a\r\n\r\n"));
-    packets.extend([
-        connection.acknowledge(Side::Server),
-        connection.send(Side::Server, b"HTTP/1.1 200 OK\r\n\r\n"),
-    ]);
-    packets.push(connection.acknowledge(Side::Client));
+    let packets = conversation(1);
     let senders = [FAR, "far1"].map(|far| machine.namespace.sender(far));
     for (side, packet) in &packets {
         senders[*side as usize].send(&ethernet(packet)).unwrap();
@@ -74,14 +80,10 @@ fn alert_of_suricata_gets_both_directions_in_order() {
     machine.namespace.ip(&["link", "set", "far1", "down"]);
     machine.wait_printed("packets are missing");
     machine.wait_printed("link of near1 is down");
-    let mut connection = Connection::new(2);
-    let mut packets = connection.open().to_vec();
-    packets.push(connection.send(Side::Client, b"GET /FIELD-MARK HTTP/1.1\r\nHost: a\r\n\r\n"));
-    packets.push(connection.acknowledge(Side::Server));
     // Over the link that is left, so that Suricata raises an alert.
-    packets
-        .iter()
-        .for_each(|(_, packet)| senders[0].send(&ethernet(packet)).unwrap());
+    for (_, packet) in &conversation(2) {
+        senders[0].send(&ethernet(packet)).unwrap();
+    }
     machine.wait_printed("PacketsLost: the file may lack one direction of the flow");
 }
 
