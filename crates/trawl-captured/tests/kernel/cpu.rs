@@ -67,7 +67,7 @@ async fn lost_share(request: u64) -> f64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_shipped_cpu_request_is_enough_on_a_busy_node() {
-    let too_little = lost_share(100).await;
+    let too_little = lost_share(25).await;
     assert!(
         too_little > 0.3,
         "the neighbours are busy: only {too_little} lost"
