@@ -165,6 +165,7 @@ impl Engine {
         if header_bytes <= MAX_HEADER_BYTES
             && let Some(hold) = self.holds.claim(&spec)
         {
+            hold.0.window.add_room((MAX_HEADER_BYTES - header_bytes) as u64);
             // The claim of a manual hold has moved the end of its window.
             refresh(&self.receivers);
             return self.claim(hold, &spec, destination);

@@ -238,3 +238,30 @@ async fn manual_holds_are_bounded_and_leave_room_for_events() {
     assert!(status_of(&client, "t").await.holds.unwrap().bytes <= 12 << 20);
     client.hold(hold(&from_now("", 1000), 60_000)).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claimed_hold_fills_its_whole_size() {
+    let host = TestHost::new();
+    let (_daemon, client) = (host.daemon(), host.client());
+    let _attachment = attach(&client, mirror(NEAR)).await;
+    let request = Capture {
+        duration_ms: 60_000,
+        max_size_bytes: 1 << 20,
+        ..manual(0)
+    };
+    client.hold(hold(&request, 120_000)).await.unwrap();
+    let running = start(&client, request, host.path("out")).await.unwrap();
+    wait_for(&client, "the hold is claimed", |s| {
+        s.holds.is_some_and(|holds| holds.claimed == 1)
+    })
+    .await;
+    let far = host.sender(FAR);
+    (0..1000).for_each(|number| far.send(&frame(number, 99, 1400)).unwrap());
+    let (ended, _) = running.ended().await;
+    assert_eq!(ended.stop_reason, StopReason::Size);
+    assert!(
+        ((1 << 20) - 1440..=1 << 20).contains(&ended.bytes),
+        "{}",
+        ended.bytes
+    );
+}

@@ -43,7 +43,7 @@ pub(crate) struct Window {
     /// Changes only to an earlier time, when the capture is cancelled or its manual hold is claimed.
     end_ns: AtomicU64,
     /// Size limit for packets: that of the file without header and closing statistics.
-    room: u64,
+    room: AtomicU64,
     /// Bytes that are reserved for packets. Changed by one thread.
     reserved: AtomicU64,
     pub snaplen: u32,
@@ -65,7 +65,7 @@ impl Window {
             begun_ns,
             start_ns: AtomicU64::new(0),
             end_ns: AtomicU64::new(end_ns),
-            room,
+            room: AtomicU64::new(room),
             reserved: AtomicU64::new(0),
             snaplen,
             over: AtomicBool::new(false),
@@ -109,11 +109,16 @@ impl Window {
     #[inline]
     pub fn reserve(&self, length: u64) -> bool {
         let after = self.reserved.load(Ordering::Relaxed) + length;
-        let fits = after <= self.room;
+        let fits = after <= self.room.load(Ordering::Relaxed);
         if fits {
             self.reserved.store(after, Ordering::Relaxed);
         }
         fits
+    }
+
+    /// Raises the size limit for packets.
+    pub fn add_room(&self, bytes: u64) {
+        self.room.fetch_add(bytes, Ordering::Relaxed);
     }
 
     /// Ends the capture immediately. The first reason stays.
