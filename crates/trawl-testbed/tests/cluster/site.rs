@@ -74,7 +74,7 @@ async fn settings_take_effect_without_a_new_pod_or_a_lost_packet() -> Result<()>
         .await?;
     let content =
         LocalContent::create(&cluster, "tune", json!({"a.rules": rule(7771) + &rule(7772)})).await?;
-    wait_for_rules(&tap, 4).await?;
+    wait_for_rules(&tap, 5).await?;
     tap.send(0..1, 7771).await?;
     tap.wait_condition(
         Active,
@@ -89,7 +89,7 @@ async fn settings_take_effect_without_a_new_pod_or_a_lost_packet() -> Result<()>
         "suricata": {"disabledRules": [1_000_002], "thresholds": [suppression]},
     }))
     .await?;
-    wait_for_rules(&tap, 3).await?;
+    wait_for_rules(&tap, 4).await?;
 
     content.set(json!({"b.rules": "alert nonsense\n"})).await?;
     tap.wait_condition(Degraded, "ContentStale", "invalid rule in b.rules, line 1")
