@@ -58,7 +58,7 @@ impl Kubelet {
                 if round % 50 == 49 {
                     work.heartbeat().await;
                 }
-                work.round().await;
+                work.round(&silent).await;
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }
         });
@@ -138,10 +138,14 @@ impl Work {
             .await;
     }
 
-    async fn round(&self) {
+    async fn round(&self, dead: &AtomicBool) {
         let Ok(pods) = self.pods.list(&ListParams::default()).await else {
             return;
         };
+        // The list may show a deletion that came after the node died.
+        if dead.load(Ordering::SeqCst) {
+            return;
+        }
         for pod in pods {
             let name = pod.name_any();
             if pod.metadata.deletion_timestamp.is_some() {
