@@ -45,32 +45,13 @@
 {{- div (mul (regexFind "^[0-9]+" $text) $factor) 1048576 }}
 {{- end }}
 
-{{- define "trawl.egress" }}
-  spec:
-    egress:
-    {{- range . }}
-      - to: [{ipBlock: {cidr: {{ .cidr | quote }}}}]
-        ports: [{protocol: TCP, port: {{ .port }}}{{ if eq (int .port) 53 }}, {protocol: UDP, port: 53}{{ end }}]
-    {{- else }} []{{ end }}
-{{- end }}
-
 {{/* What the values change in objects, by kind and name. */}}
 {{- define "trawl.patches" }}
 {{- $v := .Values }}
-{{- $_ := required "network.apiServer is required: no program reaches the API server without it" (first $v.network.apiServer) }}
 ConfigMap/trawl-config:
   data: {trawl.yaml: {{ include "trawl.config" . | toJson }}}
 ConfigMap/trawl-gateway:
   data: {url: {{ required "gateway.url is required" $v.gateway.url | toJson }}, ca.crt: {{ toJson $v.gateway.caPem }}}
-NetworkPolicy/trawl-api-server: {{ include "trawl.egress" $v.network.apiServer }}
-NetworkPolicy/trawl-store: {{ include "trawl.egress" $v.network.store }}
-NetworkPolicy/trawl-content: {{ include "trawl.egress" $v.network.content }}
-NetworkPolicy/trawl-webhooks:
-  spec:
-    ingress:
-    {{- range $v.network.apiServer }}
-      - {from: [{ipBlock: {cidr: {{ .cidr | quote }}}}], ports: [{protocol: TCP, port: 9443}]}
-    {{- end }}
 Role/trawl-mirror-devices:
   rules: [{apiGroups: [""], resources: [secrets], resourceNames: {{ toJson $v.portMirror.secrets }}, verbs: [get, list, watch]}]
 {{- end }}

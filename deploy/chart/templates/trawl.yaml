@@ -1,6 +1,7 @@
 {{- /* Writes the values into the objects of manifests/. Definitions, signing key and ledger are kept when the release is removed. */}}
 {{- $v := .Values }}
-{{- $patches := include "trawl.patches" . | fromYaml }}
+{{- $patches := dict }}
+{{- range list "trawl.patches" "trawl.network" "trawl.platform" }}{{ $patches = include . $ | fromYaml | mergeOverwrite $patches }}{{ end }}
 {{- $secrets := include "trawl.secrets" $v | fromYaml }}
 {{- with or $patches.Error $secrets.Error }}{{ fail . }}{{ end }}
 {{- $files := list "crds" (include "trawl.variant" $v) }}
