@@ -8,7 +8,7 @@ STATE_ROOT=${TRAWL_DEV_STATE:-/var/tmp/trawl-dev}
 INDEX_DIR=/run/trawl-dev
 
 # The addresses of clusters are never behind a proxy, whatever the environment asks for.
-export NO_PROXY="${NO_PROXY:+$NO_PROXY,}localhost,127.0.0.0/8,10.77.0.0/16,10.78.0.0/16,10.79.0.0/16"
+export NO_PROXY="${NO_PROXY:+$NO_PROXY,}localhost,127.0.0.0/8,10.77.0.0/16,10.78.0.0/16,10.79.0.0/16,fd77::/16,fd78::/16,fd79::/16"
 export no_proxy=$NO_PROXY
 
 say() { printf '%s: %s\n' "${PROGRAM:-dev}" "$*" >&2; }
@@ -72,6 +72,9 @@ wait_for() {
   done
   say "$what ($(seconds_since "$start"))"
 }
+
+# in_brackets IP: as it stands before a port.
+in_brackets() { if [[ $1 == *:* ]]; then echo "[$1]"; else echo "$1"; fi; }
 
 # Prints KEY=value safely quoted for 'eval' and for 'source'.
 env_line() { printf '%s=%q\n' "$1" "$2"; }

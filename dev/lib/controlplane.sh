@@ -5,6 +5,8 @@ CONTROL_PLANE_TOOLS=(etcd kube-apiserver kube-controller-manager kube-scheduler 
 CONTROL_PLANE_PROCESSES=(scheduler kcm apiserver etcd)
 
 # The API server listens on one address only: the loopback, or the host's end of the node's link.
+api_url() { echo "https://$(in_brackets "$API_IP"):$API_PORT"; }
+
 control_plane_certificates() {
   pki_ca
   pki_service_account_keys
@@ -17,7 +19,7 @@ control_plane_certificates() {
   pki_client front-proxy /CN=front-proxy
   pki_client apiserver-kubelet /O=system:masters/CN=kube-apiserver-kubelet-client
   local user
-  for user in admin kcm scheduler; do kubeconfig "$S/$user.kubeconfig" $user "https://$API_IP:$API_PORT"; done
+  for user in admin kcm scheduler; do kubeconfig "$S/$user.kubeconfig" $user "$(api_url)"; done
   ln -sfn admin.kubeconfig "$S/kubeconfig"
 }
 
@@ -74,7 +76,7 @@ control_plane_up() {
   control_plane_certificates
   start_etcd
   start_apiserver
-  wait_for 60 "API server ready on https://$API_IP:$API_PORT" apiserver api_ready_or_etcd_dead
+  wait_for 60 "API server ready on $(api_url)" apiserver api_ready_or_etcd_dead
   alive etcd || { why etcd; die "etcd ended"; }
   start_controllers
   wait_for 30 "controllers at work (default ServiceAccount made)" kcm kubectl_admin get serviceaccount default -n default

@@ -58,7 +58,7 @@ disabled_plugins = ["io.containerd.internal.v1.opt"]
 TOML
   write_if_changed "$S/node/cni-conf/10-pods.conflist" <<JSON
 {"cniVersion": "0.4.0", "name": "pods", "plugins": [{"type": "ptp", "ipMasq": false,
-  "ipam": {"type": "host-local", "subnet": "$POD_CIDR", "dataDir": "/var/lib/cni/ipam", "routes": [{"dst": "0.0.0.0/0"}]}}]}
+  "ipam": {"type": "host-local", "subnet": "$POD_CIDR", "dataDir": "/var/lib/cni/ipam", "routes": [{"dst": "$ANY_CIDR"}]}}]}
 JSON
 }
 
@@ -81,6 +81,7 @@ readOnlyPort: 0
 healthzPort: 10248
 volumePluginDir: /var/lib/kubelet/plugins-exec
 resolvConf: ""
+$(! has_option dns || printf 'clusterDomain: cluster.local\nclusterDNS: ["%s"]' "$DNS_IP")
 hairpinMode: none
 imageGCHighThresholdPercent: 100
 imageGCLowThresholdPercent: 99
@@ -113,8 +114,8 @@ node_certificates() {
   pki_client node "/O=system:nodes/CN=system:node:$NODE_NAME"
   pki_server kubelet "$NODE_NAME" "DNS:$NODE_NAME,IP:$NODE_IP"
   pki_client proxy /CN=system:kube-proxy
-  kubeconfig "$S/node.kubeconfig" node "https://$API_IP:$API_PORT"
-  kubeconfig "$S/proxy.kubeconfig" proxy "https://$API_IP:$API_PORT"
+  kubeconfig "$S/node.kubeconfig" node "$(api_url)"
+  kubeconfig "$S/proxy.kubeconfig" proxy "$(api_url)"
 }
 
 ctr_node() { ctr -a "$CONTAINERD_SOCKET" -n k8s.io "$@"; }
@@ -145,7 +146,7 @@ node_up() {
   wait_for 60 "node $NODE_NAME Ready" kubelet node_ready_since "$since"
   wait_for 30 "Services routed (kube-proxy)" proxy in_node curl -sf http://127.0.0.1:10256/healthz
   wait_for 30 "API server reached by its ClusterIP $API_SERVICE_IP" proxy \
-    curl -sf -m 2 --cacert "$PKI/ca.crt" --cert "$PKI/admin.crt" --key "$PKI/admin.key" "https://$API_SERVICE_IP/readyz"
+    curl -sf -m 2 --cacert "$PKI/ca.crt" --cert "$PKI/admin.crt" --key "$PKI/admin.key" "https://$(in_brackets "$API_SERVICE_IP")/readyz"
   policies_up
 }
 

@@ -4,6 +4,7 @@
 TOOL_CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/trawl
 # The oldest minor version that docs/install.md claims.
 PREBUILT_KUBERNETES=1.33.4
+COREDNS_VERSION=1.8.4
 NEXTEST_VERSION=0.9.132
 HELM_VERSION=4.2.0
 

@@ -9,8 +9,6 @@ USERLAND_PACKAGES=(systemd systemd-boot systemd-boot-efi systemd-container syste
   gpg gpg-agent iproute2 iptables jq kmod linux-libc-dev mount mtools openssl procps runc umoci xz-utils zstd
   conntrack fdisk ipset openssh-server sqlite3 systemd-resolved systemd-timesyncd)
 
-COREDNS_VERSION=1.8.4
-
 # need_userland: sets USERLAND.
 need_userland() {
   local work
@@ -62,7 +60,7 @@ add_k3s() {
   local k3s coredns module
   has_micromamba || die "micromamba is not in PATH; it installs CoreDNS from conda-forge"
   k3s=$("$DEV_DIR/tool" k3s)
-  coredns=$(prebuilt coredns=$COREDNS_VERSION)
+  coredns=$(prebuilt coredns="$COREDNS_VERSION")
   module=$(cd "$DEV_DIR/toolchain/k3s" && go mod download -json github.com/k3s-io/k3s | jq -er .Dir)
   cp "$k3s" "$S/programs/"
   pack_program "$S/programs/pause.tar" "$PAUSE_IMAGE" /bin/busybox sleep 2147483647

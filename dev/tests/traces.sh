@@ -8,6 +8,7 @@ machine_traces() {
     ip netns list | sed 's/^/netns /; s/ (id.*//'
     ip -o link show | awk -F': ' '{ sub(/@.*/, "", $2); print "link", $2 }'
     ip -4 route show | sed 's/^/route /'
+    ip -6 route show root fd70::/12 | sed 's/^/route /'
     { nft list tables 2>/dev/null || true; } | sed 's/^/nft /'
     { iptables-save 2>/dev/null || true; } | sed -n 's/^-A/iptables -A/p'
     find /sys/fs/cgroup -maxdepth 2 -type d | sed 's/^/cgroup /'
