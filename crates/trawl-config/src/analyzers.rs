@@ -16,12 +16,14 @@ use crate::store::Problem;
 use crate::volumes;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Analyzers {
     #[serde(deserialize_with = "suricata")]
     pub suricata: AnalyzerSettings,
     #[serde(deserialize_with = "zeek")]
     pub zeek: AnalyzerSettings,
+    /// Whether an image may have a tag in place of a digest.
+    pub allow_tags: bool,
 }
 
 /// How an analyzer is run.
@@ -114,6 +116,7 @@ impl Default for Analyzers {
         Self {
             suricata: AnalyzerSettings::new(Analyzer::Suricata),
             zeek: AnalyzerSettings::new(Analyzer::Zeek),
+            allow_tags: false,
         }
     }
 }
@@ -164,8 +167,8 @@ fn with_defaults<'de, D: Deserializer<'de>>(name: Analyzer, fields: D) -> Result
 impl Analyzers {
     pub(crate) fn problems(&self) -> Vec<Problem> {
         [
-            self.suricata.problems("analyzers.suricata"),
-            self.zeek.problems("analyzers.zeek"),
+            self.suricata.problems("analyzers.suricata", self.allow_tags),
+            self.zeek.problems("analyzers.zeek", self.allow_tags),
         ]
         .concat()
     }
@@ -185,7 +188,7 @@ impl AnalyzerSettings {
         }
     }
 
-    fn problems(&self, at: &str) -> Vec<Problem> {
+    fn problems(&self, at: &str, allow_tags: bool) -> Vec<Problem> {
         let rule = |holds, field: &str, problem| problem_unless(holds, &format!("{at}.{field}"), problem);
         // The log directory holds Unix sockets, whose paths have at most 107 bytes.
         let is_mount_point = |path: &str, other: &str| {
@@ -194,9 +197,15 @@ impl AnalyzerSettings {
         };
         let mount_point =
             "must be an absolute path of at most 80 bytes, outside /tmp, /trawl and the other directory";
-        let pinned = "must be pinned by digest: repository@sha256:<64 hex digits>";
+        let pinned = match allow_tags {
+            true => "must be repository:tag, or repository@sha256:<64 hex digits>",
+            false => {
+                "must be pinned by digest: repository@sha256:<64 hex digits>; analyzers.allowTags accepts a tag"
+            }
+        };
+        let is_image = |image: &str| is_pinned(image) || (allow_tags && is_tagged(image));
         let mut found = vec![
-            rule(self.image.as_deref().is_none_or(is_pinned), "image", pinned),
+            rule(self.image.as_deref().is_none_or(is_image), "image", pinned),
             rule(
                 self.command.first().is_some_and(|program| !program.is_empty()),
                 "command",
@@ -239,6 +248,13 @@ impl AnalyzerSettings {
         }
         found.into_iter().flatten().collect()
     }
+}
+
+/// Whether an image reference ends in a tag. A colon before the last slash is the port of a registry.
+fn is_tagged(image: &str) -> bool {
+    let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"._-/:".contains(&b);
+    let has_tag = |(name, tag): (&str, &str)| !name.is_empty() && !tag.is_empty() && !tag.contains('/');
+    image.bytes().all(is_plain) && image.rsplit_once(':').is_some_and(has_tag)
 }
 
 impl ContentSettings {

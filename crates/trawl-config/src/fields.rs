@@ -167,7 +167,13 @@ pub(crate) const INSTALLATION: &[Field] = &[
                 "publicKeys",
                 ValueType::StringList,
                 r#"["GWJBQlvMvzQPLXPRr3stT5n6GsF0lP6NKzUfHFJqQyo="]"#,
-                "One to four public keys (32 bytes in base64) that are trusted, the current one first.",
+                "One to four public keys (32 bytes in base64) that are trusted, the current one first. With `generate` the list may be empty.",
+            ),
+            with_default(
+                "generate",
+                ValueType::Bool,
+                "false",
+                "Whether the operator [generates the key](install.md#the-signing-key) into that Secret, and publishes its public key. The chart sets it.",
             ),
         ]),
         "",
@@ -227,6 +233,17 @@ pub(crate) const INSTALLATION: &[Field] = &[
         )]),
         "",
         "The admission webhooks.",
+    ),
+    with_default(
+        "gateway",
+        ValueType::Object(&[with_default(
+            "issueCertificate",
+            ValueType::Bool,
+            "false",
+            "Whether the operator issues and renews the [gateway's certificate](install.md#an-address-for-the-gateway). The chart sets it.",
+        )]),
+        "",
+        "The gateway that serves downloads.",
     ),
     with_default(
         "worker",

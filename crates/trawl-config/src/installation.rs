@@ -9,7 +9,7 @@ use crate::analyzers::{Analyzers, ContentSettings, SensorSettings};
 use crate::fields::INSTALLATION;
 use crate::names::{is_dns_label, is_dns_subdomain};
 use crate::schema;
-use crate::signing::Signing;
+use crate::signing::{GENERATED_KEYS_FILE, Signing};
 use crate::store::{Problem, StoreBackend, StoreConfig};
 
 /// The only accepted value of [`Installation::api_version`].
@@ -36,6 +36,8 @@ pub struct Installation {
     pub retention: Retention,
     #[serde(default)]
     pub webhooks: Webhooks,
+    #[serde(default)]
+    pub gateway: Gateway,
     #[serde(default)]
     pub worker: Worker,
     #[serde(default)]
@@ -81,7 +83,7 @@ impl Installation {
         }
     }
 
-    /// Reads and validates a file.
+    /// Reads and validates a file. With `signing.generate` it also reads the generated public keys beside the file.
     ///
     /// # Errors
     /// The file cannot be read or is not YAML; otherwise every problem by field.
@@ -93,7 +95,17 @@ impl Installation {
         if std::fs::metadata(path).map_err(failed)?.len() > MAX_FILE_BYTES {
             return Err(ConfigError::TooLarge { path: path.into() });
         }
-        Self::from_yaml(&std::fs::read_to_string(path).map_err(failed)?)
+        let mut config = Self::from_yaml(&std::fs::read_to_string(path).map_err(failed)?)?;
+        if config.signing.generate {
+            let path = path.with_file_name(GENERATED_KEYS_FILE);
+            match std::fs::read_to_string(&path) {
+                Ok(keys) => config.signing.trust_generated(&keys),
+                // The operator has not started yet.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                Err(source) => return Err(ConfigError::Read { path, source }),
+            }
+        }
+        Ok(config)
     }
 
     /// Parses and validates the text of a file.
@@ -236,6 +248,15 @@ impl Default for Captured {
     }
 }
 
+/// The gateway that serves downloads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Gateway {
+    /// Whether the operator issues and renews the gateway's certificate.
+    #[serde(default)]
+    pub issue_certificate: bool,
+}
+
 /// How captures are made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -323,6 +344,25 @@ signing: {{publicKeys: [GWJBQlvMvzQPLXPRr3stT5n6GsF0lP6NKzUfHFJqQyo=]}}
             Installation::from_yaml(&(yaml() + "capture: {filterTunnels: true, dropDuplicates: true}\n"))
                 .unwrap();
         assert!(config.capture.filter_tunnels && config.capture.drop_duplicates);
+    }
+
+    #[test]
+    fn analyzer_image_may_have_a_tag_only_when_that_is_allowed() {
+        let with = |image, allow| {
+            format!(
+                "{}analyzers: {{zeek: {{image: '{image}'}}, allowTags: {allow}}}\n",
+                yaml()
+            )
+        };
+        assert!(Installation::from_yaml(&with("zeek/zeek:8.0", true)).is_ok());
+        for (image, allow) in [
+            ("zeek/zeek:8.0", false),
+            ("zeek/zeek", true),
+            ("registry.example:5000/zeek", true),
+            ("zeek@sha256:12", true),
+        ] {
+            assert_eq!(fields(&with(image, allow)), ["analyzers.zeek.image"], "{image}");
+        }
     }
 
     #[test]

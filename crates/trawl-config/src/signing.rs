@@ -8,6 +8,9 @@ use crate::store::Problem;
 
 /// File name of the private key (Ed25519, PKCS #8 in PEM) inside the Secret.
 pub const PRIVATE_KEY_FILE: &str = "private-key.pem";
+/// Entry of the ConfigMap `trawl-config`, and so a file beside `trawl.yaml`, in which the operator lists the keys that it
+/// has generated: one public key on each line, the current one first.
+pub const GENERATED_KEYS_FILE: &str = "public-keys";
 /// Most public keys: the others are trusted while keys are rotated.
 const MAX_KEYS: usize = 4;
 
@@ -20,9 +23,24 @@ pub struct Signing {
     pub secret: String,
     /// Trusted public keys (32 bytes, base64), the current one first.
     pub public_keys: Vec<String>,
+    /// Whether the operator generates the private key. Its public key is then trusted too.
+    #[serde(default)]
+    pub generate: bool,
 }
 
 impl Signing {
+    /// Also trusts the keys in `generated`, the text of [`GENERATED_KEYS_FILE`], unless `generate` is off.
+    pub fn trust_generated(&mut self, generated: &str) {
+        if !self.generate {
+            return;
+        }
+        for key in generated.split_whitespace() {
+            if !self.public_keys.iter().any(|known| known == key) {
+                self.public_keys.push(key.into());
+            }
+        }
+    }
+
     pub(crate) fn problems(&self) -> Vec<Problem> {
         let mut found = Vec::new();
         let mut refuse = |field: String, problem: &str| {
@@ -35,8 +53,8 @@ impl Signing {
             let problem = "must be the name of a Secret: up to 253 of a-z, 0-9, '-', '.'";
             refuse("signing.secret".into(), problem);
         }
-        if !(1..=MAX_KEYS).contains(&self.public_keys.len()) {
-            let problem = "must be 1 to 4 keys; `trawlctl keys generate` makes one";
+        if self.public_keys.len() > MAX_KEYS || (self.public_keys.is_empty() && !self.generate) {
+            let problem = "must be 1 to 4 keys; `trawlctl keys generate` makes one, or set signing.generate";
             refuse("signing.publicKeys".into(), problem);
         }
         for (n, key) in self.public_keys.iter().enumerate() {
@@ -62,6 +80,7 @@ mod tests {
         let key = "GWJBQlvMvzQPLXPRr3stT5n6GsF0lP6NKzUfHFJqQyo=";
         let signing = Signing {
             secret: "Secret".into(),
+            generate: false,
             public_keys: vec![
                 key.into(),
                 "x".into(),
@@ -82,7 +101,29 @@ mod tests {
         let none = Signing {
             secret: default_secret(),
             public_keys: vec![],
+            generate: false,
         };
         assert_eq!(none.problems()[0].field, "signing.publicKeys");
+        assert_eq!(
+            Signing {
+                generate: true,
+                ..none
+            }
+            .problems(),
+            []
+        );
+    }
+
+    #[test]
+    fn generated_keys_are_trusted_only_when_asked_for() {
+        for (generate, trusted) in [(false, &["own"][..]), (true, &["own", "new", "old"])] {
+            let mut signing = Signing {
+                secret: default_secret(),
+                public_keys: vec!["own".into()],
+                generate,
+            };
+            signing.trust_generated("new\nown\nold\n");
+            assert_eq!(signing.public_keys, trusted);
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! The fields for the pods of taps.
 
 use super::IMAGE;
-use crate::schema::ValueType::{Integer, Object, OneOf, String, StringList};
+use crate::schema::ValueType::{Bool, Integer, Object, OneOf, String, StringList};
 use crate::schema::{Field, optional, required, with_default};
 
 const DIRECTORY: Field = optional(
@@ -60,7 +60,7 @@ const fn analyzer([command, config, logs]: [&'static str; 3], sources: &'static 
             "image",
             String,
             IMAGE,
-            "Pinned by digest. Without it a tap that enables the analyzer is Degraded.",
+            "Pinned by digest, unless `allowTags` is set. Without it a tap that enables the analyzer is Degraded.",
         ),
         with_default(
             "command",
@@ -110,6 +110,12 @@ pub const ANALYZERS: Field = with_default(
     Object(&[
         with_default("suricata", Object(&SURICATA), "", "Suricata 7 or 8."),
         with_default("zeek", Object(&ZEEK), "", "Zeek 8."),
+        with_default(
+            "allowTags",
+            Bool,
+            "false",
+            "Accepts images that have a tag in place of a digest. Each node then keeps the version that it pulled first.",
+        ),
     ]),
     "",
     "The defaults suit `jasonish/suricata`, `zeek/zeek`, and any image that has the program in its `PATH`.",

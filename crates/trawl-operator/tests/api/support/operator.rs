@@ -135,10 +135,12 @@ pub fn installation(namespace: &str, store: &str) -> Installation {
         signing: trawl_config::signing::Signing {
             secret: "trawl-manifest-key".into(),
             public_keys: vec![trawl_fixtures::capture::PUBLIC_KEY.into()],
+            generate: false,
         },
         audit: Default::default(),
         retention: Default::default(),
         webhooks: Default::default(),
+        gateway: Default::default(),
         worker: Default::default(),
     }
 }
