@@ -26,7 +26,7 @@ pub const MAX_PER_SOURCE: usize = 128;
 /// Listens on `address`. Closes connections whose client reads nothing for `write_timeout`: no timeout of HTTP applies
 /// while a response waits to be written.
 pub async fn listen(address: SocketAddr, write_timeout: Duration) -> io::Result<TcpListener> {
-    let listener = TcpListener::bind(address).await?;
+    let listener = trawl_serve::listen::bind(address).await?;
     let write_timeout = u32::try_from(write_timeout.as_millis()).unwrap_or(u32::MAX);
     // Connections inherit it from the listener. It applies to a closed receive window as well (tcp(7)).
     rustix::net::sockopt::set_tcp_user_timeout(&listener, write_timeout)?;

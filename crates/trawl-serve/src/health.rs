@@ -15,7 +15,6 @@ use parking_lot::RwLock;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
-use tokio::net::TcpListener;
 
 use crate::metrics::{self, Metrics};
 
@@ -92,7 +91,7 @@ impl Collector for Readiness {
 /// # Errors
 /// The address cannot be bound.
 pub async fn start(listen: SocketAddr, readiness: Readiness, metrics: Metrics) -> io::Result<()> {
-    let listener = TcpListener::bind(listen).await;
+    let listener = crate::listen::bind(listen).await;
     let listener = listener.map_err(|e| {
         let problem = format!("cannot serve health endpoints on {listen}: {e}");
         io::Error::new(e.kind(), problem)
@@ -127,6 +126,22 @@ async fn ready(State(readiness): State<Readiness>) -> (StatusCode, String) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn probes_of_both_families_reach_the_default_address() {
+        // A port that was free a moment ago may be taken by another test.
+        let port = loop {
+            let free = std::net::TcpListener::bind("[::]:0").and_then(|free| free.local_addr());
+            let address = SocketAddr::from(([0, 0, 0, 0], free.unwrap().port()));
+            match start(address, Readiness::default(), Metrics::default()).await {
+                Ok(()) => break address.port(),
+                Err(error) => assert_eq!(error.kind(), io::ErrorKind::AddrInUse),
+            }
+        };
+        for host in ["127.0.0.1", "::1"] {
+            tokio::net::TcpStream::connect((host, port)).await.expect(host);
+        }
+    }
 
     #[tokio::test]
     async fn a_reported_component_is_named_but_leaves_the_program_ready() {

@@ -7,6 +7,7 @@
 //! | [`tasks`] | runs tasks until a signal arrives or one of them ends | `server` |
 //! | [`health`] | `/healthz`, `/readyz` and `/metrics` | `server` |
 //! | [`metrics`] | the registry behind `/metrics` | `server` |
+//! | [`listen`] | a TCP listener for both IPv4 and IPv6 | `server` or `tls` |
 //! | [`tls`] | an HTTPS server that reloads its certificate and stops gracefully | `tls` |
 //!
 //! A new server begins with this `main.rs`:
@@ -46,7 +47,7 @@
 //!     health::start(cli.health_listen, readiness.clone(), metrics.clone()).await?;
 //!
 //!     let certificate = tls::load(tls::Files::in_directory(&cli.tls_dir), tls::HTTP2).await?;
-//!     let listener = tokio::net::TcpListener::bind(cli.listen).await?;
+//!     let listener = trawl_serve::listen::bind(cli.listen).await?;
 //!     let mut tasks = Tasks::new()?;
 //!     let server = tls::server(listener, certificate, Duration::from_secs(8), tasks.shutdown());
 //!     tasks.spawn("API", server.serve(axum::Router::new().into_make_service()));
@@ -58,6 +59,8 @@
 
 #[cfg(feature = "server")]
 pub mod health;
+#[cfg(any(feature = "server", feature = "tls"))]
+pub mod listen;
 pub mod logs;
 #[cfg(feature = "server")]
 pub mod metrics;

@@ -68,7 +68,7 @@ async fn main() -> anyhow::Result<()> {
     let client = trawl_kube::client::infer().await?;
     let namespace = client.default_namespace().to_owned();
     let certificate = tls::load(tls::Files::in_directory(&flags.tls_dir), tls::HTTP1).await?;
-    let listener = tokio::net::TcpListener::bind(flags.listen)
+    let listener = trawl_serve::listen::bind(flags.listen)
         .await
         .context("--listen")?;
     tracing::info!(namespace, address = %flags.listen, "trawl-worker starts");

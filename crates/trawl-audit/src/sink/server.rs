@@ -16,7 +16,6 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
-use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use trawl_serve::tls::{self, RustlsConfig, TlsInfo};
@@ -85,7 +84,7 @@ pub async fn serve(
     listening: impl FnOnce(SocketAddr) + Send + 'static,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
-    let listener = TcpListener::bind(listen).await?;
+    let listener = trawl_serve::listen::bind(listen).await?;
     listening(listener.local_addr()?);
     let mut server = tls::server(listener, certificate, GRACE, stop);
     server.http_builder().http2().max_concurrent_streams(MAX_STREAMS);

@@ -11,7 +11,6 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
-use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use trawl_api::webhooks::{HOOKED, Hooked, Purpose};
@@ -125,7 +124,7 @@ pub async fn serve(
     listening: impl FnOnce(SocketAddr) + Send + 'static,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> std::io::Result<()> {
-    let listener = TcpListener::bind(listen).await?;
+    let listener = trawl_serve::listen::bind(listen).await?;
     listening(listener.local_addr()?);
     let mut server = tls::server(listener, certificate, STOP_TIMEOUT, stop);
     server.http_builder().http2().max_concurrent_streams(MAX_STREAMS);
