@@ -1,6 +1,6 @@
 # What may talk to what. Nothing may that is not listed here, in either direction. Four of the policies have no peers
-# yet, because the addresses of the API server, the store and the content are different everywhere: network.yaml of the overlay
-# gives them, and until it does they allow nothing.
+# yet: network.yaml of the overlay or the values of the chart give them, and until then they allow nothing. A rule that is added
+# here would widen every installation that has narrowed its policies. See docs/network.md.
 #
 # captured uses the node's network, so no NetworkPolicy reaches it. It opens no network socket: a Unix socket is the
 # only way to it. Containers of one pod share one network: runner and reporter may both reach the store and the API
@@ -15,7 +15,8 @@ spec:
   podSelector: {}
   policyTypes: [Ingress, Egress]
 ---
-# Names of the store, the audit sink and Hubble Relay. Taps need none: they know the API server and the worker by address.
+# Names of the store, the audit sink and Hubble Relay. Taps know the API server and the worker by address; trawl-content
+# has their resolver.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -37,7 +38,7 @@ spec:
     - to: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: openshift-dns}}}]
       ports: [{protocol: UDP, port: 5353}, {protocol: TCP, port: 5353}]
 ---
-# Clients may connect to the gateway from anywhere; it authorizes each download.
+# Clients, and the API server as their proxy, may connect to the gateway from anywhere; it authorizes each download.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

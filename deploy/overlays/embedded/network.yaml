@@ -1,4 +1,4 @@
-# ../directory/network.example.yaml for the defaults of k3s.
+# ../directory/network.example.yaml, narrowed to the defaults of k3s.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,0 +1,10 @@
+{{- /* deploy/components/cilium, with the ports of this cluster. */}}
+{{- if (.Values.network | default dict).cilium }}
+{{- $ports := list }}
+{{- range include "trawl.network.apiPorts" . | splitList "," }}{{ $ports = append $ports (dict "protocol" "TCP" "port" .) }}{{ end }}
+{{- $pods := (include "trawl.network.base" (list . "trawl-api-server") | fromYaml).podSelector }}
+{{- $policy := dict "apiVersion" "cilium.io/v2" "kind" "CiliumNetworkPolicy"
+      "metadata" (dict "name" "trawl-api-server" "namespace" (.Values.namespace | default .Release.Namespace))
+      "spec" (dict "endpointSelector" $pods "egress" (list (dict "toEntities" (list "kube-apiserver") "toPorts" (list (dict "ports" $ports))))) }}
+{{ mergeOverwrite $policy (get .Values.patches "CiliumNetworkPolicy/trawl-api-server" | default dict) | toYaml }}
+{{- end }}
