@@ -158,18 +158,34 @@ impl Store {
 
     /// The whole object as a stream.
     pub async fn get(&self, key: &str) -> Result<Object, StoreError> {
-        self.read(key, None).await
+        self.read(key, None, None).await
     }
 
     /// The bytes `range` of the object. An end beyond the object is cut; a start beyond it is an error.
     pub async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Object, StoreError> {
-        self.read(key, Some(GetRange::Bounded(range))).await
+        self.get_version_range(key, None, range).await
     }
 
-    async fn read(&self, key: &str, range: Option<GetRange>) -> Result<Object, StoreError> {
+    /// [`Store::get_range`] of the version with this identifier, or of the newest one.
+    pub async fn get_version_range(
+        &self,
+        key: &str,
+        version: Option<&str>,
+        range: Range<u64>,
+    ) -> Result<Object, StoreError> {
+        self.read(key, version, Some(GetRange::Bounded(range))).await
+    }
+
+    async fn read(
+        &self,
+        key: &str,
+        version: Option<&str>,
+        range: Option<GetRange>,
+    ) -> Result<Object, StoreError> {
         let key = Key::parse(key)?;
         let options = GetOptions {
             range,
+            version: version.map(Into::into),
             ..GetOptions::default()
         };
         let found = self
