@@ -28,7 +28,7 @@ const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
 const LATER_FIELDS: &str =
     "tap policy rules retention store history memoryHistory dataDisk proxy update install usb";
 /// Fields that are younger than the object that has them.
-const INNER_FIELDS: [(&str, &str); 1] = [("tap", "additionalInterfaces")];
+const INNER_FIELDS: [&str; 2] = ["tap.additionalInterfaces", "store.s3.proxy"];
 
 pub fn run(settings: &Settings) -> anyhow::Result<()> {
     // Without a valid file, the size and age of the image would delete a longer history.
@@ -124,18 +124,19 @@ pub fn fields_unknown_to(version: &str, settings: &Settings) -> Vec<String> {
 fn unknown_fields(bytes: &[u8], later_fields: &str) -> Vec<String> {
     let file: Map<String, Value> = syntax::decode(bytes).unwrap_or_default();
     let known = Vec::from_iter(FIRST_FIELDS.split(' ').chain(later_fields.split(' ')));
-    let inner = INNER_FIELDS
-        .iter()
-        .filter(|(object, field)| file.get(*object).is_some_and(|found| found.get(field).is_some()))
-        .map(|(object, field)| format!("{object}.{field}"));
+    let is_set = |path: &&str| {
+        let mut names = path.split('.');
+        let outer = names.next().and_then(|name| file.get(name));
+        outer.is_some_and(|outer| names.try_fold(outer, |value, name| value.get(name)).is_some())
+    };
+    let inner = INNER_FIELDS.into_iter().filter(is_set).map(String::from);
     let all = file.keys().cloned().chain(inner);
     all.filter(|field| !known.contains(&field.as_str())).collect()
 }
 
 /// What this version records for [`unknown_fields`].
 fn known_fields() -> String {
-    let inner = INNER_FIELDS.map(|(object, field)| format!(" {object}.{field}"));
-    format!("{LATER_FIELDS}{}", inner.concat())
+    format!("{LATER_FIELDS} {}", INNER_FIELDS.join(" "))
 }
 
 /// For this boot.
@@ -291,6 +292,14 @@ mod tests {
         let file = br#"{"tap": {"interface": "a", "additionalInterfaces": ["b"]}}"#;
         assert_eq!(unknown_fields(file, "tap"), ["tap.additionalInterfaces"]);
         assert!(unknown_fields(file, &known_fields()).is_empty());
+    }
+
+    #[test]
+    fn version_without_a_proxy_for_the_store_does_not_know_it() {
+        let file = br#"{"store": {"s3": {"proxy": "a"}}}"#;
+        assert_eq!(unknown_fields(file, "store"), ["store.s3.proxy"]);
+        assert!(unknown_fields(file, &known_fields()).is_empty());
+        assert!(unknown_fields(br#"{"store": {"s3": {}}}"#, "store").is_empty());
     }
 
     #[test]

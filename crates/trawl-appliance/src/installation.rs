@@ -93,7 +93,8 @@ fn credentials_patch(program: &str) -> Value {
 }
 
 fn network_policies(file: &Configuration) -> impl Iterator<Item = Value> {
-    let store = file.store.as_ref().map(|store| &*store.s3.endpoint);
+    let store = file.store.as_ref().map(|store| &store.s3);
+    let store = store.map(|s3| s3.proxy.as_deref().unwrap_or(&s3.endpoint));
     let rules = file.rules.as_ref().and_then(|rules| rules.url.as_deref());
     let clients = ["trawl-operator", "trawl-gateway", "trawl-capture"];
     [
@@ -227,6 +228,14 @@ mod tests {
             egress(json!({"rules": rules, "proxy": "http://proxy.example:3128"})),
             json!({"ports": [{"protocol": "TCP", "port": 3128}]})
         );
+    }
+
+    #[test]
+    fn clients_of_the_store_may_reach_its_proxy() {
+        let s3 = json!({"endpoint": "https://s3.example", "bucket": "captures", "region": "a", "proxy": "http://p:3128"});
+        let found = of(&json!({"store": {"s3": s3, "accessKeyId": "a", "secretAccessKey": "b"}}));
+        let rule = &found["objects"][3]["spec"]["egress"][0];
+        assert_eq!(rule["ports"][0]["port"], 3128);
     }
 
     #[test]

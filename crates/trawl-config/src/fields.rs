@@ -42,6 +42,12 @@ const S3: &[Field] = &[
         r#""-----BEGIN CERTIFICATE-----""#,
         "Certificates in PEM of the only trusted authorities for this server; without it the public ones are trusted.",
     ),
+    optional(
+        "proxy",
+        ValueType::String,
+        r#""http://proxy.example:3128""#,
+        "The HTTP proxy for this server and for STS. It takes no password.",
+    ),
 ];
 
 const IMAGE: &str = r#""registry.example/trawl/program@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef""#;

@@ -307,7 +307,7 @@ store:
   profile: local
   backend:
     s3: {{endpoint: 'https://s3:7070', bucket: captures, region: us-east-1, pathStyle: true, allowHttp: false,
-         caPem: '-----BEGIN CERTIFICATE-----'}}
+         proxy: 'http://p:1', caPem: '-----BEGIN CERTIFICATE-----'}}
 secrets: {{runner: trawl-store-runner}}
 signing: {{publicKeys: [GWJBQlvMvzQPLXPRr3stT5n6GsF0lP6NKzUfHFJqQyo=]}}
 "
@@ -552,7 +552,7 @@ sensor: {logVolumeMiB: 1}
                 }
             }
         }
-        let ledger = "audit: {s3: {endpoint: 'https://s3:7070', bucket: ledger, region: us-east-1, caPem: '-----BEGIN CERTIFICATE-----'}}\n";
+        let ledger = "audit: {s3: {endpoint: 'https://s3:7070', bucket: ledger, region: us-east-1, proxy: 'http://p:1', caPem: '-----BEGIN CERTIFICATE-----'}}\n";
         let analyzer = format!(
             "{{image: i@sha256:{DIGEST}, ringMiB: 64, upstream: {{directory: {{path: /var/lib/trawl/r}}}}}}"
         );

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::analyzers::is_proxy;
+
 /// File names inside a credentials directory.
 pub const ACCESS_KEY_ID_FILE: &str = "access-key-id";
 pub const SECRET_ACCESS_KEY_FILE: &str = "secret-access-key";
@@ -38,6 +40,10 @@ pub struct S3Config {
     /// PEM bundle of the only trusted authorities; when absent, the public ones are trusted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
+    /// `http://host:port` of an HTTP proxy for the server and for STS. Left out when absent, because the runner of an
+    /// older release refuses unknown fields.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<String>,
 }
 
 /// A directory on the one node that runs everything.
@@ -124,6 +130,9 @@ impl S3Config {
             .is_some_and(|pem| !pem.contains("-----BEGIN CERTIFICATE-----"))
         {
             refuse("caPem", "must be a PEM bundle of certificates");
+        }
+        if !self.proxy.as_deref().is_none_or(is_proxy) {
+            refuse("proxy", "must be http://HOST:PORT, without a user or password");
         }
         found
     }

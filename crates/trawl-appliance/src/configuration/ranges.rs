@@ -44,6 +44,10 @@ impl Configuration {
                 host_of(self.store.as_ref().map(|store| &*store.s3.endpoint)),
             ),
             (
+                "store.s3.proxy",
+                host_of(self.store.as_ref().and_then(|store| store.s3.proxy.as_deref())),
+            ),
+            (
                 "rules.url",
                 host_of(self.rules.as_ref().and_then(|rules| rules.url.as_deref())),
             ),

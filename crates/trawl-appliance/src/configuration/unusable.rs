@@ -41,6 +41,10 @@ pub(super) fn problems(file: &Configuration) -> Vec<String> {
             "store.s3.endpoint",
             host(file.store.as_ref().map(|store| &*store.s3.endpoint)),
         ),
+        (
+            "store.s3.proxy",
+            host(file.store.as_ref().and_then(|store| store.s3.proxy.as_deref())),
+        ),
     ] {
         refuse(
             name.as_deref() == Some("localhost"),

@@ -59,6 +59,7 @@ impl TestBucket {
             path_style: true,
             allow_http: false,
             ca_pem: Some(std::fs::read_to_string(get("S3_CA")).unwrap()),
+            proxy: None,
         };
         Self {
             bucket_name,

@@ -10,6 +10,7 @@ fn s3() -> S3Config {
         path_style: true,
         allow_http: false,
         ca_pem: None,
+        proxy: None,
     }
 }
 
@@ -47,7 +48,7 @@ fn valid_section_has_no_problems() {
 
 #[test]
 fn names_each_invalid_s3_field() {
-    let table: [(S3Config, &str); 10] = [
+    let table: [(S3Config, &str); 11] = [
         (
             S3Config {
                 endpoint: "http://s3.example".into(),
@@ -118,6 +119,13 @@ fn names_each_invalid_s3_field() {
             },
             "caPem",
         ),
+        (
+            S3Config {
+                proxy: Some("http://user:password@proxy.example:3128".into()),
+                ..s3()
+            },
+            "proxy",
+        ),
     ];
     for (config, field) in table {
         assert_eq!(
@@ -126,6 +134,12 @@ fn names_each_invalid_s3_field() {
             "{config:?}"
         );
     }
+}
+
+#[test]
+fn absent_proxy_is_not_written_for_older_runners() {
+    let written = serde_json::to_value(s3()).unwrap();
+    assert_eq!(written.get("proxy"), None);
 }
 
 #[test]

@@ -230,6 +230,7 @@ async fn liar(lie: Lie, capture: Vec<u8>, about: Vec<u8>) -> Store {
             path_style: true,
             allow_http: true,
             ca_pem: None,
+            proxy: None,
         }),
     };
     Store::open(&config, &Path::new(&get("S3_CREDENTIALS")).join("operator")).unwrap()

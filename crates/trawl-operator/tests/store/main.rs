@@ -29,6 +29,7 @@ fn open(bucket: &str, user: &str) -> Store {
         path_style: true,
         allow_http: false,
         ca_pem: Some(std::fs::read_to_string(get("S3_CA")).unwrap()),
+        proxy: None,
     };
     let config = StoreConfig {
         profile: "ledger".into(),

@@ -61,6 +61,7 @@ impl Server {
             path_style: true,
             allow_http: true,
             ca_pem: None,
+            proxy: None,
         });
         server
     }

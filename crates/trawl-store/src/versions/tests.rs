@@ -43,6 +43,7 @@ impl Server {
                 path_style: true,
                 allow_http: true,
                 ca_pem: None,
+                proxy: None,
             }),
         };
         Self {

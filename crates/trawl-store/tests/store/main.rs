@@ -46,6 +46,7 @@ fn s3_config() -> S3Config {
         path_style: true,
         allow_http: false,
         ca_pem: Some(ca),
+        proxy: None,
     }
 }
 

@@ -93,6 +93,7 @@ async fn requests_with(files: &[(&str, &str)], between: impl Fn(&Path)) -> Reque
         path_style: true,
         allow_http: false,
         ca_pem: Some(certificate),
+        proxy: None,
     });
     let profile = "test".into();
     let store = Store::open(&StoreConfig { profile, backend }, secret.path()).unwrap();

@@ -36,6 +36,7 @@ impl S3 {
             path_style: true,
             allow_http: false,
             ca_pem: Some(ca_pem.clone()),
+            proxy: None,
         };
         let config = StoreConfig {
             profile: PROFILE.into(),

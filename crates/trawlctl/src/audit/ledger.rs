@@ -63,5 +63,6 @@ fn bucket(args: &LedgerArgs) -> Result<S3Config, Failure> {
         path_style: true,
         allow_http: endpoint.starts_with("http://"),
         ca_pem,
+        proxy: None,
     })
 }
