@@ -92,6 +92,8 @@ pub struct ContentSettings {
     pub ca_pem: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub no_proxy: Vec<String>,
 }
 
 /// Resources and volumes of the sensor.
@@ -130,6 +132,7 @@ impl Default for ContentSettings {
             registry_secret: None,
             ca_pem: None,
             proxy: None,
+            no_proxy: Vec::new(),
         }
     }
 }
@@ -258,6 +261,18 @@ fn is_tagged(image: &str) -> bool {
 }
 
 impl ContentSettings {
+    /// The environment that makes other programs use the proxy.
+    pub fn proxy_variables(&self) -> Vec<(String, String)> {
+        let Some(proxy) = &self.proxy else {
+            return Vec::new();
+        };
+        vec![
+            ("https_proxy".into(), proxy.clone()),
+            ("http_proxy".into(), proxy.clone()),
+            ("no_proxy".into(), self.no_proxy.join(",")),
+        ]
+    }
+
     pub(crate) fn problems(&self) -> impl Iterator<Item = Problem> {
         let is_secret = self.registry_secret.as_deref().is_none_or(is_dns_subdomain);
         let is_pem = self
@@ -282,6 +297,11 @@ impl ContentSettings {
                 self.proxy.as_deref().is_none_or(is_proxy),
                 "content.proxy",
                 "must be http://HOST:PORT, without a user or password",
+            ),
+            problem_unless(
+                self.no_proxy.iter().all(|host| is_dns_subdomain(host)),
+                "content.noProxy",
+                "must be host names in lower case or IPv4 addresses, without wildcards, leading dots or ports",
             ),
         ];
         found.into_iter().flatten()
@@ -327,7 +347,12 @@ fn in_range(value: u32, range: RangeInclusive<u32>, field: &str) -> Option<Probl
 
 /// The admission policy `trawl-pods` refuses pods that mount other directories.
 fn host_directory(path: Option<&String>, field: &str) -> Option<Problem> {
-    let rest = path?.strip_prefix("/var/lib/trawl/").unwrap_or_default();
+    let path = path?;
+    let roots = ["/var/lib/trawl/", "/var/mnt/trawl/"];
+    let rest = roots
+        .iter()
+        .find_map(|root| path.strip_prefix(root))
+        .unwrap_or_default();
     let is_allowed = !rest.trim_matches('/').is_empty()
         && rest
             .bytes()
@@ -335,6 +360,6 @@ fn host_directory(path: Option<&String>, field: &str) -> Option<Problem> {
     problem_unless(
         is_allowed,
         field,
-        "must be a directory below /var/lib/trawl/, of a-z, 0-9, '-' and '/'",
+        "must be a directory below /var/lib/trawl/ or /var/mnt/trawl/, of a-z, 0-9, '-' and '/'",
     )
 }

@@ -122,6 +122,17 @@ pub(crate) const INSTALLATION: &[Field] = &[
         "The capture daemon of each node.",
     ),
     with_default(
+        "pods",
+        ValueType::Object(&[optional(
+            "seLinuxType",
+            ValueType::String,
+            r#""spc_t""#,
+            "Their SELinux type, for [nodes that enforce SELinux](platforms.md#selinux).",
+        )]),
+        "",
+        "The pods of taps and captures.",
+    ),
+    with_default(
         "capture",
         ValueType::Object(&[
             with_default(

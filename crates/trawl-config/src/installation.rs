@@ -8,6 +8,7 @@ use crate::admission::{Audit, Retention, Webhooks, Worker};
 use crate::analyzers::{Analyzers, ContentSettings, SensorSettings};
 use crate::fields::INSTALLATION;
 use crate::names::{is_dns_label, is_dns_subdomain};
+use crate::platform::PodSettings;
 use crate::schema;
 use crate::signing::{GENERATED_KEYS_FILE, Signing};
 use crate::store::{Problem, StoreBackend, StoreConfig};
@@ -25,6 +26,8 @@ pub struct Installation {
     pub images: Images,
     #[serde(default)]
     pub captured: Captured,
+    #[serde(default)]
+    pub pods: PodSettings,
     #[serde(default)]
     pub capture: CaptureDefaults,
     pub store: StoreConfig,
@@ -181,6 +184,7 @@ impl Installation {
             "secrets.webIdentityAudience",
             "must not be empty: the API server would accept such a token",
         );
+        found.extend(self.pods.problem());
         found.extend(self.store.problems("store"));
         found.extend(self.signing.problems());
         if let (StoreBackend::S3(artifacts), Some(ledger)) = (&self.store.backend, &self.audit.s3)
@@ -558,8 +562,9 @@ sensor: {logVolumeMiB: 1}
         );
         let analysis = format!(
             "analyzers: {{suricata: {analyzer}, zeek: {analyzer}}}
-content: {{layout: /var/lib/trawl/l, registrySecret: s, proxy: 'http://p:1', caPem: '-----BEGIN CERTIFICATE-----'}}
+content: {{layout: /var/lib/trawl/l, registrySecret: s, proxy: 'http://p:1', noProxy: [a], caPem: '-----BEGIN CERTIFICATE-----'}}
 webhooks: {{clientCaPem: '-----BEGIN CERTIFICATE-----'}}
+pods: {{seLinuxType: spc_t}}
 sensor: {{stateDirectory: /var/lib/trawl/s}}"
         );
         let text = yaml().replace("secrets: {", "secrets: {webIdentityAudience: sts, ");

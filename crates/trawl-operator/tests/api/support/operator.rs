@@ -123,6 +123,7 @@ pub fn installation(namespace: &str, store: &str) -> Installation {
             pull_secrets: Vec::new(),
         },
         captured: Captured::default(),
+        pods: Default::default(),
         capture: Default::default(),
         store: StoreConfig {
             profile: "test".into(),
