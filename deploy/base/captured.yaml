@@ -8,6 +8,16 @@ metadata:
   name: trawl-captured
 automountServiceAccountToken: false
 ---
+# GKE admits pods of this priority only in a namespace that has a quota for it. The number is not meant as a limit.
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: trawl-captured
+spec:
+  hard: {pods: "100000"}
+  scopeSelector:
+    matchExpressions: [{scopeName: PriorityClass, operator: In, values: [system-node-critical]}]
+---
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

@@ -1,11 +1,13 @@
 # A drain of a node waits until the captures on it have ended, each within its own bounds: a capture can be run only once.
-# No number of pods is ever enough, so none may be evicted. Deleting the CaptureJob ends one at once.
+# Deleting the CaptureJob ends one at once.
+#
+# The budget has no number on purpose. Kubernetes then expects no pods and allows no eviction. A `minAvailable` that cannot be
+# reached raises alerts, and `maxUnavailable` fails for the pods of Jobs, which have no scale.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: trawl-capture
 spec:
-  minAvailable: 100000
   selector:
     matchLabels: {app.kubernetes.io/name: trawl-capture}
 ---

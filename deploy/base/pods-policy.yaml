@@ -37,8 +37,8 @@ spec:
           && (variables.captured || !object.spec.?hostNetwork.orValue(false))
       message: "hostNetwork, hostPID and hostIPC are not allowed here: only captured uses the node's network"
     - expression: >-
-        object.spec.?volumes.orValue([]).all(v, !has(v.hostPath) || v.hostPath.path.matches("^/(run|var/lib)/trawl([-/][-a-z0-9/]*)?$"))
-      message: "hostPath is allowed below /run/trawl and /var/lib/trawl only"
+        object.spec.?volumes.orValue([]).all(v, !has(v.hostPath) || v.hostPath.path.matches("^/(run|var/lib|var/mnt)/trawl([-/][-a-z0-9/]*)?$"))
+      message: "hostPath is allowed below /run/trawl, /var/lib/trawl and /var/mnt/trawl only"
     - expression: >-
         variables.containers.all(c, c.?securityContext.allowPrivilegeEscalation.orValue(true) == false
           && c.?securityContext.readOnlyRootFilesystem.orValue(false)
