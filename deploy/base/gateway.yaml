@@ -9,7 +9,8 @@ spec:
     matchLabels: {app.kubernetes.io/name: trawl-gateway}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: trawl-gateway}
+      labels: {app.kubernetes.io/name: trawl-gateway, sidecar.istio.io/inject: "false"}
+      annotations: {linkerd.io/inject: disabled}
     spec:
       serviceAccountName: trawl-gateway
       automountServiceAccountToken: false

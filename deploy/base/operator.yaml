@@ -11,7 +11,8 @@ spec:
     matchLabels: {app.kubernetes.io/name: trawl-operator}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: trawl-operator}
+      labels: {app.kubernetes.io/name: trawl-operator, sidecar.istio.io/inject: "false"}
+      annotations: {linkerd.io/inject: disabled}
     spec:
       serviceAccountName: trawl-operator
       automountServiceAccountToken: false

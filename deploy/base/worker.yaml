@@ -32,7 +32,8 @@ spec:
     matchLabels: {app.kubernetes.io/name: trawl-worker}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: trawl-worker}
+      labels: {app.kubernetes.io/name: trawl-worker, sidecar.istio.io/inject: "false"}
+      annotations: {linkerd.io/inject: disabled}
     spec:
       serviceAccountName: trawl-worker
       terminationGracePeriodSeconds: 15

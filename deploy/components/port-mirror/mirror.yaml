@@ -15,7 +15,8 @@ spec:
     matchLabels: {app.kubernetes.io/name: trawl-mirror}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: trawl-mirror}
+      labels: {app.kubernetes.io/name: trawl-mirror, sidecar.istio.io/inject: "false"}
+      annotations: {linkerd.io/inject: disabled}
     spec:
       serviceAccountName: trawl-mirror
       terminationGracePeriodSeconds: 15
