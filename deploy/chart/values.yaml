@@ -80,8 +80,23 @@ diskHistory:
   # With a key that a reboot forgets.
   encrypted: false
 
-# Needs the Secret trawl-hubble-tls: docs/hubble.md.
+# Captures of the flows that Cilium denies: docs/hubble.md.
 hubble:
+  enabled: false
+  # Empty: https://hubble-relay.kube-system.svc:443, which needs the Secret trawl-hubble-tls. Cilium's own default is a Relay
+  # without TLS: http://hubble-relay.kube-system.svc:80
+  relay: ""
+  # A name in the certificate of Relay. Empty: instance.hubble-relay.cilium.io.
+  serverName: ""
+  # With Cluster Mesh: the name of this cluster, Cilium's value cluster.name.
+  cluster: ""
+
+seLinux:
+  # For nodes that enforce SELinux: the type of the pods that mount directories of the node, such as spc_t. docs/platforms.md.
+  type: ""
+
+openshift:
+  # Adds SecurityContextConstraints, and makes spc_t the default of seLinux.type.
   enabled: false
 
 portMirror:
