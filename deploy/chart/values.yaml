@@ -46,12 +46,21 @@ gateway:
   certificate: "" # trawl-gateway-tls
   privateKey: ""
 
-# All other connections are denied. Each entry is {cidr, port}; deploy/overlays/s3/network.example.yaml says how to find them.
+# What the NetworkPolicies allow: docs/network.md. An empty list gets a default that needs no addresses. Entries replace it:
+# {cidr, port}, {namespaceSelector, podSelector, port}, {port} for any address, `default` to keep the default too, or `none`.
 network:
+  # With a cidr here, an empty store or content allows nothing, and an empty webhooks allows only these addresses.
   apiServer: []
+  # Who may call port 9443 of the operator.
+  webhooks: []
   store: []
-  # Servers of rules and registries of overlays; with a name also the resolver.
+  # Servers of rules, registries of overlays and their proxy. The entry `dns` adds the resolver.
   content: []
+  dns: []
+  # What trawl-mirror may reach. The default is port 443; SSH needs an entry.
+  switches: []
+  # Allows Cilium's entity kube-apiserver, by a CiliumNetworkPolicy, in place of the default of apiServer.
+  cilium: false
 
 # PodMonitor, alerts and dashboards, for the Prometheus operator.
 monitoring:

@@ -104,7 +104,7 @@ The rules for the server of a URL. Takes {url, scope}. A policy knows no host na
 - ports: {{ $ports }}
   to:
     - ipBlock: {cidr: 0.0.0.0/0, except: [100.100.100.200/32, 168.63.129.16/32, 169.254.0.0/16]}
-    - ipBlock: {cidr: "::/0", except: ["fd00:ec2::254/128", "fd20:ce::254/128", "fe80::/10"]}
+    - ipBlock: {cidr: "::/0", except: ["fd00:c1::a9fe:a9fe/128", "fd00:ec2::254/128", "fd20:ce::254/128", "fe80::/10"]}
     - namespaceSelector: {}
 {{- else }}
 - {ports: {{ $ports }}}
@@ -142,14 +142,16 @@ The rules for the server of a URL. Takes {url, scope}. A policy knows no host na
 {{- end }}
 {{- end }}
 
-{{/* The proxy for content if there is one, else the internet and the servers that trawl.yaml names. */}}
+{{/* The proxy for content. Without one, or for its exceptions, the internet and the servers that trawl.yaml names. */}}
 {{- define "trawl.network.content" }}
 {{- $config := include "trawl.config" . | fromYaml }}
-{{- with dig "content" "proxy" "" $config }}
+{{- $content := $config.content | default dict }}
+{{- with $content.proxy }}
 {{ include "trawl.network.url" (dict "url" . "scope" "name") }}
-{{- else }}
+{{- end }}
+{{- if or (not $content.proxy) $content.noProxy }}
   {{- $urls := list "https://rules.emergingthreats.net" }}
-  {{- range $config.analyzers }}
+  {{- range pick ($config.analyzers | default dict) "suricata" "zeek" }}
     {{- $upstream := get (. | default dict) "upstream" | default dict }}
     {{- $words := append ((get $upstream "suricataUpdate" | default dict).arguments | default list) (get $upstream "archive" | default dict).url }}
     {{- range $words }}{{ $urls = append $urls (regexFind "https?://[^/ ]+" (toString .)) }}{{ end }}
