@@ -36,7 +36,12 @@ use crate::quantities::{ByteSize, GoDuration};
     printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#,
     printcolumn = r#"{"name":"Created","type":"string","priority":1,"description":"When the capture was requested.","jsonPath":".metadata.creationTimestamp"}"#,
     printcolumn = r#"{"name":"Event","type":"string","description":"Whether the packets of the event are in the file, or why not.","jsonPath":".status.conditions[?(@.type==\"EventCaptured\")].reason"}"#,
-    printcolumn = r#"{"name":"Window","type":"string","priority":1,"description":"Whether a manual capture covers its window, or why not.","jsonPath":".status.conditions[?(@.type==\"WindowCovered\")].reason"}"#
+    printcolumn = r#"{"name":"Window","type":"string","priority":1,"description":"Whether a manual capture covers its window, or why not.","jsonPath":".status.conditions[?(@.type==\"WindowCovered\")].reason"}"#,
+    printcolumn = r#"{"name":"Packets","type":"integer","priority":1,"description":"Packets in the capture file.","jsonPath":".status.packetCount"}"#,
+    printcolumn = r#"{"name":"Stop","type":"string","priority":1,"description":"Why the capture ended.","jsonPath":".status.runnerResult.stopReason"}"#,
+    printcolumn = r#"{"name":"Reason","type":"string","priority":1,"description":"Why the capture failed.","jsonPath":".status.failure.reason"}"#,
+    printcolumn = r#"{"name":"Requester","type":"string","priority":1,"description":"User who requested the capture.","jsonPath":".metadata.annotations.trawl\\.cloud/requester"}"#,
+    printcolumn = r#"{"name":"SHA256","type":"string","priority":1,"description":"SHA-256 of the capture file.","jsonPath":".status.sha256"}"#
 )]
 #[serde(rename_all = "camelCase")]
 pub struct CaptureJobSpec {

@@ -6,6 +6,7 @@ use kube::{Client, Resource};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use trawl_api::conditions::ConditionStatus;
+use trawl_api::names::REQUESTER_ANNOTATION;
 use trawl_api::{CaptureJob, ConditionType, Reason};
 use trawl_artifact::verdict::Finding;
 
@@ -20,9 +21,24 @@ pub async fn list(cluster_args: &ClusterArgs, args: &CaptureListArgs) -> Result<
     let fields = args.field_selector();
     let found = match args.list.output {
         None | Some(Format::Name) => summaries(&client, &namespace, &fields).await,
+        Some(Format::Wide) => wide_summaries(&client, &namespace, &fields).await,
         _ => selected(&client, &namespace, &fields).await,
     };
     print_list(found, &args.list, &namespace)
+}
+
+/// Reads whole jobs only if the CRD is of an older release, which lacks the columns of `-o wide`.
+async fn wide_summaries(client: &Client, namespace: &str, fields: &str) -> kube::Result<Vec<CaptureJob>> {
+    let table = table(client, namespace, fields).await?;
+    if table
+        .column_definitions
+        .iter()
+        .any(|column| column.name == "SHA256")
+    {
+        table.summaries()
+    } else {
+        selected(client, namespace, fields).await
+    }
 }
 
 /// A `Table` of `meta.k8s.io/v1`.
@@ -46,6 +62,10 @@ struct Row {
 /// Jobs with only the fields of their printer columns. Whole ones are forty times as large, and take the API server ten
 /// times as long.
 pub async fn summaries(client: &Client, namespace: &str, fields: &str) -> kube::Result<Vec<CaptureJob>> {
+    table(client, namespace, fields).await?.summaries()
+}
+
+async fn table(client: &Client, namespace: &str, fields: &str) -> kube::Result<Table> {
     let path = CaptureJob::url_path(&(), Some(namespace));
     let request = Request::new(path).list(&ListParams::default().fields(fields));
     let uri = request.map_err(kube::Error::BuildRequest)?.uri().to_string();
@@ -55,14 +75,17 @@ pub async fn summaries(client: &Client, namespace: &str, fields: &str) -> kube::
             "application/json;as=Table;v=v1;g=meta.k8s.io",
         )
         .body(Vec::new());
-    let table: Table = client.request(request.map_err(kube::Error::HttpError)?).await?;
-    let rows = table.rows.iter().flatten();
-    rows.map(|row| table.summary(row))
-        .collect::<Result<_, _>>()
-        .map_err(kube::Error::SerdeError)
+    client.request(request.map_err(kube::Error::HttpError)?).await
 }
 
 impl Table {
+    fn summaries(&self) -> kube::Result<Vec<CaptureJob>> {
+        let rows = self.rows.iter().flatten();
+        rows.map(|row| self.summary(row))
+            .collect::<Result<_, _>>()
+            .map_err(kube::Error::SerdeError)
+    }
+
     fn summary(&self, row: &Row) -> serde_json::Result<CaptureJob> {
         let cell = |name| {
             let mut columns = self.column_definitions.iter();
@@ -78,14 +101,22 @@ impl Table {
                 cell(column)?.as_str().filter(|text| !text.is_empty())?,
             ))
         });
+        let text = |name| cell(name).and_then(Value::as_str);
+        let annotations = text("Requester").map(|user| json!({REQUESTER_ANNOTATION: user}));
+        // The other fields of these two are required, and not shown.
+        let result =
+            text("Stop").map(|stop| json!({"stopReason": stop, "outcome": "Succeeded", "exitCode": 0}));
+        let failure = text("Reason")
+            .map(|reason| json!({"reason": reason, "message": "", "failedPhase": "Pending", "attempts": 0}));
         serde_json::from_value(json!({
-            "metadata": {"name": cell("Name"), "creationTimestamp": cell("Created")},
+            "metadata": {"name": cell("Name"), "creationTimestamp": cell("Created"), "annotations": annotations},
             "spec": {
                 "requestType": cell("Type"), "tapRef": {"name": cell("Tap")}, "targetNode": cell("Node"),
                 // Required, and not shown.
                 "duration": "1s", "maxSize": "1Mi",
             },
             "status": {"phase": cell("Phase"), "sizeBytes": cell("Size"), "retentionDeadline": cell("Expires"),
+                "packetCount": cell("Packets"), "sha256": cell("SHA256"), "runnerResult": result, "failure": failure,
                 "conditions": Vec::from_iter(conditions)},
         }))
     }
@@ -108,8 +139,36 @@ fn condition(type_: ConditionType, reason: &str) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use kube::client::Body;
+
     use super::*;
     use crate::resource::Printable;
+
+    /// The requests for a wide list from a server whose table has these columns.
+    async fn wide_requests(columns: &[&str]) -> usize {
+        let columns = Vec::from_iter(columns.iter().map(|name| json!({"name": name})));
+        let body = json!({"columnDefinitions": columns, "metadata": {}, "items": []}).to_string();
+        let requests = Arc::new(AtomicUsize::new(0));
+        let counted = requests.clone();
+        let server = tower::service_fn(move |_: http::Request<Body>| {
+            counted.fetch_add(1, Ordering::SeqCst);
+            let response = http::Response::new(Body::from(body.clone().into_bytes()));
+            std::future::ready(Ok::<_, std::convert::Infallible>(response))
+        });
+        wide_summaries(&Client::new(server, "ns"), "ns", "")
+            .await
+            .unwrap();
+        requests.load(Ordering::SeqCst)
+    }
+
+    #[tokio::test]
+    async fn wide_list_reads_whole_jobs_only_with_an_older_crd() {
+        assert_eq!(wide_requests(&["Name", "SHA256"]).await, 1);
+        assert_eq!(wide_requests(&["Name"]).await, 2);
+    }
 
     #[test]
     fn list_warns_of_captures_that_lack_packets() {

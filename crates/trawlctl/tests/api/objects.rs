@@ -11,6 +11,7 @@ use trawl_api::{CapturePolicy, NetworkTap, PortMirror};
 use trawl_fixtures::capture::PUBLIC_KEY;
 use trawl_testbed::command::{self, Finished};
 use trawl_testbed::gateway::{Run, Site, kubeconfig_path};
+use trawl_testbed::stored_job::create_stored_job;
 
 use crate::trawlctl;
 
@@ -462,6 +463,38 @@ async fn mirror_diff_fails_unless_a_fresh_read_back_is_equal() {
         let done = ask(&site, &["mirror", "diff", "uplink"]).await;
         let text = Vec::from_iter(done.out.split_whitespace()).join(" ") + &done.err;
         assert!(done.code == code && text.contains(words), "{words}: {done:?}");
+    }
+    site.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wide_list_has_the_cells_of_the_whole_captures() {
+    let site = Site::new(Run::Library).await;
+    let jobs = Api::namespaced(site.admin.clone(), &site.namespace);
+    create_stored_job(&jobs, 0).await.expect("a completed capture");
+    site.job("new").await;
+    site.job("failed").await;
+    let failure =
+        json!({"reason": "CaptureFailed", "message": "m", "failedPhase": "Capturing", "attempts": 1});
+    site.status(
+        "failed",
+        json!({"phase": "Failed", "failure": failure, "packetCount": 0}),
+    )
+    .await;
+    let listed = ask(&site, &["capture", "list", "-o", "wide"]).await;
+    for name in ["stored-0", "new", "failed"] {
+        let cells = |table: &Finished| {
+            let row = table.out.lines().find(|row| row.starts_with(name));
+            let mut cells = Vec::from_iter(row.expect("a row").split_whitespace().map(String::from));
+            // Expiry and age change between the two commands.
+            cells.retain(|cell| !cell.starts_with(char::is_numeric) || !cell.ends_with(['s', 'm', 'h', 'd']));
+            cells
+        };
+        let whole = ask(&site, &["capture", "describe", name, "-o", "wide"]).await;
+        assert_eq!(cells(&listed), cells(&whole));
+    }
+    for cell in ["52000", "Duration", "CaptureFailed", "alice@example.org", "abab"] {
+        assert!(listed.out.contains(cell), "{cell}: {listed:?}");
     }
     site.end().await;
 }
