@@ -43,7 +43,8 @@ pub struct NetworkTapStatus {
     /// Time of the newest packet on any node. Absent: no packet was received. Written by the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_packet_time: Option<Time>,
-    /// One report for each node, each written by the sensor on that node alone.
+    /// One report for each node, each from the sensor on that node alone. On a tap with more than 16 nodes, the event
+    /// worker writes them for the sensors.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub targets: Vec<TargetStatus>,
     /// Conditions: Accepted, TargetsResolved, WorkloadReady, AnalyzersHealthy, PacketsObserved. A condition that is

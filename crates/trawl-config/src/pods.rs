@@ -244,6 +244,11 @@ pub fn tap_objects_name(uid: &str) -> String {
     format!("trawl-tap-{uid}")
 }
 
+/// Name of the ConfigMap for the notes of the sensors of a NodeInterface tap. No sensor watches it.
+pub fn tap_notes_name(uid: &str) -> String {
+    format!("trawl-tap-{uid}-notes")
+}
+
 /// Name of all objects that the operator creates for a capture.
 pub fn capture_objects_name(uid: &str) -> String {
     format!("trawl-capture-{uid}")

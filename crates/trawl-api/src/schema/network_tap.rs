@@ -199,6 +199,8 @@ fn status(status: &mut SchemaNode<'_>) {
     let mut targets = status.at("targets");
     targets.items(0, 1024).is_map("nodeName");
     let mut target = targets.at("[]");
+    // A report is replaced as a whole. Managed fields that name each of its fields would double the size of the tap.
+    target.set("x-kubernetes-map-type", "atomic");
     shared::reported_name(&mut target.at("nodeName"));
     shared::reported_interface(&mut target.at("interface"));
     target

@@ -73,6 +73,11 @@ async fn two_sensors_on_one_tap_never_prune_each_other() {
             .expect("again");
         assert_eq!(packets(&stored["status"]), pairs(&[("a", 3), ("b", 2)]));
         assert_eq!(stored["status"]["phase"], "Degraded");
+        let managed = stored["metadata"]["managedFields"].to_string();
+        assert!(
+            managed.contains("trawl-sensor-b") && !managed.contains("f:heartbeatTime"),
+            "a report is owned as a whole: {managed}"
+        );
 
         let refusal = api
             .apply(&path, "trawl-sensor-a", &report(json!([target("b", 9)])))
