@@ -73,7 +73,7 @@ spec:
       matchLabels: {kubernetes.io/metadata.name: trawl-system}
 ---
 # The operator makes objects whose names are not known beforehand, so RBAC grants it whole kinds. Here it gets its own, and
-# so can change neither the configuration nor the trusted keys, and cannot run a pod as another program.
+# so can change neither the configuration nor the keys that it trusts, and cannot run a pod as another program.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -94,10 +94,19 @@ spec:
   variables:
     - {name: target, expression: 'object == null ? dyn(oldObject) : dyn(object)'}
     - {name: name, expression: variables.target.metadata.name}
+    # The one entry of these ConfigMaps that the operator fills. `public-keys` counts only with `signing.generate`.
+    - {name: ownEntry, expression: '{"trawl-config": "public-keys", "trawl-gateway": "issued-ca.crt"}'}
+    - {name: before, expression: 'dyn(oldObject).?data.orValue({})'}
+    - {name: after, expression: 'dyn(object).?data.orValue({})'}
   validations:
     - expression: >-
         variables.name.matches("^trawl-(capture|tap)-")
         || request.kind.kind == "ConfigMap" && variables.name in ["trawl-audit-replay", "trawl-worker"]
+        || request.kind.kind == "ConfigMap" && request.operation == "UPDATE" && variables.name in variables.ownEntry
+          && (variables.before.map(k, k) + variables.after.map(k, k)).all(k, k == variables.ownEntry[variables.name]
+            || k in variables.before && k in variables.after && variables.before[k] == variables.after[k])
+          && has(dyn(object).binaryData) == has(dyn(oldObject).binaryData) && has(dyn(object).immutable) == has(dyn(oldObject).immutable)
+          && has(object.metadata.ownerReferences) == has(oldObject.metadata.ownerReferences)
       message: "the operator may change only the objects of captures and taps, and its own ConfigMaps"
       reason: Forbidden
     - expression: >-

@@ -62,10 +62,11 @@ rules:
     resourceNames: [trawl-operator]
     verbs: [get, update]
   # The certificates of the webhooks, the audit sink, its callers and the worker, which it makes itself. The Secrets are
-  # there already, empty.
+  # there already, empty. The last two exist only where the chart lets it make the gateway's certificate or the signing key.
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [trawl-webhook-tls, trawl-audit-tls, trawl-audit-client-gateway, trawl-audit-client-mirror, trawl-worker-tls]
+    resourceNames: [trawl-webhook-tls, trawl-audit-tls, trawl-audit-client-gateway, trawl-audit-client-mirror, trawl-worker-tls,
+      trawl-gateway-issued-tls, trawl-generated-key]
     verbs: [get, list, watch, update]
   # Whether its own namespace is being deleted: stored captures are kept then.
   - apiGroups: [""]

@@ -1,9 +1,12 @@
-//! Certificates that the operator issues and rotates itself, for its webhooks, the audit sink and its clients, and the worker.
+//! Certificates that the operator issues and rotates itself, for its webhooks, the audit sink and its clients, the worker and
+//! the gateway.
 
 pub mod audit_sink;
+pub mod gateway;
 mod issued;
+mod published;
 pub mod rotation;
-mod secrets;
+pub(crate) mod secrets;
 mod state;
 #[cfg(test)]
 mod tests;

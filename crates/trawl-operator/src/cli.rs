@@ -22,11 +22,12 @@ use crate::audit::ledger::ConfiguredLedger;
 use crate::audit::metrics::AuditMetrics;
 use crate::audit::sink::{self, Sink};
 use crate::certificates::audit_sink::{READY_SINK, Settings};
-use crate::certificates::worker;
+use crate::certificates::{gateway, worker};
 use crate::context::Context;
 use crate::controllers::{READY_CAPTURES, READY_TAPS};
 use crate::leader_election::run_when_leading;
 use crate::metrics as operator;
+use crate::signing_key;
 use crate::webhook::{self, Certificates};
 
 const READY_STORE: &str = "artifact store";
@@ -195,7 +196,7 @@ fn verify(file: &Path, print: bool) -> anyhow::Result<()> {
 }
 
 async fn serve(
-    config: Installation,
+    mut config: Installation,
     store: Store,
     ledger: ConfiguredLedger,
     metrics: Metrics,
@@ -220,6 +221,14 @@ async fn serve(
         version = env!("CARGO_PKG_VERSION"),
         "trawl-operator starts"
     );
+    if config.signing.generate {
+        signing_key::prepare(&client, &mut config)
+            .await
+            .context("signing.generate")?;
+    }
+    if config.gateway.issue_certificate {
+        tokio::spawn(gateway::rotate(client.clone(), config.namespace.clone()));
+    }
 
     let mut tasks = Tasks::new()?.with_shutdown_delay(Duration::from_secs(cli.shutdown_delay));
     let hooks = webhook::Setup {

@@ -1,4 +1,4 @@
-//! The Secrets that hold certificates. The manifests create them empty.
+//! The Secrets that hold certificates and keys. The manifests create them empty.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ impl Secrets {
                     what: format!("Secret {name}"),
                 },
                 false => Error::Api {
-                    step: "read a certificate",
+                    step: "read a Secret",
                     source: Box::new(error),
                 },
             })
@@ -46,6 +46,6 @@ impl Secrets {
             ..PostParams::default()
         };
         let written = self.0.replace(&name, &params, &secret).await;
-        written.map(drop).step("store a certificate")
+        written.map(drop).step("update a Secret")
     }
 }

@@ -7,6 +7,7 @@ mod backlog;
 mod captures;
 mod crashes;
 mod faults;
+mod generated;
 mod leader;
 mod ledger;
 mod nodes;

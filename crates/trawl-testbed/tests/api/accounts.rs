@@ -194,10 +194,27 @@ async fn each_account_writes_only_what_it_owns() -> Result<()> {
             "{account} on {object}: {status}"
         );
     }
+    ensure!(!may("operator", &["create", "configmap", "trawl-gateway"])?);
+    apply("{apiVersion: v1, kind: ConfigMap, metadata: {name: trawl-gateway}, data: {url: own}}")?;
     for (request, allowed) in [
         ("create configmap trawl-tap-1", true),
         ("create configmap trawl-audit-replay", true),
         ("create configmap trawl-config", false),
+        (
+            r#"patch configmap trawl-gateway -p={"data":{"issued-ca.crt":"x"}}"#,
+            true,
+        ),
+        (
+            r#"patch configmap trawl-gateway -p={"data":{"url":"other"}}"#,
+            false,
+        ),
+        (r#"patch configmap trawl-gateway -p={"data":{"url":null}}"#, false),
+        (
+            r#"patch configmap trawl-gateway -p={"data":{"ca.crt":"x"}}"#,
+            false,
+        ),
+        (r#"patch configmap trawl-gateway -p={"immutable":true}"#, false),
+        ("delete configmap trawl-gateway", false),
         ("delete configmap kube-root-ca.crt", false),
         (
             "create rolebinding trawl-tap-1 --role=r --serviceaccount=trawl-accounts:trawl-tap-1",

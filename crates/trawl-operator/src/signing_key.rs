@@ -1,0 +1,104 @@
+//! Generates the key that signs manifests, with `signing.generate`, and publishes its public key.
+
+use std::time::Duration;
+
+use anyhow::Context as _;
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::{Api, Client};
+use trawl_artifact::signature::{SigningKey, TrustedKeys};
+use trawl_config::installation::Installation;
+use trawl_config::signing::{GENERATED_KEYS_FILE, PRIVATE_KEY_FILE};
+use trawl_kube::watch::ObjectWatch;
+
+use crate::certificates::secrets::Secrets;
+use crate::config_map;
+use crate::error::{Error, Step as _};
+
+const CONFIG_MAP: &str = "trawl-config";
+/// Another replica may write at the same time, and the roles of a new installation may not be in effect yet.
+const ATTEMPTS: u32 = 10;
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(300);
+
+/// Generates the key unless the Secret has one, and makes `config` trust it and its predecessors.
+///
+/// # Errors
+/// The Secret or the ConfigMap cannot be written, or the Secret holds something that is no key.
+pub async fn prepare(client: &Client, config: &mut Installation) -> anyhow::Result<()> {
+    let mut attempt = 1;
+    let keys = loop {
+        let keys = async {
+            let current = current_key(client, config).await?;
+            anyhow::Ok(publish(client, &config.namespace, &current).await?)
+        };
+        match keys.await {
+            Ok(keys) => break keys,
+            Err(error) if attempt == ATTEMPTS || !error.is::<Error>() => return Err(error),
+            Err(error) => tracing::info!(%error, "the signing key is not ready; retrying"),
+        }
+        attempt += 1;
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    };
+    config.signing.trust_generated(&keys);
+    TrustedKeys::parse(&config.signing.public_keys)
+        .with_context(|| format!("{GENERATED_KEYS_FILE} in the ConfigMap {CONFIG_MAP}"))?;
+    tokio::spawn(restore_published(client.clone(), config.namespace.clone(), keys));
+    Ok(())
+}
+
+/// The public key of the private key in the Secret. A key that cannot be read is never replaced.
+async fn current_key(client: &Client, config: &Installation) -> anyhow::Result<String> {
+    let name = &config.signing.secret;
+    let secrets = Secrets::new(client, &config.namespace);
+    let secret = secrets.read(name).await?;
+    let mut data = secret.data.clone().unwrap_or_default();
+    if let Some(pem) = data.get(PRIVATE_KEY_FILE) {
+        let key = SigningKey::from_pem(&String::from_utf8_lossy(&pem.0)).with_context(|| {
+            format!("{PRIVATE_KEY_FILE} in the Secret {name}: restore it, or remove it to get a new key")
+        })?;
+        return Ok(key.public_key());
+    }
+    let (key, pem) = SigningKey::generate()?;
+    data.insert(PRIVATE_KEY_FILE.into(), ByteString(pem.into_bytes()));
+    secrets.replace(secret, data).await?;
+    tracing::info!(public_key = key.public_key(), "generated the signing key");
+    Ok(key.public_key())
+}
+
+/// Puts `current` in front of the published keys, and returns them.
+async fn publish(client: &Client, namespace: &str, current: &str) -> Result<String, Error> {
+    let api = Api::<ConfigMap>::namespaced(client.clone(), namespace);
+    let published = api.get(CONFIG_MAP).await.step("read the public keys")?;
+    let earlier = config_map::entry(&published, GENERATED_KEYS_FILE).split_whitespace();
+    let keys = [current].into_iter().chain(earlier.filter(|key| *key != current));
+    let keys: String = keys.flat_map(|key| [key, "\n"]).collect();
+    config_map::publish(&api, published, vec![(GENERATED_KEYS_FILE, keys.clone())]).await?;
+    Ok(keys)
+}
+
+/// Publishes the keys again when they are gone, as after the ConfigMap was replaced.
+async fn restore_published(client: Client, namespace: String, mut keys: String) {
+    let api = Api::<ConfigMap>::namespaced(client.clone(), &namespace);
+    let mut watch = ObjectWatch::default();
+    watch.add::<ConfigMap>(Api::namespaced(client, &namespace), CONFIG_MAP);
+    loop {
+        let restored = async {
+            let published = api.get(CONFIG_MAP).await.step("read the public keys")?;
+            match config_map::entry(&published, GENERATED_KEYS_FILE) {
+                "" => {}
+                // A newer operator or an administrator may have changed the list.
+                present => keys = present.into(),
+            }
+            config_map::publish(&api, published, vec![(GENERATED_KEYS_FILE, keys.clone())]).await
+        };
+        let pause = match restored.await {
+            Ok(_) => CHECK_INTERVAL,
+            Err(error) => {
+                tracing::warn!(%error, "cannot check the published signing keys; retrying");
+                RETRY_INTERVAL * 5
+            }
+        };
+        watch.changed(pause).await;
+    }
+}
