@@ -8,6 +8,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client};
 use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
 use trawl_artifact::signature::TrustedKeys;
+use trawl_config::signing::GENERATED_KEYS_FILE;
 use trawl_view::SignatureCheck;
 
 use crate::Failure;
@@ -78,21 +79,31 @@ pub async fn installation_keys(client: &Client, namespace: &str) -> Result<Trust
             ));
         }
     };
-    let text = map.data.and_then(|mut data| data.remove(CONFIG_KEY));
-    configured_keys(&text.unwrap_or_default())
+    let data = map.data.unwrap_or_default();
+    let entry = |name| data.get(name).map_or("", String::as_str);
+    configured_keys(entry(CONFIG_KEY), entry(GENERATED_KEYS_FILE))
 }
 
-/// The public keys in a configuration. The rest is ignored: it may be of another version of Trawl.
-fn configured_keys(text: &str) -> Result<TrustedKeys, String> {
+/// The public keys in a configuration, and the `generated` ones if it asks for those. The rest is ignored: it may be of
+/// another version of Trawl.
+fn configured_keys(text: &str, generated: &str) -> Result<TrustedKeys, String> {
     let place = format!("{CONFIG_KEY} in the ConfigMap {CONFIG_MAP}");
     let value: serde_json::Value =
         serde_saphyr::from_str(text).map_err(|_| format!("{place} is not YAML"))?;
     let keys = value["signing"]["publicKeys"].as_array();
-    let keys: Vec<&str> = keys
+    let mut keys: Vec<&str> = keys
         .into_iter()
         .flatten()
         .filter_map(|key| key.as_str())
         .collect();
+    if value["signing"]["generate"] == true {
+        if generated.trim().is_empty() {
+            return Err(
+                "the operator has not generated the signing key yet; `trawlctl doctor` shows why".into(),
+            );
+        }
+        keys.extend(generated.split_whitespace());
+    }
     if keys.is_empty() {
         return Err(format!("{place} has no signing.publicKeys"));
     }
@@ -137,7 +148,7 @@ mod tests {
         let text =
             format!("apiVersion: config.trawl.cloud/v9\nnew: {{a: b}}\nsigning: {{publicKeys: ['{KEY}']}}\n");
         assert_eq!(
-            configured_keys(&text),
+            configured_keys(&text, "ignored"),
             Ok(TrustedKeys::parse(&[KEY]).expect("key"))
         );
         for (text, words) in [
@@ -145,12 +156,21 @@ mod tests {
             ("a: [", "not YAML"),
             ("signing: {publicKeys: []}", "no signing.publicKeys"),
             ("signing: {publicKeys: [AAAA]}", "32 bytes"),
+            ("signing: {publicKeys: [], generate: true}", "not generated"),
         ] {
             assert!(
-                configured_keys(text).expect_err("refused").contains(words),
+                configured_keys(text, "").expect_err("refused").contains(words),
                 "{text}"
             );
         }
+    }
+
+    #[test]
+    fn trusts_the_keys_that_the_operator_has_generated() {
+        assert_eq!(
+            configured_keys("signing: {publicKeys: [], generate: true}", &format!("{KEY}\n")),
+            Ok(TrustedKeys::parse(&[KEY]).expect("key"))
+        );
     }
 
     #[test]

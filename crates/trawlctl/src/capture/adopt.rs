@@ -28,7 +28,11 @@ const HEADER_BYTES: u64 = 64 << 10;
 /// Adopts what can be adopted, and names the rest. Running it again continues.
 pub async fn adopt(cluster_args: &ClusterArgs, args: &AdoptArgs) -> Result<(), Failure> {
     let (client, namespace) = connect(cluster_args).await?;
-    let captures = StoredCaptures::open(args, &namespace)?;
+    let mut captures = StoredCaptures::open(args, &namespace)?;
+    if captures.config.signing.generate {
+        let keys = trust::installation_keys(&client, &namespace).await;
+        captures.keys = keys.map_err(Failure::new)?;
+    }
     let existing = resource::all::<CaptureJob>(&client, &namespace).await;
     let existing = existing.map_err(|error| api_failure("cannot list captures", &namespace, &error))?;
     let claimed: HashSet<_> = existing.iter().map(|job| capture_uid(&job.metadata)).collect();
