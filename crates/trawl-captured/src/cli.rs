@@ -170,6 +170,22 @@ Example:
 
 Exit codes: 0 the daemon answered, 1 it did not, 2 wrong usage.")]
     Status(StatusArgs),
+    /// Create the directories of this node that the other pods of Trawl write to.
+    #[command(after_help = "\
+The Helm chart runs this before the daemon. A directory that exists is not changed.
+
+Example:
+  trawl-captured directories /var/lib/trawl/captures /var/lib/trawl/audit
+
+Exit codes: 0 all exist, 1 one could not be created, 2 wrong usage.")]
+    Directories {
+        /// The group that may write to them. The process must be a member of it, or have CAP_CHOWN.
+        #[arg(long, value_name = "GID", default_value_t = 65532)]
+        group: u32,
+        /// The directories.
+        #[arg(value_name = "DIR", required = true)]
+        directories: Vec<PathBuf>,
+    },
     /// Print the completion script of a shell.
     #[command(after_help = "\
 Example:

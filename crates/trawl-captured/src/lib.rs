@@ -7,6 +7,7 @@ mod attachment;
 mod capture;
 mod check;
 mod cli;
+mod directories;
 mod disk_history;
 mod fed_program;
 mod feed;
@@ -93,6 +94,7 @@ pub fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Command::Status(args) => on_runtime(status::run(args)),
         Command::History(command) => history::run(&command),
         Command::Check(args) => check::run(&args),
+        Command::Directories { group, directories } => directories::run(group, &directories),
         Command::Completion { shell } => generate::completion(shell),
         Command::Man { directory } => generate::man(directory.as_deref()),
     }
