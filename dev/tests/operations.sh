@@ -14,40 +14,6 @@ trap 'rm -rf "$WORK"' EXIT
 # shellcheck source=/dev/null
 . "$TRAWL_IMAGES/images.env"
 
-# The cluster has no DNS, so two Services get addresses that are known beforehand.
-write_values() {
-  local services=${SERVICE_CIDR%.0/24} public_key server user
-  public_key=$(write_signing_key "$WORK")
-  write_certificate "$WORK" "IP:$services.12"
-  server=$(kube config view --minify -o 'jsonpath={.clusters[0].cluster.server}')
-  cat <<YAML
-store:
-  s3:
-$(write_bucket '    ' "$S3_BUCKET")
-  credentials:
-$(for user in runner operator gateway ledger; do
-    echo "    $user: {access-key-id: $(<"$S3_CREDENTIALS/$user/access-key-id"), secret-access-key: '$(<"$S3_CREDENTIALS/$user/secret-access-key")'}"
-  done)
-$(write_ledger)
-signing: {publicKeys: [$public_key], privateKey: $(jq -Rs . "$WORK/private-key.pem")}
-gateway: {url: "https://$services.12", caPem: $(jq -Rs . "$CA_CERT"), certificate: $(jq -Rs . "$WORK/tls.crt"), privateKey: $(jq -Rs . "$WORK/tls.key")}
-network:
-  apiServer: [{cidr: ${HOST_IP%.*.*}.0.0/16, port: ${server##*:}}, {cidr: $services.1/32, port: 443}]
-  store: [{cidr: $HOST_IP/32, port: ${S3_ENDPOINT##*:}}]
-diskHistory: {size: 128Mi, keepFree: 1Gi, cutOff: 64Ki}
-config:
-  sensor: {cpuRequestMillis: 10}
-  analyzers:
-    suricata: {image: $SURICATA_IMAGE, upstream: {directory: {path: /var/lib/trawl/rules}}}
-    zeek: {image: $ZEEK_IMAGE, upstream: {directory: {path: /var/lib/trawl/scripts}}}
-patches:
-  Service/trawl-audit: {spec: {clusterIP: $services.11}}
-  Service/trawl-gateway: {spec: {clusterIP: $services.12}}
-  Deployment/trawl-gateway: {spec: {template: {spec: {hostAliases: [{ip: $services.11, hostnames: [trawl-audit.$NAMESPACE.svc]}]}}}}
-  Deployment/trawl-operator: {spec: {template: {spec: {tolerations: [{key: trawl.cloud/sensor, operator: Exists}]}}}}
-YAML
-}
-
 install_chart() { helm upgrade --install trawl "$WORK"/release/trawl-*.tgz -n $NAMESPACE --create-namespace -f "$WORK/values.yaml" && wait_for_rollout; }
 stored() { find "$TRAWL_STORE_ROOT/captures/$NAMESPACE" -name capture.pcapng | wc -l; }
 ready_operators() { kube get endpointslices -l kubernetes.io/service-name=trawl-webhook -o json | jq '[.items[].endpoints[] | select(.conditions.ready)] | length'; }

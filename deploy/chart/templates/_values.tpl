@@ -2,12 +2,14 @@
 {{- define "trawl.config" }}
 {{- $v := .Values }}
 {{- $images := .Files.Get "manifests/images.yaml" | replace "localhost/trawl" $v.images.registry | fromYaml }}
-{{- $_ := required "signing.publicKeys is required: run `trawlctl keys generate`" (first $v.signing.publicKeys) }}
 {{- $config := dict "apiVersion" "config.trawl.cloud/v1" "retention" $v.retention
       "images" (set $images "pullSecrets" $v.images.pullSecrets)
       "secrets" (dict "runner" "trawl-store-runner")
       "signing" (dict "publicKeys" $v.signing.publicKeys) }}
-{{- $backend := dict "directory" (dict "path" "/var/lib/trawl/captures") }}
+{{- if include "trawl.generatesKey" . }}{{ $_ := merge $config.signing (dict "generate" true "secret" "trawl-generated-key") }}{{ end }}
+{{- if include "trawl.issuesCertificate" . }}{{ $_ := set $config "gateway" (dict "issueCertificate" true) }}{{ end }}
+{{- with include "trawl.analyzers" . | fromYaml }}{{ $_ := set $config "analyzers" . }}{{ end }}
+{{- $backend := dict "directory" (dict "path" (print (include "trawl.dataDirectory" .) "/captures")) }}
 {{- if $v.store.s3 }}
   {{- $backend = dict "s3" $v.store.s3 }}
   {{- $_ := required "audit.s3 is required with store.s3: two operators share the ledger" $v.audit.s3.bucket }}
@@ -51,7 +53,7 @@
 ConfigMap/trawl-config:
   data: {trawl.yaml: {{ include "trawl.config" . | toJson }}}
 ConfigMap/trawl-gateway:
-  data: {url: {{ required "gateway.url is required" $v.gateway.url | toJson }}, ca.crt: {{ toJson $v.gateway.caPem }}}
+  data: {url: {{ toJson $v.gateway.url }}, ca.crt: {{ toJson $v.gateway.caPem }}}
 Role/trawl-mirror-devices:
   rules: [{apiGroups: [""], resources: [secrets], resourceNames: {{ toJson $v.portMirror.secrets }}, verbs: [get, list, watch]}]
 {{- end }}

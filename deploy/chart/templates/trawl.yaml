@@ -1,5 +1,6 @@
 {{- /* Writes the values into the objects of manifests/. Definitions, signing key and ledger are kept when the release is removed. */}}
 {{- $v := .Values }}
+{{- include "trawl.checkUpgrade" . }}
 {{- $patches := dict }}
 {{- range list "trawl.patches" "trawl.network" "trawl.platform" }}{{ $patches = include . $ | fromYaml | mergeOverwrite $patches }}{{ end }}
 {{- $secrets := include "trawl.secrets" $v | fromYaml }}
@@ -8,7 +9,7 @@
 {{- if $v.monitoring.enabled }}{{ $files = append $files "monitoring" }}{{ end }}
 {{- range $file := $files }}
   {{- $text := printf "manifests/%s.yaml" $file | $.Files.Get | required "this chart is incomplete: dev/release makes the whole one" }}
-  {{- $text = $text | replace "trawl-system" ($v.namespace | default $.Release.Namespace) | replace "localhost/trawl" $v.images.registry }}
+  {{- $text = $text | replace "trawl-system" (include "trawl.namespace" $) | replace "localhost/trawl" $v.images.registry }}
   {{- range splitList "\n---\n" $text }}
     {{- $object := fromYaml . }}
     {{- $name := printf "%s/%s" $object.kind $object.metadata.name }}
@@ -26,6 +27,7 @@
       {{- $pullSecrets := list }}
       {{- range $v.images.pullSecrets }}{{ $pullSecrets = append $pullSecrets (dict "name" .) }}{{ end }}
       {{- if $pullSecrets }}{{ $_ := set $object.spec.template.spec "imagePullSecrets" $pullSecrets }}{{ end }}
+      {{- include "trawl.volumes" (list $ $name $object.spec.template.spec) }}
     {{- end }}
     {{- if and (eq $name "DaemonSet/trawl-captured") $v.diskHistory.size }}
       {{- $_ := set (first $object.spec.template.spec.containers) "env" (include "trawl.diskHistory" $v.diskHistory | fromYamlArray) }}

@@ -1,0 +1,52 @@
+#!/usr/bin/env bash
+# What the chart renders without a cluster, as for Argo CD, when values are left out or contradict each other.
+#   dev/tests/chart.sh CHART OPERATOR
+set -euo pipefail
+PROGRAM=chart
+for lib in ../lib/common ../lib/prebuilt checks; do
+  # shellcheck disable=SC1090 # our own libraries
+  . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
+done
+need_helm
+
+CHART=${1:?name the chart} OPERATOR=${2:?name the program trawl-operator} KUBECTL=$("$DEV_DIR/tool" kubectl)
+KEY=GWJBQlvMvzQPLXPRr3stT5n6GsF0lP6NKzUfHFJqQyo= PINNED=own@sha256:$(printf '0%.0s' {1..64})
+WORK=$(mktemp -d); trap 'rm -rf "$WORK"' EXIT
+
+template() { KUBECONFIG=/dev/null helm template trawl "$CHART" -n trawl-system "$@"; }
+# render OPTION...: also checks the configuration as the operator does.
+render() {
+  template "$@" | KUBECONFIG=/dev/null "$KUBECTL" annotate --local -f - -o json test- | jq -s 'map(.items // [.]) | add' >"$WORK/objects.json"
+  object ConfigMap trawl-config '.data["trawl.yaml"]' >"$WORK/trawl.yaml"
+  "$OPERATOR" config check "$WORK/trawl.yaml" >/dev/null
+}
+object() { jq -rc --arg kind "$1" --arg name "$2" ".[] | select(.kind == \$kind and .metadata.name == \$name) | $3" "$WORK/objects.json"; }
+pod() { object "$1" "trawl-$2" ".spec.template.spec | $3"; }
+analyzers() { sed -n '/^analyzers:/,/^[b-z]\|^ap/p' "$WORK/trawl.yaml" | tr -d ' \n'; }
+generated_secrets() { jq -c '[.[] | select(.kind == "Secret") | .metadata.name | select(test("generated|issued"))]' "$WORK/objects.json"; }
+
+render
+equal "the chart renders the same each time, so it holds no secret of its own" "$(template | sha256sum)" "$(template | sha256sum)"
+equal "the operator fills key and certificate" "$(generated_secrets)" '["trawl-generated-key","trawl-gateway-issued-tls"]'
+check "the analyzers have images and rules" 'suricata:image:jasonish.*suricataUpdate.*zeek:image:zeek' analyzers
+
+render --set "signing.publicKeys={$KEY},gateway.url=https://gateway.example,config.analyzers.suricata.image=$PINNED,analyzers.zeek.image="
+equal "a key and a certificate that the user creates are left alone" "$(generated_secrets)" '[]'
+equal "and mounted" "$(pod Deployment gateway '.volumes[] | select(.name == "tls").secret.secretName')" trawl-gateway-tls
+check "an image of the user's gets no rules that were not asked for" "^analyzers:suricata:image:${PINNED}apiVersion" analyzers
+
+render --set dataDirectory=/var/mnt/trawl,diskHistory.size=1Gi,config.sensor.stateDirectory=/var/mnt/trawl/sensor
+equal "dataDirectory moves every directory" "$(jq -c '[.. | .hostPath?.path // empty] | unique' "$WORK/objects.json")" \
+  '["/run/trawl","/var/mnt/trawl","/var/mnt/trawl/audit","/var/mnt/trawl/captures","/var/mnt/trawl/history"]'
+equal "captured creates them" "$(pod DaemonSet captured '.initContainers[0].args')" \
+  '["directories","/var/mnt/trawl/captures","/var/mnt/trawl/sensor","/var/mnt/trawl/audit"]'
+equal "the gateway finds the captures" "$(pod Deployment gateway '.containers[0].volumeMounts[] | select(.name == "store").mountPath')" /var/mnt/trawl/captures
+
+render --set audit.volume=true
+equal "a ledger on a volume stays there" "$(pod Deployment operator '.volumes[] | select(.name == "audit") | keys')" '["name","persistentVolumeClaim"]'
+
+check "a directory that the pod policy refuses is refused" 'dataDirectory must begin with' template --set dataDirectory=/srv/trawl
+check "a private key needs its public key" 'needs its public key' template --set signing.privateKey=x
+check "a certificate is given or issued" 'set either' template --set gateway.certificate=x,gateway.issueCertificate=true
+echo "$PASSED passed, $FAILED failed"
+[ "$FAILED" = 0 ]

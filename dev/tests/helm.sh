@@ -1,0 +1,140 @@
+#!/usr/bin/env bash
+# The commands of docs/install.md as they are printed, from the Helm command to a verified download, and what an upgrade must
+# keep. With --first-capture it ends after the downloads. 'dev/test helm' starts a cluster with DNS, loads the images and makes the chart.
+set -euo pipefail
+PROGRAM=helm
+for lib in ../lib/common ../lib/prebuilt ../lib/overlay ../lib/analyst ../lib/operations checks; do
+  # shellcheck disable=SC1090 # our own libraries
+  . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
+done
+need_helm
+
+NAMESPACE=trawl-system TAP=north-south-mirror REGISTRY=registry.invalid/sensors WORK=$(mktemp -d)
+trap 'rm -rf "$WORK"' EXIT
+# shellcheck source=/dev/null
+. "$TRAWL_IMAGES/images.env"
+mkdir "$WORK/bin"
+ln -s "$TRAWL_KUBECTL" "$WORK/bin/kubectl"
+ln -s "$TRAWLCTL" "$WORK/bin/trawlctl"
+PATH=$WORK/bin:$PATH
+cd "$WORK"
+
+# as_printed HEADING [NUMBER]: runs the first, or another, block of commands below this heading of the manual.
+as_printed() {
+  awk -v heading="## $1" -v wanted="${2:-1}" '/^## / { here = $0 == heading } here && /^```/ { inside = $0 == "```sh" && ++block == wanted; next } inside' \
+    "$DEV_DIR/../docs/install.md" | sed -e "s|\bNODE\b|$NODE_NAME|" -e "s|\bCHART\b|$TRAWL_CHART|" -e "s|\bREGISTRY\b|$REGISTRY|" >"$WORK/commands"
+  [ -s "$WORK/commands" ] && bash -e "$WORK/commands"
+}
+
+# The node has no registry, so it gets the images under the names that it would pull.
+name_images() {
+  local image tag=(ctr -a "$CONTAINERD_SOCKET" -n k8s.io images tag --force)
+  for image in "$CAPTURED_IMAGE" "$OPERATOR_IMAGE" "$GATEWAY_IMAGE" "$WORKER_IMAGE" "$RUNNER_IMAGE" "$REPORTER_IMAGE" "$SENSOR_IMAGE"; do
+    "${tag[@]}" "$image" "$REGISTRY/${image##*/}"
+  done
+  "${tag[@]}" "$SURICATA_IMAGE" "$(full_name suricata)"
+  "${tag[@]}" "$ZEEK_IMAGE" "$(full_name zeek)"
+}
+default_image() { helm show values "$TRAWL_CHART" | sed -n "s|^ *$1: {image: \"\(.*\)\"}.*|\1|p"; }
+# The name that containerd gives an image without a registry.
+full_name() { echo "docker.io/$(default_image "$1")"; }
+
+upgrade() { helm upgrade trawl "$TRAWL_CHART" -n $NAMESPACE --reset-then-reuse-values "$@" && wait_for_rollout; }
+public_keys() { as_printed 'The signing key'; }
+gateway_authority() { kube get configmap trawl-gateway -o 'jsonpath={.data.issued-ca\.crt}'; }
+first_job() { jq -r .captureJob.name first.pcapng.manifest.json; }
+downloads_again() { rm -f again.pcapng*; trawlctl capture download "$(first_job)" -o again.pcapng && cmp first.pcapng again.pcapng; }
+# The Service takes a moment to follow a pod that was replaced.
+still_downloads() { eventually 3 downloads_again || downloads_again; }
+ledger_has() { "${TRAWLCTL%/*}/trawl-operator" audit verify --print "$DATA_DIR/audit/ledger.jsonl" | grep -F "$1" | grep -cF artifact.download; }
+
+first_capture() {
+  local sender status=0
+  render_tap >tap.yaml
+  (until kube wait capturejob --all --for=condition=CaptureStarted --timeout=5s 2>/dev/null; do [ ! -e ended ] || exit 1; sleep 0.5; done; send_packets 0) &
+  sender=$!
+  as_printed 'The first capture' || status=$?
+  touch ended
+  wait $sender && return $status
+}
+
+installation() {
+  name_images >/dev/null
+  succeeds "the Helm command installs Trawl" as_printed Install
+  succeeds "the next commands download a capture" first_capture
+  [ "$FAILED" = 0 ] || { kube get pods; trawlctl doctor; exit 1; }
+  succeeds "it has the packets" "${TRAWLCTL%/*}/trawl-traffic" verify first.pcapng --stream 0 --expect 100
+  succeeds "the published key has signed it" trawlctl capture verify first.pcapng --manifest first.pcapng.manifest.json --manifest-key "$(public_keys)"
+  check "both analyzers run from the default images" "$(default_image suricata) $(default_image zeek)" \
+    kube get pods -l app.kubernetes.io/name=trawl-tap -o 'jsonpath={.items[0].spec.containers[*].image}'
+  check "without its rules the tap is not called healthy" Degraded kube get networktap $TAP
+
+  succeeds "a role is bound" as_printed Users
+  succeeds "its user downloads with a client certificate" download_as alice
+  succeeds "and the ledger names her" ledger_has '"alice"'
+  refuses "a user without the role gets nothing" download_as mallory
+}
+
+# download_as USER
+download_as() {
+  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj "/CN=$1" -CA "$CA_CERT" -CAkey "$CA_KEY" \
+    -addext basicConstraints=CA:FALSE -addext extendedKeyUsage=clientAuth -keyout "$1.key" -out "$1.crt" 2>/dev/null
+  kube config view --raw --minify --flatten -o json |
+    jq --arg file "$WORK/$1" '.users[0].user = {"client-certificate": ($file + ".crt"), "client-key": ($file + ".key")}' >"$1.kubeconfig"
+  KUBECONFIG=$WORK/$1.kubeconfig downloads_again
+}
+
+upgrades() {
+  local keys authority
+  keys=$(public_keys) authority=$(gateway_authority)
+  succeeds "the upgrade command runs" as_printed Upgrading
+  write_content
+  succeeds "an upgrade with local rules replaces operator and gateway" upgrade --set config.sensor.stateDirectory=/var/lib/trawl/sensor \
+    --set config.analyzers.suricata.upstream.directory.path=/var/lib/trawl/rules
+  equal "the signing key stays" "$(public_keys)" "$keys"
+  equal "so does the gateway's authority" "$(gateway_authority)" "$authority"
+  succeeds "and the ledger" ledger_has '"alice"'
+  succeeds "and the capture" still_downloads
+  succeeds "the tap becomes Active" kube wait networktap/$TAP --for='jsonpath={.status.phase}=Active' --timeout=180s
+  succeeds "doctor finds nothing wrong" trawlctl doctor
+
+  check "an upgrade that would drop the generated key is refused" "add the generated key ${keys//+/.}" \
+    upgrade --set "signing.publicKeys={$(write_signing_key "$WORK")}"
+  check "so is one that would leave the captures behind" 'would be left behind' upgrade --set dataDirectory=/var/lib/trawl-2
+}
+
+key_and_address() {
+  local address old
+  old=$(public_keys)
+  succeeds "the signing key is replaced" as_printed 'The signing key' 2
+  equal "the old public key follows the new one" "$(public_keys | sed 1d)" "$old"
+  succeeds "its capture is still downloaded" still_downloads
+  succeeds "and a new one" trawlctl capture create --tap $TAP --duration 1s --download second.pcapng
+  refuses "which the old key has not signed" trawlctl capture verify second.pcapng --manifest second.pcapng.manifest.json --manifest-key "$old"
+
+  address=$(cluster_ip trawl-gateway)
+  [[ $address != *:* ]] || address=[$address]
+  succeeds "the gateway gets an address" upgrade --set-string "gateway.url=https://$address"
+  succeeds "and a certificate for it" eventually 150 is_served_at "https://$address"
+  succeeds "which trawlctl trusts" downloads_again
+}
+is_served_at() { curl -gs --noproxy '*' -m 2 --cacert <(gateway_authority) "$1"; }
+
+reinstallation() {
+  local key
+  key=$(public_keys | head -n 1)
+  helm uninstall trawl -n $NAMESPACE --wait >/dev/null
+  succeeds "the Helm command installs Trawl again" as_printed Install
+  wait_for_rollout >/dev/null
+  equal "with the same key" "$(public_keys)" "$key"
+  succeeds "and the same ledger" ledger_has '"alice"'
+}
+
+installation
+if [ "${1:-}" != --first-capture ]; then
+  upgrades
+  key_and_address
+  reinstallation
+fi
+echo "$PASSED passed, $FAILED failed"
+[ "$FAILED" = 0 ]
