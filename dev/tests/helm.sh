@@ -42,7 +42,7 @@ full_name() { echo "docker.io/$(default_image "$1")"; }
 upgrade() { helm upgrade trawl "$TRAWL_CHART" -n $NAMESPACE --reset-then-reuse-values "$@" && wait_for_rollout; }
 public_keys() { as_printed 'The signing key'; }
 gateway_authority() { kube get configmap trawl-gateway -o 'jsonpath={.data.issued-ca\.crt}'; }
-first_job() { jq -r .captureJob.name first.pcapng.manifest.json; }
+first_job() { jq -r .job.name first.pcapng.manifest.json; }
 downloads_again() { rm -f again.pcapng*; trawlctl capture download "$(first_job)" -o again.pcapng && cmp first.pcapng again.pcapng; }
 # The Service takes a moment to follow a pod that was replaced.
 still_downloads() { eventually 3 downloads_again || downloads_again; }
