@@ -1,7 +1,7 @@
-# docs/install.md explains what must exist before: buckets, users, the signing key.
-# A Secret whose value is left empty here is not created: create it yourself, under the name in the comment.
+# Only images.registry is needed for one sensor node: docs/install.md.
+# Credentials, a private key or a certificate can also be a Secret that you create yourself, under the name in the comment.
 
-# That of the release when empty.
+# The namespace of the release when empty.
 namespace: ""
 
 images:
@@ -9,11 +9,14 @@ images:
   registry: localhost/trawl
   pullSecrets: []
 
+# On each sensor node: the disk history, and without store.s3 the captures and the ledger. The chart creates it. It must begin with
+# /var/lib/trawl or /var/mnt/trawl.
+dataDirectory: /var/lib/trawl
+
 store:
   # A name for status.artifact.profile.
   profile: evidence
-  # {endpoint, bucket, region}, as in docs/configuration.md. Without it, captures are kept in /var/lib/trawl/captures of
-  # the one sensor node. Create it first: install -d -o 65532 -g 65532 -m 0750 /var/lib/trawl/captures
+  # {endpoint, bucket, region}: docs/stores.md. Without it, captures are kept in dataDirectory, and only one node can be a sensor.
   s3: {}
   # Each {access-key-id, secret-access-key}, or what docs/store-credentials.md describes.
   credentials:
@@ -28,23 +31,34 @@ audit:
   # The bucket of the ledger, with object lock. Required with store.s3.
   s3: {}
   lockDays: 400
-  # Without store.s3: keeps the ledger on a PersistentVolume. Otherwise it ends with the operator's pod.
+  # Without store.s3: keeps the ledger on a PersistentVolume. Otherwise it is in dataDirectory.
   volume: false
 
 retention:
   ceiling: 30d
 
-# From `trawlctl keys generate`.
+# Without publicKeys, the operator generates the signing key. `trawlctl keys generate` makes a key of your own.
 signing:
   publicKeys: []
   privateKey: "" # trawl-manifest-key
+  # Generates a key although publicKeys has some. Those stay trusted.
+  generate: false
 
 gateway:
-  # Where trawlctl finds it, and the authorities to trust for it and for the store.
+  # Where trawlctl finds it. Without a URL, downloads go through the API server.
   url: ""
+  # The only authorities that trawlctl trusts for the gateway and the store. Empty: those of the user's machine.
   caPem: ""
+  # The operator issues the certificate. It always does when there is neither a URL nor a certificate.
+  issueCertificate: false
   certificate: "" # trawl-gateway-tls
   privateKey: ""
+
+# Pin the images by digest for production. Suricata gets the rules of ET Open. `config.analyzers` has the other settings, and an image
+# that is named there replaces these defaults. With an empty image, a tap that enables the analyzer is Degraded.
+analyzers:
+  suricata: {image: "jasonish/suricata:8.0"}
+  zeek: {image: "zeek/zeek:8.0"}
 
 # What the NetworkPolicies allow: docs/network.md. An empty list gets a default that needs no addresses. Entries replace it:
 # {cidr, port}, {namespaceSelector, podSelector, port}, {port} for any address, `default` to keep the default too, or `none`.
@@ -112,7 +126,7 @@ portMirror:
   # Names of the Secrets of your switches. With at least one, trawl-mirror is installed: docs/port-mirror.md.
   secrets: []
 
-# More of trawl.yaml, such as `analyzers`: docs/configuration.md.
+# More of trawl.yaml, such as `sensor` or `content`: docs/configuration.md.
 config: {}
 
 # Merged into objects, by kind and name. Lists are replaced. For example:

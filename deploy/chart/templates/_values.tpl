@@ -9,6 +9,7 @@
 {{- if include "trawl.generatesKey" . }}{{ $_ := merge $config.signing (dict "generate" true "secret" "trawl-generated-key") }}{{ end }}
 {{- if include "trawl.issuesCertificate" . }}{{ $_ := set $config "gateway" (dict "issueCertificate" true) }}{{ end }}
 {{- with include "trawl.analyzers" . | fromYaml }}{{ $_ := set $config "analyzers" . }}{{ end }}
+{{- with include "trawl.seLinuxType" . }}{{ $_ := set $config "pods" (dict "seLinuxType" .) }}{{ end }}
 {{- $backend := dict "directory" (dict "path" (print (include "trawl.dataDirectory" .) "/captures")) }}
 {{- if $v.store.s3 }}
   {{- $backend = dict "s3" $v.store.s3 }}

@@ -7,6 +7,7 @@
 {{- with or $patches.Error $secrets.Error }}{{ fail . }}{{ end }}
 {{- $files := list "crds" (include "trawl.variant" $v) }}
 {{- if $v.monitoring.enabled }}{{ $files = append $files "monitoring" }}{{ end }}
+{{- if ($v.openshift | default dict).enabled }}{{ $files = append $files "openshift" }}{{ end }}
 {{- range $file := $files }}
   {{- $text := printf "manifests/%s.yaml" $file | $.Files.Get | required "this chart is incomplete: dev/release makes the whole one" }}
   {{- $text = $text | replace "trawl-system" (include "trawl.namespace" $) | replace "localhost/trawl" $v.images.registry }}
@@ -53,9 +54,12 @@
         {{- $_ := set $captured.resources.requests "memory" (printf "%dMi" (max 128 (add $tap 64))) }}
       {{- end }}
     {{- end }}
+    {{- if and (eq $name "Deployment/trawl-worker") $v.hubble.enabled }}
+      {{- include "trawl.setHubbleEnvironment" (list $v.hubble (first $object.spec.template.spec.containers)) }}
+    {{- end }}
     {{- /* They read their configuration when they start. */}}
     {{- if has $name (list "Deployment/trawl-operator" "Deployment/trawl-gateway") }}
-      {{- $_ := set $object.spec.template.metadata "annotations" (dict "trawl.cloud/configuration" (include "trawl.config" $ | sha256sum)) }}
+      {{- $_ := merge $object.spec.template.metadata (dict "annotations" (dict "trawl.cloud/configuration" (include "trawl.config" $ | sha256sum))) }}
     {{- end }}
     {{- if $isWanted }}
 ---
