@@ -119,6 +119,11 @@ rules:
   - apiGroups: [gateway.trawl.cloud]
     resources: [downloadtickets]
     verbs: [create]
+  # The way to a gateway that is not exposed. It leads to the port that authenticates and authorizes each request itself.
+  - apiGroups: [""]
+    resources: [services/proxy]
+    resourceNames: ["https:trawl-gateway:https"]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

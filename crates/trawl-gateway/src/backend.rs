@@ -126,10 +126,15 @@ impl Delivery for Services {
 
     async fn read(
         &self,
-        key: &str,
+        artifact: &Artifact,
         range: Range<u64>,
     ) -> Result<BoxStream<'static, Result<Bytes, std::io::Error>>, String> {
-        let object = with_timeout("read", self.store.get_range(key, range)).await?;
+        let version = artifact.version.as_deref();
+        let object = with_timeout(
+            "read",
+            self.store.get_version_range(&artifact.key, version, range),
+        )
+        .await?;
         Ok(object.stream.map_err(std::io::Error::other).boxed())
     }
 }

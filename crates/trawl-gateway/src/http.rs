@@ -10,9 +10,10 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
-use futures::stream::BoxStream;
+use futures::stream::{BoxStream, StreamExt};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 use trawl_artifact::range::Selection;
 
 use crate::authorize::{Backend, Grant, authorize};
@@ -31,6 +32,10 @@ pub const SHA256: HeaderName = HeaderName::from_static("x-trawl-sha256");
 const ANNEX: HeaderName = HeaderName::from_static("x-trawl-annex");
 const PARTIAL: HeaderName = HeaderName::from_static("x-trawl-partial");
 
+/// Responses to `stream=true` that are sent at a time. Each holds up to about 1 MiB in the buffers of its two connections.
+pub const MAX_STREAMS: usize = 64;
+const STREAMS_RETRY: Duration = Duration::from_secs(10);
+
 /// How an artifact reaches the caller. An `Err` is an outage, described for the log.
 pub trait Delivery: Backend {
     /// A URL of the store that is valid for `ttl`, or `None` when the store has none and the gateway sends the bytes.
@@ -39,9 +44,10 @@ pub trait Delivery: Backend {
         artifact: &Artifact,
         ttl: Duration,
     ) -> impl Future<Output = Result<Option<String>, String>> + Send;
+    /// These bytes of the verified version.
     fn read(
         &self,
-        key: &str,
+        artifact: &Artifact,
         range: Range<u64>,
     ) -> impl Future<Output = Result<BoxStream<'static, Result<Bytes, std::io::Error>>, String>> + Send;
 }
@@ -50,6 +56,7 @@ pub trait Delivery: Backend {
 pub struct App<B> {
     backend: B,
     limits: Mutex<RateLimits>,
+    streams: Arc<Semaphore>,
     /// The served namespace.
     namespace: String,
     trust: Trust,
@@ -62,6 +69,7 @@ impl<B: Delivery> App<B> {
         Self {
             backend,
             limits,
+            streams: Arc::new(Semaphore::new(MAX_STREAMS)),
             namespace: namespace.into(),
             trust,
             metrics,
@@ -189,11 +197,12 @@ async fn respond<B: Delivery>(
     headers: &HeaderMap,
 ) -> Result<(&'static str, Response), ApiError> {
     let outage = |cause: String| ApiError::unavailable("the artifact store", cause);
-    if let Some(url) = app
-        .backend
-        .presign(&grant.artifact, grant.ttl)
-        .await
-        .map_err(outage)?
+    if !target.wants_stream()
+        && let Some(url) = app
+            .backend
+            .presign(&grant.artifact, grant.ttl)
+            .await
+            .map_err(outage)?
     {
         let location = HeaderValue::from_str(&url)
             .map_err(|_| outage("the presigned URL is not a valid header value".into()))?;
@@ -213,8 +222,18 @@ async fn respond<B: Delivery>(
     let body = if *method == Method::HEAD || range.is_empty() {
         Body::empty()
     } else {
-        let body = app.backend.read(&grant.artifact.key, range.clone()).await;
-        Body::from_stream(app.metrics.count_body(body.map_err(outage)?))
+        let permit = target
+            .wants_stream()
+            .then(|| app.streams.clone().try_acquire_owned());
+        let permit = permit
+            .transpose()
+            .map_err(|_| ApiError::rate_limited("this gateway is sending too many files", STREAMS_RETRY))?;
+        let body = app.backend.read(&grant.artifact, range.clone()).await;
+        // The permit is returned when the body is dropped.
+        let body = body.map_err(outage)?.inspect(move |_| {
+            let _ = &permit;
+        });
+        Body::from_stream(app.metrics.count_body(body.boxed()))
     };
     let mut response = (status, body).into_response();
     let out = response.headers_mut();

@@ -2,6 +2,7 @@
 
 use http::{HeaderMap, header};
 use trawl_config::names::{is_dns_label, is_dns_subdomain};
+use trawl_ticket::AUTHORIZATION_HEADER;
 
 use crate::error::{ApiError, ErrorCode};
 
@@ -33,6 +34,7 @@ pub struct Target {
     name: String,
     part: Part,
     accepts_partial: bool,
+    wants_stream: bool,
 }
 
 impl Target {
@@ -59,17 +61,24 @@ impl Target {
             name: name.into(),
             part,
             accepts_partial: false,
+            wants_stream: false,
         })
     }
 
-    /// Reads the query. `partial=true` asks for what a failed capture has stored; other parameters are ignored.
+    /// Reads the query. `partial=true` asks for what a failed capture has stored, and `stream=true` for the bytes in place
+    /// of a link to the store. Other parameters are ignored.
     #[must_use]
     pub fn with_query(self, query: Option<&str>) -> Self {
-        let accepts_partial = query.is_some_and(|query| query.split('&').any(|pair| pair == "partial=true"));
+        let has = |wanted| query.is_some_and(|query| query.split('&').any(|pair| pair == wanted));
         Self {
-            accepts_partial,
+            accepts_partial: has("partial=true"),
+            wants_stream: has("stream=true"),
             ..self
         }
+    }
+
+    pub fn wants_stream(&self) -> bool {
+        self.wants_stream
     }
 
     pub fn accepts_partial(&self) -> bool {
@@ -96,7 +105,7 @@ const MAX_TOKEN_BYTES: usize = 16 * 1024;
 pub struct BearerToken(String);
 
 impl BearerToken {
-    /// Reads the one `Authorization: Bearer` header.
+    /// Reads the one `X-Trawl-Authorization: Bearer` header, or else the one `Authorization: Bearer` header.
     pub fn from_headers(headers: &HeaderMap) -> Result<Self, ApiError> {
         let no = || {
             ApiError::new(
@@ -104,7 +113,10 @@ impl BearerToken {
                 "a bearer token is required: a download ticket, or a token for the audience trawl-artifact-gateway",
             )
         };
-        let mut values = headers.get_all(header::AUTHORIZATION).iter();
+        let mut values = match headers.contains_key(AUTHORIZATION_HEADER) {
+            true => headers.get_all(AUTHORIZATION_HEADER).iter(),
+            false => headers.get_all(header::AUTHORIZATION).iter(),
+        };
         let (Some(value), None) = (values.next(), values.next()) else {
             return Err(no());
         };
@@ -177,6 +189,17 @@ mod tests {
             &[&long],
         ] {
             assert_eq!(read(values), None, "{values:?}");
+        }
+    }
+
+    #[test]
+    fn authorization_is_ignored_beside_the_header_of_trawl() {
+        for (own, expected) in [("Bearer ticket", Some("ticket")), ("ticket", None)] {
+            let mut headers = HeaderMap::new();
+            headers.insert(header::AUTHORIZATION, "Bearer other".parse().expect("header"));
+            headers.insert(AUTHORIZATION_HEADER, own.parse().expect("header"));
+            let token = BearerToken::from_headers(&headers).ok();
+            assert_eq!(token.as_ref().map(BearerToken::expose), expected);
         }
     }
 

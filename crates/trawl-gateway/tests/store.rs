@@ -2,6 +2,8 @@
 
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
+use trawl_fixtures::wait;
+use trawl_gateway::http::MAX_STREAMS;
 use trawl_testbed::gateway::jobs::sha256;
 use trawl_testbed::gateway::s3::S3;
 use trawl_testbed::gateway::{Run, Site};
@@ -171,6 +173,82 @@ async fn a_link_names_the_verified_version() {
     newest.query_pairs_mut().clear().extend_pairs(pairs);
     let answer = site.http().get(newest).send().await.expect("answer");
     assert_eq!(answer.status(), 403, "the version is signed");
+    site.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn streams_the_verified_version_on_request() {
+    let s3 = S3::from_env(None);
+    let site = s3.site(GATEWAY).await;
+    site.analyst("ana").await;
+    site.stranger("eve").await;
+    let (ana, eve) = (site.token("ana").await, site.token("eve").await);
+    let uid = s3.ready(&site, "good", b"verified").await;
+    let key = trawl_artifact::keys::capture_key(&site.namespace, &uid);
+    let store = trawl_store::Store::open(&s3.config, &s3.credentials("operator")).expect("store");
+    let version = store.head(&key).await.expect("object").version_id;
+    let mut status = site.completed(&uid, b"verified");
+    status["artifact"]["versionID"] = json!(version.expect("a bucket with versioning"));
+    site.status("good", status).await;
+    s3.replace(&key, "replaced, and longer");
+
+    let ask = |token| {
+        site.http()
+            .get(site.url("good", "download?stream=true"))
+            .bearer_auth(token)
+    };
+    let whole = ask(&ana).send().await.expect("answer");
+    assert_eq!(whole.status(), 200);
+    assert_eq!(whole.headers()["x-trawl-sha256"], sha256(b"verified").as_str());
+    assert_eq!(whole.bytes().await.expect("body"), &b"verified"[..]);
+    let rest = ask(&ana)
+        .header("range", "bytes=4-")
+        .send()
+        .await
+        .expect("answer");
+    assert_eq!(rest.status(), 206);
+    assert_eq!(rest.headers()["content-range"], "bytes 4-7/8");
+    assert_eq!(rest.bytes().await.expect("body"), &b"fied"[..]);
+    assert_eq!(ask(&eve).send().await.expect("answer").status(), 403);
+    assert_eq!(site.gateway.sink.records().len(), 3);
+    let log = site.end().await;
+    assert!(
+        log.contains(r#""delivery":"stream""#) && !log.contains("redirect"),
+        "{log}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn streams_beyond_the_limit_wait_for_a_free_place() {
+    let s3 = S3::from_env(None);
+    let site = s3.site(GATEWAY).await;
+    // More than the buffers of the kernel take, so that a response that is not read stays open.
+    s3.ready(&site, "good", &vec![7_u8; 16 << 20]).await;
+    let http = site.http();
+    let ask = async |token: &str| {
+        let request = http.get(site.url("good", "download?stream=true"));
+        request.bearer_auth(token).send().await.expect("answer")
+    };
+    let (mut open, mut token) = (Vec::new(), String::new());
+    for number in 0..MAX_STREAMS {
+        // One user may make ten requests at once.
+        if number % 8 == 0 {
+            site.analyst(&format!("user{number}")).await;
+            token = site.token(&format!("user{number}")).await;
+        }
+        open.push(ask(&token).await);
+        assert_eq!(open[number].status(), 200);
+    }
+    let refused = ask(&token).await;
+    assert_eq!(refused.status(), 429);
+    assert!(refused.text().await.expect("body").contains("too many files"));
+    assert_eq!(
+        site.ask("good", &token).await.status(),
+        303,
+        "links have no limit"
+    );
+    drop(open);
+    wait::until_true("a place is free", async || ask(&token).await.status() == 200).await;
     site.end().await;
 }
 

@@ -15,6 +15,9 @@ use sha2::{Digest, Sha256};
 pub const MAX_EXPIRATION_SECONDS: u32 = 60;
 /// What the admission policy answers to a ticket that names another user.
 pub const WRONG_USER_MESSAGE: &str = "spec.user must be the user who creates the ticket";
+/// Carries the bearer token in place of `Authorization` through the service proxy of the API server, which takes that
+/// header for itself and removes it.
+pub const AUTHORIZATION_HEADER: &str = "x-trawl-authorization";
 
 /// Tells the secret of a ticket from other bearer tokens.
 const TOKEN_PREFIX: &str = "trawl-ticket.";
