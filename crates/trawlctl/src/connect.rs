@@ -1,21 +1,27 @@
 //! The kubeconfig, read as kubectl reads it, and the client made from it.
 
+mod client;
+mod proxy;
+
 use std::time::Duration;
 
-use kube::client::ClientBuilder;
 use kube::config::{AuthInfo, ExecAuthCluster, ExecConfig, KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use tokio::sync::OnceCell;
 use trawl_api::names::DEFAULT_NAMESPACE;
 
+use crate::Failure;
 use crate::cli::ClusterArgs;
-use crate::{Failure, warnings};
+
+pub use client::NoRetry;
+pub use proxy::Proxies;
 
 /// A kubeconfig with the chosen context.
 pub struct Cluster {
     kubeconfig: Kubeconfig,
     pub context: String,
     pub namespace: String,
+    pub proxies: Proxies,
     /// A connection on which nothing arrives for this long fails.
     pub read_timeout: Option<Duration>,
     client: OnceCell<Client>,
@@ -66,7 +72,15 @@ impl Cluster {
             .clone()
             .or(of_context)
             .unwrap_or_else(|| DEFAULT_NAMESPACE.into());
+        let cluster = named.context.as_ref().and_then(|context| {
+            let mut clusters = kubeconfig.clusters.iter();
+            clusters
+                .find(|named| named.name == context.cluster)?
+                .cluster
+                .as_ref()
+        });
         Ok(Self {
+            proxies: Proxies::new(cluster.and_then(|cluster| cluster.proxy_url.as_deref())),
             context,
             namespace,
             kubeconfig,
@@ -107,15 +121,13 @@ impl Cluster {
             ..KubeConfigOptions::default()
         };
         let config = Config::from_custom_kubeconfig(self.kubeconfig.clone(), &options).await;
-        let mut config =
-            config.map_err(|error| Failure::usage(format!("the kubeconfig cannot be used: {error}")))?;
+        let mut config = config.map_err(|error| unusable(&error))?;
         config.auth_info = user.unwrap_or(config.auth_info);
         config.default_namespace.clone_from(&self.namespace);
         config.read_timeout = self.read_timeout.or(config.read_timeout);
+        let proxy = self.proxies.for_url(&config.cluster_url)?;
         // This runs the exec plugin, which may wait for a login.
-        let client = tokio::task::block_in_place(|| ClientBuilder::try_from(config))
-            .map_err(|error| Failure::usage(format!("the kubeconfig cannot be used: {error}")))?;
-        Ok(client.with_layer(&warnings::print_layer()).build())
+        tokio::task::block_in_place(|| client::new(&config, proxy.as_ref())).map_err(|error| unusable(&error))
     }
 
     /// The exec plugin of the context's user, with the cluster if `provideClusterInfo` is set.
@@ -139,6 +151,21 @@ impl Cluster {
         }
         Some(exec)
     }
+}
+
+fn unusable(error: &dyn std::error::Error) -> Failure {
+    let error = error.to_string();
+    // rustls blames the private key, and kube has no variant for the cause.
+    if error.contains("UnsupportedCertVersion") {
+        return Failure::usage(
+            "the kubeconfig cannot be used: it has a certificate of X.509 version 1, and trawlctl needs version 3",
+        )
+        .hint(
+            "have the certificate signed again with an extension, for the same key: by a CertificateSigningRequest, \
+             or with openssl x509 -req -extfile <(echo extendedKeyUsage=clientAuth)",
+        );
+    }
+    Failure::usage(format!("the kubeconfig cannot be used: {error}"))
 }
 
 /// Loads the kubeconfig and connects.

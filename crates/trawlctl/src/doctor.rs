@@ -14,7 +14,7 @@ use kube::Client;
 use serde_json::json;
 
 use crate::cli::{ClusterArgs, DoctorArgs};
-use crate::connect::Cluster;
+use crate::connect::{Cluster, Proxies};
 use crate::{Failure, output};
 
 pub use check::{Check, Outcome};
@@ -26,7 +26,7 @@ struct CheckContext {
 }
 
 /// Runs every check.
-pub async fn check_all(client: Client, namespace: String) -> Vec<Check> {
+pub async fn check_all(client: Client, namespace: String, proxies: Proxies) -> Vec<Check> {
     let context = CheckContext { client, namespace };
     let mut checks = Vec::new();
     let (reachable, skew) = cluster::check_api_server(&context).await;
@@ -38,7 +38,7 @@ pub async fn check_all(client: Client, namespace: String) -> Vec<Check> {
         checks.extend(rights::check_all(&context).await);
         checks.extend(workloads::check_all(&context).await);
         checks.extend(cluster::check_configuration(&context).await);
-        checks.extend(gateway::check_all(&context).await);
+        checks.extend(gateway::check_all(&context, &proxies).await);
         checks.push(tickets::check(&context).await);
         checks.extend(objects::check_all(&context).await);
         checks.push(mirrors::check(&context).await);
@@ -49,7 +49,12 @@ pub async fn check_all(client: Client, namespace: String) -> Vec<Check> {
 /// Runs every check and prints one line for each; fails when one failed.
 pub async fn run(cluster_args: &ClusterArgs, args: &DoctorArgs) -> Result<(), Failure> {
     let cluster = Cluster::load(cluster_args)?;
-    let checks = check_all(cluster.client().await?, cluster.namespace.clone()).await;
+    let checks = check_all(
+        cluster.client().await?,
+        cluster.namespace.clone(),
+        cluster.proxies.clone(),
+    )
+    .await;
     let count = |outcome: Outcome| checks.iter().filter(|check| check.outcome == outcome).count();
     let failed = count(Outcome::Fail);
     if args.output.is_some() {

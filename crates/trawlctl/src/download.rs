@@ -2,9 +2,11 @@
 
 mod credentials;
 mod endpoint;
+mod gateway;
 mod https;
 mod part;
 mod response;
+mod route;
 mod ticket;
 mod token;
 mod transfer;
@@ -23,8 +25,11 @@ use trawl_view::SignatureCheck;
 use trawl_view::table::bytes;
 
 use credentials::Credentials;
-pub(crate) use endpoint::check_flags;
+pub(crate) use endpoint::{Routes, check_flags, discover};
+use gateway::Gateway;
 pub(crate) use part::PartFile;
+pub(crate) use response::TransferError;
+pub(crate) use route::Route;
 pub(crate) use token::TokenSource;
 
 /// Which capture is downloaded.
@@ -40,8 +45,7 @@ pub(crate) struct Download<'a> {
     pub manifest: Manifest,
     pub signature: SignatureCheck,
     document: transfer::Document,
-    endpoint: endpoint::Endpoint,
-    credentials: Credentials<'a>,
+    gateway: Gateway<'a>,
     progress: &'a Progress,
 }
 
@@ -55,21 +59,20 @@ impl<'a> Download<'a> {
         progress: &'a Progress,
     ) -> Result<Self, Failure> {
         let keys = trust::trusted_keys(&args.trust, cluster).await?;
-        let endpoint = endpoint::find(args, cluster, capture).await?;
+        let routes = endpoint::find(args, cluster).await?;
         let credentials = Credentials {
             source: tokens,
             cluster,
             capture: capture.name.into(),
         };
-        let document =
-            transfer::document("manifest", &endpoint.manifest, &endpoint, &credentials, progress).await?;
+        let gateway = Gateway::new(routes, capture, credentials, progress);
+        let document = transfer::document("manifest", &gateway, progress).await?;
         let manifest = check_manifest(&document.text, keys.as_ref(), capture.namespace, capture.name)?;
         Ok(Self {
             signature: trust::signature_check(&manifest, keys.as_ref()),
             manifest,
             document,
-            endpoint,
-            credentials,
+            gateway,
             progress,
         })
     }
@@ -84,27 +87,13 @@ impl<'a> Download<'a> {
         &self,
         open: impl FnOnce() -> Result<PartFile, Failure>,
     ) -> Result<PartFile, Failure> {
-        transfer::capture(
-            &self.endpoint,
-            &self.credentials,
-            open,
-            &self.manifest,
-            self.progress,
-        )
-        .await
+        transfer::capture(&self.gateway, open, &self.manifest, self.progress).await
     }
 
     /// Fetches the annex, if the capture has one.
     pub async fn annex(&self) -> Option<Result<Vec<u8>, Failure>> {
-        let endpoint = self.document.has_annex.then_some(&self.endpoint)?;
-        let annex = transfer::document(
-            "annex",
-            &endpoint.annex,
-            endpoint,
-            &self.credentials,
-            self.progress,
-        )
-        .await;
+        let gateway = self.document.has_annex.then_some(&self.gateway)?;
+        let annex = transfer::document("annex", gateway, self.progress).await;
         Some(annex.map(|annex| annex.text))
     }
 }
@@ -223,15 +212,6 @@ fn save_annex(text: &[u8], manifest: &Manifest, path: &Path, show: output::Show)
         path.display(),
         trawl_api::sanitize(&annex.mirror_loss.to_string())
     ))
-}
-
-/// URL of the gateway, and a client with the authorities that the installation publishes.
-pub async fn connect_gateway(
-    client: &kube::Client,
-    namespace: &str,
-) -> Result<(reqwest::Url, reqwest::Client), Failure> {
-    let (url, authorities) = endpoint::discover(client.clone(), namespace).await?;
-    Ok((url, https::client_trusting(authorities.as_deref())?))
 }
 
 /// Path of the manifest of a capture file: `<file>.manifest.json`.

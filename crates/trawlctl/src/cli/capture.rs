@@ -267,7 +267,8 @@ pub struct DownloadArgs {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Gateway")]
 pub struct GatewayArgs {
-    /// URL of the gateway; otherwise the key "url" of the ConfigMap trawl-gateway in the namespace
+    /// URL of the gateway; otherwise the key "url" of the ConfigMap trawl-gateway in the namespace, otherwise the
+    /// way through the API server
     #[arg(long = "gateway", value_name = "URL")]
     pub url: Option<String>,
     /// PEM bundle, the only authorities trusted for gateway and store; otherwise the key "ca.crt" of the

@@ -1,66 +1,97 @@
 //! Checks the gateway and its certificate.
 
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
-use reqwest::StatusCode;
 use reqwest::tls::TlsInfo;
+use reqwest::{Response, StatusCode};
 
 use super::CheckContext;
 use super::check::Check;
-use crate::download::connect_gateway;
+use crate::connect::Proxies;
+use crate::download::{Route, Routes, TransferError, discover};
 
 const ADDRESS: &str = "gateway URL";
 const CERTIFICATE: &str = "certificate";
 /// A certificate that expires sooner should have been renewed.
 const SOON: SignedDuration = SignedDuration::from_hours(14 * 24);
 
-/// Sends a request without a token to the root of the gateway.
-pub async fn check_all(context: &CheckContext) -> Vec<Check> {
-    let (url, client) = match connect_gateway(&context.client, &context.namespace).await {
-        Ok(found) => found,
+/// Sends a request without a token to the root of the gateway, on the routes that a download takes.
+pub async fn check_all(context: &CheckContext, proxies: &Proxies) -> Vec<Check> {
+    let Routes { first, second, .. } = match discover(&context.client, &context.namespace, proxies, None)
+        .await
+    {
+        Ok(routes) => routes,
         Err(failure) => {
-            return vec![Check::warn(
-                ADDRESS,
-                failure.to_string(),
-                "without it, trawlctl capture download needs --gateway and --gateway-ca",
-            )];
+            let advice = "correct it; until then, trawlctl capture download needs --gateway and --gateway-ca";
+            return vec![Check::warn(ADDRESS, failure.to_string(), advice)];
         }
     };
-    let answer = match client.get(url.clone()).send().await {
-        Ok(answer) => answer,
-        Err(error) => {
-            let found = format!(
-                "{url} cannot be reached: {}",
-                crate::connect::causes(&error.without_url())
-            );
-            let advice = "is it the address that this machine can use, and does ca.crt in the ConfigMap trawl-gateway \
-                          hold the authority of its certificate?";
-            return vec![Check::fail(ADDRESS, found, advice)];
-        }
+    let Route::Direct { url, .. } = &first else {
+        return vec![check_without_url(&first).await];
     };
-    let lasts = answer
-        .extensions()
-        .get::<TlsInfo>()
-        .and_then(|info| not_after(info.peer_certificate()?));
-    let certificate = match lasts {
+    let error = match probe(&first).await {
+        Ok(answer) => {
+            return vec![
+                Check::ok(ADDRESS, format!("{url} answers and is trusted")),
+                check_certificate(&answer),
+            ];
+        }
+        Err(error) => error,
+    };
+    let advice = "is url in the ConfigMap trawl-gateway an address that this machine can use, and does ca.crt hold the \
+                  authority of its certificate? Remove url if the gateway is not exposed";
+    let mut found = error.failure().to_string();
+    if let Some(second) = second {
+        match probe(&second).await {
+            Ok(_) => {
+                return vec![Check::warn(
+                    ADDRESS,
+                    format!("downloads go through the API server: {found}"),
+                    advice,
+                )];
+            }
+            Err(error) => found = format!("{found}; {}", error.failure()),
+        }
+    }
+    vec![Check::fail(ADDRESS, found, advice)]
+}
+
+async fn check_without_url(route: &Route) -> Check {
+    let Err(error) = probe(route).await else {
+        return Check::ok(
+            ADDRESS,
+            "none is published; the gateway answers through the API server",
+        );
+    };
+    let found = format!("none is published, and {}", error.failure());
+    let advice = error.failure().advice().unwrap_or_default();
+    match error {
+        // The API server refuses the route. Users of such an installation may be giving --gateway.
+        TransferError::Final(_) => Check::warn(ADDRESS, found, advice),
+        TransferError::Retryable { .. } => Check::fail(ADDRESS, found, advice),
+    }
+}
+
+async fn probe(route: &Route) -> Result<Response, TransferError> {
+    let answer = route.get(&[""], None, Default::default(), None).await?;
+    // A gateway has nothing at its root.
+    match answer.status() {
+        StatusCode::NOT_FOUND => Ok(answer),
+        status => Err(TransferError::retryable(format!(
+            "{route} answers {status}, which no Trawl gateway does"
+        ))),
+    }
+}
+
+fn check_certificate(answer: &Response) -> Check {
+    let info = answer.extensions().get::<TlsInfo>();
+    match info.and_then(|info| not_after(info.peer_certificate()?)) {
         Some(end) => check_expiry(end, Timestamp::now()),
         None => Check::skip(
             CERTIFICATE,
             "its end cannot be read",
             "look at it with openssl s_client",
         ),
-    };
-    // A gateway has nothing at its root, and names each request.
-    let is_gateway =
-        answer.status() == StatusCode::NOT_FOUND && answer.headers().contains_key("x-request-id");
-    let address = match is_gateway {
-        true => Check::ok(ADDRESS, format!("{url} answers and is trusted")),
-        false => Check::fail(
-            ADDRESS,
-            format!("{url} answers {}, which no Trawl gateway does", answer.status()),
-            "set url in the ConfigMap trawl-gateway to where the gateway is",
-        ),
-    };
-    vec![address, certificate]
+    }
 }
 
 fn not_after(der: &[u8]) -> Option<Timestamp> {

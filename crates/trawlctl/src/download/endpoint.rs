@@ -1,4 +1,6 @@
-//! URL and authorities of the gateway.
+//! Finds the routes to the gateway and its authorities, in the flags and in the ConfigMap.
+
+use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
@@ -7,141 +9,162 @@ use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
-use super::CaptureRef;
+use super::https::Https;
+use super::route::Route;
 use crate::Failure;
 use crate::cli::GatewayArgs;
-use crate::connect::{Cluster, causes};
+use crate::connect::{Cluster, Proxies, api_failure};
 
 /// ConfigMap in the namespace with the URL of the gateway.
 const DISCOVERY: &str = "trawl-gateway";
 
-/// URLs of one capture, and the only trusted authorities.
-#[derive(Debug)]
-pub struct Endpoint {
-    pub capture: Url,
-    pub manifest: Url,
-    pub annex: Url,
-    /// `None`: those of this machine.
-    pub authorities: Option<Vec<Certificate>>,
+/// The ways to the gateway, and to the store behind its links.
+pub struct Routes {
+    pub first: Route,
+    /// For when the first does not lead to the gateway.
+    pub second: Option<Route>,
+    pub store: Https,
 }
 
 /// From the flags, or from the ConfigMap where flags are absent.
-pub async fn find(
-    args: &GatewayArgs,
-    cluster: Option<&Cluster>,
-    capture: &CaptureRef<'_>,
-) -> Result<Endpoint, Failure> {
-    let CaptureRef {
-        namespace,
-        name,
-        partial,
-    } = *capture;
-    let (base, ca) = match (&args.url, cluster) {
-        (Some(url), _) => (url.clone(), None),
-        (None, Some(cluster)) => read_config_map(cluster.client().await?, namespace).await?,
-        (None, None) => return Err(Failure::usage("--gateway is needed without a kubeconfig")),
+pub async fn find(args: &GatewayArgs, cluster: Option<&Cluster>) -> Result<Routes, Failure> {
+    let authorities = read_ca(args)?;
+    let Some(url) = &args.url else {
+        let cluster = cluster.ok_or_else(|| Failure::usage("--gateway is needed without a kubeconfig"))?;
+        return discover(
+            &cluster.client().await?,
+            &cluster.namespace,
+            &cluster.proxies,
+            authorities,
+        )
+        .await;
     };
-    let ca = read_ca(args)?.or(ca);
-    let authorities = ca.map(|pem| authorities(&pem)).transpose()?;
-    let base = parse_base(&base)?;
-    let url = |leaf| {
-        let mut url = capture_url(&base, namespace, name, leaf)?;
-        url.set_query(partial.then_some("partial=true"));
-        Ok::<_, Failure>(url)
-    };
-    Ok(Endpoint {
-        capture: url("download")?,
-        manifest: url("manifest")?,
-        annex: url("annex")?,
+    // The URL may be a forwarded port of this machine, so the proxy of the cluster does not apply.
+    let https = Https {
         authorities,
+        more_authorities: Vec::new(),
+        proxies: Proxies::new(None),
+    };
+    Ok(Routes {
+        first: Route::Direct {
+            url: parse_url("--gateway", url)?,
+            https: https.clone(),
+            is_from_flag: true,
+        },
+        second: None,
+        store: https,
     })
 }
 
 /// Checks the flags that name the gateway, without any request.
 pub fn check_flags(args: &GatewayArgs) -> Result<(), Failure> {
-    args.url.as_deref().map(parse_base).transpose()?;
-    read_ca(args)?.map(|pem| authorities(&pem)).transpose().map(drop)
+    args.url
+        .as_ref()
+        .map(|url| parse_url("--gateway", url))
+        .transpose()?;
+    read_ca(args).map(drop)
 }
 
-fn read_ca(args: &GatewayArgs) -> Result<Option<Vec<u8>>, Failure> {
-    let read = |path: &std::path::PathBuf| {
-        std::fs::read(path)
-            .map_err(|error| Failure::usage(format!("--gateway-ca: cannot read {}: {error}", path.display())))
+fn read_ca(args: &GatewayArgs) -> Result<Option<Vec<Certificate>>, Failure> {
+    let Some(path) = &args.gateway_ca else {
+        return Ok(None);
     };
-    args.gateway_ca.as_ref().map(read).transpose()
+    let pem = std::fs::read(path)
+        .map_err(|error| Failure::usage(format!("--gateway-ca: cannot read {}: {error}", path.display())))?;
+    parse_authorities("--gateway-ca", &pem).map(Some)
 }
 
-/// Base URL and authorities of the gateway, from the ConfigMap.
+/// The URL of the ConfigMap if it has one, and the API server. `authorities` replace those of the ConfigMap.
 pub async fn discover(
-    client: kube::Client,
+    client: &kube::Client,
     namespace: &str,
-) -> Result<(Url, Option<Vec<Certificate>>), Failure> {
-    let (url, ca) = read_config_map(client, namespace).await?;
-    let authorities = ca.map(|pem| authorities(&pem)).transpose()?;
-    Ok((parse_base(&url)?, authorities))
-}
-
-async fn read_config_map(
-    client: kube::Client,
-    namespace: &str,
-) -> Result<(String, Option<Vec<u8>>), Failure> {
-    let maps: Api<ConfigMap> = Api::namespaced(client, namespace);
-    let advice = "give --gateway URL and --gateway-ca FILE, or ask the administrator for the ConfigMap trawl-gateway \
-                  with the keys url and ca.crt";
-    let found = maps.get_opt(DISCOVERY).await.map_err(|error| {
-        let what = format!(
-            "the ConfigMap {DISCOVERY} in namespace {namespace} cannot be read: {}",
-            causes(&error)
-        );
-        Failure::new(what).hint(advice)
-    })?;
-    let mut data = found.and_then(|map| map.data).ok_or_else(|| {
-        Failure::usage(format!(
-            "there is no ConfigMap {DISCOVERY} in namespace {namespace}"
+    proxies: &Proxies,
+    authorities: Option<Vec<Certificate>>,
+) -> Result<Routes, Failure> {
+    let data = read_config_map(client, namespace).await?;
+    let entry = |key: &str| {
+        let value = data.get(key).filter(|value| !value.trim().is_empty())?;
+        Some((
+            format!("{key} of the ConfigMap {DISCOVERY} in namespace {namespace}"),
+            value,
         ))
-        .hint(advice)
-    })?;
-    let url = data.remove("url").ok_or_else(|| {
-        Failure::usage(format!(
-            "the ConfigMap {DISCOVERY} in namespace {namespace} has no key url"
-        ))
-        .hint(advice)
-    })?;
-    Ok((url, data.remove("ca.crt").map(String::into_bytes)))
-}
-
-fn parse_base(text: &str) -> Result<Url, Failure> {
-    let bad = |problem| {
-        Failure::usage(format!("--gateway: {problem}")).hint("for example https://trawl.example.org")
     };
-    let url = Url::parse(text.trim()).map_err(|error| bad(format!("not a URL: {error}")))?;
+    let api_server = Route::ApiServer {
+        client: client.clone(),
+        namespace: namespace.into(),
+    };
+    let mut store = Https {
+        authorities,
+        more_authorities: Vec::new(),
+        proxies: proxies.clone(),
+    };
+    let Some((source, url)) = entry("url") else {
+        return Ok(Routes {
+            first: api_server,
+            second: None,
+            store,
+        });
+    };
+    let published = |key| entry(key).map(|(source, pem)| parse_authorities(&source, pem.as_bytes()));
+    let mut issued = Vec::new();
+    if store.authorities.is_none() {
+        store.authorities = published("ca.crt").transpose()?;
+        issued = published("issued-ca.crt").transpose()?.unwrap_or_default();
+    }
+    Ok(Routes {
+        first: Route::Direct {
+            url: parse_url(&source, url)?,
+            https: Https {
+                more_authorities: issued,
+                ..store.clone()
+            },
+            is_from_flag: false,
+        },
+        second: Some(api_server),
+        store,
+    })
+}
+
+/// Empty when the ConfigMap is absent or the user may not read it: the route through the API server does not need it.
+async fn read_config_map(
+    client: &kube::Client,
+    namespace: &str,
+) -> Result<BTreeMap<String, String>, Failure> {
+    match Api::<ConfigMap>::namespaced(client.clone(), namespace)
+        .get(DISCOVERY)
+        .await
+    {
+        Ok(map) => Ok(map.data.unwrap_or_default()),
+        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => Ok(BTreeMap::new()),
+        Err(error) => {
+            let what = format!("the ConfigMap {DISCOVERY} in namespace {namespace} cannot be read");
+            Err(api_failure(&what, namespace, &error)
+                .hint("try again, or give --gateway URL and --gateway-ca FILE"))
+        }
+    }
+}
+
+fn parse_url(source: &str, text: &str) -> Result<Url, Failure> {
+    let bad = |problem: &str| {
+        Failure::usage(format!("{source}: {problem}")).hint("for example https://trawl.example.org")
+    };
+    let url = Url::parse(text.trim()).map_err(|error| bad(&format!("not a URL: {error}")))?;
     if url.scheme() != "https" {
-        return Err(bad(
-            "must begin with https://, because a token is sent to it".into()
-        ));
+        return Err(bad("must begin with https://, because a token is sent to it"));
     }
     if !url.username().is_empty() || url.password().is_some() {
-        return Err(bad("must not hold credentials".into()));
+        return Err(bad("must not hold credentials"));
     }
     if url.query().is_some() || url.fragment().is_some() {
-        return Err(bad("must be without query and fragment".into()));
+        return Err(bad("must be without query and fragment"));
     }
     Ok(url)
 }
 
-fn capture_url(base: &Url, namespace: &str, name: &str, leaf: &str) -> Result<Url, Failure> {
-    let mut url = base.clone();
-    url.path_segments_mut()
-        .map_err(|()| Failure::usage("--gateway: this URL cannot have a path"))?
-        .pop_if_empty()
-        .extend(["api", "v1", "namespaces", namespace, "capturejobs", name, leaf]);
-    Ok(url)
-}
-
-fn authorities(pem: &[u8]) -> Result<Vec<Certificate>, Failure> {
+fn parse_authorities(source: &str, pem: &[u8]) -> Result<Vec<Certificate>, Failure> {
     let bad = |problem: &str| {
-        Failure::usage(format!("--gateway-ca: {problem}"))
-            .hint("it must be a file of one or more BEGIN CERTIFICATE blocks")
+        Failure::usage(format!("{source}: {problem}"))
+            .hint("it must hold one or more BEGIN CERTIFICATE blocks")
     };
     // reqwest accepts certificates here that rustls refuses later.
     let mut known = RootCertStore::empty();
@@ -174,25 +197,18 @@ mod tests {
             "https://g/#f",
             "",
         ] {
-            assert!(parse_base(text).is_err(), "{text}");
+            assert!(parse_url("--gateway", text).is_err(), "{text}");
         }
-        assert!(parse_base(" https://g:8443/\n").is_ok());
-    }
-
-    #[test]
-    fn names_are_escaped_into_one_path_segment_each() {
-        let base = parse_base("https://g/trawl/").expect("base");
-        let url = capture_url(&base, "ns", "a/../b?c", "download").expect("url");
-        assert_eq!(
-            url.path(),
-            "/trawl/api/v1/namespaces/ns/capturejobs/a%2F..%2Fb%3Fc/download"
-        );
-        assert_eq!(url.query(), None);
+        assert!(parse_url("--gateway", " https://g:8443/\n").is_ok());
     }
 
     #[test]
     fn a_bundle_without_a_certificate_is_refused() {
-        assert!(authorities(b"").is_err());
-        assert!(authorities(b"-----BEGIN CERTIFICATE-----\nrubbish\n-----END CERTIFICATE-----\n").is_err());
+        for pem in [
+            "",
+            "-----BEGIN CERTIFICATE-----\nrubbish\n-----END CERTIFICATE-----\n",
+        ] {
+            assert!(parse_authorities("--gateway-ca", pem.as_bytes()).is_err());
+        }
     }
 }

@@ -1,40 +1,57 @@
-//! HTTPS clients for the gateway and the store.
+//! HTTPS requests to the gateway and the store.
 
 use std::time::Duration;
 
-use reqwest::{Certificate, Client, redirect};
+use http::HeaderMap;
+use reqwest::{Certificate, Client, Proxy, Response, Url, redirect};
 
-use super::endpoint::Endpoint;
 use crate::Failure;
-use crate::connect::causes;
+use crate::connect::{Proxies, causes};
 
 /// A read that takes longer interrupts the transfer.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
+pub const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A client for HTTPS only, which trusts the endpoint's authorities and follows no redirect.
-pub fn client(endpoint: &Endpoint) -> Result<Client, Failure> {
-    client_trusting(endpoint.authorities.as_deref())
+/// Whom a request trusts, and how it leaves this machine.
+#[derive(Clone)]
+pub struct Https {
+    /// `None`: those of this machine.
+    pub authorities: Option<Vec<Certificate>>,
+    /// Trusted beside them.
+    pub more_authorities: Vec<Certificate>,
+    pub proxies: Proxies,
 }
 
-/// The same with these authorities, or those of this machine.
-pub fn client_trusting(authorities: Option<&[Certificate]>) -> Result<Client, Failure> {
-    let mut builder = Client::builder()
-        .https_only(true)
-        .redirect(redirect::Policy::none())
-        .referer(false)
-        .connect_timeout(Duration::from_secs(10))
-        .read_timeout(READ_TIMEOUT)
-        .tls_info(true)
-        .user_agent(concat!("trawlctl/", env!("CARGO_PKG_VERSION")));
-    if let Some(authorities) = authorities {
-        builder = builder.tls_certs_only(authorities.iter().cloned());
+impl Https {
+    /// Sends a GET request on a new connection, and follows no redirect. An error does not hold the URL.
+    pub async fn get(&self, url: Url, headers: HeaderMap) -> Result<Response, Failure> {
+        let failed = |error| Failure::new(describe_error(error));
+        let mut builder = Client::builder()
+            .https_only(true)
+            .redirect(redirect::Policy::none())
+            .referer(false)
+            .connect_timeout(Duration::from_secs(10))
+            .read_timeout(READ_TIMEOUT)
+            .tls_info(true)
+            .user_agent(concat!("trawlctl/", env!("CARGO_PKG_VERSION")));
+        let more = self.more_authorities.iter().cloned();
+        builder = match &self.authorities {
+            Some(authorities) => builder.tls_certs_only(more.chain(authorities.iter().cloned())),
+            None => builder.tls_certs_merge(more),
+        };
+        // Otherwise reqwest looks at ALL_PROXY.
+        if self.proxies.is_set() {
+            let target = url
+                .as_str()
+                .parse()
+                .map_err(|_| Failure::new("the URL is invalid"))?;
+            builder = match self.proxies.for_url(&target)? {
+                Some(proxy) => builder.proxy(Proxy::all(proxy).map_err(failed)?),
+                None => builder.no_proxy(),
+            };
+        }
+        let client = builder.build().map_err(failed)?;
+        client.get(url).headers(headers).send().await.map_err(failed)
     }
-    builder.build().map_err(|error| {
-        Failure::usage(format!(
-            "--gateway-ca: the authorities cannot be used: {}",
-            causes(&error.without_url())
-        ))
-    })
 }
 
 /// The error with its causes, without the URL: a presigned URL is a secret.

@@ -11,7 +11,7 @@ use crate::Failure;
 
 /// Header with the hash of the capture file.
 const SHA256: &str = "x-trawl-sha256";
-const REQUEST_ID: &str = "x-request-id";
+pub const REQUEST_ID: &str = "x-request-id";
 /// Longest error body that is read, in bytes.
 const MAX_ERROR_BYTES: usize = 64 * 1024;
 /// Longest `Retry-After` that is respected.
@@ -29,6 +29,12 @@ pub enum TransferError {
 }
 
 impl TransferError {
+    pub fn failure(&self) -> &Failure {
+        match self {
+            Self::Retryable { failure, .. } | Self::Final(failure) => failure,
+        }
+    }
+
     pub fn retryable(message: impl Into<String>) -> Self {
         Self::Retryable {
             failure: Failure::new(message),
@@ -51,12 +57,15 @@ pub enum GatewayResponse {
         response: Response,
         sha256: Option<String>,
     },
-    /// In the store, behind a presigned URL.
-    Redirect { url: Url, sha256: Option<String> },
+    /// In the store, behind a presigned URL. `Err` says why that is not followed.
+    Redirect {
+        url: Result<Url, Failure>,
+        sha256: Option<String>,
+    },
 }
 
-/// Reads the response to a request of `request_url`.
-pub async fn read(response: Response, request_url: &Url) -> Result<GatewayResponse, TransferError> {
+/// Reads a response of the gateway.
+pub async fn read(response: Response) -> Result<GatewayResponse, TransferError> {
     let sha256 = response
         .headers()
         .get(SHA256)
@@ -77,7 +86,7 @@ pub async fn read(response: Response, request_url: &Url) -> Result<GatewayRespon
             let url =
                 location.ok_or_else(|| Failure::new("the gateway sent a redirect without a location"))?;
             Ok(GatewayResponse::Redirect {
-                url: redirect_target(request_url, url)?,
+                url: redirect_target(url),
                 sha256,
             })
         }
@@ -85,14 +94,13 @@ pub async fn read(response: Response, request_url: &Url) -> Result<GatewayRespon
     }
 }
 
-fn redirect_target(request_url: &Url, location: &str) -> Result<Url, Failure> {
-    let url = request_url
-        .join(location)
+fn redirect_target(location: &str) -> Result<Url, Failure> {
+    let url = Url::parse(location)
         .map_err(|_| Failure::new("the gateway redirected to something that is no URL"))?;
     if url.scheme() != "https" || !url.username().is_empty() || url.password().is_some() {
         return Err(
             Failure::new("the gateway redirected to a store without https, which is not followed")
-                .hint("the administrator must give the store an https endpoint"),
+                .hint("ask the administrator to upgrade the gateway, or to give the store an https endpoint"),
         );
     }
     Ok(url)
@@ -106,31 +114,45 @@ struct ErrorBody {
     message: String,
 }
 
-async fn refusal(mut response: Response) -> TransferError {
-    let status = response.status();
-    let wait = response
+/// The `Retry-After` of a response.
+pub fn retry_after(response: &Response) -> Option<Duration> {
+    let seconds = response
         .headers()
-        .get(header::RETRY_AFTER)
-        .and_then(|v| v.to_str().ok()?.parse().ok());
-    let wait = wait.map(|seconds| Duration::from_secs(seconds).min(MAX_WAIT));
+        .get(header::RETRY_AFTER)?
+        .to_str()
+        .ok()?
+        .parse()
+        .ok()?;
+    Some(Duration::from_secs(seconds).min(MAX_WAIT))
+}
+
+/// The body of a refusal, or its beginning.
+pub async fn error_body(mut response: Response) -> reqwest::Result<Vec<u8>> {
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await?
+        && body.len() + chunk.len() <= MAX_ERROR_BYTES
+    {
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body)
+}
+
+async fn refusal(response: Response) -> TransferError {
+    let (status, wait) = (response.status(), retry_after(&response));
     let id = response
         .headers()
         .get(REQUEST_ID)
         .and_then(|v| v.to_str().ok())
         .map(|id| clean(id, 64));
-    let mut body = Vec::new();
-    loop {
-        match response.chunk().await {
-            Ok(Some(chunk)) if body.len() + chunk.len() <= MAX_ERROR_BYTES => body.extend_from_slice(&chunk),
-            Ok(_) => break,
-            Err(error) => {
-                return TransferError::retryable(format!(
-                    "the response of the gateway was interrupted: {}",
-                    describe_error(error)
-                ));
-            }
+    let body = match error_body(response).await {
+        Ok(body) => body,
+        Err(error) => {
+            return TransferError::retryable(format!(
+                "the response of the gateway was interrupted: {}",
+                describe_error(error)
+            ));
         }
-    }
+    };
     let body: ErrorBody = serde_json::from_slice(&body).unwrap_or_default();
     let failure = explain(status, &body, id.as_deref());
     let passes = matches!(status, StatusCode::TOO_MANY_REQUESTS) || status.is_server_error();
@@ -185,15 +207,14 @@ mod tests {
 
     #[test]
     fn a_redirect_is_only_followed_to_https_without_credentials() {
-        let asked = Url::parse("https://gateway/x").expect("url");
-        assert!(redirect_target(&asked, "https://store/bucket/key?signature=1").is_ok());
+        assert!(redirect_target("https://store/bucket/key?signature=1").is_ok());
         for location in [
             "http://store/key",
             "file:///etc/passwd",
             "https://user:word@store/key",
             "ftp://store/",
         ] {
-            assert!(redirect_target(&asked, location).is_err(), "{location}");
+            assert!(redirect_target(location).is_err(), "{location}");
         }
     }
 

@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use reqwest::{Client, Response, StatusCode, Url, header};
+use reqwest::{Response, StatusCode, header};
 use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
 use trawl_artifact::range::{content_range, unsatisfied_range};
 
-use super::credentials::Credentials;
-use super::endpoint::Endpoint;
-use super::https::{self, describe_error};
+use super::gateway::{Artifact, Gateway};
+use super::https::describe_error;
 use super::part::PartFile;
-use super::response::{self, GatewayResponse, TransferError};
+use super::response::TransferError;
 use crate::Failure;
 use crate::progress::Progress;
 
@@ -76,16 +75,14 @@ impl Retries {
 
 /// Downloads the capture of `manifest` into the file that `open` returns, and checks its hash and size.
 pub async fn capture(
-    endpoint: &Endpoint,
-    credentials: &Credentials<'_>,
+    gateway: &Gateway<'_>,
     open: impl FnOnce() -> Result<PartFile, Failure>,
     manifest: &Manifest,
     progress: &Progress,
 ) -> Result<PartFile, Failure> {
-    let client = https::client(endpoint)?;
     let mut part = open()?;
     let wanted = &manifest.sha256;
-    if let Err(failure) = fetch(&client, endpoint, credentials, &mut part, wanted, progress).await {
+    if let Err(failure) = fetch(gateway, &mut part, wanted, progress).await {
         part.discard_if_empty();
         return Err(failure);
     }
@@ -93,7 +90,7 @@ pub async fn capture(
         // The earlier download was of another capture.
         progress.note("the unfinished file held other bytes; starting over");
         part.restart()?;
-        fetch(&client, endpoint, credentials, &mut part, wanted, progress).await?;
+        fetch(gateway, &mut part, wanted, progress).await?;
     }
     progress.finish();
     let (size, sha256) = (part.len(), part.sha256());
@@ -114,9 +111,7 @@ pub async fn capture(
 
 /// Retries until the file has the size that the server announced.
 async fn fetch(
-    client: &Client,
-    endpoint: &Endpoint,
-    credentials: &Credentials<'_>,
+    gateway: &Gateway<'_>,
     part: &mut PartFile,
     wanted: &str,
     progress: &Progress,
@@ -124,7 +119,7 @@ async fn fetch(
     let mut retries = Retries::new();
     loop {
         let before = part.len();
-        match attempt_once(client, endpoint, credentials, part, wanted, progress).await {
+        match attempt_once(gateway, part, wanted, progress).await {
             Ok(()) => return Ok(()),
             Err(error) => retries.wait(error, part.len() > before, progress).await?,
         }
@@ -132,14 +127,14 @@ async fn fetch(
 }
 
 async fn attempt_once(
-    client: &Client,
-    endpoint: &Endpoint,
-    credentials: &Credentials<'_>,
+    gateway: &Gateway<'_>,
     part: &mut PartFile,
     wanted: &str,
     progress: &Progress,
 ) -> Result<(), TransferError> {
-    let (response, announced) = ask(client, endpoint, credentials, part.len()).await?;
+    let Artifact { response, sha256, .. } = gateway.get("download", part.len()).await?;
+    let announced =
+        sha256.ok_or_else(|| Failure::new("the gateway announced no hash, so nothing could be checked"))?;
     if announced != wanted {
         let failure = Failure::new(format!(
             "the manifest describes another file: its sha256 is {wanted}, the cluster recorded {announced}"
@@ -149,64 +144,6 @@ async fn attempt_once(
             .into());
     }
     receive(response, part, progress).await
-}
-
-/// Asks the gateway, and then the store where it points there. The token goes to the gateway alone.
-async fn ask(
-    client: &Client,
-    endpoint: &Endpoint,
-    credentials: &Credentials<'_>,
-    from: u64,
-) -> Result<(Response, String), TransferError> {
-    let token = credentials.token().await?;
-    let request = client.get(endpoint.capture.clone()).bearer_auth(token.expose());
-    let response = with_range(request, from)
-        .send()
-        .await
-        .map_err(unreachable_gateway)?;
-    let (response, hash) = match response::read(response, &endpoint.capture).await? {
-        GatewayResponse::Body { response, sha256 } => (response, sha256),
-        GatewayResponse::Redirect { url, sha256 } => {
-            let response = with_range(client.get(url), from).send().await;
-            (
-                response.map_err(|error| {
-                    TransferError::retryable(format!(
-                        "the store cannot be reached: {}",
-                        describe_error(error)
-                    ))
-                })?,
-                sha256,
-            )
-        }
-    };
-    let hash =
-        hash.ok_or_else(|| Failure::new("the gateway announced no hash, so nothing could be checked"))?;
-    Ok((response, hash))
-}
-
-fn with_range(request: reqwest::RequestBuilder, from: u64) -> reqwest::RequestBuilder {
-    if from == 0 {
-        request
-    } else {
-        request.header(header::RANGE, format!("bytes={from}-"))
-    }
-}
-
-fn unreachable_gateway(error: reqwest::Error) -> TransferError {
-    let connect = error.is_connect();
-    let failure = Failure::new(format!(
-        "the gateway cannot be reached: {}",
-        describe_error(error)
-    ));
-    let hint = if connect {
-        "check --gateway and --gateway-ca, and that this machine may connect to it"
-    } else {
-        "try again later"
-    };
-    TransferError::Retryable {
-        failure: failure.hint(hint),
-        wait: None,
-    }
 }
 
 /// Writes the body into the file, at the offset that the server states.
@@ -220,7 +157,9 @@ async fn receive(
             if part.len() > 0 {
                 part.restart()?;
             }
-            response.content_length()
+            // `Response::content_length` is unknown for a body that came through the API server.
+            let length = response.headers().get(header::CONTENT_LENGTH);
+            length.and_then(|length| length.to_str().ok()?.parse().ok())
         }
         StatusCode::PARTIAL_CONTENT => {
             let range = range_header(&response).and_then(content_range);
@@ -293,40 +232,23 @@ pub struct Document {
     pub has_annex: bool,
 }
 
-/// Downloads a document into memory. `what` names it in errors.
-pub async fn document(
-    what: &str,
-    url: &Url,
-    endpoint: &Endpoint,
-    credentials: &Credentials<'_>,
-    progress: &Progress,
-) -> Result<Document, Failure> {
-    let client = https::client(endpoint)?;
+/// Downloads a document into memory. `what` is the last segment of its path.
+pub async fn document(what: &str, gateway: &Gateway<'_>, progress: &Progress) -> Result<Document, Failure> {
     let mut retries = Retries::new();
     loop {
-        match document_once(&client, what, url, credentials).await {
+        match document_once(what, gateway).await {
             Ok(document) => return Ok(document),
             Err(error) => retries.wait(error, false, progress).await?,
         }
     }
 }
 
-async fn document_once(
-    client: &Client,
-    what: &str,
-    url: &Url,
-    credentials: &Credentials<'_>,
-) -> Result<Document, TransferError> {
-    let token = credentials.token().await?;
-    let request = client.get(url.clone()).bearer_auth(token.expose());
-    let response = request.send().await.map_err(unreachable_gateway)?;
-    let has_annex = response.headers().contains_key("x-trawl-annex");
-    let mut response = match response::read(response, url).await? {
-        GatewayResponse::Body { response, .. } => response,
-        GatewayResponse::Redirect { url, .. } => client.get(url).send().await.map_err(|error| {
-            TransferError::retryable(format!("the store cannot be reached: {}", describe_error(error)))
-        })?,
-    };
+async fn document_once(what: &str, gateway: &Gateway<'_>) -> Result<Document, TransferError> {
+    let Artifact {
+        mut response,
+        has_annex,
+        ..
+    } = gateway.get(what, 0).await?;
     match response.status() {
         StatusCode::OK => {}
         status if status.is_server_error() => {

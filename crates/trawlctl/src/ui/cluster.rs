@@ -105,7 +105,13 @@ impl LiveCluster {
     /// The checks of `trawlctl doctor`, and when they ended.
     pub async fn checks(&self) -> Option<Arc<(Vec<Check>, Timestamp)>> {
         let (client, namespace) = (self.connection.client(), self.connection.namespace.clone());
-        let run = |_| async { (doctor::check_all(client, namespace).await, Timestamp::now()) };
+        let proxies = self.connection.proxies.clone();
+        let run = |_| async {
+            (
+                doctor::check_all(client, namespace, proxies).await,
+                Timestamp::now(),
+            )
+        };
         self.checks.get(run).await
     }
 

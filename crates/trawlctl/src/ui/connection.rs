@@ -10,7 +10,7 @@ use trawl_kube::client::with_response_timeout;
 
 use crate::Failure;
 use crate::cli::ClusterArgs;
-use crate::connect::{Cluster, causes};
+use crate::connect::{Cluster, Proxies, causes};
 
 /// An API server that has not begun its answer by then counts as unavailable.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -23,6 +23,7 @@ const PLUGIN_RENEWAL_PAUSE: Duration = Duration::from_secs(30);
 pub struct Connection {
     pub context: String,
     pub namespace: String,
+    pub proxies: Proxies,
     /// With context and namespace as they were at the start, so that `kubectl config use-context` changes no page.
     args: ClusterArgs,
     client: Mutex<Client>,
@@ -44,6 +45,7 @@ impl Connection {
         let connection = Arc::new(Self {
             context: cluster.context.clone(),
             namespace: cluster.namespace.clone(),
+            proxies: cluster.proxies.clone(),
             args: ClusterArgs {
                 kubeconfig: args.kubeconfig.clone(),
                 context: Some(cluster.context.clone()),

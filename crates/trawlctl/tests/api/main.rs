@@ -1,5 +1,7 @@
 //! The command line against a real API server and a gateway in front of it.
 
+#[path = "../support/forward_proxy.rs"]
+mod forward_proxy;
 mod objects;
 mod tickets;
 mod ui;

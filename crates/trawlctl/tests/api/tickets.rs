@@ -1,8 +1,11 @@
 //! Downloads as the user of the kubeconfig, and what the gateway gets to see of that user.
 
 mod issuer;
+mod kubeconfig;
+mod pod;
+mod routes;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
@@ -20,6 +23,7 @@ use trawl_audit::Decision;
 use trawl_fixtures::capture::{PUBLIC_KEY, pcapng};
 use trawl_fixtures::wait;
 use trawl_testbed::command::{self, Finished};
+use trawl_testbed::gateway::tickets::{self, new_ticket};
 use trawl_testbed::gateway::{AUDIENCE, Run, Site, kubeconfig_path};
 use trawl_testbed::ui::TestUi;
 use trawl_testbed::users;
@@ -27,6 +31,7 @@ use trawl_testbed::users;
 use crate::objects::create;
 use crate::trawlctl;
 use issuer::Issuer;
+use pod::StandInPod;
 
 /// A site with tickets and the capture `good`, whose ConfigMaps name its gateway. The group `analysts` may download.
 async fn site() -> Site {
@@ -43,6 +48,16 @@ async fn site() -> Site {
     }
     users::may_get(&site.admin, &site.namespace, "analysts", "capturejobs/download").await;
     site
+}
+
+/// Replaces the entries of the ConfigMap `trawl-gateway`.
+async fn publish(site: &Site, data: Value) {
+    let map = json!({"metadata": {"name": "trawl-gateway"}, "data": data});
+    let map = serde_json::from_value(map).expect("ConfigMap");
+    let maps = Api::<ConfigMap>::namespaced(site.admin.clone(), &site.namespace);
+    maps.replace("trawl-gateway", &Default::default(), &map)
+        .await
+        .expect("ConfigMap");
 }
 
 fn as_user(site: &Site, kubeconfig: &Path, args: &[&str]) -> Command {
@@ -205,17 +220,23 @@ async fn users_of_the_api_server_download_under_their_own_names() {
         assert_eq!(sent.len(), usize::from(flags.is_empty()), "{done:?}");
         assert!(sent.iter().all(|token| token.starts_with("trawl-ticket.")));
     }
-    for (name, kubeconfig) in &users {
-        let done = download(&site, kubeconfig, &[]).await;
-        assert!(
-            done.out.contains("hash and signature verified"),
-            "{name}: {done:?}"
-        );
+    let _pod = StandInPod::as_gateway(&site, &site.gateway.url()).await;
+    let mut expected = Vec::new();
+    for route in ["at its URL", "through the API server"] {
+        for (name, kubeconfig) in &users {
+            let done = download(&site, kubeconfig, &[]).await;
+            assert!(
+                done.out.contains("hash and signature verified"),
+                "{name} {route}: {done:?}"
+            );
+            for extension in ["pcapng", "pcapng.manifest.json"] {
+                std::fs::remove_file(kubeconfig.with_extension(extension)).expect("file");
+            }
+            expected.push((name.to_string(), Decision::Allowed));
+        }
+        publish(&site, json!({})).await;
     }
-    assert_eq!(
-        recorded(&site),
-        users.map(|(name, _)| (name.to_owned(), Decision::Allowed))
-    );
+    assert_eq!(recorded(&site), expected);
     site.end().await;
 }
 
@@ -246,8 +267,10 @@ async fn user_without_the_permission_is_told_which_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ui_downloads_without_a_token() -> anyhow::Result<()> {
+async fn ui_downloads_without_a_token_or_a_url() -> anyhow::Result<()> {
     let site = site().await;
+    let _pod = StandInPod::as_gateway(&site, &site.gateway.url()).await;
+    publish(&site, json!({})).await;
     let kubeconfig = users::with_certificate(site.dir.path(), "carol", "system:masters").await;
     let ui = TestUi::start(as_user(&site, &kubeconfig, &["ui", "--no-browser"])).await?;
     ui.live("capture?name=good")
@@ -320,6 +343,8 @@ async fn doctor_fails_when_the_policy_of_tickets_is_missing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn create_downloads_the_capture_when_it_is_completed() {
     let site = site().await;
+    let _pod = StandInPod::as_gateway(&site, &site.gateway.url()).await;
+    publish(&site, json!({})).await;
     let create = |name: &str, flags: &[&str]| {
         let args = ["capture", "create", name, "--tap", "t", "--node", "n1"];
         command::run(as_user(&site, &kubeconfig_path(), &[&args, flags].concat()))

@@ -2,6 +2,9 @@
 //! written.
 
 mod connect;
+#[path = "../support/forward_proxy.rs"]
+mod forward_proxy;
+mod network;
 mod offline;
 
 use std::net::SocketAddr;
@@ -21,6 +24,8 @@ use trawl_fixtures::capture::{self, PUBLIC_KEY, pcapng, signed_json};
 use trawl_testbed::command::{self, Finished, isolated};
 
 const TOKEN: &str = "hush-hush-token";
+/// A name in the certificate of each server, which only a proxy resolves.
+const SERVER_NAME: &str = "server.trawl.test";
 
 /// The program, without the caller's kubeconfig.
 fn trawlctl() -> Command {
@@ -52,7 +57,7 @@ impl FakeServer {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let dir = tempfile::tempdir().expect("directory");
         let key = KeyPair::generate().expect("key");
-        let names = vec!["127.0.0.1".to_owned()];
+        let names = vec!["127.0.0.1".to_owned(), SERVER_NAME.to_owned()];
         let cert = CertificateParams::new(names)
             .expect("parameters")
             .self_signed(&key)
@@ -142,8 +147,13 @@ impl Attempt {
 }
 
 async fn download(gateway: &str, ca: &std::path::Path) -> Attempt {
+    download_with(gateway, ca, &[]).await
+}
+
+async fn download_with(gateway: &str, ca: &std::path::Path, environment: &[(&str, &str)]) -> Attempt {
     let dir = tempfile::tempdir().expect("directory");
     let mut command = trawlctl();
+    command.envs(environment.iter().copied());
     command.args([
         "-n",
         "trawl-system",

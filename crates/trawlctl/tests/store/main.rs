@@ -6,8 +6,8 @@ use std::process::Command;
 
 use trawl_fixtures::capture::{PUBLIC_KEY, pcapng};
 use trawl_testbed::command::{self, isolated};
-use trawl_testbed::gateway::Run;
 use trawl_testbed::gateway::s3::S3;
+use trawl_testbed::gateway::{Run, Site};
 use trawl_testbed::tcp_proxy::TcpProxy;
 
 /// The program, without the caller's kubeconfig.
@@ -48,5 +48,54 @@ async fn resumes_s3_download_with_a_new_presigned_url() {
         done.err
     );
     assert!(std::fs::read(&output).expect("file") == content);
+    site.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gateway_sends_the_bytes_of_a_store_that_the_client_cannot_use() {
+    let s3 = S3::from_env(None);
+    // Its ca.crt lacks the authority of the store.
+    let dir = tempfile::tempdir().expect("directory");
+    let site = Site::on(
+        Run::Library,
+        dir,
+        s3.config.clone(),
+        &s3.credentials("gateway"),
+        None,
+    )
+    .await;
+    site.analyst("ana").await;
+    let content = pcapng(60_000);
+    s3.ready(&site, "good", &content).await;
+    // The link to the manifest, the manifest, and the capture, which is cut once.
+    let path = TcpProxy::start(site.gateway.address, vec![None, None, Some(1_500_000)], None).await;
+
+    let output = site.dir.path().join("good.pcapng");
+    let mut command = trawlctl();
+    command.args([
+        "-n",
+        &site.namespace,
+        "capture",
+        "download",
+        "good",
+        "--token-stdin",
+    ]);
+    command.args(["--manifest-key", PUBLIC_KEY, "--gateway", &path.url(), "--ca"]);
+    command.arg(&site.certificates.ca).arg("-o").arg(&output);
+    let done = command::run_with_input(command, &site.token("ana").await).await;
+    assert!(done.code == 0 && done.err.contains("resuming at"), "{done:?}");
+    assert_eq!(
+        done.err.matches("asking the gateway for the bytes").count(),
+        1,
+        "{done:?}"
+    );
+    assert!(std::fs::read(&output).expect("file") == content);
+    let records = site.gateway.sink.records();
+    let parts = Vec::from_iter(
+        records
+            .iter()
+            .filter_map(|record| record.entry.message.split(' ').next()),
+    );
+    assert_eq!(parts, ["manifest", "manifest", "download", "download"]);
     site.end().await;
 }

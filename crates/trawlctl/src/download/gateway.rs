@@ -1,0 +1,159 @@
+//! Gets the files of one capture, on a way that works from this machine.
+//!
+//! The way that worked is kept for the further requests. The manifest is fetched first, so a link that cannot be followed
+//! is found out before the ledger records a download of the capture.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use http::{HeaderMap, HeaderValue, StatusCode, header};
+use reqwest::{Response, Url};
+
+use super::CaptureRef;
+use super::credentials::Credentials;
+use super::endpoint::Routes;
+use super::response::{self, GatewayResponse, TransferError};
+use super::route::Route;
+use crate::Failure;
+use crate::progress::Progress;
+
+/// The response of the gateway or the store that has the bytes, and what the gateway says about them.
+pub struct Artifact {
+    pub response: Response,
+    pub sha256: Option<String>,
+    pub has_annex: bool,
+}
+
+pub struct Gateway<'a> {
+    routes: Routes,
+    namespace: String,
+    partial: bool,
+    credentials: Credentials<'a>,
+    progress: &'a Progress,
+    prefers_second_route: AtomicBool,
+    link_has_failed: AtomicBool,
+}
+
+impl<'a> Gateway<'a> {
+    pub fn new(
+        routes: Routes,
+        capture: &CaptureRef<'_>,
+        credentials: Credentials<'a>,
+        progress: &'a Progress,
+    ) -> Self {
+        Self {
+            routes,
+            namespace: capture.namespace.into(),
+            partial: capture.partial,
+            credentials,
+            progress,
+            prefers_second_route: AtomicBool::new(false),
+            link_has_failed: AtomicBool::new(false),
+        }
+    }
+
+    /// Asks for the file `leaf` from the byte `from` on, and follows a link to the store. The token goes to the gateway alone.
+    pub async fn get(&self, leaf: &str, from: u64) -> Result<Artifact, TransferError> {
+        loop {
+            let response = self.ask(leaf, from).await?;
+            let has_annex = response.headers().contains_key("x-trawl-annex");
+            let (response, sha256) = match response::read(response).await? {
+                GatewayResponse::Body { response, sha256 } => (Ok(response), sha256),
+                GatewayResponse::Redirect { url, sha256 } => (self.follow(url, from).await, sha256),
+            };
+            match response {
+                Ok(response) => {
+                    return Ok(Artifact {
+                        response,
+                        sha256,
+                        has_annex,
+                    });
+                }
+                // A gateway of an earlier release answers with a link again.
+                Err(error) if self.link_has_failed.swap(true, Ordering::Relaxed) => return Err(error),
+                Err(error) => {
+                    let failure = error.failure();
+                    self.progress
+                        .note(&format!("{failure}; asking the gateway for the bytes"));
+                }
+            }
+        }
+    }
+
+    async fn follow(&self, link: Result<Url, Failure>, from: u64) -> Result<Response, TransferError> {
+        let response = self.routes.store.get(link?, range(from)).await;
+        let response = response
+            .map_err(|failure| TransferError::retryable(format!("the store cannot be reached: {failure}")))?;
+        // A bucket policy may allow requests from the network of the cluster only.
+        if response.status() == StatusCode::FORBIDDEN {
+            let failure = Failure::new(format!("the store answered {}", response.status()));
+            return Err(failure
+                .hint("try again; if it stays, tell the administrator")
+                .into());
+        }
+        Ok(response)
+    }
+
+    /// Tries the route that worked last, and then the other one.
+    async fn ask(&self, leaf: &str, from: u64) -> Result<Response, TransferError> {
+        let Routes { first, second, .. } = &self.routes;
+        let Some(second) = second else {
+            return self.ask_on(first, leaf, from).await?;
+        };
+        let (preferred, other) = match self.prefers_second_route.load(Ordering::Relaxed) {
+            true => (second, first),
+            false => (first, second),
+        };
+        let error = match self.ask_on(preferred, leaf, from).await? {
+            Ok(response) => return Ok(response),
+            Err(error) => error,
+        };
+        self.progress
+            .note(&format!("{}; trying {other}", error.failure()));
+        match self.ask_on(other, leaf, from).await? {
+            Ok(response) => {
+                self.prefers_second_route.fetch_xor(true, Ordering::Relaxed);
+                Ok(response)
+            }
+            // A route that is refused for good must not end the retries on the other one.
+            Err(TransferError::Final(refusal)) => {
+                self.progress.note(&refusal.to_string());
+                Err(error)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The outer error is that of the token, the inner one that of the route.
+    async fn ask_on(
+        &self,
+        route: &Route,
+        leaf: &str,
+        from: u64,
+    ) -> Result<Result<Response, TransferError>, TransferError> {
+        let token = self.credentials.token().await?;
+        // Where the gateway is not exposed, the store seldom is.
+        let stream = matches!(route, Route::ApiServer { .. }) || self.link_has_failed.load(Ordering::Relaxed);
+        let query = match (self.partial, stream) {
+            (true, true) => Some("partial=true&stream=true"),
+            (true, false) => Some("partial=true"),
+            (false, true) => Some("stream=true"),
+            (false, false) => None,
+        };
+        let name = &self.credentials.capture;
+        let path = [
+            "api",
+            "v1",
+            "namespaces",
+            &self.namespace,
+            "capturejobs",
+            name,
+            leaf,
+        ];
+        Ok(route.get(&path, query, range(from), Some(&token)).await)
+    }
+}
+
+fn range(from: u64) -> HeaderMap {
+    let value = HeaderValue::try_from(format!("bytes={from}-")).ok();
+    HeaderMap::from_iter(value.filter(|_| from > 0).map(|value| (header::RANGE, value)))
+}

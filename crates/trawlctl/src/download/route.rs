@@ -1,0 +1,192 @@
+//! The two ways to the gateway: to its URL, and through the service proxy of the API server.
+//!
+//! The API server authenticates the request and removes the user's credential before it passes the request on. So the
+//! token for the gateway travels in a header of its own.
+
+use std::fmt;
+
+use futures::stream::try_unfold;
+use futures::{StreamExt, TryStream};
+use http::{HeaderMap, HeaderValue, Request, StatusCode, header};
+use http_body_util::BodyExt;
+use kube::client::Body;
+use reqwest::{Response, Url};
+use tokio::time::timeout;
+use tower::BoxError;
+use trawl_artifact::text::clean;
+use trawl_ticket::AUTHORIZATION_HEADER;
+
+use super::https::{Https, READ_TIMEOUT};
+use super::response::{self, REQUEST_ID, TransferError};
+use super::token::Token;
+use crate::Failure;
+use crate::connect::{NoRetry, causes};
+
+/// Scheme, Service and port, as the Role `trawl-download-tickets` names them.
+const SERVICE: &str = "https:trawl-gateway:https";
+
+pub enum Route {
+    Direct {
+        url: Url,
+        https: Https,
+        /// Whether the user named the URL. Then whatever answers there is taken for the gateway.
+        is_from_flag: bool,
+    },
+    ApiServer {
+        client: kube::Client,
+        namespace: String,
+    },
+}
+
+impl fmt::Display for Route {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Direct { url, .. } => url.fmt(f),
+            Self::ApiServer { .. } => f.write_str("the API server"),
+        }
+    }
+}
+
+impl Route {
+    /// The response of the gateway to a GET request, whatever its status. `Err` when the gateway was not reached.
+    pub async fn get(
+        &self,
+        path: &[&str],
+        query: Option<&str>,
+        mut headers: HeaderMap,
+        token: Option<&Token>,
+    ) -> Result<Response, TransferError> {
+        if let Some(token) = token {
+            let mut value = HeaderValue::try_from(format!("Bearer {}", token.expose()))
+                .map_err(|_| Failure::new("the token cannot be sent in a header"))?;
+            value.set_sensitive(true);
+            match self {
+                Self::Direct { .. } => headers.insert(header::AUTHORIZATION, value),
+                Self::ApiServer { .. } => headers.insert(AUTHORIZATION_HEADER, value),
+            };
+        }
+        match self {
+            Self::Direct {
+                url,
+                https,
+                is_from_flag,
+            } => {
+                let problem = match https.get(join(url, path, query), headers).await {
+                    Ok(response) if *is_from_flag || is_from_gateway(&response) => return Ok(response),
+                    Ok(response) => format!("it answers {}, and is no Trawl gateway", response.status()),
+                    Err(failure) => failure.to_string(),
+                };
+                let settings = match is_from_flag {
+                    true => "--gateway and --gateway-ca",
+                    false => "url and ca.crt in the ConfigMap trawl-gateway",
+                };
+                let failure = Failure::new(format!("the gateway cannot be reached at {url}: {problem}"))
+                    .hint(format!(
+                        "check {settings}, and that this machine may connect to it"
+                    ));
+                Err(TransferError::Retryable { failure, wait: None })
+            }
+            Self::ApiServer { client, namespace } => {
+                let proxy = ["api", "v1", "namespaces", namespace, "services", SERVICE, "proxy"];
+                through_api_server(client, &[&proxy, path].concat(), query, headers).await
+            }
+        }
+    }
+}
+
+/// The gateway names each request, and servers on the way to it do not.
+fn is_from_gateway(response: &Response) -> bool {
+    response.headers().contains_key(REQUEST_ID)
+}
+
+/// Appends `path` to `base`, each part escaped into one segment.
+fn join(base: &Url, path: &[&str], query: Option<&str>) -> Url {
+    let mut url = base.clone();
+    if let Ok(mut segments) = url.path_segments_mut() {
+        segments.pop_if_empty().extend(path);
+    }
+    url.set_query(query);
+    url
+}
+
+async fn through_api_server(
+    client: &kube::Client,
+    path: &[&str],
+    query: Option<&str>,
+    headers: HeaderMap,
+) -> Result<Response, TransferError> {
+    // The client adds the address of the API server.
+    const ORIGIN: &str = "https://kubernetes";
+    let url = join(&Url::parse(ORIGIN).expect("a URL"), path, query);
+    let request = Request::get(&url.as_str()[ORIGIN.len()..]).extension(NoRetry);
+    let mut request = request
+        .body(Body::empty())
+        .map_err(|error| Failure::new(format!("cannot make a request: {error}")))?;
+    *request.headers_mut() = headers;
+    let response = match timeout(READ_TIMEOUT, client.send(request)).await {
+        Ok(Ok(response)) => response,
+        Ok(Err(error)) => return Err(not_reached(None, &causes(&error), None)),
+        Err(_) => return Err(not_reached(None, "timed out", None)),
+    };
+    let response = Response::from(response.map(|body| reqwest::Body::wrap_stream(with_read_timeout(body))));
+    if is_from_gateway(&response) {
+        return Ok(response);
+    }
+    let (status, wait) = (response.status(), response::retry_after(&response));
+    let body = response::error_body(response).await.unwrap_or_default();
+    let body: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+    let message = body["message"]
+        .as_str()
+        .map_or_else(|| status.to_string(), |text| clean(text, 512));
+    Err(not_reached(Some(status), &message, wait))
+}
+
+fn not_reached(
+    status: Option<StatusCode>,
+    problem: &str,
+    wait: Option<std::time::Duration>,
+) -> TransferError {
+    let failure = Failure::new(format!(
+        "the gateway cannot be reached through the API server: {problem}"
+    ));
+    let hint = match status.map(|status| status.as_u16()) {
+        Some(401) => "the API server did not accept your credentials; check the kubeconfig",
+        Some(403) => {
+            "check the namespace (-n), and ask the administrator whether the Role and RoleBinding trawl-download-tickets \
+             are of this version; until then give --gateway URL and --gateway-ca FILE"
+        }
+        Some(404) => "check that Trawl is installed in this namespace, or choose another with -n NAME",
+        _ => {
+            let hint = "check that the gateway is ready, and that the API server may connect to port 8443 of its pods; \
+                        or give --gateway URL and --gateway-ca FILE";
+            return TransferError::Retryable {
+                failure: failure.hint(hint),
+                wait,
+            };
+        }
+    };
+    failure.hint(hint).into()
+}
+
+/// The client of the API server has no such timeout, because a watch may be silent.
+fn with_read_timeout(body: Body) -> impl TryStream<Ok = axum::body::Bytes, Error = BoxError> {
+    try_unfold(body.into_data_stream(), async |mut chunks| {
+        let chunk = timeout(READ_TIMEOUT, chunks.next()).await?.transpose()?;
+        Ok(chunk.map(|chunk| (chunk, chunks)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_escaped_into_one_path_segment_each() {
+        let base = Url::parse("https://g/trawl/").expect("base");
+        let url = join(&base, &["capturejobs", "a/../b?c", "download"], None);
+        assert_eq!(
+            url.as_str(),
+            "https://g/trawl/capturejobs/a%2F..%2Fb%3Fc/download"
+        );
+    }
+}
