@@ -131,6 +131,10 @@ async fn start_program(
         .env("RUST_LOG", "trace")
         .stdout(Stdio::null())
         .stderr(std::fs::File::create(&log).expect("log"));
+    // A cluster may inject a proxy into every pod. Only requests to an S3 store may use it.
+    if config["store"]["backend"].get("directory").is_some() {
+        command.env("HTTPS_PROXY", format!("http://{}", unique::address()));
+    }
     let mut child = KillOnDrop::spawn(&mut command);
     let read = async || {
         let text = std::fs::read_to_string(&log).unwrap_or_default();

@@ -12,16 +12,25 @@ use trawl_testbed::{capture_files, users};
 
 use crate::support::*;
 
-/// The name of the gateway in its ConfigMap is known inside the cluster only, so this adds its address.
+/// The name of the gateway in its ConfigMap is known inside the cluster only, so this goes through the API server.
 async fn trawlctl(cluster: &Cluster, kubeconfig: &Path, args: &[&str]) -> Finished {
     let mut command = isolated(&cluster.trawlctl.to_string_lossy());
     command
         .env("KUBECONFIG", kubeconfig)
         .current_dir(kubeconfig.with_file_name(""));
     command.args(["-n", NAMESPACE, "capture"]).args(args);
+    // A proxy that refuses connections keeps that name from the resolver of this machine.
+    let api_server = kube::config::Kubeconfig::read_from(kubeconfig).expect("kubeconfig");
+    let api_server = api_server.clusters[0]
+        .cluster
+        .as_ref()
+        .and_then(|cluster| cluster.server.as_ref());
     command
-        .args(["--gateway", &cluster.gateway_url, "--gateway-ca"])
-        .arg(&cluster.gateway_ca);
+        .env("HTTPS_PROXY", trawl_fixtures::unique::address().to_string())
+        .env(
+            "NO_PROXY",
+            api_server.expect("server").trim_start_matches("https://"),
+        );
     command::run(command).await
 }
 
