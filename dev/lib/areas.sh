@@ -129,7 +129,7 @@ area_switch() {
 
 area_hubble() {
   set_up "hubble: programs" need_tools hubble-relay hubble-peer
-  run_step hubble nextest --profile servers --test hubble relay::
+  run_step hubble nextest --profile servers --test hubble -- --skip agent::
 }
 
 area_cilium() {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use trawl_events::event::{Event, REPLAY_BOUND};
 use trawl_events::gap::{Gap, GapCause};
 
-use crate::relay::Nodes;
+use crate::nodes::Nodes;
 
 /// Covers flows that Relay had not passed on yet, and clocks that differ.
 const MIN_OVERLAP: Duration = Duration::from_secs(30);

@@ -9,16 +9,18 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use trawl_events::event::Event;
 use trawl_events::gap::{Gap, GapCause};
+use trawl_events::hubble::node_name;
 
+use crate::nodes::{self, Nodes};
 use crate::proto::{self, FlowsResponse};
-use crate::relay::{Nodes, Relay, RelayError};
+use crate::relay::{Relay, RelayError};
 use crate::{Cursor, RelayConfig, flow};
 
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// A stream says nothing of nodes that come back, so Relay is asked for them.
 const NODES_INTERVAL: Duration = Duration::from_secs(3);
-/// A stream that has neither flows nor an answer about the nodes for so long is replaced. TCP keepalive does not end a
+/// A stream that has neither flows nor any answer of Relay for so long is replaced. TCP keepalive does not end a
 /// connection with unacknowledged requests.
 const MAX_SILENCE: Duration = Duration::from_secs(20);
 
@@ -29,7 +31,7 @@ pub enum Update {
     /// A drop from before the cursor. It only counts towards thresholds.
     Replayed(Box<Event>),
     Gap(Gap),
-    /// The nodes whose drops arrive, or why none do.
+    /// The nodes whose drops arrive, or why that is not known.
     Connection(Result<BTreeSet<String>, String>),
     /// Where to resume once all earlier updates are processed.
     Cursor(Cursor),
@@ -81,56 +83,75 @@ impl Follower {
     /// Reads one stream. Succeeds when another one must be opened at once.
     async fn stream(&mut self, config: &RelayConfig, window: Duration) -> Result<(), RelayError> {
         let mut relay = Relay::connect(config).await?;
-        let mut nodes = match relay.nodes().await {
+        let listed = match relay.nodes().await {
             // One agent that hangs must not hide the drops of the others.
-            Err(RelayError::TimedOut(_)) => Nodes::new(),
-            nodes => nodes?,
+            Err(RelayError::NodesUnknown(why)) => Err(why),
+            nodes => Ok(nodes?),
         };
+        let mut listed_at = Instant::now();
         let (resumed, now) = (self.cursor.clone(), Timestamp::now());
         let mut responses = relay.follow_drops(resumed.since(window, now)).await?;
-        self.is_streaming = !nodes.is_empty();
-        if self.is_streaming {
-            // Checks for gaps after opening the stream, so that no overwrite in between is missed.
-            for gap in resumed.gaps(&nodes, &relay.oldest_flows().await.unwrap_or_default(), now) {
-                self.send(Update::Gap(gap)).await;
+        self.is_streaming = !listed.as_ref().is_ok_and(Nodes::is_empty);
+        match &listed {
+            // The watermarks stay, so the first stream with known nodes checks for gaps.
+            Err(why) => self.send(Update::Connection(Err(why.to_string()))).await,
+            Ok(nodes) if nodes.is_empty() => {}
+            Ok(nodes) => {
+                // Checks for gaps after opening the stream, so that no overwrite in between is missed.
+                for gap in resumed.gaps(nodes, &relay.oldest_flows().await.unwrap_or_default(), now) {
+                    self.send(Update::Gap(gap)).await;
+                }
+                self.send(Update::Connection(Ok(nodes.keys().cloned().collect())))
+                    .await;
             }
-            self.send(Update::Connection(Ok(nodes.keys().cloned().collect())))
-                .await;
         }
 
-        let (mut polls, mut heard_at) = (JoinSet::new(), Instant::now());
+        let mut nodes = listed.unwrap_or_default();
+        let (mut polls, mut heard_at, mut are_nodes_known) = (JoinSet::new(), Instant::now(), true);
         loop {
             if polls.is_empty() {
-                polls.spawn(poll_nodes(relay.clone()));
+                polls.spawn(poll_nodes(relay.clone(), listed_at));
             }
             tokio::select! {
                 // Watermarks advance only while no flow waits.
                 biased;
-                response = responses.message() => self.receive(response?.ok_or(RelayError::Ended)?, &resumed).await,
-                Some(Ok((asked_at, polled))) = polls.join_next() => match polled {
-                    Ok(current) if has_new_node(&nodes, &current) => return Ok(()),
-                    Ok(current) => {
-                        nodes = current;
-                        self.cursor.advance(&nodes, asked_at);
-                        self.send(Update::Connection(Ok(nodes.keys().cloned().collect()))).await;
-                        self.send(Update::Cursor(self.cursor.clone())).await;
+                response = responses.message() => {
+                    let interrupted = self.receive(response?.ok_or(RelayError::Ended)?, &relay, &resumed).await;
+                    if !are_nodes_known {
+                        // No list shows that they were gone.
+                        nodes.retain(|name, _| !interrupted.contains(name));
                     }
-                    Err(error @ RelayError::TimedOut(_)) if heard_at.elapsed() < MAX_SILENCE => {
-                        self.send(Update::Connection(Err(error.to_string()))).await;
-                        continue;
+                }
+                Some(Ok(poll)) = polls.join_next() => {
+                    are_nodes_known = poll.nodes.is_ok();
+                    match poll.nodes {
+                        Ok(current) => {
+                            let uninterrupted = nodes::uninterrupted(&nodes, &current, poll.since_last_list);
+                            self.cursor.advance(&uninterrupted, poll.asked_at);
+                            if uninterrupted.len() < current.len() {
+                                return Ok(());
+                            }
+                            (nodes, listed_at) = (current, Instant::now());
+                            self.send(Update::Connection(Ok(nodes.keys().cloned().collect()))).await;
+                            self.send(Update::Cursor(self.cursor.clone())).await;
+                        }
+                        Err(RelayError::NodesUnknown(why)) => self.send(Update::Connection(Err(why.to_string()))).await,
+                        Err(error @ RelayError::TimedOut(_)) if heard_at.elapsed() < MAX_SILENCE => {
+                            self.send(Update::Connection(Err(error.to_string()))).await;
+                            continue;
+                        }
+                        Err(error) => return Err(error),
                     }
-                    Err(error) => return Err(error),
-                },
+                }
             }
             heard_at = Instant::now();
         }
     }
 
-    async fn receive(&mut self, response: FlowsResponse, resumed: &Cursor) {
-        if let Some(event) = response
-            .flow
-            .and_then(|flow| flow::to_event(flow, Timestamp::now()))
-        {
+    /// Returns the nodes whose streams were interrupted.
+    async fn receive(&mut self, response: FlowsResponse, relay: &Relay, resumed: &Cursor) -> Vec<String> {
+        let flow = response.flow.filter(|flow| relay.is_local(&flow.node_name));
+        if let Some(event) = flow.and_then(|flow| flow::to_event(flow, Timestamp::now())) {
             self.cursor.pass(&event);
             let update = if resumed.has_passed(&event) {
                 Update::Replayed
@@ -138,19 +159,23 @@ impl Follower {
                 Update::Drop
             };
             self.send(update(Box::new(event))).await;
-        } else if let Some(lost) = response.lost_events {
+        } else if let Some(lost) = response
+            .lost_events
+            .filter(|_| relay.is_local(&response.node_name))
+        {
             let message = format!("Hubble lost {} events on node {}", lost.count, response.node_name);
             self.gap(GapCause::LostEvents, message).await;
-        } else if let Some(status) = response
+        }
+        let failed = response
             .node_status
-            .filter(|status| status.state == proto::NODE_ERROR)
-        {
-            let message = format!(
-                "the stream of node {} was interrupted",
-                status.node_names.join(", ")
-            );
+            .filter(|status| status.state == proto::NODE_ERROR);
+        let mut names = failed.unwrap_or_default().node_names;
+        names.retain(|name| relay.is_local(name));
+        if !names.is_empty() {
+            let message = format!("the stream of node {} was interrupted", names.join(", "));
             self.gap(GapCause::Interrupted, message).await;
         }
+        names.iter().map(|name| node_name(name).into()).collect()
     }
 
     async fn gap(&self, cause: GapCause, message: String) {
@@ -163,19 +188,18 @@ impl Follower {
     }
 }
 
-async fn poll_nodes(mut relay: Relay) -> (Timestamp, Result<Nodes, RelayError>) {
-    sleep(NODES_INTERVAL).await;
-    (Timestamp::now(), relay.nodes().await)
+/// One request for the nodes.
+struct Poll {
+    asked_at: Timestamp,
+    since_last_list: Duration,
+    nodes: Result<Nodes, RelayError>,
 }
 
-/// Whether a node has come, has restarted, or has its first events. A stream that reached an agent with fewer than two
-/// events stays silent until the agent's ring has turned once (Cilium 1.20).
-fn has_new_node(before: &Nodes, current: &Nodes) -> bool {
-    current.iter().any(|(name, node)| {
-        before.get(name).is_none_or(|old| {
-            let has_restarted =
-                Duration::from_nanos(node.uptime_ns.saturating_sub(old.uptime_ns)) < NODES_INTERVAL * 9 / 10;
-            has_restarted || (old.num_flows < 2 && node.num_flows >= 2)
-        })
-    })
+async fn poll_nodes(mut relay: Relay, listed_at: Instant) -> Poll {
+    sleep(NODES_INTERVAL).await;
+    Poll {
+        asked_at: Timestamp::now(),
+        since_last_list: listed_at.elapsed(),
+        nodes: relay.nodes().await,
+    }
 }

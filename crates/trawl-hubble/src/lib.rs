@@ -4,6 +4,7 @@
 mod cursor;
 pub mod flow;
 mod follow;
+mod nodes;
 mod relay;
 
 #[allow(
@@ -14,6 +15,7 @@ mod relay;
     reason = "generated"
 )]
 mod proto {
+    tonic::include_proto!("grpc.health.v1");
     tonic::include_proto!("observer");
 
     /// Values of `Node::state` and `NodeStatus::state`.

@@ -1,4 +1,4 @@
-//! The connection to Relay, and its three requests.
+//! The connection to Relay, and its requests.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -11,6 +11,8 @@ use tonic::{Code, Status, Streaming};
 use trawl_events::hubble::{TYPE_DROP, VERDICT_DROPPED, node_name};
 
 use crate::flow::{from_proto_time, to_proto_time};
+use crate::nodes::{self, Nodes, NodesUnknown};
+use crate::proto::health_client::HealthClient;
 use crate::proto::observer_client::ObserverClient;
 use crate::proto::{self, FlowsRequest, FlowsResponse};
 
@@ -25,6 +27,8 @@ pub struct RelayConfig {
     pub server_name: String,
     /// Has `ca.crt`, and for mutual TLS `tls.crt` and `tls.key`. Read for every connection.
     pub tls_directory: PathBuf,
+    /// The name of this cluster. With Cluster Mesh, Relay also has the nodes of the others.
+    pub cluster: Option<String>,
 }
 
 /// Why no flows arrive.
@@ -36,10 +40,12 @@ pub(crate) enum RelayError {
     Connect(#[from] tonic::transport::Error),
     #[error("{}", explain(.0))]
     Status(#[from] Status),
-    #[error("timed out: Hubble Relay or one of its nodes does not answer; check `hubble list nodes`")]
+    #[error("timed out: Hubble Relay does not answer; check its pod and the NetworkPolicy")]
     TimedOut(#[from] tokio::time::error::Elapsed),
     #[error("Hubble Relay ended the stream, as it does without any node; check `hubble list nodes`")]
     Ended,
+    #[error(transparent)]
+    NodesUnknown(#[from] NodesUnknown),
 }
 
 fn cause(error: &dyn Error) -> String {
@@ -62,11 +68,13 @@ fn explain(status: &Status) -> String {
     }
 }
 
-/// The nodes that Relay is connected to, by name.
-pub(crate) type Nodes = BTreeMap<String, proto::Node>;
-
 #[derive(Clone)]
-pub(crate) struct Relay(ObserverClient<Channel>);
+pub(crate) struct Relay {
+    observer: ObserverClient<Channel>,
+    /// Shares the connection of `observer`.
+    health: HealthClient<Channel>,
+    cluster: Option<String>,
+}
 
 impl Relay {
     pub async fn connect(config: &RelayConfig) -> Result<Self, RelayError> {
@@ -78,21 +86,31 @@ impl Relay {
         if config.url.scheme_str() == Some("https") {
             endpoint = endpoint.tls_config(tls(&config.tls_directory)?.domain_name(&config.server_name))?;
         }
-        Ok(Self(ObserverClient::new(
-            tokio::time::timeout(TIMEOUT, endpoint.connect()).await??,
-        )))
+        let channel = tokio::time::timeout(TIMEOUT, endpoint.connect()).await??;
+        Ok(Self {
+            observer: ObserverClient::new(channel.clone()),
+            health: HealthClient::new(channel),
+            cluster: config.cluster.clone(),
+        })
     }
 
+    /// Whether a node name of Hubble is of this cluster.
+    pub fn is_local(&self, node: &str) -> bool {
+        nodes::is_local(node, self.cluster.as_deref())
+    }
+
+    /// Relay asks every node for this and has no deadline, so one node that has lost power blocks the answer until TCP gives
+    /// up. The health service asks no node, which tells that case from a dead Relay.
     pub async fn nodes(&mut self) -> Result<Nodes, RelayError> {
-        let response = tokio::time::timeout(TIMEOUT, self.0.get_nodes(proto::NodesRequest {})).await??;
-        let connected = response
-            .into_inner()
-            .nodes
-            .into_iter()
-            .filter(|node| node.state == proto::NODE_CONNECTED);
-        Ok(connected
-            .map(|node| (node_name(&node.name).into(), node))
-            .collect())
+        let listed = tokio::time::timeout(TIMEOUT, self.observer.get_nodes(proto::NodesRequest {}));
+        let Ok(response) = listed.await else {
+            tokio::time::timeout(TIMEOUT, self.health.check(proto::HealthRequest {})).await??;
+            return Err(NodesUnknown::Unanswered.into());
+        };
+        Ok(nodes::select(
+            response?.into_inner().nodes,
+            self.cluster.as_deref(),
+        )?)
     }
 
     /// The time of the oldest flow of any kind that each node still has.
@@ -103,10 +121,13 @@ impl Relay {
                 first: true,
                 ..FlowsRequest::default()
             };
-            let (mut responses, mut oldest) =
-                (self.0.get_flows(request).await?.into_inner(), BTreeMap::new());
+            let (mut responses, mut oldest) = (
+                self.observer.get_flows(request).await?.into_inner(),
+                BTreeMap::new(),
+            );
             while let Some(response) = responses.message().await? {
-                let time = response.flow.and_then(|flow| from_proto_time(flow.time));
+                let flow = response.flow.filter(|_| self.is_local(&response.node_name));
+                let time = flow.and_then(|flow| from_proto_time(flow.time));
                 oldest.extend(time.map(|time| (node_name(&response.node_name).into(), time)));
             }
             Ok(oldest)
@@ -126,7 +147,7 @@ impl Relay {
             since: Some(to_proto_time(since)),
             first: false,
         };
-        Ok(tokio::time::timeout(TIMEOUT, self.0.get_flows(request))
+        Ok(tokio::time::timeout(TIMEOUT, self.observer.get_flows(request))
             .await??
             .into_inner())
     }

@@ -29,12 +29,18 @@ impl TestHubble {
 
     /// One that ends when it is dropped. Tests that run side by side have different numbers.
     pub async fn start(number: u8) -> Result<Self> {
+        Self::start_with(number, "").await
+    }
+
+    /// The same with options of `dev/hubble up`.
+    pub async fn start_with(number: u8, options: &str) -> Result<Self> {
         let new = Self {
             name: format!("relay{number}"),
             address: format!("127.42.45.{number}"),
             is_own: true,
         };
-        new.run(&format!("up --address {}", new.address)).await?;
+        new.run(&format!("up --address {} {options}", new.address))
+            .await?;
         Ok(new)
     }
 

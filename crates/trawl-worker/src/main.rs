@@ -42,6 +42,9 @@ struct Flags {
     /// Directory with Relay's ca.crt, and for mutual TLS tls.crt and tls.key; read for every connection
     #[arg(long, default_value = "/hubble")]
     hubble_tls_dir: PathBuf,
+    /// Name of this cluster in a Cluster Mesh. Drops on the nodes of other clusters are then ignored
+    #[arg(long, env = "HUBBLE_CLUSTER", value_name = "NAME")]
+    hubble_cluster: Option<String>,
     /// Name of this replica in the leader election
     #[arg(long, env = "POD_NAME")]
     identity: String,
@@ -78,6 +81,7 @@ async fn main() -> anyhow::Result<()> {
         url,
         server_name: flags.hubble_server_name,
         tls_directory: flags.hubble_tls_dir,
+        cluster: flags.hubble_cluster,
     });
     let timing = Timing::default();
     let worker = Worker::new(relay, timing, &metrics);

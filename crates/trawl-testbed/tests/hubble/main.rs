@@ -1,6 +1,7 @@
 //! The worker's client against Cilium's own Relay: `dev/test hubble`, and with a real agent `dev/test cilium`.
 
 mod agent;
+mod nodes;
 mod relay;
 
 use std::time::Duration;
@@ -69,5 +70,6 @@ fn config(url: &str, tls_directory: &str) -> Result<RelayConfig> {
         url: url.parse()?,
         server_name: "instance.hubble-relay.cilium.io".into(),
         tls_directory: tls_directory.into(),
+        cluster: None,
     })
 }

@@ -8,7 +8,7 @@ use trawl_testbed::hubble::TestHubble;
 
 use super::*;
 
-async fn config_of(hubble: &TestHubble) -> Result<RelayConfig> {
+pub async fn config_of(hubble: &TestHubble) -> Result<RelayConfig> {
     let settings = hubble.run("env").await?;
     let tls = settings
         .lines()
@@ -24,7 +24,7 @@ async fn connected(number: u8) -> Result<(TestHubble, Client)> {
     Ok((hubble, client))
 }
 
-async fn expect_drop(client: &mut Client, source_port: u16) -> Result<Event> {
+pub async fn expect_drop(client: &mut Client, source_port: u16) -> Result<Event> {
     let event = client.wait_drop().await?;
     let flow = event.flow.as_ref().context("no flow")?.to_string();
     ensure!(
@@ -109,11 +109,10 @@ async fn stream_to_a_restarted_agent_does_not_stay_silent() -> Result<()> {
 #[tokio::test]
 async fn frozen_relay_is_not_connected() -> Result<()> {
     let (hubble, mut client) = connected(5).await?;
-    let relay = trawl_testbed::node::processes("hubble-relay", &hubble.address)[0].pid;
-    trawl_testbed::node::signal(relay, "STOP")?;
+    hubble.run("stop relay").await?;
     client.wait("does not answer").await?;
     hubble.deny(1, 1, Ingress).await?;
-    trawl_testbed::node::signal(relay, "CONT")?;
+    hubble.run("cont relay").await?;
     expect_drop(&mut client, 1).await.map(drop)
 }
 

@@ -3,11 +3,14 @@
 package main
 
 import (
+	"cmp"
 	"flag"
 	"log"
 	"log/slog"
 	"net"
 	"net/http"
+	"path"
+	"strings"
 
 	"github.com/cilium/cilium/pkg/hubble/container"
 	"github.com/cilium/cilium/pkg/hubble/defaults"
@@ -23,21 +26,43 @@ import (
 	"github.com/cilium/cilium/pkg/node"
 	"github.com/cilium/cilium/pkg/node/addressing"
 	nodes "github.com/cilium/cilium/pkg/node/types"
+	"github.com/cilium/cilium/pkg/option"
 )
 
-// onlyNode tells Relay of this node.
-type onlyNode nodes.Node
+// knownNodes tells Relay of the nodes.
+type knownNodes []nodes.Node
 
-func (n onlyNode) Subscribe(handler node.Handler) { handler.NodeAdd(nodes.Node(n)) }
-func (n onlyNode) Unsubscribe(node.Handler)       {}
+func (known knownNodes) Subscribe(handler node.Handler) {
+	for _, n := range known {
+		handler.NodeAdd(n)
+	}
+}
+
+func (knownNodes) Unsubscribe(node.Handler) {}
+
+// newNode takes a name of the form NODE or CLUSTER/NODE.
+func newNode(name, address string) nodes.Node {
+	cluster, name := path.Split(name)
+	return nodes.Node{
+		Name:        name,
+		Cluster:     cmp.Or(strings.TrimSuffix(cluster, "/"), "default"),
+		IPAddresses: []nodes.Address{{Type: addressing.NodeInternalIP, IP: net.ParseIP(address)}},
+	}
+}
 
 func main() {
 	address := flag.String("address", "127.0.0.1", "serves Hubble on port 4244 and the datapath on port 4246")
-	name := flag.String("node", "node-1", "name of the node")
+	name := flag.String("node", "node-1", "name of the node, or CLUSTER/NODE")
+	other := flag.String("other", "", "NAME=IP of another node that Relay is told of")
 	quiet := flag.Bool("quiet", false, "has no events before the first drop, as an agent that has just started")
 	flag.Parse()
 
-	nodes.SetName(*name)
+	known := knownNodes{newNode(*name, *address)}
+	if name, address, found := strings.Cut(*other, "="); found {
+		known = append(known, newNode(name, address))
+	}
+	nodes.SetName(known[0].Name)
+	option.Config.ClusterName = known[0].Cluster
 	logger, pods := slog.Default(), &pods{}
 	decoder, err := parser.New(logger, pods, nil, nil, pods, nil, nil, nil)
 	exitOn(err)
@@ -48,20 +73,19 @@ func main() {
 	exitOn(err)
 	go ring.Start()
 
-	self := onlyNode{Name: *name, IPAddresses: []nodes.Address{{Type: addressing.NodeInternalIP, IP: net.ParseIP(*address)}}}
 	hubble, err := server.NewServer(logger,
 		serveroption.WithTCPListener(*address+":4244"),
 		serveroption.WithInsecure(),
 		serveroption.WithObserverService(ring),
-		serveroption.WithPeerService(peer.NewService(self, serviceoption.WithoutTLSInfo())))
+		serveroption.WithPeerService(peer.NewService(known, serviceoption.WithoutTLSInfo())))
 	exitOn(err)
 
-	path := &datapath{monitor.NewConsumer(ring, defaults.LostEventSendInterval), pods}
+	drops := &datapath{monitor.NewConsumer(ring, defaults.LostEventSendInterval), pods}
 	if !*quiet {
-		path.otherEvents()
+		drops.otherEvents()
 	}
 	go func() { exitOn(hubble.Serve()) }()
-	exitOn(http.ListenAndServe(*address+":4246", path))
+	exitOn(http.ListenAndServe(*address+":4246", drops))
 }
 
 func exitOn(err error) {
