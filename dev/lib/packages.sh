@@ -19,8 +19,8 @@ PACKAGES_vm=(busybox-static cpio debian-archive-keyring ethtool qemu-system-x86)
 PACKAGES_node=(busybox-static conntrack containerd containernetworking-plugins ethtool ipset iptables nftables runc umoci)
 # What the images of the analyzers are made of, and a clock for one process.
 PACKAGES_analyzers=(libfaketime python3 suricata suricata-update)
-# Where their content comes from.
-PACKAGES_content=(docker-registry minisign umoci)
+# Where their content comes from, and what it passes on its way.
+PACKAGES_content=(docker-registry minisign suricata-update tinyproxy-bin umoci)
 # Real clients for the RouterOS stand-in, which makes its keys with ssh-keygen.
 PACKAGES_switch=(openssh-client python3-paramiko python3-pip)
 # Nix itself, and what its stand-in for nixpkgs is downloaded with.

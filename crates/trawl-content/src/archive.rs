@@ -6,7 +6,7 @@ use std::io::{self, Read, Seek};
 use futures::TryStreamExt;
 use minisign_verify::{PublicKey, Signature};
 use reqwest::{Client, Url};
-use trawl_config::analyzers::Archive;
+use trawl_config::analyzers::{Archive, ContentSettings};
 
 use crate::layer::LayerWriter;
 use crate::{ContentError, download, tree};
@@ -15,10 +15,10 @@ const MAX_SIGNATURE_BYTES: u64 = 16 << 10;
 
 pub async fn fetch(
     archive: &Archive,
-    ca_pem: Option<&str>,
+    settings: &ContentSettings,
     layer: &mut LayerWriter,
 ) -> Result<(), ContentError> {
-    let client = download::client(ca_pem)?;
+    let client = download::client(settings)?;
     let mut url =
         Url::parse(&archive.url).map_err(|error| ContentError::Invalid(format!("its URL: {error}")))?;
     let mut file = get(&client, url.clone(), layer).await?;

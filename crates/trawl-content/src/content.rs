@@ -44,6 +44,7 @@ pub trait Analyzer {
     fn update(
         &self,
         arguments: &[String],
+        settings: &ContentSettings,
         layer: &mut LayerWriter,
     ) -> impl Future<Output = Result<(), ContentError>>;
 }
@@ -366,13 +367,11 @@ impl<A: Analyzer> Content<A> {
                     let copied = layer.copy_directory(Path::new(path));
                     copied.map_err(|error| ContentError::Invalid(format!("{path}: {error}")))
                 }
-                Upstream::Archive(archive) => {
-                    archive::fetch(archive, settings.ca_pem.as_deref(), layer).await
-                }
+                Upstream::Archive(archive) => archive::fetch(archive, settings, layer).await,
                 Upstream::SuricataUpdate { arguments } => {
                     // Its arguments can name files of the upper layers.
                     self.stage(&[None, self.overlay.clone(), self.site.clone()])?;
-                    self.analyzer.update(arguments, layer).await
+                    self.analyzer.update(arguments, settings, layer).await
                 }
             };
             self.upstream = Some(self.fetch_layer(source_name(upstream), fetch).await?);

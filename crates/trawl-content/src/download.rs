@@ -5,7 +5,8 @@ use std::io::{Seek, Write};
 use std::time::Duration;
 
 use futures::{Stream, TryStreamExt};
-use reqwest::{Certificate, Client};
+use reqwest::{Certificate, Client, NoProxy, Proxy};
+use trawl_config::analyzers::ContentSettings;
 
 use crate::layer::LayerWriter;
 use crate::{ContentError, tree};
@@ -13,12 +14,16 @@ use crate::{ContentError, tree};
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 pub const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A client that trusts the public authorities and those of `ca_pem`.
-pub fn client(ca_pem: Option<&str>) -> reqwest::Result<Client> {
-    Client::builder()
-        .tls_certs_merge(Certificate::from_pem_bundle(
-            ca_pem.unwrap_or_default().as_bytes(),
-        )?)
+/// A client that uses the proxy of `settings`, and trusts their authorities beside the public ones.
+pub fn client(settings: &ContentSettings) -> reqwest::Result<Client> {
+    let mut builder = Client::builder();
+    if let Some(proxy) = &settings.proxy {
+        builder =
+            builder.proxy(Proxy::all(proxy)?.no_proxy(NoProxy::from_string(&settings.no_proxy.join(","))));
+    }
+    let authorities = settings.ca_pem.as_deref().unwrap_or_default();
+    builder
+        .tls_certs_merge(Certificate::from_pem_bundle(authorities.as_bytes())?)
         .https_only(true)
         .referer(false)
         .user_agent(concat!("trawl/", env!("CARGO_PKG_VERSION")))

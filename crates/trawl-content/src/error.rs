@@ -18,6 +18,10 @@ pub enum ContentError {
     Denied(String),
     #[error("cannot download it: {0}; check the server and the NetworkPolicy trawl-content")]
     Download(String),
+    #[error(
+        "the proxy is unavailable or has refused the server: {0}; check content.proxy and the NetworkPolicy trawl-content"
+    )]
+    Proxy(String),
     #[error("its SHA-256 is not the pinned one; it is corrupt or has changed")]
     HashMismatch,
     #[error("its signature is not valid for the pinned key: {0}")]
@@ -36,9 +40,13 @@ impl From<reqwest::Error> for ContentError {
 
 impl ContentError {
     pub(crate) fn download(error: &dyn Error) -> Self {
-        match error.source() {
-            Some(cause) => Self::download(cause),
-            None => Self::Download(error.to_string()),
+        let causes = std::iter::successors(Some(error), |error| (*error).source());
+        let texts: Vec<_> = causes.map(ToString::to_string).collect();
+        let cause = texts.last().cloned().unwrap_or_default();
+        // hyper-util does not export the type of these errors.
+        match texts.iter().any(|text| text.starts_with("tunnel error")) {
+            true => Self::Proxy(cause),
+            false => Self::Download(cause),
         }
     }
 }

@@ -10,6 +10,7 @@ mod content;
 mod download;
 mod error;
 pub mod layer;
+pub mod network;
 mod overlay;
 mod store;
 pub mod tree;

@@ -1,5 +1,6 @@
 //! Fetches an OCI image or artifact by its digest, from a layout on the node or from its registry.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read};
@@ -104,7 +105,7 @@ impl Repository {
             .parse()
             .map_err(|e| ContentError::Invalid(format!("its reference: {e}")))?;
         // oci-client 0.18 panics where this fails: in an image without the public authorities.
-        download::client(None)?;
+        download::client(&sources.settings)?;
         let bundle = sources.settings.ca_pem.as_deref().unwrap_or_default().trim();
         let authorities = bundle.split_inclusive("-----END CERTIFICATE-----");
         let client = Client::try_from(ClientConfig {
@@ -116,6 +117,9 @@ impl Repository {
                 .collect(),
             connect_timeout: Some(download::CONNECT_TIMEOUT),
             read_timeout: Some(download::READ_TIMEOUT),
+            https_proxy: sources.settings.proxy.clone(),
+            http_proxy: sources.settings.proxy.clone(),
+            no_proxy: Some(sources.settings.no_proxy.join(",")),
             ..ClientConfig::default()
         });
         let client = client.map_err(|error| explain(error, &reference))?;
@@ -188,13 +192,29 @@ fn explain(error: OciDistributionError, reference: &Reference) -> ContentError {
     }
 }
 
-/// The entry of a registry in a `.dockerconfigjson`, whose keys are hosts or URLs.
+/// How well a key of a `.dockerconfigjson` fits a repository: `None` for another host, 0 for another path of its host, and
+/// more for a longer path.
+fn specificity(key: &str, reference: &Reference) -> Option<usize> {
+    let key = key
+        .split_once("://")
+        .map_or(key, |(_, rest)| rest)
+        .trim_end_matches('/');
+    let (host, path) = key.split_once('/').unwrap_or((key, ""));
+    // `docker login` writes the version of the API after the host.
+    let path = if matches!(path, "v1" | "v2") { "" } else { path };
+    let is_inside = Path::new(reference.repository()).starts_with(path);
+    [reference.registry(), reference.resolve_registry()]
+        .contains(&host)
+        .then_some(if is_inside { 1 + path.len() } else { 0 })
+}
+
+/// The entry of a `.dockerconfigjson` that fits the repository best, and the first of equal ones.
 fn credentials(file: &Path, reference: &Reference) -> Option<RegistryAuth> {
     let config: Value = serde_json::from_slice(&fs::read(file).ok()?).ok()?;
-    let hosts = [Some(reference.registry()), Some(reference.resolve_registry())];
-    let mut entries = config["auths"].as_object()?.iter();
-    let (_, entry) =
-        entries.find(|(key, _)| hosts.contains(&key.trim_start_matches("https://").split('/').next()))?;
+    let entries = config["auths"].as_object()?.iter();
+    let (_, entry) = entries
+        .filter_map(|(key, entry)| Some((specificity(key, reference)?, entry)))
+        .min_by_key(|(specificity, _)| Reverse(*specificity))?;
     if let Some((user, password)) = entry["username"].as_str().zip(entry["password"].as_str()) {
         return Some(RegistryAuth::Basic(user.into(), password.into()));
     }

@@ -2,5 +2,6 @@
 
 mod archives;
 mod fallback;
+mod proxy;
 mod servers;
 mod support;

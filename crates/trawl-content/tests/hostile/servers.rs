@@ -4,8 +4,9 @@ use std::fs;
 use std::time::Duration;
 
 use axum::http::{StatusCode, Uri};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::net::TcpListener;
+use tokio::process::Child;
 use trawl_config::analyzers::{Archive, Upstream};
 use trawl_serve::tls;
 
@@ -29,7 +30,7 @@ async fn with_certificate() -> (Fixture, TcpListener, u16) {
 }
 
 /// Serves the upstream directory as `rules.tar.gz`.
-async fn with_archive() -> (Fixture, Archive) {
+pub async fn with_archive() -> (Fixture, Archive) {
     let (f, listener, port) = with_certificate().await;
     let root = f.path("");
     let certificate = tls::load(tls::Files::in_directory(&root), tls::HTTP1)
@@ -93,19 +94,16 @@ async fn archive_with_a_pinned_key_changes_only_with_a_signature() {
     f.expect(&mut f.open(), "a=1", "certificate").await;
 }
 
-#[tokio::test]
-async fn image_is_pulled_from_a_registry_with_credentials() {
-    let (mut f, _, port) = with_certificate().await;
+/// Starts a registry with an image of the file `b`, and makes that the overlay. `login` has the options of curl for `auth`.
+pub fn start_registry(f: &mut Fixture, port: u16, auth: &Value, login: &str) -> Child {
     let host = format!("localhost:{port}");
     let config = json!({
         "version": 0.1, "log": {"level": "error", "accesslog": {"disabled": true}}, "storage": {"inmemory": {}},
-        "auth": {"htpasswd": {"realm": "test", "path": f.path("htpasswd")}},
+        "auth": auth,
         "http": {"addr": format!("127.0.0.1:{port}"), "tls": {"certificate": f.path("tls.crt"), "key": f.path("tls.key")}},
     });
-    fs::write(f.path("htpasswd"), HTPASSWD).unwrap();
     fs::write(f.path("registry.yaml"), config.to_string()).unwrap();
-    let mut registry = tokio::process::Command::new("docker-registry");
-    let _registry = registry
+    let registry = tokio::process::Command::new("docker-registry")
         .arg("serve")
         .arg(f.path("registry.yaml"))
         .kill_on_drop(true)
@@ -114,7 +112,7 @@ async fn image_is_pulled_from_a_registry_with_credentials() {
     let digest = f.shell(&format!(
         r#"mkdir site; printf site >site/b
         umoci init --layout image; umoci new --image image:1; umoci insert --rootless --image image:1 site /
-        request() {{ curl -fsS --noproxy '*' --retry 5 --retry-connrefused --cacert tls.crt -u trawl:secret "$@"; }}
+        request() {{ curl -fsS --noproxy '*' --retry 5 --retry-connrefused --cacert tls.crt {login} "$@"; }}
         for blob in image/blobs/sha256/*; do
           request -T "$blob" "$(request -X POST -w '%header{{location}}' https://{host}/v2/rules/blobs/uploads/)&digest=sha256:${{blob##*/}}"
         done
@@ -123,13 +121,31 @@ async fn image_is_pulled_from_a_registry_with_credentials() {
         echo "$digest""#
     ));
     f.sources.overlay = Some(format!("{host}/rules@{digest}"));
+    registry
+}
+
+#[tokio::test]
+async fn image_is_pulled_from_a_registry_with_credentials() {
+    let (mut f, _, port) = with_certificate().await;
+    let host = format!("localhost:{port}");
+    fs::write(f.path("htpasswd"), HTPASSWD).unwrap();
+    let auth = json!({"htpasswd": {"realm": "test", "path": f.path("htpasswd")}});
+    let _registry = start_registry(&mut f, port, &auth, "-u trawl:secret");
     f.expect(&mut f.open(), "a=1 b=1", "denied access").await;
-    fs::write(
-        f.path("credentials"),
-        json!({"auths": {&host: {"auth": "dHJhd2w6c2VjcmV0"}}}).to_string(),
-    )
-    .unwrap();
-    f.expect(&mut f.open(), "a=1 b=site", "").await;
+    let (right, wrong) = (
+        json!({"auth": "dHJhd2w6c2VjcmV0"}),
+        json!({"username": "other", "password": "other"}),
+    );
+    for entries in [
+        json!({&host: right}),
+        json!({format!("{host}/other"): wrong, format!("{host}/rules"): right}),
+        json!({&host: wrong, format!("https://{host}/rules/"): right}),
+        json!({format!("{host}/rule"): wrong, format!("https://{host}/v2/"): right}),
+    ] {
+        fs::write(f.path("credentials"), json!({"auths": entries}).to_string()).unwrap();
+        f.shell("rm -r state");
+        f.expect(&mut f.open(), "a=1 b=site", "").await;
+    }
     f.sources.overlay = Some(format!("{host}/rules@sha256:{}", "0".repeat(64)));
     f.expect(
         &mut f.open(),

@@ -34,7 +34,12 @@ impl Analyzer for &Fixture {
         }
     }
 
-    async fn update(&self, _: &[String], layer: &mut LayerWriter) -> Result<(), ContentError> {
+    async fn update(
+        &self,
+        _: &[String],
+        _: &ContentSettings,
+        layer: &mut LayerWriter,
+    ) -> Result<(), ContentError> {
         let staged = self.listing(STAGED);
         Ok(layer
             .create(Path::new("updated"), staged.len() as u64)?

@@ -6,10 +6,11 @@ use std::{fs, io};
 
 use tokio::io::AsyncReadExt;
 use trawl_api::{FeedKind, Network};
+use trawl_config::analyzers::ContentSettings;
 use trawl_config::pods::{Analyzer, AnalyzerSpec};
 use trawl_config::volumes::{self, FEED_SOCKET, SUPERVISOR_SOCKET, Volumes};
 use trawl_content::layer::LayerWriter;
-use trawl_content::{CURRENT, ContentError, STAGED, tree};
+use trawl_content::{CURRENT, ContentError, STAGED, network, tree};
 use trawl_supervisor::{Client, ClientError, Exit, Invocation, ProcessState, ProcessStatus, STDOUT};
 
 use super::{feed, site, suricata, zeek};
@@ -269,7 +270,12 @@ impl trawl_content::Analyzer for Program {
         )
     }
 
-    async fn update(&self, arguments: &[String], layer: &mut LayerWriter) -> Result<(), ContentError> {
+    async fn update(
+        &self,
+        arguments: &[String],
+        settings: &ContentSettings,
+        layer: &mut LayerWriter,
+    ) -> Result<(), ContentError> {
         let staged = format!("{}/", self.mounted(STAGED));
         for file in arguments
             .iter()
@@ -282,12 +288,11 @@ impl trawl_content::Analyzer for Program {
                 );
             }
         }
+        let network::Command { words, environment } =
+            network::python_command(suricata::update_command(arguments), settings);
         let ran = self
             .supervisor
-            .run(
-                suricata::update_command(arguments).into(),
-                Some(suricata::UPDATED_RULES),
-            )
+            .run(Invocation { words, environment }, Some(suricata::UPDATED_RULES))
             .await;
         let (status, mut rules) = ran.map_err(|error| ContentError::Invalid(error.to_string()))?;
         if status.state != SUCCESS {
