@@ -8,8 +8,8 @@ use trawl_lifecycle::mirror::{Identity, Problem};
 /// Chips with the same properties for mirroring.
 pub struct Family {
     name: &'static str,
-    /// Part of the `type` of the switch.
-    type_contains: &'static str,
+    /// One of these is part of the `type` of the switch.
+    type_contains: &'static [&'static str],
     /// Major and minor version of the first release.
     since: (u32, u32),
     /// Property of the switch that names the target.
@@ -21,8 +21,8 @@ pub struct Family {
 pub const FAMILIES: &[Family] = &[
     // Before 7.15 it has one `mirror-source`, in both directions.
     Family {
-        name: "Marvell Prestera 98DX",
-        type_contains: "98DX",
+        name: "Marvell Prestera 98DX or 98CX",
+        type_contains: &["98DX", "98CX"],
         since: (7, 15),
         target: "mirror-target",
         ingress_target: None,
@@ -30,7 +30,7 @@ pub const FAMILIES: &[Family] = &[
     // Its first version with these properties is not known; 7.15 is a cautious guess.
     Family {
         name: "Marvell 88E6393X",
-        type_contains: "88E6393X",
+        type_contains: &["88E6393X"],
         since: (7, 15),
         target: "mirror-egress-target",
         ingress_target: Some("mirror-ingress-target"),
@@ -39,7 +39,9 @@ pub const FAMILIES: &[Family] = &[
 
 impl Family {
     pub fn of(chip: &str) -> Option<&'static Self> {
-        FAMILIES.iter().find(|family| chip.contains(family.type_contains))
+        FAMILIES
+            .iter()
+            .find(|family| family.type_contains.iter().any(|part| chip.contains(part)))
     }
 
     /// `version` is `MAJOR.MINOR[.PATCH][betaN|rcN] [(channel)]`.
@@ -81,6 +83,14 @@ pub fn unsupported(identity: &Identity, found: &str) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn both_series_of_prestera_are_one_family() {
+        let name = |chip| Family::of(chip).map(|family| family.name);
+        assert!(name("Marvell-98CX8410").is_some());
+        assert_eq!(name("Marvell-98CX8410"), name("Marvell-98DX3236"));
+        assert_eq!(name("Marvell-98PX1012"), None);
+    }
 
     #[test]
     fn versions_are_compared_as_numbers() {

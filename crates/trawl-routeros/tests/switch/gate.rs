@@ -35,7 +35,7 @@ async fn identity_has_model_both_versions_and_serial_number(bench: Bench) {
 }
 
 async fn prestera_before_7_15_is_unsupported(bench: Bench) {
-    let words = "7.14.3 (stable) and switch chip Marvell-98DX3236; mirroring several ports by direction needs one Marvell Prestera 98DX with RouterOS 7 from 7.15";
+    let words = "7.14.3 (stable) and switch chip Marvell-98DX3236; mirroring several ports by direction needs one Marvell Prestera 98DX or 98CX with RouterOS 7 from 7.15";
     bench
         .with(Profile::Crs305, &[])
         .await
