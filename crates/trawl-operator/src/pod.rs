@@ -3,11 +3,13 @@
 use k8s_openapi::api::core::v1::{
     Capabilities, ConfigMapProjection, DownwardAPIProjection, DownwardAPIVolumeFile, EnvVar, EnvVarSource,
     HostPathVolumeSource, KeyToPath, LocalObjectReference, Node, ObjectFieldSelector, Pod,
-    PodSecurityContext, ProjectedVolumeSource, ResourceRequirements, SeccompProfile, SecurityContext,
-    ServiceAccountTokenProjection, Toleration, Volume, VolumeMount, VolumeProjection,
+    PodSecurityContext, ProjectedVolumeSource, ResourceRequirements, SELinuxOptions, SeccompProfile,
+    SecurityContext, ServiceAccountTokenProjection, Toleration, Volume, VolumeMount, VolumeProjection,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use trawl_config::installation::Images;
+use trawl_config::platform::PodSettings;
 
 /// User and group of every program except captured.
 pub const UID: i64 = 65532;
@@ -18,8 +20,28 @@ pub const SOCKET: &str = "/run/trawl/captured.sock";
 pub const TOKEN_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 pub const TOKEN_SECONDS: i64 = 3600;
 
-pub fn pod_security() -> PodSecurityContext {
+/// Metadata of the pods of a workload. They opt out of the sidecars of service meshes, which the policy `trawl-pods` refuses.
+pub fn metadata(
+    workload: &ObjectMeta,
+    annotations: impl IntoIterator<Item = (String, String)>,
+) -> ObjectMeta {
+    let mut labels = workload.labels.clone().unwrap_or_default();
+    labels.insert("sidecar.istio.io/inject".into(), "false".into());
+    let linkerd = ("linkerd.io/inject".into(), "disabled".into());
+    ObjectMeta {
+        labels: Some(labels),
+        annotations: Some(annotations.into_iter().chain([linkerd]).collect()),
+        ..ObjectMeta::default()
+    }
+}
+
+pub fn pod_security(settings: &PodSettings) -> PodSecurityContext {
     PodSecurityContext {
+        // For the whole pod: its containers connect to each other's sockets, which SELinux denies between types.
+        se_linux_options: settings.se_linux_type.clone().map(|name| SELinuxOptions {
+            type_: Some(name),
+            ..SELinuxOptions::default()
+        }),
         run_as_non_root: Some(true),
         run_as_user: Some(UID),
         run_as_group: Some(UID),
@@ -231,4 +253,18 @@ pub fn waiting_reason_of(pod: &Pod, select: impl Fn(&str) -> bool) -> Option<Str
 pub fn is_node_ready(node: &Node) -> bool {
     let mut conditions = node.status.iter().flat_map(|s| s.conditions.iter().flatten());
     conditions.any(|c| c.type_ == "Ready" && c.status == "True")
+}
+
+#[cfg(test)]
+pub fn assert_platform_settings(
+    template: &k8s_openapi::api::core::v1::PodTemplateSpec,
+    se_linux_type: Option<&str>,
+) {
+    let pod = serde_json::json!(template);
+    assert_eq!(
+        pod["spec"]["securityContext"]["seLinuxOptions"]["type"].as_str(),
+        se_linux_type
+    );
+    assert_eq!(pod["metadata"]["labels"]["sidecar.istio.io/inject"], "false");
+    assert_eq!(pod["metadata"]["annotations"]["linkerd.io/inject"], "disabled");
 }

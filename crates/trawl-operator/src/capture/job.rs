@@ -88,11 +88,7 @@ impl JobBuilder<'_> {
     pub fn build(&self) -> Result<Job, serde_json::Error> {
         let meta = self.metadata();
         let seconds = i64::try_from(self.job.spec.duration.as_millis().div_ceil(1000)).unwrap_or(3600);
-        let mut pod_meta = ObjectMeta {
-            labels: meta.labels.clone(),
-            ..ObjectMeta::default()
-        };
-        pod_meta.annotations = Some([(OWNER_ANNOTATION.to_owned(), self.name.to_owned())].into());
+        let pod_meta = pod::metadata(&meta, [(OWNER_ANNOTATION.to_owned(), self.name.to_owned())]);
         Ok(Job {
             spec: Some(JobSpec {
                 backoff_limit: Some(0),
@@ -122,7 +118,7 @@ impl JobBuilder<'_> {
             node_selector: Some([("kubernetes.io/hostname".to_owned(), self.hostname.to_owned())].into()),
             tolerations: Some(pod::tolerations()),
             image_pull_secrets: pod::pull_secrets(&self.config.images),
-            security_context: Some(pod::pod_security()),
+            security_context: Some(pod::pod_security(&self.config.pods)),
             init_containers: Some(vec![self.reporter()]),
             containers: vec![self.runner()?],
             volumes: Some(self.volumes()),
@@ -267,6 +263,38 @@ impl JobBuilder<'_> {
                 ..Volume::default()
             },
             StoreBackend::Directory(directory) => pod::host_directory("store", &directory.path),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use trawl_fixtures::stored;
+
+    use super::*;
+
+    #[test]
+    fn pod_has_the_selinux_type_and_refuses_sidecars() {
+        let mut config = Installation::from_yaml(&stored::text("b9d0b08/trawl-directory.yaml")).unwrap();
+        let sample = include_str!("../../../../deploy/samples/capturejob-manual.yaml");
+        let job = serde_saphyr::from_str(sample).unwrap();
+        for se_linux_type in [None, Some("spc_t")] {
+            config.pods.se_linux_type = se_linux_type.map(String::from);
+            let builder = JobBuilder {
+                config: &config,
+                job: &job,
+                owner: OwnerReference::default(),
+                uid: "a",
+                name: "b",
+                tap: ObjectIdentity {
+                    namespace: "c".into(),
+                    name: "d".into(),
+                    uid: "e".into(),
+                },
+                hostname: "f",
+                now: Timestamp::UNIX_EPOCH,
+            };
+            pod::assert_platform_settings(&builder.build().unwrap().spec.unwrap().template, se_linux_type);
         }
     }
 }

@@ -98,7 +98,7 @@ pub fn spec(
         termination_grace_period_seconds: Some(30),
         tolerations: Some(pod::tolerations()),
         image_pull_secrets: pod::pull_secrets(&config.images),
-        security_context: Some(pod::pod_security()),
+        security_context: Some(pod::pod_security(&config.pods)),
         init_containers: Some(vec![init]),
         containers,
         volumes: Some(mounted.volumes),
@@ -217,15 +217,17 @@ fn container(config: &Installation, name: &str, args: &[&str], mounted: &PodVolu
 
 /// For the programs that fetch content.
 fn proxy_env(config: &Installation) -> Vec<EnvVar> {
-    let Some(proxy) = &config.content.proxy else {
-        return Vec::new();
-    };
-    let variables = ["https_proxy", "http_proxy"].map(|name| EnvVar {
-        name: name.into(),
-        value: Some(proxy.clone()),
+    let variable = |(name, value)| EnvVar {
+        name,
+        value: Some(value),
         value_from: None,
-    });
-    variables.into()
+    };
+    config
+        .content
+        .proxy_variables()
+        .into_iter()
+        .map(variable)
+        .collect()
 }
 
 fn sensor(config: &Installation, spec: &str, mounted: &PodVolumes) -> Container {
@@ -408,6 +410,31 @@ mod tests {
     use trawl_fixtures::stored;
 
     use super::*;
+    use crate::tap::revision::Revision;
+    use crate::tap::workload::{Workload, WorkloadBuilder};
+
+    #[test]
+    fn pod_has_the_selinux_type_and_refuses_sidecars() {
+        let mut config = Installation::from_yaml(&stored::text("b9d0b08/trawl-directory.yaml")).unwrap();
+        let sample = include_str!("../../../../deploy/samples/networktap-mirror.yaml");
+        let tap = serde_saphyr::from_str(sample).unwrap();
+        for se_linux_type in [None, Some("spc_t")] {
+            config.pods.se_linux_type = se_linux_type.map(String::from);
+            let builder = WorkloadBuilder {
+                config: &config,
+                name: "a",
+                uid: "b",
+                revision: &Revision::wanted(&tap, &config.analyzers, None),
+                owner: Default::default(),
+                spec: &tap.spec,
+                source: tap.spec.source().unwrap(),
+            };
+            let Ok(Workload::Deployment(deployment)) = builder.workload() else {
+                panic!("a mirror tap has a Deployment")
+            };
+            pod::assert_platform_settings(&deployment.spec.unwrap().template, se_linux_type);
+        }
+    }
 
     #[test]
     fn containers_that_fetch_content_get_the_proxy() {

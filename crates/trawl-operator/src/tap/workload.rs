@@ -159,16 +159,10 @@ impl WorkloadBuilder<'_> {
         .map(|(key, value)| (key.into(), value.into()));
         let (analyzers, requested) = self.analyzers();
         let template = PodTemplateSpec {
-            metadata: Some(ObjectMeta {
-                labels: meta.labels.clone(),
-                annotations: Some(
-                    annotations
-                        .into_iter()
-                        .chain(self.revision.annotations())
-                        .collect(),
-                ),
-                ..ObjectMeta::default()
-            }),
+            metadata: Some(pod::metadata(
+                &meta,
+                annotations.into_iter().chain(self.revision.annotations()),
+            )),
             spec: Some(PodSpec {
                 affinity: Some(self.affinity()),
                 ..super::pod::spec(self.config, &self.sensor_spec(analyzers), &requested)?
