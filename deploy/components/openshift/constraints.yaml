@@ -6,6 +6,7 @@ kind: SecurityContextConstraints
 metadata:
   name: trawl
   labels: {app.kubernetes.io/part-of: trawl}
+priority: 0
 allowHostDirVolumePlugin: true
 allowHostIPC: false
 allowHostNetwork: false
@@ -14,6 +15,7 @@ allowHostPorts: false
 allowPrivilegeEscalation: false
 allowPrivilegedContainer: false
 allowedCapabilities: [NET_RAW]
+defaultAddCapabilities: []
 requiredDropCapabilities: [ALL]
 readOnlyRootFilesystem: true
 runAsUser: {type: RunAsAny}
@@ -28,6 +30,7 @@ kind: SecurityContextConstraints
 metadata:
   name: trawl-captured
   labels: {app.kubernetes.io/part-of: trawl}
+priority: 0
 allowHostDirVolumePlugin: true
 allowHostIPC: false
 allowHostNetwork: true
@@ -36,6 +39,7 @@ allowHostPorts: false
 allowPrivilegeEscalation: false
 allowPrivilegedContainer: false
 allowedCapabilities: [NET_RAW, NET_ADMIN, BPF, IPC_LOCK]
+defaultAddCapabilities: []
 requiredDropCapabilities: [ALL]
 readOnlyRootFilesystem: true
 runAsUser: {type: RunAsAny}
