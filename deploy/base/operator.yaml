@@ -11,7 +11,11 @@ spec:
     matchLabels: {app.kubernetes.io/name: trawl-operator}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: trawl-operator, sidecar.istio.io/inject: "false"}
+      labels:
+        app.kubernetes.io/name: trawl-operator
+        sidecar.istio.io/inject: "false"
+        # The operator refuses direct calls to the webhooks once all of its pods have this label: docs/webhooks.md.
+        trawl.cloud/webhook-proofs: "true"
       annotations: {linkerd.io/inject: disabled}
     spec:
       serviceAccountName: trawl-operator

@@ -210,7 +210,7 @@ async fn serve(
         .reporting(&webhook::READY);
     readiness.export(&metrics);
     let measured = operator::Metrics::new(&metrics);
-    health::start(cli.health_listen, readiness.clone(), metrics).await?;
+    health::start(cli.health_listen, readiness.clone(), metrics.clone()).await?;
     tokio::spawn(watch_store(
         store.clone(),
         config.namespace.clone(),
@@ -237,8 +237,10 @@ async fn serve(
         ledger: ledger.ledger.clone(),
         mirror_providers: cli.mirror_providers,
         certificates: Certificates::from_flags(cli.webhook_tls_dir, &config.namespace),
+        configuration: trawl_api::webhooks::CONFIGURATION.into(),
         listen: cli.webhook_listen,
         readiness: readiness.clone(),
+        metrics,
     };
     tasks.spawn("webhooks", webhook::serve(hooks, drop, tasks.shutdown()));
     let sink = Sink {

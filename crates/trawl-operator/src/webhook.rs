@@ -5,9 +5,12 @@
 //! response is sent.
 
 mod audit_entry;
+mod budget;
 mod decide;
 mod denial;
+mod metrics;
 mod permissions;
+mod proof;
 mod server;
 mod taps;
 #[cfg(test)]
@@ -27,18 +30,21 @@ use trawl_api::webhooks::{CONFIGURATION, SERVICE};
 use trawl_audit::Ledger;
 use trawl_config::installation::Installation;
 use trawl_serve::health::Readiness;
+use trawl_serve::metrics::Metrics;
 use trawl_serve::tls;
 
 use crate::audit::ledger::{READY_LEDGER, report_readiness};
 use crate::certificates::webhook::{READY_CERTIFICATE, SECRET, Settings, WebhookCertificate};
 use decide::Webhooks;
+use metrics::WebhookMetrics;
 use permissions::Permissions;
+use proof::{Proofs, READY_PROOFS, Registration};
 use taps::Taps;
 
 /// Readiness component of the HTTPS server.
 pub const READY_LISTENER: &str = "webhook listener";
 /// Readiness components of the webhooks.
-pub const READY: [&str; 3] = [READY_CERTIFICATE, READY_LISTENER, READY_LEDGER];
+pub const READY: [&str; 4] = [READY_CERTIFICATE, READY_LISTENER, READY_PROOFS, READY_LEDGER];
 
 /// How often to check the certificate when no object changes.
 const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(60);
@@ -107,8 +113,11 @@ pub struct Setup {
     /// Records the decisions.
     pub ledger: Arc<dyn Ledger>,
     pub certificates: Certificates,
+    /// Name of the validating configuration.
+    pub configuration: String,
     pub listen: SocketAddr,
     pub readiness: Readiness,
+    pub metrics: Metrics,
 }
 
 /// Serves the webhooks until `stop` resolves. Calls `listening` with the address.
@@ -126,9 +135,12 @@ pub async fn serve(
         mirror_providers,
         ledger,
         certificates,
+        configuration,
         listen,
         readiness,
+        metrics,
     } = setup;
+    let metrics = WebhookMetrics::new(&metrics);
     let taps = Taps::new(Api::namespaced(client.clone(), &config.namespace));
     let webhooks = Webhooks::new(
         rules(&config, mirror_providers),
@@ -159,6 +171,27 @@ pub async fn serve(
         }
         None => tls,
     };
+    let (mut proofs, mut registration) = (None, None);
+    if config.webhooks.client_ca_pem.is_some() {
+        tokio::spawn(Registration::remove(client.clone(), configuration));
+        readiness.set(READY_PROOFS, Ok(()));
+    } else {
+        let proofs = proofs.insert(Arc::new(Proofs::new(&client, &config.namespace, metrics)));
+        let new = Registration::new(&client, &configuration, proofs.clone(), readiness.clone());
+        // Before the listener is ready, so that the API server sends a proof with its first call.
+        tokio::select! {
+            _ = registration.insert(new).reconcile() => {}
+            () = stop.clone() => return Ok(()),
+        }
+    }
+    let maintained = proofs.clone().zip(registration);
+    let proof_tasks = async move {
+        let Some((proofs, registration)) = maintained else {
+            return std::future::pending().await;
+        };
+        let config_maps = Api::namespaced(client, &config.namespace);
+        tokio::join!(registration.run(), proof::share(&proofs, config_maps));
+    };
     let rotation = async move {
         match certificate {
             Some(certificate) => certificate.rotate(rotated).await,
@@ -172,10 +205,11 @@ pub async fn serve(
         listening(address);
     };
     tokio::select! {
-        result = server::serve(Arc::new(webhooks), tls, listen, on_listening, stop) => {
+        result = server::serve(Arc::new(webhooks), proofs, tls, listen, on_listening, stop) => {
             result.map_err(|source| WebhookError::Serve { listen, source })
         }
         () = rotation => Ok(()),
+        () = proof_tasks => Ok(()),
         () = ledger_readiness => Ok(()),
     }
 }

@@ -26,7 +26,3 @@ patches:
   # What only the operator's own certificate needs.
   - patch: |
       {apiVersion: v1, kind: Secret, metadata: {name: trawl-webhook-tls}, $patch: delete}
-  - patch: |
-      {apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: trawl-operator-webhooks}, $patch: delete}
-  - patch: |
-      {apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRoleBinding, metadata: {name: trawl-operator-webhooks}, $patch: delete}

@@ -12,6 +12,9 @@ use trawl_audit::{Action, Actor, Admission, Decision, Entry, Resource};
 
 use super::denial;
 
+/// Begins the peer and the message in the record of a call that may not have come from the API server.
+pub const UNPROVEN: &str = "unproven caller: ";
+
 /// The entry for a verdict.
 pub fn entry(
     hooked: &Hooked,
@@ -31,6 +34,10 @@ pub fn entry(
     } else {
         let reason = denial::reason(&verdict.problems, forbidden);
         (Decision::Denied, reason, summary(&verdict.problems))
+    };
+    let message = match peer.starts_with(UNPROVEN) {
+        true => trawl_api::clean(&format!("{UNPROVEN}{message}"), trawl_api::MAX_MESSAGE_BYTES),
+        false => message,
     };
     let known = request.object.as_ref().or(request.old.as_ref());
     let meta = |field: &str| {

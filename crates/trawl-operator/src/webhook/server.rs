@@ -5,46 +5,66 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{ConnectInfo, Request};
-use axum::http::{Extensions, HeaderMap, HeaderValue, StatusCode, Version, header};
+use axum::extract::{ConnectInfo, Path, Request};
+use axum::http::{Extensions, HeaderValue, StatusCode, Version, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Json, Router};
-use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use serde_json::json;
 use trawl_api::webhooks::{HOOKED, Hooked, Purpose};
 use trawl_serve::tls::{self, RustlsConfig, TlsInfo};
 
+use super::audit_entry::UNPROVEN;
+use super::budget::{BodyBudget, Rejection};
 use super::decide::Webhooks;
+use super::proof::{Fingerprint, Origin, PROOF_ROUTE, Proofs};
 
-/// An update carries an object of up to 3 MiB and the stored one of up to 1.5 MiB.
-const MAX_BODY_BYTES: usize = 6 << 20;
-/// Size of all bodies in progress together. Parsed JSON takes up to sixteen times as much memory.
-const MAX_TOTAL_BYTES: usize = 2 * MAX_BODY_BYTES;
-/// Bytes for one permit of the semaphore; most bodies take one.
-const PERMIT_BYTES: usize = 64 << 10;
-/// How long a client may take to send a body. The API server sends it at once.
-const BODY_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a request may wait for permits.
-const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Least memory that a body counts for while it is decided; most bodies are smaller.
+const PARSED_PERMIT_BYTES: usize = 64 << 10;
+/// The same while it is only hashed, or waits for its proof.
+const RAW_PERMIT_BYTES: usize = 8 << 10;
 /// Requests at once on one HTTP/2 connection; the API server queues the rest.
 const MAX_STREAMS: u32 = 256;
 /// How long requests may continue after the operator was asked to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Routes for every path of the two webhook configurations.
-pub fn router(webhooks: Arc<Webhooks>) -> Router {
-    let permits = Arc::new(Semaphore::new(MAX_TOTAL_BYTES / PERMIT_BYTES));
+/// Body of the response to a call without proof. The API server reports it as a failed call, which clients retry.
+const NO_PROOF: &str =
+    "no proof that this call came from the API server; try again, and see docs/webhooks.md";
+
+/// What the handlers share.
+struct State {
+    webhooks: Arc<Webhooks>,
+    deciding: BodyBudget,
+    /// Calls that wait for a proof. They must block neither proofs nor decisions, so each has a budget.
+    waiting: BodyBudget,
+    proving: BodyBudget,
+}
+
+/// Routes for every path of the two webhook configurations. `proofs` is `None` when TLS authenticates the callers.
+pub fn router(webhooks: Arc<Webhooks>, proofs: Option<Arc<Proofs>>) -> Router {
+    let state = Arc::new(State {
+        webhooks,
+        deciding: BodyBudget::new(PARSED_PERMIT_BYTES),
+        waiting: BodyBudget::new(RAW_PERMIT_BYTES),
+        proving: BodyBudget::new(RAW_PERMIT_BYTES),
+    });
     let mut router = Router::new();
     for hooked in &HOOKED {
         for purpose in [Purpose::Mutate, Purpose::Validate] {
             if purpose == Purpose::Validate || hooked.mutated {
-                let (webhooks, permits) = (webhooks.clone(), permits.clone());
-                let handler = move |request| handle(webhooks, permits, hooked, purpose, request);
+                let state = state.clone();
+                // A mutating webhook records nothing, so it needs no proof.
+                let proofs = proofs.clone().filter(|_| purpose == Purpose::Validate);
+                let handler = move |request| handle(state, proofs, hooked, purpose, request);
                 router = router.route(&hooked.path(purpose), post(handler));
             }
         }
+    }
+    if let Some(proofs) = proofs {
+        let handler = move |Path(token), request| handle_proof(state, proofs, token, request);
+        router = router.route(PROOF_ROUTE, post(handler));
     }
     router.layer(middleware::from_fn(close_connection))
 }
@@ -76,41 +96,55 @@ fn peer(connection: &Extensions) -> String {
 }
 
 async fn handle(
-    webhooks: Arc<Webhooks>,
-    permits: Arc<Semaphore>,
+    state: Arc<State>,
+    proofs: Option<Arc<Proofs>>,
     hooked: &'static Hooked,
     purpose: Purpose,
     request: Request,
-) -> Response {
-    let Some(count) = permits_for(request.headers()) else {
-        return (StatusCode::PAYLOAD_TOO_LARGE, "the body is larger than 6 MiB").into_response();
+) -> Result<Response, Rejection> {
+    let mut peer = peer(request.extensions());
+    let (body, _permits) = match proofs {
+        None => state.deciding.read(request).await?,
+        Some(proofs) => {
+            let (body, _waiting) = state.waiting.read(request).await?;
+            match proofs.origin(&body).await {
+                Origin::ApiServer => {}
+                Origin::UnprovenDuringUpgrade => peer = format!("{UNPROVEN}{peer}"),
+                Origin::Unproven => {
+                    tracing::warn!(
+                        peer,
+                        "refused a call without proof that it came from the API server"
+                    );
+                    return Err((StatusCode::FORBIDDEN, NO_PROOF));
+                }
+            }
+            let permits = state.deciding.reserve(body.len()).await?;
+            (body, permits)
+        }
     };
-    let Ok(Ok(_permits)) = timeout(QUEUE_TIMEOUT, permits.acquire_many_owned(count)).await else {
-        let why = "too many requests; try again";
-        return (StatusCode::SERVICE_UNAVAILABLE, why).into_response();
-    };
-    let peer = peer(request.extensions());
-    // A body that is longer than its Content-Length would exceed its permits.
-    let limit = (count as usize * PERMIT_BYTES).min(MAX_BODY_BYTES);
-    let body = match timeout(BODY_TIMEOUT, axum::body::to_bytes(request.into_body(), limit)).await {
-        Ok(Ok(body)) => body,
-        Ok(Err(_)) => return (StatusCode::BAD_REQUEST, "the body cannot be read").into_response(),
-        Err(_) => return (StatusCode::REQUEST_TIMEOUT, "timed out while reading the body").into_response(),
-    };
-    match webhooks.review(hooked, purpose, &body, &peer).await {
+    Ok(match state.webhooks.review(hooked, purpose, &body, &peer).await {
         Ok(review) => Json(review).into_response(),
         Err(malformed) => (StatusCode::BAD_REQUEST, malformed.to_string()).into_response(),
-    }
+    })
 }
 
-/// Permits for a body: the maximum without Content-Length, `None` when it is too long.
-fn permits_for(headers: &HeaderMap) -> Option<u32> {
-    let length = headers.get(header::CONTENT_LENGTH);
-    let length = length.map_or(Some(MAX_BODY_BYTES), |value| value.to_str().ok()?.parse().ok())?;
-    (length <= MAX_BODY_BYTES)
-        .then(|| length.div_ceil(PERMIT_BYTES).max(1))?
-        .try_into()
-        .ok()
+/// Stores the request as a proof and allows it; the validating webhook decides.
+async fn handle_proof(
+    state: Arc<State>,
+    proofs: Arc<Proofs>,
+    token: String,
+    request: Request,
+) -> Result<Response, Rejection> {
+    if !proofs.accepts_token(&token).await {
+        return Err((StatusCode::FORBIDDEN, NO_PROOF));
+    }
+    let (body, _permits) = state.proving.read(request).await?;
+    let request = Fingerprint::of(&body).ok_or((StatusCode::BAD_REQUEST, "request.uid is missing"))?;
+    proofs.add(&request);
+    let response = json!({"uid": request.uid, "allowed": true});
+    let review =
+        json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response});
+    Ok(Json(review).into_response())
 }
 
 /// Serves until `stop` resolves. Calls `listening` with the address once connections are accepted.
@@ -119,6 +153,7 @@ fn permits_for(headers: &HeaderMap) -> Option<u32> {
 /// The address cannot be bound.
 pub async fn serve(
     webhooks: Arc<Webhooks>,
+    proofs: Option<Arc<Proofs>>,
     certificate: RustlsConfig,
     listen: SocketAddr,
     listening: impl FnOnce(SocketAddr) + Send + 'static,
@@ -129,6 +164,6 @@ pub async fn serve(
     let mut server = tls::server(listener, certificate, STOP_TIMEOUT, stop);
     server.http_builder().http2().max_concurrent_streams(MAX_STREAMS);
     server
-        .serve(router(webhooks).into_make_service_with_connect_info::<SocketAddr>())
+        .serve(router(webhooks, proofs).into_make_service_with_connect_info::<SocketAddr>())
         .await
 }

@@ -262,7 +262,7 @@ async fn posted(router: &axum::Router, length: Option<usize>, body: axum::body::
 
 #[tokio::test]
 async fn large_and_slow_bodies_do_not_block_other_requests() {
-    let router = super::server::router(Arc::new(webhooks()));
+    let router = super::server::router(Arc::new(webhooks()), None);
     let never =
         || axum::body::Body::from_stream(futures::stream::pending::<Result<Vec<u8>, std::io::Error>>());
     let large = 6 << 20;

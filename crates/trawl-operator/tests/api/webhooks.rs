@@ -1,5 +1,6 @@
 //! What the API server answers with the webhooks installed.
 
+mod callers;
 mod cases;
 mod certificates;
 mod controllers;

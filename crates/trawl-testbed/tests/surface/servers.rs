@@ -79,6 +79,9 @@ fn paths(server: &str, code: &str, argument: &str) -> Result<Vec<String>> {
             let prefix = template[1].replace("{{", "{").replace("}}", "}");
             Ok(Part::ALL.map(|part| format!("{prefix}{}", part.as_str())).into())
         }
+        ("trawl-operator", None) if argument == "PROOF_ROUTE" => {
+            constant("crates/trawl-operator/src", "/proof.rs", argument)
+        }
         // Generated from the table that the operator makes its routes of.
         ("trawl-operator", None) => Ok(source::yaml("deploy/base/webhooks.yaml")?
             .iter()

@@ -20,6 +20,7 @@ use trawl_operator::certificates::rotation::RotationTiming;
 use trawl_operator::certificates::webhook::Settings;
 use trawl_operator::webhook::{Certificates, READY, Setup, serve};
 use trawl_serve::health::Readiness;
+use trawl_serve::metrics::Metrics;
 
 use super::operator::{configuration, forget, installation, kubeconfig, operator_client};
 
@@ -38,6 +39,7 @@ pub struct Hooks {
     pub timing: RotationTiming,
     pub files: Option<PathBuf>,
     pub readiness: Readiness,
+    pub metrics: Metrics,
     pub config: Installation,
     kubeconfig: Config,
     operator: Client,
@@ -110,6 +112,7 @@ impl Hooks {
             timing: RotationTiming::default(),
             files: None,
             readiness: Readiness::default(),
+            metrics: Metrics::default(),
             config,
             kubeconfig,
             operator,
@@ -125,6 +128,30 @@ impl Hooks {
         let mut hooks = Self::installed().await;
         hooks.start().await;
         hooks
+    }
+
+    /// Another replica, not served yet, with an address and a ledger of its own.
+    pub fn replica(&self) -> Self {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().to_owned();
+        let mut replica = Self {
+            admin: self.admin.clone(),
+            namespace: self.namespace.clone(),
+            outside: self.outside.clone(),
+            ledger: PathBuf::new(),
+            timing: self.timing,
+            files: self.files.clone(),
+            readiness: Readiness::default(),
+            metrics: Metrics::default(),
+            config: self.config.clone(),
+            kubeconfig: self.kubeconfig.clone(),
+            operator: self.operator.clone(),
+            listen: unique::address(),
+            running: None,
+            _directory: directory,
+        };
+        replica.keep_ledger_in(&path);
+        replica
     }
 
     /// Another directory for the ledger.
@@ -163,7 +190,8 @@ impl Hooks {
         }
     }
 
-    fn configuration(&self, purpose: Purpose) -> Value {
+    /// A configuration as the manifests have it.
+    pub fn configuration(&self, purpose: Purpose) -> Value {
         let mut object = purpose.configuration();
         object["metadata"]["name"] = configuration(&self.namespace).into();
         for webhook in object["webhooks"].as_array_mut().expect("webhooks") {
@@ -263,6 +291,8 @@ impl Hooks {
         self.readiness = Readiness::waiting_for(&READY);
         let (client, config, readiness) =
             (self.operator.clone(), self.config.clone(), self.readiness.clone());
+        self.metrics = Metrics::default();
+        let (configuration, metrics) = (configuration(&self.namespace), self.metrics.clone());
         let (listen, stop) = (self.listen, CancellationToken::new());
         let stopped = stop.clone();
         let task = tokio::spawn(async move {
@@ -274,8 +304,10 @@ impl Hooks {
                 config,
                 ledger,
                 certificates,
+                configuration,
                 listen,
                 readiness,
+                metrics,
             };
             serve(setup, drop, stopped)
                 .await
