@@ -5,8 +5,11 @@ mod cluster;
 mod gateway;
 mod history;
 mod mirrors;
+mod network;
 mod objects;
+mod refused_pods;
 mod rights;
+mod sensor_nodes;
 mod tickets;
 mod workloads;
 
@@ -36,7 +39,9 @@ pub async fn check_all(client: Client, namespace: String, proxies: Proxies) -> V
     if reachable_api {
         checks.push(cluster::check_definitions(&context).await);
         checks.extend(rights::check_all(&context).await);
+        checks.push(sensor_nodes::check(&context).await);
         checks.extend(workloads::check_all(&context).await);
+        checks.extend(network::check_all(&context).await);
         checks.extend(cluster::check_configuration(&context).await);
         checks.extend(gateway::check_all(&context, &proxies).await);
         checks.push(tickets::check(&context).await);

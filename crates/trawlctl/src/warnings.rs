@@ -11,7 +11,19 @@ pub fn print_layer<B>() -> MapResponseLayer<fn(Response<B>) -> Response<B>> {
     MapResponseLayer::new(show)
 }
 
+tokio::task_local! {
+    static SILENCED: ();
+}
+
+/// Runs requests whose warnings are not printed.
+pub async fn silenced<T>(requests: impl Future<Output = T>) -> T {
+    SILENCED.scope((), requests).await
+}
+
 fn show<B>(response: Response<B>) -> Response<B> {
+    if SILENCED.try_with(|()| ()).is_ok() {
+        return response;
+    }
     for value in response
         .headers()
         .get_all(http::header::WARNING)

@@ -65,7 +65,7 @@ impl Check {
         match error {
             kube::Error::Api(status) if status.code == 403 => Self::skip(
                 name,
-                format!("you may not read {what}"),
+                format!("not checked: you may not read {what}"),
                 "run this as an administrator to have it checked",
             ),
             kube::Error::Api(status) => Self::fail(

@@ -5,12 +5,12 @@ use k8s_openapi::api::admissionregistration::v1::{
 };
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::Node;
-use kube::Api;
 use kube::api::ListParams;
+use kube::{Api, ResourceExt};
 use trawl_api::names::APPLIANCE_LABEL;
 
-use super::CheckContext;
 use super::check::Check;
+use super::{CheckContext, refused_pods};
 
 const WEBHOOKS: &str = "webhooks";
 /// Name of both webhook configurations in `deploy/`.
@@ -23,12 +23,23 @@ pub async fn check_all(context: &CheckContext) -> Vec<Check> {
             context,
             "operator",
             "trawl-operator",
-            "nothing is admitted, captured or recorded without it; it is not ready while the store or the audit \
-             ledger is unavailable",
+            "nothing is admitted, captured or recorded without it",
         )
         .await,
-        check_deployment(context, "gateway", "trawl-gateway", "nothing can be downloaded without it").await,
-        check_deployment(context, "worker", "trawl-worker", "alerts wait on the sensors without it").await,
+        check_deployment(
+            context,
+            "gateway",
+            "trawl-gateway",
+            "nothing can be downloaded without it",
+        )
+        .await,
+        check_deployment(
+            context,
+            "worker",
+            "trawl-worker",
+            "alerts wait on the sensors without it",
+        )
+        .await,
         check_captured(context).await,
         check_webhooks(context).await,
     ]
@@ -42,15 +53,19 @@ async fn check_deployment(context: &CheckContext, name: &'static str, object: &s
         Err(error) => return Check::of_error(name, &format!("the Deployment {object}"), &error),
     };
     let wanted = found.spec.and_then(|spec| spec.replicas).unwrap_or(1);
-    let ready = found.status.and_then(|status| status.ready_replicas).unwrap_or(0);
+    let status = found.status.unwrap_or_default();
+    if let Some(message) = refused_pods::of_deployment(&status) {
+        return refused_pods::check(name, &context.namespace, &message);
+    }
+    let ready = status.ready_replicas.unwrap_or(0);
     check_replicas(context, name, object, ready, wanted, meaning)
 }
 
 async fn check_captured(context: &CheckContext) -> Check {
     let (name, object) = ("captured", "trawl-captured");
     let api: Api<DaemonSet> = Api::namespaced(context.client.clone(), &context.namespace);
-    let status = match api.get_opt(object).await {
-        Ok(Some(found)) => found.status.unwrap_or_default(),
+    let (uid, status) = match api.get_opt(object).await {
+        Ok(Some(found)) => (found.uid().unwrap_or_default(), found.status.unwrap_or_default()),
         Ok(None) => {
             return Check::warn(
                 name,
@@ -63,6 +78,11 @@ async fn check_captured(context: &CheckContext) -> Check {
         }
         Err(error) => return Check::of_error(name, &format!("the DaemonSet {object}"), &error),
     };
+    if status.current_number_scheduled < status.desired_number_scheduled
+        && let Some(message) = refused_pods::of_daemon_set(context, &uid).await
+    {
+        return refused_pods::check(name, &context.namespace, &message);
+    }
     if status.desired_number_scheduled == 0 {
         return check_appliances(context, name).await;
     }

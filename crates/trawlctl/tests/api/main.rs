@@ -1,5 +1,6 @@
 //! The command line against a real API server and a gateway in front of it.
 
+mod doctor;
 #[path = "../support/forward_proxy.rs"]
 mod forward_proxy;
 mod objects;

@@ -1,0 +1,255 @@
+//! Decides whether a path between Trawl and the API server is blocked, and names the cause.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicyPeer};
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+
+use super::policies::{self, Allowed, WEBHOOK_PORT};
+use crate::doctor::check::Check;
+
+pub const API_ACCESS: &str = "API access";
+const ADMISSION: &str = "admission";
+/// Time in which a new operator takes over the Lease of one that has died.
+const START_TIME: SignedDuration = SignedDuration::from_secs(30);
+const AS_ADMINISTRATOR: &str = "run this as an administrator to have it checked";
+const OPEN_WEBHOOKS: &str = "set the Helm value network.webhooks to [default], or remove `from` of the NetworkPolicy trawl-webhooks in your overlay: docs/network.md";
+
+/// What is known of the cluster's network. `None` stands for what the user may not read.
+#[derive(Default)]
+pub struct Network {
+    pub policies: Option<Vec<NetworkPolicy>>,
+    pub api_servers: Option<Vec<SocketAddr>>,
+    pub has_cilium: bool,
+    pub has_calico: bool,
+    pub has_konnectivity: bool,
+}
+
+/// The state of the operator's pods.
+#[derive(Default)]
+pub struct OperatorPods {
+    pub is_ready: bool,
+    /// How long the oldest container has been running.
+    pub uptime: Option<SignedDuration>,
+    pub labels: BTreeMap<String, String>,
+}
+
+impl OperatorPods {
+    pub fn of(pods: &[Pod], now: Timestamp) -> Self {
+        let mut found = Self::default();
+        for pod in pods
+            .iter()
+            .filter(|pod| pod.metadata.deletion_timestamp.is_none())
+        {
+            let Some(status) = &pod.status else { continue };
+            let mut conditions = status.conditions.iter().flatten();
+            found.is_ready |= conditions.any(|c| c.type_ == "Ready" && c.status == "True");
+            let states = status
+                .container_statuses
+                .iter()
+                .flatten()
+                .filter_map(|c| c.state.as_ref());
+            let starts = states.filter_map(|state| state.running.as_ref()?.started_at.as_ref());
+            found.uptime = found
+                .uptime
+                .max(starts.map(|start| now.duration_since(start.0)).min());
+            found.labels = pod.metadata.labels.clone().unwrap_or_default();
+        }
+        found
+    }
+}
+
+/// The result of creating a CaptureJob as a dry run.
+pub enum DryRun {
+    /// The webhooks have admitted or denied it.
+    Answered,
+    /// It was admitted without them.
+    NotCalled,
+    /// With the reason that the API server gives.
+    CallFailed(String),
+    Forbidden,
+    Other(kube::Error),
+}
+
+impl DryRun {
+    pub fn of_error(error: kube::Error) -> Self {
+        let kube::Error::Api(status) = &error else {
+            return Self::Other(error);
+        };
+        let after = |words| status.message.split_once(words).map(|(_, rest)| rest);
+        match after("failed calling webhook \"") {
+            Some(rest)
+                if rest
+                    .split('"')
+                    .next()
+                    .is_some_and(|name| name.ends_with(".trawl.cloud")) =>
+            {
+                // The URL makes the message long, and is the same in every installation.
+                Self::CallFailed(rest.rsplit("\": ").next().unwrap_or(rest).into())
+            }
+            _ if after(".trawl.cloud\" denied the request").is_some() => Self::Answered,
+            _ if status.code == 403 => Self::Forbidden,
+            _ => Self::Other(error),
+        }
+    }
+}
+
+/// Whether the operator reaches the API server. The other programs have the same NetworkPolicy for it.
+pub fn api_access(pods: &OperatorPods, is_lease_renewed: bool, network: &Network) -> Check {
+    match pods.uptime {
+        None => Check::skip(
+            API_ACCESS,
+            "not checked: no operator runs",
+            "see the check of the operator",
+        ),
+        Some(_) if is_lease_renewed => Check::ok(API_ACCESS, "the operator reaches the API server"),
+        Some(uptime) if uptime < START_TIME => Check::skip(
+            API_ACCESS,
+            "not checked: the operator has just started",
+            "run this again in half a minute",
+        ),
+        Some(_) => {
+            let (cause, advice) = egress_cause(pods, network);
+            let found = format!(
+                "the operator runs but does not reach the API server (its Lease is not renewed): {cause}"
+            );
+            Check::fail(API_ACCESS, found, advice)
+        }
+    }
+}
+
+fn egress_cause(pods: &OperatorPods, network: &Network) -> (String, &'static str) {
+    let (Some(policies), Some(servers)) = (&network.policies, &network.api_servers) else {
+        let cause = "the cause was not checked, because the NetworkPolicies or the endpoints of default/kubernetes cannot be read";
+        return (cause.into(), AS_ADMINISTRATOR);
+    };
+    let allowed = |server: &SocketAddr| policies::egress(policies, &pods.labels, *server);
+    let blocked = servers
+        .iter()
+        .filter(|server| !allowed(server).has_address(server.ip()));
+    let blocked = Vec::from_iter(blocked.map(SocketAddr::to_string));
+    if !blocked.is_empty() {
+        return (
+            format!("no NetworkPolicy allows its endpoint {}", blocked.join(", ")),
+            "correct or empty the Helm value network.apiServer, or the NetworkPolicy trawl-api-server of your overlay: docs/network.md",
+        );
+    }
+    if network.has_cilium && servers.iter().any(|server| allowed(server) != Allowed::All) {
+        return (
+            "the NetworkPolicies allow it by address, and on Cilium an address does not select a node".into(),
+            "empty the Helm value network.apiServer, and set network.cilium to true; an overlay needs the component cilium: docs/network.md#cilium",
+        );
+    }
+    (
+        "the NetworkPolicies allow its endpoints".into(),
+        "read the log of the operator; check firewalls, cluster-wide policies, and that network.apiServer also has the address of the Service default/kubernetes: docs/network.md#troubleshooting",
+    )
+}
+
+/// Whether the API server reaches the webhooks. `pods` is `None` if the user may not read them.
+pub fn admission(dry_run: &DryRun, pods: Option<&OperatorPods>, network: &Network) -> Check {
+    match dry_run {
+        DryRun::Answered => Check::ok(ADMISSION, "the API server reaches the webhooks"),
+        DryRun::NotCalled => Check::fail(
+            ADMISSION,
+            "the API server admits a CaptureJob without calling the webhooks",
+            "nothing is checked or recorded: apply your overlay again, or run helm upgrade",
+        ),
+        DryRun::Forbidden => Check::skip(
+            ADMISSION,
+            "not checked: you may not create CaptureJobs",
+            AS_ADMINISTRATOR,
+        ),
+        DryRun::Other(error) => Check::of_error(ADMISSION, "a dry run of a CaptureJob", error),
+        DryRun::CallFailed(reason) => {
+            let (cause, advice) = failed_call_cause(reason, pods, network);
+            Check::fail(
+                ADMISSION,
+                format!("{cause}; the API server says: {reason}"),
+                advice,
+            )
+        }
+    }
+}
+
+fn failed_call_cause(reason: &str, pods: Option<&OperatorPods>, network: &Network) -> (String, &'static str) {
+    let (cause, advice) = match pods {
+        _ if reason.contains("x509") => (
+            "the API server does not trust the certificate of the operator",
+            "a running operator repairs that within seconds: docs/webhooks.md#when-the-webhooks-are-unavailable",
+        ),
+        _ if reason.contains("no proof") => (
+            "the operator gets no proof that calls come from the API server",
+            "read the log of the operator, and apply the manifests of its version again: docs/webhooks.md#who-may-call-them",
+        ),
+        None => (
+            "the API server cannot call the webhooks; the cause was not checked, because you may not read the pods",
+            AS_ADMINISTRATOR,
+        ),
+        Some(pods) if !pods.is_ready => (
+            "the operator is down, so every change is refused",
+            "see the checks of the operator and of API access",
+        ),
+        Some(pods) => {
+            let (cause, advice) = ingress_cause(pods, network);
+            return (
+                format!("the operator is ready, but the API server cannot reach its webhooks: {cause}"),
+                advice,
+            );
+        }
+    };
+    (cause.into(), advice)
+}
+
+fn ingress_cause(pods: &OperatorPods, network: &Network) -> (String, &'static str) {
+    let Some(policies) = &network.policies else {
+        let cause = "the cause was not checked, because you may not read the NetworkPolicies";
+        return (cause.into(), AS_ADMINISTRATOR);
+    };
+    let open = format!("the NetworkPolicies allow port {WEBHOOK_PORT} from everywhere");
+    match policies::webhook_ingress(policies, &pods.labels) {
+        Allowed::All if network.has_konnectivity => (
+            open,
+            "check the konnectivity agents in kube-system, which carry these calls: docs/network.md#troubleshooting",
+        ),
+        Allowed::All => (
+            open,
+            "open that port from the control plane to the pods in your firewall, as private GKE clusters need; the control plane of EKS cannot reach an overlay network: docs/network.md#troubleshooting",
+        ),
+        Allowed::Only(peers) if peers.is_empty() => (
+            format!("no NetworkPolicy allows port {WEBHOOK_PORT}"),
+            OPEN_WEBHOOKS,
+        ),
+        Allowed::Only(peers) => {
+            let mut peers = Vec::from_iter(peers.into_iter().map(peer_text));
+            peers.dedup();
+            let cause = format!(
+                "the NetworkPolicies allow port {WEBHOOK_PORT} only from {}, and {}",
+                peers.join(", "),
+                real_source(network)
+            );
+            (cause, OPEN_WEBHOOKS)
+        }
+    }
+}
+
+fn peer_text(peer: &NetworkPolicyPeer) -> &str {
+    peer.ip_block
+        .as_ref()
+        .map_or("selected pods", |block| &block.cidr)
+}
+
+/// Where the calls of the API server come from, as a pod sees them.
+fn real_source(network: &Network) -> &'static str {
+    if network.has_konnectivity {
+        "with konnectivity the calls come from the pod of an agent"
+    } else if network.has_cilium {
+        "on Cilium an address does not select the node of the API server"
+    } else if network.has_calico {
+        "on Calico the calls come from the tunnel address of the API server's node"
+    } else {
+        "the calls may come from another address, such as that of a tunnel"
+    }
+}
