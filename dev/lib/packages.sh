@@ -41,7 +41,7 @@ packages_of() {
       python) printf '%s\n' python3-pip ;;
       browser) printf '%s\n' "${PACKAGES_browser[@]}" ;;
       nix | appliance | embedded) printf '%s\n' "${PACKAGES_nix[@]}" ;;&
-      appliance | embedded) echo tinyproxy-bin ;;&
+      appliance | embedded | store) echo tinyproxy-bin ;;&
       embedded) echo minisign; packages_of test-cluster ;;
       appliance) printf '%s\n' "${PACKAGES_appliance[@]}" "${PACKAGES_vm[@]}"; packages_of test-cluster ;;
       switch | api | test-cluster | all) printf '%s\n' "${PACKAGES_switch[@]}" ;;&

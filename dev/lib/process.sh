@@ -67,7 +67,7 @@ kill_strays() {
     mapfile -d '' -t argv 2>/dev/null <"$p/cmdline" || continue
     program=${argv[0]:-}
     case ${program##*/} in
-      etcd | kube-* | kubelet | containerd | versitygw | unshare | nsenter) ;;
+      etcd | kube-* | kubelet | containerd | versitygw | weed | minio | garage | unshare | nsenter) ;;
       *) continue ;;
     esac
     for word in "${argv[@]}"; do

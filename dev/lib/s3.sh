@@ -1,11 +1,22 @@
 # shellcheck shell=bash
-# A real S3 server (versitygw) with versioning, TLS, a bucket of captures and one of audit records with object lock,
-# one user per duty and bucket policies that hold them apart.
+# A real S3 server with versioning, TLS, a bucket of captures and one of audit records with object lock, and one user per
+# duty with the shipped policies. s3-servers.sh has what differs between servers.
 
 S3_BUCKET=trawl-artifacts S3_LEDGER_BUCKET=trawl-ledger S3_REGION=us-east-1
 S3_USERS=(root admin runner operator gateway ledger auditor)
 
-s3_files() { S3_DIR=$S/s3; S3_ENDPOINT=https://$(cat "$S3_DIR/listen" 2>/dev/null || true); }
+s3_files() {
+  local scheme=https
+  S3_DIR=$S/s3
+  S3_SERVER=$(cat "$S3_DIR/server" 2>/dev/null) || S3_SERVER=versitygw
+  S3_LISTEN=$(cat "$S3_DIR/listen" 2>/dev/null) || S3_LISTEN=
+  # Garage has no TLS.
+  [ "$S3_SERVER" != garage ] || scheme=http
+  S3_ENDPOINT=$scheme://$S3_LISTEN
+}
+
+s3_key_id() { cat "$S3_DIR/credentials/$1/access-key-id"; }
+s3_secret() { cat "$S3_DIR/credentials/$1/secret-access-key"; }
 
 # s3_default_listen: in a cluster the host's end of the node's link, so that pods and host reach it by one name.
 s3_default_listen() {
@@ -22,7 +33,9 @@ s3_credentials() {
       mkdir -p "$d"
       # No newline at the end: these files become the content of Secrets as they are.
       printf 'trawl%s%s' "$user" "$(openssl rand -hex 6)" >"$d/access-key-id"
-      printf %s "$(openssl rand -hex 24)" >"$d/secret-access-key"
+      # Garage takes keys in its own form only.
+      [ "$S3_SERVER" != garage ] || printf 'GK%s' "$(openssl rand -hex 12)" >"$d/access-key-id"
+      printf %s "$(openssl rand -hex 32)" >"$d/secret-access-key"
     )
   done
 }
@@ -48,37 +61,23 @@ s3_expect() {
   [ "$got" = "$want" ] || die "S3 $2 $3 as $1 gave ${got:-no answer} instead of $want: $(head -c 300 "$answer" 2>/dev/null)"
 }
 
-# s3_policy captures|ledger BUCKET: the policy that an installation is told to use, with our names in it.
+# s3_policy FILE BUCKET: a policy that an installation is told to use, with our names in it.
 s3_policy() {
   local user words=(-e "s/BUCKET/$2/")
   for user in runner operator gateway ledger auditor; do
-    words+=(-e "s/\"${user^^}\"/\"$(cat "$S3_DIR/credentials/$user/access-key-id")\"/")
+    words+=(-e "s/${user^^}/$(s3_key_id "$user")/")
   done
   sed "${words[@]}" "$DEV_DIR/../deploy/overlays/s3/policies/$1.json"
 }
 
-s3_make_user() {
-  local role=user file=$S3_DIR/request d=$S3_DIR/credentials/$1
-  [ "$1" != admin ] || role='admin'
-  s3_curl root PATCH /list-users /dev/null 2>/dev/null | grep -q "$(cat "$d/access-key-id")" && return 0
-  printf '<Account><Access>%s</Access><Secret>%s</Secret><Role>%s</Role></Account>' \
-    "$(cat "$d/access-key-id")" "$(cat "$d/secret-access-key")" "$role" >"$file"
-  s3_expect 201 root PATCH /create-user "$file"
-}
-
-s3_make_bucket() {
-  local file=$S3_DIR/request user
-  for user in "${S3_USERS[@]:1}"; do s3_make_user "$user"; done
+s3_make_buckets() {
+  local file=$S3_DIR/request
   [ "$(s3_curl root HEAD "/$S3_BUCKET" /dev/null --head -o /dev/null -w '%{http_code}')" = 200 ] || s3_expect 200 root PUT "/$S3_BUCKET"
   printf '<VersioningConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Status>Enabled</Status></VersioningConfiguration>' >"$file"
   s3_expect 200 root PUT "/$S3_BUCKET?versioning=" "$file"
-  s3_policy captures "$S3_BUCKET" >"$file"
-  s3_expect 204 root PUT "/$S3_BUCKET?policy=" "$file"
   # Object lock is given to a bucket when it is made, and brings versioning with it.
   [ "$(s3_curl root HEAD "/$S3_LEDGER_BUCKET" /dev/null --head -o /dev/null -w '%{http_code}')" = 200 ] ||
     s3_expect 200 root PUT "/$S3_LEDGER_BUCKET" /dev/null -H 'x-amz-bucket-object-lock-enabled: true'
-  s3_policy ledger "$S3_LEDGER_BUCKET" >"$file"
-  s3_expect 204 root PUT "/$S3_LEDGER_BUCKET?policy=" "$file"
 }
 
 # s3_verify: the rights as they are, by real requests; a policy that is not enforced must not pass for one.
@@ -101,7 +100,8 @@ s3_verify() {
   s3_expect 200 gateway GET "/$S3_BUCKET?list-type=2"
   s3_expect 404 gateway HEAD "$key-absent"
   s3_expect 403 runner GET "/$S3_BUCKET?versions="
-  s3_expect 403 gateway GET "/$S3_BUCKET?versions="
+  # On MinIO the right to list objects includes their versions.
+  [ "$S3_SERVER" = minio ] || s3_expect 403 gateway GET "/$S3_BUCKET?versions="
   s3_expect 204 operator DELETE "$key"
   s3_expect 404 operator GET "$key"
   local kept; kept=$(s3_versions "$key")
@@ -119,7 +119,7 @@ s3_verify() {
 
 # s3_verify_ledger: who may do what there, and that a locked record cannot be deleted, not even by its bucket's owner.
 s3_verify_ledger() {
-  local key=/$S3_LEDGER_BUCKET/dev-check-$RANDOM$RANDOM file=$S3_DIR/request user version until
+  local key=/$S3_LEDGER_BUCKET/dev-check-$RANDOM$RANDOM file=$S3_DIR/request user version until locked=403
   echo "ledger check" >"$file"
   until=$(date -u -d '+1 minute' +%Y-%m-%dT%H:%M:%SZ)
   for user in runner operator gateway auditor; do s3_expect 403 "$user" PUT "$key" "$file"; done
@@ -131,7 +131,8 @@ s3_verify_ledger() {
   s3_expect 200 auditor GET "/$S3_LEDGER_BUCKET?prefix=${key##*/}&versions="
   version=$(grep -oE '<VersionId>[^<]+' "$S3_DIR/answer" | cut -d'>' -f2)
   for user in ledger auditor; do s3_expect 403 "$user" DELETE "$key?versionId=$version"; done
-  s3_expect 403 root DELETE "$key?versionId=$version"
+  [ "$S3_SERVER" != minio ] || locked=400
+  s3_expect $locked root DELETE "$key?versionId=$version"
 }
 
 # s3_versions PATH: the identifiers of its versions and delete markers, as the operator sees them.
@@ -141,16 +142,20 @@ s3_versions() {
 }
 
 s3_start() {
-  local listen; listen=$(cat "$S3_DIR/listen")
-  mkdir -p "$S3_DIR"/{iam,data,versions}
+  mkdir -p "$S3_DIR/data"
   pki_ca
-  pki_server "s3-${listen%:*}" trawl-dev-s3 "DNS:localhost,IP:127.0.0.1,IP:${listen%:*}"
-  ROOT_ACCESS_KEY_ID=$(cat "$S3_DIR/credentials/root/access-key-id") \
-    ROOT_SECRET_ACCESS_KEY=$(cat "$S3_DIR/credentials/root/secret-access-key") \
-    spawn s3 "${TOOL[versitygw]}" --port "$listen" --region "$S3_REGION" --cert "$PKI/s3-${listen%:*}.crt" --key "$PKI/s3-${listen%:*}.key" \
-    --iam-dir "$S3_DIR/iam" --iam-cache-ttl 2 --quiet --health /health posix --versioning-dir "$S3_DIR/versions" "$S3_DIR/data"
+  pki_server "s3-${S3_LISTEN%:*}" trawl-dev-s3 "DNS:localhost,IP:127.0.0.1,IP:${S3_LISTEN%:*}"
+  S3_CERTIFICATE=$PKI/s3-${S3_LISTEN%:*}
+  "${S3_SERVER}_start"
 }
-s3_healthy() { curl -sf --noproxy '*' --max-time 2 --cacert "$PKI/ca.crt" "$S3_ENDPOINT/health"; }
+
+s3_healthy() {
+  case $S3_SERVER in
+    # It knows no key yet.
+    garage) curl -s --noproxy '*' --max-time 2 "$S3_ENDPOINT" ;;
+    *) s3_curl root GET / /dev/null --fail ;;
+  esac
+}
 
 s3_stop() {
   [ -d "$S/s3" ] || return 0
