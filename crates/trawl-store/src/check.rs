@@ -24,6 +24,18 @@ impl Store {
         }
     }
 
+    /// Why large files cannot be uploaded in parts, if there is a reason. Some servers refuse to replace an object for a
+    /// single PUT only, and SSE-KMS needs `kms:Decrypt` for parts. The result is cached.
+    ///
+    /// # Errors
+    /// As [`Store::check_conditional_writes`].
+    pub async fn multipart_obstacle(&self) -> Result<Option<&str>, StoreError> {
+        match self.s3() {
+            Some(s3) => s3.multipart_obstacle().await,
+            None => Ok(None),
+        }
+    }
+
     async fn create_probe_twice(&self) -> Result<(), StoreError> {
         for _ in 0..2 {
             match self.put_if_absent(PROBE_KEY, Bytes::from_static(PROBE)).await {
@@ -52,15 +64,27 @@ impl S3 {
         checked.await.copied()
     }
 
-    /// Whether the server also refuses to replace an object at the end of a multipart upload. Some do so for a single PUT
-    /// only.
-    pub(crate) async fn supports_conditional_multipart(&self) -> Result<bool, StoreError> {
+    pub(crate) async fn multipart_obstacle(&self) -> Result<Option<&str>, StoreError> {
         self.check_conditional_writes().await?;
-        let supported = self.conditional_multipart.get_or_try_init(|| async {
+        let obstacle = self.conditional_multipart.get_or_try_init(|| async {
             let (key, source) = probe()?;
-            self.refuses_to_complete(&key, &source).await
+            let obstacle = match self.upload_in_parts_once(&key, &source).await {
+                Err(StoreError::AlreadyExists { .. }) => return Ok(None),
+                Err(error) if error.is_retryable() => return Err(error),
+                Ok(_) => "the store replaces objects at the end of a multipart upload".into(),
+                Err(error) => match self.create(&key, &source).await {
+                    Ok(_) | Err(StoreError::AlreadyExists { .. }) => error.to_string(),
+                    // The cause is not the parts, but for example an expired credential. That must not be cached.
+                    Err(error) => return Err(error),
+                },
+            };
+            tracing::warn!(
+                reason = obstacle,
+                "large files are sent in one request, so a broken connection repeats all of it"
+            );
+            Ok(Some(obstacle))
         });
-        supported.await.copied()
+        obstacle.await.map(Option::as_deref)
     }
 }
 

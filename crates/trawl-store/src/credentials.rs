@@ -8,33 +8,39 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use object_store::CredentialProvider;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential};
-use trawl_config::store::{ACCESS_KEY_ID_FILE, SECRET_ACCESS_KEY_FILE, WEB_IDENTITY_DIRECTORY};
+use object_store::aws::{AmazonS3ConfigKey, AwsCredential, AwsCredentialProvider};
+use trawl_config::store::{ACCESS_KEY_ID_FILE, S3Config, SECRET_ACCESS_KEY_FILE, WEB_IDENTITY_DIRECTORY};
 
-use crate::StoreError;
+use crate::{StoreError, clients, s3};
 
 /// Longest credential file, in bytes.
 const MAX_BYTES: usize = 16 * 1024;
 
-/// Sets the source of credentials that the files in `directory` name.
-pub(crate) fn configure(builder: AmazonS3Builder, directory: &Path) -> Result<AmazonS3Builder, StoreError> {
+/// The source of credentials that the files in `directory` name.
+pub(crate) fn provider(config: &S3Config, directory: &Path) -> Result<AwsCredentialProvider, StoreError> {
+    let mut builder = s3::builder(config);
+    let mut options = clients::for_credentials(config)?;
     if let Some(role) = read_optional(directory, "role-arn")? {
         let token = read_optional(directory, "web-identity-token-file")?;
         let token = token.unwrap_or_else(|| format!("{WEB_IDENTITY_DIRECTORY}/token"));
-        let builder = builder
+        builder = builder
             .with_config(AmazonS3ConfigKey::RoleArn, role)
             .with_config(AmazonS3ConfigKey::WebIdentityTokenFile, token);
-        return Ok(match read_optional(directory, "sts-endpoint")? {
-            Some(endpoint) => builder.with_config(AmazonS3ConfigKey::StsEndpoint, endpoint),
-            None => builder,
-        });
+        if let Some(endpoint) = read_optional(directory, "sts-endpoint")? {
+            builder = builder.with_config(AmazonS3ConfigKey::StsEndpoint, endpoint);
+        }
+        if let Some(proxy) = &config.proxy {
+            options = options.with_proxy_url(proxy);
+        }
+    } else if let Some(endpoint) = read_optional(directory, "metadata-endpoint")? {
+        // Without the proxy, which would get the credential of its own machine.
+        builder = builder.with_metadata_endpoint(endpoint);
+    } else {
+        let directory = directory.into();
+        return Ok(Arc::new(CredentialsDirectory { directory }));
     }
-    Ok(match read_optional(directory, "metadata-endpoint")? {
-        Some(endpoint) => builder.with_metadata_endpoint(endpoint),
-        None => builder.with_credentials(Arc::new(CredentialsDirectory {
-            directory: directory.into(),
-        })),
-    })
+    let client = s3::build(builder.with_client_options(options))?;
+    Ok(Arc::clone(client.credentials()))
 }
 
 /// Why there is no credential. Text of the server is never repeated.

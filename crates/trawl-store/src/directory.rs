@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
+use jiff::Timestamp;
 use object_store::local::LocalFileSystem;
 use object_store::{ObjectStore, ObjectStoreExt};
 use sha2::{Digest, Sha256};
@@ -16,7 +17,7 @@ use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
 use tokio_util::io::ReaderStream;
 
 use crate::upload::{CHUNK, Source};
-use crate::{Key, ObjectInfo, StoreError, error};
+use crate::{Key, ListedObject, ObjectInfo, StoreError, error};
 
 #[derive(Debug)]
 pub(crate) struct Directory {
@@ -38,6 +39,25 @@ impl Directory {
 
     pub(crate) fn objects(&self) -> &dyn ObjectStore {
         &self.objects
+    }
+
+    /// The objects below `prefix` whose keys come after `after`, in the order of their keys.
+    pub(crate) async fn list(&self, prefix: &Key, after: &str) -> Result<Vec<ListedObject>, StoreError> {
+        let listed = self.objects.list_with_offset(Some(&prefix.path()), &after.into());
+        let listed = listed.map_ok(|meta| ListedObject {
+            key: meta.location.to_string(),
+            size: meta.size,
+            last_modified: Timestamp::from_millisecond(meta.last_modified.timestamp_millis())
+                .unwrap_or_default(),
+        });
+        let mut listed: Vec<_> = listed.try_collect().await.map_err(|e| error::from(prefix, &e))?;
+        if listed.is_empty() && !fs::try_exists(&self.root).await.unwrap_or(false) {
+            return Err(StoreError::Unreachable {
+                problem: "its directory no longer exists".into(),
+            });
+        }
+        listed.sort_by(|a, b| a.key.cmp(&b.key));
+        Ok(listed)
     }
 
     /// Copies to a temporary name that listings hide, syncs, then links to the final name. The link fails when the name

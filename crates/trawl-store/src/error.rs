@@ -5,8 +5,12 @@ use std::error::Error;
 use object_store::client::HttpError;
 
 use crate::Key;
+use crate::refusal::Refusal;
 
-/// Why a request to a store failed. Messages contain no credential, no signature and no text of the server.
+pub(crate) const CANNOT_CONNECT: &str = "cannot connect; check endpoint, proxy, network and TLS trust";
+
+/// Why a request to a store failed. Messages contain no credential, no signature, and of the server's text only the error
+/// code and the region.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
     #[error("{key}: not found in the store")]
@@ -41,9 +45,13 @@ impl StoreError {
 pub(crate) fn from(key: &Key, error: &object_store::Error) -> StoreError {
     use object_store::Error as E;
     let what = || key.as_str().to_owned();
+    match refusal(error) {
+        Some(refusal) if refusal.is_not_found() => return StoreError::NotFound { key: what() },
+        Some(refusal) => return refusal.error(key.as_str()),
+        None => {}
+    }
     let text = full_text(error);
     match error {
-        E::NotFound { .. } if text.contains("NoSuchBucket") => no_such_bucket(),
         E::NotFound { .. } => StoreError::NotFound { key: what() },
         E::AlreadyExists { .. } | E::Precondition { .. } => StoreError::AlreadyExists { key: what() },
         E::PermissionDenied { .. } | E::Unauthenticated { .. } => StoreError::Denied { what: what() },
@@ -51,25 +59,29 @@ pub(crate) fn from(key: &Key, error: &object_store::Error) -> StoreError {
             what: what(),
             problem: "the store does not support this operation".into(),
         },
-        // object_store does not classify errors of listings.
-        _ if ["401", "403"]
-            .iter()
-            .any(|code| text.contains(&format!("status code: {code}"))) =>
-        {
-            StoreError::Denied { what: what() }
-        }
         _ if is_io(error, std::io::ErrorKind::PermissionDenied) => StoreError::Denied { what: what() },
-        _ if text.contains("Requested range") || text.contains("status code: 416") => StoreError::Invalid {
+        _ if text.contains("Requested range") => StoreError::Invalid {
             what: what(),
             problem: "the range begins beyond the end of the object".into(),
         },
-        _ if text.contains("status code: 4") && !text.contains("status code: 429") => StoreError::Invalid {
-            what: what(),
-            problem: "the store refuses the request: check endpoint, region, bucket and path style".into(),
-        },
+        // Only the issuer of temporary credentials is asked by a client whose errors have no `Refusal`.
+        _ if text.contains("status code: ") => crate::credentials::unavailable(error),
         _ => StoreError::Unreachable {
             problem: problem(error).into(),
         },
+    }
+}
+
+/// The error response that caused `error`.
+pub(crate) fn refusal(error: &object_store::Error) -> Option<&Refusal> {
+    sources(error).find_map(|e| e.downcast_ref())
+}
+
+/// The error for a response about `what` that cannot be used.
+pub(crate) fn invalid_response(what: &str, response: &str, problem: &str) -> StoreError {
+    StoreError::Invalid {
+        what: what.into(),
+        problem: format!("the store's {response} {problem}"),
     }
 }
 
@@ -112,7 +124,7 @@ fn problem(error: &(dyn Error + 'static)) -> &'static str {
         .find_map(|e| e.downcast_ref::<HttpError>())
         .map(HttpError::kind)
     {
-        Some(K::Connect) => "cannot connect; check endpoint, network and TLS trust",
+        Some(K::Connect) => CANNOT_CONNECT,
         Some(K::Timeout) => "timed out",
         Some(K::Request | K::Interrupted | K::Decode) => "the connection was lost",
         _ => "the server returned an error",

@@ -27,9 +27,8 @@ impl Key {
     }
 
     /// The key without its last byte: a listing that starts after it includes this key.
-    pub(crate) fn before(&self) -> Path {
-        let (all_but_last, _) = self.0.split_at(self.0.len() - 1);
-        Path::from(all_but_last)
+    pub(crate) fn before(&self) -> &str {
+        &self.0[..self.0.len() - 1]
     }
 
     pub(crate) fn path(&self) -> Path {

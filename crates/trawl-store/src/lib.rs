@@ -4,17 +4,27 @@
 //! server decides what it may do.
 #![forbid(unsafe_code)]
 
+mod bucket;
 mod check;
+mod clients;
 mod credentials;
 mod directory;
 mod error;
 mod key;
 mod listing;
+mod lock_check;
 mod multipart;
 mod object_lock;
+mod objects;
+mod refusal;
 mod s3;
+#[cfg(test)]
+mod test_server;
+#[cfg(test)]
+mod tests;
 mod upload;
 mod versions;
+mod xml;
 
 use std::ops::Range;
 use std::path::Path;
@@ -26,11 +36,14 @@ use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use object_store::{GetOptions, GetRange, GetResultPayload, ObjectMeta, ObjectStore};
 use trawl_config::store::{StoreBackend, StoreConfig};
 
+pub use bucket::BucketLock;
 pub use check::PROBE_KEY;
 pub use error::StoreError;
 pub use key::Key;
+pub use lock_check::{LOCK_PROBE_KEY, LockCheck};
 pub use multipart::MAX_SINGLE_PUT_BYTES;
-pub use object_lock::{ListedObject, ObjectVersion};
+pub use object_lock::{ObjectVersion, Retention};
+pub use objects::ListedObject;
 pub use upload::Upload;
 
 /// Largest object, in bytes: `maxSize` ends at 1 GiB.
@@ -123,8 +136,8 @@ impl Store {
         })
     }
 
-    /// Prepares the upload of the first `size` bytes of the file at `path` as the object `key`. Their SHA-256 is checked by
-    /// the S3 server, or by the directory store while copying. The file is streamed.
+    /// Prepares the upload of the first `size` bytes of the file at `path` as the object `key`. Their SHA-256 is checked before
+    /// the object is created. The file is streamed.
     pub fn upload(&self, key: &str, path: &Path, size: u64, sha256: &str) -> Result<Upload, StoreError> {
         let source = upload::Source::file(path, size, sha256)?;
         Ok(Upload::new(self.clone(), Key::parse(key)?, source))
@@ -218,9 +231,11 @@ impl Store {
             ..GetOptions::default()
         };
         let found = self.objects().get_opts(&key.path(), options).await;
-        found
-            .map(|found| info(found.meta))
-            .map_err(|e| error::from(&key, &e))
+        match (found, self.s3()) {
+            (Ok(found), _) => Ok(info(found.meta)),
+            (Err(error), Some(s3)) => Err(s3.head_error(&key, &error).await),
+            (Err(error), None) => Err(error::from(&key, &error)),
+        }
     }
 
     /// Deletes the object with all its versions and delete markers, and aborts unfinished uploads of it. An object that does
@@ -242,41 +257,6 @@ impl Store {
             Backend::S3(s3) => s3.abort_uploads(&key).await,
             Backend::Directory(directory) => directory.abort_uploads(&key).await,
         }
-    }
-
-    /// At most `limit` objects below `prefix` in the order of their keys, from the key `from` on, which is included.
-    pub async fn list_from(
-        &self,
-        prefix: &str,
-        from: &str,
-        limit: usize,
-    ) -> Result<Vec<ObjectInfo>, StoreError> {
-        let (key, from) = (Key::parse(prefix.trim_end_matches('/'))?, Key::parse(from)?);
-        let listed = self
-            .objects()
-            .list_with_offset(Some(&key.path()), &from.before())
-            .map_ok(info)
-            .try_filter(|object| std::future::ready(object.key.as_str() >= from.as_str()));
-        let listed: Result<Vec<_>, _> = match &*self.backend {
-            // S3 lists in the order of keys.
-            Backend::S3(_) => listed.take(limit).try_collect().await,
-            Backend::Directory(_) => listed.try_collect().await,
-        };
-        let mut listed = listed.map_err(|e| error::from(&key, &e))?;
-        listed.sort_by(|a, b| a.key.cmp(&b.key));
-        listed.truncate(limit);
-        Ok(listed)
-    }
-
-    /// All objects below the directory-like `prefix` (`captures/ns/uid`), in no particular order.
-    pub async fn list(&self, prefix: &str) -> Result<Vec<ObjectInfo>, StoreError> {
-        let key = Key::parse(prefix.trim_end_matches('/'))?;
-        let listed = self.objects().list(Some(&key.path()));
-        listed
-            .map_ok(info)
-            .try_collect()
-            .await
-            .map_err(|e| error::from(&key, &e))
     }
 
     /// A URL to read the object for `ttl` (1 s to 7 days), or `None` for the directory store, whose callers stream the
@@ -310,6 +290,19 @@ impl Store {
             Backend::Directory(directory) => directory.objects(),
         }
     }
+}
+
+/// Gives `body` to every parser of responses, for the fuzzer. Returns what an error would show of it.
+#[doc(hidden)]
+pub fn parse_response(body: &[u8]) -> String {
+    let text = String::from_utf8_lossy(body);
+    for list in [listing::List::Versions, listing::List::Uploads] {
+        drop(listing::parse(list, &text, None));
+    }
+    drop(listing::value(&text, "InitiateMultipartUploadResult", "UploadId"));
+    drop(objects::parse(body, "a/"));
+    let _ = object_lock::parse_retention(body);
+    refusal::Refusal::new(http::StatusCode::BAD_REQUEST, &http::HeaderMap::new(), body, "").to_string()
 }
 
 fn info(meta: ObjectMeta) -> ObjectInfo {

@@ -137,13 +137,16 @@ fn is_id(text: &str) -> bool {
     (1..=MAX_ID).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_graphic())
 }
 
-enum Item<'a> {
+pub(crate) enum Item<'a> {
     Open(&'a [u8]),
     Close,
     Text(&'a str),
 }
 
-fn read(text: &str, mut take: impl FnMut(Item<'_>) -> Result<(), &'static str>) -> Result<(), &'static str> {
+pub(crate) fn read(
+    text: &str,
+    mut take: impl FnMut(Item<'_>) -> Result<(), &'static str>,
+) -> Result<(), &'static str> {
     let mut reader = Reader::from_str(text);
     reader.config_mut().expand_empty_elements = true;
     loop {

@@ -8,12 +8,12 @@ use std::fmt::Write;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::{Method, StatusCode};
-use sha2::{Digest, Sha256};
+use sha2::Sha256;
 
 use crate::listing::{self, List};
-use crate::s3::{Response, S3, header, refusal, server_error};
+use crate::s3::{Response, S3, header};
 use crate::upload::Source;
-use crate::{Key, ObjectInfo, StoreError, error};
+use crate::{Key, ObjectInfo, StoreError};
 
 const MIB: u64 = 1024 * 1024;
 /// Largest file that is always sent in one request, in bytes.
@@ -68,12 +68,7 @@ impl S3 {
             parts.done.push(Part { etag, sha256 });
             parts.hash = hash;
         }
-        if <[u8; 32]>::from(parts.hash.clone().finalize()) != source.sha256 {
-            return Err(StoreError::Invalid {
-                what: key.as_str().into(),
-                problem: "content does not have the announced size and sha256".into(),
-            });
-        }
+        source.check_hash(key, parts.hash.clone())?;
         let sent_before = std::mem::replace(&mut parts.completing, true);
         let completed = self.complete(key, &upload, &parts.done).await;
         if sent_before && matches!(completed, Err(PartError::UploadLost)) {
@@ -132,7 +127,7 @@ impl S3 {
             .request(Method::POST, Some(key), &query, &checksums, String::new())
             .await?;
         if response.status != StatusCode::OK {
-            return Err(refused(key, &response));
+            return Err(self.refusal(&response).error(key.as_str()));
         }
         value(&response, "InitiateMultipartUploadResult", "UploadId").map_err(|problem| StoreError::Invalid {
             what: key.as_str().into(),
@@ -159,10 +154,10 @@ impl S3 {
                 })
             });
         }
-        if status == StatusCode::NOT_FOUND && response.has_code("NoSuchUpload") {
-            return Err(PartError::UploadLost);
+        match self.refusal(&response) {
+            refusal if refusal.has_code(&["NoSuchUpload"]) => Err(PartError::UploadLost),
+            refusal => Err(refusal.error(key.as_str()).into()),
         }
-        Err(refusal(key, status, &response.text()).into())
     }
 
     async fn complete(&self, key: &Key, upload: &str, parts: &[Part]) -> Result<ObjectInfo, PartError> {
@@ -182,14 +177,12 @@ impl S3 {
                 version_id: header(&response.headers, "x-amz-version-id"),
             });
         }
-        if response.has_code("NoSuchUpload") {
-            return Err(PartError::UploadLost);
-        }
         let parts_lost = ["InvalidPart", "InvalidPartOrder", "ConditionalRequestConflict"];
-        if parts_lost.iter().any(|code| response.has_code(code)) {
-            return Err(PartError::PartsLost);
+        match self.refusal(&response) {
+            refusal if refusal.has_code(&["NoSuchUpload"]) => Err(PartError::UploadLost),
+            refusal if refusal.has_code(&parts_lost) => Err(PartError::PartsLost),
+            refusal => Err(refusal.error(key.as_str()).into()),
         }
-        Err(refused(key, &response).into())
     }
 
     pub(crate) async fn abort(&self, key: &Key, upload: &str) -> Result<(), StoreError> {
@@ -197,26 +190,23 @@ impl S3 {
         let response = self
             .request(Method::DELETE, Some(key), &query, &[], String::new())
             .await?;
-        match response.status {
-            status if status.is_success() => Ok(()),
-            StatusCode::NOT_FOUND if !response.has_code("NoSuchBucket") => Ok(()),
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(StoreError::Denied {
-                what: format!("{} (abort its uploads: s3:AbortMultipartUpload)", key.as_str()),
-            }),
-            _ => Err(refused(key, &response)),
+        let refusal = self.refusal(&response);
+        if response.status.is_success() || refusal.is_not_found() {
+            return Ok(());
         }
+        Err(refusal.error_needing(key.as_str(), Some("s3:AbortMultipartUpload")))
     }
 
-    /// Whether the server refuses to complete an upload of `key`, an object that exists.
-    pub(crate) async fn refuses_to_complete(&self, key: &Key, source: &Source) -> Result<bool, StoreError> {
+    /// One attempt of a multipart upload, which leaves no parts behind.
+    pub(crate) async fn upload_in_parts_once(
+        &self,
+        key: &Key,
+        source: &Source,
+    ) -> Result<ObjectInfo, StoreError> {
         let mut parts = Parts::default();
         let outcome = self.create_in_parts(key, source, &mut parts).await;
         self.abort_parts(key, &mut parts).await?;
-        match outcome {
-            Err(StoreError::AlreadyExists { .. }) => Ok(true),
-            Err(error) if error.is_retryable() => Err(error),
-            _ => Ok(false),
-        }
+        outcome
     }
 }
 
@@ -239,24 +229,6 @@ impl From<StoreError> for PartError {
 fn value(response: &Response, root: &str, name: &str) -> Result<String, &'static str> {
     let text = std::str::from_utf8(&response.body).map_err(|_| "is not UTF-8")?;
     listing::value(text, root, name)
-}
-
-/// Converts a refusal, which may be the body of a 200.
-fn refused(key: &Key, response: &Response) -> StoreError {
-    let status = match response.status {
-        _ if response.has_code("PreconditionFailed") => StatusCode::PRECONDITION_FAILED,
-        _ if response.has_code("NotImplemented") => StatusCode::NOT_IMPLEMENTED,
-        StatusCode::OK => return server_error(StatusCode::INTERNAL_SERVER_ERROR),
-        StatusCode::NOT_FOUND if response.has_code("NoSuchBucket") => return error::no_such_bucket(),
-        status => status,
-    };
-    match status {
-        StatusCode::NOT_IMPLEMENTED => StoreError::Invalid {
-            what: key.as_str().into(),
-            problem: "the store does not support this operation".into(),
-        },
-        _ => refusal(key, status, &String::from_utf8_lossy(&response.body)),
-    }
 }
 
 fn completion(parts: &[Part]) -> String {

@@ -1,23 +1,26 @@
-//! Object lock and ordered listings, for the audit ledger.
+//! Object lock and lists of versions, for the audit ledger.
 
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use http::{Method, StatusCode};
 use jiff::Timestamp;
-use object_store::path::Path;
 
 use crate::listing::{self, List, Marker};
-use crate::s3::server_error;
-use crate::{Backend, Key, ObjectInfo, Store, StoreError, error, upload};
+use crate::xml::Element;
+use crate::{Key, ObjectInfo, Store, StoreError, error, upload};
 
-/// An object in an ordered listing.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ListedObject {
-    pub key: String,
-    /// Bytes.
-    pub size: u64,
-    /// Time of the upload, by the clock of the server.
-    pub last_modified: Timestamp,
+/// The object lock of an object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retention {
+    /// The server has no object lock.
+    Unsupported,
+    None,
+    /// A privileged credential can lift the lock.
+    Governance,
+    /// No credential can change or delete the object before this time.
+    Compliance {
+        until: Timestamp,
+    },
 }
 
 /// A version of an object, or a delete marker.
@@ -40,37 +43,27 @@ impl Store {
         bytes: Bytes,
         until: Timestamp,
     ) -> Result<ObjectInfo, StoreError> {
-        let Backend::S3(s3) = &*self.backend else {
-            return Err(no_lock());
-        };
+        let s3 = self.bucket()?;
         let source = upload::Source::bytes(bytes)?.locked_until(until);
         s3.create(&Key::parse(key)?, &source).await
     }
 
-    /// All objects below the directory-like `prefix` whose keys come after `start`, in the order of keys. The listing is read
-    /// page by page. `start` need not exist.
-    ///
-    /// # Errors
-    /// Invalid keys. The stream ends with the first error of the store.
-    pub fn list_after(
-        &self,
-        prefix: &str,
-        start: &str,
-    ) -> Result<BoxStream<'static, Result<ListedObject, StoreError>>, StoreError> {
-        let prefix = Key::parse(prefix)?;
-        let start = Path::from(Key::parse(start)?.as_str());
-        let listed = self.objects().list_with_offset(Some(&prefix.path()), &start);
-        Ok(listed
-            .map(move |meta| match meta {
-                Ok(meta) => Ok(ListedObject {
-                    key: meta.location.to_string(),
-                    size: meta.size,
-                    last_modified: Timestamp::from_millisecond(meta.last_modified.timestamp_millis())
-                        .unwrap_or_default(),
-                }),
-                Err(e) => Err(error::from(&prefix, &e)),
-            })
-            .boxed())
+    /// The lock of the newest version of an object. Needs `s3:GetObjectRetention`.
+    pub async fn retention(&self, key: &str) -> Result<Retention, StoreError> {
+        let (s3, parsed, query) = (self.bucket()?, Key::parse(key)?, [("retention", "")]);
+        let response = s3
+            .request(Method::GET, Some(&parsed), &query, &[], String::new())
+            .await?;
+        if response.status == StatusCode::OK {
+            return parse_retention(&response.body)
+                .map_err(|problem| error::invalid_response(key, "lock of it", problem));
+        }
+        match s3.refusal(&response) {
+            refusal if refusal.is_unsupported() => Ok(Retention::Unsupported),
+            refusal if refusal.is_about_lock() => Ok(Retention::None),
+            refusal if refusal.is_not_found() => Err(StoreError::NotFound { key: key.into() }),
+            refusal => Err(refusal.error_needing(key, Some("s3:GetObjectRetention"))),
+        }
     }
 
     /// Every version and delete marker below the directory-like `prefix`, in the order of keys, read page by page.
@@ -90,6 +83,9 @@ impl Store {
                 let page = self.page_of_versions(&prefix, &below, from.as_ref()).await?;
                 if page.next.is_some() && page.next == from {
                     return Err(invalid_listing(&prefix, "does not end"));
+                }
+                if page.entries.iter().any(|entry| !entry.key.starts_with(&below)) {
+                    return Err(invalid_listing(&prefix, "has keys outside the prefix"));
                 }
                 let next = page.next.map(Some);
                 let entries = page.entries.into_iter().map(|entry| {
@@ -111,9 +107,7 @@ impl Store {
         below: &str,
         from: Option<&Marker>,
     ) -> Result<listing::Page, StoreError> {
-        let Backend::S3(s3) = &*self.backend else {
-            return Err(no_lock());
-        };
+        let s3 = self.bucket()?;
         let mut query = vec![("versions", ""), ("prefix", below)];
         if let Some(from) = from {
             query.push(("key-marker", &from.key));
@@ -131,27 +125,34 @@ impl Store {
                     .map_err(|problem| invalid_listing(prefix, problem))?
                     .ok_or_else(|| invalid_listing(prefix, "holds no versions"))
             }
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(StoreError::Denied {
-                what: format!("{} (list its versions: s3:ListBucketVersions)", prefix.as_str()),
-            }),
-            StatusCode::NOT_FOUND => Err(error::no_such_bucket()),
-            StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => Err(server_error(status)),
-            _ if status.is_server_error() => Err(server_error(status)),
-            _ => Err(invalid_listing(prefix, "is refused")),
+            _ => match s3.refusal(&response) {
+                refusal if refusal.is_unsupported() => Err(StoreError::Invalid {
+                    what: prefix.as_str().into(),
+                    problem: format!("the store has no versioning, and so no object lock ({refusal})"),
+                }),
+                refusal => Err(refusal.error_needing(prefix.as_str(), Some(List::Versions.permission()))),
+            },
         }
     }
 }
 
-fn no_lock() -> StoreError {
-    StoreError::Invalid {
-        what: "store".into(),
-        problem: "a directory has no object lock: use S3".into(),
+pub(crate) fn parse_retention(body: &[u8]) -> Result<Retention, &'static str> {
+    let root = Element::parse(body)?;
+    // versitygw uses the name of the type, not that of the element.
+    if !["Retention", "ObjectLockRetention"].contains(&root.name.as_str()) {
+        return Err("is another response");
+    }
+    match root.value("Mode") {
+        Some("COMPLIANCE") => {
+            let until = root.value("RetainUntilDate").and_then(|time| time.parse().ok());
+            let until = until.ok_or("has no end")?;
+            Ok(Retention::Compliance { until })
+        }
+        Some("GOVERNANCE") => Ok(Retention::Governance),
+        _ => Ok(Retention::None),
     }
 }
 
 fn invalid_listing(prefix: &Key, problem: &str) -> StoreError {
-    StoreError::Invalid {
-        what: prefix.as_str().into(),
-        problem: format!("the store's list of versions {problem}"),
-    }
+    error::invalid_response(prefix.as_str(), "list of versions", problem)
 }

@@ -16,17 +16,16 @@ use http::{HeaderMap, Method, StatusCode};
 use object_store::aws::{AmazonS3, AmazonS3Builder, AwsAuthorizer};
 use object_store::client::HttpRequestBody;
 use object_store::signer::{SignedUrlOptions, Signer};
-use object_store::{BackoffConfig, Certificate, ClientOptions, ObjectStore, RetryConfig};
+use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 use sha2::{Digest, Sha256};
 use tokio::sync::OnceCell;
 use trawl_config::store::S3Config;
 
+use crate::clients::{self, IDLE_TIMEOUT, ReadClient};
+use crate::refusal::Refusal;
 use crate::upload::Source;
 use crate::{Key, ObjectInfo, StoreError, credentials, error};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a connection may make no progress, neither with the request body nor with the response.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause after the first piece of a repeated upload, in which a server that refuses it can respond.
 const BODY_DELAY: Duration = Duration::from_secs(2);
 /// Attempts to create an object while another upload of it is running (409).
@@ -35,18 +34,18 @@ const CONFLICT_ATTEMPTS: u32 = 6;
 pub(crate) const MAX_RESPONSE: usize = 8 * 1024 * 1024;
 /// Time limit of a request without a file.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-/// Delays before the retries of a request whose connection broke.
-const RECONNECT_DELAYS: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(500)];
+/// Delays before the retries of a request without a file.
+const RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(500)];
 
 pub(crate) struct S3 {
     objects: AmazonS3,
     web: reqwest::Client,
-    region: String,
+    pub(crate) region: String,
     /// `scheme://host[/bucket]`, without trailing slash.
     base: String,
     /// Cached results of the module `check`.
     pub(crate) conditional_put: OnceCell<()>,
-    pub(crate) conditional_multipart: OnceCell<bool>,
+    pub(crate) conditional_multipart: OnceCell<Option<String>>,
 }
 
 /// A complete response.
@@ -54,18 +53,6 @@ pub(crate) struct Response {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Vec<u8>,
-}
-
-impl Response {
-    /// Whether the body is an error with this code.
-    pub(crate) fn has_code(&self, code: &str) -> bool {
-        let code = format!("<Code>{code}</Code>");
-        self.body.windows(code.len()).any(|w| w == code.as_bytes())
-    }
-
-    pub(crate) fn text(&self) -> std::borrow::Cow<'_, str> {
-        String::from_utf8_lossy(&self.body)
-    }
 }
 
 impl std::fmt::Debug for S3 {
@@ -81,30 +68,18 @@ impl S3 {
         // Fails when it is installed already, which is fine: every program uses this provider.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let base = base_url(config)?;
-        let mut builder = AmazonS3Builder::new()
+        let builder = builder(config)
             .with_endpoint(if config.path_style {
                 config.endpoint.trim_end_matches('/')
             } else {
                 &base
             })
-            .with_bucket_name(&config.bucket)
-            .with_region(&config.region)
             .with_virtual_hosted_style_request(!config.path_style)
-            .with_allow_http(config.allow_http)
-            .with_disable_bulk_delete(true)
-            .with_retry(RetryConfig {
-                backoff: BackoffConfig::default(),
-                max_retries: 2,
-                retry_timeout: Duration::from_secs(15),
-            });
-        builder = credentials::configure(builder, credentials)?.with_client_options(client_options(config)?);
-        let invalid = |what: &str| StoreError::Invalid {
-            what: what.into(),
-            problem: "cannot build a client".into(),
-        };
+            .with_credentials(credentials::provider(config, credentials)?)
+            .with_http_connector(ReadClient::new(config)?);
         Ok(Self {
-            objects: builder.build().map_err(|_| invalid("store.backend.s3"))?,
-            web: web_client(config).map_err(|_| invalid("store.backend.s3.caPem"))?,
+            objects: build(builder)?,
+            web: clients::for_requests(config)?,
             region: config.region.clone(),
             base,
             conditional_put: OnceCell::new(),
@@ -114,6 +89,47 @@ impl S3 {
 
     pub(crate) fn objects(&self) -> &dyn ObjectStore {
         &self.objects
+    }
+
+    /// What is wrong, according to a response that is no success.
+    pub(crate) fn refusal(&self, response: &Response) -> Refusal {
+        Refusal::new(response.status, &response.headers, &response.body, &self.region)
+    }
+
+    /// Converts the response to a refused upload.
+    pub(crate) fn upload_error(&self, key: &Key, source: &Source, response: &Response) -> StoreError {
+        let refusal = self.refusal(response);
+        match refusal.error(key.as_str()) {
+            StoreError::Invalid { what, problem }
+                if source.locked_until.is_some() && refusal.is_about_lock() =>
+            {
+                let problem = format!("{problem}; the bucket needs versioning and object lock");
+                StoreError::Invalid { what, problem }
+            }
+            error => error,
+        }
+    }
+
+    /// Converts the error of a HEAD. Its response has no body, so a GET asks for the code where the status says too little.
+    pub(crate) async fn head_error(&self, key: &Key, error: &object_store::Error) -> StoreError {
+        let converted = error::from(key, error);
+        if error::refusal(error).is_none_or(|refusal| !matches!(refusal.status.as_u16(), 301 | 400)) {
+            return converted;
+        }
+        let first_byte = [("range", "bytes=0-0")];
+        match self
+            .request(Method::GET, Some(key), &[], &first_byte, String::new())
+            .await
+        {
+            // The GET has no such error, so it has passed.
+            Ok(response) if matches!(response.status.as_u16(), 200..300 | 404 | 416) => {
+                StoreError::Unreachable {
+                    problem: format!("one request failed: {converted}"),
+                }
+            }
+            Ok(response) => self.refusal(&response).error(key.as_str()),
+            Err(error) => error,
+        }
     }
 
     fn url(&self, key: Option<&Key>, query: &[(&str, &str)]) -> Result<reqwest::Url, StoreError> {
@@ -172,7 +188,7 @@ impl S3 {
         }
         match status {
             StatusCode::CONFLICT => Ok(None),
-            _ => Err(refusal(key, status, &response.text())),
+            _ => Err(self.upload_error(key, source, &response)),
         }
     }
 
@@ -244,28 +260,41 @@ impl S3 {
     }
 
     /// Sends a signed request without a file, for the bucket or for `key`. Idempotent requests are retried when the
-    /// connection breaks.
+    /// connection breaks, and a GET also after an error that may pass.
     pub(crate) async fn request(
         &self,
         method: Method,
         key: Option<&Key>,
         query: &[(&str, &str)],
-        extra: &[(&'static str, &'static str)],
+        extra: &[(&str, &str)],
         body: String,
     ) -> Result<Response, StoreError> {
         let url = self.url(key, query)?;
         let digest = (!body.is_empty()).then(|| Sha256::digest(&body));
-        let mut delays = RECONNECT_DELAYS.iter().filter(|_| method.is_idempotent());
+        let mut delays = RETRY_DELAYS.iter().filter(|_| method.is_idempotent());
         loop {
             let mut request = http::Request::builder().method(method.clone()).uri(url.as_str());
             for (name, value) in extra {
                 request = request.header(*name, *value);
             }
-            let headers = self.sign(request, digest.as_deref()).await?;
+            let mut headers = self.sign(request, digest.as_deref()).await?;
+            if [Method::POST, Method::PUT].contains(&method) {
+                // hyper leaves it out for an empty body, to which a server may respond with 411.
+                headers.insert(http::header::CONTENT_LENGTH, body.len().into());
+            }
             let request = self.web.request(method.clone(), url.clone()).headers(headers);
             let request = request.timeout(REQUEST_TIMEOUT).body(body.clone());
             match request.send().await {
-                Ok(response) => return read_response(response).await,
+                Ok(response) => {
+                    let response = read_response(response).await?;
+                    let may_pass = method == Method::GET
+                        && !response.status.is_success()
+                        && self.refusal(&response).is_transient();
+                    match delays.next() {
+                        Some(delay) if may_pass => tokio::time::sleep(*delay).await,
+                        _ => return Ok(response),
+                    }
+                }
                 Err(error) => match delays.next() {
                     Some(delay) if !error.is_timeout() => tokio::time::sleep(*delay).await,
                     _ => return Err(unreachable(&error)),
@@ -362,72 +391,28 @@ fn base_url(config: &S3Config) -> Result<String, StoreError> {
     Ok(format!("{scheme}://{}.{host}", config.bucket))
 }
 
-fn client_options(config: &S3Config) -> Result<ClientOptions, StoreError> {
-    let mut options = ClientOptions::new()
-        .with_allow_http(config.allow_http)
-        .with_connect_timeout(CONNECT_TIMEOUT)
-        .with_timeout_disabled()
-        .with_read_timeout(IDLE_TIMEOUT);
-    if let Some(pem) = &config.ca_pem {
-        let roots = Certificate::from_pem_bundle(pem.as_bytes()).map_err(|_| StoreError::Invalid {
-            what: "store.backend.s3.caPem".into(),
-            problem: "is not a PEM bundle of certificates".into(),
-        })?;
-        options = options.with_no_system_certificates(true);
-        for root in roots {
-            options = options.with_root_certificate(root);
-        }
-    }
-    Ok(options)
+/// The settings that the clients for objects and for temporary credentials share.
+pub(crate) fn builder(config: &S3Config) -> AmazonS3Builder {
+    AmazonS3Builder::new()
+        .with_bucket_name(&config.bucket)
+        .with_region(&config.region)
+        .with_retry(RetryConfig {
+            backoff: BackoffConfig::default(),
+            max_retries: 2,
+            retry_timeout: Duration::from_secs(15),
+        })
 }
 
-fn web_client(config: &S3Config) -> reqwest::Result<reqwest::Client> {
-    let mut builder = reqwest::Client::builder()
-        .http1_only()
-        .connect_timeout(CONNECT_TIMEOUT)
-        .redirect(reqwest::redirect::Policy::none())
-        .https_only(!config.allow_http);
-    if let Some(pem) = &config.ca_pem {
-        builder = builder.tls_certs_only(reqwest::Certificate::from_pem_bundle(pem.as_bytes())?);
-    }
-    builder.build()
-}
-
-/// Converts the response to a refused upload. Text of the server is never repeated.
-pub(crate) fn refusal(key: &Key, status: StatusCode, body: &str) -> StoreError {
-    let what = key.as_str().to_owned();
-    match status {
-        StatusCode::PRECONDITION_FAILED => StoreError::AlreadyExists { key: what },
-        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => StoreError::Denied { what },
-        StatusCode::NOT_FOUND => error::no_such_bucket(),
-        StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => server_error(status),
-        // A body that was damaged in transit is worth a retry.
-        StatusCode::BAD_REQUEST
-            if ["BadDigest", "SHA256Mismatch", "IncompleteBody"]
-                .iter()
-                .any(|c| body.contains(c)) =>
-        {
-            StoreError::Unreachable {
-                problem: "the upload arrived damaged".into(),
-            }
-        }
-        _ if status.is_server_error() => server_error(status),
-        _ => StoreError::Invalid {
-            what,
-            problem: format!("the store refuses the upload (HTTP {})", status.as_u16()),
-        },
-    }
-}
-
-pub(crate) fn server_error(status: StatusCode) -> StoreError {
-    StoreError::Unreachable {
-        problem: format!("the server returned HTTP {}", status.as_u16()),
-    }
+pub(crate) fn build(builder: AmazonS3Builder) -> Result<AmazonS3, StoreError> {
+    builder.build().map_err(|_| StoreError::Invalid {
+        what: "store.backend.s3".into(),
+        problem: "cannot build a client".into(),
+    })
 }
 
 fn unreachable(error: &reqwest::Error) -> StoreError {
     let problem = if error.is_connect() {
-        "cannot connect; check endpoint, network and TLS trust"
+        error::CANNOT_CONNECT
     } else if error.is_timeout() {
         "timed out"
     } else {

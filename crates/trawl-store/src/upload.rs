@@ -40,11 +40,16 @@ impl Upload {
     pub async fn attempt(&mut self) -> Result<ObjectInfo, StoreError> {
         match &*self.store.backend {
             Backend::S3(s3)
-                if self.source.size > MAX_SINGLE_PUT_BYTES && s3.supports_conditional_multipart().await? =>
+                if self.source.size > MAX_SINGLE_PUT_BYTES && s3.multipart_obstacle().await?.is_none() =>
             {
                 s3.create_in_parts(&self.key, &self.source, &mut self.parts).await
             }
-            Backend::S3(s3) => s3.create(&self.key, &self.source).await,
+            Backend::S3(s3) => {
+                // SeaweedFS 4.18 checks neither the signed hash nor the checksum.
+                let (_, hash) = self.source.part(0, self.source.size, Sha256::new()).await?;
+                self.source.check_hash(&self.key, hash)?;
+                s3.create(&self.key, &self.source).await
+            }
             Backend::Directory(directory) => directory.create(&self.key, self.source.clone()).await,
         }
     }
@@ -138,6 +143,17 @@ impl Source {
         }
         part.sha256 = hash.finalize().into();
         Ok((part, whole))
+    }
+
+    /// Fails unless `hash`, of all that was read, is the announced one.
+    pub(crate) fn check_hash(&self, key: &Key, hash: Sha256) -> Result<(), StoreError> {
+        if <[u8; 32]>::from(hash.finalize()) != self.sha256 {
+            return Err(invalid(
+                key.as_str(),
+                "content does not have the announced size and sha256",
+            ));
+        }
+        Ok(())
     }
 
     /// A new stream over the content, from its start.

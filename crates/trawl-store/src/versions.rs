@@ -9,7 +9,8 @@ use http::{Method, StatusCode};
 use object_store::ObjectStoreExt;
 
 use crate::listing::{self, Entry, List, Marker};
-use crate::s3::{S3, server_error};
+use crate::refusal::Refusal;
+use crate::s3::S3;
 use crate::{Key, StoreError, error};
 
 /// Most pages of a listing.
@@ -29,18 +30,19 @@ impl S3 {
                 self.delete_versions(key, &versions).await?;
                 continue;
             }
-            match self.objects().head(&key.path()).await {
-                // The server reported a delete marker but lists neither marker nor version: its listing is stale.
-                Err(object_store::Error::NotFound { .. }) if marked => {
-                    return Err(StoreError::Unreachable {
-                        problem: "the listing does not show the versions of the object".into(),
-                    });
-                }
-                Err(object_store::Error::NotFound { .. }) => return Ok(()),
+            let Err(error) = self.objects().head(&key.path()).await else {
                 // A server without versioning may return an empty list.
-                Ok(_) => marked |= self.delete_current(key).await?,
-                Err(error) => return Err(error::from(key, &error)),
-            }
+                marked |= self.delete_current(key).await?;
+                continue;
+            };
+            return match self.head_error(key, &error).await {
+                // The server reported a delete marker but lists neither marker nor version: its listing is stale.
+                StoreError::NotFound { .. } if marked => Err(StoreError::Unreachable {
+                    problem: "the listing does not show the versions of the object".into(),
+                }),
+                StoreError::NotFound { .. } => Ok(()),
+                error => Err(error),
+            };
         }
         Err(StoreError::Unreachable {
             problem: "the object is created again while it is being deleted".into(),
@@ -52,23 +54,13 @@ impl S3 {
         let response = self
             .request(Method::DELETE, Some(key), &[], &[], String::new())
             .await?;
-        let status = response.status;
-        match status {
-            _ if status.is_success() => Ok(response
-                .headers
-                .get("x-amz-delete-marker")
-                .is_some_and(|v| v == "true")),
-            StatusCode::NOT_FOUND if response.has_code("NoSuchBucket") => Err(error::no_such_bucket()),
-            StatusCode::NOT_FOUND => Ok(false),
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(StoreError::Denied {
-                what: key.as_str().into(),
-            }),
-            StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => Err(server_error(status)),
-            _ if status.is_server_error() => Err(server_error(status)),
-            _ => Err(StoreError::Invalid {
-                what: key.as_str().into(),
-                problem: format!("the store refuses the deletion (HTTP {})", status.as_u16()),
-            }),
+        if response.status.is_success() {
+            let marker = response.headers.get("x-amz-delete-marker");
+            return Ok(marker.is_some_and(|value| value == "true"));
+        }
+        match self.refusal(&response) {
+            refusal if refusal.is_not_found() => Ok(false),
+            refusal => Err(refusal.error_needing(key.as_str(), Some("s3:DeleteObject"))),
         }
     }
 
@@ -82,19 +74,19 @@ impl S3 {
             for version in group {
                 if refusal.is_some() && version.is_marker {
                     remaining.push(version.id.clone());
-                } else if let Some(status) = self.delete_version(key, &version.id).await? {
+                } else if let Some(refused) = self.delete_version(key, &version.id).await? {
                     remaining.push(version.id.clone());
-                    refusal = Some(status);
+                    refusal = Some(refused);
                 }
             }
         }
-        let Some(status) = refusal else { return Ok(()) };
-        let problem = match status {
-            StatusCode::FORBIDDEN => {
-                "an object lock or a legal hold keeps them, or the credential lacks s3:DeleteObjectVersion"
-                    .into()
-            }
-            other => format!("the server returned HTTP {}", other.as_u16()),
+        let Some(refusal) = refusal else { return Ok(()) };
+        // MinIO refuses to delete a locked version with 400 InvalidRequest, the other servers with 403.
+        let problem = match refusal.is_denied() || refusal.has_code(&["InvalidRequest", "ObjectLocked"]) {
+            true => format!(
+                "an object lock or a legal hold keeps them, or the credential lacks s3:DeleteObjectVersion ({refusal})"
+            ),
+            false => format!("the server returned {refusal}"),
         };
         Err(StoreError::Remains {
             key: key.as_str().into(),
@@ -103,22 +95,20 @@ impl S3 {
         })
     }
 
-    /// Returns the status when the server refuses.
-    async fn delete_version(&self, key: &Key, id: &str) -> Result<Option<StatusCode>, StoreError> {
+    /// Returns the refusal when the server keeps the version.
+    async fn delete_version(&self, key: &Key, id: &str) -> Result<Option<Refusal>, StoreError> {
         let query = [("versionId", id)];
         let response = self
             .request(Method::DELETE, Some(key), &query, &[], String::new())
             .await?;
-        let status = response.status;
-        match status {
-            _ if status.is_success() => Ok(None),
-            StatusCode::NOT_FOUND if response.has_code("NoSuchBucket") => Err(error::no_such_bucket()),
-            StatusCode::NOT_FOUND => Ok(None),
-            StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => Err(server_error(status)),
-            StatusCode::NOT_IMPLEMENTED => Ok(Some(status)),
-            _ if status.is_server_error() => Err(server_error(status)),
-            _ => Ok(Some(status)),
+        let refusal = self.refusal(&response);
+        if response.status.is_success() || refusal.is_not_found() {
+            return Ok(None);
         }
+        if refusal.is_transient() || refusal.is_expired() || refusal.has_code(&["NoSuchBucket"]) {
+            return Err(refusal.error(key.as_str()));
+        }
+        Ok(Some(refusal))
     }
 
     /// Every version and marker of `key`, newest first; `None` when the server does not list versions.
@@ -179,36 +169,16 @@ impl S3 {
                 listing::parse(list, text, Some(key.as_str()))
                     .map_err(|problem| invalid_listing(list, key, problem))
             }
-            StatusCode::NOT_IMPLEMENTED => Ok(None),
-            _ if response.has_code("NotImplemented") => Ok(None),
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(StoreError::Denied {
-                what: format!(
-                    "{} (list its {}: {})",
-                    key.as_str(),
-                    list.name(),
-                    list.permission()
-                ),
-            }),
-            StatusCode::NOT_FOUND => Err(error::no_such_bucket()),
-            StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => Err(server_error(status)),
-            _ if status.is_server_error() => Err(server_error(status)),
-            _ => Err(StoreError::Invalid {
-                what: key.as_str().into(),
-                problem: format!(
-                    "the store refuses to list {} (HTTP {})",
-                    list.name(),
-                    status.as_u16()
-                ),
-            }),
+            _ => match self.refusal(&response) {
+                refusal if refusal.is_unsupported() => Ok(None),
+                refusal => Err(refusal.error_needing(key.as_str(), Some(list.permission()))),
+            },
         }
     }
 }
 
 fn invalid_listing(list: List, key: &Key, problem: &str) -> StoreError {
-    StoreError::Invalid {
-        what: key.as_str().into(),
-        problem: format!("the store's list of its {} {problem}", list.name()),
-    }
+    error::invalid_response(key.as_str(), &format!("list of its {}", list.name()), problem)
 }
 
 #[cfg(test)]

@@ -25,6 +25,8 @@ enum Fault {
     Slow,
     /// Answers the first three requests for a capture with 503.
     BusyAtFirst,
+    /// Answers the first request for a capture with this status and code.
+    FailsOnce(u16, &'static str),
     /// Stores the object, but breaks the connection instead of answering, once for each object.
     LosesAnswers,
     /// Never answers a request for a capture.
@@ -96,6 +98,10 @@ async fn answer(State(server): State<Server>, request: Request) -> Response {
     match server.fault {
         Fault::Slow => tokio::time::sleep(Duration::from_secs(1)).await,
         Fault::BusyAtFirst if of_a_capture && before <= 3 => return respond(StatusCode::SERVICE_UNAVAILABLE),
+        Fault::FailsOnce(status, code) if of_a_capture && before == 1 => {
+            let error = format!("<Error><Code>{code}</Code></Error>");
+            return Response::builder().status(status).body(error.into()).unwrap();
+        }
         Fault::Hangs if of_a_capture => std::future::pending().await,
         _ => {}
     }
@@ -155,8 +161,14 @@ async fn sigterm_does_not_stop_a_running_upload() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn retries_after_503_and_lost_responses() {
-    for fault in [Fault::BusyAtFirst, Fault::LosesAnswers] {
+async fn retries_after_passing_errors_and_lost_responses() {
+    for fault in [
+        Fault::BusyAtFirst,
+        Fault::LosesAnswers,
+        Fault::FailsOnce(400, "RequestTimeout"),
+        Fault::FailsOnce(400, "ExpiredToken"),
+        Fault::FailsOnce(307, "TemporaryRedirect"),
+    ] {
         let mut job = TestJob::new();
         job.spec.upload_budget_ms = 20_000;
         let server = Server::start(fault, &mut job).await;

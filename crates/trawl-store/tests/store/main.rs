@@ -8,6 +8,7 @@ use bytes::Bytes;
 use trawl_config::store::{DirectoryConfig, S3Config, StoreBackend, StoreConfig};
 use trawl_store::{Store, StoreError};
 
+mod http_proxy;
 mod parts;
 mod permissions;
 mod proxy;
@@ -183,12 +184,19 @@ async fn one_of_many_creators_of_a_large_object_succeeds(stores: TestStore) {
 async fn check_of_conditional_writes_passes_repeatedly(stores: TestStore) {
     for _ in 0..3 {
         stores.runner.check_conditional_writes().await.unwrap();
+        assert_eq!(stores.runner.multipart_obstacle().await, Ok(None));
     }
 }
 
 async fn page_of_a_listing_includes_its_first_key(stores: TestStore) {
     let mut keys = vec![];
-    for name in ["a/0", "a/1", "a-b/0", "a.b/0", "a0/0", "b/0", "b/00", "b/a"] {
+    let mut names = vec!["a/0", "a/1", "a0/0", "b/0", "b/00", "b/a"];
+    // SeaweedFS lists the directory `a` before these, against the order of keys. The directories that Trawl lists are UIDs,
+    // none of which begins with another.
+    if env("S3_SERVER") != "seaweedfs" {
+        names.extend(["a-b/0", "a.b/0"]);
+    }
+    for name in names {
         keys.push(stores.key(name));
         let key = keys.last().unwrap();
         stores
@@ -213,6 +221,12 @@ async fn page_of_a_listing_includes_its_first_key(stores: TestStore) {
             );
         }
     }
+    let whole = stores
+        .operator
+        .list_from(&stores.prefix, &stores.prefix, 100)
+        .await
+        .unwrap();
+    assert_eq!(Vec::from_iter(whole.into_iter().map(|o| o.key)), keys);
     let after_all = stores.key("c");
     let page = stores
         .operator

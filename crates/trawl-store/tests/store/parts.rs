@@ -6,9 +6,12 @@ use super::proxy::{CuttingProxy, Unconditional, ignoring_conditions};
 use super::versions::request;
 use super::*;
 
-/// Identifiers of unfinished uploads below the prefix.
+/// Identifiers of unfinished uploads of the capture below the prefix. MinIO lists them only for a whole key.
 async fn unfinished(prefix: &str) -> Vec<String> {
-    let (bucket, prefix) = (env("S3_BUCKET"), prefix.replace('/', "%2F"));
+    let (bucket, prefix) = (
+        env("S3_BUCKET"),
+        format!("{prefix}/capture.pcapng").replace('/', "%2F"),
+    );
     let (status, text) = request("admin", "GET", &format!("/{bucket}?prefix={prefix}&uploads="), "").await;
     assert_eq!(status, 200, "{text}");
     let ids = text.split("<UploadId>").skip(1);

@@ -159,7 +159,14 @@ async fn gateway_can_only_read() {
         .await;
     assert!(matches!(new, Err(StoreError::Denied { .. })), "{new:?}");
     let deleted = stores.gateway.delete(&key).await;
-    assert!(matches!(deleted, Err(StoreError::Denied { .. })), "{deleted:?}");
+    // Some servers let it list the versions.
+    assert!(
+        matches!(
+            deleted,
+            Err(StoreError::Denied { .. } | StoreError::Remains { .. })
+        ),
+        "{deleted:?}"
+    );
     assert_eq!(content(&stores.operator, &key).await, b"x");
 }
 
@@ -170,13 +177,14 @@ async fn missing_bucket_is_not_a_missing_object() {
         ..s3_config()
     };
     let store = s3_store(config, credentials_of("admin"));
-    let answers = [
-        store
-            .put_if_absent("captures/a", Bytes::from_static(b"x"))
-            .await
-            .map(drop),
+    let mut answers = vec![
         store.get("captures/a").await.map(drop),
+        store.list("captures").await.map(drop),
     ];
+    // SeaweedFS would create the bucket for an administrator.
+    if env("S3_SERVER") != "seaweedfs" {
+        answers.push(store.put_if_absent("captures/a", "x".into()).await.map(drop));
+    }
     for answer in answers {
         assert!(matches!(answer, Err(StoreError::Invalid { .. })), "{answer:?}");
     }

@@ -14,6 +14,8 @@ use trawl_config::store::{S3Config, StoreBackend, StoreConfig};
 use trawl_serve::tls;
 use trawl_store::Store;
 
+use crate::http_proxy::HttpProxy;
+
 #[derive(Default)]
 struct Requests {
     issued: u32,
@@ -64,7 +66,16 @@ async fn respond(State(requests): State<Arc<Mutex<Requests>>>, request: Request)
 /// Writes the files of a Secret, in which `{url}` is the server and `{directory}` their own. Then reads and, after `between`,
 /// writes an object: the two are signed by different code.
 async fn requests_with(files: &[(&str, &str)], between: impl Fn(&Path)) -> Requests {
-    let certified = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    requests_through(None, files, between).await
+}
+
+/// The same with a proxy. `{localhost}` is the server by that name.
+async fn requests_through(
+    proxy: Option<String>,
+    files: &[(&str, &str)],
+    between: impl Fn(&Path),
+) -> Requests {
+    let certified = rcgen::generate_simple_self_signed(["127.0.0.1", "localhost"].map(String::from)).unwrap();
     let (certificate, key) = (certified.cert.pem(), certified.signing_key.serialize_pem());
     let serving = tls::server_config(certificate.as_bytes(), key.as_bytes(), tls::HTTP1).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -83,6 +94,7 @@ async fn requests_with(files: &[(&str, &str)], between: impl Fn(&Path)) -> Reque
     for (name, text) in files {
         let text = text
             .replace("{url}", &url)
+            .replace("{localhost}", &url.replace("127.0.0.1", "localhost"))
             .replace("{directory}", secret.path().to_str().unwrap());
         std::fs::write(secret.path().join(name), text).unwrap();
     }
@@ -93,7 +105,7 @@ async fn requests_with(files: &[(&str, &str)], between: impl Fn(&Path)) -> Reque
         path_style: true,
         allow_http: false,
         ca_pem: Some(certificate),
-        proxy: None,
+        proxy,
     });
     let profile = "test".into();
     let store = Store::open(&StoreConfig { profile, backend }, secret.path()).unwrap();
@@ -142,4 +154,24 @@ async fn web_identity_is_exchanged_again_before_its_credential_expires() {
 async fn credential_of_an_instance_role_is_renewed_before_it_expires() {
     let requests = requests_with(&[("metadata-endpoint", "{url}")], |_| ()).await;
     assert_eq!(requests.session_tokens[..2], ["session-0", "session-1"]);
+}
+
+#[tokio::test]
+async fn proxy_is_used_for_sts_and_not_for_the_metadata_service() {
+    let web_identity = [
+        ("role-arn", "sensor"),
+        ("sts-endpoint", "{localhost}/sts"),
+        ("web-identity-token-file", "{directory}/token"),
+        ("token", "first"),
+    ];
+    for (files, is_proxied) in [
+        (&web_identity[..], true),
+        (&[("metadata-endpoint", "{localhost}")], false),
+    ] {
+        let proxy = HttpProxy::start().await;
+        let requests = requests_through(Some(proxy.url.clone()), files, |_| ()).await;
+        assert_eq!(requests.session_tokens[0], "session-0");
+        assert!(proxy.has_connected_to("127.0.0.1"));
+        assert_eq!(proxy.has_connected_to("localhost"), is_proxied);
+    }
 }
