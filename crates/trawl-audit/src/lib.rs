@@ -18,7 +18,8 @@ mod writer;
 pub use health::LedgerHealth;
 pub use local::{LocalLedger, Opened};
 pub use object::{
-    Bucket, BucketError, BucketReport, COMPLETE_EVERY, Completed, Finding, ObjectLedger, record_key, time_of,
+    Bucket, BucketError, BucketReport, COMPLETE_EVERY, CheckedLedger, Completed, Finding, Locks,
+    ObjectLedger, record_key, time_of,
 };
 pub use record::{Action, Actor, Admission, Decision, Entry, Record, Resource, SCHEMA};
 pub use sink::SinkClient;

@@ -7,6 +7,7 @@
 
 mod bucket;
 mod chains;
+mod checked;
 mod content;
 mod keys;
 mod verify;
@@ -22,8 +23,9 @@ use tokio::time::timeout;
 use trawl_store::{Store, StoreError};
 
 pub use bucket::{Bucket, BucketError};
+pub use checked::CheckedLedger;
 pub use keys::{record_key, time_of};
-pub use verify::{BucketReport, COMPLETE_EVERY, Finding};
+pub use verify::{BucketReport, COMPLETE_EVERY, Finding, Locks};
 
 use crate::{Entry, Ledger, LedgerError, LedgerHealth, Record, encoding};
 use chains::Chains;
@@ -35,6 +37,8 @@ const CALLER_TIMEOUT: Duration = Duration::from_secs(6);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for the store to say whether an object exists.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
+/// Delays before the retries of a write that failed with an error that may pass.
+const RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(100), Duration::from_millis(400)];
 /// Commits at the same time; further ones wait.
 const MAX_COMMITS: usize = 128;
 /// Claims younger than this may belong to a commit in progress and are not completed.
@@ -154,8 +158,7 @@ impl Ledger for ObjectLedger {
     }
 
     async fn health(&self) -> Result<(), LedgerError> {
-        let probe = format!("{}/readiness", keys::INDEX);
-        self.inner.exists(&probe).await?;
+        self.inner.exists(keys::READINESS).await?;
         self.inner.health.check()
     }
 }
@@ -197,11 +200,7 @@ impl Inner {
         let key = keys::claim_key(&entry.stable_key);
         let claim = Claim::new(entry, (self.now)());
         let bytes = encode(&claim)?;
-        let put = self
-            .bucket
-            .store
-            .put_locked_if_absent(&key, bytes.into(), self.locked_until());
-        match put.await {
+        match self.create(&key, bytes.into()).await {
             Ok(_) => Ok((claim, true)),
             Err(StoreError::AlreadyExists { .. }) => {
                 let existing = self.bucket.claim(&key).await.map_err(missing)?;
@@ -210,7 +209,7 @@ impl Inner {
                 }
                 Ok((existing, false))
             }
-            Err(error) => Err(not_created(error)),
+            Err(error) => Err(unavailable(error)),
         }
     }
 
@@ -224,11 +223,7 @@ impl Inner {
         let record = chain.next_record(claim, (self.now)());
         let bytes = bytes::Bytes::from(encode(&record)?);
         let key = &claim.ledger_key;
-        let put = self
-            .bucket
-            .store
-            .put_locked_if_absent(key, bytes.clone(), self.locked_until());
-        match put.await {
+        match self.create(key, bytes.clone()).await {
             Ok(_) => {
                 // A chain that went on from a record which the store has lost would look tampered with for ever.
                 self.confirm(key, bytes.len()).await?;
@@ -245,9 +240,24 @@ impl Inner {
                 return check_content(existing, claim);
             }
             // The record may or may not exist, so the chain must end here.
-            Err(error) => return Err(not_created(error)),
+            Err(error) => return Err(unavailable(error)),
         }
         Ok(record)
+    }
+
+    /// Creates a locked object. After a lost response the retry gets `AlreadyExists`, and the caller reads the object.
+    async fn create(&self, key: &str, bytes: bytes::Bytes) -> Result<(), StoreError> {
+        let mut delays = RETRY_DELAYS.into_iter();
+        loop {
+            let put = self
+                .bucket
+                .store
+                .put_locked_if_absent(key, bytes.clone(), self.locked_until());
+            match (put.await, delays.next()) {
+                (Err(error), Some(delay)) if error.is_retryable() => tokio::time::sleep(delay).await,
+                (result, _) => return result.map(drop),
+            }
+        }
     }
 
     fn locked_until(&self) -> Timestamp {
@@ -279,16 +289,6 @@ fn unavailable(error: impl std::fmt::Display) -> LedgerError {
 
 fn timed_out() -> LedgerError {
     unavailable("the request to the store timed out")
-}
-
-/// Explains why an object was not created.
-fn not_created(error: StoreError) -> LedgerError {
-    match error {
-        StoreError::Invalid { .. } => {
-            unavailable(format!("{error}; the bucket needs versioning and object lock"))
-        }
-        other => unavailable(other),
-    }
 }
 
 /// Explains why an object that must exist cannot be read.

@@ -9,7 +9,7 @@ use futures::TryStreamExt as _;
 use jiff::Timestamp;
 use serde_json::json;
 use trawl_artifact::text::clean;
-use trawl_audit::{BucketReport, Record};
+use trawl_audit::{BucketReport, Locks, Record};
 
 use crate::{Failure, output};
 use args::{ListArgs, VerifyArgs};
@@ -87,6 +87,11 @@ pub async fn verify(args: VerifyArgs) -> Result<(), Failure> {
 }
 
 fn print_report(report: &BucketReport, as_json: bool) -> Result<(), Failure> {
+    let Locks {
+        locked,
+        expired,
+        unchecked,
+    } = report.locks;
     if as_json {
         let findings: Vec<_> = report
             .findings
@@ -95,7 +100,7 @@ fn print_report(report: &BucketReport, as_json: bool) -> Result<(), Failure> {
             .collect();
         output::json(&json!({
             "records": report.records, "writers": report.writers, "unfinished": report.unfinished, "found": report.found,
-            "findings": findings,
+            "findings": findings, "locks": {"locked": locked, "expired": expired, "unchecked": unchecked},
         }))?;
     } else {
         for finding in &report.findings {
@@ -104,6 +109,16 @@ fn print_report(report: &BucketReport, as_json: bool) -> Result<(), Failure> {
         let BucketReport { records, writers, .. } = report;
         let state = if report.found == 0 { "whole" } else { "not whole" };
         output::line(&format!("{records} records in {writers} chains, {state}"))?;
+        if locked + expired > 0 {
+            output::line(&format!(
+                "{locked} records are locked, and the locks of {expired} have expired"
+            ))?;
+        }
+        if unchecked > 0 {
+            output::line(&format!(
+                "the locks of {unchecked} records were not checked: that needs s3:GetObjectRetention"
+            ))?;
+        }
         if report.unfinished > 0 {
             output::line(&format!("{} claims without a record yet", report.unfinished))?;
         }

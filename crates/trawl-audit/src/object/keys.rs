@@ -12,6 +12,8 @@ use crate::{Entry, Record, SCHEMA, encoding};
 pub const RECORDS: &str = "audit/v1/records";
 /// Prefix of the claims, one for every stable key.
 pub const INDEX: &str = "audit/v1/index";
+/// A key that never exists, with which the health of the store is checked.
+pub const READINESS: &str = "audit/v1/index/readiness";
 /// Value of [`Claim::schema`].
 pub const CLAIM_SCHEMA: &str = "trawl.audit-claim/v1";
 /// Hex digits of the hash in the key of a record.

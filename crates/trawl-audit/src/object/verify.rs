@@ -1,4 +1,4 @@
-//! Verifies a whole bucket: finds records that were changed, removed, inserted or moved.
+//! Verifies a whole bucket: finds records that were changed, removed, inserted or moved, or that are not locked.
 //!
 //! A valid ledger has one version of every claim and record, and no delete markers. Each claim has its record and
 //! each record its claim, with the same content. Each record contains the hash of another one: of the record before
@@ -8,7 +8,7 @@ use std::collections::HashMap;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use jiff::{SignedDuration, Timestamp};
-use trawl_store::{ObjectVersion, StoreError};
+use trawl_store::{ObjectVersion, Retention, StoreError};
 
 use super::bucket::{Bucket, BucketError};
 use super::{content, keys};
@@ -43,6 +43,19 @@ pub struct BucketReport {
     pub findings: Vec<Finding>,
     /// Number of problems.
     pub found: u64,
+    /// The locks of the records. A record without a lock is a problem.
+    pub locks: Locks,
+}
+
+/// Numbers of records by the state of their object lock.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Locks {
+    /// No credential can change or delete them now.
+    pub locked: u64,
+    /// They were locked, and the time has passed.
+    pub expired: u64,
+    /// The credential lacks `s3:GetObjectRetention`.
+    pub unchecked: u64,
 }
 
 /// One problem.
@@ -87,11 +100,14 @@ impl Bucket {
                 .extend(keys::short_hash(key).map(|hash| (hash, UNREADABLE)));
         }
         let mut records = futures::stream::iter(keys)
-            .map(|key| async move { (self.record(&key).await, key) })
+            .map(|key| async move { (self.record_with_lock(&key).await, key) })
             .buffered(CONCURRENCY);
         while let Some((read, key)) = records.next().await {
             match read {
-                Ok((record, bytes)) => state.add_record(record, &bytes),
+                Ok((record, bytes, lock)) => {
+                    state.add_record(record, &bytes);
+                    state.report.add_lock(key, lock, now);
+                }
                 Err(BucketError::Corrupt { why, .. }) => state.report.add(key, why),
                 Err(BucketError::Store(StoreError::NotFound { .. })) => {
                     state.report.add(key, "was removed during the verification");
@@ -114,6 +130,16 @@ impl Bucket {
             }
         }
         Ok(state.check_chains())
+    }
+
+    /// A record, its bytes, and its lock if the credential may read that.
+    async fn record_with_lock(&self, key: &str) -> Result<(Record, Vec<u8>, Option<Retention>), BucketError> {
+        let (record, bytes) = self.record(key).await?;
+        match self.store.retention(key).await {
+            Ok(lock) => Ok((record, bytes, Some(lock))),
+            Err(StoreError::Denied { .. }) => Ok((record, bytes, None)),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Lists the keys below `prefix` that exist. Reports those that were deleted or have several versions.
@@ -156,6 +182,21 @@ impl Bucket {
 }
 
 impl BucketReport {
+    fn add_lock(&mut self, key: String, lock: Option<Retention>, now: Timestamp) {
+        match lock {
+            Some(Retention::Compliance { until }) if until > now => self.locks.locked += 1,
+            Some(Retention::Compliance { .. }) => self.locks.expired += 1,
+            Some(Retention::Governance) => self.add(
+                key,
+                "is not locked in mode COMPLIANCE: an administrator can delete it",
+            ),
+            Some(Retention::None | Retention::Unsupported) => {
+                self.add(key, "is not locked: it can be deleted");
+            }
+            None => self.locks.unchecked += 1,
+        }
+    }
+
     fn add(&mut self, key: String, problem: impl Into<String>) {
         self.found += 1;
         if self.findings.len() < MAX_FINDINGS {

@@ -3,5 +3,7 @@
 mod test_bucket;
 
 mod commits;
+mod faulty;
+mod locks;
 mod tampering;
 mod volume;

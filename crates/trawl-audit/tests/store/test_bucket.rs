@@ -48,6 +48,7 @@ impl TestBucket {
     pub fn store_at(&self, endpoint: &str) -> Store {
         let mut config = self.config.clone();
         config.endpoint = endpoint.into();
+        config.allow_http = true;
         Self::open(config, &self.credentials.join("root"))
     }
 
@@ -70,6 +71,10 @@ impl TestBucket {
 
     pub fn store(&self, user: &str) -> Store {
         Self::open(self.config.clone(), &self.credentials.join(user))
+    }
+
+    pub fn key_id(&self, user: &str) -> String {
+        std::fs::read_to_string(self.credentials.join(user).join("access-key-id")).unwrap()
     }
 
     fn open(config: S3Config, credentials: &Path) -> Store {

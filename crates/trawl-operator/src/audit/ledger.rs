@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
-use trawl_audit::{Entry, Ledger, LedgerError, LedgerHealth, LocalLedger, ObjectLedger, Record};
+use trawl_audit::{
+    CheckedLedger, Entry, Ledger, LedgerError, LedgerHealth, LocalLedger, ObjectLedger, Record,
+};
 use trawl_config::installation::Installation;
 use trawl_config::store::{StoreBackend, StoreConfig};
 use trawl_serve::health::Readiness;
@@ -24,7 +26,7 @@ const OPEN_INTERVAL: Duration = Duration::from_secs(3);
 /// The ledger that the configuration names.
 #[derive(Clone)]
 pub struct ConfiguredLedger {
-    /// Counts commits.
+    /// Counts commits. In a bucket it is unavailable unless the store protects records.
     pub ledger: Arc<dyn Ledger>,
     /// The same ledger if it is in a bucket.
     pub objects: Option<ObjectLedger>,
@@ -56,7 +58,12 @@ impl ConfiguredLedger {
             }
         };
         let inner = match &objects {
-            Some(objects) => Arc::new(objects.clone()),
+            Some(objects) => {
+                let proved = metrics.lock_proved.clone();
+                Arc::new(CheckedLedger::new(objects.clone(), move || {
+                    proved.set(1);
+                }))
+            }
             None => open_local(config),
         };
         let ledger = Arc::new(metrics.clone().counting(inner));

@@ -23,6 +23,8 @@ pub struct AuditMetrics {
     pub backlog: Gauge<i64, AtomicI64>,
     /// 1 while a record that cannot be read stops the copying.
     pub blocked: Gauge<i64, AtomicI64>,
+    /// 1 once the store has shown that it locks records and refuses to replace them.
+    pub lock_proved: Gauge<i64, AtomicI64>,
 }
 
 impl AuditMetrics {
@@ -52,6 +54,11 @@ impl AuditMetrics {
             "audit_replay_blocked",
             "1 while a record that cannot be read keeps the others from being copied, else 0",
             new.blocked.clone(),
+        );
+        r.register(
+            "audit_lock_proved",
+            "1 once the store has shown that it locks records and refuses to replace them, else 0",
+            new.lock_proved.clone(),
         );
         new
     }
@@ -116,6 +123,7 @@ mod tests {
             "trawl_audit_commits_total{result=\"unavailable\"} 0",
             "trawl_audit_replay_backlog 0",
             "trawl_audit_replay_blocked 1",
+            "trawl_audit_lock_proved 0",
         ] {
             assert!(text.contains(line), "{line} is missing in {text}");
         }

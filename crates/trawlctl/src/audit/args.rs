@@ -19,15 +19,16 @@ pub enum AuditCommand {
   trawlctl audit list --config trawl.yaml --credentials-dir auditor/ --since 2026-01-01T00:00:00Z \\
     --action artifact.download -o json | jq -r '[.actor.username, .resource.name] | @tsv'")]
     List(ListArgs),
-    /// Verify a whole ledger: is a record changed, removed, inserted or moved?
+    /// Verify a whole ledger: is a record changed, removed, inserted, moved or not locked?
     #[command(after_help = "\
 In a bucket, every claim must have its record and every record its claim, with the same content; each must have one
-version and no delete mark; and each record names the one that its writer wrote before it. In a file, each line names
-the line before it. Problems go to standard output, one per line:
+version and no delete marker; each record must have an object lock, and names the one that its writer wrote before it.
+In a file, each line names the line before it. Problems go to standard output, one per line:
 
   RECORD: PROBLEM
 
-Needs only to read: in a bucket s3:GetObject, s3:ListBucket and s3:ListBucketVersions.
+Needs only to read: in a bucket s3:GetObject, s3:ListBucket, s3:ListBucketVersions, and s3:GetObjectRetention for
+the locks.
 
 Exit codes: 0 the ledger is whole, 1 it is not or could not be read, 2 wrong usage.
 

@@ -80,7 +80,15 @@ async fn list(State(objects): State<Objects>, Query(query): Query<BTreeMap<Strin
     format!("{xml}</{root}>")
 }
 
-async fn read(State(objects): State<Objects>, Path(key): Path<String>) -> Response {
+async fn read(
+    State(objects): State<Objects>,
+    Path(key): Path<String>,
+    Query(query): Query<BTreeMap<String, String>>,
+) -> Response {
+    if query.contains_key("retention") {
+        let until = "<RetainUntilDate>2027-01-01T00:00:00Z</RetainUntilDate>";
+        return format!("<Retention><Mode>COMPLIANCE</Mode>{until}</Retention>").into_response();
+    }
     let headers = [
         ("etag", "\"1\""),
         ("last-modified", "Thu, 01 Jan 2026 00:00:00 GMT"),
