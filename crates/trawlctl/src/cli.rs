@@ -119,6 +119,9 @@ Examples:
     /// The audit ledger: list its records, and verify its integrity. Needs no cluster
     #[command(subcommand)]
     Audit(crate::audit::args::AuditCommand),
+    /// The S3 buckets: print, apply and check what they need. Needs no cluster
+    #[command(subcommand)]
+    Store(crate::store::args::StoreCommand),
     /// Keys: generate the key that signs manifests. Needs no cluster
     #[command(subcommand, visible_aliases = ["key"])]
     Keys(KeysCommand),

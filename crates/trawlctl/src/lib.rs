@@ -24,6 +24,7 @@ mod output;
 mod policy;
 mod progress;
 mod resource;
+mod store;
 mod tap;
 mod trust;
 mod ui;
@@ -103,6 +104,7 @@ async fn run(cli: Cli) -> Result<(), Failure> {
         Command::Filter(FilterCommand::Test(args)) => filter::test(&args),
         Command::Audit(AuditCommand::List(args)) => audit::list(args).await,
         Command::Audit(AuditCommand::Verify(args)) => audit::verify(args).await,
+        Command::Store(command) => store::run(command).await,
         Command::Keys(KeysCommand::Generate { out }) => {
             keys::generate(cluster_args.namespace.as_deref(), &out)
         }
