@@ -43,13 +43,16 @@ spec:
           && !(variables.before.?phase.orValue("") in ["Completed", "Failed", "Expired"])
       message: "the reporter of a running capture writes what its runner reports, and the operator the rest of the status"
       reason: Forbidden
+    # Whole lists are compared: a search for each of 1,024 targets takes the API server seconds.
     - expression: >-
         request.kind.kind != "NetworkTap"
-        || variables.account == "trawl-operator" && variables.targetsAfter.all(t, t in variables.targetsBefore)
+        || variables.account == "trawl-operator"
+          && (variables.targetsAfter == variables.targetsBefore || variables.targetsAfter.all(t, t in variables.targetsBefore))
+        || variables.account == "trawl-worker" && variables.changed.all(k, k == "targets")
         || variables.account == "trawl-tap-" + oldObject.metadata.uid && variables.changed.all(k, k == "targets")
-          && variables.targetsAfter.all(t, t.nodeName in variables.nodes || t in variables.targetsBefore)
-          && variables.targetsBefore.all(t, t.nodeName in variables.nodes || t in variables.targetsAfter)
-      message: "a sensor writes the target of its own node, and the operator the rest of the status"
+          && variables.targetsAfter.filter(t, !(t.nodeName in variables.nodes))
+            == variables.targetsBefore.filter(t, !(t.nodeName in variables.nodes))
+      message: "a sensor writes the target of its own node, the worker only targets, and the operator the rest of the status"
       reason: Forbidden
     - expression: >-
         request.kind.kind != "CapturePolicy"

@@ -26,6 +26,8 @@ metadata:
   name: trawl-worker
 rules:
   - {apiGroups: [trawl.cloud], resources: [networktaps], verbs: [list, watch]}
+  # It writes the reports of the sensors of large taps; accounts-policy.yaml limits it to status.targets.
+  - {apiGroups: [trawl.cloud], resources: [networktaps/status], verbs: [get, patch]}
   # Patch is for the annotations of drills; admission lets the worker change no spec.
   - {apiGroups: [trawl.cloud], resources: [capturepolicies], verbs: [list, watch, patch]}
   - {apiGroups: [trawl.cloud], resources: [capturepolicies/status], verbs: [patch]}

@@ -4,7 +4,7 @@
 use std::fmt::Debug;
 
 use kube::Resource;
-use kube::api::{Api, Patch, PatchParams};
+use kube::api::{Api, ObjectMeta, Patch, PatchParams};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -49,11 +49,7 @@ where
     };
     let mut attempt = 1;
     loop {
-        let now = api.get_metadata(name).await?.metadata;
-        if now.uid.as_deref() != Some(uid) {
-            return Err(recreated(name));
-        }
-        body["metadata"]["resourceVersion"] = now.resource_version.into();
+        body["metadata"]["resourceVersion"] = metadata_of(api, name, uid).await?.resource_version.into();
         match api
             .patch_status(name, &params(manager), &Patch::Apply(&body))
             .await
@@ -87,6 +83,18 @@ where
         .await
 }
 
+/// Reads the metadata of the object with this UID. A re-created object is a conflict.
+pub async fn metadata_of<K>(api: &Api<K>, name: &str, uid: &str) -> kube::Result<ObjectMeta>
+where
+    K: Resource + Clone + DeserializeOwned + Debug,
+{
+    let metadata = api.get_metadata(name).await?.metadata;
+    if metadata.uid.as_deref() != Some(uid) {
+        return Err(recreated(name));
+    }
+    Ok(metadata)
+}
+
 /// Attempts to write a status while other programs write to the same object.
 const STATUS_ATTEMPTS: u32 = 5;
 
@@ -111,6 +119,11 @@ pub fn is_not_found(error: &kube::Error) -> bool {
 /// Whether the object exists already, or was changed since it was read.
 pub fn is_conflict(error: &kube::Error) -> bool {
     has_code(error, 409)
+}
+
+/// Whether the result of a write is invalid, or a `test` of a JSON patch has failed.
+pub fn is_invalid(error: &kube::Error) -> bool {
+    has_code(error, 422)
 }
 
 fn has_code(error: &kube::Error, code: u16) -> bool {

@@ -7,4 +7,5 @@ pub mod events;
 pub mod finalizer;
 pub mod lease;
 pub mod status;
+pub mod targets;
 pub mod watch;

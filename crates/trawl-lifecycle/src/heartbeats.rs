@@ -14,6 +14,8 @@ struct Heartbeat {
     time: Timestamp,
     clock_skew: SignedDuration,
     read_at: Timestamp,
+    /// Time and skew of the heartbeat before, which a slower reader may still see.
+    previous: Option<(Timestamp, SignedDuration)>,
 }
 
 impl Heartbeats {
@@ -28,17 +30,23 @@ impl Heartbeats {
         now: Timestamp,
         stale: Duration,
     ) -> SignedDuration {
-        self.0
-            .retain(|_, last| now.duration_since(last.read_at).unsigned_abs() < stale);
-        let clock_skew = match self.0.get(sender) {
-            Some(last) if last.time == time => last.clock_skew,
-            Some(_) => time.duration_since(now),
-            None => time.duration_since(now).max(SignedDuration::ZERO),
+        let is_recent = |last: &Heartbeat| now.duration_since(last.read_at).unsigned_abs() < stale;
+        let (clock_skew, previous) = match self.0.get(sender).filter(|last| is_recent(last)) {
+            Some(last) if last.time == time => (last.clock_skew, last.previous),
+            Some(last) => match last.previous {
+                Some((earlier, clock_skew)) if earlier == time => return clock_skew,
+                _ => (time.duration_since(now), Some((last.time, last.clock_skew))),
+            },
+            None => {
+                self.0.retain(|_, last| is_recent(last));
+                (time.duration_since(now).max(SignedDuration::ZERO), None)
+            }
         };
         let heartbeat = Heartbeat {
             time,
             clock_skew,
             read_at: now,
+            previous,
         };
         self.0.insert(sender.into(), heartbeat);
         clock_skew
@@ -74,6 +82,11 @@ mod tests {
     #[test]
     fn heartbeat_from_the_future_ages() {
         assert_eq!(ages(&[(3600, 0), (3600, 60), (3600, 120)]), [0, 60, 120]);
+    }
+
+    #[test]
+    fn outdated_read_of_a_heartbeat_is_no_new_heartbeat() {
+        assert_eq!(ages(&[(0, 0), (30, 30), (0, 31), (30, 60)]), [0, 0, 31, 30]);
     }
 
     #[test]

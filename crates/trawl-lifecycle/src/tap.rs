@@ -5,6 +5,8 @@ mod conditions;
 mod decide;
 mod facts;
 mod placement;
+pub mod relay;
+mod routine;
 mod status;
 
 #[cfg(test)]
@@ -15,3 +17,4 @@ pub use facts::{
     CompetingTap, NodeMatch, PodFact, Problem, ProblemKind, SensorNote, TapDecision, TapFacts,
     WorkloadAction, WorkloadFact, is_fresh,
 };
+pub use routine::is_routine_change;

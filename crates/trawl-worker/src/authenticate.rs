@@ -40,6 +40,8 @@ pub struct Authenticator {
     waiting: Mutex<HashSet<IpAddr>>,
     /// By the hash of the token.
     cache: Mutex<HashMap<[u8; 32], (Instant, SensorIdentity)>>,
+    /// The names of the taps by their UIDs, which never change. The tokens of a deleted tap fail their review.
+    tap_names: Mutex<HashMap<String, String>>,
 }
 
 /// Removes a peer from the waiting ones, also when its request is cancelled.
@@ -61,6 +63,7 @@ impl Authenticator {
             reviews: Semaphore::new(MAX_REVIEWS),
             waiting: Mutex::default(),
             cache: Mutex::default(),
+            tap_names: Mutex::default(),
         }
     }
 
@@ -131,18 +134,27 @@ impl Authenticator {
             .ok_or(NO_TAP)?;
         let node = user.extra.and_then(|mut claims| claims.remove(NODE_CLAIM)?.pop());
         let node = node.ok_or(Refusal::Forbidden("the token is not bound to a pod on a node"))?;
-        let api = Api::<NetworkTap>::namespaced(self.client.clone(), &self.namespace);
-        let taps = api.list_metadata(&ListParams::default()).await;
-        let taps = taps.map_err(|error| Refusal::unavailable("cannot list the NetworkTaps", error))?;
-        let tap = taps
-            .iter()
-            .find(|tap| tap.metadata.uid.as_deref() == Some(uid))
-            .ok_or(NO_TAP)?;
         let tap = Tap {
             namespace: self.namespace.as_str().into(),
-            name: tap.name_any().into(),
+            name: self.tap_name(uid).await?.ok_or(NO_TAP)?.into(),
             uid: uid.into(),
         };
         Ok(SensorIdentity { tap, node })
+    }
+
+    /// Lists the taps only for a UID that is not known.
+    async fn tap_name(&self, uid: &str) -> Result<Option<String>, Refusal> {
+        if let Some(name) = self.tap_names.lock().get(uid) {
+            return Ok(Some(name.clone()));
+        }
+        let api = Api::<NetworkTap>::namespaced(self.client.clone(), &self.namespace);
+        let taps = api.list_metadata(&ListParams::default()).await;
+        let taps = taps.map_err(|error| Refusal::unavailable("cannot list the NetworkTaps", error))?;
+        let mut names = self.tap_names.lock();
+        *names = taps
+            .iter()
+            .filter_map(|tap| Some((tap.uid()?, tap.name_any())))
+            .collect();
+        Ok(names.get(uid).cloned())
     }
 }

@@ -1,4 +1,4 @@
-//! The endpoints for sensors: alerts, which are acknowledged once they are decided, and orders.
+//! The endpoints for sensors: alerts, which are acknowledged once they are decided, orders, and reports.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use tokio::sync::{Semaphore, mpsc};
 use trawl_events::push::{self, Acknowledgement, MAX_BATCH_BYTES};
 use trawl_lifecycle::policy::orders::{self, NumberedOrder, Poll};
 use trawl_lifecycle::policy::sources::Source;
+use trawl_lifecycle::tap::relay::{self, Report, Stored};
 
 use crate::authenticate::{Authenticator, SensorIdentity};
 use crate::decisions::{Batch, submit};
@@ -24,6 +25,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Batches in memory at a time.
 const MAX_BATCHES: usize = 16;
 const MAX_POLL_BYTES: usize = 16 << 10;
+const MAX_REPORT_BYTES: usize = 32 << 10;
 
 struct Ingest {
     authenticator: Authenticator,
@@ -40,6 +42,7 @@ pub fn router(authenticator: Authenticator, worker: Arc<Worker>) -> Router {
     Router::new()
         .route(push::PATH, post(receive_alerts))
         .route(orders::PATH, post(send_orders))
+        .route(relay::PATH, post(receive_report))
         .with_state(Arc::new(ingest))
 }
 
@@ -86,6 +89,26 @@ async fn send_orders(
     }
     tokio::select! {
         orders = tokio::time::timeout(worker.timing.poll_time, worker.orders.next(&sensor, poll.after)) => Ok(Json(orders.unwrap_or_default())),
+        () = batches.closed() => Err(Refusal::NotLeading),
+    }
+}
+
+async fn receive_report(
+    State(ingest): State<Arc<Ingest>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<Stored>, Refusal> {
+    let (sensor, batches) = ingest.authenticate(peer, &headers).await?;
+    let report: Report =
+        serde_json::from_slice(&read(body, MAX_REPORT_BYTES).await?).map_err(|_| Refusal::Report)?;
+    if report.target.node_name != sensor.node {
+        return Err(Refusal::Forbidden("the report names another node than the token"));
+    }
+    tokio::select! {
+        stored = ingest.worker.reports.add(&sensor.tap, report) => {
+            stored.map(Json).map_err(|_| Refusal::Unavailable("the report was not stored; the log of the worker has the cause"))
+        }
         () = batches.closed() => Err(Refusal::NotLeading),
     }
 }

@@ -11,7 +11,7 @@ use trawl_api::names::WORKER_FIELD_MANAGER;
 use trawl_kube::events::Events;
 use trawl_kube::lease::{Candidate, fenced};
 
-use crate::{Worker, decisions, drills, hubble, status, watches};
+use crate::{Worker, decisions, drills, hubble, reports, status, watches};
 
 /// Name of the Lease of the election.
 pub const LEASE: &str = "trawl-worker";
@@ -64,6 +64,7 @@ impl Term {
             tokio::join!(
                 decisions::run(self, batches, updates),
                 hubble::follow(self, send_update),
+                reports::run(self),
                 report
             )
         };

@@ -1,6 +1,6 @@
 //! The event worker: turns alerts and dropped flows into CaptureJobs, and writes the status of CapturePolicies.
 //!
-//! Every replica serves [`ingest`], where sensors push alerts and ask for orders. One replica [leads](leader), and runs:
+//! Every replica serves [`ingest`], where sensors push alerts and reports, and ask for orders. One replica [leads](leader), and runs:
 //!
 //! | module | what its task does |
 //! |---|---|
@@ -8,6 +8,7 @@
 //! | `hubble` | follows Hubble Relay from the stored cursor |
 //! | `decisions` | decides on one event after the other, and creates the jobs |
 //! | `status` | writes the statuses, the cursor, and the Lease that the operator watches |
+//! | `reports` | writes the reports of the sensors of large taps |
 //! | `drills` | runs requested and scheduled drills |
 //!
 //! The decisions themselves are [`trawl_lifecycle::policy`].
@@ -24,6 +25,7 @@ mod metrics;
 mod orders;
 pub mod record;
 mod refusal;
+mod reports;
 mod state;
 mod status;
 mod timing;

@@ -12,6 +12,8 @@ pub enum Refusal {
     Body,
     #[error("the body is no request for orders; sensor and worker must have the same version")]
     Poll,
+    #[error("the body is no report; sensor and worker must have the same version")]
+    Report,
     #[error("this replica does not lead")]
     NotLeading,
     #[error("another token from this address is being reviewed")]
@@ -34,7 +36,7 @@ impl Refusal {
         match self {
             Self::Unauthenticated => "unauthenticated",
             Self::Forbidden(_) => "forbidden",
-            Self::Body | Self::Poll => "invalid",
+            Self::Body | Self::Poll | Self::Report => "invalid",
             Self::NotLeading => "not_leading",
             Self::ReviewPending | Self::Unavailable(_) => "unavailable",
         }
@@ -52,7 +54,7 @@ impl IntoResponse for Refusal {
         let status = match self {
             Self::Unauthenticated => StatusCode::UNAUTHORIZED,
             Self::Forbidden(_) => StatusCode::FORBIDDEN,
-            Self::Poll => StatusCode::BAD_REQUEST,
+            Self::Poll | Self::Report => StatusCode::BAD_REQUEST,
             Self::NotLeading => StatusCode::MISDIRECTED_REQUEST,
             Self::ReviewPending => StatusCode::TOO_MANY_REQUESTS,
             Self::Body => StatusCode::PAYLOAD_TOO_LARGE,

@@ -19,6 +19,7 @@ use crate::decisions::Batch;
 use crate::drills::RunningDrill;
 use crate::metrics::WorkerMetrics;
 use crate::orders::Orders;
+use crate::reports::Reports;
 
 /// One replica.
 pub struct Worker {
@@ -26,6 +27,7 @@ pub struct Worker {
     pub(crate) timing: Timing,
     pub(crate) state: Mutex<State>,
     pub(crate) orders: Orders,
+    pub(crate) reports: Reports,
     pub(crate) metrics: WorkerMetrics,
 }
 
@@ -54,6 +56,7 @@ impl Worker {
             timing,
             state: Mutex::default(),
             orders: Orders::new(timing.order_lifetime),
+            reports: Reports::default(),
             metrics: WorkerMetrics::register(metrics),
         })
     }

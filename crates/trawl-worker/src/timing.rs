@@ -16,6 +16,8 @@ pub struct Timing {
     pub flush_interval: Duration,
     /// Interval at which urgent changes are written, and a failed flush is repeated.
     pub status_check: Duration,
+    /// How long a routine report of a sensor waits for those of the other nodes of its tap.
+    pub report_delay: Duration,
     /// Least time between two updates of the engine, so that a burst of status writes causes few of them.
     pub debounce: Duration,
     /// Time for one attempt to create a CaptureJob.
@@ -47,6 +49,7 @@ impl Default for Timing {
             source_grace: Duration::from_secs(3),
             flush_interval: Duration::from_secs(15),
             status_check: Duration::from_secs(1),
+            report_delay: Duration::from_secs(10),
             debounce: Duration::from_millis(100),
             create_timeout: Duration::from_secs(15),
             create_retry: Duration::from_secs(1),

@@ -1,5 +1,7 @@
 //! The decision: whether the tap can be placed, and what its sensors report.
 
+use std::time::Duration;
+
 use k8s_openapi::jiff::SignedDuration;
 use trawl_api::conditions::{ConditionStatus, ObservedCondition, Reason};
 use trawl_api::{TapPhase, TargetStatus};
@@ -69,8 +71,19 @@ pub fn decide(f: &TapFacts<'_>) -> TapDecision {
     TapDecision {
         status: Some(status),
         workload: action,
-        requeue: Some(f.timing.tap_requeue),
+        requeue: Some(requeue(f, &fresh)),
     }
+}
+
+/// The periodic interval, or the time until the oldest fresh report is stale.
+fn requeue(f: &TapFacts<'_>, fresh: &[&TargetStatus]) -> Duration {
+    let age = |t: &&TargetStatus| f.now.duration_since(t.heartbeat_time.0) + f.clock_skew(&t.node_name);
+    let oldest = fresh.iter().map(age).max().and_then(|age| age.try_into().ok());
+    let left = f
+        .timing
+        .heartbeat_stale
+        .saturating_sub(oldest.unwrap_or_default());
+    left.min(f.timing.tap_requeue)
 }
 
 /// Nodes whose entries in `targets[]` are to be removed: they are no longer selected, and their sensors have stopped.

@@ -565,3 +565,10 @@ fn foreign_workload_and_deleted_tap_are_not_touched() {
         (None, WorkloadAction::Leave, None)
     );
 }
+
+#[test]
+fn tap_is_reconciled_when_its_oldest_report_becomes_stale() {
+    let mut fixture = Fixture::new();
+    fixture.status.targets = vec![target("n1", 80, true)];
+    assert_eq!(fixture.decide().requeue, Some(std::time::Duration::from_secs(10)));
+}

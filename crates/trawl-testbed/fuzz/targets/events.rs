@@ -40,6 +40,7 @@ fuzz_target!(|bytes: &[u8]| {
     check_extra_logs(bytes, false);
     check_extra_logs(bytes, true);
     let _ = serde_json::from_slice::<Poll>(bytes);
+    let _ = serde_json::from_slice::<trawl_lifecycle::tap::relay::Report>(bytes);
     let _ = serde_json::from_slice::<Vec<NumberedOrder>>(bytes);
     let _ = serde_json::from_slice(bytes)
         .map(|document| file::policies(vec![document], &ResolvedTap::on_node("t", "n")));

@@ -83,6 +83,46 @@ fn create(sample_name: &str, name: &str, status: &Value) -> Result<String> {
     Ok(uid)
 }
 
+/// A policy that exceeds its budget results in an error, which `may` returns.
+fn largest_tap_is_within_the_cost_budget() -> Result<()> {
+    let sensor = format!("tap-{}", create("networktap-nodes", "largest", &json!({}))?);
+    let nodes = Vec::from_iter((0..1024).map(|n| format!("n{n}")));
+    let file = tempfile::NamedTempFile::new()?;
+    let status = targets(&Vec::from_iter(nodes.iter().map(String::as_str)));
+    std::fs::write(&file, json!({"status": status}).to_string())?;
+    let patch = ["patch", "networktap/largest", "--subresource=status"];
+    let fill = [
+        "-n",
+        NAMESPACE,
+        "--type=merge",
+        "--patch-file",
+        text(file.path())?,
+    ];
+    kubectl(&[&patch[..], &fill].concat())?;
+    let report =
+        |n| json!({"op": "replace", "path": format!("/status/targets/{n}/packetsObserved"), "value": 1});
+    for (account, operation, allowed) in [
+        (&*sensor, report(1), true),
+        (&sensor, report(1023), false),
+        ("worker", report(1023), true),
+        (
+            "operator",
+            json!({"op": "add", "path": "/status/phase", "value": "Active"}),
+            true,
+        ),
+        (
+            "operator",
+            json!({"op": "remove", "path": "/status/targets/0"}),
+            true,
+        ),
+    ] {
+        let operations = format!("--patch=[{operation}]");
+        let request = [&patch[..], &["--type=json", &operations]].concat();
+        ensure!(may(account, &request)? == allowed, "{account}: {operation}");
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn each_account_writes_only_what_it_owns() -> Result<()> {
     trawl_testbed::gateway::new_namespace().await;
@@ -162,6 +202,8 @@ async fn each_account_writes_only_what_it_owns() -> Result<()> {
             true,
         ),
         ("operator", "networktap/tap", targets(&["n1", "n2"]), false),
+        ("worker", "networktap/tap", targets(&["n1", "n2", "n3"]), true),
+        ("worker", "networktap/tap", json!({"phase": "Active"}), false),
         (
             "worker",
             "capturepolicy/policy",
@@ -196,6 +238,7 @@ async fn each_account_writes_only_what_it_owns() -> Result<()> {
     }
     ensure!(!may("operator", &["create", "configmap", "trawl-gateway"])?);
     apply("{apiVersion: v1, kind: ConfigMap, metadata: {name: trawl-gateway}, data: {url: own}}")?;
+    largest_tap_is_within_the_cost_budget()?;
     for (request, allowed) in [
         ("create configmap trawl-tap-1", true),
         ("create configmap trawl-audit-replay", true),

@@ -8,4 +8,5 @@ mod creation;
 mod leader;
 mod orders;
 mod refusals;
+mod reports;
 mod support;

@@ -1,4 +1,4 @@
-//! Breaks the requests that create CaptureJobs, and counts them.
+//! Breaks the requests that create CaptureJobs, and counts requests.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -26,12 +26,18 @@ pub struct Creates {
     pub attempts: usize,
     /// One for each of the next attempts.
     pub faults: VecDeque<Fault>,
+    /// Method and URI of the requests of all kinds.
+    pub requests: Vec<String>,
 }
 
 /// The same client, whose attempts to create a CaptureJob pass through `creates`.
 pub fn intercept(client: Client, creates: Arc<Mutex<Creates>>) -> Client {
     let namespace = client.default_namespace().to_owned();
     let service = tower::service_fn(move |request: Request<Body>| {
+        creates
+            .lock()
+            .requests
+            .push(format!("{} {}", request.method(), request.uri()));
         let mut fault = None;
         if request.method() == Method::POST && request.uri().path().ends_with("/capturejobs") {
             let mut creates = creates.lock();

@@ -119,7 +119,10 @@ impl Site {
 
     async fn create_global<K: Object>(&self, mut object: Value) -> Result<K> {
         let owner = json!({"apiVersion": "v1", "kind": "Namespace", "name": self.namespace, "uid": self.namespace_uid});
-        object["metadata"] = json!({"name": self.namespace, "ownerReferences": [owner]});
+        let node = object["metadata"]["name"]
+            .as_str()
+            .filter(|_| K::kind(&()) == "Node");
+        object["metadata"] = json!({"name": node.unwrap_or(&self.namespace), "ownerReferences": [owner]});
         let object = serde_json::from_value(object)?;
         Ok(Api::all(self.admin.clone())
             .create(&PostParams::default(), &object)
@@ -173,6 +176,21 @@ impl Site {
             account,
             token,
         })
+    }
+
+    /// The sensor of the same tap on a further node.
+    pub async fn add_node(&self, first: &Sensor, number: u32) -> Result<Sensor> {
+        let name = format!("{}-{number}", self.namespace);
+        let node = json!({"metadata": {"name": name}, "spec": {"unschedulable": true}});
+        self.create_global::<Node>(node).await?;
+        let spec = json!({"serviceAccountName": first.account, "nodeName": name, "terminationGracePeriodSeconds": 0,
+            "containers": [{"name": "sensor", "image": "localhost/trawl/sensor"}]});
+        self.create::<Pod>(json!({"metadata": {"name": name}, "spec": spec}))
+            .await?;
+        let mut sensor = first.clone();
+        sensor.origin.target.node = name.as_str().into();
+        sensor.token = self.token(&first.account, WORKER_AUDIENCE, Some(&name)).await?;
+        Ok(sensor)
     }
 
     /// Creates a ServiceAccount, and a pod of the same name on the node.
