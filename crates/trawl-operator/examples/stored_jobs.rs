@@ -6,7 +6,6 @@
 //!
 //! Makes that many completed jobs in a namespace of its own, starts an operator in a process of its own, waits until it
 //! has seen them all, and prints what it used then and in the following minute. The namespace is deleted at the end.
-//! If `TRAWLCTL` names that program, it is timed before.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -70,26 +69,6 @@ async fn measure(jobs: usize) -> anyhow::Result<()> {
         .await;
     made.into_iter().collect::<Result<Vec<_>, _>>()?;
     eprintln!("{jobs} jobs made in {:?}", begun.elapsed());
-    if let Ok(trawlctl) = std::env::var("TRAWLCTL") {
-        for command in [
-            "list",
-            "list --phase Failed",
-            "list --tap mirror",
-            "describe stored-0",
-            "list -o wide",
-        ] {
-            let (mut program, begun) = (std::process::Command::new(&trawlctl), Instant::now());
-            let output = program
-                .args(["-n", &namespace, "capture"])
-                .args(command.split(' '))
-                .output()?;
-            ensure!(output.status.success(), "{command}: {output:?}");
-            println!(
-                "trawlctl capture {command}: {:.2} s",
-                begun.elapsed().as_secs_f64()
-            );
-        }
-    }
     let status = std::process::Command::new(std::env::current_exe()?)
         .args(["operator", &namespace])
         .status()?;

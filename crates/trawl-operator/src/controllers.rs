@@ -2,6 +2,8 @@
 
 mod background;
 mod captures;
+mod pacing;
+mod tap_triggers;
 mod taps;
 
 use std::future::Future;
@@ -11,7 +13,7 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use futures::channel::mpsc;
 use kube::runtime::controller::{Action, Controller};
-use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::reflector::{self, ObjectRef, Store};
 use kube::runtime::utils::Backoff;
 use kube::{Resource, ResourceExt};
 use trawl_api::NetworkTap;
@@ -55,14 +57,14 @@ where
     let stop = stop.shared();
     let controller =
         Controller::new(ctx.api::<CachedJob>(), watch::config()).trigger_backoff(ConstantBackoff);
-    let taps = Controller::new(ctx.api::<NetworkTap>(), watch::config()).trigger_backoff(ConstantBackoff);
+    let (taps, tap_writer) = reflector::store::<NetworkTap>();
     let cache = controller.store();
     let (settled, retention_queue) = mpsc::unbounded();
     futures::join!(
         captures::run(
             ctx.clone(),
             controller,
-            taps.store(),
+            taps,
             settled,
             readiness.clone(),
             stop.clone()
@@ -71,7 +73,7 @@ where
         sweep::run(ctx.clone(), cache, stop.clone()),
         replay(ctx.clone(), stop.clone()),
         policy::run(ctx.clone(), stop.clone()),
-        taps::run(ctx, taps, readiness, stop),
+        taps::run(ctx, tap_writer, readiness, stop),
     );
 }
 

@@ -12,6 +12,7 @@ use serde_json::json;
 use tokio::sync::Notify;
 use trawl_api::names::{OPERATOR_FIELD_MANAGER, TAP_UID_LABEL};
 use trawl_api::{CapturePolicy, Reason, TriggerType};
+use trawl_config::pods::tap_objects_name;
 use trawl_kube::apply::apply_status_at;
 use trawl_kube::watch::{self, cache};
 use trawl_lifecycle::policy::orders::{ArmedPolicies, POLICIES_KEY, for_sensors};
@@ -99,7 +100,8 @@ async fn witness(ctx: &Context, armed: &[Arc<CapturePolicy>]) {
 
 /// Writes the policies on the alerts of a tap into its ConfigMap.
 async fn publish(ctx: &Context, config_map: &ConfigMap, armed: &[Arc<CapturePolicy>]) {
-    let Some(tap) = config_map.owner_references().first() else {
+    let owner = config_map.owner_references().first();
+    let Some(tap) = owner.filter(|tap| config_map.name_any() == tap_objects_name(&tap.uid)) else {
         return;
     };
     let own = armed.iter().filter(|policy| {

@@ -2,15 +2,16 @@
 
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::Resource;
-use kube::api::DeleteParams;
-use serde_json::json;
+use kube::api::{DeleteParams, Patch, PatchParams};
+use kube::{Resource, ResourceExt};
+use serde_json::{Map, Value, json};
 use trawl_api::conditions::{ConditionType, Reason};
-use trawl_api::names::{OPERATOR_FIELD_MANAGER, sensor_field_manager};
+use trawl_api::names::OPERATOR_FIELD_MANAGER;
 use trawl_api::{NetworkTap, NetworkTapStatus, TapPhase, TapType};
 use trawl_config::pods::tap_objects_name;
-use trawl_kube::apply::{apply, apply_status, is_not_found};
+use trawl_kube::apply::{apply_status, is_not_found};
 use trawl_kube::status::is_unchanged;
+use trawl_kube::targets;
 use trawl_lifecycle::tap::WorkloadFact;
 
 use super::applied::AppliedGenerations;
@@ -70,6 +71,9 @@ pub(super) async fn apply_workload(
         apply_identity(ctx, uid, &sensor),
         apply_dependent(ctx, uid, &notes)
     )?;
+    if let Some(notes) = builder.node_notes() {
+        apply_dependent(ctx, uid, &notes).await?;
+    }
     match builder.workload().map_err(|source| Error::Encode {
         what: "the sensor's instructions",
         source,
@@ -108,24 +112,26 @@ pub(super) async fn remove_workload(
     }
 }
 
-/// Removes what the sensor of a node has written, by applying nothing in its name.
-pub(super) async fn remove_reports(ctx: &Context, observed: &ObservedTap, node: &str) -> Result<(), Error> {
-    let (manager, name) = (sensor_field_manager(node), tap_objects_name(&observed.uid));
-    if observed.notes.is_some() {
-        let empty = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}});
-        apply(&ctx.api::<ConfigMap>(), &manager, &name, &empty)
-            .await
-            .step("remove the note of a node")?;
+/// Removes the notes and reports of the sensors on these nodes.
+pub(super) async fn remove_reports(
+    ctx: &Context,
+    observed: &ObservedTap,
+    nodes: &[String],
+) -> Result<(), Error> {
+    if nodes.is_empty() {
+        return Ok(());
     }
-    let removed = apply_status(
-        &ctx.api::<NetworkTap>(),
-        &manager,
-        &observed.name,
-        Some(&observed.uid),
-        &json!({}),
-    )
-    .await;
-    removed.map(drop).step("remove the report of a node")
+    let removed = Map::from_iter(nodes.iter().map(|node| (node.clone(), Value::Null)));
+    let patch = Patch::Merge(json!({"data": removed}));
+    for notes in &observed.notes {
+        ctx.api::<ConfigMap>()
+            .patch(&notes.name_any(), &PatchParams::default(), &patch)
+            .await
+            .step("remove the notes of departed nodes")?;
+    }
+    targets::remove(&ctx.api(), OPERATOR_FIELD_MANAGER, &observed.tap, nodes)
+        .await
+        .step("remove the reports of departed nodes")
 }
 
 /// Writes the operator's part of the status if it has changed, and reports the changes.

@@ -40,8 +40,8 @@ impl ObservedTap {
             nodes,
             competing: self.competing(now),
             workload: self.workload.clone(),
+            notes: self.notes(&pods),
             pods,
-            notes: self.notes(),
             clock_skews: self.status.targets.iter().map(clock_skew).collect(),
             now,
             timing: ctx.timing,
@@ -132,13 +132,16 @@ impl ObservedTap {
         }
     }
 
-    /// The notes of the sensors. Invalid ones are ignored.
-    fn notes(&self) -> BTreeMap<String, SensorNote> {
-        let data = self.notes.as_ref().and_then(|c| c.data.as_ref());
-        data.into_iter()
-            .flatten()
+    /// The notes of these pods. Invalid ones are ignored.
+    fn notes(&self, pods: &BTreeMap<String, PodFact>) -> BTreeMap<String, SensorNote> {
+        self.notes
+            .iter()
+            .flat_map(|notes| notes.data.iter().flatten())
             .filter_map(|(node, text)| {
-                let note: pods::SensorNote = serde_json::from_str(text).ok()?;
+                let pod = pods.get(node)?;
+                let note = serde_json::from_str::<pods::SensorNote>(text)
+                    .ok()
+                    .filter(|note| note.pod == pod.name)?;
                 let problem = note.problem.map(|p| Problem {
                     kind: match p.kind {
                         SensorProblemKind::InterfaceMissing => ProblemKind::InterfaceMissing,

@@ -25,13 +25,15 @@ pub(super) struct ObservedTap {
     pub nodes: Vec<PartialObjectMeta<Node>>,
     /// The names of the selected nodes that are Ready.
     pub ready_nodes: Vec<String>,
+    /// All taps, if this is a mirror tap: only those compete for an interface.
     pub taps: Vec<NetworkTap>,
     pub workload: WorkloadFact,
     /// What the pods should have, and whether the workload has it.
     pub revision: Revision,
     pub has_revision: bool,
     pub pods: Vec<Pod>,
-    pub notes: Option<ConfigMap>,
+    /// Its ConfigMaps, that for notes alone last.
+    pub notes: Vec<ConfigMap>,
 }
 
 /// Reads everything; `None` when the tap is deleted or replaced by another of the same name.
@@ -45,18 +47,26 @@ pub(super) async fn gather(ctx: &Context, name: &str, uid: &str) -> Result<Optio
     }
     let everything = ListParams::default();
     let selected = ListParams::default().labels(&format!("{TAP_UID_LABEL}={uid}"));
-    let objects = tap_objects_name(uid);
+    let taps = async {
+        match tap.spec.type_ {
+            TapType::MirrorInterface => api.list(&everything).await.map(|taps| taps.items),
+            TapType::NodeInterface => Ok(Vec::new()),
+        }
+    };
     let nodes = kube::Api::<Node>::all(ctx.client.clone());
     let (configs, pods) = (ctx.api::<ConfigMap>(), ctx.api::<Pod>());
     let (nodes, ready_nodes, taps, pods, notes, workload) = futures::join!(
         nodes.list_metadata(&everything),
         ready_nodes(&nodes, &tap),
-        api.list(&everything),
+        taps,
         pods.list(&selected),
-        configs.get_opt(&objects),
+        configs.list(&selected),
         workload(ctx, &tap, uid),
     );
     let (workload, template) = workload?;
+    let mut notes = notes.step("read the sensors' notes")?.items;
+    notes.retain(|notes| is_owned_by(notes, uid));
+    notes.sort_by_key(ResourceExt::name_any);
     let current = template.and_then(|template| Revision::of(&template.metadata?.annotations?));
     let revision = Revision::wanted(&tap, &ctx.config.analyzers, current.as_ref());
     Ok(Some(ObservedTap {
@@ -65,11 +75,9 @@ pub(super) async fn gather(ctx: &Context, name: &str, uid: &str) -> Result<Optio
         status: tap.status.clone().unwrap_or_default(),
         nodes: nodes.step("list nodes")?.items,
         ready_nodes: ready_nodes?,
-        taps: taps.step("list taps")?.items,
+        taps: taps.step("list taps")?,
         pods: pods.step("list the tap's pods")?.items,
-        notes: notes
-            .step("read the sensors' notes")?
-            .filter(|c| is_owned_by(c, uid)),
+        notes,
         workload,
         has_revision: current.as_ref() == Some(&revision),
         revision,

@@ -39,9 +39,7 @@ pub async fn reconcile(
         write_status(&ctx, &observed, status).await?;
     }
     result?;
-    for node in departed_nodes(&facts) {
-        remove_reports(&ctx, &observed, &node).await?;
-    }
+    remove_reports(&ctx, &observed, &departed_nodes(&facts)).await?;
     Ok(decision
         .requeue
         .map_or_else(Action::await_change, Action::requeue))

@@ -15,7 +15,7 @@ use trawl_api::names::{GROUP, TAP_UID_LABEL};
 use trawl_api::{AnalyzerConfig, ByteSize, InterfaceSource, NetworkTapSpec, TapType};
 use trawl_config::installation::Installation;
 use trawl_config::pods::{
-    Analyzer, AnalyzerSpec, ObjectIdentity, SensorSource, SensorSpec, tap_objects_name,
+    Analyzer, AnalyzerSpec, ObjectIdentity, SensorSource, SensorSpec, tap_notes_name, tap_objects_name,
 };
 use trawl_config::site::SITE_KEY;
 
@@ -78,7 +78,10 @@ impl WorkloadBuilder<'_> {
             ),
         ];
         let content = content.map(|name| rule("", "configmaps", &name, &["get", "list", "watch"]));
-        own.into_iter().chain(content).collect()
+        let notes = self
+            .node_notes()
+            .map(|_| rule("", "configmaps", &tap_notes_name(self.uid), &["patch"]));
+        own.into_iter().chain(notes).chain(content).collect()
     }
 
     /// The sensors' notes for the operator, which have no field in the status. Also has the tap's armed policies and its
@@ -90,6 +93,17 @@ impl WorkloadBuilder<'_> {
             data: Some([(SITE_KEY.into(), site)].into()),
             ..ConfigMap::default()
         }
+    }
+
+    /// The notes of a tap on many nodes, apart from what its sensors watch.
+    pub fn node_notes(&self) -> Option<ConfigMap> {
+        (self.spec.type_ == TapType::NodeInterface).then(|| ConfigMap {
+            metadata: ObjectMeta {
+                name: Some(tap_notes_name(self.uid)),
+                ..self.metadata()
+            },
+            ..ConfigMap::default()
+        })
     }
 
     /// The enabled analyzers: what the sensors get, and what the tap says.

@@ -10,6 +10,7 @@ mod faults;
 mod generated;
 mod leader;
 mod ledger;
+mod many_nodes;
 mod nodes;
 mod processes;
 mod retention;

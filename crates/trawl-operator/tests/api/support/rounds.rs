@@ -15,6 +15,8 @@ pub enum Rounds {
     FailedCapture,
     /// Of settled CaptureJobs.
     Retention,
+    /// Of NetworkTaps.
+    Tap,
 }
 
 impl TestCluster {
@@ -24,6 +26,7 @@ impl TestCluster {
             Rounds::Capture => r#"kind="CaptureJob""#,
             Rounds::FailedCapture => r#"kind="CaptureJob",result="error""#,
             Rounds::Retention => r#"kind="Retention""#,
+            Rounds::Tap => r#"kind="NetworkTap""#,
         };
         let prefix = format!("trawl_reconcile_total{{{labels}");
         let text = self.registry.text();
