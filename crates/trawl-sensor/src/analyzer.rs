@@ -9,7 +9,7 @@ pub mod image_check;
 mod input_note;
 mod monitor;
 mod program;
-mod site;
+pub mod site;
 mod suricata;
 mod zeek;
 

@@ -1,5 +1,6 @@
 //! Reports to the API server when something has changed, and at the heartbeat interval. A failed write is repeated.
 
+use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
@@ -7,20 +8,24 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use trawl_api::{AnalyzerState, AnalyzerStatus, TargetStatus};
+use trawl_lifecycle::tap::relay::Report;
 
 use crate::Timing;
 use crate::health::Health;
 use crate::interface::InterfaceState;
 use crate::metrics::SensorMetrics;
+use crate::relay::{Relay, Relayed};
 use crate::report::Reporter;
-use crate::sensor::States;
+use crate::sensor::{Sensor, States};
 
 const API_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
 /// Beyond this difference from the API server's clock, the node's clock is wrong. Longer than any request.
 const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(30);
 
 pub struct Heartbeat {
     reporter: Reporter,
+    relay: Relay,
     states: States,
     metrics: SensorMetrics,
     timing: Timing,
@@ -31,20 +36,32 @@ pub struct Heartbeat {
     clock_skew: Option<SignedDuration>,
     written_note: Option<Health>,
     written: Option<(Instant, TargetStatus)>,
+    /// Writes of the heartbeat that have failed in a row.
+    failures: u32,
 }
 
 impl Heartbeat {
-    pub fn new(reporter: Reporter, states: States, metrics: SensorMetrics, timing: Timing) -> Self {
-        Self {
-            reporter,
-            states,
-            metrics,
+    pub fn new(sensor: &Sensor, states: States) -> Self {
+        let Sensor {
+            client,
+            spec,
+            node,
+            pod,
             timing,
+            ..
+        } = sensor;
+        Self {
+            reporter: Reporter::new(client.clone(), spec.clone(), node.clone(), pod.clone()),
+            relay: Relay::new(&sensor.volumes.worker(), timing),
+            metrics: SensorMetrics::new(&sensor.metrics, states.clone()),
+            states,
+            timing: *timing,
             previous: None,
             started: Instant::now(),
             clock_skew: None,
             written_note: None,
             written: None,
+            failures: 0,
         }
     }
 
@@ -60,11 +77,12 @@ impl Heartbeat {
             let _ = resume.send(self.previous.clone());
             loop {
                 self.report().await;
-                sleep(self.timing.report_check).await;
+                sleep(pause(self.timing.report_check, self.failures)).await;
             }
         };
         stop.run_until_cancelled(reports).await;
         self.written = None;
+        self.relay.stop_retrying();
         self.report().await;
     }
 
@@ -79,7 +97,8 @@ impl Heartbeat {
         // operator would join the return of the interface with the analyzers' health from before its loss.
         if matches!(interface.health, Health::Attached { .. }) && interface.is_resumed {
             let target = self.target(&interface);
-            if self.is_due(&target) && self.write(target).await.is_none() {
+            let urgent = self.is_urgent(&target);
+            if (urgent || self.is_due(&target)) && self.write(Report { target, urgent }).await.is_none() {
                 return;
             }
         }
@@ -91,15 +110,26 @@ impl Heartbeat {
     }
 
     /// Returns `None` when the request has failed.
-    async fn write(&mut self, target: TargetStatus) -> Option<()> {
-        let written = request("write the heartbeat", self.reporter.heartbeat(&target)).await;
+    async fn write(&mut self, report: Report) -> Option<()> {
+        // The interval counts from here, however long the report waits at the worker.
+        let began = Instant::now();
+        let relayed = match self.reporter.is_relayed() {
+            true => self.relay.send(&report).await,
+            false => Relayed::Failed,
+        };
+        let written = match relayed {
+            Relayed::Stored(at) => Some(at),
+            Relayed::Retry => return None,
+            Relayed::Failed => request("write the heartbeat", self.reporter.heartbeat(&report.target)).await,
+        };
         self.metrics.count_heartbeat(written.is_some());
+        self.failures = written.map_or(self.failures.saturating_add(1), |_| 0);
         let server_time = written?;
         let skew = server_time.map(|time| Timestamp::now().duration_since(time));
         let skew = skew.filter(|skew| skew.abs() > MAX_CLOCK_SKEW);
         let step = skew.unwrap_or_default() - self.clock_skew.unwrap_or_default();
         // A heartbeat with a wrong time is replaced at once.
-        self.written = (step.abs() <= MAX_CLOCK_SKEW).then(|| (Instant::now(), target));
+        self.written = (step.abs() <= MAX_CLOCK_SKEW).then_some((began, report.target));
         self.clock_skew = skew;
         Some(())
     }
@@ -132,8 +162,9 @@ impl Heartbeat {
         target
     }
 
-    fn is_due(&self, target: &TargetStatus) -> bool {
-        let Some((at, written)) = &self.written else {
+    /// Whether the health has changed, or nothing is written yet.
+    fn is_urgent(&self, target: &TargetStatus) -> bool {
+        let Some((_, written)) = &self.written else {
             let is_starting = target
                 .analyzers
                 .iter()
@@ -155,13 +186,33 @@ impl Heartbeat {
         };
         let pairs = || written.analyzers.iter().zip(&target.analyzers);
         let problems = |t: &TargetStatus| Vec::from_iter(t.interfaces.iter().map(|one| one.problem.clone()));
-        at.elapsed() >= self.timing.heartbeat_interval
-            || problems(written) != problems(target)
+        problems(written) != problems(target)
             || (written.packets_observed > 0) != (target.packets_observed > 0)
             || pairs().any(|(old, new)| significant_fields(old) != significant_fields(new))
-            || at.elapsed() >= self.timing.reason_interval
-                && pairs().any(|(old, new)| old.reason != new.reason)
     }
+
+    /// Whether a routine report is due.
+    fn is_due(&self, target: &TargetStatus) -> bool {
+        self.written.as_ref().is_some_and(|(at, written)| {
+            let mut pairs = written.analyzers.iter().zip(&target.analyzers);
+            at.elapsed() >= self.timing.heartbeat_interval
+                || at.elapsed() >= self.timing.reason_interval
+                    && pairs.any(|(old, new)| old.reason != new.reason)
+        })
+    }
+}
+
+/// Grows with each failure, and has jitter: sensors that all retry at once keep an overloaded API server overloaded.
+fn pause(interval: Duration, failures: u32) -> Duration {
+    if failures == 0 {
+        return interval;
+    }
+    let percent = 50 + RandomState::new().hash_one(()) % 50;
+    interval
+        .saturating_mul(2_u32.saturating_pow(failures))
+        .min(MAX_BACKOFF)
+        * percent as u32
+        / 100
 }
 
 async fn request<T>(what: &str, request: impl Future<Output = kube::Result<T>>) -> Option<T> {
@@ -171,4 +222,21 @@ async fn request<T>(what: &str, request: impl Future<Output = kube::Result<T>>) 
         Err(_) => tracing::warn!("cannot {what}: timed out; retrying"),
     }
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failing_api_server_gets_few_attempts_but_never_none() {
+        let pauses = (1..100).map(|failures| pause(Timing::default().report_check, failures));
+        let mut elapsed = Duration::ZERO;
+        let within_a_minute = pauses.take_while(|pause| {
+            elapsed += *pause;
+            elapsed < Duration::from_secs(60)
+        });
+        let attempts = within_a_minute.count();
+        assert!((6..=16).contains(&attempts), "{attempts}");
+    }
 }

@@ -12,7 +12,7 @@
 //! | [`alerts`] | pushes alerts from their spool to the worker |
 //! | `holds` | has captured hold the packets of the captures to come |
 //! | `orders` | asks the worker for holds and drills |
-//! | `heartbeat` | writes this node's entry in the status of the tap |
+//! | `heartbeat` | writes this node's entry in the status of the tap; on a large tap through the worker |
 #![forbid(unsafe_code)]
 
 pub mod alerts;
@@ -27,8 +27,10 @@ mod interface;
 pub mod logs;
 mod metrics;
 mod orders;
+mod relay;
 mod report;
 pub mod sensor;
+mod simulation;
 mod timing;
 mod totals;
 mod traffic;

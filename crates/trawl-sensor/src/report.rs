@@ -3,16 +3,22 @@
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
 use trawl_api::names::sensor_field_manager;
 use trawl_api::{DiskHistory, LocalRef, NetworkTap, TargetInterface, TargetStatus};
-use trawl_config::pods::{SensorNote, SensorSpec, tap_objects_name};
+use trawl_config::pods::{SensorNote, SensorSource, SensorSpec, tap_notes_name, tap_objects_name};
 use trawl_control::{DiskHistoryStatus, InterfaceStatus};
-use trawl_kube::apply::{apply, apply_status};
+use trawl_kube::apply::{apply, apply_status, metadata_of};
+use trawl_kube::targets::written_at;
+use trawl_lifecycle::tap::relay::is_relayed;
 
 use crate::health::Health;
 use crate::interface::InterfaceState;
 use crate::traffic;
+
+/// Shared by all sensors, so that the managed fields of the notes do not grow with the nodes.
+const NOTES_FIELD_MANAGER: &str = "trawl-sensor";
 
 /// Reports for one tap on one node.
 #[derive(Clone)]
@@ -22,6 +28,8 @@ pub struct Reporter {
     node: String,
     pod: String,
     instance: String,
+    /// As of the last answer of the API server.
+    is_relayed: bool,
 }
 
 impl Reporter {
@@ -34,7 +42,13 @@ impl Reporter {
             node,
             pod,
             instance,
+            is_relayed: false,
         }
+    }
+
+    /// Whether the tap has so many nodes that its reports go through the worker.
+    pub fn is_relayed(&self) -> bool {
+        self.is_relayed
     }
 
     fn taps(&self) -> Api<NetworkTap> {
@@ -45,11 +59,12 @@ impl Reporter {
     ///
     /// # Errors
     /// The tap cannot be read.
-    pub async fn reported_target(&self) -> kube::Result<Option<TargetStatus>> {
+    pub async fn reported_target(&mut self) -> kube::Result<Option<TargetStatus>> {
         let tap = self.taps().get(&self.spec.tap.name).await?;
         if tap.metadata.uid.as_deref() != Some(&self.spec.tap.uid) {
             return Ok(None);
         }
+        self.is_relayed = is_relayed(&tap);
         let targets = tap.status.map(|s| s.targets).unwrap_or_default();
         Ok(targets.into_iter().find(|t| t.node_name == self.node))
     }
@@ -96,14 +111,15 @@ impl Reporter {
     ///
     /// # Errors
     /// The request failed. A re-created tap is a conflict.
-    pub async fn heartbeat(&self, target: &TargetStatus) -> kube::Result<Option<Timestamp>> {
+    pub async fn heartbeat(&mut self, target: &TargetStatus) -> kube::Result<Option<Timestamp>> {
         let (manager, tap) = (sensor_field_manager(&self.node), &self.spec.tap);
         let status = serde_json::json!({"targets": [target]});
-        let stored = apply_status(&self.taps(), &manager, &tap.name, Some(&tap.uid), &status).await?;
-        let mut entries = stored.metadata.managed_fields.into_iter().flatten();
-        Ok(entries
-            .find(|entry| entry.manager.as_ref() == Some(&manager))
-            .and_then(|own| Some(own.time?.0)))
+        metadata_of(&self.taps(), &tap.name, &tap.uid).await?;
+        // Without a resource version, which the other nodes would outdate. The admission policy trawl-status refuses the write
+        // if the tap is re-created between the two requests.
+        let stored = apply_status(&self.taps(), &manager, &tap.name, None, &status).await?;
+        self.is_relayed = is_relayed(&stored);
+        Ok(written_at(&stored, &manager))
     }
 
     /// The note for a state of the interface.
@@ -140,6 +156,23 @@ impl Reporter {
     /// The request failed.
     pub async fn write_note(&self, note: &SensorNote) -> kube::Result<()> {
         let text = serde_json::to_string(note).map_err(kube::Error::SerdeError)?;
+        let api = Api::<ConfigMap>::namespaced(self.client.clone(), &self.spec.tap.namespace);
+        // Every sensor watches the ConfigMap of its tap, and would receive it whole for the note of every node.
+        if self.spec.source == SensorSource::NodeInterface {
+            let params = PatchParams {
+                field_manager: Some(NOTES_FIELD_MANAGER.into()),
+                ..PatchParams::default()
+            };
+            let patch = Patch::Merge(serde_json::json!({"data": {self.node.as_str(): text}}));
+            match api
+                .patch_metadata(&tap_notes_name(&self.spec.tap.uid), &params, &patch)
+                .await
+            {
+                // An older operator has no ConfigMap for notes.
+                Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => {}
+                written => return written.map(drop),
+            }
+        }
         let name = tap_objects_name(&self.spec.tap.uid);
         let body = serde_json::json!({
             "apiVersion": "v1",
@@ -147,7 +180,6 @@ impl Reporter {
             "metadata": {"name": name},
             "data": {self.node.as_str(): text},
         });
-        let api = Api::<ConfigMap>::namespaced(self.client.clone(), &self.spec.tap.namespace);
         apply(&api, &sensor_field_manager(&self.node), &name, &body).await?;
         Ok(())
     }

@@ -20,8 +20,6 @@ use crate::heartbeat::Heartbeat;
 use crate::holds::Holds;
 use crate::init::state_directory;
 use crate::interface::{Interface, InterfaceState};
-use crate::metrics::SensorMetrics;
-use crate::report::Reporter;
 use crate::{Timing, orders};
 
 /// Component of the sensor in its readiness. Analyzers are none: captures do not depend on them.
@@ -69,13 +67,7 @@ impl Sensor {
             analyzers: reports.iter().map(watch::Sender::subscribe).collect(),
             alerts: alerts.subscribe(),
         };
-        let metrics = SensorMetrics::new(&self.metrics, states.clone());
-        let reporter = Reporter::new(
-            self.client.clone(),
-            self.spec.clone(),
-            self.node.clone(),
-            self.pod.clone(),
-        );
+        let heartbeat = Heartbeat::new(&self, states.clone());
         let (send_previous, previous) = oneshot::channel();
 
         let [stopping, analyzers_stopped, detached] = [(); 3].map(|()| CancellationToken::new());
@@ -107,9 +99,7 @@ impl Sensor {
                 &detached
             ),
             async {
-                Heartbeat::new(reporter, states.clone(), metrics, timing)
-                    .run(send_previous, &detached)
-                    .await;
+                heartbeat.run(send_previous, &detached).await;
                 Ok(())
             },
         )?;

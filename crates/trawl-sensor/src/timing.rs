@@ -21,6 +21,8 @@ pub struct Timing {
     pub feed_retry: Duration,
     /// Pause after a failed request to the worker.
     pub worker_retry: Duration,
+    /// How long the sensor of a large tap retries a failing worker before it writes its reports itself.
+    pub relay_patience: Duration,
     /// Time for the last alerts when the sensor stops.
     pub drain_timeout: Duration,
     /// Interval between two checks of an analyzer.
@@ -48,6 +50,7 @@ impl Default for Timing {
             interface_poll: Duration::from_secs(1),
             feed_retry: Duration::from_secs(1),
             worker_retry: Duration::from_secs(2),
+            relay_patience: Duration::from_secs(20),
             drain_timeout: Duration::from_secs(3),
             analyzer_check: Duration::from_millis(250),
             max_silence: Duration::from_secs(40),

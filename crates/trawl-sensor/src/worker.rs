@@ -20,6 +20,7 @@ const ATTEMPT_INTERVAL: Duration = Duration::from_millis(20);
 pub struct WorkerClient {
     /// Has address, CA and token, which are renewed.
     directory: PathBuf,
+    timeout: Duration,
     /// With the address and the CA bundle that it was built for.
     connection: Option<(SocketAddr, String, Client)>,
 }
@@ -28,8 +29,13 @@ impl WorkerClient {
     pub fn new(directory: &Path) -> Self {
         Self {
             directory: directory.into(),
+            timeout: REQUEST_TIMEOUT,
             connection: None,
         }
+    }
+
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
     /// Posts to the replica that leads, and parses its answer.
@@ -53,6 +59,7 @@ impl WorkerClient {
             };
             let request = client.post(format!("https://{WORKER_AUDIENCE}:{}{path}", address.port()));
             let response = request
+                .timeout(self.timeout)
                 .bearer_auth(token.trim())
                 .body(body.to_vec())
                 .send()
@@ -82,6 +89,5 @@ fn build_client(address: SocketAddr, ca: &str) -> reqwest::Result<Client> {
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())
         .connect_timeout(CONNECT_TIMEOUT)
-        .timeout(REQUEST_TIMEOUT)
         .build()
 }
