@@ -1,5 +1,6 @@
 //! The controllers of CaptureJobs: one for their captures, one for their retention.
 
+use std::collections::HashMap;
 use std::convert::Infallible;
 use std::future::Future;
 use std::sync::Arc;
@@ -12,9 +13,12 @@ use kube::ResourceExt;
 use kube::runtime::applier;
 use kube::runtime::controller::{Action, Config, Controller};
 use kube::runtime::reflector::{ObjectRef, Store};
+use parking_lot::Mutex;
 use trawl_api::NetworkTap;
 use trawl_api::names::CAPTURE_JOB_UID_LABEL;
 use trawl_kube::watch;
+use trawl_lifecycle::tap::is_routine_change;
+use trawl_lifecycle::timing::Timing;
 use trawl_serve::health::Readiness;
 
 use super::background::BackgroundLimit;
@@ -46,12 +50,17 @@ pub(super) async fn run<F>(
     let verifications = Arc::new(VerificationQueue::default());
     let dependents = watch::config().labels(CAPTURE_JOB_UID_LABEL);
     let background = Arc::new(BackgroundLimit::new(taps));
+    let (last_taps, timing) = (LastTaps::default(), ctx.timing);
     let work = controller
         .with_config(Config::default().concurrency(CONCURRENT_CAPTURES))
         .owns(ctx.api::<Job>(), dependents.clone())
         .watches(ctx.api::<Pod>(), dependents, |pod| owner_of::<CachedJob, _>(&pod))
         .watches(ctx.api::<NetworkTap>(), watch::config(), move |tap| {
-            unfinished_captures_of(&cache, &tap.name_any())
+            let name = tap.name_any();
+            match last_taps.is_routine(tap, &timing) {
+                true => Vec::new(),
+                false => unfinished_captures_of(&cache, &name),
+            }
         })
         .graceful_shutdown_on(stop)
         .run(
@@ -104,6 +113,26 @@ pub(super) async fn run_retention(
     )
     .for_each(|outcome| async { log("retention", outcome) })
     .await;
+}
+
+/// The last state of each tap, by its name.
+#[derive(Default)]
+struct LastTaps(Mutex<HashMap<String, NetworkTap>>);
+
+impl LastTaps {
+    /// Whether an event only advances the counters of a tap. Each of its captures would read the whole tap for that.
+    fn is_routine(&self, mut tap: NetworkTap, timing: &Timing) -> bool {
+        let mut taps = self.0.lock();
+        let old = taps.remove(&tap.name_any());
+        // The event of a deletion repeats the last status.
+        if old.as_ref().is_some_and(|old| old.status == tap.status) {
+            return false;
+        }
+        let is_routine = old.is_some_and(|old| is_routine_change(&old, &tap, timing));
+        tap.metadata.managed_fields = None;
+        taps.insert(tap.name_any(), tap);
+        is_routine
+    }
 }
 
 fn unfinished_captures_of(cache: &Store<CachedJob>, tap: &str) -> Vec<ObjectRef<CachedJob>> {

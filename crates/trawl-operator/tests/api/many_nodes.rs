@@ -29,6 +29,11 @@ async fn routine_heartbeats_of_sensors_and_kubelets_trigger_no_reconciliation() 
     cluster.restart_operator().await;
     let tap = cluster.live_tap("mirror").await;
     relay(&cluster, "mirror", Timestamp::now()).await;
+    cluster.make_capture("running", "mirror").await;
+    cluster
+        .until("running", "a Job", |s| s.runner_job_ref.is_some())
+        .await;
+    let before_captures = cluster.rounds(Rounds::Capture);
     let (before, nodes) = (
         cluster.rounds(Rounds::Tap),
         Api::<Node>::all(cluster.client.clone()),
@@ -51,6 +56,11 @@ async fn routine_heartbeats_of_sensors_and_kubelets_trigger_no_reconciliation() 
     // A few are left over from the start of the tap.
     let rounds = cluster.rounds(Rounds::Tap) - before;
     assert!(rounds < u64::from(HEARTBEATS / 3), "{rounds} reconciliations");
+    let rounds = cluster.rounds(Rounds::Capture) - before_captures;
+    assert!(
+        rounds < u64::from(HEARTBEATS / 2),
+        "{rounds} reconciliations of the capture"
+    );
     cluster.end().await;
 }
 
