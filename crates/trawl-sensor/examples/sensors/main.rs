@@ -26,8 +26,8 @@ use usage::{Processes, Usage};
 const NAMESPACE: &str = "trawl-system";
 const TAPS: usize = 10;
 const POLICIES: usize = 200;
-const ALERTS: usize = 40;
-const ALERT_INTERVAL: Duration = Duration::from_millis(300);
+const ALERTS: usize = 20;
+const ALERT_INTERVAL: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(300);
 
 #[derive(Parser)]
