@@ -52,15 +52,22 @@ start_installation() {
   export_test_environment "$programs"
 }
 
-# start_empty_cluster NAME: with a store and the images, for a test that installs Trawl by itself.
+# start_empty_cluster NAME STORE [OPTION...]: with the images, for a test that installs Trawl by itself. The options are
+# those of 'dev/cluster up'.
 start_empty_cluster() {
   local programs
   programs=$(test_programs)
-  start_cluster "$1"
-  start_store s3
-  load_images "$WORK/images" "$programs"
-  TRAWL_KUBECTL=$("$DEV_DIR/tool" kubectl)
-  export TRAWL_KUBECTL TRAWLCTL=$programs/trawlctl TRAWL_IMAGES=$IMAGES_DIR
+  start_cluster "$1" "${@:3}"
+  start_store "$2"
+  if [ -e "$WORK/images/images.env" ]; then
+    IMAGES_DIR=$WORK/images
+    "$DEV_DIR/cluster" load --name "$1" "$IMAGES_DIR"/*.tar >/dev/null
+  else
+    load_images "$WORK/images" "$programs"
+  fi
+  [ -e "$WORK/release" ] || "$DEV_DIR/release" --out "$WORK/release" --images "$IMAGES_DIR"
+  TRAWL_KUBECTL=$("$DEV_DIR/tool" kubectl) TRAWL_CHART=$(echo "$WORK"/release/trawl-*.tgz)
+  export TRAWL_KUBECTL TRAWL_CHART TRAWLCTL=$programs/trawlctl TRAWL_IMAGES=$IMAGES_DIR
 }
 
 # run_faults LABEL [WORDS...]: all rows of the table, or those whose names hold one of the words.
@@ -114,6 +121,8 @@ area_api() {
   # The estimator is compiled from the Go modules of Kubernetes.
   [ -n "$SHORT" ] || run_step "api: cost of the validation rules" "$DEV_DIR/bench" crd
   run_step api nextest --profile servers --test api
+  down_all
+  run_step "api: platforms" "$DEV_DIR/tests/platform-api.sh"
 }
 
 area_store() {
@@ -174,14 +183,32 @@ area_ui_load() {
   TRAWLCTL=$(target_directory)/release/trawlctl run_step ui-load nextest --profile hours --test api --run-ignored only --no-capture ui::load::
 }
 
+area_helm() {
+  set_up "helm: cluster" start_empty_cluster helm directory --dns
+  run_step "helm: defaults" "$DEV_DIR/tests/chart.sh" "$TRAWL_CHART" "${TRAWLCTL%/*}/trawl-operator"
+  run_step "helm: network values" "$DEV_DIR/tests/chart-network.sh" "$TRAWL_CHART"
+  run_step "helm: platform values" "$DEV_DIR/tests/chart-platform.sh" "$TRAWL_CHART"
+  run_step "helm: installation" "$DEV_DIR/tests/helm.sh" upgrades key_and_address reinstallation
+  down_all
+  set_up "helm: cluster with IPv6 and a tunnel" start_empty_cluster helm6 directory --dns --ipv6 --tunnel
+  run_step "helm: IPv6 and a tunnel" "$DEV_DIR/tests/helm.sh" blocked_paths
+  down_all
+  [ -n "$SHORT" ] || run_step "helm: network policies" "$DEV_DIR/tests/cluster-network.sh" "$TRAWL_CHART"
+}
+
 area_operations() {
-  set_up "operations: cluster" start_empty_cluster operations
+  set_up "operations: cluster" start_empty_cluster operations s3
   run_step operations "$DEV_DIR/tests/operations.sh"
 }
 
 area_upgrade() {
-  set_up "upgrade: cluster" start_empty_cluster upgrade
+  set_up "upgrade: cluster" start_empty_cluster upgrade s3
   run_step upgrade "$DEV_DIR/tests/upgrade.sh"
+}
+
+area_helm_upgrade() {
+  set_up "helm-upgrade: cluster" start_empty_cluster helm-up s3
+  run_step helm-upgrade "$DEV_DIR/tests/helm-upgrade.sh"
 }
 
 area_nix() {

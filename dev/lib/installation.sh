@@ -11,10 +11,10 @@ export_settings() {
   set +a
 }
 
-# start_cluster NAME
+# start_cluster NAME [OPTION...]: the options of 'dev/cluster up'.
 start_cluster() {
   CLUSTER_NAME=$1
-  "$DEV_DIR/cluster" up --name "$CLUSTER_NAME"
+  "$DEV_DIR/cluster" up --name "$CLUSTER_NAME" "${@:2}"
   export_settings "$DEV_DIR/cluster" env --name "$CLUSTER_NAME"
 }
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # An installation of the chart of b9d0b08 is upgraded with its values unchanged, first with S3 and then with a directory.
-# 'dev/test upgrade' starts cluster and store, loads the images and makes the chart. The old version comes from the history
+# 'dev/test helm-upgrade' starts cluster and store, loads the images and makes the chart. The old version comes from the history
 # of the repository.
 set -euo pipefail
 PROGRAM=helm-upgrade

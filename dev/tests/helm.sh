@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The commands of docs/install.md as they are printed, from the Helm command to a verified download, and what an upgrade must
-# keep. With --first-capture it ends after the downloads. 'dev/test helm' starts a cluster with DNS, loads the images and makes the chart.
+# The commands of docs/install.md as they are printed, from the Helm command to a verified download. The arguments name
+# the functions of further checks. 'dev/test helm' starts a cluster with DNS, loads the images and makes the chart.
 set -euo pipefail
 PROGRAM=helm
 for lib in ../lib/common ../lib/prebuilt ../lib/overlay ../lib/analyst ../lib/operations checks; do
@@ -130,11 +130,26 @@ reinstallation() {
   succeeds "and the same ledger" ledger_has '"alice"'
 }
 
+doctor_says() { { trawlctl doctor || true; } | grep -E "$1"; }
+# until_doctor_says PATTERN: on failure, shows what it says instead.
+until_doctor_says() {
+  local deadline=$((SECONDS + 120))
+  until doctor_says "$1"; do [ $SECONDS -lt $deadline ] || { doctor_says '^(fail|warn|skip)'; return 1; }; sleep 2; done
+}
+
+# For a cluster with --tunnel, whose API server calls from another address than its own.
+blocked_paths() {
+  local host=32 narrow=(helm upgrade trawl "$TRAWL_CHART" -n "$NAMESPACE" --set "images.registry=$REGISTRY")
+  [[ $HOST_IP != *:* ]] || host=128
+  "${narrow[@]}" --set "network.webhooks[0].cidr=$HOST_IP/$host" >/dev/null
+  succeeds "doctor names a policy that blocks the webhooks" until_doctor_says 'cannot reach its webhooks: the NetworkPolicies allow port 9443 only from'
+  "${narrow[@]}" --set 'network.apiServer[0].port=1' >/dev/null
+  # Connections that exist outlive a new policy.
+  kube delete pods -l app.kubernetes.io/name=trawl-operator >/dev/null
+  succeeds "and one that blocks the API server" until_doctor_says 'does not reach the API server.*no NetworkPolicy allows its endpoint'
+}
+
 installation
-if [ "${1:-}" != --first-capture ]; then
-  upgrades
-  key_and_address
-  reinstallation
-fi
+for part; do "$part"; done
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]
