@@ -62,6 +62,31 @@ spec:
       name: Window
       priority: 1
       type: string
+    - description: Packets in the capture file.
+      jsonPath: .status.packetCount
+      name: Packets
+      priority: 1
+      type: integer
+    - description: Why the capture ended.
+      jsonPath: .status.runnerResult.stopReason
+      name: Stop
+      priority: 1
+      type: string
+    - description: Why the capture failed.
+      jsonPath: .status.failure.reason
+      name: Reason
+      priority: 1
+      type: string
+    - description: User who requested the capture.
+      jsonPath: .metadata.annotations.trawl\.cloud/requester
+      name: Requester
+      priority: 1
+      type: string
+    - description: SHA-256 of the capture file.
+      jsonPath: .status.sha256
+      name: SHA256
+      priority: 1
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:

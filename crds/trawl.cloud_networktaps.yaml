@@ -965,7 +965,9 @@ spec:
                 minimum: 0
                 type: integer
               targets:
-                description: One report for each node, each written by the sensor on that node alone.
+                description: >-
+                  One report for each node, each from the sensor on that node alone. On a tap
+                  with more than 16 nodes, the event worker writes them for the sensors.
                 items:
                   description: One node's report, owned by the sensor there.
                   properties:
@@ -1234,6 +1236,7 @@ spec:
                   - rejectedRecords
                   - reporterInstance
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 1024
                 type: array
                 x-kubernetes-list-map-keys:
