@@ -21,6 +21,10 @@ SLOW_TESTS=(
   '^two_nodes::' '^feeds::open_connections' '^policies::(storm_of|flow_within_one_node|pre_trigger_of_zero)' '^content::(bad_overlay|suricata_update)'
 )
 
+# The tests of the area 'store' that hold for every S3 server. The others need the files of versitygw, or its policies.
+S3_CONFORMANCE=(on_s3:: parts:: permissions:: versions:: commits:: locks::
+  --skip without_permission_to_delete --skip narrower_policies --skip deletes_more_versions)
+
 # nextest ARGUMENT...: over the workspace. A filter that selects no test fails.
 nextest() {
   local filter=()
@@ -35,8 +39,10 @@ start_control_plane() {
   export TRAWL_TEST_KUBECONFIG TRAWL_KUBECTL
 }
 
+# start_s3 SERVER: in place of the one before it.
 start_s3() {
-  "$DEV_DIR/s3" up --name store
+  "$DEV_DIR/s3" down --name store
+  "$DEV_DIR/s3" up --name store --server "$1"
   export_settings "$DEV_DIR/s3" env --name store
 }
 
@@ -126,9 +132,18 @@ area_api() {
 }
 
 area_store() {
+  local server
   set_up "store: API server" start_control_plane store-api
-  set_up "store: S3 server" start_s3
-  run_step store nextest --profile servers --test store
+  set_up "store: programs" test_programs
+  for server in versitygw seaweedfs minio garage; do
+    [[ $server != minio || -z $SHORT ]] || continue
+    set_up "store: start $server" start_s3 $server
+    case $server in
+      versitygw) run_step store nextest --profile servers --test store ;;
+      seaweedfs | minio) run_step "store: $server" nextest --profile servers --test store -- "${S3_CONFORMANCE[@]}" ;;
+    esac
+    run_step "store: the manual with $server" "$DEV_DIR/tests/stores.sh"
+  done
 }
 
 area_switch() {
