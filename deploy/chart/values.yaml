@@ -31,7 +31,7 @@ audit:
   # The bucket of the ledger, with object lock. Required with store.s3.
   s3: {}
   lockDays: 400
-  # Without store.s3: keeps the ledger on a PersistentVolume. Otherwise it is in dataDirectory.
+  # Without store.s3: keeps the ledger on a PersistentVolume. Otherwise it is in dataDirectory. Records do not move.
   volume: false
 
 retention:
@@ -55,7 +55,7 @@ gateway:
   privateKey: ""
 
 # Pin the images by digest for production. Suricata gets the rules of ET Open. `config.analyzers` has the other settings, and an image
-# that is named there replaces these defaults. With an empty image, a tap that enables the analyzer is Degraded.
+# that is named there turns both defaults off. With an empty image, a tap that enables the analyzer is Degraded.
 analyzers:
   suricata: {image: "jasonish/suricata:8.0"}
   zeek: {image: "zeek/zeek:8.0"}

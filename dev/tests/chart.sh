@@ -30,10 +30,10 @@ equal "the chart renders the same each time, so it holds no secret of its own" "
 equal "the operator fills key and certificate" "$(generated_secrets)" '["trawl-generated-key","trawl-gateway-issued-tls"]'
 check "the analyzers have images and rules" 'suricata:image:jasonish.*suricataUpdate.*zeek:image:zeek' analyzers
 
-render --set "signing.publicKeys={$KEY},gateway.url=https://gateway.example,config.analyzers.suricata.image=$PINNED,analyzers.zeek.image="
+render --set "signing.publicKeys={$KEY},gateway.url=https://gateway.example,config.analyzers.suricata.image=$PINNED"
 equal "a key and a certificate that the user creates are left alone" "$(generated_secrets)" '[]'
 equal "and mounted" "$(pod Deployment gateway '.volumes[] | select(.name == "tls").secret.secretName')" trawl-gateway-tls
-check "an image of the user's gets no rules that were not asked for" "^analyzers:suricata:image:${PINNED}apiVersion" analyzers
+check "an image of the user's gets no rules and no second analyzer that were not asked for" "^analyzers:suricata:image:${PINNED}apiVersion" analyzers
 
 render --set dataDirectory=/var/mnt/trawl,diskHistory.size=1Gi,config.sensor.stateDirectory=/var/mnt/trawl/sensor
 equal "dataDirectory moves every directory" "$(jq -c '[.. | .hostPath?.path // empty] | unique' "$WORK/objects.json")" \
@@ -42,11 +42,23 @@ equal "captured creates them" "$(pod DaemonSet captured '.initContainers[0].args
   '["directories","/var/mnt/trawl/captures","/var/mnt/trawl/sensor","/var/mnt/trawl/audit"]'
 equal "the gateway finds the captures" "$(pod Deployment gateway '.containers[0].volumeMounts[] | select(.name == "store").mountPath')" /var/mnt/trawl/captures
 
+render --set-json 'patches={"DaemonSet/trawl-captured": {"spec": {"template": {"spec": {"initContainers": [{"name": "own"}], "volumes": [{"name": "socket"}]}}}}}'
+equal "patches that replace lists keep the creation of directories" "$(pod DaemonSet captured '[.initContainers[].name, .volumes[].name]')" \
+  '["own","directories","socket","data-directory"]'
+
+render --set-json 'diskHistory.size=100000000000' --set images.registry=registry.example/trawl/
+equal "a number keeps its digits" "$(pod DaemonSet captured '.containers[0].env[0].value')" 100000000000
+check "a registry may end in a slash" '^registry.example/trawl/operator@' pod Deployment operator '.containers[0].image'
+
 render --set audit.volume=true
 equal "a ledger on a volume stays there" "$(pod Deployment operator '.volumes[] | select(.name == "audit") | keys')" '["name","persistentVolumeClaim"]'
 
 check "a directory that the pod policy refuses is refused" 'dataDirectory must begin with' template --set dataDirectory=/srv/trawl
 check "a private key needs its public key" 'needs its public key' template --set signing.privateKey=x
-check "a certificate is given or issued" 'set either' template --set gateway.certificate=x,gateway.issueCertificate=true
+check "a certificate needs its key" 'needs gateway.privateKey' template --set gateway.certificate=x
+check "settings of analyzers are not ignored" 'below config.analyzers' template --set analyzers.suricata.feed=veth
+check "a misspelt list opens no default" 'network.webhook is no value' template --set 'network.webhook={none}'
+check "a misspelt port opens no other" 'empty port or an unknown key' template --set 'network.store[0].cidr=192.0.2.0/24,network.store[0].ports={9000}'
+check "a certificate is given or issued" 'set either' template --set gateway.certificate=x,gateway.privateKey=x,gateway.issueCertificate=true
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

@@ -24,20 +24,25 @@
 {{- $gateway := .Values.gateway }}
 {{- $namespace := include "trawl.namespace" . }}
 {{- if $gateway.certificate }}
+  {{- $_ := required "gateway.certificate needs gateway.privateKey" $gateway.privateKey }}
   {{- if $gateway.issueCertificate }}{{ fail "set either gateway.certificate or gateway.issueCertificate" }}{{ end }}
 {{- else if or $gateway.issueCertificate (not $gateway.url) }}true
 {{- else if and (lookup "v1" "Secret" $namespace "trawl-gateway-issued-tls") (not (lookup "v1" "Secret" $namespace "trawl-gateway-tls")) }}true
 {{- end }}
 {{- end }}
 
-{{/* `analyzers` of trawl.yaml, for each analyzer that `config` gives no image. */}}
+{{/* `analyzers` of trawl.yaml, unless `config` names an image of its own. */}}
 {{- define "trawl.analyzers" }}
 {{- $analyzers := dict }}
+{{- $own := .Values.config.analyzers | default dict }}
+{{- $hasOwnImage := or ($own.suricata).image ($own.zeek).image }}
 {{- range $name, $default := .Values.analyzers | default dict }}
-  {{- $own := dig "analyzers" $name dict $.Values.config }}
-  {{- if and $default.image (not $own.image) }}
+  {{- if or (not (has $name (list "suricata" "zeek"))) (not (kindIs "map" $default)) (omit $default "image") }}
+    {{- fail (printf "analyzers.%s: only suricata.image and zeek.image are values; put other settings below config.analyzers" $name) }}
+  {{- end }}
+  {{- if and $default.image (not $hasOwnImage) }}
     {{- $settings := dict "image" $default.image }}
-    {{- if and (eq $name "suricata") (not $own.upstream) }}{{ $_ := set $settings "upstream" (dict "suricataUpdate" dict) }}{{ end }}
+    {{- if and (eq $name "suricata") (not ($own.suricata).upstream) }}{{ $_ := set $settings "upstream" (dict "suricataUpdate" dict) }}{{ end }}
     {{- $_ := set $analyzers $name $settings }}
     {{- if not (contains "@" $default.image) }}{{ $_ := set $analyzers "allowTags" true }}{{ end }}
   {{- end }}
@@ -54,11 +59,15 @@
   {{- if and $new.signing.generate (not .signing.generate) (not $new.signing.publicKeys) }}
     {{- fail (printf "signing.publicKeys is empty, so the captures of this installation could no longer be verified. %s" $advice) }}
   {{- end }}
-  {{- $generated := get $live "public-keys" | splitList "\n" | first }}
-  {{- if and .signing.generate $generated (not $new.signing.generate) (not (has $generated $new.signing.publicKeys)) }}
-    {{- fail (printf "add the generated key %s to signing.publicKeys, or its captures can no longer be verified" $generated) }}
+  {{- if and .signing.generate (not $new.signing.generate) }}
+    {{- range get $live "public-keys" | splitList "\n" | compact }}
+      {{- if not (has . $new.signing.publicKeys) }}
+        {{- fail (printf "add the generated key %s to signing.publicKeys, or its captures can no longer be verified. If it has none, delete it from public-keys in the ConfigMap trawl-config" .) }}
+      {{- end }}
+    {{- end }}
   {{- end }}
-  {{- if and $new.signing.generate $new.store.backend.directory (not (deepEqual .store.backend $new.store.backend)) }}
+  {{- /* Values with a key of their own were not forgotten, so their change from S3 to a directory is meant. */}}
+  {{- if and (or $new.signing.generate .store.backend.directory) $new.store.backend.directory (not (deepEqual .store.backend $new.store.backend)) }}
     {{- fail (printf "store.s3 or dataDirectory has changed, and the captures of this installation would be left behind. %s; otherwise uninstall the release first" $advice) }}
   {{- end }}
 {{- end }}

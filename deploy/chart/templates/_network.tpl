@@ -21,6 +21,10 @@ pod, and tunnels change the source of the API server's calls.
   {{- if not (regexMatch "^[0-9a-fA-F.:]+/[0-9]+$" (toString $entry.cidr)) }}
     {{- fail (printf "network.%s: cidr %q must be a network, such as 192.0.2.10/32 or 2001:db8::10/128" .name (toString $entry.cidr)) }}
   {{- end }}
+  {{- /* Without a port, the entry allows all of them. */}}
+  {{- if and (eq .direction "to") (not $entry.port) (omit $entry "cidr" "except") }}
+    {{- fail (printf "network.%s: the entry for %s has an empty port or an unknown key; write {cidr, port}" .name $entry.cidr) }}
+  {{- end }}
   {{- $peer = dict "ipBlock" (pick $entry "cidr" "except") }}
 {{- else }}
   {{- /* Without this, a misspelt cidr would allow every address. */}}
@@ -184,7 +188,12 @@ The rules for the server of a URL. Takes {url, scope}. A policy knows no host na
     {{- if and (kindIs "map" .) (hasKey . "cidr") }}{{ $addresses = append $addresses (pick . "cidr" "except") }}{{ end }}
   {{- end }}
 {{- end }}
-{{- if $addresses }}
+{{- if not $addresses }}
+  {{- /* A misspelt list would leave its default open. */}}
+  {{- range keys (omit $network "apiServer" "webhooks" "store" "content" "dns" "switches" "cilium") }}
+    {{- fail (printf "network.%s is no value; there are apiServer, webhooks, store, content, dns, switches and cilium" .) }}
+  {{- end }}
+{{- else }}
   {{- $lists = omit $lists "dns" }}
   {{- range $name, $entries := dict "webhooks" $addresses "store" list "content" list }}{{ $_ := set $lists $name $entries }}{{ end }}
 {{- end }}

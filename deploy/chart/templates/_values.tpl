@@ -1,7 +1,7 @@
 {{/* trawl.yaml */}}
 {{- define "trawl.config" }}
 {{- $v := .Values }}
-{{- $images := .Files.Get "manifests/images.yaml" | replace "localhost/trawl" $v.images.registry | fromYaml }}
+{{- $images := .Files.Get "manifests/images.yaml" | replace "localhost/trawl" (trimSuffix "/" $v.images.registry) | fromYaml }}
 {{- $config := dict "apiVersion" "config.trawl.cloud/v1" "retention" $v.retention
       "images" (set $images "pullSecrets" $v.images.pullSecrets)
       "secrets" (dict "runner" "trawl-store-runner")
@@ -35,10 +35,13 @@
 {{- $key := .encrypted | ternary "/run/trawl/history.key" "" }}
 {{- range $name, $value := dict "" .size "_KEEP_FREE" .keepFree "_AGE" .maxAge "_RATE" .maxRate "_CPU" .maxCpuPercent "_CUT_OFF" .cutOff "_KEY" $key }}
 {{- if $value }}
-- {name: TRAWL_DISK_HISTORY{{ $name }}, value: {{ toString $value | toJson }}}
+- {name: TRAWL_DISK_HISTORY{{ $name }}, value: {{ include "trawl.text" $value | toJson }}}
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{/* A value as text. Helm reads unquoted numbers as floats, and would print large ones with an exponent. */}}
+{{- define "trawl.text" }}{{ if and (kindIs "float64" .) (eq (floor .) .) }}{{ int64 . }}{{ else }}{{ . }}{{ end }}{{ end }}
 
 {{/* A size in whole MiB. */}}
 {{- define "trawl.mebibytes" }}

@@ -1,15 +1,20 @@
+{{/* The directory of the node that has the ledger; empty when the ledger is in a bucket or on a volume. */}}
+{{- define "trawl.ledgerDirectory" }}
+{{- if not (or .Values.store.s3 .Values.audit.volume (dig "audit" "s3" "" .Values.config)) }}{{ include "trawl.dataDirectory" . }}/audit{{ end }}
+{{- end }}
+
 {{/* Changes the pod of a workload in place. Takes the root context, `Kind/name` of the workload, and the pod's spec. */}}
 {{- define "trawl.volumes" }}
 {{- $root := index . 0 }}{{ $name := index . 1 }}{{ $pod := index . 2 }}
 {{- $config := include "trawl.config" $root | fromYaml }}
 {{- $data := include "trawl.dataDirectory" $root }}
-{{- $hasDirectoryLedger := not (or $root.Values.store.s3 $root.Values.audit.volume (dig "audit" "s3" "" $config)) }}
+{{- $ledger := include "trawl.ledgerDirectory" $root }}
 {{- $container := first $pod.containers }}
 
 {{- range $pod.volumes }}
   {{- with .hostPath }}{{ $_ := set . "path" (regexReplaceAll "^/var/lib/trawl/" .path (print $data "/")) }}{{ end }}
-  {{- if and (eq $name "Deployment/trawl-operator") (eq .name "audit") $hasDirectoryLedger }}
-    {{- $_ := set (unset . "emptyDir") "hostPath" (dict "path" (print $data "/audit") "type" "Directory") }}
+  {{- if and (eq $name "Deployment/trawl-operator") (eq .name "audit") $ledger }}
+    {{- $_ := set (unset . "emptyDir") "hostPath" (dict "path" $ledger "type" "Directory") }}
   {{- end }}
   {{- /* With named entries, the gateway waits until the operator has filled them. */}}
   {{- if and (eq $name "Deployment/trawl-gateway") (eq .name "config") $config.signing.generate }}
@@ -23,22 +28,27 @@
 {{- range $container.volumeMounts }}
   {{- if eq .name "store" }}{{ $_ := set . "mountPath" (print $data "/captures") }}{{ end }}
 {{- end }}
+{{- end }}
 
-{{- /* A patch that replaces the volumes would remove the one that this container mounts. */}}
-{{- if and (eq $name "DaemonSet/trawl-captured") (not (dig $name "spec" "template" "spec" "volumes" "" $root.Values.patches)) }}
-  {{- $wanted := list (dig "store" "backend" "directory" "path" "" $config) (dig "sensor" "stateDirectory" "" $config) }}
-  {{- if $hasDirectoryLedger }}{{ $wanted = append $wanted (print $data "/audit") }}{{ end }}
-  {{- $directories := list }}
-  {{- range $wanted }}{{ if hasPrefix (print $data "/") . }}{{ $directories = append $directories . }}{{ end }}{{ end }}
-  {{- if $directories }}
-    {{- $init := pick $container "image" "imagePullPolicy" "securityContext" | deepCopy }}
-    {{- $_ := unset $init.securityContext.capabilities "add" }}
-    {{- $init = merge $init (dict "name" "directories" "args" (prepend $directories "directories")
-          "terminationMessagePolicy" "FallbackToLogsOnError"
-          "resources" (dict "requests" (dict "cpu" "10m" "memory" "16Mi") "limits" (dict "memory" "64Mi"))
-          "volumeMounts" (list (dict "name" "data" "mountPath" $data))) }}
-    {{- $_ := set $pod "initContainers" (list $init) }}
-    {{- $_ := set $pod "volumes" (append $pod.volumes (dict "name" "data" "hostPath" (dict "path" $data "type" "DirectoryOrCreate"))) }}
-  {{- end }}
+{{/*
+Adds the init container that creates the directories of a node. It is added after the patches, which replace whole lists. Takes the
+root context, the pod's spec of captured, and the container of captured as the chart has it.
+*/}}
+{{- define "trawl.createDirectories" }}
+{{- $root := index . 0 }}{{ $pod := index . 1 }}{{ $container := index . 2 }}
+{{- $config := include "trawl.config" $root | fromYaml }}
+{{- $data := include "trawl.dataDirectory" $root }}
+{{- $wanted := list (dig "store" "backend" "directory" "path" "" $config) (dig "sensor" "stateDirectory" "" $config) (include "trawl.ledgerDirectory" $root) }}
+{{- $directories := list }}
+{{- range $wanted }}{{ if hasPrefix (print $data "/") . }}{{ $directories = append $directories . }}{{ end }}{{ end }}
+{{- if $directories }}
+  {{- $init := pick $container "image" "imagePullPolicy" "securityContext" | deepCopy }}
+  {{- $_ := unset $init.securityContext.capabilities "add" }}
+  {{- $init = merge $init (dict "name" "directories" "args" (prepend $directories "directories")
+        "terminationMessagePolicy" "FallbackToLogsOnError"
+        "resources" (dict "requests" (dict "cpu" "10m" "memory" "16Mi") "limits" (dict "memory" "64Mi"))
+        "volumeMounts" (list (dict "name" "data-directory" "mountPath" $data))) }}
+  {{- $_ := set $pod "initContainers" (append ($pod.initContainers | default list) $init) }}
+  {{- $_ := set $pod "volumes" (append $pod.volumes (dict "name" "data-directory" "hostPath" (dict "path" $data "type" "DirectoryOrCreate"))) }}
 {{- end }}
 {{- end }}

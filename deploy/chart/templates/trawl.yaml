@@ -10,14 +10,14 @@
 {{- if ($v.openshift | default dict).enabled }}{{ $files = append $files "openshift" }}{{ end }}
 {{- range $file := $files }}
   {{- $text := printf "manifests/%s.yaml" $file | $.Files.Get | required "this chart is incomplete: dev/release makes the whole one" }}
-  {{- $text = $text | replace "trawl-system" (include "trawl.namespace" $) | replace "localhost/trawl" $v.images.registry }}
+  {{- $text = $text | replace "trawl-system" (include "trawl.namespace" $) | replace "localhost/trawl" (trimSuffix "/" $v.images.registry) }}
   {{- range splitList "\n---\n" $text }}
     {{- $object := fromYaml . }}
     {{- $name := printf "%s/%s" $object.kind $object.metadata.name }}
     {{- $isWanted := true }}
     {{- if and (eq $object.kind "Secret") (hasKey $secrets $object.metadata.name) }}
       {{- $data := dict }}
-      {{- range $key, $value := get $secrets $object.metadata.name }}{{ $_ := set $data $key (toString $value | b64enc) }}{{ end }}
+      {{- range $key, $value := get $secrets $object.metadata.name }}{{ $_ := set $data $key (include "trawl.text" $value | b64enc) }}{{ end }}
       {{- $_ := set $object "data" $data }}
       {{- $isWanted = not (empty $data) }}
     {{- end }}
@@ -61,9 +61,12 @@
     {{- if has $name (list "Deployment/trawl-operator" "Deployment/trawl-gateway") }}
       {{- $_ := merge $object.spec.template.metadata (dict "annotations" (dict "trawl.cloud/configuration" (include "trawl.config" $ | sha256sum))) }}
     {{- end }}
+    {{- $containers := dig "spec" "template" "spec" "containers" list $object }}
+    {{- $object = mergeOverwrite $object (get $patches $name | default dict) (get $v.patches $name | default dict) }}
+    {{- if eq $name "DaemonSet/trawl-captured" }}{{ include "trawl.createDirectories" (list $ $object.spec.template.spec (first $containers)) }}{{ end }}
     {{- if $isWanted }}
 ---
-{{ mergeOverwrite $object (get $patches $name | default dict) (get $v.patches $name | default dict) | toYaml }}
+{{ toYaml $object }}
     {{- end }}
   {{- end }}
 {{- end }}
