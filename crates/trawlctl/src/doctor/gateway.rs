@@ -102,7 +102,7 @@ fn not_after(der: &[u8]) -> Option<Timestamp> {
 fn check_expiry(end: Timestamp, now: Timestamp) -> Check {
     let left = end.duration_since(now);
     let found = format!("of the gateway, valid until {end}");
-    let advice = "renew the Secret trawl-gateway-tls; the gateway takes a new one up by itself";
+    let advice = "renew the Secret trawl-gateway-tls, which the gateway reloads; if the operator issues the certificate, see its log";
     if left <= SignedDuration::ZERO {
         return Check::fail(CERTIFICATE, found, advice);
     }

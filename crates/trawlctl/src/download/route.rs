@@ -94,9 +94,13 @@ impl Route {
     }
 }
 
-/// The gateway names each request, and servers on the way to it do not.
+/// The gateway names each request by 16 hex digits and a counter. Servers on the way to it may add a name of another form.
 fn is_from_gateway(response: &Response) -> bool {
-    response.headers().contains_key(REQUEST_ID)
+    response.headers().get_all(REQUEST_ID).iter().any(|id| {
+        let parts = id.to_str().unwrap_or_default().split_once('-');
+        parts
+            .is_some_and(|(process, counter)| process.len() == 16 && u64::from_str_radix(counter, 16).is_ok())
+    })
 }
 
 /// Appends `path` to `base`, each part escaped into one segment.
@@ -179,6 +183,22 @@ fn with_read_timeout(body: Body) -> impl TryStream<Ok = axum::body::Bytes, Error
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn request_id_of_an_ingress_does_not_pass_for_the_gateway() {
+        for (id, expected) in [
+            ("0123456789abcdef-0000002a", true),
+            ("0123456789abcdef0123456789abcdef", false),
+            ("01234567-89ab-cdef-0123-456789abcdef", false),
+        ] {
+            let response = http::Response::builder().header(REQUEST_ID, id).body("");
+            assert_eq!(
+                is_from_gateway(&response.expect("response").into()),
+                expected,
+                "{id}"
+            );
+        }
+    }
 
     #[test]
     fn names_are_escaped_into_one_path_segment_each() {

@@ -96,7 +96,13 @@ async fn api_server_passes_no_credential_on_to_the_gateway() {
         let mut noted = noted.lock();
         noted.push((uri, headers));
         let status = [StatusCode::UNAUTHORIZED, StatusCode::SERVICE_UNAVAILABLE][noted.len() % 2];
-        (status, [("x-request-id", "1"), ("retry-after", "0")])
+        (
+            status,
+            [
+                ("x-request-id", "0123456789abcdef-00000001"),
+                ("retry-after", "0"),
+            ],
+        )
     };
     let listener = serve_tls(&site, |_| Router::new().fallback(note)).await;
     let _pod = StandInPod::as_gateway(&site, &listener).await;
