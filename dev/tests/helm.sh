@@ -45,7 +45,7 @@ gateway_authority() { kube get configmap trawl-gateway -o 'jsonpath={.data.issue
 first_job() { jq -r .job.name first.pcapng.manifest.json; }
 downloads_again() { rm -f again.pcapng*; trawlctl capture download "$(first_job)" -o again.pcapng && cmp first.pcapng again.pcapng; }
 # The Service takes a moment to follow a pod that was replaced.
-still_downloads() { eventually 3 downloads_again || downloads_again; }
+still_downloads() { eventually 10 downloads_again || downloads_again; }
 ledger_has() { "${TRAWLCTL%/*}/trawl-operator" audit verify --print "$DATA_DIR/audit/ledger.jsonl" | grep -F "$1" | grep -cF artifact.download; }
 
 first_capture() {
@@ -108,7 +108,9 @@ key_and_address() {
   old=$(public_keys)
   succeeds "the signing key is replaced" as_printed 'The signing key' 2
   equal "the old public key follows the new one" "$(public_keys | sed 1d)" "$old"
-  succeeds "its capture is still downloaded" still_downloads
+  succeeds "the gateway restarts for it" kube wait pods -l app.kubernetes.io/name=trawl-gateway \
+    --for='jsonpath={.status.containerStatuses[0].restartCount}=1' --timeout=120s
+  succeeds "the old capture is still downloaded" still_downloads
   succeeds "and a new one" trawlctl capture create --tap $TAP --duration 1s --download second.pcapng
   refuses "which the old key has not signed" trawlctl capture verify second.pcapng --manifest second.pcapng.manifest.json --manifest-key "$old"
 

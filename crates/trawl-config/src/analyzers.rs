@@ -256,7 +256,8 @@ impl AnalyzerSettings {
 /// Whether an image reference ends in a tag. A colon before the last slash is the port of a registry.
 fn is_tagged(image: &str) -> bool {
     let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"._-/:".contains(&b);
-    let has_tag = |(name, tag): (&str, &str)| !name.is_empty() && !tag.is_empty() && !tag.contains('/');
+    let has_tag =
+        |(name, tag): (&str, &str)| !["", "sha256"].contains(&name) && !tag.is_empty() && !tag.contains('/');
     image.bytes().all(is_plain) && image.rsplit_once(':').is_some_and(has_tag)
 }
 

@@ -364,6 +364,7 @@ signing: {{publicKeys: [GWJBQlvMvzQPLXPRr3stT5n6GsF0lP6NKzUfHFJqQyo=]}}
             ("zeek/zeek", true),
             ("registry.example:5000/zeek", true),
             ("zeek@sha256:12", true),
+            ("sha256:12", true),
         ] {
             assert_eq!(fields(&with(image, allow)), ["analyzers.zeek.image"], "{image}");
         }

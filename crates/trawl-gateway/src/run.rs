@@ -10,6 +10,7 @@ use kube::Client;
 use trawl_artifact::signature::{SignatureError, TrustedKeys};
 use trawl_audit::{Ledger, LedgerError, SinkClient};
 use trawl_config::installation::{ConfigError, Installation};
+use trawl_config::signing::Signing;
 use trawl_kube::client::{self, ClientError};
 use trawl_serve::health::{self, Readiness};
 use trawl_serve::metrics::Metrics;
@@ -113,11 +114,25 @@ pub async fn run(options: Options) -> Result<(), RunError> {
         options.listen,
         |address| tracing::info!(%address, "listening"),
         async move {
-            signals.recv().await;
-            tracing::info!("stopping");
+            tokio::select! {
+                _ = signals.recv() => tracing::info!("stopping"),
+                () = generated_keys_changed(options.config, installation.signing) => {
+                    tracing::info!("stopping, to start again with the new signing keys");
+                }
+            }
         },
     )
     .await
+}
+
+/// Resolves when the operator has published other keys than those in `signing`, and never if it generates none.
+async fn generated_keys_changed(config: PathBuf, signing: Signing) {
+    if !signing.generate {
+        return std::future::pending().await;
+    }
+    while !Installation::load(&config).is_ok_and(|now| now.signing != signing) {
+        tokio::time::sleep(READINESS_INTERVAL).await;
+    }
 }
 
 /// The application with services that the caller has connected to.

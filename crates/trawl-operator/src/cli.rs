@@ -222,7 +222,7 @@ async fn serve(
         "trawl-operator starts"
     );
     if config.signing.generate {
-        signing_key::prepare(&client, &mut config)
+        signing_key::prepare(&client, &mut config, &readiness)
             .await
             .context("signing.generate")?;
     }

@@ -4,28 +4,35 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use k8s_openapi::ByteString;
-use k8s_openapi::api::core::v1::ConfigMap;
-use kube::{Api, Client};
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::{Api, Client, ResourceExt};
 use trawl_artifact::signature::{SigningKey, TrustedKeys};
 use trawl_config::installation::Installation;
 use trawl_config::signing::{GENERATED_KEYS_FILE, PRIVATE_KEY_FILE};
 use trawl_kube::watch::ObjectWatch;
+use trawl_serve::health::Readiness;
 
 use crate::certificates::secrets::Secrets;
 use crate::config_map;
 use crate::error::{Error, Step as _};
 
+const READY_KEY: &str = "signing key";
 const CONFIG_MAP: &str = "trawl-config";
 /// Another replica may write at the same time, and the roles of a new installation may not be in effect yet.
 const ATTEMPTS: u32 = 10;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 
-/// Generates the key unless the Secret has one, and makes `config` trust it and its predecessors.
+/// Generates the key unless the Secret has one, and makes `config` trust it and its predecessors. From then on,
+/// `readiness` reports a key that is lost or replaced.
 ///
 /// # Errors
 /// The Secret or the ConfigMap cannot be written, or the Secret holds something that is no key.
-pub async fn prepare(client: &Client, config: &mut Installation) -> anyhow::Result<()> {
+pub async fn prepare(
+    client: &Client,
+    config: &mut Installation,
+    readiness: &Readiness,
+) -> anyhow::Result<()> {
     let mut attempt = 1;
     let keys = loop {
         let keys = async {
@@ -43,7 +50,8 @@ pub async fn prepare(client: &Client, config: &mut Installation) -> anyhow::Resu
     config.signing.trust_generated(&keys);
     TrustedKeys::parse(&config.signing.public_keys)
         .with_context(|| format!("{GENERATED_KEYS_FILE} in the ConfigMap {CONFIG_MAP}"))?;
-    tokio::spawn(restore_published(client.clone(), config.namespace.clone(), keys));
+    readiness.set(READY_KEY, Ok(()));
+    tokio::spawn(monitor(client.clone(), config.clone(), keys, readiness.clone()));
     Ok(())
 }
 
@@ -52,18 +60,27 @@ async fn current_key(client: &Client, config: &Installation) -> anyhow::Result<S
     let name = &config.signing.secret;
     let secrets = Secrets::new(client, &config.namespace);
     let secret = secrets.read(name).await?;
-    let mut data = secret.data.clone().unwrap_or_default();
-    if let Some(pem) = data.get(PRIVATE_KEY_FILE) {
-        let key = SigningKey::from_pem(&String::from_utf8_lossy(&pem.0)).with_context(|| {
-            format!("{PRIVATE_KEY_FILE} in the Secret {name}: restore it, or remove it to get a new key")
-        })?;
-        return Ok(key.public_key());
+    if let Some(key) = stored_key(&secret)? {
+        return Ok(key);
     }
+    let mut data = secret.data.clone().unwrap_or_default();
     let (key, pem) = SigningKey::generate()?;
     data.insert(PRIVATE_KEY_FILE.into(), ByteString(pem.into_bytes()));
     secrets.replace(secret, data).await?;
     tracing::info!(public_key = key.public_key(), "generated the signing key");
     Ok(key.public_key())
+}
+
+/// The public key of the private key in a Secret; `None` if it has none.
+fn stored_key(secret: &Secret) -> anyhow::Result<Option<String>> {
+    let Some(pem) = secret.data.as_ref().and_then(|data| data.get(PRIVATE_KEY_FILE)) else {
+        return Ok(None);
+    };
+    let key = SigningKey::from_pem(&String::from_utf8_lossy(&pem.0)).with_context(|| {
+        let name = secret.name_any();
+        format!("{PRIVATE_KEY_FILE} in the Secret {name}: restore it, or remove it to get a new key")
+    })?;
+    Ok(Some(key.public_key()))
 }
 
 /// Puts `current` in front of the published keys, and returns them.
@@ -77,28 +94,40 @@ async fn publish(client: &Client, namespace: &str, current: &str) -> Result<Stri
     Ok(keys)
 }
 
-/// Publishes the keys again when they are gone, as after the ConfigMap was replaced.
-async fn restore_published(client: Client, namespace: String, mut keys: String) {
-    let api = Api::<ConfigMap>::namespaced(client.clone(), &namespace);
+/// Reports whether runners have a trusted key, and publishes the keys again when they are gone, as after the ConfigMap was
+/// replaced.
+async fn monitor(client: Client, config: Installation, mut keys: String, readiness: Readiness) {
+    let (namespace, name) = (&config.namespace, &config.signing.secret);
+    let api = Api::<ConfigMap>::namespaced(client.clone(), namespace);
+    let secrets = Secrets::new(&client, namespace);
     let mut watch = ObjectWatch::default();
-    watch.add::<ConfigMap>(Api::namespaced(client, &namespace), CONFIG_MAP);
+    watch.add::<ConfigMap>(Api::namespaced(client.clone(), namespace), CONFIG_MAP);
+    watch.add::<Secret>(Api::namespaced(client.clone(), namespace), name);
     loop {
-        let restored = async {
+        let checked = async {
             let published = api.get(CONFIG_MAP).await.step("read the public keys")?;
             match config_map::entry(&published, GENERATED_KEYS_FILE) {
                 "" => {}
                 // A newer operator or an administrator may have changed the list.
                 present => keys = present.into(),
             }
-            config_map::publish(&api, published, vec![(GENERATED_KEYS_FILE, keys.clone())]).await
+            config_map::publish(&api, published, vec![(GENERATED_KEYS_FILE, keys.clone())]).await?;
+            let key = stored_key(&secrets.read(name).await?)?;
+            anyhow::ensure!(
+                key.is_some_and(|key| config.signing.public_keys.contains(&key)),
+                "the Secret {name} has lost its key, so captures fail: restore it, or restart the operator to get a new key"
+            );
+            Ok(())
         };
-        let pause = match restored.await {
-            Ok(_) => CHECK_INTERVAL,
+        let state = checked.await.map_err(|error| format!("{error:#}"));
+        let pause = match &state {
+            Ok(()) => CHECK_INTERVAL,
             Err(error) => {
-                tracing::warn!(%error, "cannot check the published signing keys; retrying");
-                RETRY_INTERVAL * 5
+                tracing::warn!(error, "the signing key is not in order");
+                RETRY_INTERVAL * 15
             }
         };
+        readiness.set(READY_KEY, state);
         watch.changed(pause).await;
     }
 }

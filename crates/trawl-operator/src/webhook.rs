@@ -185,12 +185,16 @@ pub async fn serve(
         }
     }
     let maintained = proofs.clone().zip(registration);
+    let exchange_readiness = readiness.clone();
     let proof_tasks = async move {
         let Some((proofs, registration)) = maintained else {
             return std::future::pending().await;
         };
         let config_maps = Api::namespaced(client, &config.namespace);
-        tokio::join!(registration.run(), proof::share(&proofs, config_maps));
+        tokio::join!(
+            registration.run(),
+            proof::share(&proofs, config_maps, exchange_readiness)
+        );
     };
     let rotation = async move {
         match certificate {

@@ -10,7 +10,7 @@ const DIRECTORY: Field = optional(
         "path",
         String,
         r#""/var/lib/trawl/rules""#,
-        "Below `/var/lib/trawl/`, readable for user 65532.",
+        "Below `/var/lib/trawl/` or `/var/mnt/trawl/`, readable for user 65532.",
     )]),
     "",
     "A directory of each sensor node.",

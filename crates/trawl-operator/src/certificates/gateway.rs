@@ -30,7 +30,7 @@ fn names(namespace: &str, url: &str) -> Vec<String> {
     let service = format!("{}.{namespace}.svc", GATEWAY.name);
     let mut names = vec![format!("{service}.cluster.local"), service];
     let url = url.trim().parse::<Uri>().unwrap_or_default();
-    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
+    let host = url.host().unwrap_or_default().trim_matches(['[', ']', '.']);
     if ServerName::try_from(host).is_ok() {
         names.push(host.into());
     }
@@ -48,6 +48,7 @@ mod tests {
             ("not a URL", None),
             ("https://bad..name", None),
             ("https://trawl.example:8443/path\n", Some("trawl.example")),
+            ("https://trawl.example./", Some("trawl.example")),
             ("https://192.0.2.1", Some("192.0.2.1")),
             ("https://[2001:db8::1]:443", Some("2001:db8::1")),
         ] {

@@ -82,6 +82,11 @@ impl Server {
         }
         let issue = || IssuedCertificate::issue(Subject::Server(self.name, &names), now, timing.lifetime);
         let state = rotation::apply_step(&state, step, now, issue)?;
+        // It would be replaced again at once, without end.
+        anyhow::ensure!(
+            state.clone().only_valid_for(&names) == state,
+            "no certificate can be valid for {names:?}"
+        );
         secrets.replace(secret, state.to_data("")).await?;
         Ok(true)
     }

@@ -5,6 +5,7 @@ use kube::api::{Patch, PatchParams};
 use trawl_artifact::signature::SigningKey;
 use trawl_operator::certificates::gateway;
 use trawl_operator::signing_key;
+use trawl_serve::health::Readiness;
 
 use crate::support::prelude::*;
 
@@ -12,6 +13,7 @@ struct Site {
     cluster: TestCluster,
     secrets: Api<Secret>,
     config_maps: Api<ConfigMap>,
+    readiness: Readiness,
 }
 
 impl Site {
@@ -24,6 +26,7 @@ impl Site {
         let site = Self {
             secrets: Api::namespaced(cluster.client.clone(), &cluster.namespace),
             config_maps: Api::namespaced(cluster.client.clone(), &cluster.namespace),
+            readiness: Readiness::default(),
             cluster,
         };
         let secret = serde_json::from_value(json!({"metadata": {"name": secret}})).unwrap();
@@ -43,7 +46,7 @@ impl Site {
     /// The keys that an operator trusts after its start.
     async fn start(&self) -> anyhow::Result<Vec<String>> {
         let mut config = self.cluster.config.clone();
-        signing_key::prepare(&self.cluster.operator_client, &mut config).await?;
+        signing_key::prepare(&self.cluster.operator_client, &mut config, &self.readiness).await?;
         Ok(config.signing.public_keys)
     }
 
@@ -90,6 +93,8 @@ async fn replicas_agree_on_one_key_and_earlier_keys_stay_trusted() {
     assert_eq!(wait::until_some("the keys", published).await, format!("{old}\n"));
 
     patch(&site.secrets, KEY, json!({"data": null})).await;
+    let is_reported = async || site.readiness.problems().concat().contains("has lost its key");
+    wait::until_true("the lost key to be reported", is_reported).await;
     let trusted = site.start().await.unwrap();
     assert!(trusted[0] != old && trusted[1..] == [old.as_str()], "{trusted:?}");
     assert_eq!(published().await.unwrap(), format!("{}\n{old}\n", trusted[0]));

@@ -229,3 +229,21 @@ async fn changes_are_refused_with_the_cause_while_proofs_cannot_be_set_up() {
     assert!(problems.contains("webhook proofs: cannot"), "{problems}");
     hooks.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replica_says_when_it_cannot_remove_the_proof_that_another_has_left() {
+    let mut hooks = Hooks::new().await;
+    let maps: Api<ConfigMap> = Api::namespaced(hooks.admin.clone(), &hooks.namespace);
+    let name = "trawl-webhook-proofs";
+    wait::until_some("the first exchange", async || maps.get(name).await.ok()).await;
+    hooks.stop().await;
+    let left = Patch::Merge(json!({"data": {"left.1": ""}, "immutable": true}));
+    maps.patch(name, &PatchParams::default(), &left).await.unwrap();
+    hooks.serve();
+    let problems = async || hooks.readiness.problems().concat();
+    wait::until("the failure", problems, |found| {
+        found.contains("webhook proof exchange: cannot")
+    })
+    .await;
+    hooks.end().await;
+}
