@@ -65,12 +65,16 @@ async fn main() -> Result<()> {
 }
 
 async fn measure(flags: &Flags, client: &Client, nodes: &Nodes, taps: &Store<NetworkTap>) -> Result<()> {
-    objects::create_taps(client, 0..TAPS - 1).await?;
-    let first = until_active(taps, TAPS - 1).await?;
-    objects::create_taps(client, TAPS - 1..TAPS).await?;
-    let last = until_active(taps, TAPS).await?;
-    row("nine taps at once are `Active` after, s", format!("{first:.1}"));
-    row("a tenth tap is `Active` after, s", format!("{last:.1}"));
+    // One after the other: an API server that shares two cores cannot start a thousand pods at once.
+    let mut seconds = Vec::new();
+    for number in 0..TAPS {
+        objects::create_taps(client, number..number + 1).await?;
+        seconds.push(until_active(taps, number + 1).await?);
+    }
+    row(
+        "the first and the tenth tap are `Active` after, s",
+        format!("{:.1}, {:.1}", seconds[0], seconds[TAPS - 1]),
+    );
     objects::create_policies(client).await?;
     until_armed(client).await?;
 
