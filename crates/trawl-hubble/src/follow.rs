@@ -135,7 +135,11 @@ impl Follower {
                             self.send(Update::Connection(Ok(nodes.keys().cloned().collect()))).await;
                             self.send(Update::Cursor(self.cursor.clone())).await;
                         }
-                        Err(RelayError::NodesUnknown(why)) => self.send(Update::Connection(Err(why.to_string()))).await,
+                        Err(RelayError::NodesUnknown(why)) => {
+                            self.send(Update::Connection(Err(why.to_string()))).await;
+                            // Drops still arrive, and must not count as new after a restart.
+                            self.send(Update::Cursor(self.cursor.clone())).await;
+                        }
                         Err(error @ RelayError::TimedOut(_)) if heard_at.elapsed() < MAX_SILENCE => {
                             self.send(Update::Connection(Err(error.to_string()))).await;
                             continue;
