@@ -23,6 +23,8 @@ pub enum LockCheck {
     Passed,
     /// Nothing speaks against the store, but a part of the check was not possible. Says which.
     Incomplete(String),
+    /// The credential may not write the probe, so nothing was checked.
+    Denied(String),
     /// The store accepted the probe without protecting it. Says how.
     Failed(String),
 }
@@ -41,7 +43,7 @@ impl Store {
                 Ok(_) => created += 1,
                 Err(StoreError::AlreadyExists { .. }) => break,
                 Err(denied @ StoreError::Denied { .. }) => {
-                    return Ok(LockCheck::Incomplete(format!(
+                    return Ok(LockCheck::Denied(format!(
                         "neither the lock nor the refusal to replace was checked: {denied}"
                     )));
                 }
@@ -143,15 +145,15 @@ mod tests {
 
     #[tokio::test]
     async fn missing_permission_neither_passes_nor_fails() {
-        for (responses, reason) in [
-            (&[status(412), status(403)][..], "s3:GetObjectRetention"),
-            (&[status(403)], LOCK_PROBE_KEY),
-        ] {
-            let checked = check(responses).await;
-            assert!(
-                matches!(&checked, LockCheck::Incomplete(why) if why.contains(reason)),
-                "{checked:?}"
-            );
-        }
+        let checked = check(&[status(412), status(403)]).await;
+        assert!(
+            matches!(&checked, LockCheck::Incomplete(why) if why.contains("s3:GetObjectRetention")),
+            "{checked:?}"
+        );
+        let checked = check(&[status(403)]).await;
+        assert!(
+            matches!(&checked, LockCheck::Denied(why) if why.contains(LOCK_PROBE_KEY)),
+            "{checked:?}"
+        );
     }
 }

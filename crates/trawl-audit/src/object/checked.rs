@@ -57,7 +57,7 @@ impl CheckedLedger {
                 .map(drop),
         );
         let why = match &*outcome.borrow() {
-            Some(Ok(LockCheck::Passed | LockCheck::Incomplete(_))) => return Ok(()),
+            Some(Ok(LockCheck::Passed | LockCheck::Incomplete(_) | LockCheck::Denied(_))) => return Ok(()),
             Some(Ok(LockCheck::Failed(why))) => {
                 format!("{why}; use a server with object lock and conditional writes (docs/stores.md)")
             }
@@ -103,7 +103,7 @@ async fn check_until_passed(
                 results.send_replace(Some(outcome));
                 return;
             }
-            Ok(LockCheck::Incomplete(reason)) => {
+            Ok(LockCheck::Incomplete(reason) | LockCheck::Denied(reason)) => {
                 tracing::warn!(
                     reason,
                     "it is not proved that the ledger's store protects records"
@@ -117,18 +117,25 @@ async fn check_until_passed(
             }
             Err(_) => {}
         }
-        // An outage does not undo a result.
-        let had_result = matches!(*results.borrow(), Some(Ok(_)));
-        let has_result = had_result || outcome.is_ok();
-        if outcome.is_ok() || !had_result {
+        let is_news = replaces(results.borrow().as_ref(), &outcome);
+        if is_news {
             results.send_replace(Some(outcome));
         }
-        if has_result {
+        if matches!(*results.borrow(), Some(Ok(_))) {
             sleep(recheck_delay).await;
             recheck_delay = recheck_delay.saturating_mul(2);
         } else {
             sleep(RETRY_DELAY).await;
         }
+    }
+}
+
+/// An outage undoes no result, and only a complete check undoes a failure.
+fn replaces(last: Option<&Outcome>, new: &Outcome) -> bool {
+    match last {
+        None | Some(Err(_)) => true,
+        Some(Ok(LockCheck::Failed(_))) => matches!(new, Ok(LockCheck::Passed | LockCheck::Failed(_))),
+        Some(Ok(_)) => new.is_ok(),
     }
 }
 
@@ -140,4 +147,22 @@ async fn check(ledger: &ObjectLedger) -> Outcome {
     }
     let checked = inner.bucket.store.check_object_lock((inner.now)()).await;
     checked.map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refused_request_does_not_undo_a_failed_check() {
+        let [failed, incomplete, denied] = [LockCheck::Failed, LockCheck::Incomplete, LockCheck::Denied]
+            .map(|check| Ok(check(String::new())));
+        let outage = Err(String::new());
+        for doubtful in [&incomplete, &denied, &outage] {
+            assert!(!replaces(Some(&failed), doubtful), "{doubtful:?}");
+            assert!(replaces(Some(doubtful), &failed), "{doubtful:?}");
+        }
+        assert!(replaces(Some(&failed), &Ok(LockCheck::Passed)));
+        assert!(!replaces(Some(&incomplete), &outage));
+    }
 }

@@ -100,11 +100,11 @@ impl Bucket {
                 .extend(keys::short_hash(key).map(|hash| (hash, UNREADABLE)));
         }
         let mut records = futures::stream::iter(keys)
-            .map(|key| async move { (self.record_with_lock(&key).await, key) })
+            .map(|key| async move { (self.with_lock(&key, self.record(&key)).await, key) })
             .buffered(CONCURRENCY);
         while let Some((read, key)) = records.next().await {
             match read {
-                Ok((record, bytes, lock)) => {
+                Ok(((record, bytes), lock)) => {
                     state.add_record(record, &bytes);
                     state.report.add_lock(key, lock, now);
                 }
@@ -117,11 +117,16 @@ impl Bucket {
         }
         let keys = self.list_existing(keys::INDEX, &mut state.report).await?;
         let mut claims = futures::stream::iter(keys)
-            .map(|key| async move { (self.claim(&key).await, key) })
+            .map(|key| async move { (self.with_lock(&key, self.claim(&key)).await, key) })
             .buffered(CONCURRENCY);
         while let Some((read, key)) = claims.next().await {
             match read {
-                Ok(claim) => state.check_claim(key, &claim, now),
+                Ok((claim, lock)) => {
+                    if let Some(problem) = lock.as_ref().and_then(lock_problem) {
+                        state.report.add(key.clone(), problem);
+                    }
+                    state.check_claim(key, &claim, now);
+                }
                 Err(BucketError::Corrupt { why, .. }) => state.report.add(key, why),
                 Err(BucketError::Store(StoreError::NotFound { .. })) => {
                     state.report.add(key, "was removed during the verification");
@@ -132,12 +137,16 @@ impl Bucket {
         Ok(state.check_chains())
     }
 
-    /// A record, its bytes, and its lock if the credential may read that.
-    async fn record_with_lock(&self, key: &str) -> Result<(Record, Vec<u8>, Option<Retention>), BucketError> {
-        let (record, bytes) = self.record(key).await?;
+    /// What `read` returns, and the lock of that object if the credential may read it.
+    async fn with_lock<T>(
+        &self,
+        key: &str,
+        read: impl Future<Output = Result<T, BucketError>>,
+    ) -> Result<(T, Option<Retention>), BucketError> {
+        let object = read.await?;
         match self.store.retention(key).await {
-            Ok(lock) => Ok((record, bytes, Some(lock))),
-            Err(StoreError::Denied { .. }) => Ok((record, bytes, None)),
+            Ok(lock) => Ok((object, Some(lock))),
+            Err(StoreError::Denied { .. }) => Ok((object, None)),
             Err(error) => Err(error.into()),
         }
     }
@@ -181,18 +190,20 @@ impl Bucket {
     }
 }
 
+fn lock_problem(lock: &Retention) -> Option<&'static str> {
+    match lock {
+        Retention::Compliance { .. } => None,
+        Retention::Governance => Some("is not locked in mode COMPLIANCE: an administrator can delete it"),
+        Retention::None | Retention::Unsupported => Some("is not locked: it can be deleted"),
+    }
+}
+
 impl BucketReport {
     fn add_lock(&mut self, key: String, lock: Option<Retention>, now: Timestamp) {
         match lock {
             Some(Retention::Compliance { until }) if until > now => self.locks.locked += 1,
             Some(Retention::Compliance { .. }) => self.locks.expired += 1,
-            Some(Retention::Governance) => self.add(
-                key,
-                "is not locked in mode COMPLIANCE: an administrator can delete it",
-            ),
-            Some(Retention::None | Retention::Unsupported) => {
-                self.add(key, "is not locked: it can be deleted");
-            }
+            Some(other) => self.add(key, lock_problem(&other).unwrap_or_default()),
             None => self.locks.unchecked += 1,
         }
     }

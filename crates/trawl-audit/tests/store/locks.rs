@@ -82,9 +82,10 @@ async fn copy_without_locks_passes_the_check_but_not_the_verification() {
     );
     let report = copy.bucket().verify(Timestamp::now()).await.unwrap();
     let findings = Vec::from_iter(report.findings.iter().map(|f| format!("{} {}", f.key, f.problem)));
+    let claim = &to.list("audit/v1/index").await.unwrap()[0].key;
     assert_eq!(
         findings,
-        [format!("{} is not locked: it can be deleted", record.ledger_key)]
+        [&record.ledger_key, claim].map(|key| format!("{key} is not locked: it can be deleted"))
     );
 }
 

@@ -117,7 +117,7 @@ async fn ledger_checks(store: &Store) -> Checks {
     let locks = match store.check_object_lock(Timestamp::now()).await {
         Ok(LockCheck::Passed) => Outcome::Ok,
         Ok(LockCheck::Incomplete(why)) => Outcome::Warn(why),
-        Ok(LockCheck::Failed(why)) => return vec![(what, Outcome::Fail(why))],
+        Ok(LockCheck::Failed(why) | LockCheck::Denied(why)) => return vec![(what, Outcome::Fail(why))],
         Err(error) => return vec![(what, Outcome::Fail(error.to_string()))],
     };
     let first = async { store.list_after("audit/v1", "audit/v1/l")?.try_next().await };
