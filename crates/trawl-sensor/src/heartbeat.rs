@@ -120,6 +120,7 @@ impl Heartbeat {
         let written = match relayed {
             Relayed::Stored(at) => Some(at),
             Relayed::Retry => return None,
+            Relayed::Overloaded => None,
             Relayed::Failed => request("write the heartbeat", self.reporter.heartbeat(&report.target)).await,
         };
         self.metrics.count_heartbeat(written.is_some());

@@ -8,10 +8,13 @@ use tokio::time::{Instant, sleep};
 use trawl_lifecycle::tap::relay::{PATH, Report, Stored};
 
 use crate::Timing;
-use crate::worker::WorkerClient;
+use crate::worker::{WorkerClient, is_overload};
 
 /// The worker keeps a routine report waiting for 10 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// An overloaded worker gets this many times the patience of an absent one: its API server is slow, and direct writes cost
+/// that server far more.
+const OVERLOAD_PATIENCE: u32 = 6;
 
 /// What became of a report.
 pub enum Relayed {
@@ -19,6 +22,8 @@ pub enum Relayed {
     Stored(Option<Timestamp>),
     /// The worker has failed, but only recently: the next report goes to it again.
     Retry,
+    /// The worker is overloaded: the next report goes to it again, after a pause that grows.
+    Overloaded,
     /// The sensor has to write it.
     Failed,
 }
@@ -43,7 +48,7 @@ impl Relay {
         }
     }
 
-    /// Rules out [`Relayed::Retry`], for the last report.
+    /// Rules out [`Relayed::Retry`] and [`Relayed::Overloaded`], for the last report.
     pub fn stop_retrying(&mut self) {
         self.patience = Duration::ZERO;
     }
@@ -56,15 +61,19 @@ impl Relay {
                 (self.failing_since, self.has_warned) = (None, false);
                 return Relayed::Stored(at);
             }
-            Err(error) => error.root_cause().to_string(),
+            Err(error) => error,
         };
-        if self.failing_since.get_or_insert(began).elapsed() < self.patience {
+        let failing_for = self.failing_since.get_or_insert(began).elapsed();
+        if is_overload(&error) && failing_for < self.patience.saturating_mul(OVERLOAD_PATIENCE) {
+            return Relayed::Overloaded;
+        }
+        if failing_for < self.patience {
             sleep(self.retry).await;
             return Relayed::Retry;
         }
         if !std::mem::replace(&mut self.has_warned, true) {
             tracing::warn!(
-                error,
+                error = %error.root_cause(),
                 "cannot report through the worker; writing to the API server instead"
             );
         }

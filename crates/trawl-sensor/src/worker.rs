@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use reqwest::{Certificate, Client, StatusCode};
 use serde::de::DeserializeOwned;
 use trawl_api::names::WORKER_AUDIENCE;
@@ -16,6 +16,31 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// The Service gives each connection to any replica, and only one of them leads.
 const ATTEMPTS: u32 = 10;
 const ATTEMPT_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A response of the worker that is no success.
+#[derive(Debug)]
+struct Refused {
+    status: StatusCode,
+    text: String,
+}
+
+impl std::fmt::Display for Refused {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}: {}", self.status, self.text)
+    }
+}
+
+/// Whether an error of [`WorkerClient::post`] comes from a worker that runs, but is slow or waits for the API server.
+pub fn is_overload(error: &anyhow::Error) -> bool {
+    let is_busy = |refused: &Refused| {
+        matches!(
+            refused.status,
+            StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS
+        )
+    };
+    let is_slow = |error: &reqwest::Error| error.is_timeout() && !error.is_connect();
+    error.downcast_ref().is_some_and(is_busy) || error.downcast_ref().is_some_and(is_slow)
+}
 
 pub struct WorkerClient {
     /// Has address, CA and token, which are renewed.
@@ -71,7 +96,10 @@ impl WorkerClient {
                     StatusCode::MISDIRECTED_REQUEST | StatusCode::TOO_MANY_REQUESTS
                 )
             {
-                ensure!(status.is_success(), "{status}: {}", response.text().await?);
+                if !status.is_success() {
+                    let text = response.text().await?;
+                    return Err(anyhow::Error::msg(Refused { status, text }));
+                }
                 let answer = response.json().await?;
                 self.connection = Some((address, ca, client));
                 return Ok(answer);

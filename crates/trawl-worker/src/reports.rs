@@ -85,11 +85,7 @@ async fn flush(term: &Term, uid: String) {
         return;
     };
     let tap = batch.tap_name;
-    // A sensor that no longer waits may have written a newer report itself.
-    let reports = batch
-        .reports
-        .into_values()
-        .filter(|report| !report.stored.is_closed());
+    let reports = batch.reports.into_values();
     match timeout(WRITE_TIMEOUT, write(term, &tap, &uid, reports.collect())).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::warn!(tap, %error, "cannot write the reports of the sensors"),
@@ -104,6 +100,11 @@ async fn write(term: &Term, name: &str, uid: &str, reports: Vec<Waiting>) -> kub
         let tap = api.get_status(name).await?;
         if tap.uid().as_deref() != Some(uid) {
             break;
+        }
+        // A sensor that no longer waits may have written a newer report itself.
+        part.retain(|report| !report.stored.is_closed());
+        if part.is_empty() {
+            continue;
         }
         let reports = Vec::from_iter(part.iter().map(|report| &report.target));
         match targets::replace(&api, WORKER_FIELD_MANAGER, &tap, &reports).await {

@@ -133,3 +133,20 @@ async fn reports_without_a_worker_and_without_a_config_map_for_notes() {
     captured.kill().await;
     cluster.end().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn waits_longer_for_an_overloaded_worker_than_for_an_absent_one() {
+    let (cluster, patience) = (large_tap().await, Duration::from_secs(2));
+    let worker = Worker::start(&cluster).await;
+    worker.is_broken.store(true, Ordering::SeqCst);
+    let captured = Captured::start(&cluster.socket(), script(1, 10, None));
+    let began = std::time::Instant::now();
+    let (_, stop, task) = start_sensor(&cluster, "pod-1", timers(patience));
+    wait::until_some("the report", async || cluster.target().await).await;
+    assert!(began.elapsed() >= patience * 6);
+    assert!(worker.reports.lock().len() < 30, "the pauses grow");
+    stop.cancel();
+    task.await.expect("the sensor ends");
+    captured.kill().await;
+    cluster.end().await;
+}
