@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # How each S3 server is started, and how it gets its users and their rights. SERVER_start needs the certificate S3_CERTIFICATE.
-# All but versitygw come from conda-forge, listen on the loopback interface only, and report to nobody.
+# All but versitygw come from conda-forge, listen on the loopback interface only, and send no telemetry.
 
 SEAWEEDFS_VERSION=4.18 MINIO_VERSION=2025.01.20.14.49.07 MC_VERSION=2025.08.13.08.35.41 GARAGE_VERSION=2.2.0
 
