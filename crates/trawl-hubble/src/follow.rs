@@ -106,7 +106,7 @@ impl Follower {
             }
         }
 
-        let mut nodes = listed.unwrap_or_default();
+        let (mut nodes, mut saved) = (listed.unwrap_or_default(), self.cursor.clone());
         let (mut polls, mut heard_at, mut are_nodes_known) = (JoinSet::new(), Instant::now(), true);
         loop {
             if polls.is_empty() {
@@ -133,12 +133,16 @@ impl Follower {
                             }
                             (nodes, listed_at) = (current, Instant::now());
                             self.send(Update::Connection(Ok(nodes.keys().cloned().collect()))).await;
-                            self.send(Update::Cursor(self.cursor.clone())).await;
+                            saved = self.cursor.clone();
+                            self.send(Update::Cursor(saved.clone())).await;
                         }
                         Err(RelayError::NodesUnknown(why)) => {
                             self.send(Update::Connection(Err(why.to_string()))).await;
                             // Drops still arrive, and must not count as new after a restart.
-                            self.send(Update::Cursor(self.cursor.clone())).await;
+                            if saved != self.cursor {
+                                saved = self.cursor.clone();
+                                self.send(Update::Cursor(saved.clone())).await;
+                            }
                         }
                         Err(error @ RelayError::TimedOut(_)) if heard_at.elapsed() < MAX_SILENCE => {
                             self.send(Update::Connection(Err(error.to_string()))).await;

@@ -35,6 +35,8 @@ async fn dead_node_does_not_interrupt_the_stream_of_the_others() -> Result<()> {
     );
     hubble.deny(1, 1, Ingress).await?;
     expect_drop(&mut client, 1).await?;
+    // A worker that restarts now must know of that drop.
+    client.wait("Cursor").await?;
 
     other.run("cont peer").await?;
     let next = loop {
