@@ -42,6 +42,7 @@ s3_credentials() {
 
 # s3_curl USER METHOD PATH [BODY-FILE] [CURL-ARGUMENT...]: one signed request. The secret goes in on standard
 # input, for an argument list is readable by every user of the machine. Canonical queries need 'key=' in full.
+# SeaweedFS delays the first write to a bucket until it has run for more than 10 s.
 s3_curl() {
   local user=$1 method=$2 path=$3 body=${4:-/dev/null} d
   shift 3; [ $# = 0 ] || shift
@@ -49,7 +50,7 @@ s3_curl() {
   local upload=()
   [ "$body" = /dev/null ] || upload=(--data-binary "@$body" -H 'Content-Type: application/octet-stream')
   printf 'user = "%s:%s"\n' "$(cat "$d/access-key-id")" "$(cat "$d/secret-access-key")" |
-    curl -sS --noproxy '*' -K - --max-time 10 --cacert "$PKI/ca.crt" --aws-sigv4 "aws:amz:$S3_REGION:s3" -X "$method" \
+    curl -sS --noproxy '*' -K - --max-time 30 --cacert "$PKI/ca.crt" --aws-sigv4 "aws:amz:$S3_REGION:s3" -X "$method" \
       -H "x-amz-content-sha256: $(sha256sum "$body" | cut -c1-64)" "${upload[@]}" "$@" "$S3_ENDPOINT$path"
 }
 

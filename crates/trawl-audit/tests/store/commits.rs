@@ -122,7 +122,11 @@ async fn a_claim_without_a_record_is_completed_by_a_retry_and_the_leader() {
             .unwrap();
         test_bucket
             .store("root")
-            .put_if_absent(&place, bytes.into())
+            .put_locked_if_absent(
+                &place,
+                bytes.into(),
+                Timestamp::now() + std::time::Duration::from_secs(3600),
+            )
             .await
             .unwrap();
         claimed.push(record.ledger_key);

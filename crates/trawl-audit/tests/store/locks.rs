@@ -85,7 +85,7 @@ async fn copy_without_locks_passes_the_check_but_not_the_verification() {
     let claim = &to.list("audit/v1/index").await.unwrap()[0].key;
     assert_eq!(
         findings,
-        [&record.ledger_key, claim].map(|key| format!("{key} is not locked: it can be deleted"))
+        [claim, &record.ledger_key].map(|key| format!("{key} is not locked: it can be deleted"))
     );
 }
 
