@@ -24,7 +24,7 @@ async fn the_printed_columns_are_the_documented_ones() {
             ),
             (
                 "capturejobs",
-                "Name Type Tap Node Phase Size Expires Age Created Event Window",
+                "Name Type Tap Node Phase Size Expires Age Created Event Window Packets Stop Reason Requester SHA256",
             ),
             ("portmirrors", "Name Provider Target Phase Verified Age"),
         ] {
@@ -44,7 +44,7 @@ async fn the_printed_cells_hold_what_the_columns_promise() {
             "apiVersion": "trawl.cloud/v1alpha1",
             "kind": "CaptureJob",
             "metadata": {"name": object["metadata"]["name"]},
-            "status": {"phase": "Completed", "sizeBytes": 4096, "retentionDeadline": "2999-01-01T00:00:00Z",
+            "status": {"phase": "Completed", "sizeBytes": 4096, "packetCount": 7, "retentionDeadline": "2999-01-01T00:00:00Z",
                 "conditions": [{"type": "EventCaptured", "status": "False", "reason": "FlowNotOnTap", "message": "",
                     "observedGeneration": 1, "lastTransitionTime": "2026-01-01T00:00:00Z"}]},
         });
@@ -66,7 +66,7 @@ async fn the_printed_cells_hold_what_the_columns_promise() {
             json!("2999-01-01T00:00:00Z"),
         ];
         assert_eq!(cells[..7], expected);
-        assert_eq!(cells[9..], [json!("FlowNotOnTap"), json!(null)]);
+        assert_eq!(json!(cells[9..]), json!(["FlowNotOnTap", null, 7, null, null, null, null]));
     })
     .await;
 }
