@@ -156,9 +156,14 @@ async fn reads_back_files_around_the_multipart_threshold(stores: TestStore) {
     }
 }
 
+/// How many write one key at once. SeaweedFS answers the losers one at a time, with pauses of up to 9 s between them.
+fn creators() -> u8 {
+    if env("S3_SERVER") == "seaweedfs" { 4 } else { 16 }
+}
+
 async fn one_of_many_creators_of_a_large_object_succeeds(stores: TestStore) {
     let key = stores.key("capture.pcapng");
-    let attempts = (0..16u8).map(|i| {
+    let attempts = (0..creators()).map(|i| {
         let (store, key) = (stores.runner.clone(), key.clone());
         tokio::spawn(async move {
             let bytes = vec![i; 8 * MIB + 1 + usize::from(i)];
@@ -280,7 +285,7 @@ async fn refuses_a_file_with_another_hash(stores: TestStore) {
 
 async fn one_of_many_concurrent_creators_succeeds(stores: TestStore) {
     let key = stores.key("capture.pcapng");
-    let attempts = (0..16u8).map(|i| {
+    let attempts = (0..creators()).map(|i| {
         let (store, key) = (stores.runner.clone(), key.clone());
         tokio::spawn(async move { (i, store.put_if_absent(&key, Bytes::from(vec![i; 300_000])).await) })
     });
