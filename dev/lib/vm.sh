@@ -5,6 +5,8 @@ VM_CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/trawl/vm
 # What is known to work; the newest of its suite takes over when the archive has it no more.
 VM_KERNEL=7.3.4+deb13-amd64
 VM_KERNEL_LEAST=7.3
+# The long-term kernels, and the release of Debian that has each.
+declare -A VM_LONG_TERM=([6.1]=bookworm [6.12]=trixie)
 
 # use_suite SUITE: sets APT to options that read this Debian suite alone, from lists of our own.
 use_suite() {
@@ -39,8 +41,40 @@ kernel_version() {
   echo "$all"
 }
 
-# need_kernel: sets KERNEL_DIR, which has vmlinuz and lib/modules.
+# keep_kernel DIR VERSION: moves DIR, which has vmlinuz and lib/modules, to KERNEL_DIR.
+keep_kernel() {
+  # Most of the time of depmod.
+  rm -rf "$1/lib/modules/$2"/kernel/{sound,drivers/{gpu,hwmon,iio,infiniband,media,net/wireless,platform,staging}}
+  depmod --basedir "$1" "$2"
+  mv -T "$1" "$KERNEL_DIR" 2>/dev/null || true
+}
+
+# need_kernel [6.1 | 6.12 | newest]: sets KERNEL_DIR, which has vmlinuz and lib/modules.
 need_kernel() {
+  mkdir -p "$VM_CACHE"
+  if [ "${1:-newest}" = newest ]; then need_newest_kernel; else need_long_term_kernel "$1"; fi
+}
+
+# need_long_term_kernel SERIES: what its release of Debian has at the first call.
+need_long_term_kernel() {
+  local suite=${VM_LONG_TERM[$1]:-} version work
+  [ -n "$suite" ] || die "no kernel '$1'; there are ${!VM_LONG_TERM[*]} and newest"
+  KERNEL_DIR=$VM_CACHE/kernel-$1
+  [ ! -d "$KERNEL_DIR" ] || return 0
+  use_suite "$suite"
+  version=$(apt-cache "${APT[@]}" depends linux-image-amd64 | sed -n 's/.*Depends: linux-image-//p')
+  [[ $version == "$1".* ]] || die "$suite has no Linux $1, but '${version:-none}'"
+  say "downloading Linux $version; what is needed of it stays in $KERNEL_DIR"
+  work=$(mktemp -d "$VM_CACHE/.kernel.XXXXXX")
+  unpack "$work/root" "linux-image-$version"
+  mkdir -p "$work/root/usr"
+  [ ! -d "$work/root/lib/modules" ] || { rm -rf "${work:?}/root/usr/lib"; mv "$work/root/lib" "$work/root/usr/"; }
+  mv "$work/root/boot/vmlinuz-$version" "$work/root/usr/vmlinuz" || die "linux-image-$version has no vmlinuz where it used to be"
+  keep_kernel "$work/root/usr" "$version"
+  rm -rf "$work"
+}
+
+need_newest_kernel() {
   local version work modules
   KERNEL_DIR=$VM_CACHE/kernel-$VM_KERNEL
   if [ ! -d "$KERNEL_DIR" ]; then
@@ -54,10 +88,7 @@ need_kernel() {
   unpack "$work/root" "linux-"{base,binary,modules}"-$version"
   modules=$work/root/usr/lib/modules/$version
   mv "$modules/vmlinuz" "$work/root/usr/" || die "linux-binary-$version has no vmlinuz where it used to be"
-  # Most of the time of depmod.
-  rm -rf "$modules"/kernel/{sound,drivers/{gpu,hwmon,iio,infiniband,media,net/wireless,platform,staging}}
-  depmod --basedir "$work/root/usr" "$version"
-  mv -T "$work/root/usr" "$KERNEL_DIR" 2>/dev/null || true
+  keep_kernel "$work/root/usr" "$version"
   rm -rf "$work"
 }
 
