@@ -27,8 +27,10 @@ mod kind {
     pub const STATISTICS: u16 = 23;
     pub const PROMISCUITY: u16 = 30;
     pub const RX_QUEUES: u16 = 32;
+    pub const CARRIER_CHANGES: u16 = 35;
     pub const LOWER_NAMESPACE: u16 = 37;
     pub const XDP: u16 = 43;
+    pub const MAX_MTU: u16 = 51;
     pub const PERMANENT_ADDRESS: u16 = 54;
     pub const XDP_PROGRAM: u16 = 4;
     pub const ROUTE_INTERFACE: u16 = 4;
@@ -45,6 +47,10 @@ pub(crate) struct LinkFacts {
     /// `IFF_*`.
     pub flags: u32,
     pub mtu: u32,
+    /// The largest MTU that the driver accepts. `None` when it names no limit.
+    pub max_mtu: Option<u32>,
+    /// How often the carrier came or went.
+    pub carrier_changes: Option<u32>,
     /// Index of the bridge, bond, team, VRF or switch that this link is a port of.
     pub master: Option<u32>,
     /// Index of the lower link, when that is in this namespace.
@@ -123,6 +129,8 @@ fn read(body: &[u8]) -> Option<LinkFacts> {
             kind::PERMANENT_ADDRESS => link.address = value.into(),
             kind::ADDRESS if link.address.is_empty() => link.address = value.into(),
             kind::MTU => link.mtu = read_u32(value)?,
+            kind::MAX_MTU => link.max_mtu = read_u32(value).filter(|mtu| *mtu != 0),
+            kind::CARRIER_CHANGES => link.carrier_changes = read_u32(value),
             kind::MASTER => link.master = read_u32(value).filter(|m| *m != 0),
             kind::LOWER => link.lower = read_u32(value).filter(|l| *l != 0),
             kind::LOWER_NAMESPACE => in_other_namespace = true,
