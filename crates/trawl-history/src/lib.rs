@@ -28,6 +28,7 @@ pub use directory::{Directory, RingOwner, StoredRing};
 pub use encryption::EncryptionKey;
 pub use file_system::FileSystem;
 pub use loss::{Loss, Stage};
+pub use pages::{PAGE, Pages};
 pub use reader::{Progress, Reader, Totals};
 pub use ring::{DiskRing, Settings};
 pub use segment::Segment;

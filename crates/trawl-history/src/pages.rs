@@ -10,11 +10,11 @@ use std::path::Path;
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 
 /// Addresses, offsets and lengths of direct I/O are multiples of this.
-pub(crate) const PAGE: usize = 4096;
+pub const PAGE: usize = 4096;
 
 /// Bytes that begin at a page boundary.
 #[derive(Debug, Default)]
-pub(crate) struct Pages {
+pub struct Pages {
     storage: Vec<u8>,
     start: usize,
     length: usize,
@@ -38,6 +38,7 @@ impl Pages {
         (self.storage, self.start) = (storage, start);
     }
 
+    /// Appends bytes.
     #[inline]
     pub fn extend(&mut self, bytes: &[u8]) {
         let end = self.length;
