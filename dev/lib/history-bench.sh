@@ -3,6 +3,7 @@
 
 HISTORY_SECONDS=600 HISTORY_SIZE=512 HISTORY_RATE='' HISTORY_PARENT=/var/tmp
 FLOWS=20000 STEP_SECONDS=10
+SEARCH_ROUNDS=7 SEARCH_BYTES=1000000000 SEARCH_SECONDS=40 SEARCH_RING_MIB=2048
 
 inside() { ip netns exec "$NAMESPACE" "$@"; }
 # start COMMAND...: in the namespace and in the background; $! is its own process.
@@ -40,14 +41,30 @@ highest_rate() {
   echo $passed
 }
 
-# measure WHAT TOOL COMMAND...: one row, for a command that writes found.pcap, with nothing in the page cache.
-measure() {
+# time_cold COMMAND...: for a command that writes found.pcap, with none of the rings in the page cache. Prints the packets
+# that it found, its seconds, its seconds of CPU, and the MB that it read.
+time_cold() {
   rm -f "$WORK/found.pcap"
-  sync
-  find "$WORK" -type f -size +1M -exec dd if={} iflag=nocache count=0 status=none \;
-  /usr/bin/time -o "$WORK/time" -f '%e %U %S %I' "${@:3}" >>"$WORK/log" 2>&1 || die "$2 failed: $(tail -n 3 "$WORK/log")"
-  awk -v what="$1" -v tool="$2" -v packets="$(capinfos -TMcr "$WORK/found.pcap" | cut -f2)" \
-    '{ printf "| %s | %s | %d | %.2f s | %.2f s | %.0f MB |\n", what, tool, packets, $1, $2 + $3, $4 * 512 / 1e6 }' "$WORK/time"
+  find "$WORK" -type f -size +1M -exec sync {} \; -exec dd if={} iflag=nocache count=0 status=none \;
+  /usr/bin/time -o "$WORK/time" -f '%e %U %S %I' "$@" >>"$WORK/log" 2>&1 || die "$1 failed: $(tail -n 3 "$WORK/log")"
+  awk -v packets="$(capinfos -TMcr "$WORK/found.pcap" | cut -f2)" '{ print packets, $1, $2 + $3, $4 * 512 / 1e6 }' "$WORK/time"
+}
+
+# print_row WHAT TOOL FILE: the medians of the lines that time_cold wrote into a file, and the range of the times.
+print_row() {
+  local column medians=() times
+  for column in 1 2 3 4; do
+    medians+=("$(cut -d' ' -f$column "$3" | sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }')")
+  done
+  times=$(cut -d' ' -f2 "$3" | sort -g | awk 'NR == 1 { least = $1 } END { if (NR > 1) printf " (%.2f to %.2f)", least, $1 }')
+  printf '| %s | %s | %d | %.2f s%s | %.2f s | %.0f MB |\n' "$1" "$2" "${medians[0]}" "${medians[1]}" "$times" "${medians[2]}" "${medians[3]}"
+}
+print_table_head() { printf '\n| what | ring | packets | time | CPU | read |\n|---|---|---|---|---|---|\n'; }
+
+# measure WHAT TOOL COMMAND...: one row, of one run.
+measure() {
+  time_cold "${@:3}" >"$WORK/run"
+  print_row "$1" "$2" "$WORK/run"
 }
 
 # compare WHAT FILTER FROM UNTIL: of a peer's ring only the files that were written in that time are read, by tcpdump.
@@ -96,12 +113,30 @@ beside_peers() {
   echo "Node interface, $rate packets/s for $HISTORY_SECONDS s into three rings of $ring_mib MiB at once: $(jq .packets "$WORK/sent") sent and a flow of 1000," \
     "$(attachment '"\(.diskHistory.packets) stored, \(.diskHistory.lost) lost by the history, \(.counters.droppedRing) in the ring"'). CPU for writing: Trawl $(cpu_of "$DAEMON") s, tcpdump $(cpu_of $tcpdump) s, dumpcap $(cpu_of $dumpcap) s."
   stop_children
-  printf '\n| what | ring | packets | time | CPU | read |\n|---|---|---|---|---|---|\n'
+  print_table_head
   PEERS=(tcpdump dumpcap)
   compare "a short flow, time unknown" 'udp port 9999' "$began" $((began + HISTORY_SECONDS + 2))
   compare "the same, minute known" 'udp port 9999' $((began + needle - 30)) $((began + needle + 30))
   compare "a flow that lasts all the time" 'udp port 20007' "$began" $((began + HISTORY_SECONDS + 2))
   compare "no index for the filter, one minute" 'udp[2:2] = 9999' $((began + needle - 30)) $((began + needle + 30))
+}
+
+# prepare_link BINARIES: the programs, which are built if no directory has them, a directory, and a veth pair in a namespace.
+prepare_link() {
+  local binaries=$1
+  install_packages bench
+  if [ -z "$binaries" ]; then
+    cargo build --release -p trawl-captured -p trawl-traffic --bins --locked
+    binaries=$(target_directory)/release
+  fi
+  CAPTURED=$binaries/trawl-captured TRAFFIC=$binaries/trawl-traffic
+  WORK=$(mktemp -d -p "$HISTORY_PARENT") NAMESPACE=trawl-bench-$$ KEY=/dev/shm/trawl-bench-$$.key CHILDREN=()
+  trap 'stop_children; ip netns del $NAMESPACE; rm -rf "$WORK" "$KEY"' EXIT
+  trap 'exit 130' INT TERM
+  FREE_MIB=$(df --output=avail -m "$WORK" | tail -n 1)
+  ip netns add "$NAMESPACE"
+  inside sh -ec 'echo 1 >/proc/sys/net/ipv6/conf/default/disable_ipv6; ip link add near0 type veth peer name far0; ip link set near0 up; ip link set far0 up'
+  say "load $(cut -d' ' -f1 /proc/loadavg), $FREE_MIB MiB free in $HISTORY_PARENT"
 }
 
 bench_history() {
@@ -115,16 +150,53 @@ bench_history() {
     esac
     shift 2
   done
-  install_packages bench
-  cargo build --release -p trawl-captured -p trawl-traffic --bins --locked
-  CAPTURED=$(target_directory)/release/trawl-captured TRAFFIC=$(target_directory)/release/trawl-traffic
-  WORK=$(mktemp -d -p "$HISTORY_PARENT") NAMESPACE=trawl-bench-$$ CHILDREN=()
-  trap 'stop_children; ip netns del $NAMESPACE; rm -rf "$WORK"' EXIT
-  trap 'exit 130' INT TERM
-  FREE_MIB=$(df --output=avail -m "$WORK" | tail -n 1)
-  ip netns add "$NAMESPACE"
-  inside sh -ec 'echo 1 >/proc/sys/net/ipv6/conf/default/disable_ipv6; ip link add near0 type veth peer name far0; ip link set near0 up; ip link set far0 up'
-  say "load $(cut -d' ' -f1 /proc/loadavg), $FREE_MIB MiB free in $HISTORY_PARENT"
+  prepare_link ''
   sustained
   beside_peers
+}
+
+# search_in_turns WHAT FILTER FROM UNTIL: a row for each ring.
+search_in_turns() {
+  local round ring export=(history export --from "$(date -Iseconds -d "@$3")" --to "$(date -Iseconds -d "@$4")" -f "$2" -o "$WORK/found.pcap")
+  rm -f "$WORK"/*.runs
+  for ((round = 0; round < SEARCH_ROUNDS; round++)); do
+    time_cold "$CAPTURED" "${export[@]}" --dir "$WORK/history" >>"$WORK/Trawl.runs"
+    time_cold "$CAPTURED" "${export[@]}" --dir "$WORK/encrypted" --key "$KEY" >>"$WORK/Trawl, encrypted.runs"
+    time_cold tcpdump -Z root -V "$WORK/tcpdump.files" -w "$WORK/found.pcap" "$2" >>"$WORK/tcpdump.runs"
+  done
+  for ring in Trawl 'Trawl, encrypted' tcpdump; do print_row "$1" "$ring" "$WORK/$ring.runs"; done
+}
+
+# bench_search BINARIES OPTION...
+bench_search() {
+  local binaries=$1 began until
+  shift
+  while [ $# -gt 0 ]; do
+    case $1 in
+      --rounds) SEARCH_ROUNDS=$2 ;;
+      --sizes) HISTORY_SIZE=$2 ;;
+      --directory) HISTORY_PARENT=$2 ;;
+    esac
+    shift 2
+  done
+  prepare_link "$binaries"
+  mkdir "$WORK/tcpdump"
+  start "$CAPTURED" serve --socket "$WORK/socket2" --socket-group 0 --history 256Mi --disk-history "${SEARCH_RING_MIB}Mi" \
+    --disk-history-dir "$WORK/encrypted" --disk-history-key "$KEY"
+  start tcpdump -i near0 -Z root -B 262144 -C 268 -w "$WORK/tcpdump/ring"
+  start_captured $SEARCH_RING_MIB --node
+  start "$CAPTURED" attach --socket "$WORK/socket2" -i near0 --node
+  sleep 3
+  began=$(date +%s)
+  send_needle $((SEARCH_SECONDS / 2)) &
+  send --sender packet --qdisc --flows $FLOWS --count $((SEARCH_BYTES / HISTORY_SIZE)) --rate $((SEARCH_BYTES / HISTORY_SIZE / SEARCH_SECONDS)) >"$WORK/sent"
+  until=$(($(date +%s) + 1))
+  sleep 3
+  echo "$(jq .packets "$WORK/sent") packets of $HISTORY_SIZE bytes and a flow of 1000 sent, $(attachment .diskHistory.packets) stored; medians of $SEARCH_ROUNDS rounds."
+  stop_children
+  find "$WORK/tcpdump" -type f | sort -V >"$WORK/tcpdump.files"
+  print_table_head
+  search_in_turns "no index for the filter" 'udp[2:2] = 9999' "$began" "$until"
+  search_in_turns "a flow that lasts all the time" 'udp port 20007' "$began" "$until"
+  search_in_turns "a short flow" 'udp port 9999' "$began" "$until"
 }
