@@ -5,6 +5,7 @@ mod disk_history;
 mod feeds;
 mod history_cursor;
 mod joined;
+mod pause;
 mod receive_loop;
 mod receiver;
 mod status;

@@ -15,7 +15,7 @@ use trawl_control::NicVerdict;
 
 use crate::interface::{InterfaceName, MirrorInterface};
 
-pub use repair::{Repairs, restore_leftovers};
+pub use repair::{Repairs, delay_interrupts, restore_leftovers};
 
 /// What an interface is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

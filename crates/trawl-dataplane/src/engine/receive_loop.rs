@@ -53,6 +53,8 @@ pub(crate) enum Command {
     ReportProgress(u64),
     /// A window or feed has changed: checks all of them at once.
     Refresh,
+    /// Blocks the thread until the other end is dropped.
+    Pause(Receiver<()>),
     Stop(String),
 }
 
@@ -339,6 +341,7 @@ impl ReceiveLoop {
                 let sample = (from_ns, self.samples.before(from_ns));
                 self.disk = Some(DiskSink::new(id, out, at, sample, &mut self.pool));
             }
+            Command::Pause(resumed) => resumed.recv().unwrap_or_default(),
             Command::ReportProgress(reader) => self.requests.push(reader),
             Command::Refresh | Command::Stop(_) => self.last_tick_ns = 0,
         }

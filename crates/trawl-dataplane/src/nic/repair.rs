@@ -2,6 +2,7 @@
 
 mod former_settings;
 mod hash_key;
+mod interrupt_delay;
 mod restore;
 
 use std::io;
@@ -11,6 +12,7 @@ use trawl_control::{CaptureMode, NicVerdict};
 
 use self::former_settings::{FormerSettings, SettingsFile};
 use self::hash_key::HashKey;
+pub use self::interrupt_delay::delay_interrupts;
 pub use self::restore::restore_leftovers;
 use self::restore::{interrupt_command, restore};
 use super::facts::{NicFacts, RepairAttempt};

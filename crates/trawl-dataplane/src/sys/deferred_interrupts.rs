@@ -15,6 +15,9 @@ pub(crate) type InterruptSettings = [u64; 2];
 /// As the kernel's documentation of busy polling recommends.
 pub(crate) const DEFERRED: InterruptSettings = [2, 200_000];
 
+/// Long enough for the largest ring to overflow.
+pub(crate) const DELAYED: InterruptSettings = [2, 500_000_000];
+
 /// Reads the settings. Needs the `/sys` of the network namespace of the interface.
 pub(crate) fn read(interface: &InterfaceName, index: u32) -> io::Result<InterruptSettings> {
     let directory = Path::new("/sys/class/net").join(interface.as_str());

@@ -59,7 +59,7 @@ impl PacketSender {
         for frames in frames.chunks(BATCH) {
             let (mut rest, began) = (frames, Instant::now());
             while !rest.is_empty() {
-                match self.send_some(rest) {
+                match self.send_some(rest, 0) {
                     Ok(sent) => rest = &rest[sent..],
                     Err(error)
                         if error.raw_os_error() == Some(libc::ENOBUFS) && began.elapsed() < MAX_WAIT =>
@@ -73,7 +73,18 @@ impl PacketSender {
         Ok(())
     }
 
-    fn send_some(&self, frames: &[&[u8]]) -> io::Result<usize> {
+    /// Sends the first frames, as many as the interface has room for now. Returns how many.
+    ///
+    /// # Errors
+    /// As [`PacketSender::send`].
+    pub fn try_send(&self, frames: &[&[u8]]) -> io::Result<usize> {
+        match self.send_some(frames, libc::MSG_DONTWAIT) {
+            Err(error) if matches!(error.raw_os_error(), Some(libc::ENOBUFS | libc::EAGAIN)) => Ok(0),
+            result => result,
+        }
+    }
+
+    fn send_some(&self, frames: &[&[u8]], flags: i32) -> io::Result<usize> {
         let part = |frame: &&[u8]| libc::iovec {
             iov_base: frame.as_ptr().cast_mut().cast(),
             iov_len: frame.len(),
@@ -90,7 +101,7 @@ impl PacketSender {
         let count = messages.len() as u32;
         // SAFETY: each message points to one part that points to a frame; all live through the call, and the kernel only
         // reads the frames.
-        let sent = unsafe { libc::sendmmsg(self.0.as_raw_fd(), messages.as_mut_ptr(), count, 0) };
+        let sent = unsafe { libc::sendmmsg(self.0.as_raw_fd(), messages.as_mut_ptr(), count, flags) };
         usize::try_from(sent).map_err(|_| io::Error::last_os_error())
     }
 }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::HARMFUL_FEATURES;
 use super::hash_key::HashKey;
 use crate::clock;
-use crate::sys::deferred_interrupts::{DEFERRED, InterruptSettings};
+use crate::sys::deferred_interrupts::{DEFERRED, DELAYED, InterruptSettings};
 
 const PREFIX: &str = "nic-";
 /// A file is a few hundred bytes long.
@@ -50,7 +50,8 @@ impl FormerSettings {
     /// nothing is to be changed.
     pub fn interrupts(&self, now: InterruptSettings) -> Option<InterruptSettings> {
         let before = self.interrupts?;
-        let restored = [0, 1].map(|i| if now[i] == DEFERRED[i] { before[i] } else { now[i] });
+        let is_ours = |i: usize| [DEFERRED[i], DELAYED[i]].contains(&now[i]);
+        let restored = [0, 1].map(|i| if is_ours(i) { before[i] } else { now[i] });
         (restored != now).then_some(restored)
     }
 }
