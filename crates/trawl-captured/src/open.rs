@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use trawl_control::{CaptureMode, ErrorCode, ErrorReply, Source};
 use trawl_dataplane::nic::{self, Repairs};
 use trawl_dataplane::ring::{OpenRings, RingOptions, mirror, tpacket};
+use trawl_dataplane::sys::carrier::{self, NEGOTIATION_TIMEOUT};
 use trawl_dataplane::sys::interface_state::{self, InterfaceState};
 use trawl_dataplane::{
     Engine, EngineError, History, InterfaceName, MirrorInterface, NodeInterface, OpenError, cpu,
@@ -34,7 +35,7 @@ pub(crate) struct OpenInterface {
     /// Its queues among those of the engine.
     pub queues: Range<usize>,
     pub mode: CaptureMode,
-    /// Whether the other backend could read it too.
+    /// Whether the backends may be compared on it later.
     pub has_alternative: bool,
     /// Absent for a node interface.
     pub mirror: Option<PreparedMirror>,
@@ -94,30 +95,31 @@ fn check_one(
 }
 
 /// Opens the rings of all interfaces or of none, with memory and threads on the NUMA node of the first NIC. `losing` is
-/// empty, or has an entry for each. Blocks, for seconds when a queue is busy.
+/// empty, or has an entry for each. Blocks, for seconds when a queue is busy or the driver resets the link.
 pub(crate) fn interfaces(
     interfaces: &Interfaces,
     ring: &RingOptions,
     losing: Vec<LosingMode>,
 ) -> Result<(Engine, Vec<OpenInterface>), ErrorReply> {
-    check(interfaces, ring)?;
+    let states = check(interfaces, ring)?;
     let _near = cpu::move_near(interfaces.first());
     let history = History::new(interfaces.first(), ring).map_err(|e| open_error(&e))?;
     // All NICs are prepared before the first ring opens, because nothing empties a ring until the engine starts.
     let (mut losing, mut prepared) = (losing.into_iter(), Vec::new());
-    for name in interfaces.names() {
+    for (name, state) in interfaces.names().iter().zip(&states) {
         let (lost, repairs) = losing
             .next()
             .map_or((None, None), |losing| (Some(losing.mode), losing.repairs));
         let mirror = interfaces.is_mirror().then(|| prepare(name, ring, repairs));
-        prepared.push((name, mirror.transpose()?, lost));
+        let had_carrier = state.up;
+        prepared.push((name, mirror.transpose()?, mirror::Before { lost, had_carrier }));
     }
     // In this order, so that after a failure the rings close before the NIC settings are reverted.
     let mut opened: Vec<OpenInterface> = Vec::new();
     let mut all_rings = Vec::new();
-    for (name, mirror, lost) in prepared {
+    for (name, mirror, before) in prepared {
         let (mut rings, has_alternative) =
-            rings(&interfaces.source, name, ring, lost).map_err(|e| open_error(&e))?;
+            rings(&interfaces.source, name, ring, before).map_err(|e| open_error(&e))?;
         rings
             .refusals
             .extend(mirror.iter().flat_map(|mirror| mirror.repairs.notes.clone()));
@@ -137,6 +139,11 @@ pub(crate) fn interfaces(
         all_rings.push(rings);
     }
     let engine = Engine::start_joined(all_rings, &history).map_err(|e| engine_error(&e))?;
+    // A capture that began while a reset link negotiates would be empty. The engine empties the other rings meanwhile.
+    let deadline = Instant::now() + NEGOTIATION_TIMEOUT;
+    for state in states.iter().filter(|state| state.up && interfaces.is_mirror()) {
+        carrier::wait(state.index, deadline);
+    }
     Ok((engine, opened))
 }
 
@@ -166,12 +173,12 @@ fn rings(
     kind: &Source,
     name: &InterfaceName,
     ring: &RingOptions,
-    lost: Option<CaptureMode>,
+    before: mirror::Before,
 ) -> Result<(OpenRings, bool), OpenError> {
     let name = name.clone();
     match kind {
         Source::MirrorInterface(_) => {
-            let opened = mirror::open(&MirrorInterface(name), ring, lost)?;
+            let opened = mirror::open(&MirrorInterface(name), ring, before)?;
             Ok((opened.rings, opened.has_alternative))
         }
         Source::NodeInterface(spec) => {

@@ -15,8 +15,10 @@ use std::time::Duration;
 use trawl_control::CaptureMode;
 
 pub use self::queue::Ring;
+use self::tpacket::drop_filter::DropFilter;
 use crate::interface::{InterfaceName, MirrorInterface};
 use crate::sys::device::{self, Link};
+use crate::sys::netlink::NetlinkError;
 
 /// Settings of a ring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -32,7 +34,7 @@ pub struct RingOptions {
     pub node_threads: u32,
     /// AF_XDP: the receive threads poll the driver, this many microseconds at a time, and never sleep.
     pub busy_poll_us: Option<u32>,
-    /// How a mirror interface is read. `None`: by the one that receives more.
+    /// How a mirror interface is read. `None`: by the one that can, and receives more.
     pub backend: Option<Backend>,
 }
 
@@ -58,21 +60,31 @@ pub struct OpenRings {
     pub refusals: Vec<String>,
 }
 
-/// The XDP attachment and promiscuous mode. Both end when it is dropped.
+/// The XDP attachment or tc filter, and promiscuous mode. All end when it is dropped.
 #[derive(Debug)]
-pub struct Guard(Vec<OwnedFd>);
+pub struct Guard {
+    descriptors: Vec<OwnedFd>,
+    filters: Vec<DropFilter>,
+}
 
 impl Guard {
     pub(crate) fn of(descriptors: impl IntoIterator<Item = OwnedFd>) -> Self {
-        Self(descriptors.into_iter().collect())
+        Self {
+            descriptors: descriptors.into_iter().collect(),
+            filters: Vec::new(),
+        }
+    }
+
+    fn of_filter(filter: DropFilter) -> Self {
+        Self {
+            descriptors: Vec::new(),
+            filters: vec![filter],
+        }
     }
 
     pub(crate) fn extend(&mut self, other: Self) {
-        self.0.extend(other.0);
-    }
-
-    pub(crate) fn add(&mut self, descriptor: OwnedFd) {
-        self.0.push(descriptor);
+        self.descriptors.extend(other.descriptors);
+        self.filters.extend(other.filters);
     }
 }
 
@@ -125,13 +137,24 @@ pub enum OpenError {
         /// What they need, what there is, and what to do.
         reason: String,
     },
-    /// Every AF_XDP mode was refused.
-    #[error("interface {interface} cannot be opened by AF_XDP: {}", refusals.join("; "))]
+    /// Every mode was refused.
+    #[error("interface {interface} cannot be opened in any mode: {}", refusals.join("; "))]
     NoMode {
         /// Interface name.
         interface: String,
         /// One reason per mode, best mode first.
         refusals: Vec<String>,
+    },
+    /// The kernel took neither a tcx program nor a tc filter.
+    #[error(
+        "cannot keep the frames of {interface} from the network stack: {source}; a tc filter needs CAP_NET_ADMIN and the kernel \
+         modules sch_ingress and cls_bpf"
+    )]
+    NoDropFilter {
+        /// Interface name.
+        interface: String,
+        /// Why the tc filter was refused.
+        source: NetlinkError,
     },
     /// Any other error of the system.
     #[error("cannot {step} on {interface}: {source}")]

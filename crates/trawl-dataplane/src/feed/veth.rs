@@ -19,10 +19,10 @@ use super::{FeedOutput, SendReport, offload};
 use crate::buffers::batch::BatchedPacket;
 use crate::interface::InterfaceName;
 use crate::ring::tpacket::frame_drop;
+use crate::sys::name_lock::NameLock;
 use crate::sys::namespace::is_network_namespace;
 use crate::sys::netlink::{Netlink, NetlinkError, rtnetlink};
 use crate::sys::sendmmsg::{Sender, VnetHeader};
-use name_lock::NameLock;
 
 /// What a frame needs beyond the MTU of its tap: two VLAN tags. AF_PACKET makes room for one, of 802.1Q alone.
 const VLAN_TAGS: u32 = 8;

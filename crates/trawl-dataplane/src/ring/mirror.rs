@@ -1,8 +1,9 @@
-//! The rings of a mirror interface: AF_XDP, or AF_PACKET where it receives more.
+//! The rings of a mirror interface: AF_XDP, or AF_PACKET where AF_XDP cannot be had, would lose VLAN tags, or receives less.
 //!
 //! Without zero-copy the kernel copies each frame for either, and driver and frame sizes decide which costs it less. On a
 //! veth AF_XDP receives small frames faster, and frames of 1500 bytes at half the rate of AF_PACKET. So both receive the
-//! live traffic for a moment, and the better one stays.
+//! live traffic for a moment, and the better one stays. Not where the driver resets the link for an XDP program: each turn
+//! would cost seconds of traffic.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -10,8 +11,11 @@ use std::time::{Duration, Instant};
 use trawl_control::CaptureMode;
 
 use super::history::{History, QueueHistory};
-use super::{Backend, OpenError, OpenRings, Ring, RingOptions, tpacket, xdp};
+use super::{Backend, Guard, OpenError, OpenRings, Ring, RingOptions, find_mirror_link, tpacket, xdp};
 use crate::interface::MirrorInterface;
+use crate::sys::carrier::{self, NEGOTIATION_TIMEOUT};
+use crate::sys::ethtool::{Ethtool, VLAN_STRIPPING};
+use crate::sys::netlink::rtnetlink::LinkFacts;
 
 /// Packets per second below which either receives everything, so that a comparison says nothing.
 pub const MIN_RATE: u64 = 10_000;
@@ -26,8 +30,17 @@ const TRIAL: Duration = Duration::from_millis(200);
 pub struct OpenMirror {
     /// Its rings.
     pub rings: OpenRings,
-    /// Whether the other backend could read it too.
+    /// Whether the backends may be compared on it later.
     pub has_alternative: bool,
+}
+
+/// What is known of an interface from before its NIC was prepared.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Before {
+    /// The mode in which captured lost packets.
+    pub lost: Option<CaptureMode>,
+    /// Whether the link had a carrier, which is then awaited before the traffic is measured.
+    pub had_carrier: bool,
 }
 
 /// Packets per second that AF_XDP and AF_PACKET received of the live traffic.
@@ -63,47 +76,134 @@ pub fn check(interface: &MirrorInterface, options: &RingOptions) -> Result<(), O
     }
 }
 
-/// Opens every receive queue of a mirror interface in the mode that receives most of its traffic. `lost` is the mode in
-/// which captured lost packets before.
+/// Opens every receive queue of a mirror interface in the mode that keeps its frames whole and receives most of them.
 ///
 /// # Errors
 /// See [`OpenError`].
 pub fn open(
     interface: &MirrorInterface,
     options: &RingOptions,
-    lost: Option<CaptureMode>,
+    before: Before,
 ) -> Result<OpenMirror, OpenError> {
-    let only = |rings| {
-        Ok(OpenMirror {
-            rings,
-            has_alternative: false,
-        })
+    let only = |rings| OpenMirror {
+        rings,
+        has_alternative: false,
     };
-    if options.backend == Some(Backend::AfPacket) {
-        let mut rings = tpacket::open_mirror(interface, options)?;
-        rings.refusals.push("af-xdp: turned off by --backend".into());
-        return only(rings);
+    let index = find_mirror_link(interface)?.index;
+    let fall_back = |refusals| open_af_packet(interface, options, refusals).map(only);
+    match options.backend {
+        Some(Backend::AfPacket) => return fall_back(vec!["af-xdp: turned off by --backend".into()]),
+        Some(Backend::AfXdp) => return open_af_xdp(interface, options).map(only),
+        None if strips_vlan_tags(interface) => return fall_back(vec![format!("af-xdp: {STRIPS_TAGS}")]),
+        None => {}
     }
-    let mut rings = xdp::open(interface, options)?;
+    let unattached = carrier::read(index).unwrap_or_default();
+    let mut rings = match xdp::open(interface, options) {
+        Ok(rings) => rings,
+        // The XDP program of another process would take frames before AF_PACKET.
+        Err(e) if carrier::read(index).is_none_or(|link| link.xdp_program.is_some()) => return Err(e),
+        Err(OpenError::NoMode { refusals, .. }) => return fall_back(refusals),
+        Err(e @ OpenError::NotPermitted { .. }) => {
+            return fall_back(vec![format!(
+                "af-xdp: {e}, and a seccomp profile that allows bpf"
+            )]);
+        }
+        Err(e) => return Err(e),
+    };
     // AF_PACKET cannot be busy-polled.
-    if rings.mode == CaptureMode::ZeroCopy || options.backend.is_some() || options.busy_poll_us.is_some() {
-        return only(rings);
+    if rings.mode == CaptureMode::ZeroCopy || options.busy_poll_us.is_some() {
+        return Ok(only(rings));
+    }
+    if may_reset_link(rings.mode, &unattached, &carrier::read(index).unwrap_or_default()) {
+        let mode = rings.mode.as_str();
+        let refusal =
+            format!("af-packet: not compared with {mode}, because a change between them can reset the link");
+        rings.refusals.push(refusal);
+        return Ok(only(rings));
+    }
+    if before.had_carrier {
+        carrier::wait(index, Instant::now() + NEGOTIATION_TIMEOUT);
     }
     match tpacket::drop_received(interface) {
-        // Held to the end, because the network stack would get the frames that arrive between two openings.
-        Ok(_dropped) => compare(interface, options, rings, lost),
+        Ok(dropping) => compare(interface, options, rings, dropping, before.lost),
         Err(e) => {
             rings.refusals.push(format!("af-packet: {e}"));
-            only(rings)
+            Ok(only(rings))
         }
     }
 }
 
-/// Lets the open AF_XDP rings and then AF_PACKET receive, and opens the better one.
+const STRIPS_TAGS: &str =
+    "the NIC keeps taking VLAN tags out of the frames, and only AF_PACKET puts them back";
+
+/// Every mode of XDP, the generic one too, gets a frame without the tag that the NIC has taken out.
+fn strips_vlan_tags(interface: &MirrorInterface) -> bool {
+    let features = Ethtool::open().and_then(|tool| tool.features(&interface.0));
+    features.is_ok_and(|all| {
+        all.iter()
+            .any(|f| f.on && VLAN_STRIPPING.contains(&f.name.as_str()))
+    })
+}
+
+/// Whether attaching the XDP program has reset the link, or may have done so unseen.
+fn may_reset_link(mode: CaptureMode, unattached: &LinkFacts, attached: &LinkFacts) -> bool {
+    let is_hardware = unattached.kind.is_none();
+    if unattached.has_carrier() {
+        is_hardware && unattached.carrier_changes != attached.carrier_changes
+    } else {
+        is_hardware && mode != CaptureMode::Generic
+    }
+}
+
+/// Opens AF_XDP because the user asks for it.
+fn open_af_xdp(interface: &MirrorInterface, options: &RingOptions) -> Result<OpenRings, OpenError> {
+    let mut opened = xdp::open(interface, options);
+    let turned_off = "af-packet: turned off by --backend";
+    match &mut opened {
+        Ok(rings) if strips_vlan_tags(interface) => rings
+            .refusals
+            .push(format!("{turned_off}, although {STRIPS_TAGS}")),
+        Err(OpenError::NoMode { refusals, .. }) => refusals.push(turned_off.into()),
+        _ => {}
+    }
+    opened
+}
+
+/// Opens AF_PACKET. `refusals` says why it is not AF_XDP.
+fn open_af_packet(
+    interface: &MirrorInterface,
+    options: &RingOptions,
+    mut refusals: Vec<String>,
+) -> Result<OpenRings, OpenError> {
+    let opened = tpacket::drop_received(interface).and_then(|dropping| {
+        let mut rings = tpacket::open_mirror(interface, options)?;
+        rings.guard.extend(dropping);
+        Ok(rings)
+    });
+    match opened {
+        Ok(rings) => {
+            let busy_poll = options
+                .busy_poll_us
+                .map(|_| "busy-poll: not used, because it needs AF_XDP".into());
+            refusals.extend(busy_poll);
+            Ok(OpenRings { refusals, ..rings })
+        }
+        Err(e) if options.backend.is_some() || matches!(e, OpenError::NoMemory { .. }) => Err(e),
+        Err(e) => {
+            refusals.push(format!("af-packet: {e}"));
+            let interface = interface.0.to_string();
+            Err(OpenError::NoMode { interface, refusals })
+        }
+    }
+}
+
+/// Lets the open AF_XDP rings and then AF_PACKET receive, and opens the better one. `dropping` keeps the frames that arrive
+/// between two openings from the network stack.
 fn compare(
     interface: &MirrorInterface,
     options: &RingOptions,
     mut first: OpenRings,
+    dropping: Guard,
     lost: Option<CaptureMode>,
 ) -> Result<OpenMirror, OpenError> {
     let at = |e| OpenError::at(interface.0.as_str(), "compare AF_XDP with AF_PACKET", e);
@@ -136,10 +236,11 @@ fn compare(
             refusals.push(format!(
                 "{mode}: {before}received {xdp} packets/s, af-packet {af_packet}"
             ));
-            let rings = OpenRings {
+            let mut rings = OpenRings {
                 refusals,
                 ..open_packet()?
             };
+            rings.guard.extend(dropping);
             return chosen(rings, true);
         }
         Ok(af_packet) => format!("received {af_packet} packets/s, {mode} {xdp}"),
@@ -192,6 +293,28 @@ fn per_second(frames: u64, since: Instant) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_nic_whose_carrier_fell_or_was_absent_counts_as_resetting() {
+        use CaptureMode::{Copy, Generic};
+        let link = |kind: Option<&str>, has_carrier: bool, changes| LinkFacts {
+            kind: kind.map(Into::into),
+            flags: u32::from(has_carrier) << 16,
+            carrier_changes: Some(changes),
+            ..LinkFacts::default()
+        };
+        for (mode, kind, had_carrier, changes, resets) in [
+            (Copy, None, true, 0, false),
+            (Copy, None, true, 1, true),
+            (Copy, None, true, 2, true),
+            (Copy, None, false, 0, true),
+            (Generic, None, false, 1, false),
+            (Copy, Some("veth"), false, 1, false),
+        ] {
+            let found = may_reset_link(mode, &link(kind, had_carrier, 0), &link(kind, true, changes));
+            assert_eq!(found, resets, "{mode:?} {kind:?} {had_carrier} {changes}");
+        }
+    }
 
     #[test]
     fn the_mode_that_receives_more_wins_and_losses_decide_a_tie() {

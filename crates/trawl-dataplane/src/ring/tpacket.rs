@@ -4,6 +4,7 @@
 //! received copy is taken. A VLAN tag that the kernel moved into metadata is put back into the frame.
 
 mod block;
+pub(crate) mod drop_filter;
 pub(crate) mod frame_drop;
 mod queue;
 
@@ -22,6 +23,7 @@ use crate::sys::interface_state;
 use crate::sys::nic_losses::NicLosses;
 use crate::sys::packet_socket::{bind, enter_promiscuous_mode};
 use crate::sys::socket_option::{get_option, set_option};
+use drop_filter::DropFilter;
 use queue::PacketQueue;
 
 const PACKET_IGNORE_OUTGOING: i32 = 23;
@@ -97,35 +99,30 @@ fn mirror_options(link: Link, options: &RingOptions) -> RingOptions {
     }
 }
 
-/// Opens the ring on a mirror interface: receives no sent frames, and keeps the received ones from the network stack.
+/// Opens the ring on a mirror interface: receives no sent frames. Call [`drop_received`] before.
 pub(super) fn open_mirror(
     interface: &MirrorInterface,
     options: &RingOptions,
 ) -> Result<OpenRings, OpenError> {
-    let name = &interface.0;
     let link = find_mirror_link(interface)?;
-    let drop = drop_received(interface)?;
-    let options = mirror_options(link, options);
     let selection = FrameSelection {
         promiscuous: true,
         is_mirror: true,
     };
-    let mut opened = open_queues(name, link, selection, &options)?;
-    opened.guard.add(drop);
-    Ok(opened)
+    open_queues(&interface.0, link, selection, &mirror_options(link, options))
 }
 
-/// Keeps the frames of a mirror interface from the network stack for as long as the result is open (Linux 6.6).
-pub(super) fn drop_received(interface: &MirrorInterface) -> Result<OwnedFd, OpenError> {
-    let name = &interface.0;
-    let dropped = frame_drop::drop_received(find_link(name)?.index);
-    dropped.map_err(|e| {
-        OpenError::at(
-            name.as_str(),
-            "keep frames from the network stack (needs Linux 6.6)",
-            e,
-        )
-    })
+/// Keeps the frames of a mirror interface from the network stack until the result is dropped.
+pub(super) fn drop_received(interface: &MirrorInterface) -> Result<Guard, OpenError> {
+    let index = find_mirror_link(interface)?.index;
+    if let Ok(link) = frame_drop::drop_received(index) {
+        return Ok(Guard::of([link]));
+    }
+    let filter = DropFilter::add(index).map_err(|source| OpenError::NoDropFilter {
+        interface: interface.0.to_string(),
+        source,
+    })?;
+    Ok(Guard::of_filter(filter))
 }
 
 /// Which frames a ring receives, beside those for this machine.

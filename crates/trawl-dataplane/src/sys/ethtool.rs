@@ -27,6 +27,9 @@ const NAME: usize = 32;
 /// Limit for allocations by lengths that the kernel returns; more than any kernel has.
 const MAX_LENGTH: u32 = 4096;
 
+/// The features with which a NIC takes VLAN tags out of the frames.
+pub(crate) const VLAN_STRIPPING: [&str; 2] = ["rx-vlan-hw-parse", "rx-vlan-stag-hw-parse"];
+
 /// A socket for ethtool requests.
 #[derive(Debug)]
 pub(crate) struct Ethtool(OwnedFd);

@@ -5,6 +5,7 @@ mod both;
 mod feed;
 mod feed_isolation;
 mod feed_offload;
+mod mirror;
 mod nic;
 mod packet;
 mod support;

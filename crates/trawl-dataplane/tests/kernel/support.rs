@@ -113,7 +113,7 @@ fn new_history(options: &RingOptions) -> History {
     History::new(&NEAR.parse().unwrap(), options).unwrap()
 }
 
-fn with_history(rings: OpenRings, options: &RingOptions) -> Opened {
+pub fn with_history(rings: OpenRings, options: &RingOptions) -> Opened {
     let history = new_history(options);
     let queues = rings.queues.into_iter().map(|ring| Queue {
         history: history.add_queue(ring.opened_ns()).unwrap(),

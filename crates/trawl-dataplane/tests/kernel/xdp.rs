@@ -112,8 +112,8 @@ fn falls_back_to_generic_mode_and_explains_each_refusal() {
     let mut opened = try_mirror("bridge0", &history(0)).unwrap();
     assert_eq!(opened.mode, CaptureMode::Generic);
     assert_eq!(opened.refusals.len(), 2, "{:?}", opened.refusals);
-    assert!(opened.refusals[0].starts_with("zero-copy: cannot "));
-    assert!(opened.refusals[1].starts_with("copy: cannot "));
+    assert!(opened.refusals[0].starts_with("zero-copy: "));
+    assert!(opened.refusals[1].starts_with("copy: "));
     let queue = &mut opened.queues[0];
     let far = far_sender();
     let before = clock::realtime_ns();

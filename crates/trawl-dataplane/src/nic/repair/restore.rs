@@ -4,14 +4,15 @@ use std::path::Path;
 
 use super::former_settings::{FormerSettings, leftovers};
 use super::{Access, change};
+use crate::ring::tpacket::drop_filter;
 use crate::sys::deferred_interrupts::{self, InterruptSettings};
 use crate::sys::netlink::rtnetlink;
 
-/// Restores the NIC settings that killed processes have left changed, of the interface with this index or of all. Returns
-/// what was restored, and what could not be.
+/// Restores the NIC settings that killed processes have left changed and removes their tc filters, on the interface with this
+/// index or on all. Returns what was restored, and what could not be.
 #[must_use]
 pub fn restore_leftovers(directory: &Path, index: Option<u32>) -> Vec<String> {
-    let mut messages = vec![];
+    let mut messages = drop_filter::remove_leftovers(index);
     for (file, former) in leftovers(directory, index, &mut messages) {
         let (name, index) = (&former.interface, former.index);
         let access = Access::open(|netlink| rtnetlink::by_index(netlink, index));

@@ -7,13 +7,14 @@ use std::num::NonZeroU32;
 use std::os::fd::{AsRawFd, BorrowedFd};
 use std::ptr::NonNull;
 
-use rustix::net::RecvFlags;
+use rustix::net::xdp::{SocketAddrXdp, SocketAddrXdpFlags};
+use rustix::net::{AddressFamily, RecvFlags, SocketFlags, SocketType, socket_with};
 use trawl_control::CaptureMode;
 use xsk_rs::config::{BindFlags, FrameSize, Interface, LibxdpFlags, QueueSize, SocketConfig, UmemConfig};
 use xsk_rs::{CompQueue, FillQueue, FrameDesc, RxQueue, Socket, TxQueue, Umem};
 
 use super::program::Hook;
-use super::umem_layout::{HEADROOM, KERNEL_HEADROOM, UmemLayout};
+use super::umem_layout::{KERNEL_HEADROOM, UmemLayout};
 use super::umem_region::UmemRegion;
 use crate::ring::RingOptions;
 use crate::ring::memory_budget::{self, ChargedTo};
@@ -70,7 +71,7 @@ impl RegisteredUmem {
     fn map(layout: &UmemLayout, huge: bool) -> io::Result<Self> {
         let config = UmemConfig::builder()
             .frame_size(FrameSize::new(layout.bytes as u32).map_err(|e| other(&e))?)
-            .frame_headroom(HEADROOM as u32)
+            .frame_headroom(0)
             .fill_queue_size(size(layout.fill_entries())?)
             .comp_queue_size(size(64)?)
             .build()
@@ -81,7 +82,7 @@ impl RegisteredUmem {
         let mut first = unsafe { umem.data_mut(&mut buffers[0]) };
         let data = NonNull::from(first.contents_mut()).cast::<u8>();
         // SAFETY: the data of the first buffer begins at this offset in the mapping.
-        let base = unsafe { data.sub(KERNEL_HEADROOM + HEADROOM) };
+        let base = unsafe { data.sub(KERNEL_HEADROOM) };
         // SAFETY: the mapping has this length, and every user of the region keeps `umem` alive.
         let region = unsafe { UmemRegion::new(base, layout.buffers * layout.bytes) };
         Ok(Self {
@@ -180,6 +181,14 @@ pub(super) fn wake_kernel(fd: BorrowedFd<'_>) {
 /// Whether the socket still has its interface.
 pub(super) fn is_bound(fd: BorrowedFd<'_>) -> bool {
     rustix::net::recv(fd, &mut [0u8; 0], RecvFlags::DONTWAIT) != Err(rustix::io::Errno::NXIO)
+}
+
+/// Whether the kernel refuses sockets for frames of several buffers, as before Linux 6.6. Asks the kernel, because vendors
+/// backport: it checks the flags before it looks for the interface, and none has the index 0.
+pub(crate) fn lacks_multi_buffer_sockets() -> bool {
+    let address = SocketAddrXdp::new(SocketAddrXdpFlags::XDP_USE_SG, 0, 0);
+    socket_with(AddressFamily::XDP, SocketType::RAW, SocketFlags::CLOEXEC, None)
+        .is_ok_and(|socket| rustix::net::bind(socket, &address) == Err(rustix::io::Errno::INVAL))
 }
 
 /// Pads an interface name: xsk-rs copies `IFNAMSIZ` bytes, however short the name is.

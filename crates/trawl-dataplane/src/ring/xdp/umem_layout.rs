@@ -7,11 +7,9 @@ use trawl_control::CaptureMode;
 use super::program::STAMP_BYTES;
 use crate::sys::available_memory::HUGE_PAGE;
 
-/// Headroom that the kernel reserves in each buffer (`XDP_PACKET_HEADROOM`).
+/// Headroom that the kernel reserves in each buffer (`XDP_PACKET_HEADROOM`), into which the stamp is written. We add none:
+/// i40e and ice round the rest of a buffer up to a multiple of [`UNIT`], and would let the NIC write past its end.
 pub(super) const KERNEL_HEADROOM: usize = 256;
-/// Additional headroom, so that the stamp and the beginning of a frame share a cache line, whether the driver copies
-/// the frame with its stamp or the stamp is written before a frame in place.
-pub(super) const HEADROOM: usize = STAMP_BYTES;
 /// Ethernet header and two VLAN tags.
 const LINK_BYTES: usize = 14 + 8;
 /// Larger frames do not fit into a page together with the driver's own data. veth, for one, then refuses a program
@@ -30,6 +28,8 @@ const SHARED_BYTES: usize = 32 << 20;
 const WANTED_BUFFERS: usize = 1024;
 /// Buffers below which a queue loses frames at any rate. More than 64 queues may take more memory for it.
 const MIN_BUFFERS: usize = 256;
+/// Limit of the memory that the queues of an interface take to fill the rings of the NIC.
+const MAX_ZERO_COPY_BYTES: usize = 256 << 20;
 /// Maximum number of buffers received per call.
 const MAX_BATCH: usize = 512;
 /// A longer sleep saves little more, and delays feeds.
@@ -37,7 +37,7 @@ const MAX_BATCH_DELAY: Duration = Duration::from_millis(1);
 
 /// The layout of one queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct UmemLayout {
+pub(crate) struct UmemLayout {
     /// Bytes per buffer: 2048 or 4096.
     pub bytes: usize,
     /// Whether a frame can need several buffers.
@@ -53,7 +53,7 @@ impl UmemLayout {
     pub fn new(mtu: u32, driver: &str, queues: u32) -> Self {
         let frame = mtu as usize + LINK_BYTES;
         let unit = if KIB_DRIVERS.contains(&driver) { KIB } else { UNIT };
-        let room = |bytes| (bytes - STAMP_BYTES - HEADROOM - KERNEL_HEADROOM) / unit * unit;
+        let room = |bytes| (bytes - STAMP_BYTES - KERNEL_HEADROOM) / unit * unit;
         let bytes = if frame <= room(2048) { 2048 } else { 4096 };
         let share = SHARED_BYTES / bytes / queues.max(1) as usize;
         let buffers = power_of_two_up_to(share.max(WANTED_BUFFERS.min(2 * share)).max(MIN_BUFFERS));
@@ -63,6 +63,34 @@ impl UmemLayout {
             buffers,
             batch: MAX_BATCH.min(buffers / 4),
         }
+    }
+
+    /// Adds the buffers that NIC rings of so many descriptors need in zero-copy mode, as far as the limit allows and the
+    /// larger layout `fits` into the memory.
+    pub fn for_nic_ring(mut self, descriptors: u32, queues: u32, fits: impl Fn(&Self) -> bool) -> Self {
+        while self.largest_nic_ring() < descriptors {
+            let larger = self.with_buffers(2 * self.buffers);
+            if larger.byte_length() * u64::from(queues) > MAX_ZERO_COPY_BYTES as u64 || !fits(&larger) {
+                break;
+            }
+            self = larger;
+        }
+        self
+    }
+
+    /// The same layout with so many buffers.
+    pub fn with_buffers(self, buffers: usize) -> Self {
+        Self {
+            buffers,
+            batch: MAX_BATCH.min(buffers / 4),
+            ..self
+        }
+    }
+
+    /// Descriptors of the largest NIC ring that stays filled in zero-copy mode: one half of the buffers is in that ring while
+    /// the other waits for the receive thread.
+    pub fn largest_nic_ring(&self) -> u32 {
+        (self.buffers / 2) as u32
     }
 
     /// Entries of the fill ring: twice the buffers. The kernel publishes received frames before it frees the fill
@@ -121,6 +149,40 @@ mod tests {
             assert!(!UmemLayout::new(3050, driver, 1).multi_buffer, "{driver}");
             assert!(UmemLayout::new(3051, driver, 1).multi_buffer, "{driver}");
         }
+    }
+
+    #[test]
+    fn a_driver_that_rounds_up_stays_inside_its_buffer() {
+        for mtu in [1500, 3000] {
+            let room = UmemLayout::new(mtu, "ice", 1).bytes - KERNEL_HEADROOM;
+            assert_eq!(room.next_multiple_of(UNIT), room);
+        }
+    }
+
+    #[test]
+    fn zero_copy_queues_get_twice_the_ring_of_the_nic() {
+        for (driver, queues, ring, buffers) in [
+            ("ice", 1, 2048, 16_384),
+            ("ice", 32, 2048, 4096),
+            ("ice", 8, 8160, 16_384),
+            ("ixgbe", 40, 512, 1024),
+            ("mlx5_core", 63, 1024, 2048),
+            ("", 64, 0, 512),
+        ] {
+            let layout = UmemLayout::new(1500, driver, queues).for_nic_ring(ring, queues, |_| true);
+            assert_eq!(layout.buffers, buffers, "{driver} {queues} {ring}");
+        }
+    }
+
+    #[test]
+    fn buffers_for_the_nic_stay_within_the_limit_and_the_memory() {
+        let ice = UmemLayout::new(1500, "ice", 96);
+        assert_eq!(ice.for_nic_ring(u32::MAX, 96, |_| true).buffers, 1024);
+        assert_eq!(
+            ice.for_nic_ring(2048, 96, |larger| larger.buffers <= 512).buffers,
+            512
+        );
+        assert_eq!(ice.for_nic_ring(2048, 96, |_| false), ice);
     }
 
     #[test]
