@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use serde::Serialize;
-use trawl_control::{AttachmentStatus, DiskHistoryStatus, HistoryStatus, NicState, QueueStatus};
+use trawl_control::{AttachmentStatus, DiskHistoryStatus, HistoryStatus, QueueStatus};
 
 use crate::quantity::{format_bit_rate, format_bytes, format_seconds};
 use crate::{check, interfaces};
@@ -150,6 +150,11 @@ fn write_row(text: &mut String, row: &Row) {
         format_bytes(s.counters.bytes),
         row.lost()
     );
+    let kinds = s.counters.nic_losses.named();
+    if kinds.iter().any(|(_, frames)| frames.is_some()) {
+        let kinds = kinds.map(|(kind, frames)| format!("{kind} {}", measured(frames)));
+        let _ = writeln!(text, "  in NIC    lost: {}", kinds.join(", "));
+    }
     let _ = writeln!(text, "  history   {}", row.history());
     if let Some(history) = &s.history {
         write_memory(text, history);
@@ -196,7 +201,7 @@ fn write_row(text: &mut String, row: &Row) {
     for refusal in &s.mode_refusals {
         let _ = writeln!(text, "  mode      {refusal}");
     }
-    for verdict in s.nic.iter().filter(|v| v.state == NicState::Wrong) {
+    for verdict in s.nic.iter().filter(|v| v.needs_attention()) {
         let found = check::found_value(verdict);
         let _ = writeln!(
             text,
@@ -254,7 +259,7 @@ fn time_of_day(time_ns: u64) -> String {
 #[cfg(test)]
 mod tests {
     use trawl_control::{
-        CaptureMode, Counters, InterfaceSpec, NicVerdict, Source, TapIdentity, TrafficSample,
+        CaptureMode, Counters, InterfaceSpec, NicState, NicVerdict, Source, TapIdentity, TrafficSample,
     };
 
     use super::*;
@@ -283,7 +288,7 @@ mod tests {
                 packets: 5000,
                 bytes: 1 << 20,
                 dropped_ring: Some(7),
-                dropped_nic: None,
+                ..Counters::default()
             },
             active_captures: 0,
             problem: None,
@@ -340,6 +345,22 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("counting"), "{text}");
+    }
+
+    #[test]
+    fn screen_shows_nic_losses_by_kind_and_why_they_are_unmeasured() {
+        let mut status = status();
+        status.counters.nic_losses.full_ring = Some(5);
+        status.nic = vec![NicVerdict {
+            item: NicVerdict::LOSSES.into(),
+            found: None,
+            wanted: None,
+            state: NicState::Unknown,
+            consequence: "the reason".into(),
+        }];
+        let text = screen(&[Row::new(NOW, &status, None)]);
+        assert!(text.contains("lost: full ring 5, oversize -, CRC -"), "{text}");
+        assert!(text.contains("losses not known: the reason"), "{text}");
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! node interface. A setting that cannot be read is reported as unknown with the reason, never as good.
 
 mod facts;
+mod losses;
 mod mirror_conflict;
 mod probe;
 mod repair;
@@ -15,6 +16,8 @@ use trawl_control::NicVerdict;
 
 use crate::interface::{InterfaceName, MirrorInterface};
 
+pub use crate::sys::nic_losses::MAX_LOSS_LAG;
+pub use losses::{loss_lag, loss_verdict};
 pub use repair::{Repairs, delay_interrupts, restore_leftovers};
 
 /// What an interface is used for.
@@ -30,7 +33,9 @@ pub enum Purpose {
 /// Checks an interface without changing it. Returns one verdict per item, always all items in the same order.
 #[must_use]
 pub fn check(name: &InterfaceName, purpose: Purpose) -> Vec<NicVerdict> {
-    verdicts::all(&probe::read(name), purpose, &[])
+    let mut all = verdicts::all(&probe::read(name), purpose, &[]);
+    all.push(loss_verdict(name, purpose));
+    all
 }
 
 /// Repairs what can be repaired of a mirror interface. Call it before the interface is opened, and [`Repairs::check`]

@@ -6,6 +6,7 @@ pub mod carrier;
 pub(crate) mod deferred_interrupts;
 pub mod device;
 pub(crate) mod ethtool;
+pub mod ethtool_statistics;
 pub mod interface_state;
 mod ioctl;
 pub(crate) mod name_lock;

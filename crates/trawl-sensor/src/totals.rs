@@ -102,10 +102,12 @@ fn add(a: Totals, b: Totals) -> Totals {
 }
 
 fn totals(c: &Counters) -> Totals {
-    let drops = match (c.dropped_ring, c.dropped_nic) {
-        (None, None) => None,
-        (ring, nic) => Some(ring.unwrap_or(0).saturating_add(nic.unwrap_or(0))),
-    };
+    // With an unmeasured part the sum is a lower bound, and 0 would claim that nothing was lost.
+    let lost = c
+        .dropped_ring
+        .unwrap_or(0)
+        .saturating_add(c.dropped_nic.unwrap_or(0));
+    let drops = (lost > 0 || c.dropped_ring.and(c.dropped_nic).is_some()).then_some(lost);
     Totals {
         packets: c.packets,
         bytes: Some(c.bytes),
@@ -129,7 +131,8 @@ mod tests {
             packets,
             bytes: packets * 100,
             dropped_ring,
-            dropped_nic: None,
+            dropped_nic: dropped_ring.map(|_| 0),
+            ..Counters::default()
         }
     }
 
@@ -163,6 +166,17 @@ mod tests {
         let mut running = RunningTotals::default();
         assert_eq!(running.observe(epoch(1), &counters(10, None)).drops, None);
         assert_eq!(running.observe(epoch(1), &counters(10, Some(0))).drops, Some(0));
+    }
+
+    #[test]
+    fn an_unmeasured_nic_never_gives_zero_drops() {
+        for (ring, drops) in [(0, None), (3, Some(3))] {
+            let counters = Counters {
+                dropped_ring: Some(ring),
+                ..Counters::default()
+            };
+            assert_eq!(totals(&counters).drops, drops);
+        }
     }
 
     #[test]

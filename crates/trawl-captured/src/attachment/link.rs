@@ -102,7 +102,11 @@ impl Link {
     /// Checks the NIC settings again. Blocks.
     pub fn check_nic(&self, engine: &Engine) {
         let verdicts = match self.repairs.lock().as_ref() {
-            Some(repairs) => repairs.check(self.mode, engine.tagged_frames_of(self.queues.clone())),
+            Some(repairs) => {
+                let mut verdicts = repairs.check(self.mode, engine.tagged_frames_of(self.queues.clone()));
+                verdicts.push(nic::loss_verdict(&self.name, Purpose::Mirror));
+                verdicts
+            }
             None if self.opened.is_mirror => nic::check(&self.name, Purpose::Mirror),
             None => nic::check(&self.name, Purpose::Node),
         };

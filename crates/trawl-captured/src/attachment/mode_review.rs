@@ -44,8 +44,10 @@ impl ModeReview {
     }
 }
 
+/// Without the frames that no receive mode would get.
 fn lost(counters: &Counters) -> u64 {
-    counters.dropped_ring.unwrap_or(0) + counters.dropped_nic.unwrap_or(0)
+    let invalid = counters.nic_losses.oversize.unwrap_or(0) + counters.nic_losses.crc.unwrap_or(0);
+    counters.dropped_ring.unwrap_or(0) + counters.dropped_nic.unwrap_or(0).saturating_sub(invalid)
 }
 
 #[cfg(test)]
@@ -77,6 +79,16 @@ mod tests {
         assert!(comparisons(|_| 0).is_empty());
         assert!(comparisons(|_| 100).is_empty());
         assert!(comparisons(|second| if second % 10 < 4 { 50_000 } else { 0 }).is_empty());
+    }
+
+    #[test]
+    fn oversize_and_damaged_frames_are_no_reason_to_compare() {
+        let mut counters = Counters {
+            dropped_nic: Some(30),
+            ..Counters::default()
+        };
+        (counters.nic_losses.oversize, counters.nic_losses.crc) = (Some(20), Some(3));
+        assert_eq!(lost(&counters), 7);
     }
 
     #[test]

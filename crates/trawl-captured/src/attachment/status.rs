@@ -1,6 +1,6 @@
 //! The status of an attachment, from those of its interfaces.
 
-use trawl_control::{AttachmentStatus, Counters, InterfaceStatus, NicVerdict, QueueStatus};
+use trawl_control::{AttachmentStatus, Counters, InterfaceStatus, NicLossKinds, NicVerdict, QueueStatus};
 use trawl_dataplane::clock;
 
 use super::Attachment;
@@ -82,5 +82,9 @@ fn sum(interfaces: &[InterfaceStatus]) -> Counters {
         bytes: each().map(|c| c.bytes).sum(),
         dropped_ring: each().map(|c| c.dropped_ring).sum(),
         dropped_nic: each().map(|c| c.dropped_nic).sum(),
+        nic_losses: each()
+            .map(|c| c.nic_losses)
+            .reduce(NicLossKinds::plus)
+            .unwrap_or_default(),
     }
 }

@@ -4,7 +4,7 @@ use std::io::{IsTerminal, stderr};
 use std::time::{Duration, Instant};
 
 use tokio::time::{Interval, interval};
-use trawl_control::{AttachmentStatus, Ended, NicState, StopReason};
+use trawl_control::{AttachmentStatus, Ended, StopReason};
 
 use super::Outcome;
 use crate::cli::RecordArgs;
@@ -32,7 +32,7 @@ pub(crate) fn print_notes(status: &AttachmentStatus) {
     {
         message!("note: history on disk: {problem}");
     }
-    for verdict in status.nic.iter().filter(|v| v.state == NicState::Wrong) {
+    for verdict in status.nic.iter().filter(|v| v.needs_attention()) {
         message!("note: {}", verdict.consequence);
     }
 }

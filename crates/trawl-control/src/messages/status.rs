@@ -267,7 +267,7 @@ pub struct TrafficSample {
 #[serde(rename_all = "camelCase")]
 pub struct NicVerdict {
     /// The setting: driver, queues, sockets, rss, gro, lro, rxVlan, vlanFilter, segmentation, mtu, promiscuity, link, speed, ring,
-    /// pause, clock, xdp.
+    /// pause, clock, xdp, losses.
     pub item: String,
     /// Its value; absent when it could not be read.
     pub found: Option<String>,
@@ -276,6 +276,17 @@ pub struct NicVerdict {
     pub state: NicState,
     /// What the value does to captures, or why it was not repaired, in one sentence.
     pub consequence: String,
+}
+
+impl NicVerdict {
+    /// The item that says whether the losses of the NIC are measured.
+    pub const LOSSES: &str = "losses";
+
+    /// Whether users must be told without asking: a wrong setting, or losses that are not measured.
+    #[must_use]
+    pub fn needs_attention(&self) -> bool {
+        self.state == NicState::Wrong || (self.state == NicState::Unknown && self.item == Self::LOSSES)
+    }
 }
 
 /// The state of a checked setting.
@@ -301,6 +312,44 @@ pub struct Counters {
     pub bytes: u64,
     /// Lost before user space because the ring was full, had no free buffer, or was not open.
     pub dropped_ring: Option<u64>,
-    /// Lost in the NIC or driver.
+    /// Lost in the NIC or driver, for any cause that it counts. Not measured unless it counts a full ring.
     pub dropped_nic: Option<u64>,
+    /// The parts of `dropped_nic` whose cause is known. Older daemons measure none of them.
+    #[serde(default)]
+    pub nic_losses: NicLossKinds,
+}
+
+/// Frames lost in a NIC, by cause. `None` means that the driver has no counter for that cause alone.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NicLossKinds {
+    /// The NIC's ring, or the buffer of its port, had no room.
+    pub full_ring: Option<u64>,
+    /// They were too long. Some drivers include those that were too short.
+    pub oversize: Option<u64>,
+    /// Their checksum was wrong.
+    pub crc: Option<u64>,
+}
+
+impl NicLossKinds {
+    /// The sum. A kind that one of the two does not measure is not measured.
+    #[must_use]
+    pub fn plus(self, other: Self) -> Self {
+        let sum = |a: Option<u64>, b: Option<u64>| Some(a?.saturating_add(b?));
+        Self {
+            full_ring: sum(self.full_ring, other.full_ring),
+            oversize: sum(self.oversize, other.oversize),
+            crc: sum(self.crc, other.crc),
+        }
+    }
+
+    /// Each kind with its name for people.
+    #[must_use]
+    pub fn named(self) -> [(&'static str, Option<u64>); 3] {
+        [
+            ("full ring", self.full_ring),
+            ("oversize", self.oversize),
+            ("CRC", self.crc),
+        ]
+    }
 }

@@ -1,8 +1,11 @@
 //! Samples of the loss counters over time, from which a capture gets the losses within its window.
 
+mod pending;
+
 use std::collections::VecDeque;
 
 use crate::ring::queue::Losses;
+pub(crate) use pending::PendingSummary;
 
 /// Maximum number of samples, and minimum nanoseconds from one to the next but one. Together they cover five minutes in
 /// which the counters never stand still, however often captures end.
@@ -11,60 +14,110 @@ const SPACING_NS: u64 = 150_000_000;
 
 /// Loss totals of a queue, each with the time of reading in nanoseconds since the epoch.
 #[derive(Debug)]
-pub(crate) struct LossSamples(VecDeque<(u64, Losses)>);
+pub(crate) struct LossSamples {
+    samples: VecDeque<(u64, Losses)>,
+    /// Captures that wait for a later sample.
+    pending: Vec<PendingSummary>,
+}
 
 impl LossSamples {
     pub fn new(at_ns: u64, losses: Losses) -> Self {
-        Self([(at_ns, losses)].into())
+        Self {
+            samples: [(at_ns, losses)].into(),
+            pending: Vec::new(),
+        }
     }
 
     pub fn add(&mut self, at_ns: u64, losses: Losses) {
-        let last_but_one = self.0.len().checked_sub(2).and_then(|i| self.0.get(i));
-        let is_same = |other: &Losses| (other.ring, other.nic) == (losses.ring, losses.nic);
+        let last_but_one = self
+            .samples
+            .len()
+            .checked_sub(2)
+            .and_then(|i| self.samples.get(i));
+        let is_same = |other: &Losses| counts(other) == counts(&losses);
         let stands_still = |then| is_same(then) && is_same(&self.now());
         if last_but_one.is_some_and(|(at, then)| at_ns.saturating_sub(*at) < SPACING_NS || stands_still(then))
         {
-            self.0.pop_back();
-        } else if self.0.len() == MOST {
+            self.samples.pop_back();
+        } else if self.samples.len() == MOST {
             // The first one stays, so that a window that begins before the others is not taken for one without losses.
-            self.0.remove(1);
+            self.samples.remove(1);
         }
-        self.0.push_back((at_ns, losses));
+        self.samples.push_back((at_ns, losses));
     }
 
     /// The latest totals.
     pub fn now(&self) -> Losses {
-        self.0.back().map_or_else(Losses::default, |(_, l)| *l)
+        self.samples.back().map_or_else(Losses::default, |(_, l)| *l)
     }
 
     /// The totals at this time, or of the last sample before it.
     pub fn before(&self, ns: u64) -> Losses {
-        let later = self.0.partition_point(|(at, _)| *at <= ns);
-        self.0
+        let later = self.samples.partition_point(|(at, _)| *at <= ns);
+        self.samples
             .get(later.saturating_sub(1))
             .map(|(_, l)| *l)
             .unwrap_or_default()
     }
 
-    /// Losses from `start_ns` to `end_ns`, each rounded outwards to the next sample.
+    /// The first sample that has all that the NIC lost until this time.
+    fn nic_after(&self, ns: u64) -> Option<Losses> {
+        // A window can end with the stamp of a frame, which may be a little ahead of the clock.
+        let first = self.samples.partition_point(|(at, _)| *at < ns);
+        let mut later = self.samples.range(first.min(self.samples.len() - 1)..);
+        let found = later.find(|(at, losses)| losses.nic_counted_until_ns(*at) >= ns.min(*at));
+        found.map(|(_, losses)| *losses)
+    }
+
+    /// Losses from `start_ns` to `end_ns`, each rounded outwards to the next sample. Those of the NIC are not known until
+    /// its counters have been refreshed.
     pub fn between(&self, start_ns: u64, end_ns: u64) -> Losses {
-        let after = self.0.partition_point(|(at, _)| *at < end_ns);
+        let after = self.samples.partition_point(|(at, _)| *at < end_ns);
         let then = self.before(start_ns);
-        let until = self.0.get(after).map_or_else(|| self.now(), |(_, l)| *l);
+        let until = self.samples.get(after).map_or_else(|| self.now(), |(_, l)| *l);
         // A counter that decreased or was missing gives no difference.
         let since = |now: Option<u64>, then: Option<u64>| now?.checked_sub(then?);
         Losses {
             ring: since(until.ring, then.ring),
-            nic: since(until.nic, then.nic),
+            nic: self.nic_after(end_ns).and_then(|until| until.nic_since(&then)),
+            nic_reading: until.nic_reading,
             offered: since(until.offered, then.offered),
             tagged: since(until.tagged, then.tagged),
         }
     }
+
+    /// Keeps a summary for [`Self::send_final`].
+    pub fn defer(&mut self, summary: PendingSummary) {
+        self.pending.push(summary);
+    }
+
+    /// Sends the summaries that need not wait for the NIC any more.
+    pub fn send_final(&mut self, now_ns: u64) {
+        for summary in std::mem::take(&mut self.pending) {
+            if summary.must_wait(self, now_ns) {
+                self.pending.push(summary);
+            } else {
+                summary.send(self);
+            }
+        }
+    }
+
+    /// Sends all summaries, those that still wait without the losses of the NIC.
+    pub fn send_all(&mut self) {
+        self.send_final(u64::MAX);
+    }
+}
+
+/// What must differ for a sample to say something new.
+fn counts(losses: &Losses) -> impl PartialEq + use<> {
+    let interruptions = losses.nic_reading.map(|reading| reading.interruptions);
+    (losses.ring, losses.nic, interruptions)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ring::queue::NicReading;
 
     fn ring(lost: u64) -> Losses {
         Losses {
@@ -116,6 +169,39 @@ mod tests {
         assert_eq!(lost(&samples, 20, 30), None);
         assert_eq!(lost(&samples, 30, 40), None);
         assert_eq!(lost(&samples, 20, 40), Some(6));
+    }
+
+    fn nic(lost: u64, age_seconds: u64, interruptions: u32) -> Losses {
+        Losses::of_nic(Some(NicReading {
+            total: Some(lost),
+            age_ns: age_seconds * SECOND,
+            interruptions,
+            ..NicReading::default()
+        }))
+    }
+
+    #[test]
+    fn a_window_gets_the_nic_losses_that_show_after_its_end() {
+        let mut samples = samples(&[(10, nic(5, 2, 0)), (20, nic(6, 2, 0)), (21, nic(7, 2, 0))]);
+        assert_eq!(samples.between(10 * SECOND, 20 * SECOND).nic, None);
+        samples.add(22 * SECOND, nic(50, 2, 0));
+        samples.add(23 * SECOND, nic(90, 2, 0));
+        assert_eq!(samples.between(10 * SECOND, 20 * SECOND).nic, Some(45));
+    }
+
+    #[test]
+    fn a_window_with_a_restarted_nic_counter_is_not_measured() {
+        let samples = samples(&[
+            (10, nic(5, 0, 0)),
+            (20, nic(5, 0, 0)),
+            (30, nic(5, 0, 1)),
+            (40, nic(5, 0, 1)),
+        ]);
+        let lost = |from, to| samples.between(from * SECOND, to * SECOND).nic;
+        assert_eq!(
+            [lost(10, 20), lost(10, 40), lost(30, 40)],
+            [Some(0), None, Some(0)]
+        );
     }
 
     #[test]

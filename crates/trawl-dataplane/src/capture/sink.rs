@@ -6,6 +6,7 @@ use std::sync::mpsc::Sender;
 use trawl_control::StopReason;
 use trawl_pcapng::write;
 
+use super::loss_samples::PendingSummary;
 use super::recent_frames::RecentFrames;
 use super::window::Window;
 use super::writer::{FromQueue, QueueSummary, WriterMessage};
@@ -217,10 +218,15 @@ impl CaptureSink {
         self.pending_bytes -= blocks.bytes.len();
     }
 
-    /// Passes the last blocks and the totals of this queue to the writer.
-    pub fn finish(mut self, losses: Losses, clock_source: &'static str, pool: &mut BufferPool) {
+    /// Passes the last blocks to the writer. Returns the totals of this queue, which the writer still needs.
+    pub fn finish(
+        mut self,
+        losses: Losses,
+        clock_source: &'static str,
+        pool: &mut BufferPool,
+    ) -> PendingSummary {
         debug_assert!(self.is_closed());
-        self.flush(pool);
+        self.report(u64::MAX, pool);
         let summary = QueueSummary {
             frames: self.own.frames,
             matched: self.own.matched,
@@ -229,6 +235,11 @@ impl CaptureSink {
             losses,
             clock_source,
         };
-        self.send(FromQueue::Summary(summary), pool);
+        PendingSummary {
+            summary,
+            window_ns: self.window.start_ns().unwrap_or(u64::MAX)..self.window.ending().at_ns,
+            queue: pool.queue,
+            out: self.out,
+        }
     }
 }

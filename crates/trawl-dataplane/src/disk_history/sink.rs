@@ -118,19 +118,8 @@ impl DiskSink {
             return;
         }
         let (from_ns, then) = std::mem::replace(&mut self.sample, (before_ns, losses));
-        for (stage, then, now) in [
-            (Stage::ReceiveRing, then.ring, losses.ring),
-            (Stage::Nic, then.nic, losses.nic),
-        ] {
-            if then != now {
-                let loss = Loss {
-                    stage,
-                    from_ns,
-                    until_ns: after_ns.max(from_ns),
-                    packets: now.zip(then).and_then(|(now, then)| now.checked_sub(then)),
-                };
-                self.send(FromQueue::Loss(loss), pool);
-            }
+        for loss in losses_between((from_ns, then), (after_ns, losses)) {
+            self.send(FromQueue::Loss(loss), pool);
         }
     }
 
@@ -139,12 +128,77 @@ impl DiskSink {
         self.pending_bytes -= batch.copied.len();
     }
 
-    /// Tells the writer that this queue sends no more.
-    pub fn finish(self, pool: &BufferPool) {
+    /// Tells the writer that this queue sends no more, and that the last losses of a NIC with a lag are not known.
+    pub fn finish(self, now_ns: u64, pool: &BufferPool) {
+        let (read_ns, losses) = self.sample;
+        let from_ns = losses.nic_counted_until_ns(read_ns);
+        if from_ns < read_ns {
+            let unknown = Loss {
+                stage: Stage::Nic,
+                from_ns,
+                until_ns: now_ns.max(read_ns),
+                packets: None,
+            };
+            self.send(FromQueue::Loss(unknown), pool);
+        }
         self.send(FromQueue::End, pool);
     }
 
     fn send(&self, message: FromQueue, pool: &BufferPool) {
         self.out.send(pool.queue, message);
+    }
+}
+
+/// What was lost, or may have been, between two readings of the counters.
+fn losses_between(
+    (from_ns, then): (u64, Losses),
+    (until_ns, now): (u64, Losses),
+) -> impl Iterator<Item = Loss> {
+    let ring = Loss {
+        stage: Stage::ReceiveRing,
+        from_ns,
+        until_ns: until_ns.max(from_ns),
+        packets: now
+            .ring
+            .zip(then.ring)
+            .and_then(|(now, then)| now.checked_sub(then)),
+    };
+    let nic = Loss {
+        stage: Stage::Nic,
+        from_ns: then.nic_counted_until_ns(from_ns),
+        packets: now.nic_since(&then),
+        ..ring
+    };
+    let has_nic_loss = now.nic_reading.is_some() && nic.packets != Some(0);
+    [
+        (then.ring != now.ring).then_some(ring),
+        has_nic_loss.then_some(nic),
+    ]
+    .into_iter()
+    .flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ring::queue::NicReading;
+
+    #[test]
+    fn nic_losses_reach_back_by_the_age_of_the_counters() {
+        let nic = |total| {
+            Losses::of_nic(Some(NicReading {
+                total,
+                age_ns: 300,
+                ..NicReading::default()
+            }))
+        };
+        let found = |then, now| {
+            let losses = losses_between((1000, then), (1200, now));
+            Vec::from_iter(losses.map(|loss| (loss.from_ns, loss.packets)))
+        };
+        assert_eq!(found(nic(Some(2)), nic(Some(7))), [(700, Some(5))]);
+        assert_eq!(found(nic(None), nic(None)), [(700, None)], "unreadable is not 0");
+        assert_eq!(found(nic(Some(2)), nic(Some(2))), []);
+        assert_eq!(found(Losses::default(), Losses::default()), []);
     }
 }

@@ -1,6 +1,7 @@
 //! Laws of the engine, on a queue in memory.
 
 mod captures;
+mod nic_losses;
 mod seam;
 mod wire;
 

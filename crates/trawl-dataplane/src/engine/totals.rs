@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
-use trawl_control::{CaptureMode, Counters, HistoryStatus, QueueStatus};
+use trawl_control::{CaptureMode, Counters, HistoryStatus, NicLossKinds, QueueStatus};
 
 use super::traffic_sample::QueueSample;
 use crate::clock;
@@ -46,6 +46,7 @@ impl QueueTotals {
             bytes: self.bytes.load(Ordering::Relaxed),
             dropped_ring: losses.ring,
             dropped_nic: losses.nic,
+            nic_losses: losses.nic_reading.unwrap_or_default().kinds,
         }
     }
 
@@ -66,12 +67,21 @@ impl QueueTotals {
 /// NIC are an exception: one queue reports them for the interface.
 pub(crate) fn counters(all: &[impl AsRef<QueueTotals>]) -> Counters {
     let each: Vec<_> = all.iter().map(|t| t.as_ref().counters()).collect();
-    let nic: Vec<_> = each.iter().filter_map(|c| c.dropped_nic).collect();
+    let nics = Vec::from_iter(all.iter().filter_map(|t| t.as_ref().report().losses.nic_reading));
     Counters {
         packets: each.iter().map(|c| c.packets).sum(),
         bytes: each.iter().map(|c| c.bytes).sum(),
         dropped_ring: each.iter().map(|c| c.dropped_ring).sum(),
-        dropped_nic: (!nic.is_empty()).then(|| nic.iter().sum()),
+        dropped_nic: nics
+            .iter()
+            .map(|nic| nic.total)
+            .sum::<Option<u64>>()
+            .filter(|_| !nics.is_empty()),
+        nic_losses: nics
+            .iter()
+            .map(|nic| nic.kinds)
+            .reduce(NicLossKinds::plus)
+            .unwrap_or_default(),
     }
 }
 
@@ -101,13 +111,17 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
+    use crate::ring::queue::NicReading;
 
     fn losing(ring: Option<u64>, nic: Option<u64>) -> Arc<QueueTotals> {
         let totals = QueueTotals::default();
+        let reading = nic.map(|_| NicReading {
+            total: nic,
+            ..NicReading::default()
+        });
         totals.report().losses = Losses {
             ring,
-            nic,
-            ..Losses::default()
+            ..Losses::of_nic(reading)
         };
         Arc::new(totals)
     }

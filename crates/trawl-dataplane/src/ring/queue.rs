@@ -5,6 +5,7 @@ use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
 use super::history::QueueHistory;
+pub use crate::sys::nic_losses::NicReading;
 
 /// A received frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,11 +46,37 @@ pub struct Losses {
     pub ring: Option<u64>,
     /// Lost in the NIC or its driver.
     pub nic: Option<u64>,
+    /// What `nic` comes from. One queue of each interface has it, unless the driver is not measured.
+    pub nic_reading: Option<NicReading>,
     /// Frames offered to this queue, as counted by the kernel or the XDP program: an independent count for the loss
     /// balance.
     pub offered: Option<u64>,
     /// Those of them that began with a VLAN tag.
     pub tagged: Option<u64>,
+}
+
+impl Losses {
+    /// The losses of a NIC alone.
+    #[must_use]
+    pub fn of_nic(nic_reading: Option<NicReading>) -> Self {
+        Self {
+            nic: nic_reading.and_then(|reading| reading.total),
+            nic_reading,
+            ..Self::default()
+        }
+    }
+
+    /// The time until which all losses of the NIC are counted, when these were read at `read_ns`.
+    #[must_use]
+    pub fn nic_counted_until_ns(&self, read_ns: u64) -> u64 {
+        read_ns.saturating_sub(self.nic_reading.map_or(0, |reading| reading.age_ns))
+    }
+
+    /// Frames that the NIC has lost since an earlier reading. `None` when some may not have been counted.
+    #[must_use]
+    pub fn nic_since(&self, earlier: &Self) -> Option<u64> {
+        self.nic_reading?.since(earlier.nic_reading?)
+    }
 }
 
 /// The ring of one receive queue of an interface. Owned by its receive thread.

@@ -1,41 +1,170 @@
 //! Frames lost in the NIC or its driver.
+//!
+//! Drivers count them in different places, which [`drivers`] lists. Reading them can wait for the firmware, so a thread
+//! reads those of a NIC, and the receive thread takes its last result.
 
-use super::netlink::{Netlink, NetlinkError, rtnetlink};
+mod drivers;
+mod increase;
+mod reader;
+mod tally;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
+use trawl_control::NicLossKinds;
+
+use super::netlink::NetlinkError;
+use crate::cpu;
+use reader::Reader;
+
+/// A loss shows in the counters of every driver within this time. Older readings count as not measured.
+pub const MAX_LOSS_LAG: Duration = Duration::from_secs(5);
+
+/// What a NIC has lost since its rings were opened.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct NicReading {
+    /// Frames of all kinds that the driver counts. Never decreases. `None` while the counters cannot be read.
+    pub total: Option<u64>,
+    /// Those of them whose cause is known.
+    pub kinds: NicLossKinds,
+    /// How often a counter has restarted, vanished or appeared. Losses of those times may be missing.
+    pub interruptions: u32,
+    /// Losses of the last so many nanoseconds may not be in it yet.
+    pub age_ns: u64,
+}
+
+impl NicReading {
+    /// Frames lost since an earlier reading. `None` when some may not have been counted.
+    #[must_use]
+    pub fn since(self, earlier: Self) -> Option<u64> {
+        let lost = self.total?.checked_sub(earlier.total?);
+        lost.filter(|_| self.interruptions == earlier.interruptions)
+    }
+
+    /// The same without figures.
+    #[must_use]
+    pub fn unmeasured(self) -> Self {
+        Self {
+            total: None,
+            kinds: NicLossKinds::default(),
+            ..self
+        }
+    }
+}
+
+/// Why the losses of an interface are not measured.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NotMeasured {
+    #[error("Trawl does not know where the driver {driver} counts them")]
+    UnknownDriver { driver: String },
+    #[error("the driver {driver} does not report {counter} with this kernel and device")]
+    NoCounter { driver: String, counter: &'static str },
+    #[error("a {kind} interface does not count what the NIC beneath it loses")]
+    Virtual { kind: String },
+    #[error("the counters cannot be read: {0}")]
+    Unreadable(#[from] NetlinkError),
+}
+
+/// What is measured on an interface.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Coverage {
+    /// Those that are counted separately are `Some`.
+    pub kinds: NicLossKinds,
+    /// The longest time until a loss shows.
+    pub lag: Duration,
+}
+
+/// Finds out what [`NicLosses::open`] would measure.
+pub(crate) fn coverage(index: u32, is_mirror: bool) -> Result<Coverage, NotMeasured> {
+    let reader = Reader::open(index, is_mirror)?;
+    Ok(Coverage {
+        kinds: reader.last().kinds,
+        lag: reader.row().lag(),
+    })
+}
+
+/// The last result of the thread.
+#[derive(Clone, Copy, Debug)]
+struct Polled {
+    reading: NicReading,
+    /// When it began to read.
+    at: Instant,
+    refresh: Duration,
+}
+
+impl Polled {
+    fn at(self, now: Instant) -> NicReading {
+        let age = now.saturating_duration_since(self.at) + self.refresh;
+        let reading = NicReading {
+            age_ns: age.as_nanos() as u64,
+            ..self.reading
+        };
+        if age > MAX_LOSS_LAG {
+            reading.unmeasured()
+        } else {
+            reading
+        }
+    }
+}
 
 /// Counts losses since it was opened, also after the thread moved to another network namespace.
 #[derive(Debug)]
-pub(crate) struct NicLosses {
-    netlink: Netlink,
-    index: u32,
-    is_mirror: bool,
-    before: u64,
+pub(crate) struct NicLosses(Access);
+
+#[derive(Debug)]
+enum Access {
+    Direct(Box<Reader>),
+    Polled(Arc<Mutex<Polled>>),
 }
 
 impl NicLosses {
     /// Starts counting.
-    pub fn open(index: u32, is_mirror: bool) -> Result<Self, NetlinkError> {
-        let mut losses = Self {
-            netlink: Netlink::route()?,
-            index,
-            is_mirror,
-            before: 0,
+    pub fn open(index: u32, is_mirror: bool) -> Result<Self, NotMeasured> {
+        let (at, reader) = (Instant::now(), Reader::open(index, is_mirror)?);
+        let Some(interval) = reader.row().poll else {
+            return Ok(Self(Access::Direct(Box::new(reader))));
         };
-        losses.before = losses.total().ok_or(rustix::io::Errno::NODATA)?;
-        Ok(losses)
+        let polled = Arc::new(Mutex::new(Polled {
+            reading: reader.last(),
+            at,
+            refresh: reader.row().refresh,
+        }));
+        let result = Arc::downgrade(&polled);
+        let thread = std::thread::Builder::new().name("trawl-nic".into());
+        thread
+            .spawn(move || poll(reader, interval, &result))
+            .map_err(NetlinkError::from)?;
+        Ok(Self(Access::Polled(polled)))
     }
 
-    /// Frames lost since then. `None` when the kernel no longer reports the counters, or has reset them.
-    pub fn read(&mut self) -> Option<u64> {
-        self.total()?.checked_sub(self.before)
-    }
-
-    fn total(&mut self) -> Option<u64> {
-        let link = rtnetlink::by_index(&mut self.netlink, self.index).ok()?;
-        // A veth has no other counter. On a node interface it includes captured frames that no protocol wanted.
-        if self.is_mirror && link.kind.as_deref() == Some("veth") {
-            link.dropped
-        } else {
-            link.lost
+    /// Frames lost since then. Never waits for a NIC.
+    pub fn read(&mut self) -> NicReading {
+        match &mut self.0 {
+            Access::Direct(reader) => reader.read(),
+            Access::Polled(polled) => polled.lock().at(Instant::now()),
         }
+    }
+}
+
+/// Reads the counters until the result has no reader.
+fn poll(mut reader: Reader, interval: Duration, result: &Weak<Mutex<Polled>>) {
+    cpu::avoid_dedicated_cpus();
+    // Reading needs no capability.
+    if let Ok(mut sets) = capabilities(None) {
+        (sets.effective, sets.permitted) = (CapabilitySet::empty(), CapabilitySet::empty());
+        let _ = set_capabilities(None, sets);
+    }
+    loop {
+        std::thread::sleep(interval);
+        let Some(result) = result.upgrade() else {
+            return;
+        };
+        let (at, reading) = (Instant::now(), reader.read());
+        let mut polled = result.lock();
+        (polled.at, polled.reading) = (at, reading);
     }
 }

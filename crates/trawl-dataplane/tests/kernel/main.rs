@@ -7,6 +7,7 @@ mod feed_isolation;
 mod feed_offload;
 mod mirror;
 mod nic;
+mod nic_losses;
 mod packet;
 mod support;
 mod xdp;

@@ -58,7 +58,8 @@ fn script(attached_ns: u64, packets: u64, dropped_ring: Option<u64>) -> Arc<Mute
         packets,
         bytes: packets * 60,
         dropped_ring,
-        dropped_nic: None,
+        dropped_nic: dropped_ring.map(|_| 0),
+        ..Counters::default()
     };
     Arc::new(Mutex::new(Script {
         started_ns: attached_ns,
@@ -120,7 +121,8 @@ async fn reports_totals_and_problems_and_detaches_at_the_end() {
             packets: 4,
             bytes: 240,
             dropped_ring: Some(0),
-            dropped_nic: None,
+            dropped_nic: Some(0),
+            ..Counters::default()
         };
     }
     let target = wait::until_some("the report after the restart", async || {

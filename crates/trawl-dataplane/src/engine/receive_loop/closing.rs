@@ -53,6 +53,7 @@ impl ReceiveLoop {
             .min_by_key(|at| at.number);
         self.history.expire(now, slowest.unwrap_or(self.live));
         self.sample(now);
+        self.samples.send_final(now);
         // On a quiet link nothing else tells its writer that time passes.
         self.requests.extend(self.disk.as_ref().map(|disk| disk.id));
         let traffic = self.traffic.sample(&mut self.history);
@@ -106,7 +107,7 @@ impl ReceiveLoop {
         }
         self.sample(now);
         let (clock_source, is_bound) = (self.ring.clock_source(), self.ring.is_bound());
-        let (samples, pool) = (&self.samples, &mut self.pool);
+        let (samples, pool) = (&mut self.samples, &mut self.pool);
         let behind = self.cursors.iter_mut().flat_map(|c| c.captures.take_closed());
         for sink in self.captures.take_closed().into_iter().chain(behind) {
             let start_ns = sink.window.start_ns().unwrap_or(u64::MAX);
@@ -118,8 +119,9 @@ impl ReceiveLoop {
                 sink.window
                     .end_now(StopReason::Error, end_ns, Some(message.into()));
             }
-            sink.finish(losses, clock_source, pool);
+            samples.defer(sink.finish(losses, clock_source, pool));
         }
+        samples.send_final(now);
         self.cursors.retain(|cursor| !cursor.captures.is_empty());
         self.divide_pool();
     }
@@ -145,7 +147,7 @@ impl ReceiveLoop {
         self.deliver_arrived();
         let live_ns = self.live_until_ns(now, is_drained);
         disk.report((self.history.end(), live_ns), &mut self.pool);
-        disk.finish(&self.pool);
+        disk.finish(now, &self.pool);
     }
 
     /// Ends all captures. Frames that have arrived by now still belong to them.
@@ -163,5 +165,6 @@ impl ReceiveLoop {
         let behind = self.cursors.iter_mut();
         behind.for_each(|c| c.captures.close_until(now));
         self.finish_closed(now);
+        self.samples.send_all();
     }
 }

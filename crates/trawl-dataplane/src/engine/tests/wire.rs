@@ -5,11 +5,12 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use rustix::event::{EventfdFlags, eventfd};
 
 use crate::clock;
 use crate::ring::history::{History, QueueHistory};
-use crate::ring::queue::{Frame, Losses, ReceivedTotals, Ring};
+use crate::ring::queue::{Frame, Losses, NicReading, ReceivedTotals, Ring};
 
 /// Small, so that many frames lie in two blocks.
 const BLOCK_BYTES: usize = 1000;
@@ -28,6 +29,7 @@ pub struct Wire {
     /// Frames that have arrived at the ring.
     pub sent: AtomicU64,
     pub lost: AtomicU64,
+    pub nic: Mutex<Option<NicReading>>,
     wake: OwnedFd,
 }
 
@@ -37,6 +39,7 @@ impl Wire {
             first_ns: Arc::clone(first_ns),
             sent: AtomicU64::new(0),
             lost: AtomicU64::new(0),
+            nic: Mutex::default(),
             wake: eventfd(0, EventfdFlags::NONBLOCK).unwrap(),
         })
     }
@@ -122,7 +125,7 @@ impl Ring for WireQueue {
     fn losses(&mut self) -> io::Result<Losses> {
         Ok(Losses {
             ring: Some(self.wire.lost.load(Ordering::Relaxed)),
-            ..Losses::default()
+            ..Losses::of_nic(*self.wire.nic.lock())
         })
     }
 

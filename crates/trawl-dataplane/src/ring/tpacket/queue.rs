@@ -193,9 +193,8 @@ impl Ring for PacketQueue {
         self.read_statistics()?;
         Ok(Losses {
             ring: Some(self.dropped),
-            nic: self.nic_losses.as_mut().and_then(NicLosses::read),
             offered: Some(self.received),
-            tagged: None,
+            ..Losses::of_nic(self.nic_losses.as_mut().map(NicLosses::read))
         })
     }
 

@@ -181,9 +181,9 @@ impl Ring for XdpQueue {
         let counts = self.frame_counters.of(self.queue)?;
         Ok(Losses {
             ring: Some(s.rx_dropped() + s.rx_ring_full() + self.missed(counts)),
-            nic: self.nic_losses.as_mut().and_then(NicLosses::read),
             offered: Some(counts.frames),
             tagged: Some(counts.tagged),
+            ..Losses::of_nic(self.nic_losses.as_mut().map(NicLosses::read))
         })
     }
 

@@ -1,4 +1,4 @@
-//! The `netdev` family: XDP features of a driver, and its receive queues
+//! The `netdev` family: XDP features of a driver, its receive queues, and their statistics.
 
 use super::{Message, Netlink, NetlinkError, attributes, read_u32};
 
@@ -15,6 +15,9 @@ const QUEUE_GET: u8 = 10;
 const QUEUE_INDEX: u16 = 2;
 const QUEUE_TYPE: u16 = 3;
 const QUEUE_XSK: u16 = 7;
+const STATISTICS_GET: u8 = 12;
+const STATISTICS_INDEX: u16 = 1;
+const STATISTICS_OVERRUNS: u16 = 14;
 
 /// XDP features of a driver.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -88,6 +91,23 @@ pub(crate) fn queues(netlink: &mut Netlink, index: u32) -> Result<QueueFacts, Ne
     Ok(facts)
 }
 
+/// Reads how many frames the device has dropped for lack of buffers, in all queues. `None` when the driver does not say.
+pub(crate) fn queue_overruns(netlink: &mut Netlink, index: u32) -> Result<Option<u64>, NetlinkError> {
+    let request = Message::list(family(netlink)?, &head(STATISTICS_GET));
+    let answers = netlink.request(request.attribute(STATISTICS_INDEX, &index.to_ne_bytes()))?;
+    Ok(answers.iter().find_map(|body| overruns_in(body, index)))
+}
+
+fn overruns_in(body: &[u8], index: u32) -> Option<u64> {
+    let find =
+        |wanted| attributes(body.get(4..)?).find_map(|(kind, value)| (kind == wanted).then_some(value));
+    let value =
+        find(STATISTICS_OVERRUNS).filter(|_| find(STATISTICS_INDEX).and_then(read_u32) == Some(index))?;
+    // The kernel sends 4 bytes while the number fits.
+    let long = value.first_chunk().map(|bytes| u64::from_ne_bytes(*bytes));
+    long.or_else(|| read_u32(value).map(u64::from))
+}
+
 fn release() -> String {
     let system = rustix::system::uname();
     system.release().to_string_lossy().into_owned()
@@ -105,7 +125,25 @@ fn reports_sockets(release: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
+
+    proptest! {
+        #[test]
+        fn reads_overruns_of_either_width_for_its_interface_only(
+            overruns in prop_oneof![0..1000_u64, any::<u64>()],
+            cut in 1..20_usize,
+        ) {
+            let short = u32::try_from(overruns).map(|short| short.to_ne_bytes().to_vec());
+            let value = short.unwrap_or_else(|_| overruns.to_ne_bytes().to_vec());
+            let message = Message::new(0, 0, &head(STATISTICS_GET)).attribute(STATISTICS_INDEX, &7u32.to_ne_bytes());
+            let body = &message.attribute(STATISTICS_OVERRUNS, &value).finish()[16..];
+            prop_assert_eq!(overruns_in(body, 7), Some(overruns));
+            prop_assert_eq!(overruns_in(body, 8), None);
+            prop_assert_eq!(overruns_in(&body[..body.len() - cut], 7), None);
+        }
+    }
 
     #[test]
     fn trusts_a_missing_socket_only_since_linux_6_15() {

@@ -64,10 +64,8 @@ pub(crate) struct LinkFacts {
     pub rx_queues: Option<u32>,
     /// Frames of invalid length.
     pub length_errors: Option<u64>,
-    /// Frames lost in the NIC or its driver.
-    pub lost: Option<u64>,
-    /// Frames that the driver or the network stack dropped.
-    pub dropped: Option<u64>,
+    /// The fields of `struct rtnl_link_stats64`. [`LinkCounter`] has their places.
+    pub statistics: Vec<u64>,
     /// Id of the attached XDP program.
     pub xdp_program: Option<u32>,
 }
@@ -138,9 +136,9 @@ fn read(body: &[u8]) -> Option<LinkFacts> {
             kind::PROMISCUITY => link.promiscuity = read_u32(value),
             kind::RX_QUEUES => link.rx_queues = read_u32(value),
             kind::STATISTICS => {
-                link.length_errors = counter(value, RX_LENGTH_ERRORS);
-                link.dropped = counter(value, RX_DROPPED);
-                link.lost = lost(value);
+                let fields = value.as_chunks().0.iter();
+                link.statistics = fields.map(|bytes| u64::from_ne_bytes(*bytes)).collect();
+                link.length_errors = link.statistics.get(LinkCounter::Length as usize).copied();
             }
             kind::XDP => {
                 let mut inside = attributes(value);
@@ -161,25 +159,14 @@ fn read(body: &[u8]) -> Option<LinkFacts> {
     Some(link)
 }
 
-// Fields of `struct rtnl_link_stats64`, each a u64.
-const RX_DROPPED: usize = 6;
-const RX_LENGTH_ERRORS: usize = 10;
-const RX_OVER_ERRORS: usize = 11;
-const RX_FIFO_ERRORS: usize = 14;
-const RX_MISSED_ERRORS: usize = 15;
-
-fn counter(statistics: &[u8], field: usize) -> Option<u64> {
-    let bytes = statistics.get(8 * field..)?.first_chunk()?;
-    Some(u64::from_ne_bytes(*bytes))
-}
-
-/// Frames that the NIC missed, had no buffers for, or refused for their length.
-fn lost(statistics: &[u8]) -> Option<u64> {
-    // Some drivers report one event in both counters: a sum would count it twice.
-    let overrun = counter(statistics, RX_FIFO_ERRORS)?.max(counter(statistics, RX_OVER_ERRORS)?);
-    counter(statistics, RX_MISSED_ERRORS)?
-        .checked_add(overrun)?
-        .checked_add(counter(statistics, RX_LENGTH_ERRORS)?)
+/// Counters of received frames, by their place in `struct rtnl_link_stats64`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LinkCounter {
+    Dropped = 6,
+    Length = 10,
+    Crc = 12,
+    Fifo = 14,
+    Missed = 15,
 }
 
 /// Where the address of a link comes from. Counts IPv4 addresses, and IPv6 ones that are not link-local. With several
@@ -258,28 +245,17 @@ mod tests {
     /// Length of the netlink header.
     const HEADER: usize = 16;
 
-    /// The losses that are read from a response with these counters.
-    fn lost_in(missed: u64, fifo: u64, over: u64, fields: usize) -> Option<u64> {
-        let mut counters = [0; 25];
-        counters[RX_MISSED_ERRORS] = missed;
-        counters[RX_FIFO_ERRORS] = fifo;
-        counters[RX_OVER_ERRORS] = over;
-        let counters: Vec<u8> = counters.iter().flat_map(|n: &u64| n.to_ne_bytes()).collect();
-        let message = Message::new(GET_LINK, 0, &ifinfo(7, 0, 0)).string(kind::NAME, "eth0");
-        let message = message.attribute(kind::STATISTICS, &counters[..8 * fields]);
-        read(&message.finish()[HEADER..]).unwrap().lost
-    }
-
-    #[test]
-    fn counts_a_loss_in_two_counters_once() {
-        assert_eq!(lost_in(5, 3, 3, 25), Some(8));
-        assert_eq!(lost_in(0, 0, 7, 25), Some(7));
-    }
-
     #[test]
     fn missing_counters_are_unknown_not_zero() {
-        assert_eq!(lost_in(5, 3, 3, 15), None);
-        let without_counters = Message::new(GET_LINK, 0, &ifinfo(7, 0, 0)).finish();
-        assert_eq!(read(&without_counters[HEADER..]).unwrap().lost, None);
+        let counters: Vec<u8> = (0..25u64).flat_map(u64::to_ne_bytes).collect();
+        for (bytes, fields, length_errors) in [(200, 25, Some(10)), (87, 10, None), (0, 0, None)] {
+            let message = Message::new(GET_LINK, 0, &ifinfo(7, 0, 0));
+            let message = message.attribute(kind::STATISTICS, &counters[..bytes]);
+            let link = read(&message.finish()[HEADER..]).unwrap();
+            assert_eq!(
+                (link.statistics.len(), link.length_errors),
+                (fields, length_errors)
+            );
+        }
     }
 }
