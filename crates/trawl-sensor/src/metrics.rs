@@ -7,7 +7,7 @@ mod analyzers;
 use std::fmt;
 
 use jiff::Timestamp;
-use trawl_control::{AttachmentStatus, CaptureMode, NicState};
+use trawl_control::{AttachmentStatus, CaptureMode, NicLossKinds, NicState};
 use trawl_serve::metrics::Metrics;
 use trawl_serve::metrics::collector::Collector;
 use trawl_serve::metrics::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
@@ -179,7 +179,26 @@ impl Exporter<'_, '_> {
         if let Some(disk) = &attachment.disk_history {
             self.disk_history(disk)?;
         }
+        self.nic_losses(attachment.counters.nic_losses)?;
         self.queues(attachment)
+    }
+
+    fn nic_losses(&mut self, kinds: NicLossKinds) -> fmt::Result {
+        let causes = [
+            ("full_ring", kinds.full_ring),
+            ("oversize", kinds.oversize),
+            ("crc", kinds.crc),
+        ];
+        let help = "Frames lost in the NIC, for each cause that its driver counts";
+        self.family("nic_losses", help, MetricType::Counter, |e| {
+            for (cause, frames) in causes {
+                if let Some(frames) = frames {
+                    e.encode_family(&[("cause", cause)])?
+                        .encode_counter::<NoLabelSet, _, f64>(&frames, None)?;
+                }
+            }
+            Ok(())
+        })
     }
 
     fn disk_history(&mut self, disk: &trawl_control::DiskHistoryStatus) -> fmt::Result {
@@ -261,7 +280,8 @@ mod tests {
             "source": {"type": "MirrorInterface", "value": {"interface": "mirror0", "promiscuous": true}},
             "ifindex": 3, "mode": CaptureMode::Copy, "modeProved": true, "modeRefusals": [], "linkUp": true,
             "attachedAtNs": 1, "lastPacketNs": 2_500_000_000u64, "activeCaptures": 2, "problem": null,
-            "counters": {"packets": 9, "bytes": 900, "droppedRing": 1, "droppedNic": null},
+            "counters": {"packets": 9, "bytes": 900, "droppedRing": 1, "droppedNic": 6,
+                "nicLosses": {"fullRing": 6, "oversize": null, "crc": 0}},
             "queues": [{"queue": 0, "mode": CaptureMode::Copy, "modeProved": true, "offered": null, "rebinds": 4,
                 "counters": {"packets": 9, "bytes": 900, "droppedRing": 1, "droppedNic": null}}],
             "history": {"packets": 7, "budgetBytes": 64, "completeFromNs": 0},
@@ -336,6 +356,8 @@ mod tests {
             "trawl_sensor_active_captures 2",
             "trawl_sensor_last_packet_timestamp_seconds 2.5",
             "trawl_sensor_queue_ring_drops_total{queue=\"0\"} 1",
+            "trawl_sensor_nic_losses_total{cause=\"full_ring\"} 6",
+            "trawl_sensor_nic_losses_total{cause=\"crc\"} 0",
             "trawl_sensor_queue_rebinds_total{queue=\"0\"} 4",
             "trawl_sensor_heartbeats_total{result=\"written\"} 1",
             "trawl_sensor_heartbeats_total{result=\"failed\"} 0",
@@ -349,6 +371,7 @@ mod tests {
         for absent in [
             "trawl_sensor_drops_total",
             "queue_nic_drops_total",
+            "oversize",
             "socket",
             "mirror0",
         ] {
