@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use trawl_control::Period;
-use trawl_dataplane::clock;
+use trawl_dataplane::{clock, nic};
 use trawl_filter::Filter;
 use trawl_history::{LOSS_DELAY_NS, Snapshot};
 
 use crate::cli::history::QueryArgs;
 use crate::output::{self, message};
 use crate::quantity::{format_period, format_time};
-use crate::{WrongUsage, filter};
+use crate::{WrongUsage, filter, interfaces};
 
 /// How long the newest block is waited for. A daemon writes one every second.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -46,9 +46,17 @@ impl Query {
             super::snapshot(ring, &args.ring, &Snapshot::default())?,
             Instant::now(),
         );
-        while snapshot.until_ns() < Some(until_ns + LOSS_DELAY_NS)
-            && clock::realtime_ns().saturating_sub(until_ns) < WRITE_TIMEOUT.as_nanos() as u64
-            && began.elapsed() < WRITE_TIMEOUT
+        // The NIC reports the last losses of the window so much later.
+        let lag = ring
+            .owner
+            .interface
+            .split(interfaces::SEPARATOR)
+            .filter_map(|name| name.parse().ok());
+        let lag = lag.map(|name| nic::loss_lag(&name)).max().unwrap_or_default();
+        let counted_ns = until_ns.saturating_add(lag.as_nanos() as u64);
+        while snapshot.until_ns() < Some(counted_ns + LOSS_DELAY_NS)
+            && clock::realtime_ns().saturating_sub(counted_ns) < WRITE_TIMEOUT.as_nanos() as u64
+            && began.elapsed() < WRITE_TIMEOUT + lag
         {
             std::thread::sleep(POLL_INTERVAL);
             snapshot = super::snapshot(ring, &args.ring, &snapshot)?;
