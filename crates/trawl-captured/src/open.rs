@@ -117,12 +117,13 @@ pub(crate) fn interfaces(
     // In this order, so that after a failure the rings close before the NIC settings are reverted.
     let mut opened: Vec<OpenInterface> = Vec::new();
     let mut all_rings = Vec::new();
-    for (name, mirror, before) in prepared {
+    for (name, mut mirror, before) in prepared {
         let (mut rings, has_alternative) =
             rings(&interfaces.source, name, ring, before).map_err(|e| open_error(&e))?;
-        rings
-            .refusals
-            .extend(mirror.iter().flat_map(|mirror| mirror.repairs.notes.clone()));
+        if let Some(PreparedMirror { repairs, .. }) = &mut mirror {
+            rings.refusals.extend(repairs.notes.clone());
+            repairs.queue_buffer_bytes = rings.queues.first().map(|queue| queue.buffer_bytes());
+        }
         if interfaces.names().len() > 1 {
             rings
                 .refusals

@@ -3,6 +3,7 @@
 //! [`check`] only reads. [`prepare`] repairs, and takes a [`MirrorInterface`], so that nothing here can change a
 //! node interface. A setting that cannot be read is reported as unknown with the reason, never as good.
 
+mod expected_mode;
 mod facts;
 mod losses;
 mod mirror_conflict;

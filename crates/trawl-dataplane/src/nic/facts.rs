@@ -1,5 +1,7 @@
 //! The settings that were read from an interface, without any judgement.
 
+use trawl_control::CaptureMode;
+
 use crate::sys::ethtool::{Channels, Driver, Feature, Hash, RingSize, Stamping};
 use crate::sys::netlink::netdev::{QueueFacts, XdpFacts};
 use crate::sys::netlink::rtnetlink::LinkFacts;
@@ -28,8 +30,12 @@ pub(super) struct NicFacts {
     pub peer: Option<Peer>,
     /// Frames that the XDP program found with a VLAN tag. `None` while the interface is not captured.
     pub tagged_frames: Option<u64>,
-    /// Whether it is a mirror interface that is captured by AF_PACKET now.
-    pub uses_af_packet: bool,
+    /// The mode in which it is captured as a mirror interface. `None` while it is not.
+    pub mode: Option<CaptureMode>,
+    /// Memory that each of its queues receives into then.
+    pub queue_buffer_bytes: Option<u64>,
+    /// Whether the kernel's AF_XDP refuses frames of several buffers.
+    pub lacks_multi_buffer_sockets: bool,
     /// Link speed in bits per second. `None` when the driver does not report it.
     pub speed: Option<u64>,
     /// CPUs that this process may use.
@@ -116,6 +122,11 @@ pub(super) struct RepairAttempt {
 
 /// The name of the hash key in a [`RepairAttempt`].
 pub(super) const HASH_KEY: &str = "hash key";
+
+/// A hash key as `ethtool` takes it.
+pub(super) fn key_text(key: &[u8]) -> String {
+    Vec::from_iter(key.iter().map(|byte| format!("{byte:02x}"))).join(":")
+}
 
 /// Repeated, this is the symmetric key that spreads flows best (Woo and Park, "Scalable TCP Session Monitoring with
 /// Symmetric Receive-side Scaling", 2012).

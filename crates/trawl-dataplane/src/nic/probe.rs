@@ -5,6 +5,7 @@ use std::io;
 
 use super::facts::{NicFacts, Peer, Reading};
 use crate::interface::InterfaceName;
+use crate::ring::xdp;
 use crate::sys::device;
 use crate::sys::ethtool::Ethtool;
 use crate::sys::netlink::rtnetlink::{self, LinkFacts};
@@ -36,7 +37,9 @@ pub(super) fn read(name: &InterfaceName) -> NicFacts {
         xdp: generic(netdev::xdp).map_err(|e| describe_netdev(&e)),
         peer: link.as_ref().ok().and_then(peer),
         tagged_frames: None,
-        uses_af_packet: false,
+        mode: None,
+        queue_buffer_bytes: None,
+        lacks_multi_buffer_sockets: xdp::lacks_multi_buffer_sockets(),
         speed: device::speed(name),
         cpus: std::thread::available_parallelism().ok().map(|n| n.get() as u32),
         link: link.map_err(|e| describe(&e)),

@@ -47,6 +47,8 @@ pub struct Repairs {
     file: Option<SettingsFile>,
     /// What the user of the interface should know.
     pub notes: Vec<String>,
+    /// Memory that each queue receives into, by which the rings of the NIC are judged. Set it when the queues are open.
+    pub queue_buffer_bytes: Option<u64>,
 }
 
 /// Sockets of the network namespace in which the repairs were made.
@@ -85,6 +87,7 @@ impl Repairs {
             changed: None,
             file: None,
             notes: vec![],
+            queue_buffer_bytes: None,
         };
         // An interface that cannot be accessed is reported when it is opened.
         if let Ok(access) = Access::open(|netlink| rtnetlink::by_name(netlink, &interface.0)) {
@@ -138,7 +141,8 @@ impl Repairs {
     pub fn check(&self, mode: CaptureMode, tagged_frames: Option<u64>) -> Vec<NicVerdict> {
         let facts = NicFacts {
             tagged_frames,
-            uses_af_packet: mode == CaptureMode::AfPacket,
+            mode: Some(mode),
+            queue_buffer_bytes: self.queue_buffer_bytes,
             ..probe::read(&self.name)
         };
         verdicts::all(&facts, Purpose::Mirror, &self.attempts)
@@ -238,7 +242,12 @@ fn change<'a>(
 fn failure(is_wanted: io::Result<bool>, request: &io::Result<()>) -> Option<String> {
     match (is_wanted, request) {
         (Ok(true), _) => None,
-        (Ok(false), Err(e)) => Some(e.to_string()),
+        (Ok(false), Err(e)) => Some(match e.raw_os_error() {
+            Some(libc::EOPNOTSUPP) => "the driver does not support the change".into(),
+            Some(libc::EINVAL) => "the driver refused the value".into(),
+            Some(libc::EPERM) => format!("{e}; CAP_NET_ADMIN is required"),
+            _ => e.to_string(),
+        }),
         (Ok(false), Ok(())) => Some("the driver ignored the request".into()),
         (Err(e), _) => Some(format!("it could not be read back: {e}")),
     }
@@ -267,6 +276,14 @@ mod tests {
             feature("tx-tcp-segmentation", true, false),
         ];
         assert_eq!(features_to_disable(&features), ["rx-gro-hw", "rx-gro"]);
+    }
+
+    #[test]
+    fn says_that_the_driver_refused_a_setting() {
+        for errno in [libc::EOPNOTSUPP, libc::EINVAL] {
+            let why = failure(Ok(false), &Err(io::Error::from_raw_os_error(errno))).unwrap();
+            assert!(why.starts_with("the driver "), "{why}");
+        }
     }
 
     #[test]

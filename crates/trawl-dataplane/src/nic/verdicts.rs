@@ -3,6 +3,7 @@
 mod link;
 mod offload;
 mod receive;
+mod ring;
 
 use trawl_control::{NicState, NicVerdict};
 
@@ -14,7 +15,7 @@ pub(super) fn all(facts: &NicFacts, purpose: Purpose, attempts: &[RepairAttempt]
         receive::driver(facts),
         receive::queues(facts),
         receive::sockets(facts, purpose),
-        receive::rss(facts, attempts),
+        receive::rss(facts, purpose, attempts),
         offload::gro(facts, purpose, attempts),
         offload::lro(facts, purpose, attempts),
         offload::rx_vlan(facts, purpose, attempts),
@@ -24,7 +25,7 @@ pub(super) fn all(facts: &NicFacts, purpose: Purpose, attempts: &[RepairAttempt]
         link::promiscuity(facts, purpose),
         link::link(facts),
         link::speed(facts),
-        receive::ring(facts),
+        ring::ring(facts, purpose),
         receive::pause(facts, purpose),
         link::clock(facts),
         receive::xdp(facts, purpose),

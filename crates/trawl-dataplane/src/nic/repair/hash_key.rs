@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::failure;
 use crate::interface::InterfaceName;
-use crate::nic::facts::{HASH_KEY, NicFacts, RepairAttempt};
+use crate::nic::facts::{HASH_KEY, NicFacts, RepairAttempt, key_text};
 use crate::sys::ethtool::Ethtool;
 
 /// A change of the key. Displays the former one, as `ethtool` takes it.
@@ -43,8 +43,7 @@ impl HashKey {
 
 impl fmt::Display for HashKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bytes: Vec<String> = self.before.iter().map(|byte| format!("{byte:02x}")).collect();
-        f.write_str(&bytes.join(":"))
+        f.write_str(&key_text(&self.before))
     }
 }
 

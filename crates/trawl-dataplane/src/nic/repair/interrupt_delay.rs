@@ -35,6 +35,7 @@ pub fn delay_interrupts(interface: &MirrorInterface, directory: &Path) -> io::Re
         file: Some(SettingsFile::create(directory, &former)?),
         changed: Some((access, former)),
         notes: vec![],
+        queue_buffer_bytes: None,
     };
     deferred_interrupts::write(name, index, DELAYED).map(|()| repairs)
 }

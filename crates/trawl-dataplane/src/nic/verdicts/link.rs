@@ -10,6 +10,8 @@ use crate::nic::facts::NicFacts;
 const HEADERS: u32 = 18;
 /// The standard MTU of Ethernet.
 const ETHERNET_MTU: u32 = 1500;
+/// The largest MTU of most switches.
+const JUMBO_MTU: u32 = 9216;
 
 pub(super) fn mtu(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
     let link = match &facts.link {
@@ -20,7 +22,13 @@ pub(super) fn mtu(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
         "frames of up to {} bytes are let through, and longer ones are dropped by most NICs",
         link.mtu + HEADERS
     );
-    let raise = format!("for longer ones run: ip link set {} mtu 9216", facts.name);
+    let raise = match link.max_mtu.map_or(JUMBO_MTU, |max| max.min(JUMBO_MTU)) {
+        larger if larger > link.mtu => {
+            format!("for longer ones run: ip link set {} mtu {larger}", facts.name)
+        }
+        _ if link.max_mtu == Some(link.mtu) => "the driver accepts no larger MTU".into(),
+        _ => "longer ones need a larger MTU".into(),
+    };
     match link.length_errors {
         Some(errors) if errors > 0 => verdict(
             "mtu",

@@ -1,11 +1,11 @@
 //! Offloads that change frames before they are captured.
 
-use trawl_control::{NicState, NicVerdict};
+use trawl_control::{CaptureMode, NicState, NicVerdict};
 
 use super::{unknown, verdict};
 use crate::nic::Purpose;
 use crate::nic::facts::{NicFacts, RepairAttempt};
-use crate::sys::ethtool::Feature;
+use crate::sys::ethtool::{Feature, VLAN_STRIPPING};
 
 /// An offload that must be off.
 struct Offload {
@@ -117,14 +117,18 @@ pub(super) fn lro(facts: &NicFacts, purpose: Purpose, attempts: &[RepairAttempt]
 }
 
 pub(super) fn rx_vlan(facts: &NicFacts, purpose: Purpose, attempts: &[RepairAttempt]) -> NicVerdict {
-    let features = &["rx-vlan-hw-parse", "rx-vlan-stag-hw-parse"];
-    if purpose == Purpose::Node || facts.uses_af_packet {
+    let features = &VLAN_STRIPPING;
+    if purpose == Purpose::Node || facts.expected_mode() == CaptureMode::AfPacket {
         let on = |f: &&str| facts.feature(f).map(|f| f.is_some_and(|f| f.on));
         let found: Result<Vec<bool>, _> = features.iter().map(on).collect();
         return match found {
             Err(why) => unknown("rxVlan", None, &why),
             Ok(on) => {
-                let found = if on.contains(&true) { "on" } else { "off" };
+                let found = match (on.contains(&true), purpose) {
+                    (true, Purpose::Mirror) => "on, so it is read by AF_PACKET, which keeps the tags",
+                    (true, Purpose::Node) => "on",
+                    (false, _) => "off",
+                };
                 verdict(
                     "rxVlan",
                     found.into(),
@@ -141,7 +145,10 @@ pub(super) fn rx_vlan(facts: &NicFacts, purpose: Purpose, attempts: &[RepairAtte
         harm: "VLAN tags are taken out of the frames before AF_XDP sees them, so captured packets have none",
         harmless: "the interface is set to leave VLAN tags in the frames",
     };
-    let judged = offload.judge(facts, purpose, attempts);
+    let mut judged = offload.judge(facts, purpose, attempts);
+    if judged.state == NicState::Wrong && facts.mode.is_some() {
+        judged.consequence += "; `--backend af-packet` keeps the tags";
+    }
     match &facts.link {
         Ok(link) if link.kind.is_some() && matches!(judged.state, NicState::Good | NicState::Repaired) => {
             sender_vlan(facts, judged)

@@ -1,17 +1,14 @@
-//! Driver, receive queues and rings.
+//! Driver, receive queues, pause frames and XDP.
 
-use trawl_control::{NicState, NicVerdict};
+use trawl_control::{CaptureMode, NicState, NicVerdict};
 
 use super::{good_if, unknown, verdict};
 use crate::nic::Purpose;
-use crate::nic::facts::{HASH_KEY, NicFacts, RepairAttempt};
+use crate::nic::facts::{HASH_KEY, NicFacts, RepairAttempt, key_text};
 use crate::sys::netlink::netdev::QueueFacts;
 
-/// The largest MTU whose frames fit into a page together with the headroom of XDP. Longer frames need several
-/// buffers.
-const ONE_BUFFER_MTU: u32 = 3498;
-/// Descriptors that hold a burst of some milliseconds.
-const RING: u32 = 1024;
+/// Drivers that refuse `autoneg off` in `ethtool -A`. Others, such as igb, keep pause frames on without it.
+const ALWAYS_NEGOTIATE_PAUSE: [&str; 2] = ["i40e", "ice"];
 
 const SYMMETRIC: &str = "both directions of a connection come to the same queue";
 const ASYMMETRIC: &str = "both directions of a connection may come to different queues, whose packets are ordered by their stamps alone";
@@ -61,7 +58,7 @@ pub(super) fn queues(facts: &NicFacts) -> NicVerdict {
 
 pub(super) fn sockets(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
     let wanted = "one per receive queue, or none while it is not captured";
-    if purpose == Purpose::Node || facts.uses_af_packet {
+    if purpose == Purpose::Node || facts.expected_mode() == CaptureMode::AfPacket {
         return verdict(
             "sockets",
             "not by AF_XDP".into(),
@@ -100,7 +97,7 @@ pub(super) fn sockets(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
     }
 }
 
-pub(super) fn rss(facts: &NicFacts, attempts: &[RepairAttempt]) -> NicVerdict {
+pub(super) fn rss(facts: &NicFacts, purpose: Purpose, attempts: &[RepairAttempt]) -> NicVerdict {
     let wanted = Some("symmetric, when there are several queues");
     let attempt = attempts.iter().find(|a| a.feature == HASH_KEY);
     let (found, state, consequence) = match (facts.queues(), facts.is_symmetric()) {
@@ -118,43 +115,29 @@ pub(super) fn rss(facts: &NicFacts, attempts: &[RepairAttempt]) -> NicVerdict {
         ),
         (_, Ok(true)) => ("symmetric", NicState::Good, SYMMETRIC.to_owned()),
         (_, Ok(false)) => {
-            let failure = attempt.and_then(|a| a.failure.as_ref());
-            let failure = failure.map(|why| format!("; setting a symmetric hash key failed ({why})"));
-            let consequence = format!(
-                "{ASYMMETRIC}{failure}; run: ethtool -X {name} xfrm symmetric-xor, or use one queue: ethtool -L {name} {word} 1",
-                failure = failure.unwrap_or_default(),
-                name = facts.name,
-                word = facts.queue_kind()
-            );
+            let consequence = format!("{ASYMMETRIC}; {}", symmetry_advice(facts, purpose, attempt));
             ("not symmetric", NicState::Wrong, consequence)
         }
     };
     verdict("rss", found.into(), wanted, state, consequence)
 }
 
-pub(super) fn ring(facts: &NicFacts) -> NicVerdict {
-    let ring = match &facts.ring {
-        Err(why) => return unknown("ring", None, why),
-        Ok(ring) => ring,
+/// Every driver that has a symmetric transformation also takes a key, so none is advised. Fewer queues work with any driver.
+fn symmetry_advice(facts: &NicFacts, purpose: Purpose, attempt: Option<&RepairAttempt>) -> String {
+    let name = &facts.name;
+    let one_queue = format!("use one queue: ethtool -L {name} {} 1", facts.queue_kind());
+    if let Some(why) = attempt.and_then(|a| a.failure.as_ref()) {
+        return format!("setting a symmetric hash key failed ({why}); {one_queue}");
+    }
+    let Some(key) = facts.symmetric_key() else {
+        return format!("no hash key of this driver changes that; {one_queue}");
     };
-    let wanted = ring.max.min(RING);
-    let good = ring.now >= wanted;
-    let consequence = if good {
-        "the NIC's receive rings hold a burst".to_owned()
-    } else {
-        format!(
-            "a burst that outruns the receive ring is lost in the NIC; larger rings are not set by captured since that resets the link; run: ethtool -G {} rx {wanted}",
-            facts.name
-        )
-    };
-    let wanted = format!("at least {wanted}");
-    verdict(
-        "ring",
-        format!("{} of {}", ring.now, ring.max),
-        Some(&wanted),
-        good_if(good),
-        consequence,
-    )
+    if purpose == Purpose::Mirror && attempt.is_none() {
+        return format!(
+            "captured sets a symmetric hash key when it attaches the interface; if the driver refuses it, {one_queue}"
+        );
+    }
+    format!("run: ethtool -X {name} hkey {}, or {one_queue}", key_text(&key))
 }
 
 pub(super) fn pause(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
@@ -170,8 +153,13 @@ pub(super) fn pause(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
             "on",
             NicState::Wrong,
             format!(
-                "when its ring is full, the NIC makes the switch wait, which then loses frames that nothing here counts; not changed by captured since that resets the link; run: ethtool -A {} autoneg off rx off tx off",
-                facts.name
+                "when its ring is full, the NIC makes the switch wait, which then loses frames that nothing here counts; not changed by captured since that resets the link; run: ethtool -A {} {}rx off tx off",
+                facts.name,
+                if ALWAYS_NEGOTIATE_PAUSE.contains(&facts.driver_name()) {
+                    ""
+                } else {
+                    "autoneg off "
+                }
             ),
         ),
         (Ok(true), Purpose::Node) => (
@@ -188,6 +176,17 @@ pub(super) fn xdp(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
     if purpose == Purpose::Node {
         return node_xdp(facts);
     }
+    if facts.expected_mode() == CaptureMode::AfPacket {
+        let obstacle = facts.xdp_support().obstacle(CaptureMode::Generic);
+        let consequence = obstacle.unwrap_or("AF_PACKET needs no XDP of the driver");
+        return verdict(
+            "xdp",
+            "not used; it is read by AF_PACKET".into(),
+            None,
+            NicState::Good,
+            consequence,
+        );
+    }
     let wanted = Some("basic, redirect, xsk-zerocopy");
     match &facts.xdp {
         Err(why) => unknown("xdp", wanted, why),
@@ -202,7 +201,7 @@ pub(super) fn xdp(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
             if let Some(segments) = x.segments.filter(|s| *s > 1) {
                 found.push_str(&format!(", {segments} buffers per frame"));
             }
-            let long = facts.link.as_ref().is_ok_and(|l| l.mtu > ONE_BUFFER_MTU);
+            let long = facts.xdp_support().multi_buffer;
             let (state, consequence) = match () {
                 () if !has("basic") || !has("redirect") => (
                     NicState::Wrong,
@@ -216,6 +215,13 @@ pub(super) fn xdp(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
                     NicState::Good,
                     "the driver runs XDP, and the kernel copies each frame once; there is no zero-copy",
                 ),
+                () if long => {
+                    found.push_str("; zero-copy is not used with this MTU");
+                    (
+                        NicState::Good,
+                        "the kernel copies each frame once, because some kernels corrupt frames of several buffers in zero-copy mode",
+                    )
+                }
                 () => (
                     NicState::Good,
                     "the driver can put frames straight into captured's memory",

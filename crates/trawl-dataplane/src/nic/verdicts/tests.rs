@@ -1,3 +1,5 @@
+mod advice;
+
 use super::*;
 use crate::nic::facts::{HASH_KEY, Peer};
 use crate::sys::ethtool::{Channels, Driver, Feature, Hash, RingSize, Stamping};
@@ -58,7 +60,9 @@ fn correct_nic() -> NicFacts {
         stamping: Ok(Stamping::default()),
         peer: None,
         tagged_frames: None,
-        uses_af_packet: false,
+        mode: None,
+        queue_buffer_bytes: None,
+        lacks_multi_buffer_sockets: false,
         xdp: Ok(XdpFacts {
             features: 0b1011,
             ..XdpFacts::default()
@@ -84,7 +88,9 @@ fn unreadable_nic() -> NicFacts {
         stamping: Err(why()),
         peer: None,
         tagged_frames: None,
-        uses_af_packet: false,
+        mode: None,
+        queue_buffer_bytes: None,
+        lacks_multi_buffer_sockets: false,
         xdp: Err(why()),
         speed: None,
         cpus: None,
@@ -305,7 +311,7 @@ fn each_setting_has_its_verdict_for_both_purposes() {
             |f| f.channels.as_mut().unwrap().combined = 2,
             Wrong,
             Wrong,
-            "symmetric-xor",
+            "ethtool -L eth1 combined 1",
         ),
         (
             "rss",
