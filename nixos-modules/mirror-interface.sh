@@ -11,11 +11,16 @@ fi
 try() { "$@" || echo "$interface: continuing after a failed command: $*"; }
 
 try ethtool --features "$interface" gro off lro off
-try ethtool --pause "$interface" autoneg off rx off tx off
-# The first of two such lines is the maximum.
-ring=$(ethtool --show-ring "$interface" | sed -n 's/^RX:\s*\([0-9]\+\)$/\1/p' | head -n 1)
-[ -z "$ring" ] || try ethtool --set-ring "$interface" rx "$ring"
+# igb keeps pause frames while it negotiates them, and i40e and ice refuse to stop negotiating.
+ethtool --pause "$interface" autoneg off rx off tx off 2>/dev/null || try ethtool --pause "$interface" rx off tx off
 [ -z "$QUEUES" ] || try ethtool --set-channels "$interface" combined "$QUEUES"
+
+# In zero-copy mode captured fills the rings, up to 32768 descriptors in all queues together.
+queues=("$sysfs"/queues/rx-*) ring=4096
+while [ $ring -gt 1024 ] && [ $((ring * ${#queues[@]})) -gt 32768 ]; do ring=$((ring / 2)); done
+# The first of two such lines is the maximum.
+largest=$(ethtool --show-ring "$interface" | sed -n 's/^RX:\s*\([0-9]\+\)$/\1/p' | head -n 1)
+[ -z "$largest" ] || try ethtool --set-ring "$interface" rx $((largest < ring ? largest : ring))
 
 read -ra cpus <<<"$IRQ_CPUS"
 [ ${#cpus[@]} -gt 0 ] || exit 0

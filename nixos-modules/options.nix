@@ -29,7 +29,7 @@ in
           "enp3s0f1"
           "enp5s*"
         ];
-        description = "Interfaces that receive mirrored traffic; a name may end in `*`. They get no address, send nothing, and have offloads and pause frames off and their largest receive ring. The management interface of `trawl.json` is left out.";
+        description = "Interfaces that receive mirrored traffic; a name may end in `*`. They get no address, send nothing, and have offloads and pause frames off and a receive ring of up to 4096 descriptors. The management interface of `trawl.json` is left out.";
       };
       historyMiB = mkOption {
         type = types.ints.between 0 4096;
@@ -133,7 +133,7 @@ in
         type = types.ints.between 1500 9702;
         default = 1500;
         example = 9216;
-        description = "MTU of the mirror interfaces. Most NICs drop longer frames.";
+        description = "MTU of the mirror interfaces. Most NICs drop longer frames, and some accept no MTU above 9000. Above 3050 to 3478, depending on the driver, zero-copy is not used.";
       };
     };
 
