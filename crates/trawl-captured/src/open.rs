@@ -169,7 +169,7 @@ fn prepare(
     Ok(PreparedMirror { repairs, lock })
 }
 
-/// Opens the rings that belong to the kind of source. Also returns whether the other backend could read the interface.
+/// Opens the rings that belong to the kind of source. Also returns whether the backends may be compared later.
 fn rings(
     kind: &Source,
     name: &InterfaceName,
