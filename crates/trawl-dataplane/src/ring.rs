@@ -144,6 +144,8 @@ pub enum OpenError {
         interface: String,
         /// One reason per mode, best mode first.
         refusals: Vec<String>,
+        /// Whether the last one is another program or a limit of locked memory, which the user can remove.
+        is_remediable: bool,
     },
     /// The kernel took neither a tcx program nor a tc filter.
     #[error(

@@ -102,7 +102,12 @@ pub fn open(
         Ok(rings) => rings,
         // The XDP program of another process would take frames before AF_PACKET.
         Err(e) if carrier::read(index).is_none_or(|link| link.xdp_program.is_some()) => return Err(e),
-        Err(OpenError::NoMode { refusals, .. }) => return fall_back(refusals),
+        // A queue that is busy for a while must not cost zero-copy for good: that stays an error, and is retried.
+        Err(OpenError::NoMode {
+            refusals,
+            is_remediable: false,
+            ..
+        }) => return fall_back(refusals),
         Err(e @ OpenError::NotPermitted { .. }) => {
             return fall_back(vec![format!(
                 "af-xdp: {e}, and a seccomp profile that allows bpf"
@@ -192,7 +197,11 @@ fn open_af_packet(
         Err(e) => {
             refusals.push(format!("af-packet: {e}"));
             let interface = interface.0.to_string();
-            Err(OpenError::NoMode { interface, refusals })
+            Err(OpenError::NoMode {
+                interface,
+                refusals,
+                is_remediable: false,
+            })
         }
     }
 }

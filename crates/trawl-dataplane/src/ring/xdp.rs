@@ -24,7 +24,7 @@ use crate::sys::device::{self, Link};
 use crate::sys::ethtool::Ethtool;
 use crate::sys::netlink::{Netlink, netdev};
 pub(crate) use modes::XdpSupport;
-use opener::{Failure, Opener};
+use opener::{Failure, Opener, Refusal};
 pub(super) use program::owned;
 pub(crate) use socket::lacks_multi_buffer_sockets;
 pub(crate) use umem_layout::UmemLayout;
@@ -108,20 +108,27 @@ pub fn open(interface: &MirrorInterface, options: &RingOptions) -> Result<OpenRi
     let name = interface.0.as_str();
     let plan = Plan::new(interface, 0)?;
     let (support, mut opener) = (plan.support(), Opener::new(name, &plan, options));
-    let mut refusals = Vec::new();
+    let (mut refusals, mut is_remediable) = (Vec::new(), false);
     for mode in [CaptureMode::ZeroCopy, CaptureMode::Copy, CaptureMode::Generic] {
         let opened = match support.obstacle(mode) {
-            Some(obstacle) => Err(Failure::Refused(obstacle.into())),
+            Some(obstacle) => Err(Failure::Refused(Refusal {
+                reason: obstacle.into(),
+                is_remediable: false,
+            })),
             None => opener.open(mode, &plan.layout_of(name, mode)),
         };
         match opened {
             Ok(rings) => return Ok(OpenRings { refusals, ..rings }),
-            Err(Failure::Refused(reason)) => refusals.push(format!("{}: {reason}", mode.as_str())),
+            Err(Failure::Refused(refusal)) => {
+                refusals.push(format!("{}: {}", mode.as_str(), refusal.reason));
+                is_remediable = refusal.is_remediable;
+            }
             Err(Failure::Fatal(error)) => return Err(error),
         }
     }
     Err(OpenError::NoMode {
         interface: name.into(),
         refusals,
+        is_remediable,
     })
 }

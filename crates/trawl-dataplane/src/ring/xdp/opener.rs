@@ -26,9 +26,17 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Why a mode could not be opened.
 pub(super) enum Failure {
     /// Another mode may work.
-    Refused(String),
+    Refused(Refusal),
     /// No other mode would.
     Fatal(OpenError),
+}
+
+/// The refusal of one mode.
+#[derive(Clone)]
+pub(super) struct Refusal {
+    pub reason: String,
+    /// Whether it is another program or a limit of locked memory, and not the kernel or the driver.
+    pub is_remediable: bool,
 }
 
 /// The XDP program on its interface.
@@ -47,7 +55,7 @@ pub(super) struct Opener<'a> {
     /// What a refused mode has left for the next one.
     attached: Option<Attached>,
     /// Why the driver did not take the program. It is not asked twice.
-    driver_refusal: Option<String>,
+    driver_refusal: Option<Refusal>,
     deadline: Instant,
 }
 
@@ -162,7 +170,13 @@ impl<'a> Opener<'a> {
             Ok(refusal) => Failure::Fatal(refusal),
             Err(error) => {
                 let advice = advice(&error, self.plan.layout.multi_buffer);
-                Failure::Refused(format!("cannot {step} on {}: {error}{advice}", self.name))
+                Failure::Refused(Refusal {
+                    reason: format!("cannot {step} on {}: {error}{advice}", self.name),
+                    is_remediable: matches!(
+                        error.raw_os_error(),
+                        Some(libc::EBUSY | libc::EAGAIN | libc::EEXIST | libc::ENOBUFS | libc::ENOMEM)
+                    ),
+                })
             }
         }
     }
