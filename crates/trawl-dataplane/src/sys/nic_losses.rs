@@ -124,13 +124,17 @@ enum Access {
 impl NicLosses {
     /// Starts counting.
     pub fn open(index: u32, is_mirror: bool) -> Result<Self, NotMeasured> {
-        let (at, reader) = (Instant::now(), Reader::open(index, is_mirror)?);
-        let Some(interval) = reader.row().poll else {
-            return Ok(Self(Access::Direct(Box::new(reader))));
-        };
+        let reader = Reader::open(index, is_mirror)?;
+        match reader.row().poll {
+            Some(interval) => Self::in_thread(reader, interval),
+            None => Ok(Self(Access::Direct(Box::new(reader)))),
+        }
+    }
+
+    fn in_thread(reader: Reader, interval: Duration) -> Result<Self, NotMeasured> {
         let polled = Arc::new(Mutex::new(Polled {
             reading: reader.last(),
-            at,
+            at: reader.read_at,
             refresh: reader.row().refresh,
         }));
         let result = Arc::downgrade(&polled);

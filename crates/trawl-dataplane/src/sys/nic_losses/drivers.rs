@@ -230,7 +230,8 @@ pub(super) const ROWS: &[Row] = &[
         poll: Some(ms(1000)),
         ..HARDWARE
     },
-    // The drops of the queues are the frames that our full rings refused, which the rings count themselves.
+    // The drops of the queues are the frames that our full rings refused, which the rings count themselves, and
+    // the rare ones for which the kernel had no memory.
     Row {
         driver: "veth",
         is_for_mirrors_only: true,

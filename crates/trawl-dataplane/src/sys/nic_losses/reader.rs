@@ -74,7 +74,8 @@ fn driver_of(link: &LinkFacts) -> io::Result<String> {
 pub(super) struct Reader {
     sockets: Sockets,
     tally: Tally,
-    read_at: Instant,
+    /// When the last successful reading began.
+    pub read_at: Instant,
 }
 
 impl Reader {

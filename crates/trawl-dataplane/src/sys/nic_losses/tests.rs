@@ -1,6 +1,7 @@
 //! Each driver against a table of the counters that its source fills.
 
 use proptest::prelude::*;
+use trawl_fixtures::wait::blocking;
 
 use super::drivers::{ANY_DRIVER, ROWS, Source, rows_of};
 use super::tally::{Statistics, Tally};
@@ -279,6 +280,24 @@ fn a_reading_ages_until_it_is_not_measured() {
     assert_eq!((fresh.total, fresh.age_ns), (Some(0), 3_000_000_000));
     assert_eq!(polled.at(polled.at + MAX_LOSS_LAG).total, None);
     assert!(ROWS.iter().all(|row| row.lag() + 5 * TICK < MAX_LOSS_LAG));
+}
+
+#[test]
+fn the_thread_refreshes_the_reading_and_ends_with_its_owner() {
+    const LOOPBACK_INDEX: u32 = 1;
+    let reader = Reader::open(LOOPBACK_INDEX, false).unwrap();
+    let mut losses = NicLosses::in_thread(reader, Duration::from_millis(5)).unwrap();
+    let began = Instant::now();
+    blocking::until_true("a later reading has come", || {
+        let (elapsed, reading) = (began.elapsed(), losses.read());
+        reading.total == Some(0) && u128::from(reading.age_ns) < elapsed.as_nanos()
+    });
+    drop(losses);
+    blocking::until_true("the thread has ended", || {
+        let threads = std::fs::read_dir("/proc/self/task").unwrap().flatten();
+        let mut names = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("comm")).ok());
+        names.all(|name| name.trim() != "trawl-nic")
+    });
 }
 
 #[test]
