@@ -37,7 +37,7 @@ const WITHOUT_KUBERNETES: &[&str] = &[
 ];
 
 /// Crates that only tests and measurements use.
-const FOR_TESTS: &[&str] = &["trawl-fixtures", "trawl-testbed", "trawl-traffic"];
+const FOR_TESTS: &[&str] = &["trawl-fixtures", "trawl-testbed"];
 
 /// TLS and cryptography other than rustls with ring.
 const FOREIGN_TLS: &[&str] = &[

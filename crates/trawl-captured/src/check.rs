@@ -108,7 +108,7 @@ pub(crate) fn found_value(verdict: &NicVerdict) -> String {
     }
 }
 
-fn lines(title: &str, items: &[NicVerdict]) -> String {
+pub(crate) fn lines(title: &str, items: &[NicVerdict]) -> String {
     let mut text = format!("{title}\n");
     let width = items.iter().map(|v| v.item.len()).max().unwrap_or_default();
     for verdict in items {

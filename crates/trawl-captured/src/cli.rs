@@ -3,6 +3,7 @@
 pub(crate) mod feed;
 pub(crate) mod history;
 mod memory;
+pub(crate) mod selftest;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -30,7 +31,7 @@ Start with:
   trawl-captured watch --interface eth0 --node              what arrives, and what is lost
   trawl-captured record --interface eth0 --node -o a.pcapng ten seconds into a file
 
-Exit codes: 0 done, 1 failed or something is wrong, 2 wrong usage; `check` adds 3, see its help.")]
+Exit codes: 0 done, 1 failed or something is wrong, 2 wrong usage; `check` and `selftest` add 3, see their help.")]
 pub struct Cli {
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -163,6 +164,22 @@ Examples:
 Exit codes: 0 all good, 1 something is wrong, 2 the interface cannot be checked (or wrong usage), 3 nothing wrong was \
 found and some settings could not be read.")]
     Check(CheckArgs),
+    /// Test a NIC with two ports and a cable: are the bytes right, and is every lost packet counted?
+    #[command(after_help = "\
+Sends numbered frames of all sizes up to the MTU, with and without VLAN tags, and receives them into a capture file as the \
+daemon does. Then it overloads the receiver, and searches for the highest lossless rate. Every frame must be in the file, \
+unchanged, or counted as lost. The report has no addresses and no host names, so it can be attached to an issue.
+
+It FLOODS THE LINK of --send, and refuses ports that this machine uses. It reverts the NIC settings that it changes, also \
+after Ctrl-C. docs/selftest.md explains the steps and the report.
+
+Examples:
+  trawl-captured selftest --send eth2 --receive eth1
+  trawl-captured selftest --send eth2 --receive eth1 --backend af-packet --json > report.json
+
+Exit codes: 0 passed, 1 failed, 2 the test could not run (or wrong usage), 3 inconclusive: losses are not measured, the \
+overload lost nothing, or the test ended early.")]
+    Selftest(selftest::SelftestArgs),
     /// Print the status of the daemon of this node, as JSON.
     #[command(after_help = "\
 Example:
@@ -206,6 +223,7 @@ impl Command {
             Self::Serve(args) => Some((&args.ring, &args.socket)),
             Self::Record(args) => Some((&args.ring, &args.daemon.socket)),
             Self::Watch(args) => Some((&args.ring, &args.daemon.socket)),
+            Self::Selftest(args) => Some((&args.ring, &args.daemon.socket)),
             _ => None,
         }
     }

@@ -27,6 +27,7 @@ mod quantity;
 mod record;
 mod registry;
 mod reply;
+mod selftest;
 mod serve;
 mod session;
 mod settings_directory;
@@ -94,6 +95,7 @@ pub fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Command::Status(args) => on_runtime(status::run(args)),
         Command::History(command) => history::run(&command),
         Command::Check(args) => check::run(&args),
+        Command::Selftest(args) => Ok(selftest::run(args)),
         Command::Directories { group, directories } => directories::run(group, &directories),
         Command::Completion { shell } => generate::completion(shell),
         Command::Man { directory } => generate::man(directory.as_deref()),

@@ -9,6 +9,7 @@ mod losses;
 mod mirror_conflict;
 mod probe;
 mod repair;
+pub mod test_port;
 mod verdicts;
 
 use std::path::Path;

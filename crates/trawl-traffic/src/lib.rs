@@ -1,6 +1,7 @@
 //! Sends numbered packets, and verifies that a capture file contains all of them.
 //!
-//! Its two commands are `trawl-traffic send` and `trawl-traffic verify`; tests and measurements use it as a library.
+//! Its two commands are `trawl-traffic send` and `trawl-traffic verify`; `trawl-captured selftest`, tests and measurements
+//! use it as a library.
 //! `unsafe` is allowed only in [`sender`].
 #![deny(unsafe_code)]
 

@@ -31,6 +31,7 @@ mod readers;
 mod record;
 mod refusals;
 mod seam;
+mod selftest;
 mod shared_feed;
 mod support;
 mod survival;
