@@ -5,6 +5,7 @@ pub(crate) const INTERFACE_DESCRIPTION: u32 = 1;
 /// The packet block that the enhanced packet block replaced.
 pub(crate) const OBSOLETE_PACKET: u32 = 2;
 pub(crate) const SIMPLE_PACKET: u32 = 3;
+pub(crate) const NAME_RESOLUTION: u32 = 4;
 pub(crate) const INTERFACE_STATISTICS: u32 = 5;
 pub(crate) const ENHANCED_PACKET: u32 = 6;
 

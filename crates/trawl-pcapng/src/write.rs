@@ -5,7 +5,7 @@
 
 use crate::block::{
     BYTE_ORDER_MAGIC, ENHANCED_PACKET, INTERFACE_DESCRIPTION, INTERFACE_STATISTICS, LINKTYPE_ETHERNET,
-    SECTION_HEADER, option,
+    NAME_RESOLUTION, SECTION_HEADER, option,
 };
 
 /// `if_tsresol` of nanoseconds.
@@ -14,6 +14,11 @@ const NANOSECONDS: u8 = 9;
 const PACKET_OVERHEAD: usize = 32;
 /// Bytes of `epb_queue` and the end of the options.
 const QUEUE_OPTIONS: usize = 12;
+const FILLER_COMMENT: &str = "trawl: this capture was not finished";
+/// Bytes of a [`filler`] without its comment.
+const FILLER_OVERHEAD: usize = 24;
+/// Length of the shortest [`filler`].
+pub const MIN_FILLER: usize = FILLER_OVERHEAD + FILLER_COMMENT.len();
 
 /// Contents of the section header and the interface description.
 #[derive(Clone, Debug, Default)]
@@ -208,6 +213,19 @@ impl WrittenPacket {
     }
 }
 
+/// A block of this length that readers pass over: a name resolution block without names. The length is a multiple of 4, from
+/// [`MIN_FILLER`] to 64 KiB.
+#[must_use]
+pub fn filler(length: usize) -> Vec<u8> {
+    const END_OF_NAMES: [u8; 4] = [0; 4];
+    let mut comment = FILLER_COMMENT.as_bytes().to_vec();
+    comment.resize(length - FILLER_OVERHEAD, b' ');
+    Block::new(NAME_RESOLUTION)
+        .put(&END_OF_NAMES)
+        .option(option::COMMENT, &comment)
+        .finish()
+}
+
 /// Interface statistics block. Its length depends only on the comment's length and on which losses were measured.
 #[must_use]
 pub fn interface_statistics(s: &InterfaceStatistics<'_>) -> Vec<u8> {
@@ -267,6 +285,20 @@ mod tests {
                 INTERFACE_STATISTICS
             ]
         );
+    }
+
+    #[test]
+    fn fillers_have_their_length_and_leave_a_file_whole() {
+        for length in (MIN_FILLER..8200).step_by(4) {
+            let mut file = header(&FileHeader::default());
+            write_packet(&mut file, b"frame", None);
+            let before = file.len();
+            file.extend(filler(length));
+            assert_eq!(file.len() - before, length);
+            let mut checker = crate::check::Checker::new();
+            checker.push(&file).unwrap();
+            assert_eq!(checker.finish().unwrap().packets, 1);
+        }
     }
 
     #[test]
