@@ -6,7 +6,7 @@ mod report;
 mod standalone;
 mod trigger;
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -28,7 +28,10 @@ use crate::{WrongUsage, filter, privileges};
 pub(crate) struct Prepared {
     args: RecordArgs,
     interfaces: Interfaces,
+    /// For writing only, which allows direct I/O.
     file: File,
+    /// The same file, to hash it at the end.
+    reader: File,
     compiled: Compiled,
     /// Absent with `--alone`.
     daemon: Option<LocalDaemon>,
@@ -66,20 +69,22 @@ pub(crate) fn prepare(args: RecordArgs) -> anyhow::Result<Prepared> {
     for warning in &compiled.warnings {
         message!("warning: {warning}");
     }
-    let mut options = OpenOptions::new();
-    // Read again at the end, to hash it.
-    let file = options.read(true).write(true).create_new(true).open(&args.output);
-    let file = file.with_context(|| {
+    let created = File::options().write(true).create_new(true).open(&args.output);
+    let file = created.with_context(|| {
         format!(
             "cannot create {}; its directory must exist and be writable",
             args.output.display()
         )
     })?;
+    let reader = File::open(&args.output)
+        .inspect_err(|_| remove_if_empty(&args.output))
+        .with_context(|| format!("cannot read {}; check the umask", args.output.display()))?;
     let daemon = (!args.alone).then(|| LocalDaemon::new(&args.daemon.socket));
     let prepared = Prepared {
         args,
         interfaces,
         file,
+        reader,
         compiled,
         daemon,
     };
@@ -92,7 +97,7 @@ pub(crate) fn prepare(args: RecordArgs) -> anyhow::Result<Prepared> {
 
 pub(crate) async fn run(prepared: Prepared) -> anyhow::Result<ExitCode> {
     let output = prepared.args.output.clone();
-    let file = prepared.file.try_clone()?;
+    let file = prepared.reader.try_clone()?;
     match record(prepared).await {
         Ok((args, outcome)) => {
             // The signals of the recording are still caught, and would be ignored.

@@ -3,6 +3,7 @@
 
 pub(crate) mod balance;
 pub(crate) mod destination;
+mod direct_writer;
 pub(crate) mod hold;
 pub(crate) mod loss_samples;
 pub(crate) mod output;
@@ -12,6 +13,7 @@ pub(crate) mod recent_frames;
 pub(crate) mod sink;
 pub(crate) mod statistics;
 pub(crate) mod window;
+mod write_choice;
 pub(crate) mod writer;
 
 use std::sync::Arc;

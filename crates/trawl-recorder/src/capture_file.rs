@@ -14,10 +14,9 @@ use crate::Failure;
 /// Bytes read at a time.
 const CHUNK: usize = 256 * 1024;
 
-/// Creates the file that captured writes.
+/// Creates the file that captured writes. A descriptor that is for writing only lets it use direct I/O.
 pub(crate) fn create(path: &Path) -> Result<File, Failure> {
     let created = File::options()
-        .read(true)
         .write(true)
         .create_new(true)
         .mode(0o600)

@@ -51,7 +51,6 @@ fn hash(file: &File, written: &Checksum, position: &AtomicU64) -> anyhow::Result
     let mut chunk = vec![0; CHUNK];
     let mut at = 0;
     loop {
-        // The descriptor shares its position with the writer's.
         let length = match file.read_at(&mut chunk, at) {
             Ok(0) => break,
             Ok(length) => length,

@@ -10,6 +10,7 @@ mod cli;
 mod cpu;
 mod daemon;
 mod descriptors;
+mod direct_io;
 mod disk_history;
 mod duplicates;
 mod feeds;

@@ -1,6 +1,8 @@
 //! The file of a capture, from its header to its statistics.
 
 use std::fs::File;
+use std::mem::take;
+use std::time::{Duration, Instant};
 
 use trawl_control::{Ended, StopReason};
 use trawl_history::Totals;
@@ -12,6 +14,13 @@ use super::statistics::{self, MeasuredLosses};
 use super::window::Ending;
 use super::{CaptureSpec, OnEnd};
 use crate::buffers::packet_blocks::PacketSummary;
+
+/// Gathered bytes that are worth a direct write.
+const WORTHWHILE_BYTES: usize = 1 << 20;
+/// Gathered bytes at which they are written, although more packets are waiting.
+const MAX_GATHERED_BYTES: usize = 4 << 20;
+/// How long gathered packets wait for more.
+const MAX_GATHERING: Duration = Duration::from_millis(50);
 
 /// What was counted of the part from disk.
 pub(crate) struct DiskTotals {
@@ -31,6 +40,9 @@ pub(crate) struct Destination {
     pub full_at_ns: Option<u64>,
     /// Statistics of the packets in the file.
     pub packets: PacketSummary,
+    /// Statistics of those that are gathered for a direct write, and when that is due.
+    gathered: PacketSummary,
+    flush_at: Option<Instant>,
     pub disk: Option<DiskTotals>,
     on_end: OnEnd,
 }
@@ -47,6 +59,8 @@ impl Destination {
             measured,
             full_at_ns: None,
             packets: PacketSummary::default(),
+            gathered: PacketSummary::default(),
+            flush_at: None,
             disk: None,
             on_end,
         }
@@ -65,9 +79,62 @@ impl Destination {
     }
 
     /// Appends whole packet blocks, as many as have room.
-    pub fn append(&mut self, mut blocks: &[u8], mut packets: PacketSummary) {
-        if self.full_at_ns.is_some() || blocks.is_empty() {
-            return;
+    pub fn append(&mut self, blocks: &[u8], packets: PacketSummary) {
+        self.flush();
+        let (blocks, packets) = self.take_room(blocks, packets);
+        if !blocks.is_empty() && self.file.append(blocks) {
+            self.packets.add(packets);
+        }
+    }
+
+    /// Like [`Self::append`], but keeps the blocks for a direct write. Returns false, and does nothing, when the file is not
+    /// written directly now.
+    #[inline]
+    pub fn gather(&mut self, blocks: &[u8], packets: PacketSummary) -> bool {
+        if self.file.direct_writer().is_none() {
+            return false;
+        }
+        let (blocks, packets) = self.take_room(blocks, packets);
+        if let Some(direct) = self.file.direct_writer() {
+            direct.gather(blocks);
+        }
+        self.gathered.add(packets);
+        self.flush_at
+            .get_or_insert_with(|| Instant::now() + MAX_GATHERING);
+        if self.file.gathered_bytes() >= MAX_GATHERED_BYTES {
+            self.flush();
+        }
+        true
+    }
+
+    /// The time until gathered packets must be written.
+    pub fn until_flush(&self) -> Duration {
+        self.flush_at
+            .map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()))
+    }
+
+    /// Writes the gathered packets if they are many, or have waited long enough.
+    pub fn flush_if_due(&mut self) {
+        if self.file.gathered_bytes() >= WORTHWHILE_BYTES || self.until_flush().is_zero() {
+            self.flush();
+        }
+    }
+
+    fn flush(&mut self) {
+        let gathered = take(&mut self.gathered);
+        if self.flush_at.take().is_some() && self.file.flush() {
+            self.packets.add(gathered);
+        }
+    }
+
+    /// Takes room for whole packet blocks. Returns those that got some.
+    fn take_room<'a>(
+        &mut self,
+        mut blocks: &'a [u8],
+        mut packets: PacketSummary,
+    ) -> (&'a [u8], PacketSummary) {
+        if self.full_at_ns.is_some() {
+            return (&[], PacketSummary::default());
         }
         if blocks.len() as u64 > self.room {
             let mut length = 0;
@@ -82,10 +149,11 @@ impl Destination {
             }
             blocks = &blocks[..length];
         }
-        if self.file.append(blocks) {
+        // After a failure the size limit must not seem to have ended the capture.
+        if self.file.failure().is_none() {
             self.room -= blocks.len() as u64;
-            self.packets.add(packets);
         }
+        (blocks, packets)
     }
 
     /// Writes the statistics. `counts` are those of the part from memory, whose window has these two times: its start,
@@ -97,6 +165,7 @@ impl Destination {
         mut ending: Ending,
         clock_source: &str,
     ) -> (Ended, OnEnd) {
+        self.flush();
         if let Some(at_ns) = self.full_at_ns {
             ending = Ending {
                 reason: StopReason::Size,

@@ -23,11 +23,12 @@ pub(crate) enum Output {
 }
 
 impl Output {
-    /// Begins the file, or writes some of the packets that wait for it. A hold waits up to `timeout` for its file.
+    /// Begins the file, or writes packets that wait for it. A hold waits up to `timeout` for its file.
     pub fn advance(&mut self, timeout: Duration) {
         *self = match std::mem::replace(self, Self::Expired) {
             Self::File(mut destination) => {
                 destination.write_header();
+                destination.flush_if_due();
                 Self::File(destination)
             }
             Self::Hold(hold) => match hold.wait_for_claim(timeout) {
@@ -56,7 +57,8 @@ impl Output {
         match self {
             Self::Hold(_) => CLAIM_INTERVAL,
             Self::CatchingUp(..) => Duration::ZERO,
-            Self::File(_) | Self::Expired => Duration::MAX,
+            Self::File(destination) => destination.until_flush(),
+            Self::Expired => Duration::MAX,
         }
     }
 
@@ -73,6 +75,15 @@ impl Output {
         }
         if let Self::File(destination) = self {
             destination.append(blocks, packets);
+        }
+    }
+
+    /// Keeps whole packet blocks for a direct write. Returns false when they must be appended instead.
+    #[inline]
+    pub fn gather(&mut self, blocks: &[u8], packets: PacketSummary) -> bool {
+        match self {
+            Self::File(destination) => destination.gather(blocks, packets),
+            _ => false,
         }
     }
 

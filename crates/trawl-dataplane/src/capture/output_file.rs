@@ -1,20 +1,31 @@
 //! Writes a capture file and computes its checksum in one pass.
 
 use std::fs::File;
-use std::io::Write;
+use std::io::{self, Write};
+use std::time::Instant;
 
 use trawl_control::checksum::Hasher;
 use trawl_control::{Checksum, ChecksumAlgorithm};
 
+use super::direct_writer::{self, DirectWriter, LastPage, MAX_FILLER};
 use super::preallocation::Preallocation;
+use super::write_choice::{TimedWrite, WriteChoice, WriteMethod};
 
 pub(crate) struct OutputFile {
     file: File,
+    max_size: u64,
     space: Preallocation,
     checksum: Hasher,
     /// Bytes that were written successfully.
     written: u64,
     failure: Option<String>,
+    last_page: LastPage,
+    /// Absent when the file cannot be written directly.
+    choice: Option<WriteChoice>,
+    /// Whether the history will soon recycle packets that this file needs.
+    pub is_lagging: bool,
+    /// Present while the file is written directly.
+    direct: Option<DirectWriter>,
 }
 
 impl OutputFile {
@@ -22,10 +33,15 @@ impl OutputFile {
     pub fn new(file: File, checksum: ChecksumAlgorithm, max_size: u64) -> Self {
         Self {
             file,
+            max_size,
             space: Preallocation::new(max_size),
             checksum: Hasher::new(checksum),
             written: 0,
             failure: None,
+            last_page: LastPage::default(),
+            choice: Some(WriteChoice::default()),
+            is_lagging: false,
+            direct: None,
         }
     }
 
@@ -44,31 +60,129 @@ impl OutputFile {
         self.failure.get_or_insert_with(|| message.into());
     }
 
-    /// Appends whole blocks. Writes nothing after a failure: the file never ends inside a block.
+    /// Appends whole blocks through the page cache. Nothing may be gathered. Writes nothing after a failure: the file never ends
+    /// inside a block.
     pub fn append(&mut self, bytes: &[u8]) -> bool {
+        self.end_direct();
         if self.failure.is_some() {
             return false;
         }
-        let length = self.written + bytes.len() as u64;
-        self.space.extend(&self.file, length);
-        // Before the write, which pushes the bytes out of the CPU's cache. They count only when it succeeds.
+        let checksum = self.prepare(bytes);
+        let began = Instant::now();
+        let result = self.file.write_all(bytes);
+        self.conclude(result, bytes, checksum, WriteMethod::Cached, began)
+    }
+
+    /// Where to gather the next blocks for [`Self::flush`], if they should be written directly.
+    pub fn direct_writer(&mut self) -> Option<&mut DirectWriter> {
+        if self.gathered_bytes() == 0 {
+            let method = self.choice.as_ref().map(|choice| choice.method(self.is_lagging));
+            if method != Some(WriteMethod::Direct) || self.failure.is_some() {
+                return None;
+            }
+            if self.direct.is_none() {
+                self.begin_direct();
+            }
+        }
+        self.direct.as_mut()
+    }
+
+    fn begin_direct(&mut self) {
+        if direct_writer::is_possible(&self.file) {
+            self.direct = DirectWriter::begin(&self.file, &self.last_page);
+        } else {
+            self.choice = None;
+        }
+    }
+
+    pub fn gathered_bytes(&self) -> usize {
+        self.direct.as_ref().map_or(0, |direct| direct.gathered().len())
+    }
+
+    /// Appends the gathered blocks. Returns false when they are lost.
+    pub fn flush(&mut self) -> bool {
+        let Some(mut direct) = self.direct.take_if(|direct| !direct.gathered().is_empty()) else {
+            return true;
+        };
+        let has_room = self.written + (direct.gathered().len() + MAX_FILLER) as u64 <= self.max_size;
+        if has_room && self.failure.is_none() {
+            let checksum = self.prepare(direct.gathered());
+            let began = Instant::now();
+            let result = direct.write(&self.file, self.written);
+            // A file system can change its mind, as ext4 does when it begins to journal a file's data.
+            if result.as_ref().err().and_then(io::Error::raw_os_error) != Some(libc::EINVAL) {
+                let is_written =
+                    self.conclude(result, direct.gathered(), checksum, WriteMethod::Direct, began);
+                direct.restart(&self.last_page);
+                self.direct = Some(direct);
+                return is_written;
+            }
+        }
+        self.choice = None;
+        self.remove_filler(&direct);
+        self.append(direct.gathered())
+    }
+
+    fn end_direct(&mut self) {
+        debug_assert_eq!(self.gathered_bytes(), 0);
+        if let Some(direct) = self.direct.take() {
+            self.remove_filler(&direct);
+        }
+    }
+
+    fn remove_filler(&mut self, direct: &DirectWriter) {
+        if let Err(e) = direct.end(&self.file, self.written) {
+            self.fail_with(&e);
+        }
+        self.space.forget(self.written);
+    }
+
+    /// Allocates room for these bytes. Returns the checksum of the file with them, because the write pushes them out of the CPU's cache.
+    fn prepare(&mut self, bytes: &[u8]) -> Hasher {
+        self.space.extend(&self.file, self.written + bytes.len() as u64);
         let mut checksum = self.checksum.clone();
         checksum.update(bytes);
-        if let Err(e) = self.file.write_all(bytes) {
-            self.fail(format!(
-                "writing the output failed after {} bytes: {e}",
-                self.written
-            ));
+        checksum
+    }
+
+    /// Counts the bytes of a write if it succeeded, and removes them from the file otherwise.
+    fn conclude(
+        &mut self,
+        result: io::Result<()>,
+        bytes: &[u8],
+        checksum: Hasher,
+        method: WriteMethod,
+        began: Instant,
+    ) -> bool {
+        if let Err(e) = result {
+            self.fail_with(&e);
             let _ = self.file.set_len(self.written);
             return false;
         }
         self.checksum = checksum;
-        self.written = length;
+        self.written += bytes.len() as u64;
+        self.last_page.append(bytes);
+        if let Some(choice) = &mut self.choice {
+            choice.record(TimedWrite {
+                method,
+                bytes: bytes.len(),
+                began,
+                ended: Instant::now(),
+            });
+        }
         true
     }
 
+    fn fail_with(&mut self, error: &io::Error) {
+        let written = self.written;
+        self.fail(format!(
+            "writing the output failed after {written} bytes: {error}"
+        ));
+    }
+
     /// Frees unused space. Returns the checksum of the file.
-    pub fn finish(self) -> Checksum {
+    pub fn finish(mut self) -> Checksum {
+        self.end_direct();
         self.space.release(&self.file, self.written);
         self.checksum.finish()
     }
@@ -78,6 +192,8 @@ impl OutputFile {
 mod tests {
     use super::*;
     use std::os::unix::fs::FileExt;
+    use trawl_pcapng::check::Checker;
+    use trawl_pcapng::write;
 
     #[test]
     fn checksum_is_that_of_the_file_however_its_blocks_were_split() {
@@ -93,6 +209,70 @@ mod tests {
         assert_eq!(bytes, [vec![1; 5000], many.concat()].concat());
         assert_eq!(output.length(), bytes.len() as u64);
         assert_eq!(output.finish(), Checksum::of(&bytes, ChecksumAlgorithm::Crc32));
+    }
+
+    /// A file on a disk that is written directly as soon as that is asked for. `None` where the disk has no direct I/O.
+    fn on_disk(max_size: u64) -> Option<(OutputFile, tempfile::NamedTempFile)> {
+        let named = tempfile::NamedTempFile::new_in("/var/tmp").unwrap();
+        let file = File::options().write(true).open(named.path()).unwrap();
+        let is_possible = direct_writer::is_possible(&file);
+        is_possible.then(|| (OutputFile::new(file, ChecksumAlgorithm::Crc32, max_size), named))
+    }
+
+    fn write_directly(output: &mut OutputFile, blocks: &[u8]) -> bool {
+        if output.direct.is_none() {
+            output.begin_direct();
+        }
+        output.direct.as_mut().unwrap().gather(blocks);
+        output.flush()
+    }
+
+    fn packet(length: usize) -> Vec<u8> {
+        let mut block = Vec::new();
+        write::packet_head(&mut block, 1, length, length as u32, None);
+        block.extend((0..length).map(|at| (at % 251) as u8));
+        write::packet_tail(&mut block, length, None);
+        block
+    }
+
+    #[test]
+    fn the_file_is_whole_after_every_write_and_has_no_filler_in_the_end() {
+        let Some((mut output, named)) = on_disk(u64::MAX) else {
+            return eprintln!("skipped: /var/tmp has no direct I/O");
+        };
+        let mut wanted = write::header(&write::FileHeader::default());
+        assert!(output.append(&wanted));
+        // Ends at every distance from the end of a page, also those that are too short for a filler.
+        let lengths = (0..140).map(|_| 4).chain([9000, 60, 4064, 1500, 20_000, 0, 3]);
+        for (number, length) in (1..).zip(lengths) {
+            let block = packet(length);
+            if number % 11 == 0 {
+                assert!(output.append(&block));
+            } else {
+                assert!(write_directly(&mut output, &block));
+            }
+            wanted.extend(block);
+            let mut checker = Checker::new();
+            checker.push(&std::fs::read(named.path()).unwrap()).unwrap();
+            assert_eq!(checker.finish().unwrap().packets, number);
+            assert_eq!(output.length(), wanted.len() as u64);
+        }
+        assert_eq!(output.finish(), Checksum::of(&wanted, ChecksumAlgorithm::Crc32));
+        assert_eq!(std::fs::read(named.path()).unwrap(), wanted);
+    }
+
+    #[test]
+    fn a_filler_never_exceeds_the_size_limit() {
+        let block = packet(1000);
+        let max_size = 20 * block.len() as u64;
+        let Some((mut output, named)) = on_disk(max_size) else {
+            return eprintln!("skipped: /var/tmp has no direct I/O");
+        };
+        for _ in 0..20 {
+            assert!(write_directly(&mut output, &block));
+            assert!(named.path().metadata().unwrap().len() <= max_size);
+        }
+        assert_eq!(std::fs::read(named.path()).unwrap(), block.repeat(20));
     }
 
     #[test]

@@ -12,7 +12,7 @@ const STEP: u64 = 4 << 20;
 /// With less free space nothing is allocated ahead, because other captures may need it.
 const MIN_FREE: u64 = 1 << 30;
 
-/// The space of a file beyond its end. It does not count for the size, so the file is valid whenever the process is killed.
+/// The space of a file beyond its end. It does not count for the size, so a process that is killed leaves no zeros.
 pub(super) struct Preallocation {
     /// Where the space ends that was asked for.
     end: u64,
@@ -41,6 +41,11 @@ impl Preallocation {
         {
             self.limit = 0;
         }
+    }
+
+    /// Notes that the file was truncated at this length, which freed the space beyond it.
+    pub fn forget(&mut self, length: u64) {
+        self.end = self.end.min(length).max(STEP);
     }
 
     /// Frees the space beyond the final `length` of the file.

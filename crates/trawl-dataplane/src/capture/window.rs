@@ -8,6 +8,10 @@ use parking_lot::Mutex;
 use trawl_control::StopReason;
 
 use super::destination::Destination;
+use crate::clock;
+
+/// A capture lags until no queue has said so for this long.
+const LAGGING_NS: u64 = 50_000_000;
 
 /// What the writer has written so far.
 #[derive(Debug, Default)]
@@ -51,6 +55,8 @@ pub(crate) struct Window {
     over: AtomicBool,
     /// Its hold has no room for more packets.
     pub is_hold_full: AtomicBool,
+    /// Until when it counts as lagging, by the monotonic clock.
+    lagging_until_ns: AtomicU64,
     /// When it was cancelled, also if its window had passed by then.
     pub cancelled_at: OnceLock<Instant>,
     ending: Mutex<Option<Ending>>,
@@ -70,6 +76,7 @@ impl Window {
             snaplen,
             over: AtomicBool::new(false),
             is_hold_full: AtomicBool::new(false),
+            lagging_until_ns: AtomicU64::new(0),
             cancelled_at: OnceLock::new(),
             ending: Mutex::new(None),
             progress: Progress::default(),
@@ -160,6 +167,16 @@ impl Window {
             at_ns: self.end_ns(),
             message: None,
         })
+    }
+
+    /// Notes that the history will soon recycle packets that the writer has had no room for.
+    pub fn mark_lagging(&self) {
+        self.lagging_until_ns
+            .store(clock::monotonic_ns() + LAGGING_NS, Ordering::Relaxed);
+    }
+
+    pub fn is_lagging(&self) -> bool {
+        clock::monotonic_ns() < self.lagging_until_ns.load(Ordering::Relaxed)
     }
 }
 

@@ -145,6 +145,9 @@ impl Writer {
 
     /// Writes all packets that no queue can precede.
     fn write_ready(&mut self) {
+        if let Output::File(destination) = &mut self.output {
+            destination.file.is_lagging = self.window.is_lagging();
+        }
         let (mut slices, mut length) = (Vec::new(), 0);
         while let Some(mut slice) = self.queues.next() {
             if self.expected > 1 {
@@ -153,7 +156,11 @@ impl Writer {
             if slice.packets.is_empty() {
                 continue;
             }
-            length += slice.run.length(&slice.packets);
+            let Slice { run, packets } = &slice;
+            if slices.is_empty() && self.output.gather(run.blocks(packets), run.summary(packets)) {
+                continue;
+            }
+            length += run.length(packets);
             slices.push(slice);
             if length >= FULL_BYTES {
                 self.write(std::mem::take(&mut slices));
@@ -243,14 +250,15 @@ impl Writer {
         // The ring losses are known only if all queues report them. One queue of each interface reports those of its NIC.
         let all = parts.len() == self.expected;
         let ring = parts.iter().map(|p| p.losses.ring).sum::<Option<u64>>();
-        let nic = parts.iter().filter_map(|p| p.losses.nic).reduce(|a, b| a + b);
+        let of_nics = parts.iter().filter(|p| p.losses.nic_reading.is_some());
+        let nic = of_nics.map(|p| p.losses.nic).sum::<Option<u64>>();
         Counts {
             frames: sum(|p| p.frames),
             matched: sum(|p| p.matched),
             lost_history: sum(|p| p.lost_history),
             duplicates: parts.iter().filter_map(|p| p.duplicates).reduce(|a, b| a + b),
             lost_ring: ring.filter(|_| all && self.measured.ring),
-            lost_nic: nic.filter(|_| self.measured.nic),
+            lost_nic: nic.filter(|_| all && self.measured.nic),
             is_full: self.is_full,
         }
     }

@@ -11,6 +11,10 @@ use crate::ring::history::{Position, QueueHistory, Recycling};
 const START_NS: u64 = 50_000_000;
 /// The same with a wide margin, where the disk has the frames that this leaves out.
 const START_WITH_DISK_NS: u64 = 500_000_000;
+/// With less of the history as its reserve, a capture is written by the fastest method.
+const LAGGING_RESERVE: f64 = 0.5;
+/// With less, its writer may get the CPU before the receive thread.
+const LAST_RESERVE: f64 = 0.25;
 
 /// A capture that reads the history: it started in the past, or its writer was slow.
 pub(crate) struct HistoryCursor {
@@ -25,6 +29,8 @@ pub(crate) struct HistoryCursor {
     flush_at: Option<u64>,
     /// Number of the first frame behind its window, once that has arrived.
     window_end: Option<u64>,
+    /// The share of the history that may be filled before its next frame is recycled.
+    reserve: f64,
     /// Stamp of the last frame that it has read.
     pub reached_ns: u64,
 }
@@ -40,6 +46,7 @@ impl HistoryCursor {
             waits_for_writer: false,
             flush_at: None,
             window_end: None,
+            reserve: 1.0,
             reached_ns: 0,
         }
     }
@@ -68,6 +75,10 @@ impl HistoryCursor {
             if history.state().complete_from_ns <= start_ns {
                 self.at = at;
             }
+        }
+        self.reserve = history.reserve_of(self.at);
+        if self.reserve < LAGGING_RESERVE {
+            sink.window.mark_lagging();
         }
         let end_ns = sink.window.end_ns();
         if self.window_end.is_none() && history.newest_ns() >= Some(end_ns) {
@@ -124,6 +135,11 @@ impl HistoryCursor {
     /// Whether it is paused until its writer has room.
     pub fn waits_for_writer(&self) -> bool {
         self.waits_for_writer
+    }
+
+    /// Whether it is paused, and has nearly used up the history.
+    pub fn is_about_to_lose(&self) -> bool {
+        self.waits_for_writer && self.reserve < LAST_RESERVE
     }
 
     /// Whether it is paused and frames that it needs will be recycled soon, by any queue. Its writer must go on then, and has

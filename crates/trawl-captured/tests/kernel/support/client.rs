@@ -79,12 +79,7 @@ pub struct Running {
 }
 
 pub async fn start(client: &Client, request: Capture, path: PathBuf) -> Result<Running, ErrorReply> {
-    let file = File::options()
-        .read(true)
-        .write(true)
-        .create_new(true)
-        .open(&path)
-        .unwrap();
+    let file = File::options().write(true).create_new(true).open(&path).unwrap();
     let (mut replies, cancel) = client.capture(request, &file).await.unwrap();
     let refused = |e| match e {
         ClientError::Refused(refusal) => refusal,

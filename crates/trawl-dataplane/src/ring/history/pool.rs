@@ -154,6 +154,11 @@ impl Pool {
         }
     }
 
+    /// The number of all blocks.
+    pub fn blocks(&self) -> usize {
+        self.blocks
+    }
+
     /// Returns the number of a new queue and its first block. `None` when the other queues write all blocks.
     pub fn add_queue(&self, opened_ns: u64, undelivered: Arc<AtomicU64>) -> Option<(usize, Block)> {
         let mut state = self.state.lock();

@@ -251,6 +251,13 @@ impl QueueHistory {
         self.pool.recycling(block.map(|block| block.index.sequence))
     }
 
+    /// The share of the history that can still be filled before the next frame of a position is recycled, from 0 to 1.
+    #[must_use]
+    pub fn reserve_of(&self, at: Position) -> f64 {
+        let Recycling { now, due } = self.recycling(at);
+        due.saturating_sub(now) as f64 / self.pool.blocks() as f64
+    }
+
     /// The extent of the history.
     #[must_use]
     pub fn state(&self) -> HistoryState {

@@ -1,0 +1,153 @@
+//! Appends to a capture file by direct I/O, so that it ends with a whole block after every write.
+//!
+//! Direct I/O writes whole pages. Each write therefore ends with a filler block that reaches to the end of its last page, and the
+//! next write replaces that page. The kernel sets the file's size when a write is complete, and no signal interrupts one.
+
+use std::fs::File;
+use std::io::{self, Seek, SeekFrom};
+use std::os::unix::fs::FileExt;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use rustix::fs::{AtFlags, OFlags, StatxFlags, fcntl_getfl, fcntl_setfl, statx};
+use trawl_history::{PAGE, Pages};
+use trawl_pcapng::write::{MIN_FILLER, filler};
+
+/// Most bytes by which a filler makes the file longer.
+pub(super) const MAX_FILLER: usize = PAGE + MIN_FILLER;
+/// Files of this process that may be written directly at one time, because each takes a few MiB.
+const MAX_WRITERS: usize = if cfg!(test) { usize::MAX } else { 4 };
+static WRITERS: AtomicUsize = AtomicUsize::new(0);
+
+/// Whether a file may and can be written directly. The client shares the flags of the descriptor, and could not read through it
+/// as it is used to, so the descriptor must be for writing only.
+pub(super) fn is_possible(file: &File) -> bool {
+    let is_ours = fcntl_getfl(file)
+        .is_ok_and(|flags| flags & OFlags::ACCMODE == OFlags::WRONLY && !flags.contains(OFlags::APPEND));
+    // The file system reports an alignment of 0 when it has no direct I/O, or only pretends to.
+    let fits = |alignment: u32| (1..=PAGE).contains(&(alignment as usize));
+    is_ours
+        && statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN)
+            .is_ok_and(|found| fits(found.stx_dio_offset_align) && fits(found.stx_dio_mem_align))
+}
+
+/// The bytes of a file from the beginning of its last page on.
+#[derive(Debug, Default)]
+pub(super) struct LastPage(Vec<u8>);
+
+impl LastPage {
+    /// Follows bytes that were appended to the file.
+    pub fn append(&mut self, bytes: &[u8]) {
+        let length = (self.0.len() + bytes.len()) % PAGE;
+        if length <= bytes.len() {
+            self.0.clear();
+        }
+        self.0
+            .extend_from_slice(&bytes[bytes.len().saturating_sub(length)..]);
+    }
+}
+
+/// Gathers blocks, and writes them directly.
+#[derive(Debug)]
+pub(crate) struct DirectWriter {
+    /// The file's last page, and then the gathered blocks.
+    pages: Pages,
+    /// Bytes of that page.
+    kept: usize,
+}
+
+impl DirectWriter {
+    /// Switches a file to direct I/O. `None` when too many files have it, or the file system refuses.
+    pub(super) fn begin(file: &File, last_page: &LastPage) -> Option<Self> {
+        let one_more = |count| (count < MAX_WRITERS).then_some(count + 1);
+        WRITERS
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more)
+            .ok()?;
+        let mut writer = Self {
+            pages: Pages::default(),
+            kept: last_page.0.len(),
+        };
+        writer.pages.extend(&last_page.0);
+        set_direct(file, true).ok()?;
+        Some(writer)
+    }
+
+    /// Adds whole blocks.
+    #[inline]
+    pub fn gather(&mut self, blocks: &[u8]) {
+        self.pages.extend(blocks);
+    }
+
+    /// The blocks that are not written yet.
+    pub fn gathered(&self) -> &[u8] {
+        &self.pages[self.kept..]
+    }
+
+    /// Writes the gathered blocks behind the `length` bytes that the file has without its filler. They stay gathered.
+    pub fn write(&mut self, file: &File, length: u64) -> io::Result<()> {
+        let end = self.pages.len();
+        self.pages
+            .extend(&filler((end + MIN_FILLER).next_multiple_of(PAGE) - end));
+        let written = file.write_all_at(&self.pages, length - self.kept as u64);
+        self.pages.resize(end);
+        written
+    }
+
+    /// Forgets the gathered blocks, after which the file has this last page.
+    pub(super) fn restart(&mut self, last_page: &LastPage) {
+        self.pages.resize(0);
+        self.pages.extend(&last_page.0);
+        self.kept = last_page.0.len();
+    }
+
+    /// Removes the filler behind `length` bytes, and lets writes go through the page cache again.
+    pub fn end(&self, mut file: &File, length: u64) -> io::Result<()> {
+        set_direct(file, false)?;
+        file.set_len(length)?;
+        file.seek(SeekFrom::Start(length)).map(drop)
+    }
+}
+
+impl Drop for DirectWriter {
+    fn drop(&mut self) {
+        WRITERS.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+fn set_direct(file: &File, is_on: bool) -> io::Result<()> {
+    let mut flags = fcntl_getfl(file)?;
+    flags.set(OFlags::DIRECT, is_on);
+    Ok(fcntl_setfl(file, flags)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn the_last_page_follows_any_appends(lengths in prop::collection::vec(0..3 * PAGE, 0..20)) {
+            let (mut file, mut last_page) = (Vec::<u8>::new(), LastPage::default());
+            for length in lengths {
+                let bytes: Vec<u8> = (file.len()..file.len() + length).map(|at| (at % 251) as u8).collect();
+                file.extend(&bytes);
+                last_page.append(&bytes);
+                prop_assert_eq!(&last_page.0[..], &file[file.len() / PAGE * PAGE..]);
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_descriptor_that_nobody_reads_and_a_disk_are_written_directly() {
+        let possible = |directory, is_read, is_appended| {
+            let file = tempfile::NamedTempFile::new_in(directory).unwrap();
+            let mut options = File::options();
+            let options = options.write(true).read(is_read).append(is_appended);
+            is_possible(&options.open(file.path()).unwrap())
+        };
+        assert!(!possible("/var/tmp", true, false));
+        assert!(!possible("/var/tmp", false, true));
+        assert!(!possible("/dev/shm", false, false));
+    }
+}
