@@ -248,7 +248,8 @@ pub(crate) struct RingArgs {
     /// is room.
     #[arg(long, env = "TRAWL_HISTORY_TIME", value_name = "TIME", value_parser = memory::parse_time)]
     pub history_time: Option<Duration>,
-    /// Receive threads for a node's own interface, 1 to 64; a mirror interface has one for each of its queues.
+    /// Receive threads for a node's own interface, 1 to 64; a mirror interface has one for each of its queues. No tap
+    /// has more of them than there are cores.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub node_threads: u32,
     /// Read mirror interfaces this way. Without this option it is af-xdp where the NIC has zero-copy, and elsewhere the one

@@ -115,6 +115,15 @@ fn pin_to(cpu: usize) -> io::Result<()> {
     Ok(sched_setaffinity(None, &set)?)
 }
 
+/// The number of cores for the receive threads that the calling thread starts: the dedicated ones, or else as many as its affinity
+/// and the CPU limit of the process allow.
+pub(crate) fn receiving_cores() -> usize {
+    match dedicated().lock().len() {
+        0 => std::thread::available_parallelism().map_or(1, usize::from),
+        dedicated => dedicated,
+    }
+}
+
 /// A dedicated CPU on which a receive thread runs. Released on drop.
 #[derive(Debug)]
 pub struct ReservedCpu(Option<usize>);

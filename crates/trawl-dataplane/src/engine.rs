@@ -1,4 +1,4 @@
-//! The engine of one attached interface: a receive thread per queue, and the captures and feeds that they serve.
+//! The engine of one attached interface: its receive threads, and the captures and feeds that they serve.
 
 mod capture_set;
 mod disk_history;
@@ -7,6 +7,7 @@ mod history_cursor;
 mod joined;
 mod pause;
 mod receive_loop;
+mod receive_thread;
 mod receiver;
 mod status;
 #[cfg(test)]
@@ -109,7 +110,7 @@ impl std::fmt::Debug for Engine {
 }
 
 impl Engine {
-    /// Starts a receive thread for each queue. They share the history, which no other engine may use.
+    /// Starts the receive threads. The queues share the history, which no other engine may use.
     ///
     /// # Errors
     /// A thread or descriptor could not be created, or the loss counters cannot be read.
@@ -137,16 +138,17 @@ impl Engine {
             disk_writer: Mutex::default(),
             link_down_ns: AtomicU64::new(0),
         };
-        let (count, mut receivers) = (queues.len(), Vec::new());
+        let (count, mut receivers, mut loops) = (queues.len(), Vec::new(), Vec::new());
         for (number, mut queue) in queues.into_iter().enumerate() {
             let losses = queue.losses()?;
             engine.measured.ring &= losses.ring.is_some();
             engine.measured.nic |= losses.nic.is_some();
-            let (receiver, thread) = ReceiverHandle::start(queue, history, losses, (number, count))?;
+            let (receiver, receive_loop) = ReceiverHandle::new(queue, history, losses, (number, count))?;
             receivers.push(receiver);
-            engine.threads.lock().push(thread);
+            loops.push(receive_loop);
         }
         engine.receivers = Arc::new(receivers);
+        receive_thread::start(loops, engine.threads.get_mut())?;
         Ok(engine)
     }
 

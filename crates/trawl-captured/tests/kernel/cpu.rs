@@ -85,6 +85,23 @@ async fn receive_cpus(arguments: &[&str]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn queues_share_as_many_receive_threads_as_there_are_cores() {
+    let host = TestHost::with_queues(16, 1500);
+    let daemon = host.daemon_with(&["--cpus=1"]);
+    let client = host.client();
+    let _attachment = attach(&client, mirror(NEAR)).await;
+    let running = start(&client, capture("t", "", 60_000), host.path("f"))
+        .await
+        .unwrap();
+    let far = host.sender(FAR);
+    (0..1000).for_each(|number| far.send(&frame(number, number as u16, 100)).unwrap());
+    wait_for_frames(&client, 1000).await;
+    running.cancel.cancel().unwrap();
+    assert_eq!(running.ended().await.1.len(), 1000);
+    assert_eq!(receive_thread_status(&daemon, "Cpus_allowed_list"), ["1"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn receive_threads_are_pinned_only_to_requested_cpus() {
     let own = std::fs::read_to_string("/proc/self/status").unwrap();
     let own = own

@@ -1,15 +1,15 @@
-//! The loop of a receive thread: receives frames from one queue, applies each distinct filter once per frame, and
+//! The work of a receive thread for one queue: receives its frames, applies each distinct filter once per frame, and
 //! fills the buffers of captures and feeds.
 
 mod closing;
 mod progress;
 mod wait;
 
+use std::ops::ControlFlow;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, TryRecvError};
-use std::time::Duration;
 
 use trawl_filter::Filter;
 
@@ -23,6 +23,7 @@ use crate::capture::loss_samples::LossSamples;
 use crate::capture::sink::CaptureSink;
 use crate::capture::window::Window;
 use crate::capture::writer::WriterMessage;
+use crate::clock;
 use crate::disk_history::sink::DiskSink;
 use crate::disk_history::writer::ToWriter;
 use crate::feed::direct::DirectFeed;
@@ -30,7 +31,6 @@ use crate::feed::sender::{BatchSender, Feed};
 use crate::feed::sink::FeedSink;
 use crate::ring::history::{Position, QueueHistory};
 use crate::ring::queue::{ReceivedTotals, Ring};
-use crate::{clock, cpu};
 
 /// Minimum number of frames by which a cursor advances per poll. Otherwise twice the number that arrived, so that it
 /// catches up under load.
@@ -90,6 +90,10 @@ pub(crate) struct ReceiveLoop {
     latest_clock_ns: u64,
     /// A problem was reported. Cleared when frames arrive.
     has_problem: bool,
+    /// After an error of the ring: the monotonic time until which the thread does not wait for it.
+    resting_until_ns: Option<u64>,
+    /// When buffers last came back from a writer.
+    last_return_ns: u64,
     /// Captures and feeds whose writer or sender asked how far this queue is.
     requests: Vec<u64>,
 }
@@ -123,6 +127,8 @@ impl ReceiveLoop {
             last_tick_ns: 0,
             latest_clock_ns: 0,
             has_problem: false,
+            resting_until_ns: None,
+            last_return_ns: 0,
             requests: Vec::new(),
         }
     }
@@ -137,28 +143,20 @@ impl ReceiveLoop {
         self.captures.is_empty() && self.cursors.is_empty()
     }
 
-    pub fn run(mut self) {
-        let _reserved = cpu::reserve();
-        let mut busy = false;
-        loop {
-            let now = clock::realtime_ns();
-            self.check_clock_step(now);
-            loop {
-                match self.commands.try_recv() {
-                    Ok(Command::Stop(message)) => return self.stop(&message),
-                    Ok(command) => self.handle_command(command),
-                    Err(TryRecvError::Empty) => break,
-                    Err(TryRecvError::Disconnected) => return self.stop("the interface was closed"),
-                }
+    /// Obeys commands and receives once. Continues with true when nothing is left to do now, and breaks when it has stopped.
+    pub fn step(&mut self) -> ControlFlow<(), bool> {
+        let now = clock::realtime_ns();
+        self.check_clock_step(now);
+        let message = loop {
+            match self.commands.try_recv() {
+                Ok(Command::Stop(message)) => break message,
+                Ok(command) => self.handle_command(command),
+                Err(TryRecvError::Empty) => return ControlFlow::Continue(self.poll_once(now)),
+                Err(TryRecvError::Disconnected) => break "the interface was closed".into(),
             }
-            let drained = self.poll_once(now);
-            match self.ring.batch_delay() {
-                Some(delay) if drained && busy => std::thread::sleep(delay),
-                _ if drained => self.wait_for_events(now),
-                _ => {}
-            }
-            busy = !drained;
-        }
+        };
+        self.stop(&message);
+        ControlFlow::Break(())
     }
 
     /// Ends all captures when the clock was set back. Their windows refer to the old time: they would end an hour
@@ -219,7 +217,7 @@ impl ReceiveLoop {
             Err(e) => {
                 self.report_problem(Some(e.to_string()));
                 self.has_problem = true;
-                std::thread::sleep(Duration::from_millis(50));
+                self.rest();
                 ReceivedTotals::default()
             }
         }
@@ -289,6 +287,7 @@ impl ReceiveLoop {
         while let Ok(ReturnedBuffers { reader, buffers }) = self.returned.try_recv() {
             match &buffers {
                 Buffers::Blocks(blocks) => {
+                    self.last_return_ns = self.latest_clock_ns;
                     if let Some(sink) = self.sinks().find(|s| s.window.id == reader) {
                         sink.returned(blocks);
                     }

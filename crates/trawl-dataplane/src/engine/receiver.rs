@@ -1,10 +1,9 @@
-//! Starts receive threads and sends commands to them.
+//! Sends commands to the receive thread of a queue.
 
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
-use std::thread::JoinHandle;
 
 use rustix::event::{EventfdFlags, eventfd};
 
@@ -24,13 +23,13 @@ pub(super) struct ReceiverHandle {
 }
 
 impl ReceiverHandle {
-    /// Starts the receive thread of queue `number` of `count`.
-    pub fn start(
+    /// Prepares queue `number` of `count` for a receive thread.
+    pub fn new(
         ring: Box<dyn Ring>,
         history: &History,
         losses: Losses,
         (number, count): (usize, usize),
-    ) -> Result<(Self, JoinHandle<()>), EngineError> {
+    ) -> Result<(Self, ReceiveLoop), EngineError> {
         let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
         let wake = Arc::new(eventfd(0, flags).map_err(io::Error::from)?);
         let totals = Arc::new(QueueTotals::default());
@@ -51,15 +50,12 @@ impl ReceiverHandle {
             Arc::clone(&totals),
             (number, count),
         );
-        let thread = std::thread::Builder::new()
-            .name(format!("trawl-rx-{number}"))
-            .spawn(move || receive_loop.run())?;
         let receiver = Self {
             commands,
             wake,
             totals,
         };
-        Ok((receiver, thread))
+        Ok((receiver, receive_loop))
     }
 
     /// Sends a command and wakes the thread.

@@ -126,7 +126,7 @@ impl ReceiveLoop {
         self.divide_pool();
     }
 
-    pub(super) fn stop(mut self, message: &str) {
+    pub(super) fn stop(&mut self, message: &str) {
         let now = clock::realtime_ns();
         self.end_captures(message, now);
         self.end_disk_history(now);

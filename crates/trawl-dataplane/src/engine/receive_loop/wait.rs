@@ -1,15 +1,20 @@
-//! Sleeps until frames, commands or returned buffers arrive; with busy polling it only checks.
+//! What a queue waits for when it is empty, and when it should leave the CPU to writers.
 
 use std::time::Duration;
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::event::{PollFd, PollFlags};
 
 use super::ReceiveLoop;
 use super::closing::TICK_NS;
+use crate::clock;
 use crate::engine::history_cursor::HistoryCursor;
 
 /// Longest sleep while a capture is paused: other queues recycle its frames, and do not wake this one.
 const PAUSED_NS: u64 = 5_000_000;
+/// How long a ring is left alone after an error, which would otherwise repeat at once.
+const REST_NS: u64 = 20_000_000;
+/// A writer that has returned no buffers for so long waits for its disk, not for the CPU.
+const WRITER_IDLE_NS: u64 = 50_000_000;
 
 impl ReceiveLoop {
     /// Nanoseconds until a capture must be closed, or until the next tick.
@@ -27,35 +32,70 @@ impl ReceiveLoop {
         close_at_ns.saturating_sub(now).min(longest)
     }
 
-    pub(super) fn wait_for_events(&mut self, now: u64) {
+    /// How long to sleep between two polls while frames keep arriving.
+    pub fn batch_delay(&self) -> Option<Duration> {
+        self.ring.batch_delay()
+    }
+
+    /// Must be called before the thread sleeps. Returns for how long it may.
+    pub fn prepare_wait(&mut self, now: u64) -> Duration {
         let waits_for_disk = self.disk.as_ref().is_some_and(|disk| !disk.has_room(&self.pool));
         if waits_for_disk || self.cursors.iter().any(HistoryCursor::waits_for_writer) {
             self.pool.returns.wake_on_next();
             if self.recycle_returned() {
-                return;
+                return Duration::ZERO;
             }
         }
-        let timeout = if self.ring.polls_driver() {
+        if self.is_resting() {
+            Duration::from_nanos(self.until_due(now).min(REST_NS))
+        } else if self.ring.polls_driver() {
             Duration::ZERO
         } else {
             Duration::from_nanos(self.until_due(now))
-        };
-        let ring = self.ring.poll_fd();
-        let mut fds = [
-            PollFd::from_borrowed_fd(ring, PollFlags::IN),
-            PollFd::new(&self.wake, PollFlags::IN),
-        ];
-        let timeout = Timespec {
-            tv_sec: 0,
-            tv_nsec: timeout.as_nanos() as i64,
-        };
-        let _ = poll(&mut fds, Some(&timeout));
-        if fds[1].revents().contains(PollFlags::IN) {
+        }
+    }
+
+    /// What ends the sleep: the ring, and the descriptor for commands and returned buffers.
+    pub fn poll_fds(&self) -> [PollFd<'_>; 2] {
+        let wake = PollFd::new(&self.wake, PollFlags::IN);
+        // An error of the ring cannot be masked.
+        if self.resting_until_ns.is_some() {
+            return [wake.clone(), wake];
+        }
+        [PollFd::from_borrowed_fd(self.ring.poll_fd(), PollFlags::IN), wake]
+    }
+
+    /// Takes the events of [`Self::poll_fds`].
+    pub fn finish_wait(&mut self, [ring, wake]: [PollFlags; 2]) {
+        if wake.contains(PollFlags::IN) {
             let _ = rustix::io::read(&self.wake, &mut [0u8; 8]);
         }
-        if fds[0].revents().contains(PollFlags::ERR) {
+        if ring.contains(PollFlags::ERR) {
             self.report_socket_error();
         }
+    }
+
+    /// Stops waiting for the ring for a moment. The thread's other queues go on.
+    pub(super) fn rest(&mut self) {
+        self.resting_until_ns = Some(clock::monotonic_ns() + REST_NS);
+    }
+
+    fn is_resting(&mut self) -> bool {
+        self.resting_until_ns
+            .take_if(|until| *until <= clock::monotonic_ns());
+        self.resting_until_ns.is_some()
+    }
+
+    /// Whether the next frames would only displace earlier ones that working writers still need. Every other reader of the
+    /// queue, such as a feed, goes before these writers.
+    pub fn outruns_writers(&self) -> bool {
+        let has_others = !self.captures.is_empty()
+            || !self.feeds.is_empty()
+            || !self.direct_feeds.is_empty()
+            || self.disk.is_some();
+        !has_others
+            && self.cursors.iter().any(HistoryCursor::is_about_to_lose)
+            && self.latest_clock_ns.saturating_sub(self.last_return_ns) < WRITER_IDLE_NS
     }
 
     fn report_socket_error(&mut self) {
@@ -66,6 +106,6 @@ impl ReceiveLoop {
             self.report_problem(Some(format!("receive socket error: {e}")));
             self.has_problem = true;
         }
-        std::thread::sleep(Duration::from_millis(20));
+        self.rest();
     }
 }

@@ -1,0 +1,100 @@
+//! A receive thread: serves one or more queues in turn, and sleeps when all of them are empty.
+//!
+//! There are no more receive threads than cores. More of them would wake each other's core for a few frames at a time, and leave
+//! the writers a smaller share of it.
+
+use std::io;
+use std::ops::ControlFlow;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use rustix::event::{PollFd, Timespec, poll};
+
+use super::receive_loop::ReceiveLoop;
+use crate::{clock, cpu};
+
+struct ReceiveThread {
+    queues: Vec<ReceiveLoop>,
+    /// Whether receive threads leave no core to the writers.
+    shares_core: bool,
+}
+
+/// Starts the threads for the queues of a tap, and adds them to `threads`.
+pub(super) fn start(queues: Vec<ReceiveLoop>, threads: &mut Vec<JoinHandle<()>>) -> io::Result<()> {
+    let cores = cpu::receiving_cores();
+    let shares_core = queues.len() >= cores;
+    for (number, queues) in distribute(queues, cores).into_iter().enumerate() {
+        let thread = ReceiveThread { queues, shares_core };
+        let builder = std::thread::Builder::new().name(format!("trawl-rx-{number}"));
+        threads.push(builder.spawn(move || thread.run())?);
+    }
+    Ok(())
+}
+
+/// Deals the queues out to at most so many threads. Neighbours get different ones, since some NICs use only their first queues.
+fn distribute<Q>(queues: Vec<Q>, threads: usize) -> Vec<Vec<Q>> {
+    let count = threads.min(queues.len());
+    let mut shares: Vec<Vec<Q>> = std::iter::repeat_with(Vec::new).take(count).collect();
+    for (number, queue) in queues.into_iter().enumerate() {
+        shares[number % count].push(queue);
+    }
+    shares
+}
+
+impl ReceiveThread {
+    fn run(mut self) {
+        let _reserved = cpu::reserve();
+        let mut was_busy = false;
+        while !self.queues.is_empty() {
+            let mut is_drained = true;
+            self.queues.retain_mut(|queue| match queue.step() {
+                ControlFlow::Continue(drained) => {
+                    is_drained &= drained;
+                    true
+                }
+                ControlFlow::Break(()) => false,
+            });
+            if is_drained {
+                self.sleep(was_busy);
+            } else if self.shares_core && self.queues.iter().any(ReceiveLoop::outruns_writers) {
+                // Returns at once unless another thread, such as a writer, waits for this core.
+                std::thread::yield_now();
+            }
+            was_busy = !is_drained;
+        }
+    }
+
+    fn sleep(&mut self, was_busy: bool) {
+        // `None`, for a queue that must not wait, is the least.
+        let delay = self.queues.iter().map(ReceiveLoop::batch_delay).min().flatten();
+        match delay {
+            Some(delay) if was_busy => std::thread::sleep(delay),
+            _ => self.wait_for_events(),
+        }
+    }
+
+    /// Sleeps until frames, commands or returned buffers arrive for any queue; with busy polling it only checks.
+    fn wait_for_events(&mut self) {
+        let now = clock::realtime_ns();
+        let timeouts = self.queues.iter_mut().map(|queue| queue.prepare_wait(now));
+        let timeout = timeouts.min().unwrap_or(Duration::ZERO);
+        let mut fds: Vec<PollFd<'_>> = self.queues.iter().flat_map(ReceiveLoop::poll_fds).collect();
+        let _ = poll(&mut fds, Timespec::try_from(timeout).ok().as_ref());
+        let events: Vec<_> = fds.iter().map(PollFd::revents).collect();
+        for (queue, events) in self.queues.iter_mut().zip(events.as_chunks().0) {
+            queue.finish_wait(*events);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn queues_are_dealt_out_to_no_more_threads_than_cores() {
+        assert_eq!(distribute((0..5).collect(), 2), [vec![0, 2, 4], vec![1, 3]]);
+        assert_eq!(distribute((0..2).collect(), 8), [vec![0], vec![1]]);
+        assert!(distribute(Vec::<u8>::new(), 8).is_empty());
+    }
+}
