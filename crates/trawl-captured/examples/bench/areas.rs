@@ -131,8 +131,13 @@ pub fn comparisons(arguments: &Arguments) -> Vec<Comparison> {
                 .map(|size| capture(arguments, size))
                 .collect(),
             Area::Needle => sizes(&[512]).flat_map(|size| needles(arguments, size)).collect(),
-            Area::Queues => sizes(&[1500])
-                .flat_map(|size| [1, 2, 8].map(|queues| from_socket(arguments, size, queues)))
+            Area::Queues => sizes(&[60, 512, 1500])
+                .flat_map(|size| {
+                    arguments
+                        .queues
+                        .iter()
+                        .map(move |queues| from_socket(arguments, size, *queues))
+                })
                 .collect(),
             // The other areas have no comparisons of this kind.
             Area::Packets | Area::Ladder | Area::Resources | Area::Feed | Area::Reach => vec![],
@@ -160,6 +165,14 @@ fn case(arguments: &Arguments, size: usize) -> Case {
     }
 }
 
+/// Direct I/O is what puts captured ahead of its peers, and a tmpfs has none.
+fn everything(arguments: &Arguments) -> Work {
+    match rustix::fs::statfs(&arguments.directory) {
+        Ok(system) if system.f_type == libc::TMPFS_MAGIC => Work::Level,
+        _ => Work::Everything,
+    }
+}
+
 fn ours(name: &str, receiver: Receiver, work: Work) -> Ours {
     Ours {
         name: name.into(),
@@ -178,8 +191,8 @@ fn capture(arguments: &Arguments, size: usize) -> Comparison {
         queues: 1,
         from_socket: false,
         ours: vec![
-            ours("everything into a file", mirror, Work::Everything),
-            ours("the same, node tap", node, Work::Everything),
+            ours("everything into a file", mirror, everything(arguments)),
+            ours("the same, node tap", node, Work::Level),
             ours("watching, history held", Receiver::Watching, Work::Watch),
         ],
     }
@@ -191,7 +204,11 @@ fn from_socket(arguments: &Arguments, size: usize, queues: usize) -> Comparison 
         case: case(arguments, size),
         queues,
         from_socket: true,
-        ours: vec![ours("everything, sent by a socket", receiver, Work::Everything)],
+        ours: vec![ours(
+            "everything, sent by a socket",
+            receiver,
+            everything(arguments),
+        )],
     }
 }
 

@@ -116,7 +116,6 @@ impl Daemon {
     /// Starts a capture that begins so many milliseconds ago.
     pub fn capture(&mut self, path: PathBuf, filter: &str, pre_trigger_ms: u64) -> Outcome<Started> {
         let file = File::options()
-            .read(true)
             .write(true)
             .create(true)
             .truncate(true)

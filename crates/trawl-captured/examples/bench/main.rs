@@ -45,7 +45,7 @@ struct Arguments {
     #[arg(long)]
     output: PathBuf,
     /// Where the receivers write their files.
-    #[arg(long, default_value = "/dev/shm")]
+    #[arg(long, default_value = "/var/tmp")]
     directory: PathBuf,
     /// Interleaved rounds; the result is their median.
     #[arg(long, default_value_t = 5)]
@@ -56,6 +56,9 @@ struct Arguments {
     /// Frame sizes without checksum, instead of those of the area.
     #[arg(long, value_delimiter = ',')]
     sizes: Option<Vec<usize>>,
+    /// queues: the numbers of receive queues.
+    #[arg(long, value_delimiter = ',', default_value = "2,8")]
+    queues: Vec<usize>,
     /// Frames sent per second; without it as many as the generator can send.
     #[arg(long)]
     rate: Option<u64>,

@@ -28,6 +28,8 @@ pub const SENDING_CORE: usize = 1;
 const PRIORITY: i32 = -15;
 /// Flows that frames belong to where an interface has several queues.
 const FLOWS: u16 = 256;
+/// A queue of a veth has room for 256 frames, which last longer than this.
+const MODERATION_NS: u32 = 200_000;
 
 pub struct BenchNetwork {
     pub namespace: NetworkNamespace,
@@ -71,6 +73,9 @@ impl BenchNetwork {
         let end = |name| [&[name], &numbers[..]].concat();
         network.namespace.add_veth(&end(near), &end(far));
         network.use_napi();
+        if network.from_socket {
+            network.moderate_interrupts();
+        }
         Ok(network)
     }
 
@@ -80,6 +85,15 @@ impl BenchNetwork {
         let near = &self.near;
         self.namespace.shell(&format!(
             "ethtool -K {near} gro on; echo 1 > /sys/class/net/{near}/threaded"
+        ));
+    }
+
+    /// Lets the NAPI threads poll at intervals while frames arrive, as a NIC's interrupt moderation does. Otherwise the generator
+    /// wakes one of them for nearly every frame, and is slower than all receivers.
+    fn moderate_interrupts(&self) {
+        let near = &self.near;
+        self.namespace.shell(&format!(
+            "cd /sys/class/net/{near}; echo {MODERATION_NS} > gro_flush_timeout; echo 8 > napi_defer_hard_irqs"
         ));
     }
 

@@ -96,8 +96,10 @@ fn median(runs: &[Run], of: impl Fn(&Run) -> f64) -> f64 {
 pub enum Work {
     /// Holds the history, without a capture.
     Watch,
-    /// Writes every packet into one file.
+    /// Writes every packet of a mirror into one file on a disk.
     Everything,
+    /// The same where it receives or writes as its peers do: for a node tap, or into a tmpfs.
+    Level,
     /// So many captures of a hundredth of the packets.
     Needles(usize),
 }
@@ -110,12 +112,11 @@ pub struct Goal {
 }
 
 impl Goal {
-    pub fn of(work: Work, mode: Option<CaptureMode>) -> Self {
+    pub fn of(work: Work) -> Self {
         let (packets, cpu) = match work {
             Work::Watch => (1.2, Some(0.5)),
-            Work::Everything if mode == Some(CaptureMode::AfPacket) => (1.0, None),
-            Work::Everything => (1.1, Some(0.7)),
-            Work::Needles(1) => (1.0, None),
+            Work::Everything => (1.2, Some(1.0)),
+            Work::Level | Work::Needles(1) => (1.0, None),
             Work::Needles(_) => (2.0, None),
         };
         Self { packets, cpu }
@@ -189,7 +190,7 @@ impl Row {
             packets_to_best: Ratio::of(&captured, best.expect("there are peers")),
             least_process_ns: least(|peer| peer.process_ns_each),
             least_process_and_kernel_ns: least(|peer| peer.process_and_kernel_ns_each),
-            goal: Goal::of(work, captured.mode),
+            goal: Goal::of(work),
             peers: peers.to_vec(),
             captured,
         }
@@ -290,25 +291,6 @@ mod tests {
         assert_eq!(row.packets_to_best, Ratio::Exactly(0.5));
         assert_eq!(row.least_process_ns, 300.0);
         assert_eq!(row.cpu_to_best(), 200.0 / 300.0);
-        assert_eq!(row.goal.packets, 1.1);
-    }
-
-    #[test]
-    fn goal_of_a_whole_capture_follows_the_backend() {
-        let goal = |mode| Goal::of(Work::Everything, Some(mode));
-        assert_eq!(goal(CaptureMode::ZeroCopy), goal(CaptureMode::Copy));
-        assert_eq!(
-            (goal(CaptureMode::Copy).packets, goal(CaptureMode::Copy).cpu),
-            (1.1, Some(0.7))
-        );
-        assert_eq!(
-            (
-                goal(CaptureMode::AfPacket).packets,
-                goal(CaptureMode::AfPacket).cpu
-            ),
-            (1.0, None)
-        );
-        assert_eq!(Goal::of(Work::Needles(8), None).packets, 2.0);
-        assert_eq!(Goal::of(Work::Watch, None).packets, 1.2);
+        assert_eq!(row.goal.packets, 1.2);
     }
 }

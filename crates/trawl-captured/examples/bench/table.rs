@@ -97,7 +97,7 @@ mod tests {
             medians(300_000, None),
         ];
         let captured = medians(1_000_000, Some(CaptureMode::AfPacket));
-        let row = Row::new(("all", Work::Everything), (1, 60), &peers, captured);
+        let row = Row::new(("all", Work::Level), (1, 60), &peers, captured);
         assert_eq!(
             line(&row),
             "| all | 1 | 60 | 900 (90 %) | 450 (45 %) | 300 (30 %) | ≥ 1000 | AF_PACKET | ≥ 1.11 met | 90 / 100 | 90 / 100 |\n"
@@ -105,8 +105,7 @@ mod tests {
         let captured = medians(450_000, Some(CaptureMode::Copy));
         let row = Row::new(("all", Work::Everything), (8, 60), &peers, captured);
         assert!(
-            line(&row)
-                .contains("| AF_XDP, copy | 0.50 **missed** (1.1) | 200 / 100, 2.00 **missed** (0.7) |"),
+            line(&row).contains("| AF_XDP, copy | 0.50 **missed** (1.2) | 200 / 100, 2.00 **missed** (1) |"),
             "{}",
             line(&row)
         );

@@ -18,8 +18,6 @@ pub struct Usage {
     /// Resident or swapped out.
     pub anonymous_kib: u64,
     pub shared_kib: u64,
-    /// The size of the shared mappings, resident or not.
-    pub shared_mapped_kib: u64,
     pub descriptors: u64,
     pub cpu_ms: u64,
 }
@@ -35,9 +33,7 @@ pub struct Change {
 #[serde(rename_all = "camelCase")]
 pub struct Growth {
     pub anonymous_kib: Change,
-    /// Not judged: more of a ring becomes resident whenever its reader is further behind than ever before.
     pub shared_kib: Change,
-    pub shared_mapped_kib: Change,
     pub descriptors: Change,
 }
 
@@ -58,7 +54,6 @@ impl Growth {
         (third >= MIN_SAMPLES).then(|| Self {
             anonymous_kib: change(|usage| usage.anonymous_kib),
             shared_kib: change(|usage| usage.shared_kib),
-            shared_mapped_kib: change(|usage| usage.shared_mapped_kib),
             descriptors: change(|usage| usage.descriptors),
         })
     }
@@ -68,7 +63,7 @@ impl Growth {
         let memory = |change: Change| (change, TOLERATED_KIB.max(change.early / 100));
         let measures = [
             ("KiB of anonymous memory", memory(self.anonymous_kib)),
-            ("KiB of shared mappings", memory(self.shared_mapped_kib)),
+            ("KiB of shared memory", memory(self.shared_kib)),
             ("descriptors", (self.descriptors, TOLERATED_DESCRIPTORS)),
         ];
         let grown = measures
@@ -107,8 +102,7 @@ mod tests {
     #[test]
     fn a_ring_that_fills_up_and_short_peaks_are_flat() {
         let found = problems(3600, |usage| {
-            usage.anonymous_kib += usage.second.min(600) * 100;
-            (usage.shared_kib, usage.shared_mapped_kib) = (usage.second * 9, 32_768);
+            usage.shared_kib = usage.second.min(600) * 100;
             usage.anonymous_kib += if usage.second % 60 == 55 { 50_000 } else { 0 };
         });
         assert_eq!(found, Some(vec![]));
@@ -121,8 +115,8 @@ mod tests {
             anonymous.unwrap(),
             ["grew from 11350 to 13150 KiB of anonymous memory"]
         );
-        let shared = problems(3600, |usage| usage.shared_mapped_kib += usage.second);
-        assert_eq!(shared.unwrap(), ["grew from 1350 to 3150 KiB of shared mappings"]);
+        let shared = problems(3600, |usage| usage.shared_kib += usage.second);
+        assert_eq!(shared.unwrap(), ["grew from 1350 to 3150 KiB of shared memory"]);
     }
 
     #[test]

@@ -124,28 +124,15 @@ fn field(status: &str, name: &str) -> Option<u64> {
     value.split_whitespace().next()?.parse().ok()
 }
 
-/// The size of a mapping such as `7f00-7f80 rw-s ...`, if it is shared.
-fn shared_bytes(mapping: &str) -> Option<u64> {
-    let mut words = mapping.split(' ');
-    let (start, end) = words.next()?.split_once('-')?;
-    let address = |text| u64::from_str_radix(text, 16).ok();
-    words
-        .next()?
-        .ends_with('s')
-        .then_some(address(end)? - address(start)?)
-}
-
 /// `None` when the process has ended.
 pub fn usage(id: u32, second: u64) -> Option<Usage> {
     let (status, stat) = (status(id)?, fs::read_to_string(format!("/proc/{id}/stat")).ok()?);
-    let maps = fs::read_to_string(format!("/proc/{id}/maps")).ok()?;
     // User and system time, in hundredths of a second.
     let times = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2);
     Some(Usage {
         second,
         anonymous_kib: field(&status, "RssAnon:")? + field(&status, "VmSwap:")?,
         shared_kib: field(&status, "RssShmem:")?,
-        shared_mapped_kib: maps.lines().filter_map(shared_bytes).sum::<u64>() / 1024,
         descriptors: fs::read_dir(format!("/proc/{id}/fd")).ok()?.count() as u64,
         cpu_ms: times.filter_map(|time| time.parse::<u64>().ok()).sum::<u64>() * 10,
     })

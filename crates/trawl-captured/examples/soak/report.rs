@@ -158,7 +158,7 @@ impl Report {
             )
         }));
         lines.push(
-            "\n| program | anonymous MiB | shared MiB, resident | shared MiB, mapped | descriptors | CPU |\n|---|---|---|---|---|---|".into(),
+            "\n| program | anonymous MiB | shared MiB | descriptors | CPU |\n|---|---|---|---|---|".into(),
         );
         lines.extend(
             self.programs
@@ -210,10 +210,9 @@ impl Program {
         let (growth, first, last) = (self.growth?, self.samples.first()?, self.samples.last()?);
         let memory = |Change { early, late }| format!("{} to {}", mib(early), mib(late));
         Some(format!(
-            "| {name} | {} | {} | {} | {} to {} | {:.1}% |",
+            "| {name} | {} | {} | {} to {} | {:.1}% |",
             memory(growth.anonymous_kib),
             memory(growth.shared_kib),
-            memory(growth.shared_mapped_kib),
             growth.descriptors.early,
             growth.descriptors.late,
             (last.cpu_ms - first.cpu_ms) as f64 / 10.0 / (last.second - first.second).max(1) as f64,

@@ -42,6 +42,7 @@ pub fn soak(
     report.pre_trigger_seconds = (history_packets * 5 / 4)
         .div_ceil(report.rate)
         .min(SEVERE_SECOND - 1);
+    report.warm_up_seconds = growth::warm_up_seconds(arguments.seconds, history_packets / report.rate);
     let mut soak = Soak {
         setup: Setup::start(arguments, namespace, report.pre_trigger_seconds)?,
         traffic: arguments.binaries.join("trawl-traffic"),
@@ -51,8 +52,6 @@ pub fn soak(
     };
     let result = soak.run(Duration::from_secs(arguments.seconds));
     soak.report.logs = soak.setup.logs();
-    soak.report.warm_up_seconds =
-        growth::warm_up_seconds(soak.report.seconds, history_packets / soak.report.rate);
     result
 }
 
