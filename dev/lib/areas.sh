@@ -247,7 +247,10 @@ area_dev() {
 
 area_kernel() { run_step kernel nextest --profile kernel --test kernel; }
 area_hostile() { run_step hostile nextest --profile servers --test hostile; }
-area_vm() { run_step vm vm-tests/zero-copy; }
+area_vm() {
+  run_step vm vm-tests/zero-copy
+  run_step "vm: attach" vm-tests/attach
+}
 area_embedded() {
   run_step "embedded: demo" demo embedded
   run_step embedded "$DEV_DIR/tests/embedded.sh"
