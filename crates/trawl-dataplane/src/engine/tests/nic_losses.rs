@@ -48,3 +48,11 @@ fn counters_that_are_never_refreshed_leave_the_nic_unmeasured() {
     let (_engine, _wires, capture) = waiting_capture(1);
     assert_eq!(capture.end().0.balance.lost_nic, None);
 }
+
+#[test]
+fn one_unreadable_nic_of_two_leaves_the_sum_unmeasured() {
+    let (_engine, wires, capture) = waiting_capture(2);
+    report(&wires[0], Some(4), 0);
+    report(&wires[1], None, 0);
+    assert_eq!(capture.end().0.balance.lost_nic, None);
+}
