@@ -5,7 +5,9 @@
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use aes_gcm::{AeadInOut, Aes256Gcm};
 use serde::Serialize;
@@ -45,7 +47,7 @@ pub(crate) struct EnvelopeFile {
     pub file: File,
     salt: u64,
     cipher: Option<Box<Aes256Gcm>>,
-    pub read_bytes: u64,
+    read_bytes: AtomicU64,
 }
 
 /// Empties a buffer, except for the room of the header.
@@ -72,7 +74,7 @@ impl EnvelopeFile {
             file,
             salt,
             cipher: key.map(|key| Box::new(key.cipher(salt))),
-            read_bytes: 0,
+            read_bytes: AtomicU64::new(0),
         }
     }
 
@@ -104,7 +106,7 @@ impl EnvelopeFile {
 
     /// Reads the payload of an envelope that takes at least `room` bytes. `None` when it is not valid.
     pub fn read<'a>(
-        &mut self,
+        &self,
         kind: Kind,
         (offset, room): (u64, u64),
         buffer: &'a mut Pages,
@@ -117,7 +119,19 @@ impl EnvelopeFile {
         if end > room && (end > MAX_BYTES || !self.fill(offset, end.next_multiple_of(PAGE), buffer)?) {
             return Ok(None);
         }
-        let (header, payload) = buffer[..end].split_at_mut(HEADER);
+        Ok(self
+            .unprotect(kind, offset, buffer)
+            .map(|payload| &buffer[payload]))
+    }
+
+    /// Checks the envelope at the start of bytes that were read at `offset`, and decrypts it in place. Returns where
+    /// in them its payload is, or `None` when it is not valid.
+    pub fn unprotect(&self, kind: Kind, offset: u64, bytes: &mut [u8]) -> Option<Range<usize>> {
+        let (header, rest) = bytes.split_at_mut_checked(HEADER)?;
+        let payload = rest.get_mut(..u32::from_le_bytes(field(header, 4)) as usize)?;
+        if header[..4] != kind.magic() {
+            return None;
+        }
         let associated_data = self.associated_data(header, offset);
         let is_valid = match &self.cipher {
             Some(cipher) => {
@@ -128,11 +142,11 @@ impl EnvelopeFile {
             }
             None => field(header, 20) == checksum(&associated_data, payload),
         };
-        Ok(is_valid.then_some(&*payload))
+        is_valid.then_some(HEADER..HEADER + payload.len())
     }
 
     /// Reads a value, and returns it with the offset behind it.
-    pub fn decode<T: DeserializeOwned>(&mut self, kind: Kind, offset: u64) -> io::Result<Option<(T, u64)>> {
+    pub fn decode<T: DeserializeOwned>(&self, kind: Kind, offset: u64) -> io::Result<Option<(T, u64)>> {
         let mut buffer = Pages::default();
         let payload = self.read(kind, (offset, 0), &mut buffer)?;
         let value = payload.and_then(|payload| postcard::from_bytes(payload).ok());
@@ -140,13 +154,23 @@ impl EnvelopeFile {
     }
 
     /// Returns false when the file ends before.
-    pub fn fill(&mut self, offset: u64, length: usize, buffer: &mut Pages) -> io::Result<bool> {
+    pub fn fill(&self, offset: u64, length: usize, buffer: &mut Pages) -> io::Result<bool> {
         buffer.resize(length);
-        self.read_bytes += length as u64;
+        self.read_at(offset, buffer)
+    }
+
+    /// The same for a buffer of a fixed size, which must begin at a page boundary.
+    pub fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<bool> {
+        self.read_bytes.fetch_add(buffer.len() as u64, Ordering::Relaxed);
         match self.file.read_exact_at(buffer, offset) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
             read => read.map(|()| true),
         }
+    }
+
+    /// The bytes that were read since the last call.
+    pub fn take_read_bytes(&self) -> u64 {
+        self.read_bytes.swap(0, Ordering::Relaxed)
     }
 
     fn associated_data(&self, header: &[u8], offset: u64) -> Vec<u8> {

@@ -1,6 +1,9 @@
-//! Reads the packets of a window that match a filter, one block at a time.
+//! Reads the packets of a window that match a filter. Threads read and check the next blocks meanwhile.
 
+mod batch;
+mod huge_page;
 mod progress;
+mod read_ahead;
 
 use std::collections::VecDeque;
 use std::ops::{ControlFlow, Range};
@@ -13,7 +16,9 @@ use crate::encryption::EncryptionKey;
 use crate::envelope::{EnvelopeFile, Kind};
 use crate::pages::Pages;
 use crate::snapshot::{Piece, Snapshot};
+use batch::Batch;
 pub use progress::{Progress, Totals};
+use read_ahead::ReadAhead;
 
 /// Never fails: what cannot be read is counted as lost, or is a gap.
 pub struct Reader {
@@ -22,14 +27,24 @@ pub struct Reader {
     pieces: VecDeque<Piece>,
     planned_until_ns: u64,
     current: Option<OpenPiece>,
+    read_ahead: ReadAhead,
+    /// For a block that was not read ahead.
     buffer: Pages,
     progress: Progress,
 }
 
 struct OpenPiece {
-    file: EnvelopeFile,
+    file: Arc<EnvelopeFile>,
     period: Range<u64>,
-    blocks: VecDeque<Arc<IndexEntry>>,
+    /// The next blocks, for which it is decided whether they are read ahead.
+    planned: VecDeque<PlannedBlock>,
+    /// Those behind them.
+    unplanned: VecDeque<Arc<IndexEntry>>,
+}
+
+struct PlannedBlock {
+    entry: Arc<IndexEntry>,
+    is_requested: bool,
 }
 
 impl Reader {
@@ -42,6 +57,7 @@ impl Reader {
             pieces: VecDeque::new(),
             planned_until_ns: from_ns,
             current: None,
+            read_ahead: ReadAhead::default(),
             buffer: Pages::default(),
             progress: Progress::new(from_ns),
         }
@@ -63,20 +79,23 @@ impl Reader {
         &self.progress
     }
 
-    /// Reads at most one block or index, and passes the matching packets on. Returns false when nothing is left, or when
+    /// Takes at most one block or index, and passes the matching packets on. Returns false when nothing is left, or when
     /// `each` has ended the window at its packet.
     pub fn step(&mut self, each: &mut impl FnMut(&Packet<'_>) -> ControlFlow<()>) -> bool {
         let Some(mut open) = self.current.take() else {
             return self.pieces.pop_front().map(|piece| self.open(&piece)).is_some();
         };
-        while let Some(entry) = open.blocks.pop_front() {
-            if self.skip(&entry.header.contents, &open.period) {
+        self.request_batches(&mut open);
+        while let Some(block) = open.pop() {
+            // A block that was not requested may be needed: no thread was spare, or a fragment has matched since.
+            if !block.is_requested && self.skip(&block.entry.header.contents, &open.period) {
                 continue;
             }
-            let flow = self.read_block(&mut open, &entry, each);
-            self.progress.read_bytes += std::mem::take(&mut open.file.read_bytes);
+            let flow = self.read_block(&open, &block, each);
+            self.progress.read_bytes += open.file.take_read_bytes();
             if flow.is_break() {
                 self.pieces.clear();
+                self.read_ahead = ReadAhead::default();
                 return false;
             }
             self.current = Some(open);
@@ -89,32 +108,53 @@ impl Reader {
         if !segment.summary.has_gaps && self.skip(&segment.summary.contents, period) {
             return;
         }
-        let Ok(mut file) = segment.open(false, self.key.as_ref()) else {
+        let Ok(file) = segment.open(false, self.key.as_ref()) else {
             return;
         };
         // Keeps the writer from recycling the file. It deletes it instead, which leaves it readable here.
         let _ = file.file.try_lock_shared();
-        let mut blocks = segment.read_index(&mut file).unwrap_or_default();
+        let mut blocks = segment.read_index(&file).unwrap_or_default();
         blocks.retain(|entry| !overlap(&entry.header.contents, period).is_empty());
-        self.progress.read_bytes += std::mem::take(&mut file.read_bytes);
+        self.progress.read_bytes += file.take_read_bytes();
         self.current = Some(OpenPiece {
-            file,
+            file: Arc::new(file),
             period: period.clone(),
-            blocks: blocks.into(),
+            planned: VecDeque::new(),
+            unplanned: blocks.into(),
         });
     }
 
-    /// Counts the frames of a block or segment without reading them, if none can match and their number is known.
-    fn skip(&mut self, contents: &Contents, period: &Range<u64>) -> bool {
-        let covered = overlap(contents, period);
-        let is_whole = covered == (contents.from_ns..contents.until_ns);
+    /// Keeps the threads busy with the next blocks that may match.
+    fn request_batches(&mut self, open: &mut OpenPiece) {
+        while !open.unplanned.is_empty() && self.read_ahead.find_idle_thread() {
+            let mut batch = Batch::new(&open.file);
+            while let Some(entry) = open.unplanned.pop_front() {
+                let is_requested = !self.can_skip(&entry.header.contents, &open.period);
+                if is_requested && !batch.add(&entry) {
+                    open.unplanned.push_front(entry);
+                    break;
+                }
+                open.planned.push_back(PlannedBlock { entry, is_requested });
+            }
+            self.read_ahead.request(batch);
+        }
+    }
+
+    /// Whether no frame of a block or segment can match, and their number is known without reading them.
+    fn can_skip(&self, contents: &Contents, period: &Range<u64>) -> bool {
+        let is_whole = overlap(contents, period) == (contents.from_ns..contents.until_ns);
         let may_match = || {
             contents.keys.may_match(self.selection.filter())
                 || (self.selection.follows_fragments() && contents.keys.has_fragments())
         };
-        let is_skipped = contents.packets == 0 || (is_whole && !may_match());
+        contents.packets == 0 || (is_whole && !may_match())
+    }
+
+    /// Counts the frames of a block or segment without reading them, if it can be skipped.
+    fn skip(&mut self, contents: &Contents, period: &Range<u64>) -> bool {
+        let is_skipped = self.can_skip(contents, period);
         if is_skipped {
-            self.progress.cover(contents, covered);
+            self.progress.cover(contents, overlap(contents, period));
             self.progress.frames += contents.packets;
         }
         is_skipped
@@ -122,15 +162,18 @@ impl Reader {
 
     fn read_block(
         &mut self,
-        open: &mut OpenPiece,
-        entry: &IndexEntry,
+        open: &OpenPiece,
+        PlannedBlock { entry, is_requested }: &PlannedBlock,
         each: &mut impl FnMut(&Packet<'_>) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         let (contents, progress) = (&entry.header.contents, &mut self.progress);
         let covered = overlap(contents, &open.period);
         progress.cover(contents, covered.clone());
         let place = (entry.offset, entry.header.length);
-        let Ok(Some(records)) = open.file.read(Kind::Packets, place, &mut self.buffer) else {
+        let ahead = is_requested.then(|| self.read_ahead.next_block()).flatten();
+        // A batch fails as a whole, so each of its blocks gets a read of its own before it counts as lost.
+        let records = ahead.or_else(|| open.file.read(Kind::Packets, place, &mut self.buffer).ok()?);
+        let Some(records) = records else {
             progress.unreadable += contents.packets;
             return ControlFlow::Continue(());
         };
@@ -145,6 +188,17 @@ impl Reader {
             }
         }
         ControlFlow::Continue(())
+    }
+}
+
+impl OpenPiece {
+    fn pop(&mut self) -> Option<PlannedBlock> {
+        self.planned.pop_front().or_else(|| {
+            Some(PlannedBlock {
+                entry: self.unplanned.pop_front()?,
+                is_requested: false,
+            })
+        })
     }
 }
 

@@ -73,13 +73,13 @@ impl Segment {
     /// Reads the summary, or else the headers of all blocks.
     pub(crate) fn load(directory: &Path, name: SegmentName, key: Option<&EncryptionKey>) -> io::Result<Self> {
         let mut segment = Self::empty(directory, name, 0);
-        let mut file = segment.open(false, key)?;
+        let file = segment.open(false, key)?;
         segment.bytes = file.file.metadata()?.len();
         let summary_at = segment.bytes.saturating_sub(SUMMARY_BYTES) / PAGE as u64 * PAGE as u64;
         if let Ok(Some((summary, _))) = file.decode(Kind::Summary, summary_at) {
             (segment.summary, segment.index) = (summary, None);
         } else {
-            for entry in scan::scan(&mut file)? {
+            for entry in scan::scan(&file)? {
                 segment.add(Arc::clone(&entry), &entry.header.contents.keys);
             }
         }
@@ -139,7 +139,7 @@ impl Segment {
     }
 
     /// The index: from memory, from the file, or rebuilt from the headers of the blocks.
-    pub(crate) fn read_index(&self, file: &mut EnvelopeFile) -> io::Result<Index> {
+    pub(crate) fn read_index(&self, file: &EnvelopeFile) -> io::Result<Index> {
         if let Some(index) = &self.index {
             return Ok(index.clone());
         }

@@ -2,6 +2,7 @@
 
 mod faults;
 mod index;
+mod read_ahead;
 mod version;
 
 use std::ops::{ControlFlow, Range};

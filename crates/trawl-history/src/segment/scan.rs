@@ -13,7 +13,7 @@ const SEARCH_BYTES: u64 = 4 << 20;
 const SEARCH_STEP: u64 = 256 << 10;
 
 /// Skips what is damaged or cannot be read. Fails only when reading failed and nothing was found.
-pub(super) fn scan(file: &mut EnvelopeFile) -> io::Result<Index> {
+pub(super) fn scan(file: &EnvelopeFile) -> io::Result<Index> {
     let (mut index, mut offset, mut failure) = (Index::new(), 0, None);
     let length = file.file.metadata()?.len();
     loop {
@@ -29,12 +29,12 @@ pub(super) fn scan(file: &mut EnvelopeFile) -> io::Result<Index> {
     }
 }
 
-fn header_at(file: &mut EnvelopeFile, offset: u64) -> io::Result<Option<IndexEntry>> {
+fn header_at(file: &EnvelopeFile, offset: u64) -> io::Result<Option<IndexEntry>> {
     let found = file.decode::<BlockHeader>(Kind::Header, offset)?;
     Ok(found.map(|(header, offset)| IndexEntry { offset, header }))
 }
 
-fn search(file: &mut EnvelopeFile, range: std::ops::Range<u64>) -> Option<IndexEntry> {
+fn search(file: &EnvelopeFile, range: std::ops::Range<u64>) -> Option<IndexEntry> {
     let mut buffer = Pages::default();
     for start in range.clone().step_by(SEARCH_STEP as usize) {
         let length = SEARCH_STEP.min(range.end - start) as usize / PAGE * PAGE;
