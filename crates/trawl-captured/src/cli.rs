@@ -253,7 +253,7 @@ pub(crate) struct RingArgs {
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub node_threads: u32,
     /// Read mirror interfaces this way. Without this option it is af-xdp where the NIC has zero-copy, and elsewhere the one
-    /// that receives more of the traffic. The status names af-xdp by its mode: zero-copy, copy or generic.
+    /// that keeps the frames whole and receives more of them. The status names af-xdp by its mode: zero-copy, copy or generic.
     #[arg(long, value_parser = backend_parser(), conflicts_with = "busy_poll")]
     pub backend: Option<Backend>,
     /// Poll a mirror interface, this many microseconds at a time, instead of waiting for interrupts: less delay, and each
