@@ -35,15 +35,6 @@ pub fn send(interface: &str, frames: &NumberedFrames<'_>, plan: &Plan) -> io::Re
     send_batches(frames, plan, |batch| sender.send_batch(batch))
 }
 
-/// Sends through the interface's queueing discipline, which spreads flows over the queues of the interface.
-///
-/// # Errors
-/// The error of the system.
-pub fn send_by_flow(interface: &str, frames: &NumberedFrames<'_>, plan: &Plan) -> io::Result<Sent> {
-    let sender = PacketSender::open(interface, false)?;
-    send_batches(frames, plan, |batch| sender.send_batch(batch))
-}
-
 /// Numbers the frames that are due and passes them to `send`, a batch at a time.
 pub(crate) fn send_batches<E: From<io::Error>>(
     frames: &NumberedFrames<'_>,

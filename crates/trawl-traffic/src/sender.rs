@@ -7,3 +7,4 @@ pub mod forward;
 pub mod live;
 pub mod packet;
 mod renumber;
+pub mod segmented;

@@ -10,7 +10,9 @@ use serde_json::Value;
 use trawl_fixtures::process::KillOnDrop;
 use trawl_fixtures::wait::Wait;
 use trawl_traffic::frame::Shape;
+use trawl_traffic::pace::Plan;
 use trawl_traffic::sender::broadcast::BroadcastSender;
+use trawl_traffic::sender::segmented::SegmentingSender;
 use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace, run};
 use trawl_traffic::verify::{Expectations, Report, verify};
 
@@ -177,6 +179,30 @@ fn packet_socket_frames_arrive_whole_and_in_order() {
             Some(&3000),
             "{arguments}: {report}"
         );
+    }
+}
+
+#[test]
+fn segmented_datagrams_arrive_as_frames_of_their_size() {
+    let network = TestNetwork::new();
+    let shell = |command: String| network.namespace.shell(&command);
+    shell(format!("ethtool -K {FAR} tx-udp-segmentation off"));
+    let arrived = || {
+        let counter = |name| shell(format!("cat /sys/class/net/{NEAR}/statistics/rx_{name}"));
+        ["packets", "bytes"].map(|name| counter(name).trim().parse::<u64>().unwrap())
+    };
+    for size in [60, 512, 1500] {
+        let before = arrived();
+        let plan = Plan {
+            count: Some(160),
+            ..Plan::default()
+        };
+        let sender = network
+            .namespace
+            .spawn(move || SegmentingSender::open(FAR, 4, size)?.send(&plan));
+        assert_eq!(sender.join().unwrap().unwrap().frames, 160);
+        let after = arrived();
+        assert_eq!([after[0] - before[0], after[1] - before[1]], [160, 160 * size as u64]);
     }
 }
 

@@ -16,6 +16,7 @@ use trawl_traffic::sender::broadcast::BroadcastSender;
 use trawl_traffic::sender::forward::ForwardingSender;
 use trawl_traffic::sender::live;
 use trawl_traffic::sender::packet::BATCH;
+use trawl_traffic::sender::segmented::SegmentingSender;
 use trawl_traffic::test_support::{NetworkNamespace, run};
 
 use crate::Outcome;
@@ -28,8 +29,6 @@ pub const SENDING_CORE: usize = 1;
 const PRIORITY: i32 = -15;
 /// Flows that frames belong to where an interface has several queues.
 const FLOWS: u16 = 256;
-/// A queue of a veth has room for 256 frames, which last longer than this.
-const MODERATION_NS: u32 = 200_000;
 
 pub struct BenchNetwork {
     pub namespace: NetworkNamespace,
@@ -38,7 +37,6 @@ pub struct BenchNetwork {
     far: String,
     /// Where the generator makes its frames when the kernel allows no live ones.
     source: [String; 2],
-    queues: usize,
     /// Whether frames come from a socket, as those of a container, instead of from an XDP program, as those of a NIC. Only the
     /// former reach several queues.
     pub from_socket: bool,
@@ -63,7 +61,6 @@ impl BenchNetwork {
             near: format!("bn{number}"),
             far: format!("bf{number}"),
             source: [format!("bs{number}"), format!("bt{number}")],
-            queues,
             from_socket: queues > 1,
         };
         let [source, copier] = &network.source;
@@ -72,10 +69,9 @@ impl BenchNetwork {
         let numbers = ["numrxqueues", queues, "numtxqueues", queues];
         let end = |name| [&[name], &numbers[..]].concat();
         network.namespace.add_veth(&end(near), &end(far));
+        let segmentation = format!("ethtool -K {far} tx-udp-segmentation off");
+        network.namespace.shell(&segmentation);
         network.use_napi();
-        if network.from_socket {
-            network.moderate_interrupts();
-        }
         Ok(network)
     }
 
@@ -85,15 +81,6 @@ impl BenchNetwork {
         let near = &self.near;
         self.namespace.shell(&format!(
             "ethtool -K {near} gro on; echo 1 > /sys/class/net/{near}/threaded"
-        ));
-    }
-
-    /// Lets the NAPI threads poll at intervals while frames arrive, as a NIC's interrupt moderation does. Otherwise the generator
-    /// wakes one of them for nearly every frame, and is slower than all receivers.
-    fn moderate_interrupts(&self) {
-        let near = &self.near;
-        self.namespace.shell(&format!(
-            "cd /sys/class/net/{near}; echo {MODERATION_NS} > gro_flush_timeout; echo 8 > napi_defer_hard_irqs"
         ));
     }
 
@@ -189,7 +176,7 @@ impl BenchNetwork {
         Ok(self.namespace.shell(&format!("cat {path}")).trim().parse()?)
     }
 
-    /// Sends numbered frames from the sending core, in several flows where a socket sends to several queues.
+    /// Sends frames from the sending core. Those of a socket are in several flows, and only the others are numbered.
     pub fn send(&self, shape: Shape, size: usize, rate: Option<u64>, time: Duration) -> Outcome<Sent> {
         let generator = self.generator(shape, size, rate);
         let sender = self.namespace.spawn(move || generator()?(time));
@@ -228,39 +215,30 @@ impl BenchNetwork {
         rate: Option<u64>,
     ) -> impl FnOnce() -> std::io::Result<Generator> + Send + use<> {
         let (far, source) = (self.far.clone(), self.source.clone());
-        let (queues, from_socket) = (self.queues, self.from_socket);
-        let interface = far.clone();
+        let from_socket = self.from_socket;
         move || {
             move_to_core(SENDING_CORE)?;
-            let flows = if from_socket && queues > 1 {
-                FLOWS
-            } else {
-                shape.flows
+            let plan = move |time| Plan {
+                rate,
+                duration: Some(time),
+                count: None,
             };
-            let shape = Shape { flows, ..shape };
-            let numbered = move |time: Duration| {
-                let sizes = [size];
-                let frames = NumberedFrames {
-                    shape,
-                    sizes: &sizes,
-                    first: 0,
-                };
-                let plan = Plan {
-                    rate,
-                    duration: Some(time),
-                    count: None,
-                };
-                if from_socket {
-                    numbered::send_by_flow(&far, &frames, &plan)
-                } else {
-                    numbered::send(&far, &frames, &plan)
-                }
-            };
-            if from_socket || rate.is_some() || live::allowed() {
-                return Ok(Box::new(numbered));
+            if from_socket {
+                let sender = SegmentingSender::open(&far, FLOWS, size)?;
+                return Ok(Box::new(move |time| sender.send(&plan(time))));
+            }
+            if rate.is_some() || live::allowed() {
+                return Ok(Box::new(move |time| {
+                    let frames = NumberedFrames {
+                        shape,
+                        sizes: &[size],
+                        first: 0,
+                    };
+                    numbered::send(&far, &frames, &plan(time))
+                }));
             }
             let sender =
-                BroadcastSender::open(&interface, source.each_ref().map(String::as_str), shape, size)?;
+                BroadcastSender::open(&far, source.each_ref().map(String::as_str), shape, size)?;
             Ok(Box::new(move |time| sender.send(time)))
         }
     }

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::mem::{size_of, zeroed};
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::time::{Duration, Instant};
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
@@ -37,7 +37,7 @@ impl PacketSender {
         // Protocol 0: the socket never receives.
         let socket = socket_with(AddressFamily::PACKET, SocketType::RAW, SocketFlags::CLOEXEC, None)?;
         if bypass {
-            set_bypass(&socket)?;
+            turn_on(&socket, PACKET_QDISC_BYPASS)?;
         }
         bind(&socket, index)?;
         Ok(Self(socket))
@@ -106,14 +106,21 @@ impl PacketSender {
     }
 }
 
-fn set_bypass(socket: &OwnedFd) -> io::Result<()> {
+impl AsFd for PacketSender {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
+
+/// Turns on an option of a packet socket.
+pub(super) fn turn_on(socket: &impl AsFd, option: i32) -> io::Result<()> {
     let on: i32 = 1;
     // SAFETY: the pointer and the length describe `on`, which lives through the call.
     let result = unsafe {
         libc::setsockopt(
-            socket.as_raw_fd(),
+            socket.as_fd().as_raw_fd(),
             libc::SOL_PACKET,
-            PACKET_QDISC_BYPASS,
+            option,
             (&raw const on).cast(),
             size_of::<i32>() as libc::socklen_t,
         )
