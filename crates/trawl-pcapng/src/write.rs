@@ -226,6 +226,16 @@ pub fn filler(length: usize) -> Vec<u8> {
         .finish()
 }
 
+/// The length of the [`filler`] with which these bytes end; 0 when they end otherwise.
+#[must_use]
+pub fn filler_at_end(bytes: &[u8]) -> usize {
+    let length = bytes
+        .last_chunk()
+        .map_or(0, |word| u32::from_le_bytes(*word) as usize);
+    let is_filler = (MIN_FILLER..=bytes.len()).contains(&length) && bytes.ends_with(&filler(length));
+    if is_filler { length } else { 0 }
+}
+
 /// Interface statistics block. Its length depends only on the comment's length and on which losses were measured.
 #[must_use]
 pub fn interface_statistics(s: &InterfaceStatistics<'_>) -> Vec<u8> {
@@ -295,6 +305,10 @@ mod tests {
             let before = file.len();
             file.extend(filler(length));
             assert_eq!(file.len() - before, length);
+            assert_eq!(
+                (filler_at_end(&file), filler_at_end(&file[..before])),
+                (length, 0)
+            );
             let mut checker = crate::check::Checker::new();
             checker.push(&file).unwrap();
             assert_eq!(checker.finish().unwrap().packets, 1);

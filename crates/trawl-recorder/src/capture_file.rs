@@ -72,19 +72,34 @@ pub(crate) fn measure(file: &mut File) -> io::Result<MeasuredFile> {
     }
 }
 
-/// Cuts the file after its last whole block and measures the rest, or returns `None` when it has no whole block.
+/// Cuts the file after its last whole block that is no filler, and measures the rest. Returns `None` when it has no whole block.
+///
+/// A daemon that still runs replaces a filler, also while the file is being read, and leaves all before it as it is.
 pub(crate) fn salvage(file: &mut File) -> io::Result<Option<MeasuredFile>> {
-    let found = measure(file)?;
-    let whole_bytes = found.measured.salvageable.whole_bytes;
-    if whole_bytes == 0 {
-        return Ok(None);
+    const MAX_CUTS: usize = 3;
+    let mut found = measure(file)?;
+    for _ in 0..MAX_CUTS {
+        let length = without_filler(file, found.measured.salvageable.whole_bytes)?;
+        if length == 0 {
+            return Ok(None);
+        }
+        if length == found.measured.size_bytes {
+            break;
+        }
+        file.set_len(length)?;
+        file.sync_all()?;
+        found = measure(file)?;
     }
-    if whole_bytes == found.measured.size_bytes {
-        return Ok(Some(found));
-    }
-    file.set_len(whole_bytes)?;
-    file.sync_all()?;
-    measure(file).map(Some)
+    Ok(Some(found))
+}
+
+/// Shortens a length by the filler that ends there, if one does.
+fn without_filler(mut file: &File, length: u64) -> io::Result<u64> {
+    const MAX_FILLER: u64 = 16 << 10;
+    let start = file.seek(SeekFrom::Start(length.saturating_sub(MAX_FILLER)))?;
+    let mut end = Vec::new();
+    file.take(length - start).read_to_end(&mut end)?;
+    Ok(length - trawl_pcapng::write::filler_at_end(&end) as u64)
 }
 
 #[cfg(test)]
@@ -92,6 +107,23 @@ mod tests {
     use std::io::Write;
 
     use super::*;
+
+    #[test]
+    fn salvage_cuts_off_a_filler_and_an_incomplete_packet() {
+        use trawl_pcapng::write;
+        let mut whole = write::header(&write::FileHeader::default());
+        write::packet_head(&mut whole, 1, 4, 4, None);
+        whole.extend(b"data");
+        write::packet_tail(&mut whole, 4, None);
+        let (filler, incomplete) = (write::filler(4000), &whole[whole.len() - 36..whole.len() - 9]);
+        for end in [&[][..], &filler, incomplete, &[&filler, incomplete].concat()] {
+            let mut file = tempfile::tempfile().unwrap();
+            file.write_all(&[&whole, end].concat()).unwrap();
+            let found = salvage(&mut file).unwrap().unwrap();
+            assert!(found.has_checksum(&Checksum::of(&whole, ChecksumAlgorithm::Crc32)));
+            assert_eq!(file.metadata().unwrap().len(), whole.len() as u64);
+        }
+    }
 
     #[test]
     fn reading_does_not_move_the_offset_of_the_writer() {
