@@ -14,7 +14,7 @@ pub const PAGE: usize = 4096;
 
 /// Bytes that begin at a page boundary.
 #[derive(Debug, Default)]
-pub struct Pages {
+pub(crate) struct Pages {
     storage: Vec<u8>,
     start: usize,
     length: usize,
@@ -38,7 +38,6 @@ impl Pages {
         (self.storage, self.start) = (storage, start);
     }
 
-    /// Appends bytes.
     #[inline]
     pub fn extend(&mut self, bytes: &[u8]) {
         let end = self.length;

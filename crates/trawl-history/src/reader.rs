@@ -1,7 +1,6 @@
 //! Reads the packets of a window that match a filter. Threads read and check the next blocks meanwhile.
 
 mod batch;
-mod huge_page;
 mod progress;
 mod read_ahead;
 

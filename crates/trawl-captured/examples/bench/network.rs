@@ -237,8 +237,7 @@ impl BenchNetwork {
                     numbered::send(&far, &frames, &plan(time))
                 }));
             }
-            let sender =
-                BroadcastSender::open(&far, source.each_ref().map(String::as_str), shape, size)?;
+            let sender = BroadcastSender::open(&far, source.each_ref().map(String::as_str), shape, size)?;
             Ok(Box::new(move |time| sender.send(time)))
         }
     }

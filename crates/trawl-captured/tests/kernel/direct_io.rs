@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use rustix::fs::{OFlags, fcntl_getfl};
 use trawl_control::{Capture, StopReason};
 
 use crate::support::*;
@@ -44,16 +45,8 @@ fn everything() -> Capture {
     }
 }
 
-/// Whether the daemon's descriptor of this file is set to direct I/O.
-fn is_direct(daemon: &Daemon, path: &Path) -> bool {
-    let process = Path::new("/proc").join(daemon.0.id().to_string());
-    let mut descriptors = std::fs::read_dir(process.join("fd")).unwrap().flatten();
-    descriptors.any(|fd| {
-        let info = std::fs::read_to_string(process.join("fdinfo").join(fd.file_name())).unwrap_or_default();
-        let flags = info.lines().find_map(|line| line.strip_prefix("flags:"));
-        std::fs::read_link(fd.path()).is_ok_and(|target| target == path)
-            && flags.is_some_and(|flags| i32::from_str_radix(flags.trim(), 8).unwrap() & libc::O_DIRECT != 0)
-    })
+fn is_direct(file: &File) -> bool {
+    fcntl_getfl(file).unwrap().contains(OFlags::DIRECT)
 }
 
 fn length(path: &Path) -> u64 {
@@ -62,7 +55,7 @@ fn length(path: &Path) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_is_whole_when_the_daemon_is_killed_while_it_writes_directly() {
-    let mut with_filler = 0;
+    let mut killed_while_direct = 0;
     for _ in 0..5 {
         let host = TestHost::alone();
         let disk = Mount::ext4(host.path("disk"), 1024);
@@ -70,26 +63,25 @@ async fn a_file_is_whole_when_the_daemon_is_killed_while_it_writes_directly() {
         let client = host.client();
         let _attachment = attach(&client, mirror(NEAR)).await;
         let path = disk.0.join("f");
-        let _running = start(&client, everything(), path.clone()).await.unwrap();
+        let running = start(&client, everything(), path.clone()).await.unwrap();
         let _flood = Flood::start(&host);
-        blocking::until_true("it writes directly", || is_direct(&daemon, &path));
+        blocking::until_true("it writes directly", || is_direct(&running.file));
         let before = length(&path);
         blocking::until_true("it has written more", || length(&path) > before);
         daemon.0.kill().unwrap();
         daemon.0.wait().unwrap();
         // A busy machine may have sent it back to the page cache, where the kernel can interrupt a write.
-        let bytes = std::fs::read(&path).unwrap();
-        if !String::from_utf8_lossy(&bytes[bytes.len() - 8192..]).contains("this capture was not finished") {
+        if !is_direct(&running.file) {
             continue;
         }
-        with_filler += 1;
+        killed_while_direct += 1;
         for reader in [&["tcpdump", "--count", "-r"][..], &["capinfos", "-c"]] {
             let read = Command::new(reader[0]).args(&reader[1..]).arg(&path).output();
             let read = read.unwrap();
             assert!(read.status.success(), "{reader:?}: {read:?}");
         }
     }
-    assert!(with_filler > 0, "no direct write was the last one");
+    assert!(killed_while_direct > 0, "no direct write was the last one");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -97,13 +89,13 @@ async fn a_finished_file_has_no_trace_of_direct_writes() {
     for queues in [1, 4] {
         let host = TestHost::with_queues(queues, 1500);
         let disk = Mount::ext4(host.path("disk"), 1024);
-        let daemon = host.daemon();
+        let _daemon = host.daemon();
         let client = host.client();
         let _attachment = attach(&client, mirror(NEAR)).await;
         let path = disk.0.join("f");
         let mut running = start(&client, everything(), path.clone()).await.unwrap();
         let flood = Flood::start(&host);
-        blocking::until_true("it writes directly", || is_direct(&daemon, &path));
+        blocking::until_true("it writes directly", || is_direct(&running.file));
         let before = length(&path);
         blocking::until_true("it has written more", || length(&path) > before + (4 << 20));
         drop(flood);
@@ -140,8 +132,7 @@ async fn a_client_that_can_read_its_descriptor_keeps_its_flags() {
     let _running = client.capture(everything(), &file).await.unwrap();
     let _flood = Flood::start(&host);
     blocking::until_true("it has written much", || {
-        let flags = rustix::fs::fcntl_getfl(&file).unwrap();
-        assert!(!flags.contains(rustix::fs::OFlags::DIRECT));
+        assert!(!is_direct(&file));
         length(&path) > 48 << 20
     });
 }

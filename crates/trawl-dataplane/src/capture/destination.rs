@@ -17,8 +17,6 @@ use crate::buffers::packet_blocks::PacketSummary;
 
 /// Gathered bytes that are worth a direct write.
 const WORTHWHILE_BYTES: usize = 1 << 20;
-/// Gathered bytes at which they are written, although more packets are waiting.
-const MAX_GATHERED_BYTES: usize = 4 << 20;
 /// How long gathered packets wait for more.
 const MAX_GATHERING: Duration = Duration::from_millis(50);
 
@@ -91,19 +89,16 @@ impl Destination {
     /// written directly now.
     #[inline]
     pub fn gather(&mut self, blocks: &[u8], packets: PacketSummary) -> bool {
-        if self.file.direct_writer().is_none() {
-            return false;
+        if self.flush_at.is_none() || !self.file.may_join(blocks.len()) {
+            self.flush();
+            if !self.file.choose_direct(blocks.len()) {
+                return false;
+            }
+            self.flush_at = Some(Instant::now() + MAX_GATHERING);
         }
         let (blocks, packets) = self.take_room(blocks, packets);
-        if let Some(direct) = self.file.direct_writer() {
-            direct.gather(blocks);
-        }
+        self.file.gather(blocks);
         self.gathered.add(packets);
-        self.flush_at
-            .get_or_insert_with(|| Instant::now() + MAX_GATHERING);
-        if self.file.gathered_bytes() >= MAX_GATHERED_BYTES {
-            self.flush();
-        }
         true
     }
 

@@ -5,17 +5,20 @@
 
 use std::fs::File;
 use std::io::{self, Seek, SeekFrom};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rustix::fs::{AtFlags, OFlags, StatxFlags, fcntl_getfl, fcntl_setfl, statx};
-use trawl_history::{PAGE, Pages};
+use trawl_history::{HugePages, PAGE};
 use trawl_pcapng::write::{MIN_FILLER, filler};
 
 /// Most bytes by which a filler makes the file longer.
 pub(super) const MAX_FILLER: usize = PAGE + MIN_FILLER;
-/// Files of this process that may be written directly at one time, because each takes a few MiB.
-const MAX_WRITERS: usize = if cfg!(test) { usize::MAX } else { 4 };
+/// Larger writes would save little more waiting.
+type Buffer = HugePages<2>;
+/// Files of this process that may be written directly at one time, because each takes 4 MiB.
+const MAX_WRITERS: usize = 4;
 static WRITERS: AtomicUsize = AtomicUsize::new(0);
 
 /// Whether a file may and can be written directly. The client shares the flags of the descriptor, and could not read through it
@@ -50,53 +53,62 @@ impl LastPage {
 #[derive(Debug)]
 pub(crate) struct DirectWriter {
     /// The file's last page, and then the gathered blocks.
-    pages: Pages,
-    /// Bytes of that page.
-    kept: usize,
+    buffer: Buffer,
+    gathered: Range<usize>,
 }
 
 impl DirectWriter {
-    /// Switches a file to direct I/O. `None` when too many files have it, or the file system refuses.
+    /// Switches a file to direct I/O. `None` when too many files have it, or the system refuses.
     pub(super) fn begin(file: &File, last_page: &LastPage) -> Option<Self> {
-        let one_more = |count| (count < MAX_WRITERS).then_some(count + 1);
-        WRITERS
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more)
-            .ok()?;
+        if WRITERS.load(Ordering::Relaxed) >= MAX_WRITERS {
+            return None;
+        }
         let mut writer = Self {
-            pages: Pages::default(),
-            kept: last_page.0.len(),
+            buffer: Buffer::new().ok()?,
+            gathered: 0..0,
         };
-        writer.pages.extend(&last_page.0);
+        // From here on, dropping the writer counts it off.
+        if WRITERS.fetch_add(1, Ordering::Relaxed) >= MAX_WRITERS {
+            return None;
+        }
+        writer.restart(last_page);
         set_direct(file, true).ok()?;
         Some(writer)
     }
 
-    /// Adds whole blocks.
+    /// Whether so many more bytes can be gathered.
+    #[inline]
+    pub fn has_room(&self, bytes: usize) -> bool {
+        self.gathered.end + bytes + MAX_FILLER <= Buffer::BYTES
+    }
+
+    /// Adds whole blocks, for which there must be room.
     #[inline]
     pub fn gather(&mut self, blocks: &[u8]) {
-        self.pages.extend(blocks);
+        self.buffer.bytes_mut()[self.gathered.end..][..blocks.len()].copy_from_slice(blocks);
+        self.gathered.end += blocks.len();
     }
 
     /// The blocks that are not written yet.
+    #[inline]
     pub fn gathered(&self) -> &[u8] {
-        &self.pages[self.kept..]
+        &self.buffer.bytes()[self.gathered.clone()]
     }
 
     /// Writes the gathered blocks behind the `length` bytes that the file has without its filler. They stay gathered.
     pub fn write(&mut self, file: &File, length: u64) -> io::Result<()> {
-        let end = self.pages.len();
-        self.pages
-            .extend(&filler((end + MIN_FILLER).next_multiple_of(PAGE) - end));
-        let written = file.write_all_at(&self.pages, length - self.kept as u64);
-        self.pages.resize(end);
-        written
+        let Range { start, end } = self.gathered;
+        let pages = &mut self.buffer.bytes_mut()[..(end + MIN_FILLER).next_multiple_of(PAGE)];
+        let rest = &mut pages[end..];
+        rest.copy_from_slice(&filler(rest.len()));
+        file.write_all_at(pages, length - start as u64)
     }
 
     /// Forgets the gathered blocks, after which the file has this last page.
     pub(super) fn restart(&mut self, last_page: &LastPage) {
-        self.pages.resize(0);
-        self.pages.extend(&last_page.0);
-        self.kept = last_page.0.len();
+        self.gathered = 0..0;
+        self.gather(&last_page.0);
+        self.gathered.start = self.gathered.end;
     }
 
     /// Removes the filler behind `length` bytes, and lets writes go through the page cache again.

@@ -73,18 +73,35 @@ impl OutputFile {
         self.conclude(result, bytes, checksum, WriteMethod::Cached, began)
     }
 
-    /// Where to gather the next blocks for [`Self::flush`], if they should be written directly.
-    pub fn direct_writer(&mut self) -> Option<&mut DirectWriter> {
-        if self.gathered_bytes() == 0 {
-            let method = self.choice.as_ref().map(|choice| choice.method(self.is_lagging));
-            if method != Some(WriteMethod::Direct) || self.failure.is_some() {
-                return None;
-            }
-            if self.direct.is_none() {
-                self.begin_direct();
-            }
+    /// Whether so many more bytes may join the gathered ones in one write.
+    #[inline]
+    pub fn may_join(&self, bytes: usize) -> bool {
+        let joined = self.gathered_bytes() + bytes;
+        self.direct.as_ref().is_some_and(|direct| direct.has_room(bytes))
+            && self
+                .choice
+                .as_ref()
+                .is_some_and(|choice| joined <= choice.max_direct_bytes())
+    }
+
+    /// Whether the next write, which begins with so many bytes, is a direct one. Nothing may be gathered.
+    pub fn choose_direct(&mut self, bytes: usize) -> bool {
+        let method = self.choice.as_ref().map(|choice| choice.method(self.is_lagging));
+        if method != Some(WriteMethod::Direct) || self.failure.is_some() {
+            return false;
         }
-        self.direct.as_mut()
+        if self.direct.is_none() {
+            self.begin_direct();
+        }
+        self.direct.as_ref().is_some_and(|direct| direct.has_room(bytes))
+    }
+
+    /// Keeps blocks for [`Self::flush`]. One of the two functions above must have allowed it.
+    #[inline]
+    pub fn gather(&mut self, blocks: &[u8]) {
+        if let Some(direct) = &mut self.direct {
+            direct.gather(blocks);
+        }
     }
 
     fn begin_direct(&mut self) {
@@ -223,7 +240,8 @@ mod tests {
         if output.direct.is_none() {
             output.begin_direct();
         }
-        output.direct.as_mut().unwrap().gather(blocks);
+        assert!(output.direct.is_some());
+        output.gather(blocks);
         output.flush()
     }
 

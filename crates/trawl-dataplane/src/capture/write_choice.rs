@@ -13,10 +13,12 @@ const MIN_RATE: f64 = 16e6;
 const MAX_WAITING: f64 = 0.7;
 /// The history bridges writes of this duration, until the capture is found to lag.
 const QUICK_WRITE: Duration = Duration::from_millis(25);
+/// The size of the first direct write, and the least that a later one may have.
+const SMALL_WRITE_BYTES: usize = 256 << 10;
 /// A disk that was too slow is tried again after so many times the duration of its last write.
 const RETRY_FACTOR: u32 = 30;
 /// Writes count half as much with so many later bytes.
-const HALF_LIFE_BYTES: f64 = 4e6;
+const HALF_LIFE_BYTES: f64 = 8e6;
 
 /// How bytes reach the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +73,8 @@ pub(super) struct WriteChoice {
     last_ended: Option<Instant>,
     /// How long the last direct write took. Absent before the first.
     last_direct: Option<Duration>,
+    /// What the disk takes in a quick write, going by the last one.
+    quick_bytes: usize,
     /// When the rate of direct writes is outdated.
     retry_at: Option<Instant>,
 }
@@ -85,6 +89,7 @@ impl WriteChoice {
             WriteMethod::Direct => {
                 self.direct.add(write.bytes, took);
                 self.last_direct = Some(took);
+                self.quick_bytes = (write.bytes as f64 * QUICK_WRITE.div_duration_f64(took)) as usize;
                 self.retry_at = Some(write.ended + took * RETRY_FACTOR);
             }
             WriteMethod::Cached => {
@@ -94,6 +99,12 @@ impl WriteChoice {
                 }
             }
         }
+    }
+
+    /// The limit for the next direct write, so that a slow disk does not hold the writer up for long.
+    #[inline]
+    pub fn max_direct_bytes(&self) -> usize {
+        self.quick_bytes.max(SMALL_WRITE_BYTES)
     }
 
     /// `is_lagging`: the capture is so far behind that the history will soon recycle its packets.
@@ -198,6 +209,16 @@ mod tests {
     #[test]
     fn a_capture_that_begins_at_the_oldest_frames_does_not_try_the_disk() {
         assert_eq!(Simulation::new().write(100, speeds(1e9, 1000.0, 2000.0)).0, 0);
+    }
+
+    #[test]
+    fn writes_to_an_unknown_or_slow_disk_are_small() {
+        let mut file = Simulation::new();
+        assert_eq!(file.choice.max_direct_bytes(), SMALL_WRITE_BYTES);
+        file.write(10, speeds(400.0, 5.0, 2000.0));
+        assert_eq!(file.choice.max_direct_bytes(), SMALL_WRITE_BYTES);
+        file.write(5000, speeds(400.0, 1000.0, 2000.0));
+        assert!(file.choice.max_direct_bytes() > 4 * MIB);
     }
 
     #[test]

@@ -5,11 +5,11 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::huge_page::HugePage;
 use crate::block::IndexEntry;
 use crate::envelope::{EnvelopeFile, Kind};
+use crate::huge_pages::HugePages;
 
-const MAX_BYTES: u64 = HugePage::BYTES as u64;
+const MAX_BYTES: u64 = <HugePages>::BYTES as u64;
 /// What may lie between two blocks: a header, and small blocks that are not needed.
 const MAX_GAP_BYTES: u64 = 64 << 10;
 
@@ -21,7 +21,7 @@ pub(super) struct Batch {
 
 /// A batch that was read and checked.
 pub(super) struct LoadedBatch {
-    pub buffer: HugePage,
+    pub buffer: HugePages,
     /// Where the packets of each block are in the buffer. `None` for one that was not read or is not valid.
     pub payloads: VecDeque<Option<Range<usize>>>,
 }
@@ -54,7 +54,7 @@ impl Batch {
         Some(self.blocks.first()?.start..self.blocks.last()?.end)
     }
 
-    pub fn load(self, mut buffer: HugePage) -> LoadedBatch {
+    pub fn load(self, mut buffer: HugePages) -> LoadedBatch {
         let span = self.span().unwrap_or_default();
         let within = |offset: u64| (offset - span.start) as usize;
         let bytes = &mut buffer.bytes_mut()[..within(span.end)];
@@ -89,7 +89,7 @@ mod tests {
         assert!(!add(84, 4), "too far");
         assert!(!add(20, 2036), "too large");
         assert!(add(20, 2032));
-        assert_eq!(batch.load(HugePage::new().unwrap()).payloads, [None, None, None]);
+        assert_eq!(batch.load(HugePages::new().unwrap()).payloads, [None, None, None]);
         assert_eq!(file.take_read_bytes(), MAX_BYTES);
     }
 }

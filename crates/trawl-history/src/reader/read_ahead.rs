@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use super::batch::{Batch, LoadedBatch};
-use super::huge_page::HugePage;
+use crate::huge_pages::HugePages;
 
 /// Of one reader. Each has a buffer, and waits while the reader filters what is in it.
 const MAX_THREADS: usize = 4;
@@ -18,7 +18,7 @@ static SPARE_THREADS: AtomicUsize = AtomicUsize::new(2 * MAX_THREADS);
 /// Returns blocks in the order in which they were requested.
 pub(super) struct ReadAhead {
     spare_threads: &'static AtomicUsize,
-    idle: Vec<(Loader, HugePage)>,
+    idle: Vec<(Loader, HugePages)>,
     /// Oldest first, each with the number of its blocks.
     loading: VecDeque<(Loader, usize)>,
     current: Option<(Loader, LoadedBatch)>,
@@ -28,7 +28,7 @@ pub(super) struct ReadAhead {
 
 /// A thread. It ends when this is dropped, and is not waited for, because its disk may hang.
 struct Loader {
-    batches: SyncSender<(Batch, HugePage)>,
+    batches: SyncSender<(Batch, HugePages)>,
     loaded: Receiver<LoadedBatch>,
 }
 
@@ -58,7 +58,7 @@ impl ReadAhead {
         if self.idle.is_empty() && self.loading.len() + usize::from(self.current.is_some()) < MAX_THREADS {
             let loader = Loader::spawn(self.spare_threads);
             self.idle
-                .extend(loader.and_then(|loader| Some((loader, HugePage::new().ok()?))));
+                .extend(loader.and_then(|loader| Some((loader, HugePages::new().ok()?))));
         }
         !self.idle.is_empty()
     }
@@ -102,7 +102,7 @@ impl Loader {
     /// The thread inherits the priority, the CPUs and the capabilities of the reader.
     fn spawn(spare_threads: &'static AtomicUsize) -> Option<Self> {
         let permit = Permit::take(spare_threads)?;
-        let ((batches, requested), (done, loaded)) = (sync_channel::<(Batch, HugePage)>(1), sync_channel(1));
+        let ((batches, requested), (done, loaded)) = (sync_channel::<(Batch, HugePages)>(1), sync_channel(1));
         let load_all = move || {
             let _permit = permit;
             for (batch, buffer) in requested {

@@ -76,6 +76,8 @@ pub struct Running {
     pub cancel: CancelHandle,
     pub started: Started,
     pub path: PathBuf,
+    /// Shares its flags with the descriptor of the daemon.
+    pub file: File,
 }
 
 pub async fn start(client: &Client, request: Capture, path: PathBuf) -> Result<Running, ErrorReply> {
@@ -95,6 +97,7 @@ pub async fn start(client: &Client, request: Capture, path: PathBuf) -> Result<R
             cancel,
             started,
             path,
+            file,
         }),
         other => panic!("{other:?}"),
     }
