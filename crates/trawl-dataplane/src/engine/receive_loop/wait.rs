@@ -94,7 +94,8 @@ impl ReceiveLoop {
             || !self.direct_feeds.is_empty()
             || self.disk.is_some();
         !has_others
-            && self.cursors.iter().any(HistoryCursor::is_about_to_lose)
+            && !self.cursors.is_empty()
+            && self.cursors.iter().all(HistoryCursor::is_about_to_lose)
             && self.latest_clock_ns.saturating_sub(self.last_return_ns) < WRITER_IDLE_NS
     }
 
