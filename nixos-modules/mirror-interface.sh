@@ -17,7 +17,7 @@ ethtool --pause "$interface" autoneg off rx off tx off 2>/dev/null || try ethtoo
 
 # In zero-copy mode captured fills the rings, up to 32768 descriptors in all queues together.
 queues=("$sysfs"/queues/rx-*) ring=4096
-while [ $ring -gt 1024 ] && [ $((ring * ${#queues[@]})) -gt 32768 ]; do ring=$((ring / 2)); done
+while [ $ring -gt 512 ] && [ $((ring * ${#queues[@]})) -gt 32768 ]; do ring=$((ring / 2)); done
 # The first of two such lines is the maximum.
 largest=$(ethtool --show-ring "$interface" | sed -n 's/^RX:\s*\([0-9]\+\)$/\1/p' | head -n 1)
 [ -z "$largest" ] || try ethtool --set-ring "$interface" rx $((largest < ring ? largest : ring))

@@ -64,14 +64,14 @@ impl Plan {
         })
     }
 
-    /// In zero-copy mode the buffers also fill the rings of the NIC. They grow for that into half of the free memory at most,
-    /// so that other taps and holds find some.
+    /// In zero-copy mode the buffers also fill the rings of the NIC. They grow for that into a quarter of the free memory at
+    /// most, so that other taps and holds find some.
     fn layout_of(&self, name: &str, mode: CaptureMode) -> UmemLayout {
         if mode != CaptureMode::ZeroCopy {
             return self.layout;
         }
         let fits =
-            |layout: &UmemLayout| memory_budget::check(name, &[allocation(layout, self.queues); 2]).is_ok();
+            |layout: &UmemLayout| memory_budget::check(name, &[allocation(layout, self.queues); 4]).is_ok();
         self.layout.for_nic_ring(self.nic_ring, self.queues, fits)
     }
 
