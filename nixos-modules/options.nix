@@ -112,7 +112,7 @@ in
           2
           3
         ];
-        description = "CPUs for the receive threads, one for each. Name only CPUs that nothing else uses, for example by `isolcpus=`. Without any the kernel chooses.";
+        description = "CPUs for the receive threads. A tap has at most one thread on each. Name only CPUs that nothing else uses, for example by `isolcpus=`. Without any the kernel chooses.";
       };
       irqCpus = mkOption {
         type = cpuList;

@@ -202,7 +202,10 @@ fn segmented_datagrams_arrive_as_frames_of_their_size() {
             .spawn(move || SegmentingSender::open(FAR, 4, size)?.send(&plan));
         assert_eq!(sender.join().unwrap().unwrap().frames, 160);
         let after = arrived();
-        assert_eq!([after[0] - before[0], after[1] - before[1]], [160, 160 * size as u64]);
+        assert_eq!(
+            [after[0] - before[0], after[1] - before[1]],
+            [160, 160 * size as u64]
+        );
     }
 }
 

@@ -42,11 +42,11 @@ pub(super) fn queues(facts: &NicFacts) -> NicVerdict {
             let found = max.map_or_else(|| now.to_string(), |max| format!("{now} of {max}"));
             let enough = cpus.is_none_or(|cpus| now <= cpus);
             let consequence = if enough {
-                "each receive queue is served by a thread of its own".into()
+                "there is a CPU for each receive queue".into()
             } else {
                 let cpus = cpus.unwrap_or(1);
                 format!(
-                    "there are more receive queues than CPUs, so that their threads share CPUs and a burst on one delays another; while it is not attached, run: ethtool -L {} {} {cpus}",
+                    "there are more receive queues than CPUs, so that they share threads and a burst on one delays another; while it is not attached, run: ethtool -L {} {} {cpus}",
                     facts.name,
                     facts.queue_kind()
                 )
