@@ -17,7 +17,7 @@ use header::{Header, Next};
 pub use packet::Packet;
 pub(crate) use packet::ip_address;
 pub use problem::{Problem, problem};
-pub(crate) use tunnel::{may_carry_packet, udp_tunnel};
+pub(crate) use tunnel::{may_carry_packet, resembles_tunnel, udp_tunnel};
 
 use crate::view::{ARP, GRE, IP4, IP6, Layers};
 

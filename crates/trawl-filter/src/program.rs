@@ -2,10 +2,10 @@
 
 use crate::decode::{self, Packet, Packets};
 use crate::disassembly;
-use crate::fast_path::{FastPath, MIN_FRAME_BYTES};
+use crate::fast_path::{FastPath, MIN_FRAME_BYTES, Usage};
 use crate::index::KeyCondition;
 use crate::interpreter::Code;
-use crate::view::{FrameStart, FrameView, IP4, IP6, Layers, be16};
+use crate::view::{ARP, FrameStart, FrameView, GRE, IP4, IP6, Layers, VLAN, be16};
 
 /// Headers that are cut out of a frame before code runs on it, whether the frame inside ERSPAN takes its place, and
 /// whether code also runs on the packets inside tunnels and other encapsulations.
@@ -37,9 +37,13 @@ struct Routine {
 }
 
 impl Routine {
-    fn new(code: Code, no_later_fragments: bool) -> Self {
+    fn new(code: Code, skipped: SkippedLayers, excludes_later_fragments: bool) -> Self {
+        let usage = Usage {
+            cuts_tags: skipped.tags,
+            excludes_later_fragments,
+        };
         Self {
-            fast_path: FastPath::of(&code, no_later_fragments),
+            fast_path: FastPath::of(&code, usage),
             code,
         }
     }
@@ -49,8 +53,8 @@ impl Program {
     pub(crate) fn new(main: Code, later: Option<Code>, skipped: SkippedLayers) -> Self {
         Self {
             needs_extensions: skipped.extensions || later.is_some(),
-            main: Routine::new(main, later.is_some()),
-            later: later.map(|code| Routine::new(code, false)),
+            main: Routine::new(main, skipped, later.is_some()),
+            later: later.map(|code| Routine::new(code, skipped, false)),
             skipped,
             key_condition: KeyCondition::Always,
         }
@@ -58,16 +62,40 @@ impl Program {
 
     /// Whether a frame is kept. `wire_length` is its length on the wire, of which `frame` may be the beginning.
     #[must_use]
+    #[inline]
     pub fn matches(&self, frame: &[u8], wire_length: u32) -> bool {
-        match FrameStart::of(frame) {
-            Some(start) if !(self.skipped.erspan && start.may_be_gre()) => {
-                self.judge(frame, &start, wire_length)
-            }
+        match self.skipped.tunnels {
+            true => self.matches_usual::<true>(frame, wire_length),
+            false => self.matches_usual::<false>(frame, wire_length),
+        }
+    }
+
+    /// Passes a frame with nothing but VLAN tags to skip straight to the fast path. Every call is the last thing that it
+    /// does, so it saves no registers: that would take as long as a short filter.
+    #[inline(never)]
+    fn matches_usual<const TUNNELS: bool>(&self, frame: &[u8], wire_length: u32) -> bool {
+        let (Some(start), Some(fast_path)) = (FrameStart::of(frame), &self.main.fast_path) else {
+            return self.matches_mirrored(frame, wire_length);
+        };
+        let carries = |ip6| match TUNNELS {
+            true => decode::resembles_tunnel(frame, &start, ip6),
+            false => start.protocol(ip6) == GRE,
+        };
+        // Each arm has its own call, in which the EtherType is a constant. All kinds of tag have the same entry.
+        let accepts = |ethertype| match self.skipped.tags || start.tags == 0 {
+            true => fast_path.accepts(frame, start.tags, ethertype, wire_length),
+            false => fast_path.accepts(frame, 0, VLAN[0], wire_length),
+        };
+        match start.payload {
+            IP4 if !start.is_later_fragment() && !carries(false) => accepts(IP4),
+            IP6 if !start.is_extended() && !carries(true) => accepts(IP6),
+            IP4 | IP6 => self.matches_mirrored(frame, wire_length),
+            other if !TUNNELS || other == ARP[0] => accepts(other),
             _ => self.matches_mirrored(frame, wire_length),
         }
     }
 
-    /// Judges the frame inside ERSPAN, if there is one. Not inlined, so that plain frames do not pay for it.
+    /// Judges any frame: the one inside ERSPAN, if there is one. Not inlined, so that plain frames do not pay for it.
     #[inline(never)]
     fn matches_mirrored(&self, frame: &[u8], wire_length: u32) -> bool {
         let mirrored = self.skipped.erspan.then(|| decode::mirrored_frame(frame));
@@ -179,6 +207,14 @@ impl Program {
             Some(later) if layers.later_fragment => later,
             _ => &self.main,
         }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn has_fast_path(&self) -> bool {
+        self.later
+            .iter()
+            .chain([&self.main])
+            .all(|routine| routine.fast_path.is_some())
     }
 
     pub(crate) fn skipped_layers(&self) -> SkippedLayers {

@@ -81,8 +81,10 @@ impl<'a> FrameStart<'a> {
         let be16 = |at: usize| u16::from_be_bytes([bytes[at], bytes[at + 1]]);
         let outermost = be16(ETHERTYPE);
         let (mut tags, mut payload) = (0, outermost);
-        if is_tag(outermost) {
-            tags = 4 + 4 * usize::from(is_tag(be16(ETHERTYPE + 4)));
+        // One branch for all that is not IPv4: in mixed traffic, each further one would be mispredicted.
+        if outermost != IP4 {
+            let [first, second] = [outermost, be16(ETHERTYPE + 4)].map(|kind| usize::from(is_tag(kind)));
+            tags = 4 * (first + (first & second));
             payload = be16(ETHERTYPE + tags);
         }
         Some(Self {
@@ -116,16 +118,6 @@ impl<'a> FrameStart<'a> {
     #[inline]
     pub(crate) fn is_tcp(&self) -> bool {
         matches!(self.payload, IP4 | IP6) && self.protocol(self.payload == IP6) == TCP
-    }
-
-    /// Whether the frame may carry GRE; `false` is certain.
-    #[inline]
-    pub(crate) fn may_be_gre(&self) -> bool {
-        match self.payload {
-            IP4 => self.protocol(false) == GRE,
-            IP6 => self.protocol(true) == GRE || self.is_extended(),
-            _ => false,
-        }
     }
 
     /// The offset behind an IP header without extension headers.

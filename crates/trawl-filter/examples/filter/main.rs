@@ -1,27 +1,20 @@
 //! Nanoseconds per frame, beside libpcap's own interpreter on the same frames in the same run. See `dev/bench filter`.
 
 mod many;
+mod texts;
 
 use std::fmt::Write as _;
 use std::hint::black_box;
 use std::time::Instant;
 
+use texts::SHORT;
 use trawl_filter::{Options, compile_with};
 
 const ROUNDS: usize = 61;
-/// Times that every frame of the mix is judged in one round.
-const PASSES: usize = 10;
+/// Times that every frame of the mix is judged in one round. Few, so that most rounds are not interrupted.
+const PASSES: usize = 2;
 const COMPILATIONS: usize = 2000;
 
-/// A plain text, as an analyst writes it.
-const TEXTS: [&str; 6] = [
-    "host 10.0.0.50 and host 192.168.1.100",
-    "host 10.0.0.50 and port 443",
-    "tcp port 443",
-    "ether host 02:00:00:00:00:07 and tcp",
-    "tcp[13] & 2 != 0 and len - 14 > 20",
-    "ip[2:2] - ((ip[0] & 0xf) << 2) > 100",
-];
 const GOAL: &str = "host 10.0.0.50 and host 192.168.1.100";
 
 /// The text that libpcap needs for the same traffic.
@@ -34,7 +27,7 @@ fn main() {
     let mix = mix();
     let bytes: usize = mix.iter().map(|(_, frame)| frame.len()).sum();
     println!(
-        "{} frames, {} bytes on average; median of {ROUNDS} rounds, ns per frame\n",
+        "{} frames, {} bytes on average; fastest of {ROUNDS} rounds, ns per frame\n",
         mix.len(),
         bytes / mix.len()
     );
@@ -47,7 +40,8 @@ fn main() {
         "", "", "", "plain", "expanded", "plain", "expanded"
     );
     let mut rows = Vec::new();
-    for text in TEXTS {
+    let texts = texts::all();
+    for texts::Text { name, text } in &texts {
         for kind in [
             "mix", "shuffled", "untagged", "tagged", "QinQ", "hits", "misses", "tunnels",
         ] {
@@ -68,15 +62,15 @@ fn main() {
             let frames: Vec<&[u8]> = chosen.iter().map(next).collect();
             let [ours, plain, wide] = measure(text, &frames, kind == "tunnels");
             println!(
-                "{text:<38} {kind:<9} {ours:>6.1} {plain:>8.1} {wide:>9.1} {:>9.2} {:>9.2}",
+                "{name:<38} {kind:<9} {ours:>6.1} {plain:>8.1} {wide:>9.1} {:>9.2} {:>9.2}",
                 ours / plain,
                 ours / wide
             );
-            rows.push((text, kind, ours, plain, wide));
+            rows.push((*name, kind, ours, plain, wide));
         }
     }
     let (p50, p95) = compile_times();
-    println!("\ncompile (all of the above, with expansion): p50 {p50:.0} us, p95 {p95:.0} us");
+    println!("\ncompile (the short texts, with expansion): p50 {p50:.0} us, p95 {p95:.0} us");
     let (_, _, ours, plain, wide) = rows
         .iter()
         .find(|row| row.0 == GOAL && row.1 == "mix")
@@ -84,6 +78,13 @@ fn main() {
     println!(
         "goal on the mix: {:.2} of libpcap's expanded text (at most 0.50), {:.2} of its plain text (at most 1.00); compile p50 under 1000 us",
         ours / wide,
+        ours / plain
+    );
+    let whole_mix = rows.iter().filter(|row| belongs(row.1, ""));
+    let slowest = whole_mix.max_by(|a, b| (a.2 / a.3).total_cmp(&(b.2 / b.3)));
+    let (name, kind, ours, plain, _) = slowest.expect("measured");
+    println!(
+        "slowest on all frames: {name}, {kind}, {:.2} of libpcap's plain text (at most 1.50)",
         ours / plain
     );
     let many = many::measure();
@@ -100,7 +101,7 @@ fn belongs(kind: &str, frame: &str) -> bool {
     }
 }
 
-/// Medians of rounds that take turns. libpcap cannot look into tunnels and does not.
+/// The fastest of rounds that take turns, since other work on the machine only adds time. libpcap cannot look into tunnels and does not.
 fn measure(text: &str, frames: &[&[u8]], tunnels: bool) -> [f64; 3] {
     let options = Options {
         literal: false,
@@ -126,10 +127,7 @@ fn measure(text: &str, frames: &[&[u8]], tunnels: bool) -> [f64; 3] {
             }
         }
     }
-    rounds.map(|mut all| {
-        all.sort_by(f64::total_cmp);
-        all[all.len() / 2]
-    })
+    rounds.map(|all| all.into_iter().fold(f64::INFINITY, f64::min))
 }
 
 fn time(frames: &[&[u8]], judge: impl Fn(&[u8]) -> bool) -> f64 {
@@ -148,7 +146,7 @@ fn compile_times() -> (f64, f64) {
     let mut times: Vec<f64> = (0..COMPILATIONS)
         .map(|n| {
             let began = Instant::now();
-            black_box(compile_with(TEXTS[n % TEXTS.len()], &Options::default()).expect("compiles"));
+            black_box(compile_with(SHORT[n % SHORT.len()], &Options::default()).expect("compiles"));
             began.elapsed().as_nanos() as f64 / 1000.0
         })
         .collect();

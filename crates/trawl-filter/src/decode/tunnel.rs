@@ -2,7 +2,7 @@
 
 use super::Packet;
 use super::header::{Header, MAX_802_3_LENGTH, Next, Step};
-use crate::view::{FrameStart, GRE, IP4, IP6, UDP, be16};
+use crate::view::{FrameStart, GRE, IP4, IP6, TCP, UDP, be16};
 
 const IP4_IN_IP: u8 = 4;
 const IP6_IN_IP: u8 = 41;
@@ -36,11 +36,43 @@ pub(crate) fn may_carry_packet(frame: &[u8], start: &FrameStart<'_>) -> bool {
     }
 }
 
+/// A coarser [`may_carry_packet`] for IP without extension headers, which calls nothing and has few branches.
+#[inline(always)]
+pub(crate) fn resembles_tunnel(frame: &[u8], start: &FrameStart<'_>, ip6: bool) -> bool {
+    match start.protocol(ip6) {
+        TCP => false,
+        UDP => {
+            let head = frame.get(start.transport(ip6)..).and_then(<[u8]>::first_chunk);
+            head.is_some_and(resembles_udp_tunnel)
+        }
+        protocol => matches!(protocol, GRE | IP4_IN_IP | IP6_IN_IP),
+    }
+}
+
+/// Whether a datagram has the port of a tunnel, or begins like IPv6.
+#[inline(always)]
+fn resembles_udp_tunnel(head: &[u8; UDP_HEADER + 4]) -> bool {
+    /// Each port at the place of its low byte, in which they all differ.
+    const PORTS: [u16; 256] = {
+        let ports = [4789, 8472, 6081, 2152, 2123, 4754, 5072, TEREDO_PORT];
+        let (mut table, mut at) = ([0; 256], 0);
+        while at < ports.len() {
+            assert!(table[ports[at] as usize % 256] == 0);
+            table[ports[at] as usize % 256] = ports[at];
+            at += 1;
+        }
+        table
+    };
+    let is_listed =
+        |at: usize| PORTS[usize::from(head[at + 1])] == u16::from_be_bytes([head[at], head[at + 1]]);
+    is_listed(0) || is_listed(2) || head[UDP_HEADER] >> 4 == 6
+}
+
 /// The tunnel in a UDP datagram, which begins with its header. Analyzers accept a tunnel's port on either side, and any
 /// flow can have that port by chance, so the fixed bits of the tunnel's header must fit too.
 #[inline]
 pub(crate) fn udp_tunnel(datagram: &[u8]) -> Option<Header> {
-    let head: &[u8; UDP_HEADER + 4] = datagram.first_chunk()?;
+    let head = datagram.first_chunk().filter(|head| resembles_udp_tunnel(head))?;
     let short = |at: usize| u16::from_be_bytes([head[at], head[at + 1]]);
     let [.., first, second, third, fourth] = *head;
     let by_port = |port: u16| match port {
