@@ -3,6 +3,7 @@
 //! [`check`] only reads. [`prepare`] repairs, and takes a [`MirrorInterface`], so that nothing here can change a
 //! node interface. A setting that cannot be read is reported as unknown with the reason, never as good.
 
+mod delayed_interrupts;
 mod expected_mode;
 mod facts;
 mod losses;
@@ -32,11 +33,13 @@ pub enum Purpose {
     Node,
 }
 
-/// Checks an interface without changing it. Returns one verdict per item, always all items in the same order.
+/// Checks an interface without changing it. Returns one verdict per item, always all items in the same order, and
+/// then `interrupts` if that is wrong.
 #[must_use]
 pub fn check(name: &InterfaceName, purpose: Purpose) -> Vec<NicVerdict> {
     let mut all = verdicts::all(&probe::read(name), purpose, &[]);
     all.push(loss_verdict(name, purpose));
+    all.extend(delayed_interrupts::verdict(name));
     all
 }
 

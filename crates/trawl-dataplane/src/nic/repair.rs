@@ -145,7 +145,9 @@ impl Repairs {
             queue_buffer_bytes: self.queue_buffer_bytes,
             ..probe::read(&self.name)
         };
-        verdicts::all(&facts, Purpose::Mirror, &self.attempts)
+        let mut all = verdicts::all(&facts, Purpose::Mirror, &self.attempts);
+        all.extend(super::delayed_interrupts::verdict(&self.name));
+        all
     }
 
     /// Reverts all repairs and reads them back. Returns a message for each that could not be reverted.

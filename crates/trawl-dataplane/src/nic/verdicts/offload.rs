@@ -173,7 +173,7 @@ fn sender_vlan(facts: &NicFacts, judged: NicVerdict) -> NicVerdict {
             Some("off"),
             NicState::Wrong,
             format!(
-                "the sending end hands VLAN tags over beside the frames, so captured packets have none; run: {}",
+                "the sending end hands the VLAN tags that its kernel adds over beside the frames, so those captured packets have none; run: {}",
                 command(&peer.name)
             ),
         );
