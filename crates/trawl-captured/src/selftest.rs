@@ -70,13 +70,16 @@ async fn test(args: SelftestArgs, file: File, daemon: LocalDaemon) -> anyhow::Re
     } else {
         report.to_string()
     };
-    output::print(report::without_addresses(text, [&args.send, &args.receive]).as_bytes())?;
+    let text = report::without_addresses(text, [&args.send, &args.receive]);
+    let result = format!("{:?}", report.result).to_lowercase();
+    output::print(text.as_bytes())
+        .with_context(|| format!("the result is \"{result}\", but its report is lost"))?;
     Ok(ExitCode::from(report.result.exit_code()))
 }
 
 fn measure(runner: &StepRunner<'_>, mtu: u32) -> anyhow::Result<Report> {
     let SelftestArgs { send, receive, .. } = runner.args;
-    ports::wait_for_links([send, receive], runner.interrupted)?;
+    ports::wait_for_links([send, receive])?;
     let before = [send, receive].map(test_port::counters);
     let measured = sequence::run(runner, mtu)?;
     runner.attachment.check_nic();

@@ -20,7 +20,7 @@ pub(crate) struct SelftestArgs {
     /// How long each rate is tried, 10ms to 1m.
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = parse_duration)]
     pub duration: Duration,
-    /// How much may be written while one rate is tried, 1Mi to 64Gi.
+    /// How much may be written while one rate is tried, 1Mi to 64Gi. The other steps write up to 130 MB at an MTU of 9216.
     #[arg(long, value_name = "SIZE", default_value = "2Gi", value_parser = parse_size)]
     pub max_size: u64,
     /// Directory for the capture file, which has no name and disappears at the end. Its disk limits the rates.

@@ -1,14 +1,13 @@
 //! Makes sure that nothing else uses the two ports, and reads them for the report.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, bail, ensure};
 use trawl_dataplane::InterfaceName;
 use trawl_dataplane::nic::test_port::{self, Role};
-use trawl_dataplane::sys::device;
-use trawl_dataplane::sys::interface_state::InterfaceState;
+use trawl_dataplane::sys::interface_state::{self, InterfaceState};
+use trawl_dataplane::sys::{carrier, device};
 
 use super::report::{self, Port};
 use crate::cli::selftest::SelftestArgs;
@@ -17,8 +16,6 @@ use crate::local_daemon::LocalDaemon;
 use crate::mirror_lock::MirrorLock;
 use crate::open;
 
-/// Opening a port resets its link, and 10GBASE-T negotiates for many seconds.
-const LINK_TIMEOUT: Duration = Duration::from_secs(30);
 /// No NIC has a larger MTU; a veth may.
 const MAX_MTU: u32 = 16_384;
 
@@ -26,7 +23,7 @@ const MAX_MTU: u32 = 16_384;
 pub(super) struct Ports {
     /// The smaller of their MTUs.
     pub mtu: u32,
-    /// Keeps a daemon from attaching the sending port. The receiving one is locked when it is opened.
+    /// Keeps other trawl-captured processes of this user from opening the sending port as a mirror interface.
     _sender_lock: MirrorLock,
 }
 
@@ -49,7 +46,7 @@ pub(super) async fn take(args: &SelftestArgs, daemon: &LocalDaemon) -> anyhow::R
             attached.with_context(|| format!("cannot ask the daemon whether it captures on {name}"))?;
         ensure!(
             attached.is_none(),
-            "the daemon captures on {name}; detach it for the test"
+            "the daemon captures on {name}; end `trawl-captured attach` or delete the NetworkTap, and wait 30 s"
         );
     }
     ensure!(
@@ -70,21 +67,25 @@ pub(super) async fn take(args: &SelftestArgs, daemon: &LocalDaemon) -> anyhow::R
 }
 
 fn state(name: &InterfaceName) -> anyhow::Result<InterfaceState> {
-    open::interface_state(name).map_err(|refused| anyhow!(refused.message))
+    let state = interface_state::by_name(name).with_context(|| format!("cannot read the state of {name}"))?;
+    state.with_context(|| format!("interface {name} not found; check the name with `ip link`"))
 }
 
-pub(super) fn wait_for_links(ports: [&InterfaceName; 2], interrupted: &AtomicBool) -> anyhow::Result<()> {
-    let began = Instant::now();
+/// Waits for the links, which opening the receiving port may have reset.
+pub(super) fn wait_for_links(ports: [&InterfaceName; 2]) -> anyhow::Result<()> {
+    let deadline = Instant::now() + carrier::NEGOTIATION_TIMEOUT;
     for port in ports {
-        while !state(port)?.up {
-            ensure!(!interrupted.load(Ordering::Relaxed), "interrupted");
-            ensure!(
-                began.elapsed() < LINK_TIMEOUT,
-                "the link of {port} did not come back within {} s after the receiving port was opened",
-                LINK_TIMEOUT.as_secs()
-            );
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        carrier::wait(state(port)?.index, deadline);
+    }
+    check_links(ports)
+}
+
+pub(super) fn check_links(ports: [&InterfaceName; 2]) -> anyhow::Result<()> {
+    for port in ports {
+        ensure!(
+            state(port).is_ok_and(|state| state.up),
+            "the link of {port} went down"
+        );
     }
     Ok(())
 }

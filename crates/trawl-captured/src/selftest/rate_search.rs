@@ -11,6 +11,8 @@ pub(super) struct Trial {
     /// Frames per second that the sender achieved.
     pub rate: u64,
     pub is_lossless: bool,
+    /// The size limit ended it before its time.
+    pub is_cut_short: bool,
 }
 
 /// The highest lossless rate of one frame size.
@@ -22,6 +24,8 @@ pub(super) struct LosslessRate {
     pub packets_per_second: Option<u64>,
     /// Nothing was lost at the sender's full rate, so the receiver may take more.
     pub limited_by_sender: bool,
+    /// The size limit ended the run at that rate early, so buffers may have absorbed it.
+    pub cut_short: bool,
 }
 
 /// `try_rate` sends at so many frames per second, or with `None` as fast as it can.
@@ -30,13 +34,17 @@ pub(super) fn search<E>(
     mut try_rate: impl FnMut(Option<u64>) -> Result<Trial, E>,
 ) -> Result<LosslessRate, E> {
     let full = try_rate(None)?;
-    let mut best = full.is_lossless.then_some(full.rate);
+    let mut best = full.is_lossless.then_some(full);
     let (mut low, mut high) = (0, full.rate);
     for _ in 0..if full.is_lossless { 0 } else { BISECTIONS } {
         let rate = u64::midpoint(low, high).max(1);
         let trial = try_rate(Some(rate))?;
         if trial.is_lossless {
-            best = best.max(Some(trial.rate.min(rate)));
+            let achieved = Trial {
+                rate: trial.rate.min(rate),
+                ..trial
+            };
+            best = best.filter(|best| best.rate > achieved.rate).or(Some(achieved));
             low = rate;
         } else {
             high = rate;
@@ -44,7 +52,8 @@ pub(super) fn search<E>(
     }
     Ok(LosslessRate {
         frame_bytes,
-        packets_per_second: best,
+        packets_per_second: best.map(|best| best.rate),
+        cut_short: best.is_some_and(|best| best.is_cut_short),
         limited_by_sender: full.is_lossless,
     })
 }
@@ -58,7 +67,11 @@ mod tests {
         let result = search(60, |asked| {
             let rate = asked.map_or(full, |asked| asked.min(paced));
             let is_lossless = rate <= receiver;
-            Ok::<_, ()>(Trial { rate, is_lossless })
+            Ok::<_, ()>(Trial {
+                rate,
+                is_lossless,
+                is_cut_short: false,
+            })
         });
         result
             .map(|r| (r.packets_per_second, r.limited_by_sender))

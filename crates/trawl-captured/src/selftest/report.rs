@@ -100,7 +100,7 @@ impl Report {
         }
         writeln!(
             f,
-            "\nThe columns ring, NIC, history and writer count lost frames; - is not measured.\n"
+            "\nThe columns ring, NIC, history and writer count lost frames; - is not measured.\nForeign frames came from another sender.\n"
         )
     }
 }
@@ -169,7 +169,11 @@ fn rate_line(rate: &LosslessRate) -> String {
         return format!("{title}: none; every rate that was tried lost frames");
     };
     let bits = format_bit_rate(packets as f64 * rate.frame_bytes as f64 * 8.0);
-    if rate.limited_by_sender {
+    if rate.cut_short {
+        format!(
+            "{title}: {packets} packets/s ({bits}) in a burst that --max-size ended; raise it for a rate that lasts"
+        )
+    } else if rate.limited_by_sender {
         format!("{title}: at least {packets} packets/s ({bits}); the sender or the link was the limit")
     } else {
         format!("{title}: {packets} packets/s ({bits})")
@@ -229,15 +233,17 @@ mod tests {
 
     #[test]
     fn rate_of_a_slow_sender_is_a_lower_bound() {
-        let line = |packets_per_second, limited_by_sender| {
+        let line = |packets_per_second, limited_by_sender, cut_short| {
             rate_line(&LosslessRate {
                 frame_bytes: 60,
                 packets_per_second,
                 limited_by_sender,
+                cut_short,
             })
         };
-        assert!(line(Some(1000), true).contains("at least 1000 packets/s"));
-        assert!(line(Some(1000), false).contains(": 1000 packets/s"));
-        assert!(line(None, false).contains("none"));
+        assert!(line(Some(1000), true, true).contains("in a burst"));
+        assert!(line(Some(1000), true, false).contains("at least 1000 packets/s"));
+        assert!(line(Some(1000), false, false).contains(": 1000 packets/s"));
+        assert!(line(None, false, false).contains("none"));
     }
 }

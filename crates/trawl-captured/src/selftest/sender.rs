@@ -12,6 +12,8 @@ use super::frames::Frames;
 
 /// A port that takes no frame for so long is held back by its link.
 const BLOCKED_TIMEOUT: Duration = Duration::from_secs(1);
+/// So that a pause of the whole machine is not taken for that.
+const MIN_RETRIES: u32 = 1000;
 const RETRY_INTERVAL: Duration = Duration::from_micros(50);
 
 /// Sends every `stride`-th frame, in order.
@@ -46,16 +48,17 @@ impl<'a> Sender<'a> {
             self.frames.write(self.first + index * self.stride, frame);
         }
         let batch = Vec::from_iter(self.batch[..count].iter().map(Vec::as_slice));
-        let (mut rest, mut progressed) = (&batch[..], Instant::now());
+        let (mut rest, mut progressed, mut retries) = (&batch[..], Instant::now(), 0);
         while !rest.is_empty() && !self.interrupted.load(Ordering::Relaxed) {
             let taken = self.socket.try_send(rest)?;
             self.sent += taken as u64;
             rest = &rest[taken..];
             if taken > 0 {
-                progressed = Instant::now();
-            } else if progressed.elapsed() > BLOCKED_TIMEOUT {
+                (progressed, retries) = (Instant::now(), 0);
+            } else if retries >= MIN_RETRIES && progressed.elapsed() > BLOCKED_TIMEOUT {
                 break;
             } else {
+                retries += 1;
                 std::thread::sleep(RETRY_INTERVAL);
             }
         }

@@ -1,6 +1,6 @@
 //! The steps of the self-test, in their order.
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail};
 use trawl_dataplane::MirrorInterface;
 use trawl_dataplane::nic::{self, test_port};
 
@@ -16,19 +16,23 @@ const STANDARD_MTU: u32 = 1500;
 /// Frames by which an overload exceeds the buffers, for those that a NIC holds in its own memory.
 const EXCESS_FRAMES: u64 = 4096;
 
-/// Runs all steps. Fails when the ports are not joined by a cable of their own; a later error ends the measurements.
+/// Runs all steps. Fails when the ports are not joined by a cable of their own; any other error ends the measurements.
 pub(super) fn run(runner: &StepRunner<'_>, mtu: u32) -> anyhow::Result<Measurements> {
     let mut sequence = Sequence {
         runner,
         measured: Measurements::default(),
         full_size: mtu.min(STANDARD_MTU) as usize + ETHERNET_HEADER,
     };
-    sequence.check_silence()?;
-    sequence.check_sizes(mtu)?;
-    let finished = sequence.overload().and_then(|()| sequence.search_rates());
-    sequence.measured.stopped = finished.err().map(|error| format!("{error:#}"));
+    match sequence.run(mtu) {
+        Ok(None) => {}
+        Ok(Some(WrongCable(found))) => bail!("{found}; join the two ports by a cable, without a switch"),
+        Err(error) => sequence.measured.stopped = Some(format!("{error:#}")),
+    }
     Ok(sequence.measured)
 }
+
+/// What shows that the ports are not joined by a cable of their own.
+struct WrongCable(String);
 
 struct Sequence<'a> {
     runner: &'a StepRunner<'a>,
@@ -56,30 +60,27 @@ impl Sequence<'_> {
         Ok(step)
     }
 
-    fn check_silence(&self) -> anyhow::Result<()> {
-        let (port, mode) = (&self.runner.args.receive, self.runner.attachment.engine.mode());
-        message!("listening on {port} ({})", mode.as_str());
-        let step = self
-            .runner
-            .run(load(StepKind::Listen, Frames::of_size(MIN_FRAME, 0)), no_hold)?;
-        let foreign = step.file.packets() - step.file.lldp;
-        ensure!(
-            foreign == 0,
-            "{foreign} frames of another sender arrived at {port}, so nothing was sent; join the two ports by a cable, \
-             without a switch"
-        );
-        Ok(())
-    }
-
-    fn check_sizes(&mut self, mtu: u32) -> anyhow::Result<()> {
-        let step = self.step(load(StepKind::Sizes, Frames::of_all_sizes(mtu)), no_hold)?;
+    fn run(&mut self, mtu: u32) -> anyhow::Result<Option<WrongCable>> {
         let (send, receive) = (&self.runner.args.send, &self.runner.args.receive);
-        ensure!(
-            step.file.intact + step.file.corrupted > 0,
-            "none of the {} frames sent on {send} arrived at {receive}; join the two ports by a cable, without a switch",
-            step.sent
+        message!(
+            "listening on {receive} ({})",
+            self.runner.attachment.engine.mode().as_str()
         );
-        Ok(())
+        let listen = load(StepKind::Listen, Frames::of_size(MIN_FRAME, 0));
+        let heard = self.runner.run(listen, no_hold)?.file;
+        let foreign = heard.packets() - heard.lldp;
+        if foreign > 0 {
+            let found =
+                format!("{foreign} frames of another sender arrived at {receive}, so nothing was sent");
+            return Ok(Some(WrongCable(found)));
+        }
+        let Step { sent, file, .. } = self.step(load(StepKind::Sizes, Frames::of_all_sizes(mtu)), no_hold)?;
+        if file.intact + file.corrupted == 0 {
+            let found = format!("none of the {sent} frames sent on {send} arrived at {receive}");
+            return Ok(Some(WrongCable(found)));
+        }
+        self.overload()?;
+        self.search_rates().map(|()| None)
     }
 
     fn overload(&mut self) -> anyhow::Result<()> {
@@ -128,6 +129,8 @@ impl Sequence<'_> {
                 self.step(Load { kind, frames, rate }, no_hold).map(|step| Trial {
                     rate: step.packets_per_second,
                     is_lossless: step.sent > 0 && step.file.intact == step.sent,
+                    // Each thread sends an equal share, which can leave a remainder.
+                    is_cut_short: step.planned - step.sent < 64,
                 })
             })?;
             self.measured.rates.push(found);

@@ -15,6 +15,7 @@ use trawl_traffic::pace::Plan;
 use trawl_traffic::sender::packet::BATCH;
 
 use super::frames::Frames;
+use super::ports;
 use super::sender::{Sender, send_in_parallel};
 use super::tally::Comparison;
 use super::verdict::{Step, StepKind};
@@ -30,7 +31,7 @@ const FIRST_BATCH: u64 = 8;
 const MAX_STALLS: u32 = 3;
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest time that an overload sends.
-const MAX_OVERLOAD: Duration = Duration::from_secs(60);
+const MAX_OVERLOAD: Duration = Duration::from_secs(300);
 /// Every step ends its capture before this.
 const MAX_CAPTURE: Duration = Duration::from_secs(3600);
 /// More than a capture file needs for a packet besides its bytes.
@@ -74,6 +75,7 @@ impl StepRunner<'_> {
         }
         engine.cancel(running.id, StopReason::Cancelled, None);
         self.check_interruption()?;
+        ports::check_links([&self.args.send, &self.args.receive])?;
         let (sent, took) = sending?;
         let ended: Ended = ended.recv().context("the writer ended unexpectedly")?;
         self.check_undisturbed(&ended)?;
@@ -189,7 +191,6 @@ impl StepRunner<'_> {
             bail!(reason);
         }
         let port = &self.args.receive;
-        ensure!(self.attachment.status().link_up, "the link of {port} went down");
         match ended.stop_reason {
             StopReason::Cancelled => Ok(()),
             StopReason::Size => bail!("frames of another sender on {port} filled the capture file"),

@@ -169,7 +169,7 @@ fn interruption_restores_the_port_and_is_no_pass() {
         .spawn()
         .unwrap();
     let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
-    assert!(lines.any(|line| line.unwrap().starts_with("step 1")));
+    assert!(lines.any(|line| line.unwrap().starts_with("listening")));
     assert_ne!(settings(&host), before);
     kill_process(Pid::from_child(&child), Signal::INT).unwrap();
     assert_finding(
@@ -177,6 +177,26 @@ fn interruption_restores_the_port_and_is_no_pass() {
         "ended early: interrupted",
     );
     assert_eq!(settings(&host), before);
+}
+
+#[test]
+fn check_finds_interrupts_that_a_killed_test_left_delayed() {
+    let host = TestHost::new();
+    let check = || {
+        String::from_utf8(
+            host.command(PROGRAM)
+                .args(["check", NEAR])
+                .output()
+                .unwrap()
+                .stdout,
+        )
+        .unwrap()
+    };
+    assert!(!check().contains("delayed"));
+    host.shell(&format!(
+        "cd /sys/class/net/{NEAR}; echo 2 >napi_defer_hard_irqs; echo 500000000 >gro_flush_timeout"
+    ));
+    assert!(check().contains("delayed by 500 ms (right: not delayed)"));
 }
 
 #[test]

@@ -22,14 +22,15 @@ pub(super) fn find(name: &InterfaceName) -> Option<String> {
 
 /// How an interface is used.
 #[derive(Clone, Debug, Default)]
-struct LinkUse {
-    link: LinkFacts,
-    all: Vec<LinkFacts>,
-    address: AddressOrigin,
-    default_route: bool,
+pub(super) struct LinkUse {
+    pub link: LinkFacts,
+    pub all: Vec<LinkFacts>,
+    pub address: AddressOrigin,
+    pub default_route: bool,
 }
 
-fn read(name: &InterfaceName) -> Result<Option<LinkUse>, NetlinkError> {
+/// `None` when the interface does not exist.
+pub(super) fn read(name: &InterfaceName) -> Result<Option<LinkUse>, NetlinkError> {
     let mut netlink = Netlink::route()?;
     let link = match rtnetlink::by_name(&mut netlink, name) {
         Ok(link) => link,
@@ -96,7 +97,7 @@ fn conflict(link_use: &LinkUse) -> Option<String> {
     })
 }
 
-fn upper_device<'a>(link: &LinkFacts, all: &'a [LinkFacts]) -> Option<&'a str> {
+pub(super) fn upper_device<'a>(link: &LinkFacts, all: &'a [LinkFacts]) -> Option<&'a str> {
     let rides = |l: &&LinkFacts| {
         l.lower == Some(link.index) && l.kind.as_deref().is_some_and(|k| UPPER_KINDS.contains(&k))
     };

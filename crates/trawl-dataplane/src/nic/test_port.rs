@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use super::mirror_conflict::{self, LinkUse};
 use super::probe;
 use crate::interface::InterfaceName;
 use crate::sys::device;
 use crate::sys::ethtool_statistics::EthtoolStatistics;
 use crate::sys::netlink::Netlink;
-use crate::sys::netlink::rtnetlink::{self, AddressOrigin, LinkFacts};
+use crate::sys::netlink::rtnetlink::{self, AddressOrigin};
+
+const ADVICE: &str = "name a port that this machine does not use";
 
 /// The fields of `struct rtnl_link_stats64`, in their order.
 const LINK_COUNTERS: &str = "rx_packets tx_packets rx_bytes tx_bytes rx_errors tx_errors rx_dropped tx_dropped multicast \
@@ -24,38 +27,24 @@ pub enum Role {
     Receiver,
 }
 
-/// How a port is used.
-struct PortUse {
-    link: LinkFacts,
-    all: Vec<LinkFacts>,
-    is_ethernet: bool,
-    has_address: bool,
-    has_link_local_address: bool,
-    has_default_route: bool,
-}
-
 /// Returns why a port must not be used for the test, and what to do. `None` when it may.
 #[must_use]
 pub fn conflict(name: &InterfaceName, role: Role) -> Option<String> {
-    match read(name) {
-        Ok(port) => judge(&port, role).map(|reason| format!("{name} {reason}")),
+    match find_conflict(name, role) {
+        Ok(reason) => reason.map(|reason| format!("{name} {reason}")),
         Err(e) => Some(format!("cannot check whether {name} is in use: {e}")),
     }
 }
 
-fn read(name: &InterfaceName) -> io::Result<PortUse> {
-    let mut netlink = Netlink::route().map_err(io::Error::other)?;
-    let link = rtnetlink::by_name(&mut netlink, name).map_err(io::Error::other)?;
-    let origin = rtnetlink::address_origin(&mut netlink, link.index).map_err(io::Error::other)?;
-    Ok(PortUse {
-        all: rtnetlink::all(&mut netlink).map_err(io::Error::other)?,
-        is_ethernet: device::link(name)?.is_some_and(|link| link.ethernet && !link.loopback),
-        has_address: origin != AddressOrigin::None,
-        has_link_local_address: has_ipv6_address(&link.name)?,
-        has_default_route: rtnetlink::has_default_route(&mut netlink, link.index)
-            .map_err(io::Error::other)?,
-        link,
-    })
+fn find_conflict(name: &InterfaceName, role: Role) -> io::Result<Option<String>> {
+    let port = mirror_conflict::read(name).map_err(io::Error::other)?;
+    let (port, link) = port.zip(device::link(name)?).ok_or(io::ErrorKind::NotFound)?;
+    if !link.ethernet || link.loopback {
+        return Ok(Some(format!("is no Ethernet port; {ADVICE}")));
+    }
+    // Routers peer over link-local addresses alone, and the kernel sends frames of its own from them.
+    let is_link_local = role == Role::Sender && has_ipv6_address(&port.link.name)?;
+    Ok(judge(&port, is_link_local))
 }
 
 fn has_ipv6_address(name: &str) -> io::Result<bool> {
@@ -70,21 +59,17 @@ fn has_ipv6_address(name: &str) -> io::Result<bool> {
     }
 }
 
-fn judge(port: &PortUse, role: Role) -> Option<String> {
-    const ADVICE: &str = "name a port that this machine does not use";
+/// Stricter than the rules for a mirror interface, whose advice to tap the interface in another way does not fit here.
+fn judge(port: &LinkUse, is_link_local: bool) -> Option<String> {
     let (link, name) = (&port.link, &port.link.name);
-    let is_virtual = |link: &LinkFacts| link.kind.as_deref().is_some_and(|kind| kind != "veth");
-    if !port.is_ethernet {
-        return Some(format!("is no Ethernet port; {ADVICE}"));
-    }
     // A VLAN, bridge or tunnel without an address still sends through a port that may have one.
-    if let Some(kind) = link.kind.as_ref().filter(|_| is_virtual(link)) {
+    if let Some(kind) = link.kind.as_ref().filter(|kind| *kind != "veth") {
         return Some(format!("is a {kind} device, not a port; {ADVICE}"));
     }
-    if port.has_address {
+    if port.address != AddressOrigin::None {
         return Some(format!("has an IP address; {ADVICE}"));
     }
-    if port.has_default_route {
+    if port.default_route {
         return Some(format!("has the default route; {ADVICE}"));
     }
     if let Some(index) = link.master {
@@ -92,15 +77,10 @@ fn judge(port: &PortUse, role: Role) -> Option<String> {
         let master = master.map_or("another interface", |master| &master.name);
         return Some(format!("is a member of {master}; {ADVICE}"));
     }
-    if let Some(upper) = port
-        .all
-        .iter()
-        .find(|l| l.lower == Some(link.index) && is_virtual(l))
-    {
-        return Some(format!("carries the interface {}; {ADVICE}", upper.name));
+    if let Some(upper) = mirror_conflict::upper_device(link, &port.all) {
+        return Some(format!("carries the interface {upper}; {ADVICE}"));
     }
-    // Routers peer over link-local addresses alone, and the kernel sends frames of its own from them.
-    if role == Role::Sender && port.has_link_local_address {
+    if is_link_local {
         return Some(format!(
             "has an IPv6 link-local address; if this machine does not use the port, run: sysctl -w \
              net/ipv6/conf/{name}/disable_ipv6=1"
