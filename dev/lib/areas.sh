@@ -250,6 +250,7 @@ area_hostile() { run_step hostile nextest --profile servers --test hostile; }
 area_vm() {
   run_step vm vm-tests/zero-copy
   run_step "vm: attach" vm-tests/attach
+  run_step "vm: NICs" vm-tests/nics ${SHORT:+--short}
 }
 area_embedded() {
   run_step "embedded: demo" demo embedded

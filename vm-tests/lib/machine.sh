@@ -51,8 +51,10 @@ boot() {
   rm -f "$WORK/input"
   mkfifo "$WORK/input"
   : >"$WORK/serial"
-  "${QEMU[@]}" -machine q35 -accel 'tcg,thread=multi' -cpu max -m 1536 -smp "$1" -nodefaults -display none -serial stdio -no-reboot \
-    -kernel "$KERNEL_DIR/vmlinuz" -initrd "$WORK/initramfs" -append "console=ttyS0 quiet panic=-1 $2" "${@:3}" \
+  # The timer check makes the kernel panic when the host is busy.
+  # With ERMS and FSRM the kernel copies with 'rep movsb', which is emulated byte by byte.
+  "${QEMU[@]}" -machine q35 -accel 'tcg,thread=multi' -cpu max,erms=off,fsrm=off -m 1536 -smp "$1" -nodefaults -display none -serial stdio -no-reboot \
+    -kernel "$KERNEL_DIR/vmlinuz" -initrd "$WORK/initramfs" -append "console=ttyS0 quiet panic=-1 no_timer_check $2" "${@:3}" \
     <"$WORK/input" >"$WORK/serial" 2>&1 &
   VM_PID=$!
   exec 3>"$WORK/input"
