@@ -129,7 +129,7 @@ impl<'a> Interface<'a> {
             daemon_started_ns: daemon.started_at_ns,
             attached_ns: own.attached_at_ns,
         };
-        self.state.totals = self.totals.observe(epoch, &own.counters);
+        self.state.totals = self.totals.observe(epoch, &own.counters_by_interface());
         let last_packet = own
             .last_packet_ns
             .and_then(|ns| Timestamp::from_nanosecond(ns.into()).ok());

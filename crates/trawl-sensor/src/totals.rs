@@ -25,6 +25,8 @@ pub struct CounterEpoch {
 pub struct RunningTotals {
     base: Totals,
     current: Option<(CounterEpoch, Totals)>,
+    /// The last measured value of each loss counter of the current attachment.
+    last_drops: Vec<u64>,
     /// Totals of an earlier sensor, until the first counters show whether they are included.
     earlier: Option<(Timestamp, Totals)>,
 }
@@ -47,19 +49,39 @@ impl RunningTotals {
         }
     }
 
-    /// Updates the totals from the counters of captured, and returns them.
-    pub fn observe(&mut self, epoch: CounterEpoch, counters: &Counters) -> Totals {
-        let now = totals(counters);
+    /// Updates the totals from captured's counters of each interface, and returns them.
+    pub fn observe(&mut self, epoch: CounterEpoch, interfaces: &[Counters]) -> Totals {
+        let packets = interfaces.iter().map(|c| c.packets).sum();
+        let ended = self
+            .current
+            .filter(|(s, last)| *s != epoch || packets < last.packets);
+        if ended.is_some() {
+            self.last_drops.clear();
+        }
+        let now = Totals {
+            packets,
+            bytes: Some(interfaces.iter().map(|c| c.bytes).sum()),
+            drops: self.drops(interfaces),
+        };
         if let Some((reported_at, earlier)) = self.earlier.take() {
             self.base = base_after_restart(reported_at, earlier, epoch, now);
-        } else if let Some((_, last)) = self
-            .current
-            .filter(|(s, last)| *s != epoch || now.packets < last.packets)
-        {
+        } else if let Some((_, last)) = ended {
             self.base = add(self.base, last);
         }
         self.current = Some((epoch, now));
         self.current()
+    }
+
+    /// A counter that cannot be read keeps its last value, or the sum would fall and be counted again when it rises.
+    fn drops(&mut self, interfaces: &[Counters]) -> Option<u64> {
+        let counters = Vec::from_iter(interfaces.iter().flat_map(|c| [c.dropped_ring, c.dropped_nic]));
+        self.last_drops.resize(counters.len(), 0);
+        for (last, now) in self.last_drops.iter_mut().zip(&counters) {
+            *last = now.unwrap_or(*last);
+        }
+        // With an unmeasured part the sum is a lower bound, and 0 would claim that nothing was lost.
+        let lost = self.last_drops.iter().copied().fold(0, u64::saturating_add);
+        (lost > 0 || counters.iter().all(Option::is_some)).then_some(lost)
     }
 
     /// The current totals.
@@ -67,9 +89,11 @@ impl RunningTotals {
         let now = self.current.map_or(Totals::default(), |(_, totals)| totals);
         Totals {
             packets: self.base.packets.saturating_add(now.packets),
-            // A counter that is not measured now is absent, even if it was measured before.
             bytes: now.bytes.map(|b| b.saturating_add(self.base.bytes.unwrap_or(0))),
-            drops: now.drops.map(|d| d.saturating_add(self.base.drops.unwrap_or(0))),
+            // Earlier drops remain a lower bound while the present ones are not measured.
+            drops: add(self.base, now)
+                .drops
+                .filter(|lost| *lost > 0 || now.drops.is_some()),
         }
     }
 }
@@ -98,20 +122,6 @@ fn add(a: Totals, b: Totals) -> Totals {
         packets: a.packets.saturating_add(b.packets),
         bytes: sum(a.bytes, b.bytes),
         drops: sum(a.drops, b.drops),
-    }
-}
-
-fn totals(c: &Counters) -> Totals {
-    // With an unmeasured part the sum is a lower bound, and 0 would claim that nothing was lost.
-    let lost = c
-        .dropped_ring
-        .unwrap_or(0)
-        .saturating_add(c.dropped_nic.unwrap_or(0));
-    let drops = (lost > 0 || c.dropped_ring.and(c.dropped_nic).is_some()).then_some(lost);
-    Totals {
-        packets: c.packets,
-        bytes: Some(c.bytes),
-        drops,
     }
 }
 
@@ -147,9 +157,9 @@ mod tests {
     #[test]
     fn totals_never_decrease_when_captured_restarts() {
         let mut running = RunningTotals::default();
-        running.observe(epoch(1), &counters(10, Some(1)));
-        running.observe(epoch(1), &counters(15, Some(2)));
-        let after = running.observe(epoch(2), &counters(3, Some(0)));
+        running.observe(epoch(1), &[counters(10, Some(1))]);
+        running.observe(epoch(1), &[counters(15, Some(2))]);
+        let after = running.observe(epoch(2), &[counters(3, Some(0))]);
         assert_eq!(
             after,
             Totals {
@@ -158,14 +168,14 @@ mod tests {
                 drops: Some(2)
             }
         );
-        assert_eq!(running.observe(epoch(2), &counters(4, Some(1))).drops, Some(3));
+        assert_eq!(running.observe(epoch(2), &[counters(4, Some(1))]).drops, Some(3));
     }
 
     #[test]
     fn an_unmeasured_counter_is_absent_and_not_zero() {
         let mut running = RunningTotals::default();
-        assert_eq!(running.observe(epoch(1), &counters(10, None)).drops, None);
-        assert_eq!(running.observe(epoch(1), &counters(10, Some(0))).drops, Some(0));
+        assert_eq!(running.observe(epoch(1), &[counters(10, None)]).drops, None);
+        assert_eq!(running.observe(epoch(1), &[counters(10, Some(0))]).drops, Some(0));
     }
 
     #[test]
@@ -175,7 +185,10 @@ mod tests {
                 dropped_ring: Some(ring),
                 ..Counters::default()
             };
-            assert_eq!(totals(&counters).drops, drops);
+            assert_eq!(
+                RunningTotals::default().observe(epoch(1), &[counters]).drops,
+                drops
+            );
         }
     }
 
@@ -183,7 +196,7 @@ mod tests {
     fn a_restarted_sensor_continues_the_reported_totals() {
         let minute_and_a_half = 90_000_000_000;
         let mut fresh = RunningTotals::resume(Some(&report(100, Some(7))));
-        let totals = fresh.observe(epoch(minute_and_a_half), &counters(5, Some(1)));
+        let totals = fresh.observe(epoch(minute_and_a_half), &[counters(5, Some(1))]);
         assert_eq!(
             (totals.packets, totals.drops),
             (105, Some(8)),
@@ -192,17 +205,60 @@ mod tests {
 
         let mut same = RunningTotals::resume(Some(&report(100, None)));
         assert_eq!(
-            same.observe(epoch(1_000), &counters(40, None)).packets,
+            same.observe(epoch(1_000), &[counters(40, None)]).packets,
             100,
             "the report included it"
         );
-        assert_eq!(same.observe(epoch(1_000), &counters(45, None)).packets, 105);
+        assert_eq!(same.observe(epoch(1_000), &[counters(45, None)]).packets, 105);
 
         let mut ahead = RunningTotals::resume(Some(&report(100, None)));
         assert_eq!(
-            ahead.observe(epoch(1_000), &counters(130, None)).packets,
+            ahead.observe(epoch(1_000), &[counters(130, None)]).packets,
             130,
             "captured counted more since"
         );
+    }
+
+    fn losing(ring: u64, dropped_nic: Option<u64>) -> Counters {
+        Counters {
+            dropped_nic,
+            ..counters(10, Some(ring))
+        }
+    }
+
+    #[test]
+    fn drops_do_not_fall_while_the_nic_cannot_be_read() {
+        let mut running = RunningTotals::default();
+        let readings = [(1, Some(100)), (2, None), (3, Some(101)), (3, None)];
+        let drops = readings.map(|(ring, nic)| running.observe(epoch(1), &[losing(ring, nic)]).drops);
+        assert_eq!(drops, [101, 102, 104, 104].map(Some));
+        assert_eq!(running.observe(epoch(2), &[losing(1, None)]).drops, Some(105));
+    }
+
+    #[test]
+    fn an_unmeasured_nic_does_not_hide_the_losses_of_another() {
+        let mut running = RunningTotals::default();
+        let mut drops = |nic| {
+            running
+                .observe(epoch(1), &[losing(0, None), losing(0, nic)])
+                .drops
+        };
+        assert_eq!(
+            [Some(0), Some(50), None].map(&mut drops),
+            [None, Some(50), Some(50)]
+        );
+    }
+
+    #[test]
+    fn earlier_drops_stay_after_a_new_attachment_of_an_unmeasured_nic() {
+        let mut running = RunningTotals::default();
+        running.observe(epoch(1), &[losing(7, None)]);
+        assert_eq!(running.observe(epoch(2), &[losing(0, None)]).drops, Some(7));
+        assert_eq!(running.observe(epoch(2), &[losing(1, None)]).drops, Some(8));
+
+        let mut lossless = RunningTotals::default();
+        lossless.observe(epoch(1), &[losing(0, Some(0))]);
+        assert_eq!(lossless.observe(epoch(1), &[losing(0, None)]).drops, None);
+        assert_eq!(lossless.observe(epoch(2), &[losing(0, None)]).drops, None);
     }
 }

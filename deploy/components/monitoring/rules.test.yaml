@@ -17,6 +17,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, tap: lossy}
             exp_annotations: {summary: a tap loses 1% of its packets}
+  - name: losses in the ring fire although the series of an unmeasured NIC begins only with them
+    interval: 1m
+    input_series:
+      - {series: 'trawl_sensor_packets_total{tap="virtio"}', values: '0+9900x20'}
+      - {series: 'trawl_sensor_drops_total{tap="virtio"}', values: '_x5 100+100x15'}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TrawlPacketsLost
+        exp_alerts:
+          - exp_labels: {severity: warning, tap: virtio}
+            exp_annotations: {summary: a tap loses 1% of its packets}
   - name: no leader and two leaders fire, one leader does not
     interval: 1m
     input_series:

@@ -34,10 +34,9 @@ pub(super) struct Report {
 impl Report {
     /// Returns a message when the interface has got or lost a problem.
     pub fn update(&mut self, tap: &AttachmentStatus, feed: &FeedStatus) -> Option<String> {
-        let lost = [tap.counters.dropped_ring, tap.counters.dropped_nic]
-            .into_iter()
-            .flatten()
-            .sum();
+        let interfaces = tap.counters_by_interface();
+        let losses = interfaces.iter().flat_map(|c| [c.dropped_ring, c.dropped_nic]);
+        let lost = losses.flatten().sum();
         let rings = feed.rings.unwrap_or_default();
         self.oldest_unread_ns = rings.oldest_unread_ns;
         self.current = Counts {

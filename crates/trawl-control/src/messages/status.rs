@@ -166,6 +166,15 @@ pub struct HoldStatus {
 }
 
 impl AttachmentStatus {
+    /// The counters of each interface. Their sum in `counters` lacks a loss that one of them does not measure.
+    #[must_use]
+    pub fn counters_by_interface(&self) -> Vec<Counters> {
+        match self.interfaces.as_slice() {
+            [] => vec![self.counters],
+            several => several.iter().map(|one| one.counters).collect(),
+        }
+    }
+
     /// The earliest time at which a capture can begin without a gap, from memory and disk. `None` when that is not known.
     #[must_use]
     pub fn history_from_ns(&self) -> Option<u64> {
