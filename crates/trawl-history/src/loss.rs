@@ -23,7 +23,14 @@ pub struct Loss {
     pub packets: Option<u64>,
 }
 
-/// A bounded list of losses. When it is full, the two nearest ones become one, so counts are rounded outwards.
+impl Loss {
+    /// Only losses of one kind are merged: an unknown count would erase a known one.
+    fn kind(&self) -> (Stage, bool) {
+        (self.stage, self.packets.is_some())
+    }
+}
+
+/// A bounded list of losses. When it is full, the two nearest ones of a kind become one, so counts are rounded outwards.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LossList(Vec<Loss>);
 
@@ -31,9 +38,8 @@ impl LossList {
     const MAX: usize = 64;
 
     pub fn add(&mut self, loss: Loss) {
-        let order = |loss: &Loss| (loss.stage, loss.from_ns);
-        let place = self.0.partition_point(|known| order(known) <= order(&loss));
-        self.0.insert(place, loss);
+        self.0.push(loss);
+        self.0.sort_by_key(|loss| (loss.kind(), loss.from_ns));
         if self.0.len() > Self::MAX {
             self.merge_nearest();
         }
@@ -41,7 +47,7 @@ impl LossList {
 
     fn merge_nearest(&mut self) {
         let pairs = self.0.windows(2).enumerate();
-        let pairs = pairs.filter(|(_, pair)| pair[0].stage == pair[1].stage);
+        let pairs = pairs.filter(|(_, pair)| pair[0].kind() == pair[1].kind());
         let nearest = pairs.min_by_key(|(_, pair)| pair[1].until_ns.saturating_sub(pair[0].from_ns));
         if let Some((place, _)) = nearest {
             let second = self.0.remove(place + 1);
@@ -52,6 +58,11 @@ impl LossList {
                 .zip(second.packets)
                 .map(|(a, b)| a.saturating_add(b));
         }
+    }
+
+    /// Whether it may have merged some.
+    pub fn is_full(&self) -> bool {
+        self.0.len() >= Self::MAX
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Loss> {
@@ -90,5 +101,21 @@ mod tests {
         assert_eq!(lost(0..u64::MAX), 1001);
         assert!((100..170).contains(&lost(5000..6000)));
         assert_eq!((lost(20_000..900_000), lost(900_000..2_000_000)), (0, 1));
+    }
+
+    #[test]
+    fn full_list_never_merges_known_with_unknown_losses() {
+        let mut losses = LossList::default();
+        for at in 0..1000 {
+            losses.add(Loss {
+                stage: Stage::Nic,
+                from_ns: at * 10,
+                until_ns: at * 10 + 1,
+                packets: (at % 2 == 0).then_some(1),
+            });
+        }
+        assert_eq!(losses.0.len(), LossList::MAX);
+        assert_eq!(losses.iter().filter_map(|loss| loss.packets).sum::<u64>(), 500);
+        assert!(losses.within(&(5010..5011)).any(|loss| loss.packets.is_none()));
     }
 }

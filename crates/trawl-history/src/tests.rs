@@ -2,6 +2,7 @@
 
 mod faults;
 mod index;
+mod nic_losses;
 mod read_ahead;
 mod version;
 

@@ -52,6 +52,9 @@ pub struct DiskPart {
     /// Periods of which nothing is known, not even how many frames arrived. At most [`DiskPart::MAX_GAPS`].
     pub gaps: Vec<Period>,
     pub read_bytes: u64,
+    /// The window's losses in the receive ring or in the NIC are a lower bound, because they were not counted all the time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_uncounted_losses: bool,
 }
 
 impl DiskPart {
@@ -64,6 +67,9 @@ impl fmt::Display for DiskPart {
         write!(f, "from disk: {} packets, {} lost", self.packets, self.lost)?;
         if let Some(bytes) = self.cut_off_bytes {
             write!(f, ", {} cut off ({bytes} bytes per flow)", self.cut_off)?;
+        }
+        if self.has_uncounted_losses {
+            f.write_str(", not all losses were counted")?;
         }
         let gap_ns = self
             .gaps

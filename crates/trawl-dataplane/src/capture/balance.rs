@@ -17,6 +17,8 @@ pub(crate) struct Counts {
     /// `None`: not measured.
     pub lost_ring: Option<u64>,
     pub lost_nic: Option<u64>,
+    /// Those of these two that may be from before this part.
+    pub lost_at_start: [u64; 2],
     /// Whether it has dropped packets beyond the size limit.
     pub is_full: bool,
 }
@@ -33,7 +35,8 @@ impl Counts {
 
     /// Adds the earlier part of the window.
     pub fn with_disk(self, DiskTotals { totals, duplicates }: &DiskTotals) -> Self {
-        let [lost_ring, lost_nic] = totals.lost_before_receiving([self.lost_ring, self.lost_nic]);
+        let later = totals.not_on_disk([self.lost_ring, self.lost_nic], self.lost_at_start);
+        let [lost_ring, lost_nic] = totals.lost_before_receiving(later);
         Self {
             frames: self.frames + totals.frames,
             matched: self.matched + totals.matched,
@@ -41,6 +44,7 @@ impl Counts {
             duplicates: duplicates.map(|earlier| earlier + self.duplicates.unwrap_or(0)),
             lost_ring,
             lost_nic,
+            lost_at_start: [0; 2],
             is_full: self.is_full,
         }
     }

@@ -168,9 +168,12 @@ impl Destination {
                 message: None,
             };
         }
-        if let Some(disk) = &self.disk {
+        if let Some(disk) = &mut self.disk {
             let has_memory_part = ending.at_ns > from_ns || self.packets.packets > disk.totals.part.packets;
-            counts = if has_memory_part { counts } else { Counts::none() }.with_disk(disk);
+            let later = if has_memory_part { counts } else { Counts::none() };
+            disk.totals.part.has_uncounted_losses =
+                disk.totals.is_lower_bound([later.lost_ring, later.lost_nic]);
+            counts = later.with_disk(disk);
             from_ns = disk.totals.from_ns;
         }
         counts.is_full = (counts.is_full || self.full_at_ns.is_some()) && self.file.failure().is_none();

@@ -227,4 +227,42 @@ mod tests {
         let lost = lost(&samples, 101, 400).unwrap();
         assert!((299_000..299_400).contains(&lost), "{lost}");
     }
+
+    #[test]
+    fn a_summary_names_the_losses_that_the_disk_has_too() {
+        use crate::capture::writer::{FromQueue, QueueSummary};
+
+        let at = |second, ring, lost| {
+            (
+                second,
+                Losses {
+                    ring: Some(ring),
+                    ..nic(lost, 2, 0)
+                },
+            )
+        };
+        let samples = samples(&[at(9, 1, 5), at(11, 3, 6), at(12, 7, 45), at(30, 8, 48)]);
+        let (out, sent) = std::sync::mpsc::channel();
+        let summary = QueueSummary {
+            frames: 0,
+            matched: 0,
+            lost_history: 0,
+            duplicates: None,
+            losses: Losses::default(),
+            lost_at_start: [0; 2],
+            clock_source: "",
+        };
+        let window_ns = 10 * SECOND..20 * SECOND;
+        PendingSummary {
+            summary,
+            window_ns,
+            queue: 0,
+            out,
+        }
+        .send(&samples);
+        let Ok((_, FromQueue::Summary(summary))) = sent.try_recv() else {
+            panic!("no summary was sent");
+        };
+        assert_eq!((summary.losses.nic, summary.lost_at_start), (Some(43), [2, 40]));
+    }
 }

@@ -233,6 +233,7 @@ impl CaptureSink {
             lost_history: self.lost_history,
             duplicates: self.recent.is_some().then_some(self.duplicates),
             losses,
+            lost_at_start: [0; 2],
             clock_source,
         };
         PendingSummary {

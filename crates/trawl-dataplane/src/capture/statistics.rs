@@ -98,6 +98,7 @@ mod tests {
                 cut_off: u64::MAX,
                 cut_off_bytes: Some(u64::MAX),
                 gaps: vec![gap; DiskPart::MAX_GAPS],
+                has_uncounted_losses: true,
                 ..DiskPart::default()
             };
             let longest = block(

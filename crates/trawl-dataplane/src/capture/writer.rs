@@ -29,6 +29,8 @@ pub(crate) struct QueueSummary {
     /// Matching frames that were dropped because they arrived a second time. `None` when duplicates are kept.
     pub duplicates: Option<u64>,
     pub losses: Losses,
+    /// Those of the ring and of the NIC that may be from before the window.
+    pub lost_at_start: [u64; 2],
     pub clock_source: &'static str,
 }
 
@@ -259,6 +261,7 @@ impl Writer {
             duplicates: parts.iter().filter_map(|p| p.duplicates).reduce(|a, b| a + b),
             lost_ring: ring.filter(|_| all && self.measured.ring),
             lost_nic: nic.filter(|_| all && self.measured.nic),
+            lost_at_start: [sum(|p| p.lost_at_start[0]), sum(|p| p.lost_at_start[1])],
             is_full: self.is_full,
         }
     }

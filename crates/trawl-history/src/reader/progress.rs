@@ -8,6 +8,9 @@ use crate::block::Contents;
 use crate::loss::Stage;
 use crate::snapshot::Snapshot;
 
+/// The slowest NIC has reported the losses of a window so long after its end.
+const LATEST_LOSS_NS: u64 = 6 * crate::SECOND_NS;
+
 /// What a reader has found so far.
 #[derive(Clone, Debug)]
 pub struct Progress {
@@ -32,12 +35,54 @@ pub struct Totals {
     /// Frames that the disk has, and those that matched.
     pub frames: u64,
     pub matched: u64,
-    lost_ring: Option<u64>,
-    lost_nic: Option<u64>,
-    /// Whether those two were counted all the time.
-    is_complete: bool,
+    /// Those of the receive ring and of the NIC.
+    losses: [CountedLosses; 2],
     /// Its `packets` start as `matched`. The caller subtracts those that it does not write.
     pub part: DiskPart,
+}
+
+/// The losses of one stage in a window.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct CountedLosses {
+    packets: u64,
+    /// Those of them that were counted after the end of the window.
+    after_end: u64,
+    /// Whether they were counted all the time.
+    is_complete: bool,
+}
+
+impl CountedLosses {
+    fn new(snapshot: &Snapshot, window: &Range<u64>, stage: Stage, is_measured: bool) -> Self {
+        let mut counted = Self {
+            packets: 0,
+            after_end: 0,
+            is_complete: is_measured,
+        };
+        let has_late_losses = snapshot.until_ns() >= Some(window.end.saturating_add(LATEST_LOSS_NS));
+        for segment in snapshot.segments() {
+            let list = &segment.summary.contents.losses;
+            // The earlier part of a merged loss must not stand in for later losses that are not on disk yet.
+            let may_be_shared = has_late_losses || !list.is_full();
+            for loss in list.within(window).filter(|loss| loss.stage == stage) {
+                let packets = loss.packets.unwrap_or(0);
+                counted.is_complete &= loss.packets.is_some();
+                counted.packets = counted.packets.saturating_add(packets);
+                if may_be_shared && loss.until_ns >= window.end {
+                    counted.after_end = counted.after_end.saturating_add(packets);
+                }
+            }
+        }
+        counted
+    }
+
+    fn is_exact_with(self, later: Option<u64>) -> bool {
+        self.is_complete && later.is_some()
+    }
+
+    fn with(self, later: Option<u64>) -> Option<u64> {
+        let sum = self.packets.saturating_add(later.unwrap_or(0));
+        (sum > 0 || self.is_exact_with(later)).then_some(sum)
+    }
 }
 
 impl Totals {
@@ -45,9 +90,23 @@ impl Totals {
     /// counted they are lower bounds, and `None` in place of 0.
     #[must_use]
     pub fn lost_before_receiving(&self, later: [Option<u64>; 2]) -> [Option<u64>; 2] {
-        [(self.lost_ring, later[0]), (self.lost_nic, later[1])].map(|(earlier, later)| {
-            let sum = earlier.unwrap_or(0) + later.unwrap_or(0);
-            (sum > 0 || (self.is_complete && earlier.and(later).is_some())).then_some(sum)
+        std::array::from_fn(|stage| self.losses[stage].with(later[stage]))
+    }
+
+    /// Whether [`Self::lost_before_receiving`] gives a figure that is only a lower bound.
+    #[must_use]
+    pub fn is_lower_bound(&self, later: [Option<u64>; 2]) -> bool {
+        let mut stages = self.losses.iter().zip(later);
+        stages.any(|(earlier, later)| earlier.with(later).is_some() && !earlier.is_exact_with(later))
+    }
+
+    /// The losses of a later part without those that this part has too. Both parts round outwards, so both count those
+    /// that may be from either side of the seam. `at_seam` says how many of them the later part has.
+    #[must_use]
+    pub fn not_on_disk(&self, later: [Option<u64>; 2], at_seam: [u64; 2]) -> [Option<u64>; 2] {
+        std::array::from_fn(|stage| {
+            let shared = self.losses[stage].after_end.min(at_seam[stage]);
+            later[stage].map(|lost| lost.saturating_sub(shared))
         })
     }
 }
@@ -100,32 +159,29 @@ impl Progress {
     pub fn totals(mut self, snapshot: &Snapshot, until_ns: u64) -> Totals {
         self.skip_to(until_ns);
         let window = self.from_ns..until_ns;
-        let lost = |stage| {
-            let losses = snapshot
-                .segments()
-                .flat_map(|segment| segment.summary.contents.losses.within(&window));
-            losses
-                .filter(|loss| loss.stage == stage)
-                .map(|loss| loss.packets)
-                .sum::<Option<u64>>()
-        };
         let is_complete = self.gaps.is_empty() && snapshot.has_losses_until(until_ns);
-        Totals {
+        let lost =
+            |stage, is_measured| CountedLosses::new(snapshot, &window, stage, is_measured && is_complete);
+        let mut totals = Totals {
             from_ns: self.from_ns,
             frames: self.frames,
             matched: self.matched,
-            lost_ring: lost(Stage::ReceiveRing).filter(|_| self.measures_ring),
-            lost_nic: lost(Stage::Nic).filter(|_| self.measures_nic),
-            is_complete,
+            losses: [
+                lost(Stage::ReceiveRing, self.measures_ring),
+                lost(Stage::Nic, self.measures_nic),
+            ],
             part: DiskPart {
                 until_ns,
                 packets: self.matched,
-                lost: self.unreadable + lost(Stage::Disk).unwrap_or(0),
+                lost: self.unreadable + lost(Stage::Disk, true).packets,
                 cut_off: self.cut_off,
                 cut_off_bytes: self.cut_off_bytes,
                 gaps: self.gaps,
                 read_bytes: self.read_bytes,
+                has_uncounted_losses: false,
             },
-        }
+        };
+        totals.part.has_uncounted_losses = totals.is_lower_bound([Some(0); 2]);
+        totals
     }
 }

@@ -26,6 +26,8 @@ impl PendingSummary {
 
     pub(super) fn send(mut self, samples: &LossSamples) {
         self.summary.losses.nic = samples.between(self.window_ns.start, self.window_ns.end).nic;
+        let at_start = samples.between(self.window_ns.start, self.window_ns.start);
+        self.summary.lost_at_start = [at_start.ring, at_start.nic].map(|lost| lost.unwrap_or(0));
         // A writer that has ended needs no summary.
         let _ = self.out.send((self.queue, FromQueue::Summary(self.summary)));
     }
