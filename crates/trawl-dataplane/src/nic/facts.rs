@@ -5,6 +5,7 @@ use trawl_control::CaptureMode;
 use crate::sys::ethtool::{Channels, Driver, Feature, Hash, RingSize, Stamping};
 use crate::sys::netlink::netdev::{QueueFacts, XdpFacts};
 use crate::sys::netlink::rtnetlink::LinkFacts;
+use crate::sys::nic_losses::Coverage;
 
 /// A setting, or why it could not be read.
 pub(super) type Reading<T> = Result<T, String>;
@@ -26,6 +27,8 @@ pub(super) struct NicFacts {
     pub pause: Reading<bool>,
     pub stamping: Reading<Stamping>,
     pub xdp: Reading<XdpFacts>,
+    /// Which losses its driver counts. `None` when they are not measured.
+    pub losses: Option<Coverage>,
     /// The other end of a veth pair. `None` when it is in another network namespace.
     pub peer: Option<Peer>,
     /// Frames that the XDP program found with a VLAN tag. `None` while the interface is not captured.

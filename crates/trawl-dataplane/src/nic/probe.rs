@@ -10,6 +10,7 @@ use crate::sys::device;
 use crate::sys::ethtool::Ethtool;
 use crate::sys::netlink::rtnetlink::{self, LinkFacts};
 use crate::sys::netlink::{Netlink, NetlinkError, netdev};
+use crate::sys::nic_losses;
 
 /// `TCP_V4_FLOW` and its like.
 const FLOWS: [(&str, u32); 4] = [("TCP/IPv4", 1), ("UDP/IPv4", 2), ("TCP/IPv6", 5), ("UDP/IPv6", 6)];
@@ -35,6 +36,10 @@ pub(super) fn read(name: &InterfaceName) -> NicFacts {
         pause: ask(&tool, |t| t.sends_pause_frames(name)),
         stamping: ask(&tool, |t| t.stamping(name)),
         xdp: generic(netdev::xdp).map_err(|e| describe_netdev(&e)),
+        losses: index
+            .as_ref()
+            .ok()
+            .and_then(|index| nic_losses::coverage(*index, false).ok()),
         peer: link.as_ref().ok().and_then(peer),
         tagged_frames: None,
         mode: None,

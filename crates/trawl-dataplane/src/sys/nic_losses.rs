@@ -3,12 +3,13 @@
 //! Drivers count them in different places, which [`drivers`] lists. Reading them can wait for the firmware, so a thread
 //! reads those of a NIC, and the receive thread takes its last result.
 
+mod coverage;
 mod drivers;
 mod increase;
 mod reader;
 mod tally;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -19,6 +20,7 @@ use trawl_control::NicLossKinds;
 
 use super::netlink::NetlinkError;
 use crate::cpu;
+pub(crate) use coverage::Coverage;
 use reader::Reader;
 
 /// A loss shows in the counters of every driver within this time. Older readings count as not measured.
@@ -63,28 +65,22 @@ pub(crate) enum NotMeasured {
     UnknownDriver { driver: String },
     #[error("the driver {driver} does not report {counter} with this kernel and device")]
     NoCounter { driver: String, counter: &'static str },
-    #[error("a {kind} interface does not count what the NIC beneath it loses")]
+    #[error("a {kind} interface {}", what_it_lacks(kind))]
     Virtual { kind: String },
     #[error("the counters cannot be read: {0}")]
     Unreadable(#[from] NetlinkError),
 }
 
-/// What is measured on an interface.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Coverage {
-    /// Those that are counted separately are `Some`.
-    pub kinds: NicLossKinds,
-    /// The longest time until a loss shows.
-    pub lag: Duration,
+fn what_it_lacks(kind: &str) -> &'static str {
+    match kind {
+        "bond" => "adds up only the link statistics of its ports, which lack the losses of many drivers",
+        _ => "does not count what the NIC beneath it loses",
+    }
 }
 
 /// Finds out what [`NicLosses::open`] would measure.
 pub(crate) fn coverage(index: u32, is_mirror: bool) -> Result<Coverage, NotMeasured> {
-    let reader = Reader::open(index, is_mirror)?;
-    Ok(Coverage {
-        kinds: reader.last().kinds,
-        lag: reader.row().lag(),
-    })
+    Ok(Reader::open(index, is_mirror)?.coverage)
 }
 
 /// The last result of the thread.

@@ -29,7 +29,13 @@ pub(super) fn mtu(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
         _ if link.max_mtu == Some(link.mtu) => "the driver accepts no larger MTU".into(),
         _ => "longer ones need a larger MTU".into(),
     };
-    match link.length_errors {
+    // Some drivers have the same frames in both.
+    let oversize = facts.losses.map(|coverage| coverage.oversize_so_far);
+    let caveat = match facts.losses {
+        Some(coverage) if coverage.hides_oversize() => "; longer frames may be lost without a count",
+        _ => "",
+    };
+    match link.length_errors.max(oversize) {
         Some(errors) if errors > 0 => verdict(
             "mtu",
             format!("{}, {errors} frames of a wrong length so far", link.mtu),
@@ -46,7 +52,7 @@ pub(super) fn mtu(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
         ),
         _ => verdict(
             "mtu",
-            link.mtu.to_string(),
+            format!("{}{caveat}", link.mtu),
             None,
             NicState::Good,
             format!("{lets_through}; {raise}"),

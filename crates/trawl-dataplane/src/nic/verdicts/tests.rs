@@ -1,4 +1,5 @@
 mod advice;
+mod oversize;
 
 use super::*;
 use crate::nic::facts::{HASH_KEY, Peer};
@@ -58,6 +59,7 @@ fn correct_nic() -> NicFacts {
         ring: Ok(RingSize { now: 2048, max: 4096 }),
         pause: Ok(false),
         stamping: Ok(Stamping::default()),
+        losses: None,
         peer: None,
         tagged_frames: None,
         mode: None,
@@ -86,6 +88,7 @@ fn unreadable_nic() -> NicFacts {
         ring: Err(why()),
         pause: Err(why()),
         stamping: Err(why()),
+        losses: None,
         peer: None,
         tagged_frames: None,
         mode: None,

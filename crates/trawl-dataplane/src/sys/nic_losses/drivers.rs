@@ -30,6 +30,17 @@ pub(super) struct Counter {
     pub is_subtracted: bool,
 }
 
+/// Where the frames above the MTU are counted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Oversize {
+    /// In `oversize`, or nowhere if that is empty.
+    Separate,
+    /// Those that `oversize` lacks are in `mixed`.
+    WithFullRing,
+    /// Those that `oversize` lacks are counted nowhere.
+    Partial,
+}
+
 /// The counters of a driver in some kernels. Each list is a sum. Its first counter must exist, or the list is not
 /// measured. The others are added where they exist, as virtual functions lack the counters of the port.
 #[derive(Debug)]
@@ -42,6 +53,7 @@ pub(super) struct Row {
     /// In place of `full_ring`, where the driver counts other causes in the same counter.
     pub mixed: &'static [Counter],
     pub oversize: &'static [Counter],
+    pub oversize_count: Oversize,
     pub crc: &'static [Counter],
     /// The longest time until a loss shows in the counters. Zero when reading them refreshes them.
     pub refresh: Duration,
@@ -93,6 +105,7 @@ const HARDWARE: Row = Row {
     full_ring: &[],
     mixed: &[],
     oversize: &[],
+    oversize_count: Oversize::Separate,
     crc: &[],
     refresh: Duration::ZERO,
     poll: Some(ms(200)),
@@ -116,11 +129,13 @@ const IGB: Row = Row {
 
 /// The first row of a driver whose first counter exists applies.
 pub(super) const ROWS: &[Row] = &[
-    // The link's `rx_missed_errors` is always 0.
+    // The link's `rx_missed_errors` is always 0. `rx_oversize.nic` is a counter of the port, whose limit is always the
+    // largest frame. The MTU limits the queues, and the driver reads no counter for that.
     Row {
         driver: "ice",
         full_ring: &[named("rx_dropped"), named("rx_dropped.nic")],
         oversize: &[named("rx_oversize.nic")],
+        oversize_count: Oversize::Partial,
         crc: &[named("rx_crc_errors.nic")],
         ..HARDWARE
     },
@@ -142,8 +157,9 @@ pub(super) const ROWS: &[Row] = &[
             named("rx_dropped").bits(32),
             named("port.rx_dropped").bits(32),
             named("port.rx_discards").bits(32),
-            named("port.rx_oversize").bits(32),
         ],
+        oversize: &[named("port.rx_oversize").bits(32)],
+        oversize_count: Oversize::WithFullRing,
         crc: &[named("port.rx_crc_errors").bits(32)],
         ..HARDWARE
     },
@@ -237,6 +253,7 @@ pub(super) const ROWS: &[Row] = &[
         is_for_mirrors_only: true,
         full_ring: &[],
         mixed: &[link(Dropped), named("rx_queue_*_drops").subtracted()],
+        oversize_count: Oversize::WithFullRing,
         ..SOFTWARE
     },
     Row {

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use super::drivers::{self, LOOPBACK, Row, Source};
 use super::tally::{Statistics, Tally};
-use super::{NicReading, NotMeasured};
+use super::{Coverage, NicReading, NotMeasured};
 use crate::interface::InterfaceName;
 use crate::sys::ethtool::Ethtool;
 use crate::sys::ethtool_statistics::EthtoolStatistics;
@@ -74,6 +74,7 @@ fn driver_of(link: &LinkFacts) -> io::Result<String> {
 pub(super) struct Reader {
     sockets: Sockets,
     tally: Tally,
+    pub coverage: Coverage,
     /// When the last successful reading began.
     pub read_at: Instant,
 }
@@ -85,8 +86,10 @@ impl Reader {
         let mut counter = "";
         for row in drivers::rows_of(&driver, is_mirror) {
             let (read_at, mut sockets) = (Instant::now(), Sockets::open(index, row)?);
-            if let Some(tally) = Tally::start(row, &sockets.read()?) {
+            let first = sockets.read()?;
+            if let Some(tally) = Tally::start(row, &first) {
                 return Ok(Self {
+                    coverage: Coverage::new(&tally, &first),
                     sockets,
                     tally,
                     read_at,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use trawl_control::NicLossKinds;
 
 use super::NicReading;
-use super::drivers::{Counter, Row, Source, matches};
+use super::drivers::{Counter, Oversize, Row, Source, matches};
 use super::increase::{CounterState, Increase, Interval};
 
 /// Allows for the time that a reading itself takes.
@@ -48,12 +48,16 @@ impl Tracked {
         }
     }
 
-    fn advance(&mut self, statistics: &Statistics, interval: Interval) -> Increase {
-        let value = match self.counter.source {
+    fn value(&self, statistics: &Statistics) -> Option<u64> {
+        match self.counter.source {
             Source::Link(field) => statistics.link.get(field as usize).copied(),
             Source::Ethtool(_) => self.position.and_then(|at| statistics.values.get(at).copied()),
             Source::QueueOverruns => statistics.queue_overruns,
-        };
+        }
+    }
+
+    fn advance(&mut self, statistics: &Statistics, interval: Interval) -> Increase {
+        let value = self.value(statistics);
         match (value, &mut self.state) {
             (Some(value), Some(state)) => state.advance(value, interval),
             (None, None) => Increase::Exactly(0),
@@ -182,6 +186,13 @@ impl Tally {
         self.interruptions = self.interruptions.wrapping_add(u32::from(!is_exact));
     }
 
+    /// The sum of the oversize counters themselves in the last reading, not of their increase.
+    pub fn oversize_so_far(&self, last: &Statistics) -> u64 {
+        let [_, _, oversize, _] = &self.sums;
+        let values = oversize.tracked.iter().filter_map(|one| one.value(last));
+        values.fold(0, u64::saturating_add)
+    }
+
     pub fn reading(&self) -> NicReading {
         let [full_ring, mixed, oversize, crc] = self.sums.each_ref().map(Sum::measured);
         let total = self
@@ -192,7 +203,7 @@ impl Tally {
             total: full_ring.or(mixed).map(|_| total),
             kinds: NicLossKinds {
                 full_ring,
-                oversize,
+                oversize: oversize.filter(|_| self.row.oversize_count == Oversize::Separate),
                 crc,
             },
             interruptions: self.interruptions,

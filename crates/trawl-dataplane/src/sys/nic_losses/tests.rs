@@ -28,6 +28,12 @@ fn start(driver: &str, first: &Statistics) -> Option<Tally> {
     rows_of(driver, true).find_map(|row| Tally::start(row, first))
 }
 
+/// What is measured on an interface with these counters of `ethtool -S`.
+pub(crate) fn coverage_of(driver: &str, named: &[(&str, u64)]) -> Coverage {
+    let first = statistics(&[], named);
+    Coverage::new(&start(driver, &first).unwrap(), &first)
+}
+
 /// Total, full ring, oversize and CRC, after the counters have risen by these amounts from values of an earlier time.
 fn counted(driver: &str, rise: &Statistics) -> [Option<u64>; 4] {
     let at = |share: u64| {
@@ -59,7 +65,7 @@ const ALL: [Option<u64>; 4] = [Some(623), Some(600), Some(20), Some(3)];
 const STACK: u64 = 7000;
 
 #[test]
-fn ice_counts_a_full_ring_as_dropped() {
+fn ice_counts_a_full_ring_as_dropped_and_does_not_measure_oversize() {
     let named = [
         ("rx_dropped", 500),
         ("rx_alloc_fail", 9),
@@ -68,7 +74,10 @@ fn ice_counts_a_full_ring_as_dropped() {
         ("rx_crc_errors.nic", 3),
     ];
     let link = [(Dropped, 500 + STACK), (Crc, 3)];
-    assert_eq!(counted("ice", &statistics(&link, &named)), ALL);
+    assert_eq!(
+        counted("ice", &statistics(&link, &named)),
+        [Some(623), Some(600), None, Some(3)]
+    );
 }
 
 #[test]
