@@ -56,8 +56,7 @@ pub(crate) fn run(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     {
         items.insert(0, refused(reason));
     }
-    let count = |state| items.iter().filter(|v| v.state == state).count();
-    let (wrong, unknown) = (count(NicState::Wrong), count(NicState::Unknown));
+    let (wrong, unknown) = (count(&items, NicState::Wrong), count(&items, NicState::Unknown));
     let text = if args.json {
         let report = Report {
             interface: name.as_str(),
@@ -71,11 +70,21 @@ pub(crate) fn run(args: &CheckArgs) -> anyhow::Result<ExitCode> {
         lines(&format!("{name}, as a {word} interface"), &items)
     };
     output::print(text.as_bytes())?;
-    Ok(match (wrong, unknown) {
-        (0, 0) => ExitCode::SUCCESS,
-        (0, _) => ExitCode::from(SOME_UNKNOWN),
-        _ => ExitCode::from(WRONG),
-    })
+    Ok(ExitCode::from(exit_code(&items)))
+}
+
+fn exit_code(items: &[NicVerdict]) -> u8 {
+    match (count(items, NicState::Wrong), count(items, NicState::Unknown)) {
+        (0, 0) => 0,
+        (0, _) => SOME_UNKNOWN,
+        _ => WRONG,
+    }
+}
+
+/// Counts settings. Unmeasured losses are none: nothing changes that on virtio or a bridge, where scripts expect success.
+fn count(items: &[NicVerdict], state: NicState) -> usize {
+    let settings = items.iter().filter(|v| v.item != NicVerdict::LOSSES);
+    settings.filter(|v| v.state == state).count()
 }
 
 /// The verdict on an interface that captured would refuse as a mirror interface.
@@ -123,9 +132,11 @@ pub(crate) fn lines(title: &str, items: &[NicVerdict]) -> String {
             let _ = writeln!(text, "  {:<8}  {:<width$}  {}", "", "", verdict.consequence);
         }
     }
-    let count = |state| items.iter().filter(|v| v.state == state).count();
-    let (wrong, unknown) = (count(NicState::Wrong), count(NicState::Unknown));
+    let (wrong, unknown) = (count(items, NicState::Wrong), count(items, NicState::Unknown));
     let _ = match (wrong, unknown) {
+        (0, 0) if items.iter().any(NicVerdict::needs_attention) => {
+            writeln!(text, "the settings are good; losses in the NIC are not measured")
+        }
         (0, 0) => writeln!(text, "all good"),
         (0, unknown) => writeln!(text, "nothing wrong was found; {unknown} could not be read"),
         (wrong, unknown) => writeln!(text, "{wrong} wrong, {unknown} could not be read"),
@@ -162,5 +173,21 @@ mod tests {
         assert!(!text.contains("all good"), "{text}");
         let text = lines("eth1", &[verdict(NicState::Good, Some("off"), Some("off"))]);
         assert!(text.ends_with("all good\n") && !text.contains("merges"), "{text}");
+    }
+
+    #[test]
+    fn unmeasured_losses_are_named_and_leave_the_exit_code_alone() {
+        let losses = NicVerdict {
+            item: NicVerdict::LOSSES.into(),
+            ..verdict(NicState::Unknown, None, None)
+        };
+        let with = |state| [verdict(state, None, None), losses.clone()];
+        let states = [NicState::Good, NicState::Unknown, NicState::Wrong];
+        assert_eq!(states.map(|state| exit_code(&with(state))), [0, 3, 1]);
+        let text = lines("eth1", &with(NicState::Good));
+        assert!(
+            text.ends_with("the settings are good; losses in the NIC are not measured\n"),
+            "{text}"
+        );
     }
 }

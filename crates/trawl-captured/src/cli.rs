@@ -162,7 +162,7 @@ Examples:
   trawl-captured check eth0 --node --json | jq '.items[] | select(.state == \"wrong\")'
 
 Exit codes: 0 all good, 1 something is wrong, 2 the interface cannot be checked (or wrong usage), 3 nothing wrong was \
-found and some settings could not be read.")]
+found and some settings could not be read. Losses that are not measured do not change the exit code.")]
     Check(CheckArgs),
     /// Test a NIC with two ports and a cable: are the bytes right, and is every lost packet counted?
     #[command(after_help = "\

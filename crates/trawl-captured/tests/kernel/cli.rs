@@ -292,6 +292,7 @@ fn check_reports_problems_by_exit_code_text_and_json() {
         .as_array()
         .unwrap()
         .iter()
+        .filter(|i| i["item"] != "losses")
         .map(|i| i["state"].as_str().unwrap())
         .collect();
     let wanted = match (states.contains(&"wrong"), states.contains(&"unknown")) {
