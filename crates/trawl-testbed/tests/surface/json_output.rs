@@ -10,11 +10,10 @@ use crate::source::{self, regex};
 
 /// Output that is a serialized type: command with JSON path, file below `crates/`, type.
 #[rustfmt::skip]
-const TYPES: [(&str, &str, &str); 17] = [
+const TYPES: [(&str, &str, &str); 16] = [
     ("trawl-captured check ", "trawl-captured/src/check.rs", "Report"),
     ("trawl-captured history find ", "trawl-captured/src/history/find.rs", "Report"),
     ("trawl-captured history list []", "trawl-captured/src/history/list.rs", "Row"),
-    ("trawl-captured selftest ", "trawl-captured/src/selftest/report.rs", "Report"),
     ("trawl-captured selftest ", "trawl-captured/src/selftest/report.rs", "Report"),
     ("trawl-captured status ", "trawl-control/src/client.rs", "DaemonStatus"),
     ("trawl-captured watch ", "trawl-captured/src/view.rs", "Row"),
