@@ -8,7 +8,7 @@ use crate::sender::Sent;
 /// The analyzers, as the sensor names them. The feed of each has this name and a 0.
 pub const ANALYZERS: [&str; 2] = ["suricata", "zeek"];
 
-/// The packets that came to one place, and what became of them. `None` is a count that nobody has reported.
+/// The packets that came to one place, and what became of them. `None` is a count that was not reported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Account {
     pub place: String,
@@ -104,7 +104,7 @@ impl Counts {
     }
 }
 
-/// Nobody knows which packets were lost, so each one may have been that of an alert.
+/// It is not known which packets were lost, so each one may have raised an alert.
 fn alerts(sent: u64, observed: u64, lost_packets: u64) -> Account {
     Account {
         place: "alerts, observed by the sensor".into(),
