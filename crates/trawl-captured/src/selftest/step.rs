@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{BufReader, Seek};
+use std::os::fd::AsRawFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -111,11 +112,9 @@ impl StepRunner<'_> {
         }
     }
 
+    /// Opens the file again, because only a write-only descriptor is written by direct I/O, as those of the daemon are.
     fn emptied_file(&self) -> std::io::Result<File> {
-        let mut file = self.file.try_clone()?;
-        file.set_len(0)?;
-        file.rewind()?;
-        Ok(file)
+        File::create(format!("/proc/self/fd/{}", self.file.as_raw_fd()))
     }
 
     fn send(&self, load: &Load, before: u64) -> std::io::Result<u64> {
