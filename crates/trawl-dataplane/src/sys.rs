@@ -7,6 +7,7 @@ pub(crate) mod deferred_interrupts;
 pub mod device;
 pub(crate) mod ethtool;
 pub mod ethtool_statistics;
+pub(crate) mod heap;
 pub mod interface_state;
 mod ioctl;
 pub(crate) mod name_lock;

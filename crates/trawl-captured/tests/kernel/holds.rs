@@ -156,6 +156,30 @@ async fn hold_on_a_bulk_flow_leaves_room_for_others() {
     );
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn holds_that_have_ended_leave_no_memory_behind() {
+    let host = TestHost::new();
+    let daemon = host.daemon();
+    let client = host.client();
+    let _attachment = attach(&client, mirror(NEAR)).await;
+    let resident = || status_bytes(daemon.0.id(), "RssAnon");
+    let before = resident();
+    let _load = Load::start(&host, 20_000);
+    for round in 0..3 {
+        let request = from_now("", 60_000);
+        client.hold(hold(&request, 60_000)).await.unwrap();
+        wait_for(&client, "a large hold", |s| s.holds.unwrap().bytes >= 30 << 20).await;
+        let mut running = start(&client, request, host.path(&format!("{round}")))
+            .await
+            .unwrap();
+        running.cancel.cancel().unwrap();
+        running.summary().await;
+    }
+    // The receive thread keeps up to 8 MiB of spare buffers, whose capacity can be twice that.
+    let left = resident().saturating_sub(before);
+    assert!(left < 20 << 20, "{left} bytes");
+}
+
 fn manual(job: usize) -> Capture {
     Capture {
         comments: vec![format!("job {job}")],

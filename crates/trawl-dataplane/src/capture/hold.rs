@@ -18,12 +18,14 @@ use super::{CaptureSpec, RunningCapture};
 use crate::buffers::packet_blocks::PacketSummary;
 use crate::clock;
 use crate::engine::EngineError;
-use crate::sys::available_memory;
+use crate::sys::{available_memory, heap};
 
 /// Holds stop growing when the process has less memory left, so that they never cause its end.
 const MIN_FREE_BYTES: u64 = 64 << 20;
 /// Free memory is read whenever the holds have grown by this much.
 const MEMORY_CHECK_BYTES: u64 = 4 << 20;
+/// A hold that has taken so much memory gives it back to the kernel when it ends.
+const RELEASED_BYTES: u64 = 1 << 20;
 
 /// The bounds of a hold.
 #[derive(Clone, Copy, Debug)]
@@ -110,6 +112,7 @@ impl Holds {
             is_manual: false,
             chunks: VecDeque::new(),
             bytes: 0,
+            peak_bytes: 0,
             spool: None,
         };
         (buffer, claim)
@@ -157,6 +160,7 @@ pub(crate) struct HoldBuffer {
     chunks: VecDeque<(Chunk, PacketSummary)>,
     /// Of the chunks in memory.
     bytes: u64,
+    peak_bytes: u64,
     spool: Option<Spool>,
 }
 
@@ -221,6 +225,7 @@ impl HoldBuffer {
             .is_ok();
         if fits {
             self.bytes += blocks.len() as u64;
+            self.peak_bytes = self.peak_bytes.max(self.bytes);
         }
         fits
     }
@@ -256,6 +261,10 @@ impl HoldBuffer {
 
 impl Drop for HoldBuffer {
     fn drop(&mut self) {
+        self.chunks.clear();
+        if self.peak_bytes >= RELEASED_BYTES {
+            heap::release_freed_memory();
+        }
         self.holds.bytes.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
