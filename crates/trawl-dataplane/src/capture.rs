@@ -2,6 +2,7 @@
 //! ([`writer`]).
 
 pub(crate) mod balance;
+mod cpu_wait;
 pub(crate) mod destination;
 mod direct_writer;
 pub(crate) mod hold;

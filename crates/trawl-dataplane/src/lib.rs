@@ -3,7 +3,7 @@
 //!
 //! A [`ring::Ring`] receives the frames of one queue and copies them into the [`History`], which all queues of a tap
 //! share. An [`Engine`] runs a receive thread for each queue, up to one per core. It applies each distinct filter once per frame and
-//! passes copies of the matches to the writers of captures and the senders of feeds. It never waits for a writer or sender.
+//! passes copies of the matches to the writers of captures and the senders of feeds. It never waits for a disk or an analyzer.
 //!
 //! Modules use only those below them: [`Engine`], captures, feeds and the history on disk, [`buffers`], [`ring`], [`sys`]. `unsafe` is
 //! allowed in [`ring`] and [`sys`] alone.

@@ -7,6 +7,7 @@ use std::time::Instant;
 use trawl_control::checksum::Hasher;
 use trawl_control::{Checksum, ChecksumAlgorithm};
 
+use super::cpu_wait;
 use super::direct_writer::{self, DirectWriter, LastPage, MAX_FILLER};
 use super::preallocation::Preallocation;
 use super::write_choice::{TimedWrite, WriteChoice, WriteMethod};
@@ -124,8 +125,10 @@ impl OutputFile {
         let has_room = self.written + (direct.gathered().len() + MAX_FILLER) as u64 <= self.max_size;
         if has_room && self.failure.is_none() {
             let checksum = self.prepare(direct.gathered());
-            let began = Instant::now();
+            let (began, waited) = (Instant::now(), cpu_wait::of_this_thread());
             let result = direct.write(&self.file, self.written);
+            // The wait for a CPU after the write says nothing about the disk.
+            let began = began + cpu_wait::of_this_thread().saturating_sub(waited);
             // A file system can change its mind, as ext4 does when it begins to journal a file's data.
             if result.as_ref().err().and_then(io::Error::raw_os_error) != Some(libc::EINVAL) {
                 let is_written =

@@ -12,6 +12,8 @@ use crate::clock;
 
 /// A capture lags until no queue has said so for this long.
 const LAGGING_NS: u64 = 50_000_000;
+/// A writer counts as short of CPU for this long, also when receive threads have made way for it.
+const STARVED_NS: u64 = 250_000_000;
 
 /// What the writer has written so far.
 #[derive(Debug, Default)]
@@ -57,6 +59,8 @@ pub(crate) struct Window {
     pub is_hold_full: AtomicBool,
     /// Until when it counts as lagging, by the monotonic clock.
     lagging_until_ns: AtomicU64,
+    /// The same for its writer being short of CPU.
+    starved_until_ns: AtomicU64,
     /// When it was cancelled, also if its window had passed by then.
     pub cancelled_at: OnceLock<Instant>,
     ending: Mutex<Option<Ending>>,
@@ -77,6 +81,7 @@ impl Window {
             over: AtomicBool::new(false),
             is_hold_full: AtomicBool::new(false),
             lagging_until_ns: AtomicU64::new(0),
+            starved_until_ns: AtomicU64::new(0),
             cancelled_at: OnceLock::new(),
             ending: Mutex::new(None),
             progress: Progress::default(),
@@ -173,6 +178,16 @@ impl Window {
     pub fn mark_lagging(&self) {
         self.lagging_until_ns
             .store(clock::monotonic_ns() + LAGGING_NS, Ordering::Relaxed);
+    }
+
+    /// Notes that the writer waits for a CPU.
+    pub fn mark_starved(&self) {
+        self.starved_until_ns
+            .store(clock::monotonic_ns() + STARVED_NS, Ordering::Relaxed);
+    }
+
+    pub fn is_starved(&self) -> bool {
+        clock::monotonic_ns() < self.starved_until_ns.load(Ordering::Relaxed)
     }
 
     pub fn is_lagging(&self) -> bool {

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use trawl_control::StopReason;
 
 use super::balance::Counts;
+use super::cpu_wait::{self, CpuShortage};
 use super::destination::Destination;
 use super::output::Output;
 use super::statistics::MeasuredLosses;
@@ -71,6 +72,7 @@ pub(crate) fn start(job: WriterConfig) -> std::io::Result<Sender<WriterMessage>>
                 expected: job.queues,
                 is_full: false,
                 gathered: Vec::new(),
+                cpu: CpuShortage::default(),
             };
             writer.run(&messages);
             let destination = writer.output.take_destination();
@@ -107,6 +109,7 @@ struct Writer {
     /// Whether packets of several queues have reached the size limit.
     is_full: bool,
     gathered: Vec<u8>,
+    cpu: CpuShortage,
 }
 
 impl Writer {
@@ -149,6 +152,9 @@ impl Writer {
     fn write_ready(&mut self) {
         if let Output::File(destination) = &mut self.output {
             destination.file.is_lagging = self.window.is_lagging();
+            if destination.file.is_lagging && self.cpu.is_found(Instant::now(), cpu_wait::of_this_thread) {
+                self.window.mark_starved();
+            }
         }
         let (mut slices, mut length) = (Vec::new(), 0);
         while let Some(mut slice) = self.queues.next() {

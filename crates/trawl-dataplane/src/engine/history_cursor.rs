@@ -31,6 +31,7 @@ pub(crate) struct HistoryCursor {
     window_end: Option<u64>,
     /// The share of the history that may be filled before its next frame is recycled.
     reserve: f64,
+    has_starved_writer: bool,
     /// Stamp of the last frame that it has read.
     pub reached_ns: u64,
 }
@@ -47,6 +48,7 @@ impl HistoryCursor {
             flush_at: None,
             window_end: None,
             reserve: 1.0,
+            has_starved_writer: false,
             reached_ns: 0,
         }
     }
@@ -79,6 +81,7 @@ impl HistoryCursor {
         self.reserve = history.reserve_of(self.at);
         if self.reserve < LAGGING_RESERVE {
             sink.window.mark_lagging();
+            self.has_starved_writer = sink.window.is_starved();
         }
         let end_ns = sink.window.end_ns();
         if self.window_end.is_none() && history.newest_ns() >= Some(end_ns) {
@@ -137,9 +140,9 @@ impl HistoryCursor {
         self.waits_for_writer
     }
 
-    /// Whether it is paused, and has nearly used up the history.
-    pub fn is_about_to_lose(&self) -> bool {
-        self.waits_for_writer && self.reserve < LAST_RESERVE
+    /// Whether it has nearly used up the history while it is paused for a writer that is short of CPU.
+    pub fn is_starved(&self) -> bool {
+        self.waits_for_writer && self.reserve < LAST_RESERVE && self.has_starved_writer
     }
 
     /// Whether it is paused and frames that it needs will be recycled soon, by any queue. Its writer must go on then, and has

@@ -92,8 +92,6 @@ pub(crate) struct ReceiveLoop {
     has_problem: bool,
     /// After an error of the ring: the monotonic time until which the thread does not wait for it.
     resting_until_ns: Option<u64>,
-    /// When buffers last came back from a writer.
-    last_return_ns: u64,
     /// Captures and feeds whose writer or sender asked how far this queue is.
     requests: Vec<u64>,
 }
@@ -128,7 +126,6 @@ impl ReceiveLoop {
             latest_clock_ns: 0,
             has_problem: false,
             resting_until_ns: None,
-            last_return_ns: 0,
             requests: Vec::new(),
         }
     }
@@ -184,13 +181,19 @@ impl ReceiveLoop {
     /// Receives once, and serves captures and feeds. Returns true when nothing is left to do now.
     pub fn poll_once(&mut self, now: u64) -> bool {
         self.recycle_returned();
-        let arrived = self.receive();
+        // The kernel drops frames at a full ring for much less than it costs to receive them.
+        let holds_back = self.outruns_writers();
+        let arrived = if holds_back {
+            ReceivedTotals::default()
+        } else {
+            self.receive()
+        };
         self.deliver_arrived();
         self.advance_cursors((2 * arrived.frames).max(MIN_CATCH_UP));
         if let Some(disk) = self.disk.as_mut().filter(|_| arrived.frames < BACKLOG_FRAMES) {
             disk.advance(&mut self.history, &mut self.pool);
         }
-        let drained = arrived.frames == 0;
+        let drained = arrived.frames == 0 && !holds_back;
         self.close_due(now, drained);
         self.report_progress(now, drained);
         self.force_flushes();
@@ -287,7 +290,6 @@ impl ReceiveLoop {
         while let Ok(ReturnedBuffers { reader, buffers }) = self.returned.try_recv() {
             match &buffers {
                 Buffers::Blocks(blocks) => {
-                    self.last_return_ns = self.latest_clock_ns;
                     if let Some(sink) = self.sinks().find(|s| s.window.id == reader) {
                         sink.returned(blocks);
                     }

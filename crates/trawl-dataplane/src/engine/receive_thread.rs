@@ -13,18 +13,18 @@ use rustix::event::{PollFd, Timespec, poll};
 use super::receive_loop::ReceiveLoop;
 use crate::{clock, cpu};
 
+/// How long the thread leaves its core to writers that it outruns.
+const WRITERS_TURN: Duration = Duration::from_micros(500);
+
 struct ReceiveThread {
     queues: Vec<ReceiveLoop>,
-    /// Whether receive threads leave no core to the writers.
-    shares_core: bool,
 }
 
 /// Starts the threads for the queues of a tap, and adds them to `threads`.
 pub(super) fn start(queues: Vec<ReceiveLoop>, threads: &mut Vec<JoinHandle<()>>) -> io::Result<()> {
     let cores = cpu::receiving_cores();
-    let shares_core = queues.len() >= cores;
     for (number, queues) in distribute(queues, cores).into_iter().enumerate() {
-        let thread = ReceiveThread { queues, shares_core };
+        let thread = ReceiveThread { queues };
         let builder = std::thread::Builder::new().name(format!("trawl-rx-{number}"));
         threads.push(builder.spawn(move || thread.run())?);
     }
@@ -46,19 +46,19 @@ impl ReceiveThread {
         let _reserved = cpu::reserve();
         let mut was_busy = false;
         while !self.queues.is_empty() {
-            let mut is_drained = true;
+            let (mut is_drained, mut has_work) = (true, false);
             self.queues.retain_mut(|queue| match queue.step() {
                 ControlFlow::Continue(drained) => {
                     is_drained &= drained;
+                    has_work |= !drained && !queue.outruns_writers();
                     true
                 }
                 ControlFlow::Break(()) => false,
             });
             if is_drained {
                 self.sleep(was_busy);
-            } else if self.shares_core && self.queues.iter().any(ReceiveLoop::outruns_writers) {
-                // Returns at once unless another thread, such as a writer, waits for this core.
-                std::thread::yield_now();
+            } else if !has_work {
+                std::thread::sleep(WRITERS_TURN);
             }
             was_busy = !is_drained;
         }

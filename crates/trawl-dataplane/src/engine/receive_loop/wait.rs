@@ -13,8 +13,6 @@ use crate::engine::history_cursor::HistoryCursor;
 const PAUSED_NS: u64 = 5_000_000;
 /// How long a ring is left alone after an error, which would otherwise repeat at once.
 const REST_NS: u64 = 20_000_000;
-/// A writer that has returned no buffers for so long waits for its disk, not for the CPU.
-const WRITER_IDLE_NS: u64 = 50_000_000;
 
 impl ReceiveLoop {
     /// Nanoseconds until a capture must be closed, or until the next tick.
@@ -86,17 +84,14 @@ impl ReceiveLoop {
         self.resting_until_ns.is_some()
     }
 
-    /// Whether the next frames would only displace earlier ones that working writers still need. Every other reader of the
+    /// Whether the next frames would only displace earlier ones that writers still need, and take the CPU that these lack. Every other reader of the
     /// queue, such as a feed, goes before these writers.
     pub fn outruns_writers(&self) -> bool {
         let has_others = !self.captures.is_empty()
             || !self.feeds.is_empty()
             || !self.direct_feeds.is_empty()
             || self.disk.is_some();
-        !has_others
-            && !self.cursors.is_empty()
-            && self.cursors.iter().all(HistoryCursor::is_about_to_lose)
-            && self.latest_clock_ns.saturating_sub(self.last_return_ns) < WRITER_IDLE_NS
+        !has_others && !self.cursors.is_empty() && self.cursors.iter().all(HistoryCursor::is_starved)
     }
 
     fn report_socket_error(&mut self) {
