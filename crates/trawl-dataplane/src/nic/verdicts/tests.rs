@@ -258,9 +258,15 @@ fn each_setting_has_its_verdict_for_both_purposes() {
             },
             Good,
             Good,
-            "thread",
+            "a CPU for each",
         ),
-        ("queues", |f| f.channels = Err("no".into()), Good, Good, "thread"),
+        (
+            "queues",
+            |f| f.channels = Err("no".into()),
+            Good,
+            Good,
+            "a CPU for each",
+        ),
         (
             "sockets",
             |f| {
