@@ -200,6 +200,7 @@ async fn full_output_keeps_whole_packets_and_reports_the_error() {
     let read = std::process::Command::new("tcpdump")
         .args(["-r", small.join("full").to_str().unwrap()])
         .output();
+    drop(running);
     run(&["umount", small.to_str().unwrap()]);
     assert_eq!(ended.stop_reason, StopReason::Error);
     assert!(ended.message.unwrap().contains("No space left"));
