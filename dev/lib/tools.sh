@@ -12,8 +12,8 @@ tool_group() {
   case $1 in
     etcd | kube-apiserver | kube-controller-manager | kube-scheduler | kubelet | kube-proxy | kubectl) echo kubernetes ;;
     hubble-relay | hubble-peer | cilium-agent) echo hubble ;;
-    versitygw | kube-router | k3s) echo "$1" ;;
-    *) die "no tool named '$1'; there are ${KUBERNETES_TOOLS[*]} kube-router k3s versitygw hubble-relay hubble-peer cilium-agent" ;;
+    versitygw | kube-router | k3s | victoria-logs) echo "$1" ;;
+    *) die "no tool named '$1'; there are ${KUBERNETES_TOOLS[*]} kube-router k3s versitygw victoria-logs hubble-relay hubble-peer cilium-agent" ;;
   esac
 }
 
@@ -24,6 +24,7 @@ tool_version() {
   case $1 in
     etcd) module_version kubernetes go.etcd.io/etcd/server/v3 ;;
     versitygw) module_version versitygw github.com/versity/versitygw ;;
+    victoria-logs) module_version victoria-logs github.com/VictoriaMetrics/VictoriaLogs ;;
     kube-router) module_version kube-router github.com/cloudnativelabs/kube-router/v2 ;;
     k3s) module_version k3s github.com/k3s-io/k3s ;;
     hubble-* | cilium-agent) module_version hubble github.com/cilium/cilium ;;
@@ -72,6 +73,7 @@ tool_package() {
   case $1 in
     etcd) echo go.etcd.io/etcd/server/v3 ;;
     versitygw) echo github.com/versity/versitygw/cmd/versitygw ;;
+    victoria-logs) echo github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs ;;
     kube-router) echo github.com/cloudnativelabs/kube-router/v2/cmd/kube-router ;;
     k3s) echo github.com/k3s-io/k3s/cmd/server ;;
     hubble-relay) echo github.com/cilium/cilium/hubble-relay ;;
