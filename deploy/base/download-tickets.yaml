@@ -28,15 +28,19 @@ spec:
                 name: {type: string, pattern: "^[0-9a-f]{64}$"}
             spec:
               type: object
-              required: [captureJob, user]
+              required: [user]
               x-kubernetes-validations:
                 - {rule: self == oldSelf, message: a ticket cannot be changed}
+                - {rule: "has(self.captureJob) != (has(self.search) && self.search)", message: a ticket is for one capture or for a search}
               properties:
                 captureJob:
                   description: Name of the CaptureJob.
                   type: string
                   minLength: 1
                   maxLength: 253
+                search:
+                  description: Whether the request is a search for observations.
+                  type: boolean
                 expirationSeconds:
                   description: How long the ticket is valid after its creation.
                   type: integer
@@ -72,6 +76,7 @@ spec:
         operations: [CREATE]
   variables:
     - {name: user, expression: dyn(object).spec.user}
+    - {name: isSearch, expression: 'dyn(object).spec.?search.orValue(false)'}
     - {name: extra, expression: 'variables.user.?extra.orValue({})'}
     # The ID of the credential changes when a client renews its token between two requests.
     - name: extraKeys
@@ -90,12 +95,21 @@ spec:
     # Keeps others from filling etcd. A person who may only read the job gets a ticket too, so that the gateway records the
     # denial in the audit ledger.
     - expression: >-
-        authorizer.group("trawl.cloud").resource("capturejobs").subresource("download")
+        variables.isSearch
+        || authorizer.group("trawl.cloud").resource("capturejobs").subresource("download")
           .namespace(request.namespace).name(dyn(object).spec.captureJob).check("get").allowed()
         || !request.userInfo.username.startsWith("system:serviceaccount:")
           && authorizer.group("trawl.cloud").resource("capturejobs")
             .namespace(request.namespace).name(dyn(object).spec.captureJob).check("get").allowed()
       message: needs the verb get on capturejobs/download in this namespace
+      reason: Forbidden
+    # The same for a search, with the right to list the taps.
+    - expression: >-
+        !variables.isSearch
+        || authorizer.group("trawl.cloud").resource("observations").namespace(request.namespace).check("list").allowed()
+        || !request.userInfo.username.startsWith("system:serviceaccount:")
+          && authorizer.group("trawl.cloud").resource("networktaps").namespace(request.namespace).check("list").allowed()
+      message: needs the verb list on observations in this namespace
       reason: Forbidden
     - expression: size(dyn(object).metadata.?finalizers.orValue([])) == 0
       message: a ticket cannot have finalizers, because the gateway deletes it when it is used
@@ -109,8 +123,8 @@ spec:
   policyName: trawl-download-tickets
   validationActions: [Deny]
 ---
-# A ticket grants nothing by itself, and the policy above decides who gets one. So `get` on capturejobs/download is the only
-# permission that a role for downloads needs.
+# A ticket grants nothing by itself, and the policy above decides who gets one. So a role for downloads needs only `get` on
+# capturejobs/download, and one for searches only `list` on observations.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

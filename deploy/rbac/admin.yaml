@@ -21,6 +21,9 @@ rules:
   - apiGroups: [trawl.cloud]
     resources: [capturejobs/download]
     verbs: [get]
+  - apiGroups: [trawl.cloud]
+    resources: [observations]
+    verbs: [list]
   # Admission asks for it when a CaptureJob is restored: such a job adopts a stored capture, with any requester.
   - apiGroups: [trawl.cloud]
     resources: [capturejobs/adopt]

@@ -1,5 +1,5 @@
-# An analyst may ask for captures, follow them and download them, but can neither change a tap or a policy nor
-# delete evidence. Bind it in this namespace only:
+# An analyst may search observations, ask for captures, follow them and download them, but can neither change a tap or a
+# policy nor delete evidence. Bind it in this namespace only:
 #   kubectl -n trawl-system create rolebinding alice-analyst --role=trawl-analyst --user=alice
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -17,6 +17,10 @@ rules:
   - apiGroups: [trawl.cloud]
     resources: [capturejobs/download]
     verbs: [get]
+  # Nor does one stand behind this resource: the gateway asks for it before a search.
+  - apiGroups: [trawl.cloud]
+    resources: [observations]
+    verbs: [list]
   # Where the gateway is, which authority signed its certificate, and whose signature a manifest must have, for
   # `trawlctl capture download`.
   - apiGroups: [""]

@@ -95,6 +95,10 @@ pub struct TargetStatus {
     /// The packet history on the node's disk. Absent: the node keeps none, or that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_history: Option<DiskHistory>,
+    /// The delivery of observations to the search engine. Absent: the installation has no search engine, or the sensor
+    /// has not reached the worker yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub search: Option<SearchDelivery>,
     /// Number of analyzer records that were malformed and not passed on.
     pub rejected_records: i64,
     /// Health of each analyzer on this node.
@@ -128,6 +132,30 @@ pub struct DiskHistory {
     /// captured started.
     pub lost_packets: i64,
     /// What keeps it from recording or from reaching its size, at most 256 characters. Absent: nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+}
+
+/// What became of the observations of one sensor on their way to the search engine.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SearchDelivery {
+    /// Observations that were found on the disk of the engine, since the sensor started.
+    pub stored_observations: i64,
+    /// Observations that no search will find, since the sensor started.
+    pub lost_observations: i64,
+    /// Observations that wait in the spool of the sensor. No search finds them yet.
+    pub waiting_observations: i64,
+    /// When the oldest of them was put into the spool. Absent: the engine has taken every batch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_since: Option<Time>,
+    /// When observations were lost last. Absent: none were.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_loss_time: Option<Time>,
+    /// Why they were lost, at most 256 characters. Absent: none were.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_loss_reason: Option<String>,
+    /// Why delivery fails now, at most 256 characters. Absent: it works.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
 }

@@ -27,6 +27,8 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-pcapng",
     "trawl-recorder",
     "trawl-runner",
+    "trawl-search",
+    "trawl-search-engine",
     "trawl-serve",
     "trawl-spool",
     "trawl-store",

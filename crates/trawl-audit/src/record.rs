@@ -66,6 +66,9 @@ pub enum Action {
     /// A mirror is removed from a switch.
     #[serde(rename = "portmirror.revert")]
     PortMirrorRevert,
+    /// Stored observations are searched.
+    #[serde(rename = "observations.search")]
+    ObservationsSearch,
 }
 
 trawl_artifact::wire_names! {
@@ -88,7 +91,8 @@ trawl_artifact::wire_names! {
     PortMirrorUpdate = "portmirror.update",
     PortMirrorDelete = "portmirror.delete",
     PortMirrorConfigure = "portmirror.configure",
-    PortMirrorRevert = "portmirror.revert"
+    PortMirrorRevert = "portmirror.revert",
+    ObservationsSearch = "observations.search"
 }
 
 /// Decision on an act, or its result.

@@ -96,6 +96,8 @@ pub struct ContentSettings {
     pub no_proxy: Vec<String>,
 }
 
+pub const DEFAULT_SEARCH_SPOOL_MIB: u32 = 256;
+
 /// Resources and volumes of the sensor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
@@ -109,6 +111,8 @@ pub struct SensorSettings {
     pub log_volume_mib: u32,
     #[serde(rename = "spoolMiB")]
     pub spool_mib: u32,
+    #[serde(rename = "searchSpoolMiB")]
+    pub search_spool_mib: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state_directory: Option<String>,
 }
@@ -145,6 +149,7 @@ impl Default for SensorSettings {
             memory_limit_mib: 256,
             log_volume_mib: 64,
             spool_mib: 256,
+            search_spool_mib: DEFAULT_SEARCH_SPOOL_MIB,
             state_directory: None,
         }
     }
@@ -321,6 +326,7 @@ impl SensorSettings {
             in_range(self.memory_limit_mib, 64..=65_536, "sensor.memoryLimitMiB"),
             in_range(self.log_volume_mib, 32..=65_536, "sensor.logVolumeMiB"),
             in_range(self.spool_mib, 2..=4096, "sensor.spoolMiB"),
+            in_range(self.search_spool_mib, 16..=65_536, "sensor.searchSpoolMiB"),
             host_directory(self.state_directory.as_ref(), "sensor.stateDirectory"),
         ];
         found.into_iter().flatten()

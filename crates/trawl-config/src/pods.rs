@@ -117,6 +117,9 @@ pub struct RecordingSpec {
     pub requester: Option<String>,
 }
 
+/// The sensor's environment variable with `sensor.searchSpoolMiB`. An older sensor would refuse it in its `--spec`.
+pub const SEARCH_SPOOL_VARIABLE: &str = "TRAWL_SEARCH_SPOOL_MIB";
+
 /// `trawl-sensor run --spec`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

@@ -80,6 +80,9 @@ object! {
         drill: Text<32>,
         /// The `metadata` of the rule, such as `cve` and `mitre_technique_id`.
         metadata: RuleMetadata,
+        /// The `reference` options of the rule, each as scheme and value, such as `cve,2021-44228` or `url,example.com/a`.
+        #[schemars(length(max = MAX_ITEMS))]
+        references: Vec<Text>,
         /// When the flow began.
         #[schemars(with = "Option<String>", extend("format" = "date-time"))]
         flow_start: Timestamp,

@@ -53,6 +53,12 @@ impl<const MAX: usize> JsonSchema for Text<MAX> {
 #[serde(from = "Vec<Text>")]
 pub struct TextList(#[schemars(length(max = MAX_ITEMS))] Vec<Text>);
 
+impl TextList {
+    pub fn as_slice(&self) -> &[Text] {
+        &self.0
+    }
+}
+
 impl From<Vec<Text>> for TextList {
     fn from(mut items: Vec<Text>) -> Self {
         items.truncate(MAX_ITEMS);

@@ -102,6 +102,7 @@ impl Reporter {
                 .as_ref()
                 .and_then(|own| own.disk_history.as_ref())
                 .map(disk_history),
+            search: None,
             rejected_records: 0,
             analyzers: Vec::new(),
         }

@@ -35,8 +35,12 @@ const CREDENTIAL_ID: &str = "authentication.kubernetes.io/credential-id";
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DownloadTicketSpec {
-    /// Name of the CaptureJob.
+    /// Name of the CaptureJob. Empty in a ticket for a search.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub capture_job: String,
+    /// Whether the request is a search for observations.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub search: bool,
     /// The creator, as a SelfSubjectReview describes them.
     pub user: UserInfo,
     /// Counted from the creation.
@@ -52,10 +56,18 @@ impl DownloadTicket {
         let token = format!("{TOKEN_PREFIX}{}", hex(random));
         let spec = DownloadTicketSpec {
             capture_job: capture_job.into(),
+            search: false,
             user,
             expiration_seconds: MAX_EXPIRATION_SECONDS,
         };
         (Self::new(&hex(&Sha256::digest(&token)), spec), token)
+    }
+
+    /// A ticket of `user` for one search, and the bearer token that redeems it.
+    pub fn issue_for_search(random: &[u8; 32], user: UserInfo) -> (Self, String) {
+        let (mut ticket, token) = Self::issue(random, "", user);
+        ticket.spec.search = true;
+        (ticket, token)
     }
 
     /// A ticket of a user who does not exist, for a dry run that shows whether the admission policy is enforced.

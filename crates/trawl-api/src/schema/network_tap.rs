@@ -222,10 +222,15 @@ fn status(status: &mut SchemaNode<'_>) {
         "diskHistory.bytes",
         "diskHistory.limitBytes",
         "diskHistory.lostPackets",
+        "search.storedObservations",
+        "search.lostObservations",
+        "search.waitingObservations",
     ] {
         target.at(counter).counter();
     }
-    target.at("diskHistory.problem").length(0, 256);
+    for text in ["diskHistory.problem", "search.problem", "search.lastLossReason"] {
+        target.at(text).length(0, 256);
+    }
     let mut analyzers = target.at("analyzers");
     analyzers.items(0, 2).is_map("name");
     let mut analyzer = analyzers.at("[]");

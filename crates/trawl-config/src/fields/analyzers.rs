@@ -194,11 +194,17 @@ pub const SENSOR: Field = with_default(
             "256",
             "Disk space for alerts that the worker has not acknowledged.",
         ),
+        with_default(
+            "searchSpoolMiB",
+            Integer,
+            "256",
+            "Disk space for observations that the [search engine](search.md) has not stored yet.",
+        ),
         optional(
             "stateDirectory",
             String,
             r#""/var/lib/trawl/sensors""#,
-            "A directory of each sensor node, owned by user 65532, where that spool and the last good content outlive a pod.",
+            "A directory of each sensor node, owned by user 65532, where both spools and the last good content outlive a pod.",
         ),
     ]),
     "",

@@ -59,6 +59,7 @@ fn signature(record: &Fields, time: Timestamp) -> Result<Signature, Rejection> {
         path: http.and_then(|http| http_path(&http.if_valid::<Cow<str>>("url")?)),
         drill: record.if_valid("trawl_drill"),
         metadata: alert.if_valid("metadata"),
+        references: None,
         flow_start: record
             .if_valid::<Fields>("flow")
             .and_then(|flow| flow.if_valid("start"))

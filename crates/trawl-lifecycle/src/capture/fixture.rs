@@ -198,6 +198,7 @@ impl Fixture {
             history_reach_milliseconds: None,
             interfaces: Vec::new(),
             disk_history: None,
+            search: None,
             rejected_records: 0,
             analyzers: vec![],
         }];

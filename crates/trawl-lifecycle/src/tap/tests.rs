@@ -70,6 +70,7 @@ fn target(node: &str, age: i64, healthy: bool) -> TargetStatus {
         history_reach_milliseconds: None,
         interfaces: Vec::new(),
         disk_history: None,
+        search: None,
         rejected_records: 0,
         analyzers: vec![AnalyzerStatus {
             healthy,

@@ -14,7 +14,7 @@ use trawl_api::AnalyzerConfig;
 use trawl_api::names::WORKER_AUDIENCE;
 use trawl_config::analyzers::Upstream;
 use trawl_config::installation::Installation;
-use trawl_config::pods::{AnalyzerSpec, SensorSpec, tap_objects_name};
+use trawl_config::pods::{AnalyzerSpec, SEARCH_SPOOL_VARIABLE, SensorSpec, tap_objects_name};
 use trawl_config::volumes::{self, Volumes};
 
 use crate::pod;
@@ -255,6 +255,11 @@ fn sensor(config: &Installation, spec: &str, mounted: &PodVolumes) -> Container 
     let mut env = vec![
         pod::field_env("NODE_NAME", "spec.nodeName"),
         pod::field_env("POD_NAME", "metadata.name"),
+        EnvVar {
+            name: SEARCH_SPOOL_VARIABLE.into(),
+            value: Some(config.sensor.search_spool_mib.to_string()),
+            value_from: None,
+        },
     ];
     env.extend(proxy_env(config));
     Container {
@@ -406,7 +411,7 @@ fn worker_access() -> Volume {
 mod tests {
     use serde_json::json;
     use trawl_config::analyzers::AnalyzerSettings;
-    use trawl_config::pods::{Analyzer, SensorSource};
+    use trawl_config::pods::{Analyzer, SEARCH_SPOOL_VARIABLE, SensorSource};
     use trawl_fixtures::stored;
 
     use super::*;
