@@ -7,8 +7,10 @@
 pub mod capture;
 pub mod cases;
 pub mod encapsulations;
+pub mod observations;
 pub mod oci;
 pub mod process;
 pub mod stored;
 pub mod unique;
+pub mod victoria_logs;
 pub mod wait;

@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 
 /// Files take whole blocks of the disk.
 const BLOCK_BYTES: u64 = 4096;
-const SUFFIX: &str = ".jsonl";
 
 /// Why a batch is not in the spool.
 #[derive(Debug, thiserror::Error)]
@@ -25,6 +24,7 @@ pub enum PushError {
 #[derive(Debug)]
 pub struct Spool {
     directory: PathBuf,
+    suffix: &'static str,
     max_bytes: u64,
     used_bytes: u64,
     /// Length of each batch, by sequence number.
@@ -45,6 +45,14 @@ impl Spool {
     /// # Errors
     /// The directory cannot be created or read.
     pub fn open(directory: &Path, max_bytes: u64) -> io::Result<Self> {
+        Self::open_with_suffix(directory, ".jsonl", max_bytes)
+    }
+
+    /// The same for batches that are no JSON lines.
+    ///
+    /// # Errors
+    /// The directory cannot be created or read.
+    pub fn open_with_suffix(directory: &Path, suffix: &'static str, max_bytes: u64) -> io::Result<Self> {
         fs::create_dir_all(directory)?;
         let mut batches = BTreeMap::new();
         for entry in fs::read_dir(directory)? {
@@ -52,13 +60,14 @@ impl Spool {
             let name = entry.file_name();
             if let Some(sequence) = name
                 .to_str()
-                .and_then(|name| name.strip_suffix(SUFFIX)?.parse::<u64>().ok())
+                .and_then(|name| name.strip_suffix(suffix)?.parse::<u64>().ok())
             {
                 batches.insert(sequence, entry.metadata()?.len());
             }
         }
         Ok(Self {
             directory: directory.into(),
+            suffix,
             max_bytes,
             used_bytes: batches
                 .values()
@@ -72,6 +81,16 @@ impl Spool {
     /// What the batches take of the disk.
     pub fn used_bytes(&self) -> u64 {
         self.used_bytes
+    }
+
+    /// The numbers of the batches, the oldest first.
+    pub fn sequences(&self) -> Vec<u64> {
+        self.batches.keys().copied().collect()
+    }
+
+    /// The number that the next batch gets.
+    pub fn next_sequence(&self) -> u64 {
+        self.next
     }
 
     /// Appends a batch and flushes it to the disk.
@@ -106,7 +125,7 @@ impl Spool {
             if !front.sequences.is_empty() && front.bytes.len() + length as usize > max_bytes {
                 break;
             }
-            front.bytes.extend(unless_missing(fs::read(self.path(sequence)))?);
+            front.bytes.extend(self.read(sequence)?);
             front.sequences.push(sequence);
         }
         Ok((!front.sequences.is_empty()).then_some(front))
@@ -117,19 +136,36 @@ impl Spool {
     /// # Errors
     /// A file cannot be deleted.
     pub fn remove(&mut self, front: &Front) -> io::Result<()> {
-        for sequence in &front.sequences {
-            unless_missing(fs::remove_file(self.path(*sequence)))?;
-            self.used_bytes -= self
-                .batches
-                .remove(sequence)
-                .unwrap_or(0)
-                .next_multiple_of(BLOCK_BYTES);
-        }
+        front
+            .sequences
+            .iter()
+            .try_for_each(|sequence| self.delete(*sequence))
+    }
+
+    /// One batch. It is empty when its file is gone.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn read(&self, sequence: u64) -> io::Result<Vec<u8>> {
+        unless_missing(fs::read(self.path(sequence)))
+    }
+
+    /// Deletes one batch.
+    ///
+    /// # Errors
+    /// The file cannot be deleted.
+    pub fn delete(&mut self, sequence: u64) -> io::Result<()> {
+        unless_missing(fs::remove_file(self.path(sequence)))?;
+        self.used_bytes -= self
+            .batches
+            .remove(&sequence)
+            .unwrap_or(0)
+            .next_multiple_of(BLOCK_BYTES);
         Ok(())
     }
 
     fn path(&self, sequence: u64) -> PathBuf {
-        self.directory.join(format!("{sequence:020}{SUFFIX}"))
+        self.directory.join(format!("{sequence:020}{}", self.suffix))
     }
 }
 

@@ -1,0 +1,202 @@
+//! The HTTP client of VictoriaLogs.
+
+use std::error::Error as _;
+use std::path::PathBuf;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+use std::{fs, io};
+
+use reqwest::header::CONTENT_TYPE;
+use reqwest::{Certificate, Client, RequestBuilder, Response, StatusCode, Url};
+use trawl_search::row::Fields;
+
+use crate::args::{EngineArgs, Tenant};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Shorter than the time that a sensor waits for the worker, so that the sensor learns the cause.
+pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Bounds the memory of a query. Rows beyond it are cut off.
+const MAX_RESPONSE_BYTES: usize = 8 << 20;
+
+/// Why the engine gave no result. It repeats no query and no row.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EngineError {
+    #[error("the search engine is unreachable: {0}")]
+    Unreachable(String),
+    #[error("the search engine did not answer within {} s", .0.as_secs())]
+    TimedOut(Duration),
+    #[error("the search engine is out of disk space; enlarge its volume or shorten its retention")]
+    DiskFull,
+    #[error("the search engine refused the credentials in the Secret trawl-search ({0})")]
+    Credentials(StatusCode),
+    #[error("the search engine answered {0}; its log has the cause")]
+    Refused(StatusCode),
+    #[error("the server does not answer as VictoriaLogs does; check its URL")]
+    Malformed,
+    #[error("cannot use {file} of the Secret trawl-search: {cause}")]
+    Setup { file: &'static str, cause: String },
+}
+
+/// The rows of a query, and whether more were cut off.
+#[derive(Debug, Default)]
+pub(crate) struct Rows {
+    pub rows: Vec<Fields>,
+    pub is_cut: bool,
+}
+
+#[derive(Debug)]
+pub struct Engine {
+    client: Client,
+    pub(crate) select_url: Url,
+    pub(crate) insert_url: Url,
+    tenant: Tenant,
+    credentials: PathBuf,
+    pub(crate) last_receipt: AtomicU64,
+}
+
+impl Engine {
+    /// `None` without a URL. Makes no request.
+    ///
+    /// # Errors
+    /// The certificates cannot be used.
+    pub fn new(args: &EngineArgs) -> Result<Option<Self>, EngineError> {
+        let Some(select_url) = args.search_url.clone() else {
+            return Ok(None);
+        };
+        let insert_url = args.search_insert_url.as_ref().unwrap_or(&select_url).clone();
+        let credentials = args.search_credentials_dir.clone();
+        let unusable = |cause: String| EngineError::Setup {
+            file: "ca.crt",
+            cause,
+        };
+        let builder = Client::builder()
+            .no_proxy()
+            .redirect(reqwest::redirect::Policy::none())
+            .connect_timeout(CONNECT_TIMEOUT);
+        let builder = match read_secret(&credentials, "ca.crt")? {
+            Some(pem) => {
+                let bundle = Certificate::from_pem_bundle(pem.as_bytes()).ok();
+                let bundle = bundle.filter(|bundle| !bundle.is_empty());
+                builder.tls_certs_only(bundle.ok_or_else(|| unusable("it has no certificate in PEM".into()))?)
+            }
+            // An image may lack the public authorities, which plain HTTP does not need.
+            None if [&select_url, &insert_url]
+                .iter()
+                .all(|url| url.scheme() == "http") =>
+            {
+                builder.tls_certs_only([])
+            }
+            None => builder,
+        };
+        Ok(Some(Self {
+            client: builder.build().map_err(|error| unusable(root_cause(&error)))?,
+            select_url,
+            insert_url,
+            tenant: args.search_tenant,
+            credentials,
+            last_receipt: AtomicU64::new(0),
+        }))
+    }
+
+    /// Reads the credentials for each request, since they can be rotated.
+    pub(crate) fn post(&self, base: &Url, path: &str) -> Result<RequestBuilder, EngineError> {
+        let request = self.client.post(format!("{base}{path}"));
+        let request = request
+            .header("AccountID", self.tenant.account)
+            .header("ProjectID", self.tenant.project);
+        let read = |file| read_secret(&self.credentials, file);
+        Ok(match (read("token")?, read("password")?) {
+            (Some(token), _) => request.bearer_auth(token),
+            (None, Some(password)) => {
+                request.basic_auth(read("username")?.unwrap_or("trawl".into()), Some(password))
+            }
+            (None, None) => request,
+        })
+    }
+
+    pub(crate) async fn query(&self, logsql: &str, timeout: Duration) -> Result<Rows, EngineError> {
+        let form = form_urlencoded::Serializer::new(String::new())
+            .append_pair("query", logsql)
+            // Later than the client, whose timeout is then the one that users read.
+            .append_pair("timeout", &format!("{}s", timeout.as_secs() + 1))
+            // A cluster may be set to answer without a node that is down.
+            .append_pair("allow_partial_response", "false")
+            .finish();
+        let request = self.post(&self.select_url, "select/logsql/query")?;
+        let request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        let mut response = send(request.body(form), timeout).await?;
+        // The page of a proxy or of another server must not count as an empty result.
+        let media_type = response.headers().get(CONTENT_TYPE);
+        if !media_type.is_some_and(|media_type| media_type.as_bytes().starts_with(b"application/stream+json"))
+        {
+            return Err(EngineError::Malformed);
+        }
+        let mut body = Vec::new();
+        while let Some(chunk) = response
+            .chunk()
+            .await
+            .map_err(|error| classify(&error, timeout))?
+        {
+            body.extend_from_slice(&chunk);
+            if body.len() > MAX_RESPONSE_BYTES {
+                body.truncate(body.iter().rposition(|byte| *byte == b'\n').unwrap_or(0));
+                return parse_rows(&body, true);
+            }
+        }
+        parse_rows(&body, false)
+    }
+}
+
+fn parse_rows(body: &[u8], is_cut: bool) -> Result<Rows, EngineError> {
+    // The engine returns bytes as it got them. One row that is no UTF-8 must not fail every search that finds it.
+    let text = String::from_utf8_lossy(body);
+    let rows: Result<_, _> = text.lines().map(serde_json::from_str).collect();
+    Ok(Rows {
+        rows: rows.map_err(|_| EngineError::Malformed)?,
+        is_cut,
+    })
+}
+
+pub(crate) async fn send(request: RequestBuilder, timeout: Duration) -> Result<Response, EngineError> {
+    let response = request.timeout(timeout).send().await;
+    let mut response = response.map_err(|error| classify(&error, timeout))?;
+    match response.status() {
+        StatusCode::OK => Ok(response),
+        status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => Err(EngineError::Credentials(status)),
+        // A proxy answers 429 for its own limits, so only the text tells.
+        status @ StatusCode::TOO_MANY_REQUESTS => {
+            let text = response.chunk().await.ok().flatten().unwrap_or_default();
+            match String::from_utf8_lossy(&text).contains("read-only mode") {
+                true => Err(EngineError::DiskFull),
+                false => Err(EngineError::Refused(status)),
+            }
+        }
+        status => Err(EngineError::Refused(status)),
+    }
+}
+
+fn classify(error: &reqwest::Error, timeout: Duration) -> EngineError {
+    match error.is_timeout() && !error.is_connect() {
+        true => EngineError::TimedOut(timeout),
+        false => EngineError::Unreachable(root_cause(error)),
+    }
+}
+
+fn root_cause(error: &reqwest::Error) -> String {
+    let causes = std::iter::successors(error.source(), |cause| (*cause).source());
+    causes
+        .last()
+        .map_or_else(|| "the request failed".into(), ToString::to_string)
+}
+
+/// `None` for a file that is missing or empty.
+fn read_secret(directory: &std::path::Path, file: &'static str) -> Result<Option<String>, EngineError> {
+    match fs::read_to_string(directory.join(file)) {
+        Ok(text) => Ok(Some(text.trim().to_owned()).filter(|text| !text.is_empty())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(EngineError::Setup {
+            file,
+            cause: error.to_string(),
+        }),
+    }
+}

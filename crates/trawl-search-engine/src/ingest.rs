@@ -1,0 +1,143 @@
+//! Inserts rows, and finds out whether the engine has them on its disk.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use jiff::Timestamp;
+use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE};
+use trawl_events::observation::Tap;
+use trawl_search::delivery::{Check, Checked, Receipt};
+use trawl_search::row::FORMAT;
+
+use crate::engine::{DELIVERY_TIMEOUT, Engine, EngineError, send};
+use crate::logsql::{self, WORKER};
+use crate::outbox::{Destination, Undelivered};
+
+/// Few values each: the engine keeps the rows of one combination together, and skips the others in a search.
+const STREAM_FIELDS: &str = "format,sender,observation_type,tap.name";
+
+/// Who wrote some rows.
+#[derive(Clone, Debug)]
+pub enum Sender {
+    /// As the worker has authenticated it.
+    Sensor {
+        tap: Tap,
+        node: String,
+    },
+    Worker,
+}
+
+impl Sender {
+    fn name(&self) -> String {
+        match self {
+            Self::Sensor { tap, node } => format!("{}/{node}", tap.uid.as_str()),
+            Self::Worker => WORKER.into(),
+        }
+    }
+
+    /// The engine puts these in place of the fields of the rows, so a sensor cannot speak for another, or for the worker.
+    fn fields(&self, receipt: Receipt) -> Vec<String> {
+        let mut fields = vec![
+            format!("format={FORMAT}"),
+            format!("sender={}", self.name()),
+            format!("receipt={receipt}"),
+        ];
+        if let Self::Sensor { tap, node } = self {
+            fields.extend([
+                format!("tap.namespace={}", tap.namespace.as_str()),
+                format!("tap.name={}", tap.name.as_str()),
+                format!("tap.uid={}", tap.uid.as_str()),
+                format!("target.node={node}"),
+            ]);
+        }
+        fields
+    }
+}
+
+impl Engine {
+    /// Passes on rows in gzip without reading them. Only [`Self::check`] tells whether the engine has kept them.
+    ///
+    /// # Errors
+    /// The engine did not accept them.
+    pub async fn insert(
+        &self,
+        sender: &Sender,
+        gzip: impl Into<reqwest::Body>,
+    ) -> Result<Receipt, EngineError> {
+        let receipt = self.next_receipt();
+        let query = form_urlencoded::Serializer::new(String::new())
+            .append_pair("_stream_fields", STREAM_FIELDS)
+            .append_pair("extra_fields", &sender.fields(receipt).join(","))
+            .finish();
+        let request = self.post(&self.insert_url, &format!("insert/jsonline?{query}"))?;
+        let request = request
+            .header(CONTENT_TYPE, "application/stream+json")
+            .header(CONTENT_ENCODING, "gzip");
+        send(request.body(gzip), DELIVERY_TIMEOUT).await?;
+        Ok(receipt)
+    }
+
+    fn next_receipt(&self) -> Receipt {
+        let now = Timestamp::now().as_microsecond().unsigned_abs();
+        self.last_receipt.fetch_max(now, Ordering::Relaxed);
+        self.last_receipt.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Counts the rows of a sender's inserts, once none of them is only in memory.
+    ///
+    /// # Errors
+    /// A query failed.
+    pub async fn check(&self, sender: &Sender, check: &Check) -> Result<Checked, EngineError> {
+        let rows = logsql::inserted(&sender.name(), check);
+        // A part in memory has no path. In this order, an engine that is killed between the two queries has fewer rows.
+        let in_memory = format!(
+            r#"{rows} | fields receipt | block_stats | filter part_path:in("", "inmemory") | limit 1"#
+        );
+        if !self
+            .query(&in_memory, DELIVERY_TIMEOUT / 2)
+            .await?
+            .rows
+            .is_empty()
+        {
+            return Ok(Checked {
+                in_memory: true,
+                ..Checked::default()
+            });
+        }
+        let counts = format!("{rows} | stats by (receipt) count() total");
+        let counts = self.query(&counts, DELIVERY_TIMEOUT / 2).await?.rows;
+        let counts = counts
+            .iter()
+            .map(|row| Some((row.get("receipt")?.parse().ok()?, row.get("total")?.parse().ok()?)));
+        Ok(Checked {
+            in_memory: false,
+            rows: counts.collect::<Option<_>>().ok_or(EngineError::Malformed)?,
+        })
+    }
+
+    /// The engine itself as the destination of an outbox.
+    pub fn destination(self: Arc<Self>, sender: Sender) -> impl Destination {
+        Direct { engine: self, sender }
+    }
+}
+
+struct Direct {
+    engine: Arc<Engine>,
+    sender: Sender,
+}
+
+impl Destination for Direct {
+    async fn insert(&mut self, gzip: Vec<u8>) -> Result<Receipt, Undelivered> {
+        Ok(self.engine.insert(&self.sender, gzip).await?)
+    }
+
+    async fn check(&mut self, check: &Check) -> Result<Checked, Undelivered> {
+        Ok(self.engine.check(&self.sender, check).await?)
+    }
+}
+
+impl From<EngineError> for Undelivered {
+    fn from(error: EngineError) -> Self {
+        Self::Engine(error.to_string())
+    }
+}

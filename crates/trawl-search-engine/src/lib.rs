@@ -1,0 +1,17 @@
+//! VictoriaLogs as the search engine: `docs/adr/0030-victorialogs-behind-worker-and-gateway.md`.
+//!
+//! ```text
+//! sensor: Outbox ──► worker: Engine::insert, Engine::check ──► VictoriaLogs ◄── gateway: search ◄── trawlctl
+//! ```
+#![forbid(unsafe_code)]
+
+mod args;
+mod engine;
+mod ingest;
+mod logsql;
+pub mod outbox;
+pub mod search;
+
+pub use args::EngineArgs;
+pub use engine::{Engine, EngineError};
+pub use ingest::Sender;

@@ -1,0 +1,177 @@
+//! Writes filters in LogsQL, the query language of VictoriaLogs. Text enters a query through [`quote`] alone.
+
+use std::fmt::{Display, Write};
+
+use jiff::{SignedDuration, Timestamp};
+use trawl_events::details::ObservationType;
+use trawl_events::observation::{Endpoint, Flow};
+use trawl_events::text::Text;
+use trawl_events::values::Port;
+use trawl_search::Filter;
+use trawl_search::delivery::{Check, Span};
+use trawl_search::filter::{Name, Network};
+use trawl_search::join::shift;
+use trawl_search::row::FORMAT;
+
+/// The `sender` of the rows that the worker writes.
+pub const WORKER: &str = "worker";
+
+/// A string literal, which LogsQL reads as Go does.
+pub fn quote(text: impl Display) -> String {
+    let mut quoted = String::from('"');
+    for character in text.to_string().chars() {
+        match character {
+            '"' | '\\' => quoted.extend(['\\', character]),
+            ' '..='~' => quoted.push(character),
+            _ => write!(quoted, "\\U{:08x}", u32::from(character)).expect("a string takes every write"),
+        }
+    }
+    quoted + "\""
+}
+
+fn list(values: impl IntoIterator<Item = impl Display>) -> String {
+    Vec::from_iter(values.into_iter().map(quote)).join(",")
+}
+
+/// `field` has one of the values. Nothing without values.
+pub fn one_of(field: &str, values: &[impl Display]) -> String {
+    match values {
+        [] => String::new(),
+        [value] => format!(" {field}:={}", quote(value)),
+        _ => format!(" {field}:in({})", list(values)),
+    }
+}
+
+/// Nothing without alternatives.
+pub fn any(alternatives: impl IntoIterator<Item = String>) -> String {
+    let alternatives = alternatives.into_iter().filter(|filter| !filter.is_empty());
+    match Vec::from_iter(alternatives.map(|filter| format!("({filter})"))).join(" OR ") {
+        joined if joined.is_empty() => joined,
+        joined => format!(" ({joined})"),
+    }
+}
+
+/// Trawl's rows of these types.
+pub fn of_types(types: &[impl Display]) -> String {
+    format!(
+        "{{format={},observation_type in ({})}}",
+        quote(FORMAT),
+        list(types)
+    )
+}
+
+/// With all digits: the engine takes a time without them for the whole second. It has nanoseconds in 63 bits.
+fn time(time: Timestamp) -> String {
+    let bounded = time.clamp(Timestamp::UNIX_EPOCH, Timestamp::constant(9_000_000_000, 0));
+    format!("{bounded:.9}")
+}
+
+/// From `since`, and before `until`.
+pub fn period(since: Option<Timestamp>, until: Option<Timestamp>) -> String {
+    match (since, until) {
+        (None, None) => String::new(),
+        _ => format!(
+            " _time:[{}, {})",
+            time(since.unwrap_or(Timestamp::MIN)),
+            time(until.unwrap_or(Timestamp::MAX))
+        ),
+    }
+}
+
+/// With both of its ends.
+pub fn within(span: Span) -> String {
+    period(
+        Some(span.first),
+        Some(shift(span.last, SignedDuration::from_nanos(1))),
+    )
+}
+
+/// The taps and nodes of a filter.
+pub fn sensors(filter: &Filter) -> String {
+    let taps = match filter.taps.as_slice() {
+        [] => String::new(),
+        taps => format!(" {{\"tap.name\" in ({})}}", list(taps)),
+    };
+    taps + &one_of("target.node", &filter.nodes)
+}
+
+/// The observations that match.
+pub fn observations(filter: &Filter) -> String {
+    let types = match filter.types.as_slice() {
+        [] => ObservationType::ALL,
+        types => types,
+    };
+    let end = |side: &str, networks: &[Network]| any(networks.iter().map(|network| address(side, *network)));
+    let direction = |first, second| end(first, &filter.addresses) + &end(second, &filter.peers);
+    [
+        of_types(types),
+        period(filter.since, filter.until),
+        sensors(filter),
+        one_of("flow.community_id", &filter.community_ids),
+        one_of("rule_id", &filter.rules),
+        one_of("severity", &filter.severities),
+        any([
+            direction("source", "destination"),
+            direction("destination", "source"),
+        ]),
+        any(["flow.source.port", "flow.destination.port"].map(|field| one_of(field, &filter.ports))),
+        any(filter.names.iter().map(name_or_below)),
+    ]
+    .concat()
+}
+
+pub fn address(side: &str, network: Network) -> String {
+    let field = format!("flow.{side}.ip");
+    match network.host() {
+        Some(host) => one_of(&field, &[host]),
+        None if network.get().addr().is_ipv4() => format!(" {field}:ipv4_range({})", quote(network)),
+        // The engine takes an IPv4 address for one in ::ffff:0:0/96.
+        None => format!(" {field}:ipv6_range({}) {field}:~\":\"", quote(network)),
+    }
+}
+
+fn name_or_below(name: &Name) -> String {
+    let mut pattern = String::from(r"\.");
+    for character in name.as_str().chars() {
+        if r"\.+*?()|[]{}^$".contains(character) {
+            pattern.push('\\');
+        }
+        pattern.push(character);
+    }
+    format!("name:={} OR name:~{}", quote(name), quote(pattern + "$"))
+}
+
+/// The records with the endpoints of a flow, its community ID or its uid.
+pub fn same_flow(flow: &Flow) -> String {
+    let end = |side: &str, end: Endpoint| {
+        let ports = Vec::from_iter(end.port.map(Port::get));
+        address(side, end.ip.get().into()) + &one_of(&format!("flow.{side}.port"), &ports)
+    };
+    let direction = |source, destination| end("source", source) + &end("destination", destination);
+    any([
+        one_of(
+            "flow.community_id",
+            &Vec::from_iter(flow.community_id.iter().map(Text::as_str)),
+        ),
+        one_of(
+            "flow.zeek_uid",
+            &Vec::from_iter(flow.zeek_uid.iter().map(Text::as_str)),
+        ),
+        direction(flow.source, flow.destination),
+        direction(flow.destination, flow.source),
+    ])
+}
+
+/// The rows of some inserts.
+pub fn inserted(sender: &str, check: &Check) -> String {
+    let bounds = check.receipts.iter().min().zip(check.receipts.iter().max());
+    let (first, last) = bounds.unwrap_or((&0, &0));
+    // The range lets the engine skip blocks by their headers.
+    format!(
+        "{{format={},sender={}}}{} receipt:range[{first}, {last}]{}",
+        quote(FORMAT),
+        quote(sender),
+        within(check.span),
+        one_of("receipt", &check.receipts)
+    )
+}

@@ -1,0 +1,146 @@
+//! Sends batches, and deletes them once the engine has their rows on disk.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use jiff::Timestamp;
+use tokio::time::{sleep, timeout};
+use trawl_search::delivery::{Check, Span};
+
+use super::{Destination, Loss, Outbox, Timing, Undelivered, batch};
+
+/// When the next check and the next probe are due.
+struct Schedule {
+    check_at: Instant,
+    probe_at: Instant,
+}
+
+impl Outbox {
+    pub(super) async fn deliver(self: &Arc<Self>, destination: &mut impl Destination, timing: Timing) {
+        let mut schedule = Schedule {
+            check_at: Instant::now(),
+            probe_at: Instant::now(),
+        };
+        loop {
+            match self.step(destination, &mut schedule, timing).await {
+                None => drop(timeout(timing.seal, self.sealed.notified()).await),
+                Some(result) => {
+                    self.set_result(&result);
+                    schedule.probe_at = Instant::now();
+                    match result {
+                        Ok(()) => schedule.probe_at += timing.probe,
+                        Err(Undelivered::NoEngine) => sleep(timing.probe).await,
+                        Err(_) => sleep(timing.retry).await,
+                    }
+                }
+            }
+        }
+    }
+
+    /// Makes the request that is due, if one is.
+    async fn step(
+        self: &Arc<Self>,
+        destination: &mut impl Destination,
+        schedule: &mut Schedule,
+        timing: Timing,
+    ) -> Option<Result<(), Undelivered>> {
+        let now = Instant::now();
+        let (check, has_engine) = {
+            let mut progress = self.progress.lock();
+            let is_due = now >= schedule.check_at || progress.backlog.has_many_settled(now, timing.settle);
+            let check = is_due.then(|| progress.backlog.next_check(now, timing.settle));
+            (check.flatten(), progress.state.has_engine == Some(true))
+        };
+        if let Some(check) = check {
+            schedule.check_at = now + timing.check_interval;
+            return Some(self.confirm(destination, &check).await);
+        }
+        if has_engine && let Some(result) = self.send_next(destination).await {
+            return Some(result);
+        }
+        let probe = Check {
+            receipts: Vec::new(),
+            span: Span::at(Timestamp::now()),
+        };
+        match now >= schedule.probe_at {
+            true => Some(destination.check(&probe).await.map(drop)),
+            false => None,
+        }
+    }
+
+    pub(super) async fn send_all(
+        self: &Arc<Self>,
+        destination: &mut impl Destination,
+    ) -> Result<(), Undelivered> {
+        while let Some(result) = self.send_next(destination).await {
+            self.set_result(&result);
+            result?;
+        }
+        Ok(())
+    }
+
+    /// `None` when no batch waits.
+    async fn send_next(
+        self: &Arc<Self>,
+        destination: &mut impl Destination,
+    ) -> Option<Result<(), Undelivered>> {
+        loop {
+            let (sequence, summary) = self.progress.lock().backlog.next_unsent()?;
+            let file = self
+                .blocking(move |outbox| outbox.batches.lock().read(sequence))
+                .await;
+            let gzip = file
+                .ok()
+                .and_then(|file| Some(batch::decode(&file)?.gzip?.to_vec()));
+            let Some(gzip) = gzip else {
+                self.progress.lock().backlog.discard(sequence);
+                self.count_lost(Loss::SpoolDamaged, summary.observations, summary.span);
+                self.blocking(move |outbox| outbox.delete(sequence)).await;
+                continue;
+            };
+            let receipt = destination.insert(gzip).await;
+            return Some(receipt.map(|receipt| {
+                self.progress
+                    .lock()
+                    .backlog
+                    .mark_sent(sequence, receipt, Instant::now());
+            }));
+        }
+    }
+
+    async fn confirm(
+        self: &Arc<Self>,
+        destination: &mut impl Destination,
+        check: &Check,
+    ) -> Result<(), Undelivered> {
+        let checked = destination.check(check).await?;
+        let finished = self.progress.lock().backlog.finish_check(&checked);
+        for batch in &finished {
+            self.count_lost(Loss::Discarded, batch.lost, batch.summary.span);
+            self.progress.lock().state.stored += batch.summary.observations - batch.lost;
+        }
+        self.blocking(move |outbox| finished.iter().for_each(|batch| outbox.delete(batch.sequence)))
+            .await;
+        Ok(())
+    }
+
+    fn set_result(&self, result: &Result<(), Undelivered>) {
+        let state = &mut self.progress.lock().state;
+        match result {
+            Ok(()) | Err(Undelivered::Engine(_)) => state.has_engine = Some(true),
+            Err(Undelivered::NoEngine) => state.has_engine = Some(false),
+            Err(Undelivered::Worker(_)) => {}
+        }
+        let problem = result.as_ref().err().map(ToString::to_string);
+        if problem != state.problem && state.has_engine == Some(true) {
+            match &problem {
+                Some(error) => tracing::warn!(
+                    error,
+                    "cannot deliver observations to the search engine; retrying"
+                ),
+                None => tracing::info!("delivering observations to the search engine again"),
+            }
+        }
+        state.problem = problem;
+    }
+}

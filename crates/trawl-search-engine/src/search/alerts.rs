@@ -1,0 +1,152 @@
+//! Counts alerts by time, rule and host.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use jiff::Timestamp;
+use trawl_events::details::ObservationType;
+use trawl_search::Filter;
+use trawl_search::answer::{AlertSummary, Bucket, HostCount, RuleCount};
+use trawl_search::row::{self, Fields};
+
+use super::{Period, Search, text, value};
+use crate::engine::EngineError;
+use crate::logsql;
+
+const MAX_BUCKETS: u64 = 96;
+const STEP_SECONDS: [u32; 10] = [1, 10, 60, 300, 900, 1800, 3600, 3 * 3600, 6 * 3600, DAY_SECONDS];
+const DAY_SECONDS: u32 = 86_400;
+const RULES: usize = 100;
+const HOSTS: usize = 10;
+const NEWEST: usize = 25;
+
+impl Search<'_> {
+    /// Counts the alerts that match.
+    ///
+    /// # Errors
+    /// A query failed.
+    pub async fn alerts(self, filter: &Filter) -> Result<AlertSummary, EngineError> {
+        let period = self.period(filter);
+        // Without an end, it keeps the alerts of a sensor whose clock is ahead.
+        let filter = Filter {
+            since: Some(period.since),
+            types: vec![ObservationType::Signature],
+            ..filter.clone()
+        };
+        let (matching, step_seconds) = (logsql::observations(&filter), step_seconds(period));
+        let buckets =
+            format!("{matching} | stats by (_time:{step_seconds}s, severity) count_uniq_hash(id) total");
+        let rules = format!(
+            "{matching} | stats by (rule_id, severity) count_uniq_hash(id) total, row_max(_time) newest \
+             | sort by (severity, total desc, rule_id)"
+        );
+        let (buckets, rules, hosts, newest, coverage) = tokio::try_join!(
+            self.rows(&buckets),
+            self.top(&rules, RULES, read_rule),
+            self.top_hosts(&matching),
+            self.newest(&matching, NEWEST),
+            self.coverage(&filter),
+        )?;
+        let timeline = timeline(period, step_seconds, &self.read_all(&buckets, read_count));
+        Ok(AlertSummary {
+            since: period.since,
+            until: period.until,
+            total: timeline.iter().flat_map(|bucket| bucket.by_severity).sum(),
+            step_seconds,
+            timeline,
+            rules: rules.items,
+            rules_truncated: rules.truncated,
+            hosts,
+            newest: newest.items,
+            coverage: self.finish(coverage),
+        })
+    }
+
+    async fn top_hosts(&self, matching: &str) -> Result<Vec<HostCount>, EngineError> {
+        let by = |side: &str| {
+            format!("stats by (flow.{side}.ip) count_uniq_hash(id) own | rename flow.{side}.ip address")
+        };
+        let query = format!(
+            "{matching} | {} | union ({matching} !flow.source.ip:eq_field(flow.destination.ip) | {}) \
+             | stats by (address) sum(own) total | sort by (total desc, address)",
+            by("source"),
+            by("destination"),
+        );
+        let read = |row: &Fields| {
+            Some(HostCount {
+                address: value::<IpAddr>(row, "address")?,
+                count: value(row, "total")?,
+            })
+        };
+        Ok(self.top(&query, HOSTS, read).await?.items)
+    }
+}
+
+fn read_rule(row: &Fields) -> Option<RuleCount> {
+    Some(RuleCount {
+        count: value(row, "total")?,
+        newest: row::read_observation(&serde_json::from_str(text(row, "newest")).ok()?)?,
+    })
+}
+
+struct Count {
+    bucket: Timestamp,
+    severity: usize,
+    alerts: u64,
+}
+
+fn read_count(row: &Fields) -> Option<Count> {
+    Some(Count {
+        bucket: value(row, "_time")?,
+        severity: value(row, "severity")?,
+        alerts: value(row, "total")?,
+    })
+}
+
+fn step_seconds(period: Period) -> u32 {
+    let seconds = period.until.as_second().abs_diff(period.since.as_second());
+    let shortest = u32::try_from(seconds.div_ceil(MAX_BUCKETS)).unwrap_or(u32::MAX);
+    let round = STEP_SECONDS.into_iter().find(|step| *step >= shortest);
+    round.unwrap_or_else(|| shortest.div_ceil(DAY_SECONDS).saturating_mul(DAY_SECONDS))
+}
+
+/// Counts after the end of the period go to its last bucket.
+fn timeline(period: Period, step_seconds: u32, counts: &[Count]) -> Vec<Bucket> {
+    let step = i64::from(step_seconds);
+    let [first, last] = [period.since, period.until].map(|time| time.as_second().div_euclid(step));
+    let mut buckets: BTreeMap<i64, [u64; 5]> = (first..=last).map(|index| (index, [0; 5])).collect();
+    for count in counts {
+        let index = count.bucket.as_second().div_euclid(step).clamp(first, last);
+        buckets.entry(index).or_default()[count.severity.clamp(1, 5) - 1] += count.alerts;
+    }
+    let bucket = |(index, by_severity): (i64, [u64; 5])| Bucket {
+        start: Timestamp::from_second(index * step).unwrap_or(period.since),
+        by_severity,
+    };
+    buckets.into_iter().map(bucket).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_period_has_few_buckets_of_a_round_length() {
+        let until = Timestamp::constant(1_800_000_007, 0);
+        for (seconds, step) in [
+            (0, 1),
+            (3600, 60),
+            (86_400, 900),
+            (7 * 86_400, 3 * 3600),
+            (365 * 86_400, 4 * 86_400),
+        ] {
+            let since = Timestamp::from_second(until.as_second() - seconds).unwrap();
+            assert_eq!(step_seconds(Period { since, until }), step);
+        }
+        let all = Period {
+            since: Timestamp::MIN,
+            until: Timestamp::MAX,
+        };
+        assert!(timeline(all, step_seconds(all), &[]).len() < 200);
+    }
+}

@@ -1,0 +1,94 @@
+//! Follows observations in the order in which they reach the engine.
+//!
+//! Their own times are no cursor: a connection has the time of its start, and a spool delivers late. Their receipts are,
+//! but the engine shows an insert only after some time, and in parts. So each poll counts the rows of recent inserts, and
+//! fetches those inserts whose count has changed.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use trawl_search::Filter;
+use trawl_search::answer::Update;
+use trawl_search::delivery::{MAX_RECEIPTS, Receipt};
+use trawl_search::join::shift;
+use trawl_search::row;
+
+use super::{DAY, TIMEOUT, value};
+use crate::engine::{Engine, EngineError};
+use crate::logsql;
+
+/// Longer than an insert takes to show, and than the clocks of two workers differ.
+const OVERLAP: Duration = Duration::from_secs(30);
+/// Most rows of an update.
+const MAX_ROWS: u64 = 2000;
+
+/// The position of one client.
+#[derive(Debug)]
+pub struct Follower {
+    matching: String,
+    cursor: Receipt,
+    /// Matching rows of each recent insert, when it was fetched.
+    counts: BTreeMap<Receipt, u64>,
+    /// Ids that were sent, with their newest receipt.
+    sent: HashMap<String, Receipt>,
+}
+
+impl Follower {
+    /// Begins a little before `cursor`, or before `now`. Without `since`, it leaves out what happened more than a day ago.
+    pub fn new(filter: &Filter, cursor: Option<Receipt>, now: Timestamp) -> Self {
+        let filter = Filter {
+            since: filter.since.or(Some(shift(now, -DAY))),
+            ..filter.clone()
+        };
+        Self {
+            matching: logsql::observations(&filter),
+            cursor: cursor.unwrap_or(now.as_microsecond().unsigned_abs()),
+            counts: BTreeMap::new(),
+            sent: HashMap::new(),
+        }
+    }
+
+    /// What has arrived since the last call.
+    ///
+    /// # Errors
+    /// A query failed. The position is unchanged.
+    pub async fn poll(&mut self, engine: &Engine) -> Result<Update, EngineError> {
+        let oldest = self.cursor.saturating_sub(OVERLAP.as_micros() as u64);
+        self.counts.retain(|receipt, _| *receipt >= oldest);
+        self.sent.retain(|_, receipt| *receipt >= oldest);
+        let recent = format!("{} receipt:>={oldest}", self.matching);
+        let counts = engine
+            .query(&format!("{recent} | stats by (receipt) count() total"), TIMEOUT)
+            .await?;
+        let counts = counts
+            .rows
+            .iter()
+            .filter_map(|row| Some((value(row, "receipt")?, value(row, "total")?)));
+        let changed: BTreeMap<Receipt, u64> = counts
+            .filter(|(receipt, rows)| self.counts.get(receipt) != Some(rows))
+            .collect();
+        let changed: BTreeMap<Receipt, u64> = changed.into_iter().take(MAX_RECEIPTS).collect();
+        let mut update = Update::default();
+        if !changed.is_empty() {
+            let receipts = logsql::one_of("receipt", &Vec::from_iter(changed.keys()));
+            let query = format!("{recent}{receipts} | sort by (_time) limit {MAX_ROWS}");
+            let rows = engine.query(&query, TIMEOUT).await?.rows;
+            update.skipped = changed.values().sum::<u64>().saturating_sub(rows.len() as u64);
+            for row in &rows {
+                let (Some(observation), Some(receipt)) = (row::read_observation(row), value(row, "receipt"))
+                else {
+                    update.skipped += 1;
+                    continue;
+                };
+                if self.sent.insert(observation.id.clone(), receipt).is_none() {
+                    update.observations.push(observation);
+                }
+            }
+        }
+        self.cursor = changed.keys().copied().fold(self.cursor, Receipt::max);
+        self.counts.extend(changed);
+        update.cursor = self.cursor;
+        Ok(update)
+    }
+}

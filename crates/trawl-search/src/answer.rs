@@ -1,0 +1,191 @@
+//! The answers of the gateway's search API, as JSON. All text in them comes from the network or from rules.
+
+use std::net::IpAddr;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use trawl_events::Observation;
+use trawl_events::details::ObservationType;
+use trawl_events::text::Text;
+
+/// What the engine lacks of the searched period. Without it, an empty answer would read as "nothing happened".
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Coverage {
+    /// The time of the oldest stored observation. Absent: the engine has none.
+    pub stored_since: Option<Timestamp>,
+    /// Losses that overlap the period, on the searched taps and nodes.
+    pub gaps: Vec<Gap>,
+    /// Matching rows that are no valid observations, and are left out.
+    pub unreadable: u64,
+}
+
+/// Observations that never reached the engine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gap {
+    /// Empty for the worker, whose records are Hubble's drops and the decisions of policies.
+    pub tap: Text,
+    pub node: Text,
+    /// The earliest and the latest `event_time` among them.
+    pub from: Timestamp,
+    pub to: Timestamp,
+    pub count: u64,
+    pub cause: Text,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Records {
+    /// The newest first, and each `id` once.
+    pub observations: Vec<Observation>,
+    /// Whether older observations were cut off.
+    pub truncated: bool,
+    pub coverage: Coverage,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct AlertSummary {
+    pub since: Timestamp,
+    pub until: Timestamp,
+    pub total: u64,
+    /// The length of each bucket.
+    pub step_seconds: u32,
+    /// Every bucket of the period, the oldest first. The first one may begin before `since`.
+    pub timeline: Vec<Bucket>,
+    /// The most severe first, and within a severity the most frequent.
+    pub rules: Vec<RuleCount>,
+    pub rules_truncated: bool,
+    /// The addresses with the most alerts.
+    pub hosts: Vec<HostCount>,
+    /// The newest alerts.
+    pub newest: Vec<Observation>,
+    pub coverage: Coverage,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Bucket {
+    pub start: Timestamp,
+    /// Alerts of the severities 1, 2, 3, 4, and 5 or more.
+    pub by_severity: [u64; 5],
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct RuleCount {
+    pub count: u64,
+    /// The newest alert of the rule, which has its id, severity and message.
+    pub newest: Observation,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostCount {
+    pub address: IpAddr,
+    /// Alerts with this address at either end.
+    pub count: u64,
+}
+
+/// One observation, and what belongs to it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Context {
+    pub observation: Observation,
+    /// The oldest first.
+    pub related: Vec<Related>,
+    /// Whether the flow has more records than `related`, which has those nearest in time.
+    pub truncated: bool,
+    /// What the policies decided on an alert or a drop. Absent: no decision is stored, which does not mean that none was made.
+    pub decision: Option<Decision>,
+    pub coverage: Coverage,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Related {
+    pub join: Join,
+    pub observation: Observation,
+}
+
+/// Why a record counts as related.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Join {
+    /// The same community ID, or Zeek's uid of the connection that has it.
+    Exact,
+    /// Only addresses and time agree: the same endpoints, or a DNS answer that gave one end the address of the other.
+    Approximate,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Decision {
+    pub decided_at: Timestamp,
+    /// One for each policy whose trigger lists the values of the event.
+    pub outcomes: Vec<PolicyOutcome>,
+    /// The number of other policies that looked at the event.
+    pub not_matched: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PolicyOutcome {
+    pub policy: Text,
+    /// Created, Duplicate, RateLimited, Disarmed, NotMatched or Failed.
+    pub outcome: Text<32>,
+    pub message: Text<512>,
+    /// The CaptureJob that was created, or that had the flow already.
+    pub capture: Option<Text>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct HostSummary {
+    pub address: IpAddr,
+    pub since: Timestamp,
+    pub until: Timestamp,
+    /// The services that it connected to, those with the most connections first.
+    pub outbound: Ranking<Peer>,
+    /// The clients that connected to it.
+    pub inbound: Ranking<Peer>,
+    /// The names that it asked for, the most frequent first.
+    pub names: Ranking<NameCount>,
+    /// Its alerts, the newest first.
+    pub alerts: Ranking<Observation>,
+    /// Its connections, the newest first.
+    pub connections: Ranking<Observation>,
+    pub coverage: Coverage,
+}
+
+/// The top of a list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ranking<T> {
+    pub items: Vec<T>,
+    /// Whether there are more.
+    pub truncated: bool,
+}
+
+/// The connections with one other address, to one port.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Peer {
+    pub address: IpAddr,
+    pub protocol: Text<32>,
+    /// The port of the server.
+    pub port: Option<u16>,
+    pub connections: u64,
+    /// Payload in both directions. Absent: Zeek stated none.
+    pub bytes: Option<u64>,
+    /// The start of the newest connection.
+    pub last: Timestamp,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NameCount {
+    pub name: Text,
+    /// dns, tls, http, or log for QUIC.
+    pub observation_type: ObservationType,
+    pub count: u64,
+    pub last: Timestamp,
+}
+
+/// One line of the answer to a follow request. One is sent at least every few seconds, and the answer ends after some
+/// minutes. An observation can be in more than one update.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Update {
+    /// The oldest first.
+    pub observations: Vec<Observation>,
+    /// Matching rows that are left out, because too many arrived at once or because they are invalid.
+    pub skipped: u64,
+    /// Where the next request continues.
+    pub cursor: u64,
+}

@@ -1,0 +1,236 @@
+//! What a search selects. Every value is parsed into a type, so none can become syntax of the engine.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::str::FromStr;
+
+use ipnet::{IpNet, Ipv4Net};
+use jiff::Timestamp;
+use trawl_events::details::ObservationType;
+use trawl_events::text::Text;
+
+/// Most values of one field of a [`Filter`].
+pub const MAX_VALUES: usize = 16;
+
+/// An observation must match one value of each field that has values.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Filter {
+    /// The earliest `event_time`. For a connection that is its start.
+    pub since: Option<Timestamp>,
+    /// The first `event_time` that is too late.
+    pub until: Option<Timestamp>,
+    /// Names of NetworkTaps.
+    pub taps: Vec<Word>,
+    pub nodes: Vec<Word>,
+    pub types: Vec<ObservationType>,
+    pub severities: Vec<u8>,
+    pub rules: Vec<u32>,
+    /// Either end of the flow.
+    pub addresses: Vec<Network>,
+    /// The end that `addresses` does not match; either end without `addresses`.
+    pub peers: Vec<Network>,
+    /// Either end of the flow.
+    pub ports: Vec<u16>,
+    /// The DNS query, TLS server name or HTTP host: this name, or one below it.
+    pub names: Vec<Name>,
+    pub community_ids: Vec<Word>,
+}
+
+/// Why a text is no value of a filter. It does not repeat the text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ValueError {
+    #[error("not an IP address, or a network such as 192.0.2.0/24")]
+    Network,
+    #[error("must have 1 to 256 bytes")]
+    Length,
+    #[error("not the id of an observation, which has 32 hex digits")]
+    Id,
+    #[error(
+        "not one of signature, connection, dns, http, tls, certificate, file, notice, weird, cluster_flow and log"
+    )]
+    Type,
+}
+
+/// Parses the name of a type. `alert` stands for `signature`.
+///
+/// # Errors
+/// [`ValueError::Type`].
+pub fn parse_type(text: &str) -> Result<ObservationType, ValueError> {
+    let name = if text == "alert" { "signature" } else { text };
+    let mut types = ObservationType::ALL.iter().copied();
+    types.find(|type_| type_.as_str() == name).ok_or(ValueError::Type)
+}
+
+/// An address or a network, in the canonical form that observations have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Network(IpNet);
+
+impl Network {
+    pub fn get(self) -> IpNet {
+        self.0
+    }
+
+    /// The address, if the network has only one.
+    pub fn host(self) -> Option<IpAddr> {
+        (self.0.prefix_len() == self.0.max_prefix_len()).then(|| self.0.addr())
+    }
+}
+
+impl From<IpAddr> for Network {
+    fn from(address: IpAddr) -> Self {
+        Self(address.to_canonical().into())
+    }
+}
+
+impl FromStr for Network {
+    type Err = ValueError;
+
+    fn from_str(text: &str) -> Result<Self, ValueError> {
+        let (address, prefix) = text.split_once('/').map_or((text, None), |(a, p)| (a, Some(p)));
+        let address: IpAddr = address.parse().map_err(|_| ValueError::Network)?;
+        let Some(prefix) = prefix else {
+            return Ok(address.into());
+        };
+        let prefix: u8 = prefix.parse().map_err(|_| ValueError::Network)?;
+        let network = match address.to_canonical() {
+            IpAddr::V4(mapped) if address.is_ipv6() && prefix >= 96 => {
+                Ipv4Net::new(mapped, prefix - 96).map(IpNet::V4)
+            }
+            _ => IpNet::new(address, prefix),
+        };
+        Ok(Self(network.map_err(|_| ValueError::Network)?.trunc()))
+    }
+}
+
+impl fmt::Display for Network {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.host() {
+            Some(address) => address.fmt(f),
+            None => self.0.fmt(f),
+        }
+    }
+}
+
+/// Any text that is compared as a whole. Control characters become spaces, as they do in observations.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Word(Text);
+
+impl Word {
+    pub fn as_str(&self) -> &str {
+        self.0.as_str()
+    }
+}
+
+impl FromStr for Word {
+    type Err = ValueError;
+
+    fn from_str(text: &str) -> Result<Self, ValueError> {
+        match text.len() {
+            1..=256 => Ok(Self(text.into())),
+            _ => Err(ValueError::Length),
+        }
+    }
+}
+
+impl fmt::Display for Word {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// The name of a host, in the form of [`Name::canonical`]. It may have any characters, since names on the wire do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Name(Word);
+
+impl Name {
+    /// In lower case, and without dots at its end.
+    pub fn canonical(name: &str) -> String {
+        name.trim_end_matches('.').to_ascii_lowercase()
+    }
+
+    pub fn as_str(&self) -> &str {
+        self.0.as_str()
+    }
+}
+
+impl FromStr for Name {
+    type Err = ValueError;
+
+    fn from_str(text: &str) -> Result<Self, ValueError> {
+        Self::canonical(text).parse().map(Self)
+    }
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The `id` of an observation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Id(pub u128);
+
+impl FromStr for Id {
+    type Err = ValueError;
+
+    fn from_str(text: &str) -> Result<Self, ValueError> {
+        let is_whole = text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let number = u128::from_str_radix(text, 16).ok().filter(|_| is_whole);
+        number.map(Self).ok_or(ValueError::Id)
+    }
+}
+
+impl fmt::Display for Id {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:032x}", self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn networks_take_the_form_of_stored_addresses() {
+        for (text, canonical) in [
+            ("192.0.2.7", "192.0.2.7"),
+            ("192.0.2.7/32", "192.0.2.7"),
+            ("192.0.2.7/24", "192.0.2.0/24"),
+            ("::ffff:192.0.2.7", "192.0.2.7"),
+            ("::ffff:192.0.2.7/120", "192.0.2.0/24"),
+            ("2001:DB8:0::1/32", "2001:db8::/32"),
+        ] {
+            assert_eq!(text.parse::<Network>().unwrap().to_string(), canonical);
+        }
+        for text in [
+            "",
+            "10.0.0",
+            "010.0.0.1/8",
+            "10.0.0.0/33",
+            "fe80::1%eth0",
+            "10.0.0.1 OR *",
+        ] {
+            assert_eq!(text.parse::<Network>(), Err(ValueError::Network), "{text}");
+        }
+    }
+
+    #[test]
+    fn message_about_types_names_them_all() {
+        for type_ in ObservationType::ALL {
+            assert_eq!(parse_type(type_.as_str()), Ok(*type_));
+            assert!(ValueError::Type.to_string().contains(type_.as_str()));
+        }
+    }
+
+    #[test]
+    fn id_needs_all_its_digits() {
+        assert_eq!(
+            "0A".repeat(16).parse::<Id>().unwrap().to_string(),
+            "0a".repeat(16)
+        );
+        for text in ["0a".to_owned(), format!("+{}", "a".repeat(31)), "g".repeat(32)] {
+            assert_eq!(text.parse::<Id>(), Err(ValueError::Id));
+        }
+    }
+}

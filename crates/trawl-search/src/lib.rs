@@ -1,0 +1,25 @@
+//! Searches for observations, without the engine that runs them.
+//!
+//! | module | has |
+//! |---|---|
+//! | [`filter`], [`request`] | what a user asks the gateway, as typed values and as a URL |
+//! | [`answer`] | what the gateway answers |
+//! | [`join`] | which records belong to an alert or a connection |
+//! | [`row`] | how observations, decisions and gaps are stored in the engine |
+//! | [`delivery`], [`backlog`] | how sensors hand rows to the worker, and learn that they are on the engine's disk |
+#![forbid(unsafe_code)]
+
+pub mod answer;
+pub mod backlog;
+pub mod delivery;
+pub mod filter;
+pub mod join;
+pub mod request;
+pub mod row;
+
+pub use filter::Filter;
+pub use request::Request;
+
+/// The RBAC resource, in the API group of Trawl, that a search needs [`VERB`] on. No object stands behind it.
+pub const RESOURCE: &str = "observations";
+pub const VERB: &str = "list";

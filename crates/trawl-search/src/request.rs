@@ -1,0 +1,329 @@
+//! The requests of the gateway's search API: `GET /api/v1/namespaces/{namespace}/search/{kind}?{parameters}`.
+
+use std::fmt::Display;
+use std::net::IpAddr;
+use std::num::NonZeroU8;
+use std::str::FromStr;
+
+use jiff::Timestamp;
+
+use crate::filter::{Filter, Id, MAX_VALUES, ValueError, Word, parse_type};
+
+/// The segment of the path between the namespace and the [`Kind`].
+pub const PATH_SEGMENT: &str = "search";
+/// Records in an answer when the request names no limit.
+pub const DEFAULT_LIMIT: usize = 100;
+/// Most records in an answer.
+pub const MAX_LIMIT: usize = 5000;
+/// Most bytes of the parameters. With it, every request fits into one query of the engine.
+pub const MAX_QUERY_BYTES: usize = 1024;
+
+/// The last segment of the path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Kind {
+    Records,
+    Alerts,
+    Context,
+    Host,
+    Follow,
+}
+
+trawl_artifact::wire_names! {
+    Kind: Records = "records", Alerts = "alerts", Context = "context", Host = "host", Follow = "follow"
+}
+
+/// One search, with the type of its answer in [`crate::answer`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Request {
+    /// The newest observations that match: [`Records`](crate::answer::Records).
+    Records { filter: Filter, limit: usize },
+    /// Counts of the alerts that match: [`AlertSummary`](crate::answer::AlertSummary). Without `since`, of one day.
+    Alerts { filter: Filter },
+    /// One observation and what belongs to it: [`Context`](crate::answer::Context).
+    Context { id: Id },
+    /// What a host did: [`HostSummary`](crate::answer::HostSummary). Without `since`, in one day.
+    Host {
+        address: IpAddr,
+        since: Option<Timestamp>,
+        until: Option<Timestamp>,
+    },
+    /// Observations as they reach the engine: one [`Update`](crate::answer::Update) a line. `cursor` is that of the last
+    /// update of an earlier request.
+    Follow { filter: Filter, cursor: Option<u64> },
+}
+
+/// What is wrong with a request. It repeats no value.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{parameter}: {problem}")]
+pub struct InvalidRequest {
+    pub parameter: String,
+    pub problem: String,
+}
+
+fn invalid(parameter: &str, problem: impl Display) -> InvalidRequest {
+    InvalidRequest {
+        parameter: trawl_artifact::text::clean(parameter, 32),
+        problem: problem.to_string(),
+    }
+}
+
+impl Request {
+    pub fn kind(&self) -> Kind {
+        match self {
+            Self::Records { .. } => Kind::Records,
+            Self::Alerts { .. } => Kind::Alerts,
+            Self::Context { .. } => Kind::Context,
+            Self::Host { .. } => Kind::Host,
+            Self::Follow { .. } => Kind::Follow,
+        }
+    }
+
+    /// Parses the query of a URL. An unknown parameter is refused, since ignoring it would widen the search.
+    ///
+    /// # Errors
+    /// Names the first parameter that is wrong.
+    pub fn parse(kind: Kind, query: &str) -> Result<Self, InvalidRequest> {
+        let mut parameters = Parameters(form_urlencoded::parse(query.as_bytes()).into_owned().collect());
+        let request = match kind {
+            Kind::Records => Self::Records {
+                filter: parameters.filter()?,
+                limit: parameters.one("limit", limit)?.unwrap_or(DEFAULT_LIMIT),
+            },
+            Kind::Alerts => Self::Alerts {
+                filter: parameters.filter()?,
+            },
+            Kind::Context => Self::Context {
+                id: parameters.required("id", str::parse)?,
+            },
+            Kind::Host => {
+                let Filter { since, until, .. } = parameters.period()?;
+                let address = parameters.required("address", IpAddr::from_str)?.to_canonical();
+                Self::Host {
+                    address,
+                    since,
+                    until,
+                }
+            }
+            Kind::Follow => Self::Follow {
+                filter: parameters.filter()?,
+                cursor: parameters.one("cursor", str::parse)?,
+            },
+        };
+        if let Some((name, _)) = parameters.0.first() {
+            return Err(invalid(name, format_args!("not a parameter of {kind}")));
+        }
+        match request.query().len() <= MAX_QUERY_BYTES {
+            true => Ok(request),
+            false => Err(invalid(
+                "query",
+                format_args!("longer than {MAX_QUERY_BYTES} bytes; search for fewer values"),
+            )),
+        }
+    }
+
+    /// The query of the URL.
+    pub fn query(&self) -> String {
+        let mut query = Query(form_urlencoded::Serializer::new(String::new()));
+        match self {
+            Self::Records { filter, limit } => query.filter(filter).add("limit", [limit]),
+            Self::Alerts { filter } => query.filter(filter),
+            Self::Context { id } => query.add("id", [id]),
+            Self::Host {
+                address,
+                since,
+                until,
+            } => query
+                .add("address", [address])
+                .add("since", since)
+                .add("until", until),
+            Self::Follow { filter, cursor } => query.filter(filter).add("cursor", cursor),
+        }
+        .0
+        .finish()
+    }
+}
+
+struct Query(form_urlencoded::Serializer<'static, String>);
+
+impl Query {
+    fn add(&mut self, name: &str, values: impl IntoIterator<Item = impl Display>) -> &mut Self {
+        for value in values {
+            self.0.append_pair(name, &value.to_string());
+        }
+        self
+    }
+
+    fn filter(&mut self, filter: &Filter) -> &mut Self {
+        self.add("since", filter.since)
+            .add("until", filter.until)
+            .add("tap", &filter.taps)
+            .add("node", &filter.nodes)
+            .add("type", &filter.types)
+            .add("severity", &filter.severities)
+            .add("rule", &filter.rules)
+            .add("address", &filter.addresses)
+            .add("peer", &filter.peers)
+            .add("port", &filter.ports)
+            .add("name", &filter.names)
+            .add("community_id", &filter.community_ids)
+    }
+}
+
+/// The parameters that are not taken yet.
+struct Parameters(Vec<(String, String)>);
+
+impl Parameters {
+    fn all<T, E: Display>(
+        &mut self,
+        name: &str,
+        parse: impl Fn(&str) -> Result<T, E>,
+    ) -> Result<Vec<T>, InvalidRequest> {
+        let values: Vec<_> = self.0.extract_if(.., |(key, _)| key == name).collect();
+        if values.len() > MAX_VALUES {
+            return Err(invalid(name, format_args!("more than {MAX_VALUES} values")));
+        }
+        let parsed = values.iter().map(|(_, value)| parse(value));
+        parsed
+            .collect::<Result<_, _>>()
+            .map_err(|error| invalid(name, error))
+    }
+
+    fn one<T, E: Display>(
+        &mut self,
+        name: &str,
+        parse: impl Fn(&str) -> Result<T, E>,
+    ) -> Result<Option<T>, InvalidRequest> {
+        let mut values = self.all(name, parse)?;
+        match values.len() {
+            0 | 1 => Ok(values.pop()),
+            _ => Err(invalid(name, "given more than once")),
+        }
+    }
+
+    fn required<T, E: Display>(
+        &mut self,
+        name: &str,
+        parse: impl Fn(&str) -> Result<T, E>,
+    ) -> Result<T, InvalidRequest> {
+        self.one(name, parse)?.ok_or_else(|| invalid(name, "required"))
+    }
+
+    fn period(&mut self) -> Result<Filter, InvalidRequest> {
+        let (since, until) = (self.one("since", time)?, self.one("until", time)?);
+        if since.zip(until).is_some_and(|(since, until)| since >= until) {
+            return Err(invalid("until", "must be later than since"));
+        }
+        Ok(Filter {
+            since,
+            until,
+            ..Filter::default()
+        })
+    }
+
+    fn filter(&mut self) -> Result<Filter, InvalidRequest> {
+        let severity = |text: &str| {
+            text.parse()
+                .map(NonZeroU8::get)
+                .or(Err("not a number from 1 to 255"))
+        };
+        Ok(Filter {
+            taps: self.all("tap", str::parse)?,
+            nodes: self.all("node", str::parse)?,
+            types: self.all("type", parse_type)?,
+            severities: self.all("severity", severity)?,
+            rules: self.all("rule", |text| text.parse().or(Err("not the number of a rule")))?,
+            addresses: self.all("address", str::parse)?,
+            peers: self.all("peer", str::parse)?,
+            ports: self.all("port", |text| text.parse().or(Err("not a number up to 65535")))?,
+            names: self.all("name", str::parse)?,
+            community_ids: self.all("community_id", community_id)?,
+            ..self.period()?
+        })
+    }
+}
+
+/// A `+` that was pasted into a URL arrives as a space, and would silently match nothing.
+fn community_id(text: &str) -> Result<Word, ValueError> {
+    text.replace(' ', "+").parse()
+}
+
+fn limit(text: &str) -> Result<usize, String> {
+    let limit = text.parse().ok().filter(|limit| (1..=MAX_LIMIT).contains(limit));
+    limit.ok_or_else(|| format!("not a number from 1 to {MAX_LIMIT}"))
+}
+
+fn time(text: &str) -> Result<Timestamp, &'static str> {
+    text.parse().or(Err("not a time such as 2026-08-29T12:00:00Z"))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn every_parameter_survives_the_url() {
+        let filter = "since=2026-08-29T10%3A00%3A00Z&until=2026-08-29T11%3A00%3A00.5Z&tap=a&tap=b&node=n&type=dns\
+            &severity=1&rule=7&address=10.0.0.0%2F8&peer=2001%3Adb8%3A%3A1&port=53&name=example.com&community_id=1%3Aa%2Bb%3D";
+        for (kind, query) in [
+            (Kind::Records, format!("{filter}&limit=5")),
+            (Kind::Alerts, filter.into()),
+            (Kind::Follow, format!("{filter}&cursor=9")),
+            (Kind::Context, format!("id={}", "0a".repeat(16))),
+            (
+                Kind::Host,
+                "address=192.0.2.7&since=2026-08-29T10%3A00%3A00Z".into(),
+            ),
+        ] {
+            let request = Request::parse(kind, &query).unwrap();
+            assert_eq!((request.kind(), request.query()), (kind, query));
+        }
+    }
+
+    #[test]
+    fn refusal_names_the_parameter() {
+        let (many, long) = (
+            "port=1&".repeat(17),
+            format!("name={}&", "a".repeat(250)).repeat(5),
+        );
+        for (query, parameter) in [
+            ("query=*", "query"),
+            ("adress=10.0.0.1", "adress"),
+            ("limit=0", "limit"),
+            ("limit=5001", "limit"),
+            ("limit=1&limit=2", "limit"),
+            ("severity=0", "severity"),
+            ("port=65536", "port"),
+            ("name=", "name"),
+            ("since=yesterday", "since"),
+            ("since=2026-01-02T00:00:00Z&until=2026-01-01T00:00:00Z", "until"),
+            (&many, "port"),
+            (&long, "query"),
+        ] {
+            assert_eq!(
+                Request::parse(Kind::Records, query).unwrap_err().parameter,
+                parameter
+            );
+        }
+        assert_eq!(
+            Request::parse(Kind::Context, "").unwrap_err().to_string(),
+            "id: required"
+        );
+    }
+
+    #[test]
+    fn unencoded_plus_of_a_community_id_is_kept() {
+        let request = Request::parse(Kind::Alerts, "community_id=1:a+b=").unwrap();
+        assert_eq!(request.query(), "community_id=1%3Aa%2Bb%3D");
+    }
+
+    proptest! {
+        #[test]
+        fn any_name_stays_one_value(name in "\\PC{1,40}x") {
+            let filter = Filter { names: vec![name.parse().unwrap()], ..Filter::default() };
+            let request = Request::Alerts { filter };
+            prop_assert_eq!(Request::parse(Kind::Alerts, &request.query()), Ok(request));
+        }
+    }
+}

@@ -1,0 +1,253 @@
+//! The rows of the engine, in the format `trawl.search/v1`: `docs/formats.md`.
+//!
+//! The engine flattens objects, turns every value into text and drops empty ones. So the envelope of an observation is
+//! stored as fields, and its `details` as one JSON text in `_msg`, from which they come back exactly. What searches need of
+//! the details is repeated in fields of its own.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde::Serialize;
+use serde_json::{Value, json};
+use trawl_events::Observation;
+use trawl_events::details::{Details, ObservationType};
+use trawl_events::observation::{Duplication, Flow, SchemaVersion, Source, Tap, Target};
+
+use crate::answer::Decision;
+use crate::delivery::Span;
+use crate::filter::{Id, Name};
+
+/// Value of the field `format`, which sets Trawl's rows apart in an engine that has others.
+pub const FORMAT: &str = "trawl.search/v1";
+/// The `observation_type` of the rows that are no observations.
+pub const DECISION: &str = "decision";
+pub const GAP: &str = "gap";
+
+/// A row as the engine returns it.
+pub type Fields = BTreeMap<String, String>;
+
+/// [`Head::of`] relies on the order of the first two fields, here and in the other rows.
+#[derive(Serialize)]
+struct ObservationRow<'a> {
+    _time: Timestamp,
+    observation_type: ObservationType,
+    id: &'a str,
+    observed_at: Timestamp,
+    source: &'a Source,
+    tap: &'a Tap,
+    target: &'a Target,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    flow: Option<&'a Flow>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    duplication: Option<Duplication>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rule_id: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    severity: Option<u8>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bytes: Option<u64>,
+    _msg: String,
+}
+
+#[derive(Serialize)]
+struct DecisionRow {
+    _time: Timestamp,
+    observation_type: &'static str,
+    id: String,
+    _msg: String,
+}
+
+#[derive(Serialize)]
+struct GapRow<'a> {
+    _time: Timestamp,
+    observation_type: &'static str,
+    /// Seconds since the epoch, rounded outwards.
+    from: i64,
+    to: i64,
+    count: u64,
+    _msg: &'a str,
+}
+
+fn to_json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("all keys are strings")
+}
+
+fn write(row: &impl Serialize, output: &mut Vec<u8>) {
+    serde_json::to_writer(&mut *output, row).expect("all keys are strings, and a vector takes every write");
+    output.push(b'\n');
+}
+
+/// Appends the row of an observation as one line.
+pub fn write_observation(observation: &Observation, output: &mut Vec<u8>) {
+    let details = &observation.details;
+    let alert = match details {
+        Details::Signature(alert) => Some(alert),
+        _ => None,
+    };
+    let row = ObservationRow {
+        _time: observation.event_time,
+        observation_type: observation.observation_type,
+        id: &observation.id,
+        observed_at: observation.observed_at,
+        source: &observation.source,
+        tap: &observation.tap,
+        target: &observation.target,
+        flow: observation.flow.as_ref(),
+        duplication: observation.duplication,
+        rule_id: alert.map(|alert| alert.rule_id),
+        severity: alert.map(|alert| alert.severity.get()),
+        name: host_name(details).map(Name::canonical),
+        bytes: payload_bytes(details),
+        _msg: to_json(details),
+    };
+    write(&row, output);
+}
+
+/// Appends the row of the decision on the event `id`, which happened at `event_time`.
+pub fn write_decision(id: Id, event_time: Timestamp, decision: &Decision, output: &mut Vec<u8>) {
+    let row = DecisionRow {
+        _time: event_time,
+        observation_type: DECISION,
+        id: id.to_string(),
+        _msg: to_json(decision),
+    };
+    write(&row, output);
+}
+
+/// Appends the row that tells searches of `count` lost observations. Its time tells it from the sender's other gaps.
+pub fn write_gap(now: Timestamp, span: Span, count: u64, cause: &str, output: &mut Vec<u8>) {
+    let row = GapRow {
+        _time: now,
+        observation_type: GAP,
+        from: span.first.as_second(),
+        to: span.last.as_second() + 1,
+        count,
+        _msg: cause,
+    };
+    write(&row, output);
+}
+
+/// The DNS query, TLS server name or HTTP host of an observation.
+pub fn host_name(details: &Details) -> Option<&str> {
+    match details {
+        Details::Dns(dns) => Some(dns.query.as_ref()?.as_str()),
+        Details::Tls(tls) => Some(tls.server_name.as_ref()?.as_str()),
+        Details::Http(http) => Some(without_port(http.host.as_ref()?.as_str())),
+        Details::Signature(alert) => Some(without_port(alert.host.as_ref()?.as_str())),
+        Details::Log(log) if log.name.as_str() == "quic" => log.fields.get("server_name")?.as_str(),
+        _ => None,
+    }
+}
+
+fn without_port(host: &str) -> &str {
+    match host.split_once(':') {
+        Some((name, port)) if port.parse::<u16>().is_ok() => name,
+        _ => host,
+    }
+}
+
+fn payload_bytes(details: &Details) -> Option<u64> {
+    let Details::Connection(connection) = details else {
+        return None;
+    };
+    let directions = [connection.source_bytes, connection.destination_bytes];
+    directions.into_iter().flatten().reduce(u64::saturating_add)
+}
+
+/// The observation of a row; `None` when it is invalid.
+pub fn read_observation(fields: &Fields) -> Option<Observation> {
+    let text = |name: &str| fields.get(name).map_or("", String::as_str);
+    let optional = |name: &str| Some(text(name)).filter(|text| !text.is_empty());
+    let number = |name: &str| optional(name).and_then(|text| text.parse::<u16>().ok());
+    let endpoint = |side: &str| json!({"ip": text(&format!("flow.{side}.ip")), "port": number(&format!("flow.{side}.port"))});
+    let flow = optional("flow.source.ip").map(|_| {
+        json!({
+            "source": endpoint("source"), "destination": endpoint("destination"),
+            "protocol": optional("flow.protocol"), "vlan": number("flow.vlan"),
+            "community_id": optional("flow.community_id"), "zeek_uid": optional("flow.zeek_uid"),
+        })
+    });
+    let observation: Observation = serde_json::from_value(json!({
+        "schema_version": SchemaVersion::V1Alpha1,
+        "id": text("id"),
+        "event_time": text("_time"),
+        "observed_at": text("observed_at"),
+        "source": {"kind": text("source.kind"), "version": optional("source.version")},
+        "tap": {"namespace": text("tap.namespace"), "name": text("tap.name"), "uid": text("tap.uid")},
+        "target": {"node": text("target.node"), "interface": text("target.interface")},
+        "observation_type": text("observation_type"),
+        "details": serde_json::from_str::<Value>(text("_msg")).ok()?,
+        "flow": flow,
+        "duplication": optional("duplication"),
+    }))
+    .ok()?;
+    observation.validate().ok().map(|()| observation)
+}
+
+/// What a spool needs to know of a row, from the start of its line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Head {
+    pub time: Timestamp,
+    /// Whether it is an alert or a decision, for which a spool keeps a reserve.
+    pub is_essential: bool,
+}
+
+impl Head {
+    /// `None` for a line that this module did not write, or not to its end.
+    pub fn of(line: &[u8]) -> Option<Self> {
+        let rest = line
+            .strip_prefix(br#"{"_time":""#)
+            .filter(|_| line.ends_with(b"}\n"))?;
+        let (time, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'"')?);
+        let type_ = rest.strip_prefix(br#"","observation_type":""#)?;
+        Some(Self {
+            time: str::from_utf8(time).ok()?.parse().ok()?,
+            is_essential: type_.starts_with(b"signature\"") || type_.starts_with(b"decision\""),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use trawl_fixtures::observations::{alert, observation};
+
+    use super::*;
+
+    fn line_of(observation: Value) -> Vec<u8> {
+        let mut line = Vec::new();
+        write_observation(&serde_json::from_value(observation).unwrap(), &mut line);
+        line
+    }
+
+    #[test]
+    fn head_tells_time_and_alerts_and_refuses_cut_lines() {
+        let time: Timestamp = "2026-08-29T12:00:00.25Z".parse().unwrap();
+        let lookalike = json!({"dns": {"query": r#"","observation_type":"signature""#}});
+        for (observation, is_essential) in [(alert(1, time), true), (observation(1, time, lookalike), false)]
+        {
+            let line = line_of(observation);
+            assert_eq!(Head::of(&line), Some(Head { time, is_essential }));
+            assert!((0..line.len()).all(|length| Head::of(&line[..length]).is_none()));
+        }
+    }
+
+    #[test]
+    fn names_are_stored_in_one_form() {
+        for (details, name) in [
+            (json!({"dns": {"query": "WWW.Example.COM."}}), "www.example.com"),
+            (json!({"http": {"host": "example.com:8080"}}), "example.com"),
+            (json!({"http": {"host": "[2001:db8::1]"}}), "[2001:db8::1]"),
+            (json!({"tls": {"server_name": "Example.com"}}), "example.com"),
+            (
+                json!({"log": {"name": "quic", "fields": {"server_name": "q.example"}}}),
+                "q.example",
+            ),
+        ] {
+            let row: Value =
+                serde_json::from_slice(&line_of(observation(1, Timestamp::MAX, details))).unwrap();
+            assert_eq!(row["name"], name);
+        }
+    }
+}
