@@ -411,7 +411,7 @@ fn worker_access() -> Volume {
 mod tests {
     use serde_json::json;
     use trawl_config::analyzers::AnalyzerSettings;
-    use trawl_config::pods::{Analyzer, SEARCH_SPOOL_VARIABLE, SensorSource};
+    use trawl_config::pods::{Analyzer, SensorSource};
     use trawl_fixtures::stored;
 
     use super::*;
