@@ -22,6 +22,17 @@ const fn category(short_name: &'static str, description: &'static str, severity:
     }
 }
 
+/// A `classification.config` with all of them.
+pub fn configuration() -> String {
+    let line = |c: &Category| {
+        format!(
+            "config classification: {},{},{}\n",
+            c.short_name, c.description, c.severity
+        )
+    };
+    CATEGORIES.iter().map(line).collect()
+}
+
 /// The classification of that short name or description, exactly as it is written.
 #[must_use]
 pub fn known_category(name: &str) -> Option<&'static Category> {

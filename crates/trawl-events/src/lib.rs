@@ -19,6 +19,7 @@ mod normalizer;
 pub mod observation;
 pub mod push;
 mod record;
+pub mod references;
 #[cfg(test)]
 mod tests;
 pub mod text;

@@ -16,6 +16,7 @@ mod alerts;
 mod duplicates;
 mod extra_logs;
 mod health;
+mod references;
 mod typed_logs;
 
 const NOW: Timestamp = Timestamp::constant(1_800_000_000, 0);

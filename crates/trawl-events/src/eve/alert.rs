@@ -9,6 +9,7 @@ use super::packet::LoggedPacket;
 use crate::details::{Details, Signature};
 use crate::fields::Fields;
 use crate::record::{Record, Rejection};
+use crate::references;
 use crate::text::{Text, http_path};
 use crate::values::Severity;
 
@@ -59,7 +60,7 @@ fn signature(record: &Fields, time: Timestamp) -> Result<Signature, Rejection> {
         path: http.and_then(|http| http_path(&http.if_valid::<Cow<str>>("url")?)),
         drill: record.if_valid("trawl_drill"),
         metadata: alert.if_valid("metadata"),
-        references: None,
+        references: references::of_alert(&alert),
         flow_start: record
             .if_valid::<Fields>("flow")
             .and_then(|flow| flow.if_valid("start"))

@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use trawl_config::pods::AnalyzerSpec;
 use trawl_content::ContentError;
-use trawl_events::category::CATEGORIES;
+use trawl_events::{category, references};
 use trawl_supervisor::{Output, connect_untrusted, receive, send};
 
 use super::program::loadable;
@@ -25,8 +25,6 @@ const THRESHOLDS: &str = "threshold.config";
 pub const DEFAULT_HOME_NETWORKS: [&str; 4] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"];
 /// The EVE types that Suricata 7 and 8 both have, for `extraLogs: ["*"]`. `files` writes the type `fileinfo`.
 const EVE_TYPES: &str = "http dns tls files smtp ftp rdp nfs smb tftp ike dcerpc krb5 snmp rfb sip quic dhcp ssh mqtt http2 dnp3 modbus flow";
-/// Suricata warns of each key of `reference` that it does not know. Observations do not use them.
-const REFERENCE_KEYS: &str = "arachnids bid bugtraq cve mcafee md5 nessus secunia url";
 const COMMAND_SOCKET: &str = ".suricata.sock";
 /// Reloading a large rule set on a fraction of a CPU takes minutes.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(900);
@@ -87,24 +85,12 @@ pub fn configuration(
         .filter(|file| file.ends_with(".rules"))
         .map(|file| loadable(file));
     let rules = json!(rules.collect::<Result<Vec<_>, _>>()?);
-    let categories = CATEGORIES.iter().map(|c| {
-        format!(
-            "config classification: {},{},{}\n",
-            c.short_name, c.description, c.severity
-        )
-    });
     Ok(vec![
         ("suricata.yaml", main_configuration(spec)),
         (RULE_FILES, format!("{YAML_HEADER}rule-files: {rules}\n")),
         ("site.yaml", format!("{YAML_HEADER}{{}}\n")),
-        ("classification.config", categories.collect()),
-        (
-            "reference.config",
-            REFERENCE_KEYS
-                .split(' ')
-                .map(|key| format!("config reference: {key} https://\n"))
-                .collect(),
-        ),
+        ("classification.config", category::configuration()),
+        ("reference.config", references::configuration()),
         (THRESHOLDS, String::new()),
     ])
 }

@@ -1,9 +1,10 @@
 //! Any bytes as a response of Relay, and as lines of Hubble and Suricata: every job that policies make of them is valid.
-//! The same bytes as further logs and as reporter.log give bounded results.
+//! The same bytes as further logs and as reporter.log give bounded results, and so do they as the text of a rule.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use serde_json::json;
+use trawl_events::details::Details;
 use trawl_events::event::Event;
 use trawl_events::hubble::{Message, parse_line};
 use trawl_events::{Format, Normalized, Normalizer, Origin, Retained};
@@ -36,7 +37,32 @@ fn check_extra_logs(bytes: &[u8], sensitive: bool) {
     }
 }
 
+fn check_references(rule: &str) {
+    let record = json!({
+        "timestamp": "2026-08-29T11:59:30Z", "event_type": "alert", "src_ip": "192.0.2.1", "dest_ip": "192.0.2.2",
+        "alert": {"signature_id": 1, "severity": 1, "rule": rule},
+    });
+    let (mut normalizer, line) = (Normalizer::new(Origin::local("t", "n")), record.to_string());
+    let Ok(Normalized::Observation(found)) =
+        normalizer.normalize(&mut Format::Eve, line.as_bytes(), jiff::Timestamp::MAX)
+    else {
+        panic!("the text of a rule costs no alert");
+    };
+    let Details::Signature(alert) = found.details else {
+        panic!("it is an alert");
+    };
+    let references = alert.references.unwrap_or_default();
+    let texts: Vec<&str> = references.iter().map(|text| text.as_str()).collect();
+    assert!(texts.len() <= 32 && texts.concat().len() <= 1024);
+    assert!(
+        texts
+            .iter()
+            .all(|text| text.contains(',') && !text.contains(char::is_control))
+    );
+}
+
 fuzz_target!(|bytes: &[u8]| {
+    check_references(&String::from_utf8_lossy(bytes));
     check_extra_logs(bytes, false);
     check_extra_logs(bytes, true);
     let _ = serde_json::from_slice::<Poll>(bytes);
