@@ -19,6 +19,14 @@ pub struct RequestContext<'a> {
     pub now: Timestamp,
 }
 
+pub fn actor(caller: &Identity) -> Actor {
+    Actor {
+        username: caller.username.clone(),
+        uid: caller.uid.clone().unwrap_or_default(),
+        groups: caller.groups.clone(),
+    }
+}
+
 impl RequestContext<'_> {
     /// The record of a granted download.
     pub fn allowed(&self, artifact: &Artifact) -> Entry {
@@ -43,11 +51,7 @@ impl RequestContext<'_> {
             decision,
             reason: reason.into(),
             message,
-            actor: Actor {
-                username: self.caller.username.clone(),
-                uid: self.caller.uid.clone().unwrap_or_default(),
-                groups: self.caller.groups.clone(),
-            },
+            actor: actor(self.caller),
             resource: Resource {
                 group: trawl_api::names::GROUP.into(),
                 kind: "CaptureJob".into(),

@@ -17,7 +17,7 @@ use crate::audit::RequestContext;
 use crate::checks::{self, Artifact, Identity, Trust};
 use crate::error::{ApiError, ErrorCode};
 use crate::rate_limit::RateLimits;
-use crate::request::{BearerToken, Part, Target};
+use crate::request::{Access, BearerToken, Part, Target};
 
 /// The API server, the store, the audit ledger and the clock. An `Err` is an outage, described for the log.
 pub trait Backend: Send + Sync + 'static {
@@ -26,16 +26,16 @@ pub trait Backend: Send + Sync + 'static {
         &self,
         token: &BearerToken,
     ) -> impl Future<Output = Result<TokenReviewStatus, String>> + Send;
-    /// Uses up the ticket `name`, and returns its user if it is valid for `target`.
+    /// Uses up the ticket `name`, and returns its user if it is valid for `access`.
     fn redeem_ticket(
         &self,
         name: &str,
-        target: &Target,
+        access: Access<'_>,
     ) -> impl Future<Output = Result<Identity, ApiError>> + Send;
     fn review_access(
         &self,
         caller: &Identity,
-        target: &Target,
+        access: Access<'_>,
     ) -> impl Future<Output = Result<SubjectAccessReviewStatus, String>> + Send;
     /// The job, or `None` when it does not exist.
     fn get_job(&self, target: &Target) -> impl Future<Output = Result<Option<CaptureJob>, String>> + Send;
@@ -77,7 +77,8 @@ pub async fn authorize<B: Backend>(
     source: IpAddr,
     token: Result<BearerToken, ApiError>,
 ) -> Decision {
-    let caller = match authenticate(backend, limits, target, source, token).await {
+    let access = Access::Download(target);
+    let caller = match authenticate(backend, limits, access, source, token).await {
         Ok(caller) => caller,
         Err(error) => {
             return Decision {
@@ -86,7 +87,7 @@ pub async fn authorize<B: Backend>(
             };
         }
     };
-    let outcome = match check_identity(limits, &caller, source) {
+    let outcome = match check_identity(limits, &caller, access, source) {
         Ok(()) => grant(backend, trust, target, request_id, &caller).await,
         Err(error) => Err(error),
     };
@@ -96,10 +97,10 @@ pub async fn authorize<B: Backend>(
     }
 }
 
-async fn authenticate<B: Backend>(
+pub(crate) async fn authenticate<B: Backend>(
     backend: &B,
     limits: &Mutex<RateLimits>,
-    target: &Target,
+    access: Access<'_>,
     source: IpAddr,
     token: Result<BearerToken, ApiError>,
 ) -> Result<Identity, ApiError> {
@@ -109,7 +110,7 @@ async fn authenticate<B: Backend>(
         .check_review(source, Instant::now())
         .map_err(|wait| ApiError::rate_limited("too many requests to this gateway", wait))?;
     if let Some(name) = trawl_ticket::name_of(token.expose()) {
-        return backend.redeem_ticket(&name, target).await;
+        return backend.redeem_ticket(&name, access).await;
     }
     let review = backend.review_token(&token).await;
     let identity = review
@@ -122,14 +123,25 @@ async fn authenticate<B: Backend>(
     })
 }
 
-fn check_identity(limits: &Mutex<RateLimits>, caller: &Identity, source: IpAddr) -> Result<(), ApiError> {
-    let mut limits = limits.lock();
-    limits
-        .check_identity(&caller.username, Instant::now())
-        .map_err(|wait| {
-            let message = "too many requests of this user: 30 a minute and 10 at once are allowed";
-            ApiError::rate_limited(message, wait)
-        })?;
+/// Counts a request against the limit of its user.
+pub(crate) fn check_identity(
+    limits: &Mutex<RateLimits>,
+    caller: &Identity,
+    access: Access<'_>,
+    source: IpAddr,
+) -> Result<(), ApiError> {
+    let (mut limits, user, now) = (limits.lock(), &caller.username, Instant::now());
+    let (taken, message) = match access {
+        Access::Download(_) => (
+            limits.check_identity(user, now),
+            "too many requests of this user: 30 a minute and 10 at once are allowed",
+        ),
+        Access::Search { .. } => (
+            limits.check_search(user, now),
+            "too many searches of this user: 120 a minute and 30 at once are allowed",
+        ),
+    };
+    taken.map_err(|wait| ApiError::rate_limited(message, wait))?;
     limits.refund(source);
     Ok(())
 }
@@ -141,7 +153,7 @@ async fn grant<B: Backend>(
     request_id: &str,
     caller: &Identity,
 ) -> Result<Grant, ApiError> {
-    let access = backend.review_access(caller, target).await;
+    let access = backend.review_access(caller, Access::Download(target)).await;
     let access = access.map_err(|cause| ApiError::unavailable("the API server", cause))?;
     let context = || RequestContext {
         request_id,
@@ -149,7 +161,7 @@ async fn grant<B: Backend>(
         target,
         now: backend.now(),
     };
-    if let Err(error) = checks::access(&access) {
+    if let Err(error) = checks::access(&access, Access::Download(target)) {
         if let Err(cause) = backend.record(context().denied(&error)).await {
             tracing::error!(request_id, cause, "cannot record a denial");
         }

@@ -24,7 +24,7 @@ use crate::authorize::Backend;
 use crate::checks::{Artifact, Identity};
 use crate::error::ApiError;
 use crate::http::Delivery;
-use crate::request::{BearerToken, Target};
+use crate::request::{Access, BearerToken, Target};
 use crate::tickets::Tickets;
 
 /// Time for one answer. A later one counts as an outage.
@@ -58,27 +58,18 @@ impl Backend for Services {
         status.ok_or_else(|| "TokenReview: no status in the answer".to_owned())
     }
 
-    async fn redeem_ticket(&self, name: &str, target: &Target) -> Result<Identity, ApiError> {
-        self.tickets.redeem(name, target).await
+    async fn redeem_ticket(&self, name: &str, access: Access<'_>) -> Result<Identity, ApiError> {
+        self.tickets.redeem(name, access).await
     }
 
     async fn review_access(
         &self,
         caller: &Identity,
-        target: &Target,
+        access: Access<'_>,
     ) -> Result<SubjectAccessReviewStatus, String> {
-        let attributes = ResourceAttributes {
-            group: Some(GROUP.into()),
-            resource: Some("capturejobs".into()),
-            subresource: Some("download".into()),
-            verb: Some("get".into()),
-            namespace: Some(target.namespace().into()),
-            name: Some(target.name().into()),
-            ..ResourceAttributes::default()
-        };
         let review = SubjectAccessReview {
             spec: SubjectAccessReviewSpec {
-                resource_attributes: Some(attributes),
+                resource_attributes: Some(attributes(access)),
                 user: Some(caller.username.clone()),
                 uid: caller.uid.clone(),
                 groups: Some(caller.groups.clone()),
@@ -156,6 +147,30 @@ impl Services {
 
     pub async fn check_ledger(&self) -> Result<(), String> {
         with_timeout("audit", self.ledger.health()).await
+    }
+}
+
+/// The permission of RBAC.
+fn attributes(access: Access<'_>) -> ResourceAttributes {
+    let in_group = ResourceAttributes {
+        group: Some(GROUP.into()),
+        ..ResourceAttributes::default()
+    };
+    match access {
+        Access::Download(target) => ResourceAttributes {
+            resource: Some("capturejobs".into()),
+            subresource: Some("download".into()),
+            verb: Some("get".into()),
+            namespace: Some(target.namespace().into()),
+            name: Some(target.name().into()),
+            ..in_group
+        },
+        Access::Search { namespace } => ResourceAttributes {
+            resource: Some(trawl_search::RESOURCE.into()),
+            verb: Some(trawl_search::VERB.into()),
+            namespace: Some(namespace.into()),
+            ..in_group
+        },
     }
 }
 

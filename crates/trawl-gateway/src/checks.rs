@@ -14,7 +14,7 @@ use trawl_artifact::signature::TrustedKeys;
 use trawl_artifact::text::is_sha256;
 
 use crate::error::{ApiError, ErrorCode};
-use crate::request::{Part, Target};
+use crate::request::{Access, Part, Target};
 
 /// Longest validity of a presigned URL.
 pub const MAX_TTL: Duration = Duration::from_secs(300);
@@ -55,11 +55,14 @@ pub fn user(user: UserInfo) -> Option<Identity> {
 }
 
 /// Whether a SubjectAccessReview grants the permission.
-pub fn access(status: &SubjectAccessReviewStatus) -> Result<(), ApiError> {
+pub fn access(status: &SubjectAccessReviewStatus, access: Access<'_>) -> Result<(), ApiError> {
     if status.allowed && status.denied != Some(true) {
         return Ok(());
     }
-    let message = "forbidden: needs the verb get on capturejobs/download in this namespace";
+    let message = match access {
+        Access::Download(_) => "forbidden: needs the verb get on capturejobs/download in this namespace",
+        Access::Search { .. } => "forbidden: needs the verb list on observations in this namespace",
+    };
     Err(ApiError::new(ErrorCode::Forbidden, message))
 }
 

@@ -2,6 +2,7 @@
 
 use trawl_artifact::sanitize::sanitize;
 use trawl_artifact::text::clean;
+use trawl_search::request::Kind;
 
 use crate::authorize::Grant;
 use crate::checks::Identity;
@@ -33,12 +34,44 @@ pub fn allowed(request_id: &str, caller: Option<&Identity>, target: &Target, gra
     );
 }
 
-/// Logs a request that ended with an error. Refusals of unknown callers and those of rate limits have no bound, so they
-/// are only counted, unless the log level is debug.
-pub fn failed(request_id: &str, caller: Option<&Identity>, target: Option<&Target>, error: &ApiError) {
+/// Refusals of unknown callers and those of rate limits have no bound, so they are only counted, unless the log level is
+/// debug.
+fn is_logged(caller: Option<&Identity>, error: &ApiError) -> bool {
     let is_unbounded =
         error.code == ErrorCode::RateLimited || caller.is_none() && error.code != ErrorCode::Unavailable;
-    if is_unbounded && !tracing::enabled!(target: TARGET, tracing::Level::DEBUG) {
+    !is_unbounded || tracing::enabled!(target: TARGET, tracing::Level::DEBUG)
+}
+
+fn cause(error: &ApiError) -> Option<String> {
+    error
+        .cause
+        .as_deref()
+        .map(|cause| clean(&sanitize(cause), MAX_CAUSE_BYTES))
+}
+
+/// Logs a search, without its terms.
+pub fn searched(request_id: &str, caller: Option<&Identity>, kind: Kind, error: Option<&ApiError>) {
+    if error.is_some_and(|error| !is_logged(caller, error)) {
+        return;
+    }
+    tracing::info!(
+        target: TARGET,
+        request_id,
+        decision = error.map_or("allowed", |error| error.code.decision()),
+        action = "observations.search",
+        kind = kind.as_str(),
+        code = error.map(|error| error.code.as_str()),
+        reason = error.map(|error| error.message.as_str()),
+        cause = error.and_then(cause),
+        username = caller.map(|c| c.username.as_str()),
+        user_uid = caller.and_then(|c| c.uid.as_deref()),
+        "search decision"
+    );
+}
+
+/// Logs a download that ended with an error.
+pub fn failed(request_id: &str, caller: Option<&Identity>, target: Option<&Target>, error: &ApiError) {
+    if !is_logged(caller, error) {
         return;
     }
     tracing::info!(
@@ -48,7 +81,7 @@ pub fn failed(request_id: &str, caller: Option<&Identity>, target: Option<&Targe
         action = "artifact.download",
         code = error.code.as_str(),
         reason = error.message,
-        cause = error.cause.as_deref().map(|cause| clean(&sanitize(cause), MAX_CAUSE_BYTES)),
+        cause = cause(error),
         part = target.map(|t| t.part().as_str()),
         namespace = target.map(Target::namespace),
         name = target.map(Target::name),

@@ -18,10 +18,13 @@ pub enum ErrorCode {
     Expired,
     RateLimited,
     Unavailable,
+    SearchDisabled,
+    SearchTimedOut,
 }
 
 impl ErrorCode {
-    pub const ALL: [Self; 8] = [
+    /// The codes that a download can end with.
+    pub const OF_DOWNLOADS: [Self; 8] = [
         Self::BadRequest,
         Self::Unauthenticated,
         Self::Forbidden,
@@ -30,6 +33,18 @@ impl ErrorCode {
         Self::Expired,
         Self::RateLimited,
         Self::Unavailable,
+    ];
+
+    /// The codes that a search can end with.
+    pub const OF_SEARCHES: [Self; 8] = [
+        Self::BadRequest,
+        Self::Unauthenticated,
+        Self::Forbidden,
+        Self::NotFound,
+        Self::RateLimited,
+        Self::Unavailable,
+        Self::SearchDisabled,
+        Self::SearchTimedOut,
     ];
 
     pub fn status(self) -> StatusCode {
@@ -42,6 +57,8 @@ impl ErrorCode {
             Self::Expired => StatusCode::GONE,
             Self::RateLimited => StatusCode::TOO_MANY_REQUESTS,
             Self::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+            Self::SearchDisabled => StatusCode::NOT_IMPLEMENTED,
+            Self::SearchTimedOut => StatusCode::GATEWAY_TIMEOUT,
         }
     }
 
@@ -55,12 +72,14 @@ impl ErrorCode {
             Self::Expired => "Expired",
             Self::RateLimited => "RateLimited",
             Self::Unavailable => "Unavailable",
+            Self::SearchDisabled => "SearchDisabled",
+            Self::SearchTimedOut => "SearchTimedOut",
         }
     }
 
     /// The word of the decision log: `failed` when the gateway could not decide.
     pub fn decision(self) -> &'static str {
-        if self == Self::Unavailable {
+        if self.status().is_server_error() {
             "failed"
         } else {
             "denied"
@@ -144,7 +163,10 @@ mod tests {
     #[test]
     fn every_code_has_its_documented_status() {
         let table = [400, 401, 403, 404, 409, 410, 429, 503];
-        for (code, status) in ErrorCode::ALL.into_iter().zip(table) {
+        let of_searches = ErrorCode::OF_SEARCHES
+            .into_iter()
+            .zip([400, 401, 403, 404, 429, 503, 501, 504]);
+        for (code, status) in ErrorCode::OF_DOWNLOADS.into_iter().zip(table).chain(of_searches) {
             assert_eq!(code.status().as_u16(), status, "{code:?}");
             assert_eq!(serde_json::json!(code), code.as_str());
         }

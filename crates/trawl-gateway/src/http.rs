@@ -1,5 +1,7 @@
 //! The routes of the API, and the response to each decision.
 
+mod search;
+
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,8 +15,9 @@ use axum::{Extension, Router};
 use futures::stream::{BoxStream, StreamExt};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use trawl_artifact::range::Selection;
+use trawl_search_engine::Engine;
 
 use crate::authorize::{Backend, Grant, authorize};
 use crate::checks::{Artifact, Trust};
@@ -57,6 +60,7 @@ pub struct App<B> {
     backend: B,
     limits: Mutex<RateLimits>,
     streams: Arc<Semaphore>,
+    searches: search::Searches,
     /// The served namespace.
     namespace: String,
     trust: Trust,
@@ -70,10 +74,23 @@ impl<B: Delivery> App<B> {
             backend,
             limits,
             streams: Arc::new(Semaphore::new(MAX_STREAMS)),
+            searches: search::Searches::default(),
             namespace: namespace.into(),
             trust,
             metrics,
         }
+    }
+
+    /// Answers searches with this engine.
+    #[must_use]
+    pub fn with_engine(mut self, engine: Option<Engine>) -> Self {
+        self.searches.engine = engine;
+        self
+    }
+
+    /// Set to true, it ends the responses that would go on for minutes.
+    pub(crate) fn stop_signal(&self) -> watch::Sender<bool> {
+        self.searches.is_stopping.clone()
     }
 
     pub fn metrics(&self) -> &GatewayMetrics {
@@ -98,7 +115,7 @@ impl<B: Delivery> App<B> {
         };
         Part::ALL
             .into_iter()
-            .fold(Router::new(), route)
+            .fold(search::routes(), route)
             .fallback(async || {
                 finish(
                     &request_id::next(),

@@ -1,7 +1,7 @@
-//! Authorised download of capture artifacts.
+//! Authorised downloads of captures, and searches for observations.
 //!
 //! [`authorize`] decides whether a caller may download an artifact now, with the checks in [`checks`] and the services in
-//! [`backend`]. [`http`] turns the decision into a response.
+//! [`backend`]. [`search`] decides on searches. [`http`] turns a decision into a response.
 #![forbid(unsafe_code)]
 
 pub mod audit;
@@ -18,6 +18,7 @@ pub mod rate_limit;
 pub mod request;
 pub mod request_id;
 pub mod run;
+pub mod search;
 pub mod tickets;
 
 pub use trawl_serve::tls;

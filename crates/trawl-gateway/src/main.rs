@@ -1,13 +1,14 @@
-//! Authorised download of capture artifacts.
+//! Authorised downloads of captures, and searches for observations.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Parser;
 use trawl_gateway::{run, tls};
+use trawl_search_engine::EngineArgs;
 use trawl_serve::logs::LogArgs;
 
-/// Serves capture artifacts to authorised users.
+/// Serves capture artifacts and searches to authorised users.
 #[derive(Debug, Parser)]
 #[command(name = "trawl-gateway", version)]
 struct Flags {
@@ -39,6 +40,8 @@ struct Flags {
     #[arg(long)]
     health_listen: Option<SocketAddr>,
     #[command(flatten)]
+    search: EngineArgs,
+    #[command(flatten)]
     logs: LogArgs,
 }
 
@@ -58,6 +61,7 @@ async fn main() -> anyhow::Result<()> {
         },
         listen: flags.listen,
         health_listen: flags.health_listen,
+        search: flags.search,
     })
     .await?;
     Ok(())

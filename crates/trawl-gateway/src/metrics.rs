@@ -8,6 +8,7 @@ use std::time::Duration;
 use axum::body::Bytes;
 use futures::Stream;
 use futures::stream::BoxStream;
+use trawl_search::request::Kind;
 use trawl_serve::metrics::Metrics;
 use trawl_serve::metrics::metrics::counter::Counter;
 use trawl_serve::metrics::metrics::family::Family;
@@ -27,6 +28,7 @@ type Labels<const N: usize> = [(&'static str, &'static str); N];
 #[derive(Clone, Debug)]
 pub struct GatewayMetrics {
     attempts: Family<Labels<2>, Counter>,
+    searches: Family<Labels<2>, Counter>,
     decision_seconds: Family<Labels<1>, Histogram>,
     limited: Family<Labels<1>, Counter>,
     streams: Gauge<i64, AtomicI64>,
@@ -39,6 +41,7 @@ impl GatewayMetrics {
     pub fn new(metrics: &Metrics) -> Self {
         let new = Self {
             attempts: Family::default(),
+            searches: Family::default(),
             decision_seconds: Family::new_with_constructor(|| Histogram::new(DECISION_SECONDS)),
             limited: Family::default(),
             streams: Gauge::default(),
@@ -46,12 +49,24 @@ impl GatewayMetrics {
             connections_refused: Counter::default(),
         };
         for part in Part::ALL.map(Part::as_str) {
-            for code in ErrorCode::ALL
+            for code in ErrorCode::OF_DOWNLOADS
                 .map(ErrorCode::as_str)
                 .into_iter()
                 .chain(["Allowed"])
             {
                 drop(new.attempts.get_or_create(&[("part", part), ("code", code)]));
+            }
+        }
+        for kind in Kind::ALL {
+            for result in ErrorCode::OF_SEARCHES
+                .map(ErrorCode::as_str)
+                .into_iter()
+                .chain(["Answered"])
+            {
+                drop(
+                    new.searches
+                        .get_or_create(&[("kind", kind.as_str()), ("result", result)]),
+                );
             }
         }
         for decision in ["allowed", "denied", "failed"] {
@@ -63,6 +78,8 @@ impl GatewayMetrics {
         let mut registry = metrics.registry();
         let help = "Requests for a capture or a manifest, by result";
         registry.register("gateway_attempts", help, new.attempts.clone());
+        let help = "Searches for observations, by result";
+        registry.register("gateway_searches", help, new.searches.clone());
         let help = "Time from the request to the decision";
         registry.register("gateway_decision_seconds", help, new.decision_seconds.clone());
         let help = "Attempts refused by a limit";
@@ -96,6 +113,13 @@ impl GatewayMetrics {
             let limit = if authenticated { "identity" } else { "everybody" };
             self.limited.get_or_create(&[("limit", limit)]).inc();
         }
+    }
+
+    pub fn count_search(&self, kind: Kind, error: Option<&ApiError>) {
+        let result = error.map_or("Answered", |error| error.code.as_str());
+        self.searches
+            .get_or_create(&[("kind", kind.as_str()), ("result", result)])
+            .inc();
     }
 
     /// Counts a connection that was closed because too many were open.
@@ -151,7 +175,7 @@ mod tests {
         let _gateway = GatewayMetrics::new(&metrics);
         let text = metrics.text();
         for part in ["download", "manifest"] {
-            for code in ErrorCode::ALL
+            for code in ErrorCode::OF_DOWNLOADS
                 .map(ErrorCode::as_str)
                 .into_iter()
                 .chain(["Allowed"])

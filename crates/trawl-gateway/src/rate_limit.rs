@@ -32,6 +32,11 @@ pub const PER_IDENTITY: Rate = Rate {
     per_second: 0.5,
     burst: 10.0,
 };
+/// The searches of one user, apart from downloads: 120 a minute, 30 at once.
+pub const SEARCHES_PER_IDENTITY: Rate = Rate {
+    per_second: 2.0,
+    burst: 30.0,
+};
 /// Most users, and most sources, with a bucket. Only full buckets are dropped, so that filling the table with other accounts gives no
 /// user a new burst. [`GLOBAL`] lets only a few hundred buckets be less than full at a time, so there is always one to drop.
 pub const MAX_BUCKETS: usize = 4096;
@@ -125,6 +130,7 @@ pub struct RateLimits {
     sources: Buckets<IpAddr>,
     /// By the hash of the user name, so that long names take no more memory than short ones.
     identities: Buckets<[u8; 32]>,
+    searchers: Buckets<[u8; 32]>,
 }
 
 impl RateLimits {
@@ -137,6 +143,7 @@ impl RateLimits {
             global: Bucket::full(GLOBAL, now),
             sources: Buckets::new(PER_SOURCE, capacity),
             identities: Buckets::new(PER_IDENTITY, capacity),
+            searchers: Buckets::new(SEARCHES_PER_IDENTITY, capacity),
         }
     }
 
@@ -160,6 +167,11 @@ impl RateLimits {
     /// Counts a request of the user `identity`. `Err` is the time to wait.
     pub fn check_identity(&mut self, identity: &str, now: Instant) -> Result<(), Duration> {
         self.identities.take(Sha256::digest(identity).into(), now)
+    }
+
+    /// Counts a search of the user `identity`. `Err` is the time to wait.
+    pub fn check_search(&mut self, identity: &str, now: Instant) -> Result<(), Duration> {
+        self.searchers.take(Sha256::digest(identity).into(), now)
     }
 }
 

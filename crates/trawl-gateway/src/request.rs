@@ -27,6 +27,27 @@ impl Part {
     }
 }
 
+/// What a request needs a permission for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access<'a> {
+    Download(&'a Target),
+    Search { namespace: &'a str },
+}
+
+/// Checks that `namespace` is the served one.
+pub fn check_namespace(served: &str, namespace: &str) -> Result<(), ApiError> {
+    let message = match namespace {
+        _ if !is_dns_label(namespace) => {
+            "namespace: not a Kubernetes namespace name (lower-case letters, digits, '-', at most 63)"
+        }
+        _ if namespace != served => {
+            "namespace: not served by this gateway; use the namespace in which Trawl is installed"
+        }
+        _ => return Ok(()),
+    };
+    Err(ApiError::new(ErrorCode::BadRequest, message))
+}
+
 /// The artifact that a valid path names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
@@ -40,21 +61,11 @@ pub struct Target {
 impl Target {
     /// Checks both names, and that `namespace` is the served one.
     pub fn parse(served: &str, namespace: &str, name: &str, part: Part) -> Result<Self, ApiError> {
-        let bad = |message| Err(ApiError::new(ErrorCode::BadRequest, message));
-        if !is_dns_label(namespace) {
-            return bad(
-                "namespace: not a Kubernetes namespace name (lower-case letters, digits, '-', at most 63)",
-            );
-        }
+        check_namespace(served, namespace)?;
         if !is_dns_subdomain(name) {
-            return bad(
-                "name: not a Kubernetes object name (lower-case letters, digits, '-', '.', at most 253)",
-            );
-        }
-        if namespace != served {
-            return bad(
-                "namespace: not served by this gateway; use the namespace in which Trawl is installed",
-            );
+            let message =
+                "name: not a Kubernetes object name (lower-case letters, digits, '-', '.', at most 253)";
+            return Err(ApiError::new(ErrorCode::BadRequest, message));
         }
         Ok(Self {
             namespace: namespace.into(),

@@ -12,6 +12,7 @@ use trawl_audit::{Ledger, LedgerError, SinkClient};
 use trawl_config::installation::{ConfigError, Installation};
 use trawl_config::signing::Signing;
 use trawl_kube::client::{self, ClientError};
+use trawl_search_engine::{Engine, EngineArgs};
 use trawl_serve::health::{self, Readiness};
 use trawl_serve::metrics::Metrics;
 use trawl_serve::signals::ShutdownSignals;
@@ -39,6 +40,7 @@ pub struct Options {
     pub tls: tls::Files,
     pub listen: SocketAddr,
     pub health_listen: Option<SocketAddr>,
+    pub search: EngineArgs,
 }
 
 /// Why the gateway cannot start or serve.
@@ -106,7 +108,8 @@ pub async fn run(options: Options) -> Result<(), RunError> {
         store_profile: installation.store.profile,
         keys: TrustedKeys::parse(&installation.signing.public_keys)?,
     };
-    let app = App::new(services, installation.namespace, trust, measured);
+    let app =
+        App::new(services, installation.namespace, trust, measured).with_engine(Engine::new(&options.search));
     let mut signals = ShutdownSignals::new()?;
     serve(
         app,
@@ -168,7 +171,11 @@ pub async fn serve(
     let failed = |source| RunError::Serve { listen, source };
     let listener = connections::listen(listen, WRITE_TIMEOUT).await.map_err(failed)?;
     listening(listener.local_addr().map_err(failed)?);
-    let metrics = app.metrics().clone();
+    let (metrics, is_stopping) = (app.metrics().clone(), app.stop_signal());
+    let stop = async move {
+        stop.await;
+        is_stopping.send_replace(true);
+    };
     let mut server = tls::server(listener, tls, SHUTDOWN_TIMEOUT, stop)
         .http1_only()
         .first_request_timeout(REQUEST_TIMEOUT)

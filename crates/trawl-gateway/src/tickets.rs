@@ -21,7 +21,7 @@ use trawl_ticket::{DownloadTicket, MAX_EXPIRATION_SECONDS, WRONG_USER_MESSAGE};
 use crate::backend::with_timeout;
 use crate::checks::{self, Identity};
 use crate::error::{ApiError, ErrorCode};
-use crate::request::Target;
+use crate::request::Access;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// Pause after a sweep that failed, as it does while the manifests are still being applied.
@@ -56,8 +56,8 @@ impl Tickets {
         }
     }
 
-    /// Deletes the ticket `name`, and returns its user if it was valid for `target`.
-    pub async fn redeem(&self, name: &str, target: &Target) -> Result<Identity, ApiError> {
+    /// Deletes the ticket `name`, and returns its user if it was valid for `access`.
+    pub async fn redeem(&self, name: &str, access: Access<'_>) -> Result<Identity, ApiError> {
         let outage = |cause| ApiError::unavailable("the API server", cause);
         let ticket = with_timeout("get downloadticket", self.api.get_opt(name)).await;
         let ticket = ticket.map_err(outage)?.ok_or_else(unknown)?;
@@ -65,7 +65,7 @@ impl Tickets {
         if !self.delete(&ticket).await.map_err(outage)? {
             return Err(unknown());
         }
-        check(ticket, target, probe)
+        check(ticket, access, probe)
     }
 
     /// Deletes expired tickets until the future is dropped. Logs each new problem once.
@@ -177,7 +177,7 @@ fn is_expired(ticket: &DownloadTicket, now: Timestamp) -> bool {
 }
 
 /// The user of a ticket that was just deleted.
-fn check(ticket: DownloadTicket, target: &Target, probe: Probe) -> Result<Identity, ApiError> {
+fn check(ticket: DownloadTicket, access: Access<'_>, probe: Probe) -> Result<Identity, ApiError> {
     let refuse = |message| ApiError::new(ErrorCode::Unauthenticated, message);
     let Some(enforced_since) = probe.enforced_since else {
         return Err(ApiError::unavailable(
@@ -202,8 +202,12 @@ fn check(ticket: DownloadTicket, target: &Target, probe: Probe) -> Result<Identi
             ..ApiError::new(ErrorCode::Unavailable, message)
         });
     }
-    if ticket.spec.capture_job != target.name() {
-        return Err(refuse("the ticket is for another capture"));
+    match access {
+        Access::Download(target) if ticket.spec.search || ticket.spec.capture_job != target.name() => {
+            return Err(refuse("the ticket is for another capture"));
+        }
+        Access::Search { .. } if !ticket.spec.search => return Err(refuse("the ticket is not for a search")),
+        _ => {}
     }
     checks::user(ticket.spec.user).ok_or_else(unknown)
 }
@@ -214,7 +218,7 @@ mod tests {
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
     use super::*;
-    use crate::request::Part;
+    use crate::request::{Part, Target};
 
     fn at(second: i64) -> Timestamp {
         Timestamp::from_second(second).expect("time")
@@ -237,7 +241,7 @@ mod tests {
             now: at(now),
             enforced_since: enforced_since.map(at),
         };
-        let user = check(ticket, &target, probe);
+        let user = check(ticket, Access::Download(&target), probe);
         user.map(|user| user.username).map_err(|error| error.code)
     }
 

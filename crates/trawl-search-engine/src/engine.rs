@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use std::{fs, io};
 
+use parking_lot::Mutex;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Certificate, Client, RequestBuilder, Response, StatusCode, Url};
 use trawl_search::row::Fields;
@@ -46,7 +47,8 @@ pub(crate) struct Rows {
 
 #[derive(Debug)]
 pub struct Engine {
-    client: Client,
+    /// With the `ca.crt` that it was built for.
+    client: Mutex<Option<(Option<String>, Client)>>,
     pub(crate) select_url: Url,
     pub(crate) insert_url: Url,
     tenant: Tenant,
@@ -55,52 +57,56 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// `None` without a URL. Makes no request.
-    ///
-    /// # Errors
-    /// The certificates cannot be used.
-    pub fn new(args: &EngineArgs) -> Result<Option<Self>, EngineError> {
-        let Some(select_url) = args.search_url.clone() else {
-            return Ok(None);
-        };
-        let insert_url = args.search_insert_url.as_ref().unwrap_or(&select_url).clone();
-        let credentials = args.search_credentials_dir.clone();
-        let unusable = |cause: String| EngineError::Setup {
-            file: "ca.crt",
-            cause,
-        };
+    /// `None` without a URL. It cannot fail: a fault in the Secret must stop neither captures nor downloads.
+    pub fn new(args: &EngineArgs) -> Option<Self> {
+        let select_url = args.search_url.clone()?;
+        Some(Self {
+            client: Mutex::new(None),
+            insert_url: args.search_insert_url.as_ref().unwrap_or(&select_url).clone(),
+            select_url,
+            tenant: args.search_tenant,
+            credentials: args.search_credentials_dir.clone(),
+            last_receipt: AtomicU64::new(0),
+        })
+    }
+
+    fn client(&self) -> Result<Client, EngineError> {
+        let (ca, mut cached) = (read_secret(&self.credentials, "ca.crt")?, self.client.lock());
+        match &*cached {
+            Some((old_ca, client)) if *old_ca == ca => Ok(client.clone()),
+            _ => {
+                let client = self.build_client(ca.as_deref());
+                let client = client.map_err(|cause| EngineError::Setup {
+                    file: "ca.crt",
+                    cause,
+                })?;
+                *cached = Some((ca, client.clone()));
+                Ok(client)
+            }
+        }
+    }
+
+    fn build_client(&self, ca: Option<&str>) -> Result<Client, String> {
         let builder = Client::builder()
             .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
             .connect_timeout(CONNECT_TIMEOUT);
-        let builder = match read_secret(&credentials, "ca.crt")? {
-            Some(pem) => {
-                let bundle = Certificate::from_pem_bundle(pem.as_bytes()).ok();
-                let bundle = bundle.filter(|bundle| !bundle.is_empty());
-                builder.tls_certs_only(bundle.ok_or_else(|| unusable("it has no certificate in PEM".into()))?)
-            }
+        let is_plain = [&self.select_url, &self.insert_url]
+            .iter()
+            .all(|url| url.scheme() == "http");
+        let builder = match ca.map(|pem| Certificate::from_pem_bundle(pem.as_bytes())) {
+            Some(Ok(bundle)) if !bundle.is_empty() => builder.tls_certs_only(bundle),
+            Some(_) => return Err("it has no certificate in PEM".into()),
             // An image may lack the public authorities, which plain HTTP does not need.
-            None if [&select_url, &insert_url]
-                .iter()
-                .all(|url| url.scheme() == "http") =>
-            {
-                builder.tls_certs_only([])
-            }
+            None if is_plain => builder.tls_certs_only([]),
             None => builder,
         };
-        Ok(Some(Self {
-            client: builder.build().map_err(|error| unusable(root_cause(&error)))?,
-            select_url,
-            insert_url,
-            tenant: args.search_tenant,
-            credentials,
-            last_receipt: AtomicU64::new(0),
-        }))
+        builder.build().map_err(|error| root_cause(&error))
     }
 
     /// Reads the credentials for each request, since they can be rotated.
     pub(crate) fn post(&self, base: &Url, path: &str) -> Result<RequestBuilder, EngineError> {
-        let request = self.client.post(format!("{base}{path}"));
+        let request = self.client()?.post(format!("{base}{path}"));
         let request = request
             .header("AccountID", self.tenant.account)
             .header("ProjectID", self.tenant.project);

@@ -16,7 +16,6 @@ mod seal;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,7 +50,7 @@ pub enum Undelivered {
 }
 
 /// The timers of an outbox.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
     /// Between two batches, while the engine takes them.
     pub seal: Duration,
@@ -142,16 +141,17 @@ pub struct Outbox {
 
 impl Outbox {
     /// Opens or creates the spool in `directory`, which takes at most `max_bytes` of the disk.
-    ///
-    /// # Errors
-    /// The directory cannot be created or read.
-    pub fn open(directory: &Path, max_bytes: u64) -> io::Result<Arc<Self>> {
+    /// It cannot fail, since alerts must go on: what a spool cannot take is counted as lost.
+    pub fn open(directory: &Path, max_bytes: u64) -> Arc<Self> {
         let is_new = !directory.exists();
         // Two journals, the open one and the one that is being sealed, take an eighth each.
         let (journal_bytes, batches_bytes) = (max_bytes / 8, max_bytes / 4 * 3);
-        let batches = Spool::open_with_suffix(directory, batch::SUFFIX, batches_bytes)?;
+        let batches = Spool::open_with_suffix(directory, batch::SUFFIX, batches_bytes).unwrap_or_else(|error| {
+ tracing::warn!(%error, directory = %directory.display(), "cannot open the spool of the search engine");
+ Spool::empty(directory, batch::SUFFIX, batches_bytes)
+});
         let outbox = Self {
-            journal: Mutex::new(Journal::open(directory, journal_bytes)?),
+            journal: Mutex::new(Journal::open(directory, journal_bytes)),
             batches: Mutex::new(batches),
             progress: Mutex::default(),
             batches_bytes,
@@ -159,8 +159,8 @@ impl Outbox {
             journal_filled: Notify::new(),
             sealed: Notify::new(),
         };
-        outbox.recover()?;
-        Ok(Arc::new(outbox))
+        outbox.recover();
+        Arc::new(outbox)
     }
 
     /// Whether rows are worth making: false while the installation is known to have no engine.
@@ -170,6 +170,9 @@ impl Outbox {
 
     /// Appends whole lines of [`trawl_search::row`], or counts them as lost. They then outlive a crash of this process.
     pub fn add(&self, rows: &[u8]) {
+        if rows.is_empty() {
+            return;
+        }
         let lines = || rows.split_inclusive(|byte| *byte == b'\n');
         let count = lines().count() as u64;
         // Before the append, after which the rows can be sealed at any moment.

@@ -66,16 +66,26 @@ impl Spool {
             }
         }
         Ok(Self {
-            directory: directory.into(),
-            suffix,
-            max_bytes,
             used_bytes: batches
                 .values()
                 .map(|length| length.next_multiple_of(BLOCK_BYTES))
                 .sum(),
             next: batches.last_key_value().map_or(0, |(last, _)| last + 1),
             batches,
+            ..Self::empty(directory, suffix, max_bytes)
         })
+    }
+
+    /// A spool in a directory that cannot be opened now. Each push tries to create it.
+    pub fn empty(directory: &Path, suffix: &'static str, max_bytes: u64) -> Self {
+        Self {
+            directory: directory.into(),
+            suffix,
+            max_bytes,
+            used_bytes: 0,
+            batches: BTreeMap::new(),
+            next: 0,
+        }
     }
 
     /// What the batches take of the disk.

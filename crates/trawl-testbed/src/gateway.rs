@@ -6,6 +6,7 @@ pub mod in_process;
 pub mod jobs;
 pub mod process;
 pub mod s3;
+pub mod search;
 pub mod tickets;
 
 use std::path::{Path, PathBuf};
@@ -19,7 +20,9 @@ use serde_json::json;
 use trawl_config::store::{DirectoryConfig, StoreBackend, StoreConfig};
 
 pub use in_process::Certificates;
+use process::Settings;
 pub use process::{Gateway, Run};
+pub use search::TestEngine;
 
 /// Name of the store in statuses.
 pub const PROFILE: &str = "test";
@@ -47,13 +50,18 @@ pub struct Site {
 impl Site {
     /// A site on the directory store.
     pub async fn new(run: Run) -> Self {
+        Self::searching(run, None).await
+    }
+
+    /// The same with a gateway that answers searches from `engine`.
+    pub async fn searching(run: Run, engine: Option<&TestEngine>) -> Self {
         let dir = tempfile::tempdir().expect("temporary directory");
         let objects = dir.path().join("objects");
         std::fs::create_dir(&objects).expect("directory of objects");
         let backend = StoreBackend::Directory(DirectoryConfig {
             path: objects.display().to_string(),
         });
-        Self::on(
+        Self::start(
             run,
             dir,
             StoreConfig {
@@ -62,6 +70,7 @@ impl Site {
             },
             Path::new("/nonexistent"),
             None,
+            engine,
         )
         .await
     }
@@ -74,19 +83,29 @@ impl Site {
         credentials: &Path,
         server: Option<&str>,
     ) -> Self {
+        Self::start(run, dir, store, credentials, server, None).await
+    }
+
+    async fn start(
+        run: Run,
+        dir: tempfile::TempDir,
+        store: StoreConfig,
+        credentials: &Path,
+        server: Option<&str>,
+        engine: Option<&TestEngine>,
+    ) -> Self {
         let (kubeconfig, admin, namespace) = new_namespace().await;
         let certificates = Certificates::create(dir.path());
         let identity = accounts::gateway_kubeconfig(&admin, &namespace, kubeconfig, server).await;
-        let gateway = Gateway::start(
-            run,
-            dir.path(),
-            &namespace,
-            &store,
+        let settings = Settings {
+            dir: dir.path(),
+            namespace: &namespace,
+            store: &store,
             credentials,
-            &identity,
-            &certificates,
-        )
-        .await;
+            certificates: &certificates,
+            search_url: engine.map(|engine| engine.process.url()),
+        };
+        let gateway = Gateway::start(run, &settings, &identity).await;
         let tokens = Mutex::new(vec![identity.token]);
         Self {
             admin,

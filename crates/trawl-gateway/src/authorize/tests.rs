@@ -82,7 +82,7 @@ impl Backend for FakeBackend {
         })
     }
 
-    async fn redeem_ticket(&self, _: &str, _: &Target) -> Result<Identity, ApiError> {
+    async fn redeem_ticket(&self, _: &str, _: Access<'_>) -> Result<Identity, ApiError> {
         self.count("ticket");
         Ok(Identity {
             username: "ana".into(),
@@ -93,7 +93,7 @@ impl Backend for FakeBackend {
     async fn review_access(
         &self,
         caller: &Identity,
-        _: &Target,
+        _: Access<'_>,
     ) -> Result<SubjectAccessReviewStatus, String> {
         self.count("access");
         assert_eq!(caller.username, "ana");

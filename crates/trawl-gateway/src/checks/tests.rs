@@ -239,6 +239,7 @@ fn access_must_be_allowed_and_not_denied() {
         denied,
         ..Default::default()
     };
+    let access = |status: &_| access(status, Access::Search { namespace: "ns" });
     assert!(access(&status(true, None)).is_ok());
     assert!(access(&status(true, Some(false))).is_ok());
     for refused in [

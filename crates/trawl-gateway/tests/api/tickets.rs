@@ -7,7 +7,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 use trawl_audit::Decision;
 use trawl_fixtures::wait;
-use trawl_gateway::request::{Part, Target};
+use trawl_gateway::request::{Access, Part, Target};
 use trawl_gateway::tickets::Tickets;
 use trawl_testbed::gateway::Site;
 use trawl_testbed::gateway::tickets::{create, new_ticket};
@@ -100,7 +100,12 @@ async fn one_of_many_replicas_redeems_a_ticket() {
     let target = Target::parse(&site.namespace, &site.namespace, "good", Part::Capture).expect("target");
     for _ in 0..10 {
         let name = trawl_ticket::name_of(&ticket(&site, &ana, "good").await).expect("name");
-        let results = join_all(replicas.iter().map(|replica| replica.redeem(&name, &target))).await;
+        let results = join_all(
+            replicas
+                .iter()
+                .map(|replica| replica.redeem(&name, Access::Download(&target))),
+        )
+        .await;
         assert_eq!(results.iter().flatten().count(), 1, "{results:?}");
     }
     site.end().await;

@@ -18,17 +18,13 @@ pub struct Journal {
 }
 
 impl Journal {
-    pub fn open(directory: &Path, max_bytes: u64) -> io::Result<Self> {
-        let bytes = match fs::metadata(directory.join(OPEN)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
-            metadata => metadata?.len(),
-        };
-        Ok(Self {
+    pub fn open(directory: &Path, max_bytes: u64) -> Self {
+        Self {
             directory: directory.into(),
             max_bytes,
             file: None,
-            bytes,
-        })
+            bytes: fs::metadata(directory.join(OPEN)).map_or(0, |metadata| metadata.len()),
+        }
     }
 
     pub fn bytes(&self) -> u64 {

@@ -29,7 +29,7 @@ enum Writer {
 
 impl Outbox {
     /// Takes over the batches and the journals of an earlier process.
-    pub(super) fn recover(&self) -> io::Result<()> {
+    pub(super) fn recover(&self) {
         let sequences = self.batches.lock().sequences();
         for sequence in sequences {
             let file = self.batches.lock().read(sequence).unwrap_or_default();
@@ -44,8 +44,9 @@ impl Outbox {
         }
         let bytes = self.batches.lock().used_bytes();
         self.progress.lock().state.spool_bytes = bytes;
-        self.seal(Writer::EarlierProcess)?;
-        self.seal(Writer::EarlierProcess)
+        // It may have left both journals.
+        self.seal(Writer::EarlierProcess);
+        self.seal(Writer::EarlierProcess);
     }
 
     /// Seals at intervals, whenever the journal is large, and after `stop`.
@@ -60,9 +61,7 @@ impl Outbox {
             let is_last = stop.is_cancelled();
             let is_delivering = self.progress.lock().state.problem.is_none();
             if is_urgent || is_delivering || sealed_at.elapsed() >= timing.seal * OUTAGE_FACTOR {
-                if let Err(error) = self.blocking(|outbox| outbox.seal(Writer::ThisProcess)).await {
-                    tracing::warn!(%error, "cannot read the spool of the search engine");
-                }
+                self.blocking(|outbox| outbox.seal(Writer::ThisProcess)).await;
                 sealed_at = Instant::now();
             }
             if is_last {
@@ -71,15 +70,17 @@ impl Outbox {
         }
     }
 
-    fn seal(&self, writer: Writer) -> io::Result<()> {
+    fn seal(&self, writer: Writer) {
         let rotated = self.journal.lock().rotate();
         let sealed = rotated.and_then(|path| {
             let Some(path) = path else { return Ok(()) };
             self.seal_lines(BufReader::with_capacity(1 << 16, File::open(&path)?), writer)?;
             fs::remove_file(path)
         });
+        if let Err(error) = sealed {
+            tracing::warn!(%error, "cannot read the spool of the search engine");
+        }
         self.seal_gaps();
-        sealed
     }
 
     fn seal_lines(&self, mut journal: impl BufRead, writer: Writer) -> io::Result<()> {

@@ -28,6 +28,19 @@ impl Site {
         bind(&self.admin, &self.namespace, name, rules).await;
     }
 
+    /// Lets `name` search observations.
+    pub async fn may_search(&self, name: &str) {
+        let rules = json!([{"apiGroups": ["trawl.cloud"], "resources": ["observations"], "verbs": ["list"]}]);
+        bind_as(
+            &self.admin,
+            &self.namespace,
+            &format!("{name}-searches"),
+            name,
+            rules,
+        )
+        .await;
+    }
+
     /// A ServiceAccount without any right.
     pub async fn stranger(&self, name: &str) {
         let accounts: Api<ServiceAccount> = Api::namespaced(self.admin.clone(), &self.namespace);

@@ -13,6 +13,7 @@ use trawl_fixtures::{unique, wait};
 use super::accounts::GatewayIdentity;
 use super::audit_sink::Sink;
 use super::in_process::{self, Certificates, Running};
+use super::search::client_of;
 
 /// File below the directory of the test with the gateway's own credential.
 const KUBECONFIG: &str = "gateway.kubeconfig";
@@ -41,27 +42,23 @@ enum Instance {
     InProcess(Running),
 }
 
+/// What a gateway is started with.
+pub(super) struct Settings<'a> {
+    pub dir: &'a Path,
+    pub namespace: &'a str,
+    pub store: &'a StoreConfig,
+    pub credentials: &'a Path,
+    pub certificates: &'a Certificates,
+    pub search_url: Option<String>,
+}
+
 impl Gateway {
-    pub async fn start(
-        run: Run,
-        dir: &Path,
-        namespace: &str,
-        store: &StoreConfig,
-        credentials: &Path,
-        identity: &GatewayIdentity,
-        certificates: &Certificates,
-    ) -> Self {
-        let kubeconfig = dir.join(KUBECONFIG);
-        std::fs::write(&kubeconfig, &identity.kubeconfig).expect("kubeconfig");
-        let sink = Sink::start(dir, "trawl-gateway").await;
+    pub(super) async fn start(run: Run, settings: &Settings<'_>, identity: &GatewayIdentity) -> Self {
+        std::fs::write(settings.dir.join(KUBECONFIG), &identity.kubeconfig).expect("kubeconfig");
+        let sink = Sink::start(settings.dir, "trawl-gateway").await;
         match run {
-            Run::Program(program) => {
-                let config = configuration(namespace, store);
-                start_program(program, dir, &config, credentials, certificates, sink).await
-            }
-            Run::Library => {
-                start_in_process(namespace, store, credentials, &kubeconfig, certificates, sink).await
-            }
+            Run::Program(program) => start_program(program, settings, sink).await,
+            Run::Library => start_in_process(settings, sink).await,
         }
     }
 
@@ -100,14 +97,14 @@ fn configuration(namespace: &str, store: &StoreConfig) -> Value {
     })
 }
 
-async fn start_program(
-    program: &str,
-    dir: &Path,
-    config: &Value,
-    credentials: &Path,
-    certificates: &Certificates,
-    sink: Sink,
-) -> Gateway {
+async fn start_program(program: &str, settings: &Settings<'_>, sink: Sink) -> Gateway {
+    let Settings {
+        dir,
+        credentials,
+        certificates,
+        ..
+    } = settings;
+    let config = configuration(settings.namespace, settings.store);
     let (config_path, log) = (dir.join("trawl.yaml"), dir.join("gateway.log"));
     std::fs::write(&config_path, config.to_string()).expect("config");
     let health = unique::address();
@@ -129,6 +126,7 @@ async fn start_program(
         .arg(health.to_string())
         .env("KUBECONFIG", dir.join(KUBECONFIG))
         .env("RUST_LOG", "trace")
+        .envs(settings.search_url.iter().map(|url| ("TRAWL_SEARCH_URL", url)))
         .stdout(Stdio::null())
         .stderr(std::fs::File::create(&log).expect("log"));
     // A cluster may inject a proxy into every pod. Only requests to an S3 store may use it.
@@ -165,15 +163,15 @@ fn listening(log: &str) -> Option<SocketAddr> {
     line["address"].as_str()?.parse().ok()
 }
 
-async fn start_in_process(
-    namespace: &str,
-    store: &StoreConfig,
-    credentials: &Path,
-    kubeconfig: &Path,
-    certificates: &Certificates,
-    sink: Sink,
-) -> Gateway {
-    let kubeconfig = kube::config::Kubeconfig::read_from(kubeconfig).expect("kubeconfig");
+async fn start_in_process(settings: &Settings<'_>, sink: Sink) -> Gateway {
+    let Settings {
+        namespace,
+        store,
+        credentials,
+        certificates,
+        ..
+    } = settings;
+    let kubeconfig = kube::config::Kubeconfig::read_from(settings.dir.join(KUBECONFIG)).expect("kubeconfig");
     let config = kube::Config::from_custom_kubeconfig(kubeconfig, &Default::default())
         .await
         .expect("kubeconfig");
@@ -187,7 +185,11 @@ async fn start_in_process(
         namespace,
         in_process::trust(store),
     );
-    let running = in_process::serve(app, certificates).await;
+    let running = in_process::serve(
+        app.with_engine(settings.search_url.as_deref().map(client_of)),
+        certificates,
+    )
+    .await;
     Gateway {
         address: running.address,
         health: None,

@@ -1,0 +1,252 @@
+//! The routes of searches, and their responses.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, get};
+use axum::{Extension, Router};
+use futures::StreamExt;
+use http::{HeaderMap, Uri, header};
+use serde::Serialize;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::{Instant, sleep, timeout};
+use trawl_search::Request;
+use trawl_search::answer::Update;
+use trawl_search::request::Kind;
+use trawl_search_engine::Engine;
+use trawl_search_engine::search::{Follower, Search};
+
+use super::{App, Delivery, finish};
+use crate::authorize::{authenticate, check_identity};
+use crate::checks::Identity;
+use crate::connections::Source;
+use crate::error::{ApiError, ErrorCode};
+use crate::request::{self, Access, BearerToken};
+use crate::search::{self, SearchContext};
+use crate::{decision_log, request_id};
+
+/// Searches at a time, from their first query until their answer is sent. The largest takes about 30 MiB.
+const MAX_SEARCHES: usize = 4;
+const MAX_FOLLOWERS: usize = 32;
+/// Followers that ask the engine at a time.
+const MAX_POLLS: usize = 2;
+/// How long a search waits for one of the others to end.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A follower's permission is checked this often, and its next request is recorded after this long.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(20);
+const FOLLOW_TIME: Duration = Duration::from_secs(300);
+const CHUNK_BYTES: usize = 32 << 10;
+
+/// The engine, and the limits on its use.
+pub(super) struct Searches {
+    pub engine: Option<Engine>,
+    running: Arc<Semaphore>,
+    followers: Arc<Semaphore>,
+    polls: Semaphore,
+    /// Ends the followers, which would delay the shutdown.
+    pub is_stopping: watch::Sender<bool>,
+}
+
+impl Default for Searches {
+    fn default() -> Self {
+        Self {
+            engine: None,
+            running: Arc::new(Semaphore::new(MAX_SEARCHES)),
+            followers: Arc::new(Semaphore::new(MAX_FOLLOWERS)),
+            polls: Semaphore::new(MAX_POLLS),
+            is_stopping: watch::Sender::new(false),
+        }
+    }
+}
+
+impl Searches {
+    fn engine(&self) -> Result<&Engine, ApiError> {
+        let message = "this installation has no search engine, so it keeps no observations";
+        self.engine
+            .as_ref()
+            .ok_or_else(|| ApiError::new(ErrorCode::SearchDisabled, message))
+    }
+}
+
+pub(super) fn routes<B: Delivery>() -> Router<Arc<App<B>>> {
+    Router::new()
+        .route(
+            "/api/v1/namespaces/{namespace}/search/records",
+            handler(Kind::Records),
+        )
+        .route(
+            "/api/v1/namespaces/{namespace}/search/alerts",
+            handler(Kind::Alerts),
+        )
+        .route(
+            "/api/v1/namespaces/{namespace}/search/context",
+            handler(Kind::Context),
+        )
+        .route("/api/v1/namespaces/{namespace}/search/host", handler(Kind::Host))
+        .route(
+            "/api/v1/namespaces/{namespace}/search/follow",
+            handler(Kind::Follow),
+        )
+}
+
+fn handler<B: Delivery>(kind: Kind) -> MethodRouter<Arc<App<B>>> {
+    get(
+        move |State(app): State<Arc<App<B>>>,
+              namespace: Result<Path<String>, PathRejection>,
+              Extension(source): Extension<Source>,
+              uri: Uri,
+              headers: HeaderMap| async move {
+            let (id, namespace) = (
+                request_id::next(),
+                namespace.map(|path| path.0).unwrap_or_default(),
+            );
+            let identified = async {
+                request::check_namespace(&app.namespace, &namespace)?;
+                let request = Request::parse(kind, uri.query().unwrap_or_default())
+                    .map_err(|error| ApiError::new(ErrorCode::BadRequest, error.to_string()))?;
+                let (access, token) = (
+                    Access::Search {
+                        namespace: &namespace,
+                    },
+                    BearerToken::from_headers(&headers),
+                );
+                Ok((
+                    authenticate(&app.backend, &app.limits, access, source.0, token).await?,
+                    request,
+                ))
+            };
+            let (caller, outcome) = match identified.await {
+                Ok((caller, request)) => (
+                    Some(caller.clone()),
+                    answer(&app, &id, caller, source, request).await,
+                ),
+                Err(error) => (None, Err(error)),
+            };
+            app.metrics.count_search(kind, outcome.as_ref().err());
+            decision_log::searched(&id, caller.as_ref(), kind, outcome.as_ref().err());
+            finish(&id, outcome)
+        },
+    )
+}
+
+async fn answer<B: Delivery>(
+    app: &Arc<App<B>>,
+    request_id: &str,
+    caller: Identity,
+    Source(source): Source,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let namespace = app.namespace.as_str();
+    check_identity(&app.limits, &caller, Access::Search { namespace }, source)?;
+    let context = SearchContext {
+        request_id,
+        namespace,
+        caller: &caller,
+        request: &request,
+    };
+    search::authorize(&app.backend, context).await?;
+    let (engine, now) = (app.searches.engine()?, app.backend.now());
+    let slots = match request {
+        Request::Follow { .. } => &app.searches.followers,
+        _ => &app.searches.running,
+    };
+    let permit = timeout(QUEUE_TIMEOUT, slots.clone().acquire_owned()).await;
+    let busy = || ApiError::rate_limited("this gateway is running too many searches", QUEUE_TIMEOUT);
+    let permit = permit.ok().and_then(Result::ok).ok_or_else(busy)?;
+    let search = Search::new(engine, now);
+    let json = match request {
+        Request::Records { filter, limit } => to_json(&search.records(&filter, limit).await?),
+        Request::Alerts { filter } => to_json(&search.alerts(&filter).await?),
+        Request::Host {
+            address,
+            since,
+            until,
+        } => to_json(&search.host(address, since, until).await?),
+        Request::Context { id } => to_json(&search.context(id).await?.ok_or_else(|| {
+            let message =
+                "no observation has this id; it may have expired, or still be on its way from the sensor";
+            ApiError::new(ErrorCode::NotFound, message)
+        })?),
+        Request::Follow { filter, cursor } => {
+            let following = Following {
+                app: app.clone(),
+                caller,
+                follower: Follower::new(&filter, cursor, now),
+                ends_at: Instant::now() + FOLLOW_TIME,
+                reviewed_at: Instant::now(),
+                _permit: permit,
+            };
+            return following.respond().await;
+        }
+    };
+    // In chunks, so that the permit lasts as long as the memory of the answer.
+    let length = json.len();
+    let chunks = futures::stream::iter((0..length).step_by(CHUNK_BYTES)).map(move |start| {
+        let _ = &permit;
+        Ok::<_, Infallible>(json.slice(start..length.min(start + CHUNK_BYTES)))
+    });
+    let body = ([(header::CONTENT_LENGTH, length)], Body::from_stream(chunks));
+    Ok(with_type("application/json", body))
+}
+
+fn to_json(answer: &impl Serialize) -> Bytes {
+    let mut json = serde_json::to_vec(answer).expect("all keys are strings");
+    json.push(b'\n');
+    json.into()
+}
+
+fn with_type(media_type: &'static str, body: impl IntoResponse) -> Response {
+    let headers = [
+        (header::CONTENT_TYPE, media_type),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ];
+    (headers, body).into_response()
+}
+
+/// One follow request.
+struct Following<B> {
+    app: Arc<App<B>>,
+    caller: Identity,
+    follower: Follower,
+    ends_at: Instant,
+    reviewed_at: Instant,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl<B: Delivery> Following<B> {
+    /// The first poll precedes the response, so that a client whose stream has ended learns the cause from its next request.
+    async fn respond(mut self) -> Result<Response, ApiError> {
+        let first = self.poll().await?;
+        let further = futures::stream::unfold(self, async |mut following| {
+            Some((following.next().await?, following))
+        });
+        let updates = futures::stream::iter([first]).chain(further);
+        let lines = updates.map(|update| Ok::<_, Infallible>(to_json(&update)));
+        Ok(with_type("application/x-ndjson", Body::from_stream(lines)))
+    }
+
+    async fn poll(&mut self) -> Result<Update, ApiError> {
+        let _permit = self.app.searches.polls.acquire().await;
+        Ok(self.follower.poll(self.app.searches.engine()?).await?)
+    }
+
+    async fn next(&mut self) -> Option<Update> {
+        sleep(POLL_INTERVAL).await;
+        if Instant::now() >= self.ends_at || *self.app.searches.is_stopping.borrow() {
+            return None;
+        }
+        if self.reviewed_at.elapsed() >= REVIEW_INTERVAL {
+            search::review(&self.app.backend, &self.app.namespace, &self.caller)
+                .await
+                .ok()?;
+            self.reviewed_at = Instant::now();
+        }
+        self.poll().await.ok()
+    }
+}

@@ -1,0 +1,60 @@
+//! A real search engine that a test fills as the worker would.
+
+use std::io::Write;
+
+use flate2::write::GzEncoder;
+use serde_json::Value;
+use trawl_events::Observation;
+use trawl_fixtures::victoria_logs::VictoriaLogs;
+use trawl_search::row;
+use trawl_search_engine::{Engine, EngineArgs, Sender};
+
+pub struct TestEngine {
+    pub process: VictoriaLogs,
+    pub client: Engine,
+    _directory: tempfile::TempDir,
+}
+
+/// A client of the engine at `url`.
+pub fn client_of(url: &str) -> Engine {
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    Engine::new(&EngineArgs::at(url).expect("URL")).expect("it has a URL")
+}
+
+/// The body of an insert.
+pub fn gzip(rows: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    encoder
+        .write_all(rows)
+        .and_then(|()| encoder.finish())
+        .expect("gzip")
+}
+
+impl TestEngine {
+    /// It keeps the observations of the last seven days, and discards older ones.
+    pub fn start() -> Self {
+        let directory = tempfile::tempdir().expect("temporary directory");
+        let process = VictoriaLogs::start(directory.path(), &[]);
+        Self {
+            client: client_of(&process.url()),
+            process,
+            _directory: directory,
+        }
+    }
+
+    /// Stores observations, such as those of `trawl_fixtures::observations`. They are searchable when it returns.
+    pub async fn add(&self, observations: impl IntoIterator<Item = Value>) {
+        let mut rows = Vec::new();
+        for observation in observations {
+            let observation: Observation = serde_json::from_value(observation).expect("observation");
+            row::write_observation(&observation, &mut rows);
+        }
+        self.add_rows(&Sender::Worker, &rows).await;
+    }
+
+    /// The same for the lines of `trawl_search::row`: decisions are the worker's, and a gap names its sender.
+    pub async fn add_rows(&self, sender: &Sender, rows: &[u8]) {
+        self.client.insert(sender, gzip(rows)).await.expect("insert");
+        self.process.flush();
+    }
+}
