@@ -5,8 +5,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::Observation;
-use crate::details::{Details, Signature};
-use crate::observation::{Flow, Tap};
+use crate::details::{ClusterFlow, Details, Signature};
+use crate::observation::{Flow, SchemaVersion, Source, SourceKind, Tap, Target};
 use crate::text::Text;
 
 /// How long an event may wait for its decision, in a spool or in Hubble. By then the longest window is over.
@@ -68,6 +68,43 @@ impl Peer {
 }
 
 impl Event {
+    /// A dropped packet as an observation of the installation in `namespace`. No tap has seen it, so the name and uid of
+    /// its tap and its interface are empty. `None` for an alert, and for a packet without IP addresses.
+    pub fn drop_observation(&self, namespace: &str) -> Option<Observation> {
+        let EventKind::Drop(packet) = &self.kind else {
+            return None;
+        };
+        let details = Details::ClusterFlow(ClusterFlow {
+            verdict: "DROPPED".into(),
+            drop_reason: Some(packet.reason.clone()),
+            source_namespace: packet.source.namespace.clone(),
+            destination_namespace: packet.destination.namespace.clone(),
+        });
+        Some(Observation {
+            schema_version: SchemaVersion::V1Alpha1,
+            id: format!("{:032x}", self.id),
+            event_time: self.time,
+            observed_at: self.observed_at,
+            source: Source {
+                kind: SourceKind::Hubble,
+                version: None,
+            },
+            tap: Tap {
+                namespace: namespace.into(),
+                name: Text::default(),
+                uid: Text::default(),
+            },
+            target: Target {
+                node: self.node.clone(),
+                interface: Text::default(),
+            },
+            observation_type: details.observation_type(),
+            details,
+            flow: Some(self.flow.clone()?),
+            duplication: None,
+        })
+    }
+
     /// `None` for an observation that is invalid, or no alert.
     pub fn from_observation(observation: Observation) -> Option<Self> {
         observation.validate().ok()?;

@@ -108,6 +108,9 @@ impl Decider<'_> {
             return worker.report_drill_outcome(id.as_str(), outcomes.first().map(|(_, outcome)| outcome));
         }
         worker.metrics.count_event(event, &outcomes, not_matched, now);
+        if let Some(search) = &worker.search {
+            search.add(event, &outcomes, not_matched, now);
+        }
         if outcomes
             .iter()
             .any(|(_, outcome)| *outcome == Outcome::Failed(Failure::TooOld))

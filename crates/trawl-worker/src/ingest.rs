@@ -1,4 +1,6 @@
-//! The endpoints for sensors: alerts, which are acknowledged once they are decided, orders, and reports.
+//! The endpoints for sensors: alerts, which are acknowledged once they are decided, orders, reports, and observations.
+
+mod observations;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,6 +18,7 @@ use trawl_events::push::{self, Acknowledgement, MAX_BATCH_BYTES};
 use trawl_lifecycle::policy::orders::{self, NumberedOrder, Poll};
 use trawl_lifecycle::policy::sources::Source;
 use trawl_lifecycle::tap::relay::{self, Report, Stored};
+use trawl_search::delivery;
 
 use crate::authenticate::{Authenticator, SensorIdentity};
 use crate::decisions::{Batch, submit};
@@ -31,6 +34,7 @@ struct Ingest {
     authenticator: Authenticator,
     worker: Arc<Worker>,
     permits: Semaphore,
+    engine_permits: Semaphore,
 }
 
 pub fn router(authenticator: Authenticator, worker: Arc<Worker>) -> Router {
@@ -38,11 +42,14 @@ pub fn router(authenticator: Authenticator, worker: Arc<Worker>) -> Router {
         authenticator,
         worker,
         permits: Semaphore::new(MAX_BATCHES),
+        engine_permits: Semaphore::new(observations::MAX_REQUESTS),
     };
     Router::new()
         .route(push::PATH, post(receive_alerts))
         .route(orders::PATH, post(send_orders))
         .route(relay::PATH, post(receive_report))
+        .route(delivery::INSERT_PATH, post(observations::insert))
+        .route(delivery::CHECK_PATH, post(observations::check))
         .with_state(Arc::new(ingest))
 }
 
@@ -120,10 +127,7 @@ impl Ingest {
         peer: SocketAddr,
         headers: &HeaderMap,
     ) -> Result<(SensorIdentity, mpsc::Sender<Batch>), Refusal> {
-        let token = headers
-            .get(AUTHORIZATION)
-            .and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
-        let token = token.ok_or(Refusal::Unauthenticated)?;
+        let token = bearer_token(headers)?;
         let batches = self
             .worker
             .state
@@ -133,6 +137,13 @@ impl Ingest {
             .ok_or(Refusal::NotLeading)?;
         Ok((self.authenticator.authenticate(peer.ip(), token).await?, batches))
     }
+}
+
+fn bearer_token(headers: &HeaderMap) -> Result<&str, Refusal> {
+    let value = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
+    value
+        .and_then(|value| value.strip_prefix("Bearer "))
+        .ok_or(Refusal::Unauthenticated)
 }
 
 async fn read(body: Body, limit: usize) -> Result<Bytes, Refusal> {

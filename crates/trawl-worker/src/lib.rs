@@ -1,6 +1,7 @@
 //! The event worker: turns alerts and dropped flows into CaptureJobs, and writes the status of CapturePolicies.
 //!
-//! Every replica serves [`ingest`], where sensors push alerts and reports, and ask for orders. One replica [leads](leader), and runs:
+//! Every replica serves [`ingest`], where sensors push alerts, reports and observations, and ask for orders.
+//! One replica [leads](leader), and runs:
 //!
 //! | module | what its task does |
 //! |---|---|
@@ -26,11 +27,13 @@ mod orders;
 pub mod record;
 mod refusal;
 mod reports;
+mod search;
 mod state;
 mod status;
 mod timing;
 mod watches;
 
 pub use refusal::Refusal;
+pub use search::Search;
 pub use state::Worker;
 pub use timing::Timing;

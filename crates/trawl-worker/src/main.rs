@@ -9,13 +9,14 @@ use axum::http::Uri;
 use clap::Parser;
 use futures::FutureExt;
 use trawl_hubble::RelayConfig;
+use trawl_search_engine::{Engine, EngineArgs, outbox};
 use trawl_serve::health::{self, Readiness};
 use trawl_serve::logs::LogArgs;
 use trawl_serve::metrics::Metrics;
 use trawl_serve::tasks::Tasks;
 use trawl_serve::tls;
 use trawl_worker::authenticate::Authenticator;
-use trawl_worker::{Timing, Worker, ingest, leader};
+use trawl_worker::{Search, Timing, Worker, ingest, leader};
 
 /// Turns alerts and dropped flows into CaptureJobs, by the CapturePolicies of its namespace.
 ///
@@ -45,6 +46,11 @@ struct Flags {
     /// Name of this cluster in a Cluster Mesh. Drops on the nodes of other clusters are then ignored
     #[arg(long, env = "HUBBLE_CLUSTER", value_name = "NAME")]
     hubble_cluster: Option<String>,
+    #[command(flatten)]
+    search: EngineArgs,
+    /// Directory for the drops and decisions that wait for the search engine
+    #[arg(long, value_name = "DIR", default_value = "/search-spool")]
+    search_spool_dir: PathBuf,
     /// Name of this replica in the leader election
     #[arg(long, env = "POD_NAME")]
     identity: String,
@@ -84,7 +90,13 @@ async fn main() -> anyhow::Result<()> {
         cluster: flags.hubble_cluster,
     });
     let timing = Timing::default();
-    let worker = Worker::new(relay, timing, &metrics);
+    let search =
+        Engine::new(&flags.search).map(|engine| Search::new(engine, &flags.search_spool_dir, &namespace));
+    if let Some(search) = search.clone() {
+        let delivery = search.run(outbox::Timing::default(), tasks.shutdown());
+        tasks.spawn("search", delivery.map(anyhow::Ok));
+    }
+    let worker = Worker::new(relay, search, timing, &metrics);
     let authenticator = Authenticator::new(client.clone(), namespace, timing.review_lifetime);
     let router = ingest::router(authenticator, worker.clone());
     let election = leader::run(worker, client, flags.identity, tasks.shutdown());

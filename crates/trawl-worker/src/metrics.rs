@@ -9,13 +9,16 @@ use trawl_events::gap::GapCause;
 use trawl_lifecycle::policy::sources::{Source, Sources};
 use trawl_lifecycle::policy::{Outcome, Policy, drill};
 use trawl_serve::metrics::Metrics;
+use trawl_serve::metrics::collector::Collector;
+use trawl_serve::metrics::encoding::{DescriptorEncoder, NoLabelSet};
+use trawl_serve::metrics::metrics::MetricType;
 use trawl_serve::metrics::metrics::counter::Counter;
 use trawl_serve::metrics::metrics::family::Family;
 use trawl_serve::metrics::metrics::gauge::Gauge;
 use trawl_serve::metrics::metrics::histogram::{Histogram, exponential_buckets};
 use trawl_serve::metrics::registry::Metric;
 
-use crate::Refusal;
+use crate::{Refusal, Search};
 
 type Labelled<M, const LABELS: usize = 1> = Family<[(&'static str, &'static str); LABELS], M>;
 
@@ -32,6 +35,48 @@ pub struct WorkerMetrics {
     policies: Labelled<Gauge>,
     unproved: Labelled<Gauge>,
     oldest_proof: Labelled<Gauge>,
+}
+
+impl Collector for Search {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> std::fmt::Result {
+        let state = self.outbox.state();
+        for (name, help, value) in [
+            (
+                "worker_search_stored",
+                "Drops and decisions on the disk of the search engine",
+                state.stored,
+            ),
+            (
+                "worker_search_lost",
+                "Drops and decisions that no search will find",
+                state.lost,
+            ),
+        ] {
+            let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+            metric.encode_counter::<NoLabelSet, _, f64>(&value, None)?;
+        }
+        for (name, help, value) in [
+            (
+                "worker_search_waiting",
+                "Drops and decisions that wait for the engine",
+                state.waiting,
+            ),
+            (
+                "worker_search_spool_bytes",
+                "Size of their spool",
+                state.spool_bytes,
+            ),
+            (
+                "worker_search_failing",
+                "Whether their delivery fails",
+                state.problem.is_some().into(),
+            ),
+        ] {
+            let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            metric.encode_gauge(&(value as f64))?;
+        }
+        Ok(())
+    }
 }
 
 fn source(trigger: TriggerType) -> (&'static str, &'static str) {

@@ -1,5 +1,6 @@
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use trawl_search_engine::EngineError;
 
 /// Why a request is refused. Its sensor sends it again.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -14,6 +15,14 @@ pub enum Refusal {
     Poll,
     #[error("the body is no report; sensor and worker must have the same version")]
     Report,
+    #[error("a batch of observations must have about 2 MiB at most, and arrive within 10 s")]
+    Observations,
+    #[error("the body is no check of observations; sensor and worker must have the same version")]
+    Check,
+    #[error("this installation has no search engine")]
+    NoEngine,
+    #[error("{0}")]
+    Engine(String),
     #[error("this replica does not lead")]
     NotLeading,
     #[error("another token from this address is being reviewed")]
@@ -36,9 +45,9 @@ impl Refusal {
         match self {
             Self::Unauthenticated => "unauthenticated",
             Self::Forbidden(_) => "forbidden",
-            Self::Body | Self::Poll | Self::Report => "invalid",
+            Self::Body | Self::Poll | Self::Report | Self::Observations | Self::Check => "invalid",
             Self::NotLeading => "not_leading",
-            Self::ReviewPending | Self::Unavailable(_) => "unavailable",
+            Self::ReviewPending | Self::Unavailable(_) | Self::NoEngine | Self::Engine(_) => "unavailable",
         }
     }
 
@@ -49,15 +58,23 @@ impl Refusal {
     }
 }
 
+impl From<EngineError> for Refusal {
+    fn from(error: EngineError) -> Self {
+        Self::Engine(error.to_string())
+    }
+}
+
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         let status = match self {
             Self::Unauthenticated => StatusCode::UNAUTHORIZED,
             Self::Forbidden(_) => StatusCode::FORBIDDEN,
-            Self::Poll | Self::Report => StatusCode::BAD_REQUEST,
+            Self::Poll | Self::Report | Self::Check => StatusCode::BAD_REQUEST,
+            Self::NoEngine => StatusCode::NOT_FOUND,
+            Self::Engine(_) => StatusCode::BAD_GATEWAY,
             Self::NotLeading => StatusCode::MISDIRECTED_REQUEST,
             Self::ReviewPending => StatusCode::TOO_MANY_REQUESTS,
-            Self::Body => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::Body | Self::Observations => StatusCode::PAYLOAD_TOO_LARGE,
             Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
         };
         (status, self.to_string()).into_response()

@@ -14,16 +14,17 @@ use trawl_lifecycle::policy::status::PolicyFacts;
 use trawl_lifecycle::policy::{Engine, Problem};
 use trawl_serve::metrics::Metrics;
 
-use crate::Timing;
 use crate::decisions::Batch;
 use crate::drills::RunningDrill;
 use crate::metrics::WorkerMetrics;
 use crate::orders::Orders;
 use crate::reports::Reports;
+use crate::{Search, Timing};
 
 /// One replica.
 pub struct Worker {
     pub(crate) relay: Option<RelayConfig>,
+    pub(crate) search: Option<Search>,
     pub(crate) timing: Timing,
     pub(crate) state: Mutex<State>,
     pub(crate) orders: Orders,
@@ -50,9 +51,18 @@ pub(crate) struct State {
 }
 
 impl Worker {
-    pub fn new(relay: Option<RelayConfig>, timing: Timing, metrics: &Metrics) -> Arc<Self> {
+    pub fn new(
+        relay: Option<RelayConfig>,
+        search: Option<Search>,
+        timing: Timing,
+        metrics: &Metrics,
+    ) -> Arc<Self> {
+        if let Some(search) = &search {
+            metrics.registry().register_collector(Box::new(search.clone()));
+        }
         Arc::new(Self {
             relay,
+            search,
             timing,
             state: Mutex::default(),
             orders: Orders::new(timing.order_lifetime),

@@ -17,7 +17,7 @@ use trawl_kube::lease::LeaseTiming;
 use trawl_lifecycle::policy::orders::{self, NumberedOrder, Poll};
 use trawl_serve::metrics::Metrics;
 use trawl_worker::authenticate::Authenticator;
-use trawl_worker::{Timing, Worker, ingest, leader};
+use trawl_worker::{Search, Timing, Worker, ingest, leader};
 
 use super::faults::{Creates, intercept};
 use super::{Sensor, Site};
@@ -60,9 +60,18 @@ pub struct Replica {
 impl Replica {
     /// Wires the worker as its program does, but without TLS.
     pub async fn start(site: &Site, identity: &str, timing: Timing) -> Result<Self> {
+        Self::start_with(site, identity, timing, None).await
+    }
+
+    pub async fn start_with(
+        site: &Site,
+        identity: &str,
+        timing: Timing,
+        search: Option<Search>,
+    ) -> Result<Self> {
         let (creates, metrics) = (Arc::<Mutex<Creates>>::default(), Metrics::default());
         let client = intercept(site.worker_client.clone(), creates.clone());
-        let worker = Worker::new(None, timing, &metrics);
+        let worker = Worker::new(None, search, timing, &metrics);
         let authenticator =
             Authenticator::new(client.clone(), site.namespace.clone(), timing.review_lifetime);
         let router = ingest::router(authenticator, worker.clone());
@@ -101,7 +110,7 @@ impl Replica {
         &self,
         path: &str,
         token: Option<&str>,
-        body: impl Into<String>,
+        body: impl Into<Vec<u8>>,
     ) -> Result<reqwest::Response> {
         let mut request = self.http.post(format!("http://{}{path}", self.address));
         if let Some(token) = token {

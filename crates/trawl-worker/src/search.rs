@@ -1,0 +1,84 @@
+//! The worker's own rows for the search engine: Hubble's drops, and the decisions of the policies.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use kube::ResourceExt;
+use tokio_util::sync::CancellationToken;
+use trawl_events::event::{Event, EventKind};
+use trawl_lifecycle::policy::{Outcome, Policy};
+use trawl_search::answer::{Decision, PolicyOutcome};
+use trawl_search::filter::Id;
+use trawl_search::row;
+use trawl_search_engine::outbox::{self, Outbox};
+use trawl_search_engine::{Engine, Sender};
+
+/// The volume of the spool is memory, so that no disk can delay a decision.
+const SPOOL_BYTES: u64 = 32 << 20;
+/// Keeps the row of a decision far below the engine's limit for a line.
+const MAX_OUTCOMES: usize = 64;
+
+/// The engine, and the spool of the worker's own rows.
+#[derive(Clone, Debug)]
+pub struct Search {
+    pub(crate) engine: Arc<Engine>,
+    pub(crate) outbox: Arc<Outbox>,
+    namespace: String,
+}
+
+impl Search {
+    pub fn new(engine: Engine, spool: &Path, namespace: &str) -> Self {
+        Self {
+            engine: Arc::new(engine),
+            outbox: Outbox::open(spool, SPOOL_BYTES),
+            namespace: namespace.into(),
+        }
+    }
+
+    /// Delivers the worker's rows until `stop`.
+    pub async fn run(self, timing: outbox::Timing, stop: impl Future<Output = ()>) {
+        let (destination, stopping) = (self.engine.destination(Sender::Worker), CancellationToken::new());
+        tokio::join!(self.outbox.run(destination, timing, stopping.clone()), async {
+            stop.await;
+            stopping.cancel();
+        });
+    }
+
+    /// Stores a decided event. An alert itself comes from its sensor. Drops can be many, so their decision is stored only
+    /// when a policy has looked at their values.
+    pub(crate) fn add(
+        &self,
+        event: &Event,
+        outcomes: &[(Arc<Policy>, Outcome)],
+        not_matched: usize,
+        now: Timestamp,
+    ) {
+        let mut rows = Vec::new();
+        if let Some(drop) = event.drop_observation(&self.namespace) {
+            row::write_observation(&drop, &mut rows);
+        }
+        if matches!(event.kind, EventKind::Alert { .. }) || !outcomes.is_empty() {
+            let decision = Decision {
+                decided_at: now,
+                outcomes: outcomes.iter().take(MAX_OUTCOMES).map(policy_outcome).collect(),
+                not_matched: not_matched as u64,
+            };
+            row::write_decision(Id(event.id), event.time, &decision, &mut rows);
+        }
+        self.outbox.add(&rows);
+    }
+}
+
+fn policy_outcome((policy, outcome): &(Arc<Policy>, Outcome)) -> PolicyOutcome {
+    PolicyOutcome {
+        policy: policy.reference.name.as_str().into(),
+        outcome: outcome.name().into(),
+        message: trawl_api::sanitize(&outcome.to_string()).into(),
+        capture: match outcome {
+            Outcome::Created(job) => Some(job.name_any().into()),
+            Outcome::Duplicate(job) => Some(job.as_str().into()),
+            _ => None,
+        },
+    }
+}
