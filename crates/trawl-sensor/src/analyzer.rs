@@ -119,6 +119,7 @@ pub async fn run(
         std::io::stdout(),
         alerts,
     )
+    .with_outbox(states.outbox.clone())
     .retaining(Retained {
         logs: spec.extra_logs.clone(),
         sensitive: spec.include_sensitive_fields,

@@ -7,7 +7,8 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::{Args, Parser, Subcommand};
 use rustix::fs::Mode;
-use trawl_config::pods::{Analyzer, SensorSpec};
+use trawl_config::analyzers::DEFAULT_SEARCH_SPOOL_MIB;
+use trawl_config::pods::{Analyzer, SEARCH_SPOOL_VARIABLE, SensorSpec};
 use trawl_config::volumes::{self, Volumes};
 use trawl_serve::health::{self, Readiness};
 use trawl_serve::logs::LogArgs;
@@ -85,6 +86,9 @@ struct RunArgs {
     /// Name of this pod.
     #[arg(long, env = "POD_NAME")]
     pod_name: String,
+    /// Disk space for observations that wait for the search engine.
+    #[arg(long, env = SEARCH_SPOOL_VARIABLE, default_value_t = DEFAULT_SEARCH_SPOOL_MIB)]
+    search_spool_mib: u32,
     /// Address to serve /healthz, /readyz and /metrics on.
     #[arg(long, default_value = "0.0.0.0:8081")]
     health_listen: SocketAddr,
@@ -131,6 +135,7 @@ async fn run(args: RunArgs) -> anyhow::Result<()> {
         volumes: Volumes(args.pod.volumes),
         node: args.node_name,
         pod: args.pod_name,
+        search_spool_bytes: u64::from(args.search_spool_mib) << 20,
         client: trawl_kube::client::infer().await?,
         captured: trawl_control::Client::new(&args.socket).with_answer_timeout(Duration::from_secs(15)),
         readiness: Readiness::waiting_for(&[READY]),

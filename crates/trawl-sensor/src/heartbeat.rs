@@ -10,13 +10,13 @@ use tokio_util::sync::CancellationToken;
 use trawl_api::{AnalyzerState, AnalyzerStatus, TargetStatus};
 use trawl_lifecycle::tap::relay::Report;
 
-use crate::Timing;
 use crate::health::Health;
 use crate::interface::InterfaceState;
 use crate::metrics::SensorMetrics;
 use crate::relay::{Relay, Relayed};
 use crate::report::Reporter;
 use crate::sensor::{Sensor, States};
+use crate::{Timing, search};
 
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
@@ -74,6 +74,9 @@ impl Heartbeat {
                     None => sleep(self.timing.resume_retry).await,
                 }
             };
+            if let (Some(outbox), Some(previous)) = (&self.states.outbox, &self.previous) {
+                search::count_abandoned(outbox, previous, Timestamp::now());
+            }
             let _ = resume.send(self.previous.clone());
             loop {
                 self.report().await;
@@ -143,6 +146,8 @@ impl Heartbeat {
             .previous
             .as_ref()
             .map_or(0, |previous| previous.rejected_records);
+        let outbox = self.states.outbox.as_ref();
+        target.search = outbox.and_then(|outbox| search::status(&outbox.state(), self.previous.as_ref()));
         for report in &self.states.analyzers {
             let report = report.borrow();
             target.rejected_records = target
@@ -194,11 +199,16 @@ impl Heartbeat {
 
     /// Whether a routine report is due.
     fn is_due(&self, target: &TargetStatus) -> bool {
+        let delivery = |target: &TargetStatus| {
+            let search = target.search.as_ref()?;
+            Some((search.problem.is_some(), search.lost_observations > 0))
+        };
         self.written.as_ref().is_some_and(|(at, written)| {
             let mut pairs = written.analyzers.iter().zip(&target.analyzers);
             at.elapsed() >= self.timing.heartbeat_interval
                 || at.elapsed() >= self.timing.reason_interval
-                    && pairs.any(|(old, new)| old.reason != new.reason)
+                    && (delivery(written) != delivery(target)
+                        || pairs.any(|(old, new)| old.reason != new.reason))
         })
     }
 }

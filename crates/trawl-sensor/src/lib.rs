@@ -10,6 +10,7 @@
 //! | `analyzer::control` | gives it a feed, starts and restarts it, and judges its health |
 //! | [`logs`] | turns its logs into observations on standard output |
 //! | [`alerts`] | pushes alerts from their spool to the worker |
+//! | [`search`] | delivers observations from their spool to the search engine |
 //! | `holds` | has captured hold the packets of the captures to come |
 //! | `orders` | asks the worker for holds and drills |
 //! | `heartbeat` | writes this node's entry in the status of the tap; on a large tap through the worker |
@@ -29,6 +30,7 @@ mod metrics;
 mod orders;
 mod relay;
 mod report;
+pub mod search;
 pub mod sensor;
 mod simulation;
 mod timing;

@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use trawl_config::pods::Analyzer;
 use trawl_events::details::ObservationType;
 use trawl_events::{Counters, Format, Normalized, Normalizer, Origin, Rejection, Retained};
+use trawl_search_engine::outbox::Outbox;
 use trawl_tail::Line;
 
 use crate::alerts::AlertQueue;
@@ -118,6 +119,13 @@ impl<W: Write> LogReader<W> {
     /// Chooses the further logs that become observations.
     pub(crate) fn retaining(mut self, retained: Retained) -> Self {
         self.records.normalizer = self.records.normalizer.retaining(retained);
+        self
+    }
+
+    /// Passes all observations to the spool of the search engine as well.
+    #[must_use]
+    pub fn with_outbox(mut self, outbox: Option<Arc<Outbox>>) -> Self {
+        self.records.output.outbox = outbox;
         self
     }
 

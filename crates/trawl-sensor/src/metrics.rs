@@ -68,6 +68,9 @@ impl Collector for States {
         let mut exporter = Exporter(&mut encoder);
         exporter.analyzers(&analyzers)?;
         exporter.alerts(&self.alerts.borrow())?;
+        if let Some(outbox) = &self.outbox {
+            exporter.search(&outbox.state())?;
+        }
         exporter.totals(latest.totals)?;
         let attached = latest
             .attachment
@@ -305,6 +308,7 @@ mod tests {
             .into();
         let (metrics, attachment) = (Metrics::default(), Some(attachment));
         let states = States {
+            outbox: None,
             interface: watch::channel(InterfaceState {
                 attachment,
                 ..InterfaceState::default()
@@ -328,6 +332,7 @@ mod tests {
         let mut report = AnalyzerReport::new(Analyzer::Suricata);
         (report.status.feed_drops, report.records.by_severity[1]) = (Some(3), 5);
         let states = States {
+            outbox: None,
             interface: interface.subscribe(),
             analyzers: vec![watch::channel(report).1],
             alerts: watch::channel(Default::default()).1,

@@ -5,12 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::{join, try_join_all};
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use trawl_config::pods::SensorSpec;
 use trawl_config::volumes::Volumes;
+use trawl_search_engine::outbox::Outbox;
 use trawl_serve::health::Readiness;
 use trawl_serve::metrics::Metrics;
 
@@ -20,6 +21,7 @@ use crate::heartbeat::Heartbeat;
 use crate::holds::Holds;
 use crate::init::state_directory;
 use crate::interface::{Interface, InterfaceState};
+use crate::search::ThroughWorker;
 use crate::{Timing, orders};
 
 /// Component of the sensor in its readiness. Analyzers are none: captures do not depend on them.
@@ -31,6 +33,7 @@ pub struct Sensor {
     pub volumes: Volumes,
     pub node: String,
     pub pod: String,
+    pub search_spool_bytes: u64,
     pub client: kube::Client,
     pub captured: trawl_control::Client,
     pub readiness: Readiness,
@@ -44,6 +47,8 @@ pub(crate) struct States {
     pub interface: watch::Receiver<InterfaceState>,
     pub analyzers: Vec<watch::Receiver<AnalyzerReport>>,
     pub alerts: watch::Receiver<AlertState>,
+    /// Absent in a simulated sensor, which has no observations.
+    pub outbox: Option<Arc<Outbox>>,
 }
 
 impl Sensor {
@@ -55,6 +60,7 @@ impl Sensor {
         let state = state_directory(&self.spec, &self.volumes);
         let _lock = lock(&state).await?;
         let alerts = Arc::new(AlertQueue::open(&state.join("alerts"), self.spec.spool_bytes)?);
+        let outbox = Outbox::open(&state.join("observations"), self.search_spool_bytes);
         let interface = watch::Sender::new(InterfaceState::default());
         let reports: Vec<_> = self
             .spec
@@ -66,13 +72,14 @@ impl Sensor {
             interface: interface.subscribe(),
             analyzers: reports.iter().map(watch::Sender::subscribe).collect(),
             alerts: alerts.subscribe(),
+            outbox: Some(outbox.clone()),
         };
         let heartbeat = Heartbeat::new(&self, states.clone());
         let (send_previous, previous) = oneshot::channel();
 
-        let [stopping, analyzers_stopped, detached] = [(); 3].map(|()| CancellationToken::new());
+        let [stopping, analyzers_stopped, ended] = [(); 3].map(|()| CancellationToken::new());
         let (holds, place_holds) = Holds::new(&self);
-        let for_policies = futures::future::join(place_holds, orders::run(&self, &holds, &states.alerts));
+        let for_policies = join(place_holds, orders::run(&self, &holds, &states.alerts));
         let analyzers = self.spec.analyzers.iter().zip(reports);
         let analyzers = analyzers.map(|(spec, report)| {
             analyzer::run(
@@ -89,17 +96,25 @@ impl Sensor {
         let (queue, worker, stop_pushing) =
             (alerts.clone(), self.volumes.worker(), analyzers_stopped.clone());
         let timing = self.timing;
+        let deliver = outbox.run(
+            ThroughWorker::new(&worker),
+            timing.search,
+            analyzers_stopped.clone(),
+        );
         tokio::try_join!(
             then_cancel(stop, &stopping),
             async { then_cancel(try_join_all(analyzers), &analyzers_stopped).await? },
             async { Ok(analyzers_stopped.run_until_cancelled(for_policies).await) },
             on_thread(async move || queue.push_to_worker(&worker, timing, &stop_pushing).await),
-            then_cancel(
-                Interface::new(&self, interface, previous).run(&analyzers_stopped),
-                &detached
-            ),
+            // The last report says what is left in the spool.
             async {
-                heartbeat.run(send_previous, &detached).await;
+                let attached = Interface::new(&self, interface, previous).run(&analyzers_stopped);
+                then_cancel(join(attached, on_thread(async move || deliver.await)), &ended)
+                    .await?
+                    .1
+            },
+            async {
+                heartbeat.run(send_previous, &ended).await;
                 Ok(())
             },
         )?;

@@ -26,6 +26,7 @@ impl Sensor {
         let (interface, analyzer) = observed(1);
         let (interface, analyzer) = (watch::Sender::new(interface), watch::Sender::new(analyzer));
         let states = States {
+            outbox: None,
             interface: interface.subscribe(),
             analyzers: vec![analyzer.subscribe()],
             alerts: alerts.subscribe(),

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use trawl_search_engine::outbox;
+
 /// Intervals, timeouts and backoffs. The program runs with the default; tests shorten them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
@@ -25,6 +27,7 @@ pub struct Timing {
     pub relay_patience: Duration,
     /// Time for the last alerts when the sensor stops.
     pub drain_timeout: Duration,
+    pub search: outbox::Timing,
     /// Interval between two checks of an analyzer.
     pub analyzer_check: Duration,
     /// Time without statistics after which an analyzer is restarted.
@@ -52,6 +55,7 @@ impl Default for Timing {
             worker_retry: Duration::from_secs(2),
             relay_patience: Duration::from_secs(20),
             drain_timeout: Duration::from_secs(3),
+            search: outbox::Timing::default(),
             analyzer_check: Duration::from_millis(250),
             max_silence: Duration::from_secs(40),
             stable_after: Duration::from_secs(60),

@@ -19,9 +19,9 @@ const ATTEMPT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A response of the worker that is no success.
 #[derive(Debug)]
-struct Refused {
-    status: StatusCode,
-    text: String,
+pub struct Refused {
+    pub status: StatusCode,
+    pub text: String,
 }
 
 impl std::fmt::Display for Refused {

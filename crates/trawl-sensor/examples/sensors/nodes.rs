@@ -166,6 +166,7 @@ impl Nodes {
             .lock()
             .insert((spec.tap.name.clone(), node.clone()), running);
         let sensor = Sensor {
+            search_spool_bytes: 16 << 20,
             captured: trawl_control::Client::new(volumes.0.join("absent.sock")),
             client: Client::try_from(config)?,
             pod: name.clone(),

@@ -6,14 +6,19 @@ use std::sync::Arc;
 use trawl_events::Observation;
 use trawl_events::details::ObservationType;
 use trawl_events::push::MAX_BATCH_BYTES;
+use trawl_search::row;
+use trawl_search_engine::outbox::Outbox;
 
 use crate::alerts::AlertQueue;
 
 pub struct Output<W> {
     writer: W,
     queue: Arc<AlertQueue>,
+    pub outbox: Option<Arc<Outbox>>,
     observations: Vec<u8>,
     alerts: Vec<u8>,
+    /// The observations as the search engine stores them.
+    rows: Vec<u8>,
     error: Option<io::Error>,
 }
 
@@ -24,6 +29,8 @@ impl<W: Write> Output<W> {
             queue,
             observations: Vec::new(),
             alerts: Vec::new(),
+            outbox: None,
+            rows: Vec::new(),
             error: None,
         }
     }
@@ -37,6 +44,8 @@ impl<W: Write> Output<W> {
         }
         if observation.is_drill() {
             self.observations.truncate(start);
+        } else if self.outbox.as_ref().is_some_and(|outbox| outbox.is_wanted()) {
+            row::write_observation(observation, &mut self.rows);
         }
         // An observation has a few kilobytes at most, so a batch stays within its limit.
         if self.observations.len().max(self.alerts.len()) > MAX_BATCH_BYTES / 2 {
@@ -52,6 +61,10 @@ impl<W: Write> Output<W> {
         if !self.alerts.is_empty() {
             self.queue.add(&self.alerts);
         }
+        if let Some(outbox) = &self.outbox {
+            outbox.add(&self.rows);
+        }
+        self.rows.clear();
         self.observations.clear();
         self.alerts.clear();
         self.error.take().map_or(written, Err)

@@ -5,6 +5,7 @@ use std::fmt;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use trawl_api::{AnalyzerName, AnalyzerState};
 use trawl_events::details::ObservationType;
+use trawl_search_engine::outbox::OutboxState;
 use trawl_serve::metrics::encoding::NoLabelSet;
 use trawl_serve::metrics::metrics::MetricType::{self, Counter, Gauge};
 
@@ -203,6 +204,34 @@ impl Exporter<'_, '_> {
             })?;
         }
         Ok(())
+    }
+
+    /// Nothing in an installation without a search engine.
+    pub(super) fn search(&mut self, state: &OutboxState) -> fmt::Result {
+        if state.has_engine != Some(true) {
+            return Ok(());
+        }
+        self.counter(
+            "search_stored",
+            "Observations on the disk of the search engine",
+            state.stored,
+        )?;
+        self.counter("search_lost", "Observations that no search will find", state.lost)?;
+        self.gauge(
+            "search_waiting",
+            "Observations that wait for the engine",
+            state.waiting as f64,
+        )?;
+        self.gauge(
+            "search_spool_bytes",
+            "Disk space of their spool",
+            state.spool_bytes as f64,
+        )?;
+        self.gauge(
+            "search_failing",
+            "Whether their delivery fails",
+            f64::from(state.problem.is_some()),
+        )
     }
 
     pub(super) fn alerts(&mut self, alerts: &AlertState) -> fmt::Result {

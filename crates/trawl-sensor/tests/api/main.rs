@@ -37,6 +37,7 @@ fn start_sensor(
 ) -> (Readiness, CancellationToken, JoinHandle<()>) {
     let readiness = Readiness::waiting_for(&[trawl_sensor::sensor::READY]);
     let sensor = Sensor {
+        search_spool_bytes: 16 << 20,
         spec: cluster.spec.clone(),
         volumes: Volumes(cluster.dir.path().into()),
         node: "node-1".into(),

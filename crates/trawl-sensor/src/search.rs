@@ -1,0 +1,134 @@
+//! Delivers observations to the search engine through the worker, and reports what became of them.
+
+use std::path::Path;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use reqwest::StatusCode;
+use trawl_api::{SearchDelivery, TargetStatus};
+use trawl_search::delivery::{CHECK_PATH, Check, Checked, INSERT_PATH, Inserted, Receipt, Span};
+use trawl_search_engine::outbox::{Destination, Outbox, OutboxState, Undelivered};
+
+use crate::report::counter;
+use crate::worker::{Refused, WorkerClient};
+
+/// The way to the engine.
+pub struct ThroughWorker(WorkerClient);
+
+impl ThroughWorker {
+    /// `directory` has the address, CA and token for the worker.
+    pub fn new(directory: &Path) -> Self {
+        Self(WorkerClient::new(directory))
+    }
+}
+
+impl Destination for ThroughWorker {
+    async fn insert(&mut self, gzip: Vec<u8>) -> Result<Receipt, Undelivered> {
+        let inserted: Inserted = self.0.post(INSERT_PATH, &gzip).await.map_err(undelivered)?;
+        Ok(inserted.receipt)
+    }
+
+    async fn check(&mut self, check: &Check) -> Result<Checked, Undelivered> {
+        let body = serde_json::to_vec(check).expect("all keys are strings");
+        self.0.post(CHECK_PATH, &body).await.map_err(undelivered)
+    }
+}
+
+fn undelivered(error: anyhow::Error) -> Undelivered {
+    match error.downcast_ref::<Refused>() {
+        // Also the answer of a worker from before there was a search.
+        Some(refused) if refused.status == StatusCode::NOT_FOUND => Undelivered::NoEngine,
+        Some(refused) if refused.status == StatusCode::BAD_GATEWAY => {
+            Undelivered::Engine(refused.text.clone())
+        }
+        _ => Undelivered::Worker(error.root_cause().to_string()),
+    }
+}
+
+/// The field `search` of the sensor's report. `previous` is the report of the sensor before this one.
+pub(crate) fn status(state: &OutboxState, previous: Option<&TargetStatus>) -> Option<SearchDelivery> {
+    let had_engine = previous.is_some_and(|previous| previous.search.is_some());
+    state.has_engine.unwrap_or(had_engine).then(|| SearchDelivery {
+        stored_observations: counter(state.stored),
+        lost_observations: counter(state.lost),
+        waiting_observations: counter(state.waiting),
+        waiting_since: state.waiting_since.map(Time),
+        last_loss_time: state.last_loss.map(|(time, _)| Time(time)),
+        last_loss_reason: state.last_loss.map(|(_, loss)| loss.to_string()),
+        problem: state
+            .problem
+            .as_ref()
+            .map(|problem| trawl_api::clean(problem, 256)),
+    })
+}
+
+/// Counts what the sensor before this one could not deliver, if its spool went with its pod. While delivery works, the
+/// few observations that wait at the time of a report are delivered a second later.
+pub(crate) fn count_abandoned(outbox: &Outbox, previous: &TargetStatus, now: Timestamp) {
+    let Some(search) = &previous.search else { return };
+    let reported = previous.heartbeat_time.0;
+    let since = search.waiting_since.as_ref().map_or(reported, |time| time.0);
+    if search.problem.is_some() || reported.duration_since(since).as_secs() > 5 {
+        let span = Span::at(since).union(Span::at(now));
+        outbox.count_abandoned(search.waiting_observations.unsigned_abs(), span);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use trawl_search_engine::outbox::Loss;
+
+    use super::*;
+
+    fn report(search: Value) -> TargetStatus {
+        let mut report = json!({
+            "nodeName": "n", "interface": "mirror0", "reporterInstance": "old/1", "heartbeatTime": "2026-08-29T12:00:00Z",
+            "packetsObserved": 1, "duplication": "Unknown", "rejectedRecords": 0,
+            "search": {"storedObservations": 5, "lostObservations": 0, "waitingObservations": 70},
+        });
+        for (name, value) in search.as_object().unwrap() {
+            report["search"][name] = value.clone();
+        }
+        serde_json::from_value(report).unwrap()
+    }
+
+    #[test]
+    fn backlog_of_a_deleted_pod_is_counted_as_lost() {
+        let directory = tempfile::tempdir().unwrap();
+        let failing = json!({"problem": "the search engine is unreachable"});
+        for (spool, previous, lost) in [
+            ("a", json!({"waitingSince": "2026-08-29T11:59:59Z"}), 0),
+            ("b", json!({"waitingSince": "2026-08-29T11:50:00Z"}), 70),
+            ("c", failing.clone(), 70),
+            // The spool has outlived the pod.
+            ("c", failing, 0),
+        ] {
+            let outbox = Outbox::open(&directory.path().join(spool), 16 << 20);
+            count_abandoned(&outbox, &report(previous), Timestamp::now());
+            let state = outbox.state();
+            assert_eq!(state.lost, lost, "{spool}");
+            assert_eq!(
+                state.last_loss.map(|(_, loss)| loss),
+                (lost > 0).then_some(Loss::SpoolDeleted)
+            );
+        }
+    }
+
+    #[test]
+    fn delivery_is_reported_only_where_there_is_an_engine() {
+        let previous = report(json!({}));
+        for (has_engine, previous, is_reported) in [
+            (Some(true), None, true),
+            (Some(false), Some(&previous), false),
+            (None, None, false),
+            (None, Some(&previous), true),
+        ] {
+            let state = OutboxState {
+                has_engine,
+                ..OutboxState::default()
+            };
+            assert_eq!(status(&state, previous).is_some(), is_reported);
+        }
+    }
+}
