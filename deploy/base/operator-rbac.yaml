@@ -62,11 +62,12 @@ rules:
     resourceNames: [trawl-operator]
     verbs: [get, update]
   # The certificates of the webhooks, the audit sink, its callers and the worker, which it makes itself. The Secrets are
-  # there already, empty. The last two exist only where the chart lets it make the gateway's certificate or the signing key.
+  # there already, empty. The last three exist only where it makes the gateway's certificate, the signing key or the password
+  # of the search engine.
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: [trawl-webhook-tls, trawl-audit-tls, trawl-audit-client-gateway, trawl-audit-client-mirror, trawl-worker-tls,
-      trawl-gateway-issued-tls, trawl-generated-key]
+      trawl-gateway-issued-tls, trawl-generated-key, trawl-search]
     verbs: [get, list, watch, update]
   # Whether its own namespace is being deleted: stored captures are kept then.
   - apiGroups: [""]

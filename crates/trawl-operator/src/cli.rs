@@ -27,8 +27,8 @@ use crate::context::Context;
 use crate::controllers::{READY_CAPTURES, READY_TAPS};
 use crate::leader_election::run_when_leading;
 use crate::metrics as operator;
-use crate::signing_key;
 use crate::webhook::{self, Certificates};
+use crate::{search_password, signing_key};
 
 const READY_STORE: &str = "artifact store";
 /// Time for work under way after SIGTERM. What does not end by then is done again by the next operator.
@@ -251,6 +251,10 @@ async fn serve(
         readiness: readiness.clone(),
     };
     tasks.spawn("audit sink", sink::serve(sink, drop, tasks.shutdown()));
+    tokio::spawn(search_password::maintain(
+        client.clone(),
+        config.namespace.clone(),
+    ));
     tokio::spawn(worker::rotate(client.clone(), config.namespace.clone()));
     let new_context = {
         let client = client.clone();

@@ -21,6 +21,7 @@ pub mod metrics;
 pub mod pod;
 mod policy;
 pub mod retention;
+pub mod search_password;
 pub mod signing_key;
 pub mod sweep;
 pub mod tap;

@@ -1,10 +1,11 @@
-//! The signing key and the gateway's certificate that the operator makes for an installation without its own.
+//! The signing key, the gateway's certificate and the search engine's password that the operator makes for an installation
+//! without its own.
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{Patch, PatchParams};
 use trawl_artifact::signature::SigningKey;
 use trawl_operator::certificates::gateway;
-use trawl_operator::signing_key;
+use trawl_operator::{search_password, signing_key};
 use trawl_serve::health::Readiness;
 
 use crate::support::prelude::*;
@@ -151,5 +152,34 @@ async fn gateway_gets_a_certificate_that_follows_its_url() {
     .await;
     wait::until_true("one for the URL", async || is_trusted_for("trawl.example").await).await;
     rotation.abort();
+    site.cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn search_engine_gets_one_password_when_its_secret_asks() {
+    const SECRET: &str = "trawl-search";
+    let site = Site::new("unused", "unused").await;
+    let (client, namespace) = (&site.cluster.operator_client, &site.cluster.namespace);
+    let replicas =
+        [(); 2].map(|()| tokio::spawn(search_password::maintain(client.clone(), namespace.clone())));
+
+    // The component is added to an installation that runs.
+    let manifest = include_str!("../../../../deploy/components/search/engine.yaml");
+    let mut secret: Secret = serde_saphyr::from_str(manifest.split("\n---\n").next().unwrap()).unwrap();
+    secret.string_data = Some([("other".into(), "stays".into())].into());
+    let created = site.secrets.create(&PostParams::default(), &secret).await;
+    created.unwrap();
+    let password = async || {
+        site.stored(SECRET, "password")
+            .await
+            .filter(|text| !text.is_empty())
+    };
+    let first = wait::until_some("a password", password).await;
+    assert_eq!(first.len(), 43);
+    assert_eq!(site.stored(SECRET, "other").await.unwrap(), "stays");
+
+    patch(&site.secrets, SECRET, json!({"data": {"password": ""}})).await;
+    assert_ne!(wait::until_some("a new password", password).await, first);
+    replicas.iter().for_each(tokio::task::JoinHandle::abort);
     site.cluster.end().await;
 }

@@ -1,0 +1,120 @@
+# With this label, the operator generates the key `password` unless the Secret has one. NetworkPolicies alone do not protect
+# the engine: some clusters do not enforce them, and pods on the node's network and the API server's proxy can pass them.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: trawl-search
+  labels: {app.kubernetes.io/part-of: trawl, trawl.cloud/generate-password: "true"}
+type: Opaque
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: trawl-search
+  labels: {app.kubernetes.io/part-of: trawl}
+automountServiceAccountToken: false
+---
+# The pods of taps and captures have the priority 0, so they displace the engine from a full node. Below -10, the cluster
+# autoscaler would add no node for it.
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: trawl-search
+  labels: {app.kubernetes.io/part-of: trawl}
+value: -1
+preemptionPolicy: Never
+globalDefault: false
+description: The search engine of Trawl, which gives way to taps and captures.
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: trawl-search
+  labels: {app.kubernetes.io/name: trawl-search, app.kubernetes.io/part-of: trawl}
+spec:
+  replicas: 1
+  # The engine locks its directory.
+  strategy: {type: Recreate}
+  selector:
+    matchLabels: {app.kubernetes.io/name: trawl-search}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: trawl-search, sidecar.istio.io/inject: "false"}
+      annotations: {linkerd.io/inject: disabled}
+    spec:
+      serviceAccountName: trawl-search
+      automountServiceAccountToken: false
+      # It writes what it has in memory before it ends.
+      terminationGracePeriodSeconds: 30
+      enableServiceLinks: false
+      priorityClassName: trawl-search
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: search
+          image: victoriametrics/victoria-logs:v1.52.0
+          imagePullPolicy: IfNotPresent
+          env:
+            # A number without a unit means months.
+            - {name: RETENTION, value: 30d}
+            # Above this size the oldest days are deleted, but never the newest two.
+            - {name: SIZE, value: 10GiB}
+            # With less free space the engine refuses new observations. If the volume is a directory on the node's disk,
+            # as with local-path, set this to a sixth of that disk: the kubelet evicts pods when less than 15 % is free.
+            - {name: KEEP_FREE, value: 1GiB}
+          args:
+            - -storageDataPath=/data
+            - -retentionPeriod=$(RETENTION)
+            - -retention.maxDiskSpaceUsageBytes=$(SIZE)
+            - -storage.minFreeDiskSpaceBytes=$(KEEP_FREE)
+            - -httpListenAddr=:9428
+            - -enableTCP6
+            - -httpAuth.username=trawl
+            - -httpAuth.password=file:///search/password
+            - -http.disableCORS
+            - -internalinsert.disable
+            - -internalselect.disable
+            # Its warnings quote slow and failed queries and discarded rows, which hold search terms and traffic.
+            - -loggerLevel=ERROR
+            - -loggerFormat=json
+          ports:
+            - {name: http, containerPort: 9428}
+          # /health needs no password. The engine opens all of its data before it listens.
+          startupProbe:
+            httpGet: {path: /health, port: http}
+            periodSeconds: 1
+            timeoutSeconds: 5
+            failureThreshold: 600
+          livenessProbe:
+            httpGet: {path: /health, port: http}
+            timeoutSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /health, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 10
+          resources:
+            # Small requests make it yield CPU to the capture path. It sizes its caches by the memory limit.
+            requests: {cpu: 20m, memory: 128Mi}
+            limits: {memory: 1Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: search, mountPath: /search, readOnly: true}
+      volumes:
+        - name: data
+          persistentVolumeClaim: {claimName: trawl-search}
+        # The key is named so that the pod waits for it.
+        - name: search
+          secret:
+            secretName: trawl-search
+            defaultMode: 0440
+            items: [{key: password, path: password}]

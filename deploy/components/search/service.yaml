@@ -1,0 +1,9 @@
+apiVersion: v1
+kind: Service
+metadata:
+  name: trawl-search
+  labels: {app.kubernetes.io/name: trawl-search, app.kubernetes.io/part-of: trawl}
+spec:
+  selector: {app.kubernetes.io/name: trawl-search}
+  ports:
+    - {name: http, port: 9428, targetPort: http}
