@@ -14,6 +14,8 @@ copy_with_libraries() {
 # copy_libraries ROOT FILE
 copy_libraries() {
   local root=$1 program=$2 library
+  # ldd calls a static program an error.
+  LC_ALL=C readelf --dynamic "$program" | grep -F '(NEEDED)' >/dev/null || return 0
   if LC_ALL=C ldd "$program" | grep -F 'not found' >&2; then
     echo "$program needs the libraries above, which are not installed" >&2
     return 1

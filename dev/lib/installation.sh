@@ -52,7 +52,7 @@ test_programs() {
 # load_images DIR BINARIES: packs the programs of a directory.
 load_images() {
   IMAGES_DIR=$1
-  "$DEV_DIR/../images/pack" --out "$IMAGES_DIR" --binaries "$2" --analyzers --load "$CONTAINERD_SOCKET" >/dev/null
+  "$DEV_DIR/../images/pack" --out "$IMAGES_DIR" --binaries "$2" --analyzers --search --load "$CONTAINERD_SOCKET" >/dev/null
 }
 
 # install_trawl [OPTION...]: options of dev/manifests.

@@ -147,6 +147,17 @@ write_disk_history() {
   sed -i 's|^components:|&\n  - ../../components/disk-history|' "$1/kustomization.yaml"
 }
 
+# write_search DIR ADDRESS: adds the component with a directory of the node, also on a disk that is nearly full. The address
+# of its Service takes the place of its name, since the cluster may have no DNS.
+write_search() {
+  local component=$1/../../components/search
+  install -d -o 65532 -g 65532 -m 0750 "$DATA_DIR/search"
+  sed -i "s|image: .*|image: ${SEARCH_IMAGE:?is not packed: run images/pack with --search}|" "$component/engine.yaml"
+  sed -i 's/value: 20GiB/value: 256MiB/' "$component/node-directory/engine.yaml"
+  sed -i "s|//trawl-search[^:]*|//$2|" "$component"/clients/{gateway,worker}.yaml
+  sed -i 's|^components:|&\n  - ../../components/search\n  - ../../components/search/node-directory|' "$1/kustomization.yaml"
+}
+
 # write_port_mirror DIR: adds the component and its roles.
 write_port_mirror() {
   sed -i 's|^components:|&\n  - ../../components/port-mirror\n  - ../../rbac/port-mirror|' "$1/kustomization.yaml"
@@ -161,7 +172,7 @@ append_site() {
   mark=$(cd "$1" && find . -type f ! -name kustomization.yaml -print0 | sort -z | xargs -0 sha256sum | sha256sum | cut -c1-16)
   grep -q '^patches:' "$1/kustomization.yaml" || echo 'patches:' >>"$1/kustomization.yaml"
   cat >>"$1/kustomization.yaml" <<YAML
-  - target: {kind: Deployment}
+  - target: {kind: Deployment, name: "trawl-(operator|gateway|worker|mirror)"}
     patch: '[{"op": "add", "path": "/spec/template/metadata/annotations", "value": {"trawl.cloud/configuration": "$mark"}},
       {"op": "replace", "path": "/spec/replicas", "value": ${3:-1}}]'
   - target: {kind: Deployment, name: "trawl-(gateway|mirror)"}

@@ -81,15 +81,17 @@ pub fn readable(pid: u32) -> Result<Vec<(PathBuf, String)>> {
                 if !["proc", "sys", "dev"].iter().any(|d| inside == Path::new(d)) {
                     pending.push(path);
                 }
-            } else if kind.is_file()
-                && entry.metadata()?.len() <= MAX_SECRET_FILE
-                && seen.insert(inside.clone())
-            {
-                let mut text = Vec::new();
-                fs::File::open(&path)?
-                    .take(MAX_SECRET_FILE)
-                    .read_to_end(&mut text)?;
-                found.push((inside, String::from_utf8_lossy(&text).into_owned()));
+            } else if kind.is_file() && seen.insert(inside.clone()) {
+                let file = match fs::File::open(&path) {
+                    // Spools and the search engine delete files all the time.
+                    Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
+                    opened => opened?,
+                };
+                if file.metadata()?.len() <= MAX_SECRET_FILE {
+                    let mut text = Vec::new();
+                    file.take(MAX_SECRET_FILE).read_to_end(&mut text)?;
+                    found.push((inside, String::from_utf8_lossy(&text).into_owned()));
+                }
             }
         }
     }

@@ -137,7 +137,14 @@ fn filled_overlay_has_addresses_in_every_network_policy() -> Result<()> {
 #[test]
 fn every_component_fits_both_overlays() -> Result<()> {
     for overlay in ["s3", "directory"] {
-        for component in ["monitoring", "cert-manager", "audit-volume", "web-identity"] {
+        for component in [
+            "monitoring",
+            "cert-manager",
+            "audit-volume",
+            "web-identity",
+            "search",
+            "search/external",
+        ] {
             let (_root, directory) = fill(overlay)?;
             let file = directory.join("kustomization.yaml");
             let listed = format!("components:\n  - ../../components/{component}\n");
@@ -148,6 +155,8 @@ fn every_component_fits_both_overlays() -> Result<()> {
                 "monitoring" => "kind: PrometheusRule",
                 "cert-manager" => "kind: Certificate",
                 "web-identity" => "audience: sts.amazonaws.com",
+                "search" => "-httpAuth.password=",
+                "search/external" => "https://logs.example:9428",
                 _ => "kind: PersistentVolumeClaim",
             };
             ensure!(rendered.contains(added), "{overlay} with {component}");
@@ -191,6 +200,7 @@ fn namespace_of_the_overlay_is_written_everywhere() -> Result<()> {
             "cert-manager",
             "audit-volume",
             "hubble",
+            "search",
             "port-mirror",
             "../rbac/port-mirror",
         ];

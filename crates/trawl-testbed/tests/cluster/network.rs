@@ -135,6 +135,7 @@ async fn attempts(cluster: &Cluster) -> Result<Vec<Attempt>> {
     let (sensor, sensor_pid) = find(cluster, NAMESPACE, &format!("trawl.cloud/tap-uid={tap}")).await?;
     let (worker, worker_pid) = find(cluster, NAMESPACE, "app.kubernetes.io/name=trawl-worker").await?;
     let (_, mirror_pid) = find(cluster, NAMESPACE, "app.kubernetes.io/name=trawl-mirror").await?;
+    let (search, search_pid) = find(cluster, NAMESPACE, "app.kubernetes.io/name=trawl-search").await?;
     let (_, capture_pid) = find(cluster, NAMESPACE, "app.kubernetes.io/name=trawl-capture").await?;
     let (_, inside) = stranger(cluster, NAMESPACE).await?;
     let (_, outside) = stranger(cluster, "default").await?;
@@ -152,55 +153,74 @@ async fn attempts(cluster: &Cluster) -> Result<Vec<Attempt>> {
     let downloads = ("gateway", at(gateway, 8443));
     let sensors = ("sensor's measurements", at(sensor, 8081));
     let alerts = ("worker", at(worker, 8443));
+    let engine = ("search engine", at(search, 9428));
     let own = std::process::id();
     type Peers<'a> = &'a [(&'static str, SocketAddrV4)];
-    let table: [(&str, u32, Peers<'_>, Peers<'_>); 9] = [
-        ("mirror", mirror_pid, &[api, sink], &[store, kubelet, alerts]),
-        ("worker", worker_pid, &[api], &[store, kubelet, sink, sensors]),
+    let table: [(&str, u32, Peers<'_>, Peers<'_>); 10] = [
+        (
+            "search engine",
+            search_pid,
+            &[],
+            &[api, store, kubelet, sink, downloads, alerts],
+        ),
+        (
+            "mirror",
+            mirror_pid,
+            &[api, sink],
+            &[store, kubelet, alerts, engine],
+        ),
+        (
+            "worker",
+            worker_pid,
+            &[api, engine],
+            &[store, kubelet, sink, sensors],
+        ),
         (
             "operator",
             operator_pid,
             &[api, store],
-            &[kubelet, downloads, sensors],
+            &[kubelet, downloads, sensors, engine],
         ),
         (
             "gateway",
             gateway_pid,
-            &[api, store, sink],
+            &[api, store, sink, engine],
             &[kubelet, webhooks, measures, sensors],
         ),
         (
             "capture",
             capture_pid,
             &[api, store],
-            &[kubelet, webhooks, sink, measures, downloads, sensors, alerts],
+            &[
+                kubelet, webhooks, sink, measures, downloads, sensors, alerts, engine,
+            ],
         ),
         (
             "sensor",
             sensor_pid,
             &[api, alerts],
-            &[store, kubelet, webhooks, sink, measures, downloads],
+            &[store, kubelet, webhooks, sink, measures, downloads, engine],
         ),
         (
             "stranger inside",
             inside,
             &[],
             &[
-                api, store, kubelet, webhooks, sink, measures, downloads, sensors, alerts,
+                api, store, kubelet, webhooks, sink, measures, downloads, sensors, alerts, engine,
             ],
         ),
         (
             "stranger outside",
             outside,
             &[downloads],
-            &[webhooks, sink, measures, sensors, alerts],
+            &[webhooks, sink, measures, sensors, alerts, engine],
         ),
         // The test runs where the API server does.
         (
             "API server's address",
             own,
             &[webhooks, downloads],
-            &[sink, measures, sensors],
+            &[sink, measures, sensors, engine],
         ),
     ];
     let rows = table.into_iter().flat_map(|(from, pid, open, shut)| {

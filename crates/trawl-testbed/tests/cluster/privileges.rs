@@ -18,8 +18,8 @@ use crate::support::*;
 
 /// NET_ADMIN, NET_RAW, IPC_LOCK, BPF.
 const CAPTURED: u64 = 1 << 12 | 1 << 13 | 1 << 14 | 1 << 39;
-const PROGRAMS: [&str; 8] = [
-    "captured", "runner", "reporter", "sensor", "operator", "gateway", "worker", "mirror",
+const PROGRAMS: [&str; 9] = [
+    "captured", "runner", "reporter", "sensor", "operator", "gateway", "worker", "mirror", "search",
 ];
 
 /// One process of each program, all of this cluster.
@@ -33,15 +33,16 @@ fn programs(cluster: &Cluster, job: &str, tap: &str) -> Result<BTreeMap<&'static
                 "sensor" => tap,
                 _ => "",
             };
-            let found = node::processes(&format!("trawl-{program}"), needle);
+            let name = match program {
+                "search" => "victoria-logs".into(),
+                _ => format!("trawl-{program}"),
+            };
+            let found = node::processes(&name, needle);
             let ours = found.into_iter().find(|p| {
                 let path = fs::read_to_string(format!("/proc/{}/cgroup", p.pid)).unwrap_or_default();
                 path.contains(&group) && !p.cmdline.contains(" status ")
             });
-            Ok((
-                program,
-                ours.with_context(|| format!("no trawl-{program} runs"))?.pid,
-            ))
+            Ok((program, ours.with_context(|| format!("no {name} runs"))?.pid))
         })
         .collect()
 }
@@ -114,7 +115,7 @@ fn token_subject(text: &str) -> Option<String> {
 }
 
 #[tokio::test]
-async fn each_credential_is_readable_by_one_program_only() -> Result<()> {
+async fn each_credential_is_readable_only_by_its_programs() -> Result<()> {
     let (cluster, job, running) = with_everything_running().await?;
     ensure!(cluster.store == "s3", "the credentials are those of the S3 store");
     // Not names of files but the secrets themselves, wherever they may lie.
@@ -136,14 +137,14 @@ async fn each_credential_is_readable_by_one_program_only() -> Result<()> {
             .context("an empty key")?;
         secrets.insert(name.to_owned(), body.to_owned());
     }
-    let of_sink = Api::<Secret>::namespaced(cluster.client.clone(), objects::NAMESPACE)
-        .get("trawl-audit-client-gateway")
-        .await?;
-    let pem = of_sink
-        .data
-        .and_then(|d| d.get("tls.key").cloned())
-        .context("tls.key")?;
-    let pem = String::from_utf8(pem.0)?;
+    let api = Api::<Secret>::namespaced(cluster.client.clone(), objects::NAMESPACE);
+    let generated = async |name: &str, key: &'static str| {
+        let value = api.get(name).await?.data.and_then(|mut data| data.remove(key));
+        anyhow::Ok(String::from_utf8(value.context(key)?.0)?)
+    };
+    let password = generated("trawl-search", "password").await?;
+    secrets.insert("search password".to_owned(), password);
+    let pem = generated("trawl-audit-client-gateway", "tls.key").await?;
     let body = pem
         .lines()
         .find(|l| !l.starts_with("-----"))
@@ -181,6 +182,7 @@ async fn each_credential_is_readable_by_one_program_only() -> Result<()> {
         ("S3 ledger".to_owned(), vec!["operator"]),
         ("signing key".to_owned(), vec!["runner"]),
         ("audit client key".to_owned(), vec!["gateway"]),
+        ("search password".to_owned(), vec!["gateway", "search", "worker"]),
         ("gateway TLS key".to_owned(), vec!["gateway"]),
         ("token of trawl-operator".to_owned(), vec!["operator"]),
         ("token of trawl-gateway".to_owned(), vec!["gateway"]),

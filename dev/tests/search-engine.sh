@@ -1,0 +1,75 @@
+#!/usr/bin/env bash
+# The real VictoriaLogs with exactly the arguments of deploy/components/search, confined as in its pod. Needs root.
+set -euo pipefail
+PROGRAM=dev/tests/search-engine.sh
+for lib in ../lib/common ../../images/oci checks; do
+  # shellcheck disable=SC1090 # our own libraries
+  . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
+done
+need_root
+if [ $# = 0 ]; then
+  engine=$("$DEV_DIR/tool" victoria-logs) kubectl=$("$DEV_DIR/tool" kubectl)
+  exec unshare --net --mount "$0" "$engine" "$kubectl"
+fi
+
+WORK=$(mktemp -d) PID='' URL=http://127.0.0.1:9428 PASSWORD=of-the-test
+ROOT=$WORK/root
+stop() { [ -z "$PID" ] || { kill "$PID" && wait "$PID"; } || true; PID=''; }
+trap 'rm -rf "$WORK"' EXIT
+KUBECONFIG=/dev/null "$2" patch --local -f "$DEV_DIR/../deploy/components/search/engine.yaml" --type merge -p '{}' -o json |
+  jq 'select(.kind == "Deployment").spec.template.spec.containers[0]' >"$WORK/container.json"
+
+# start [VARIABLES]: a JSON object that replaces values of the container's environment.
+start() {
+  local arguments
+  stop
+  # shellcheck disable=SC2016 # references to variables, as the kubelet expands them
+  mapfile -t arguments < <(jq -r --argjson changed "${1:-null}" '((.env | from_entries) + $changed) as $env
+    | .args[] | gsub("[$][(](?<name>[A-Z_]+)[)]"; $env[.name])' "$WORK/container.json")
+  chroot --userspec 65532:65532 "$ROOT" /usr/bin/victoria-logs "${arguments[@]}" >>"$WORK/log" 2>&1 &
+  PID=$!
+  eventually 60 request --fail "$URL/health" || die "the engine does not start: $(<"$WORK/log")"
+}
+request() { curl -gsS --noproxy '*' --max-time 20 "$@"; }
+status() { request -o /dev/null -w '%{http_code}' "$@"; }
+as_trawl() { request -u "trawl:$PASSWORD" "$@"; }
+insert() { as_trawl -H 'Content-Type: application/stream+json' --data-binary "$1" "$URL/insert/jsonline"; }
+finds() { as_trawl -d "query=$1" "$URL/select/logsql/query" | grep -F "$1"; }
+
+ip link set lo up
+umask 022
+make_root "$ROOT" "$1"
+mkdir "$ROOT"/{data,search}
+install -d -o 65532 -g 65532 "$WORK/data" "$WORK/search"
+mount --bind -o ro "$ROOT" "$ROOT"
+trap 'stop; umount -R "$ROOT"; rm -rf "$WORK"' EXIT
+for volume in data search; do mount --bind "$WORK/$volume" "$ROOT/$volume"; done
+
+start
+equal "without its file the engine takes no empty password" "$(status -u trawl: "$URL/select/logsql/query?query=*")" 401
+printf %s $PASSWORD >"$WORK/search/password"
+start
+for path in $(jq -r '[.[] | objects.httpGet.path // empty] | unique[]' "$WORK/container.json"); do
+  equal "the probe $path needs no password" "$(status "$URL$path")" 200
+done
+equal "it listens on IPv6 too" "$(status 'http://[::1]:9428/health')" 200
+for path in 'select/logsql/query?query=*' insert/jsonline select/vmui/ metrics flags debug/pprof/ internal/force_flush internal/partition/list; do
+  equal "/$path is refused without the password" "$(status -X POST "$URL/$path") $(status -X POST -u trawl:wrong "$URL/$path")" '401 401'
+done
+for path in internal/insert internal/select/query delete/run_task; do
+  check "/$path is disabled" 'are disabled' as_trawl -X POST "$URL/$path"
+done
+
+insert '{"_msg": "private-stored"}'
+succeeds "with the password, a row is stored and found" eventually 30 finds private-stored
+insert '{"_msg": "private-too-old", "_time": "2001-01-01T00:00:00Z"}'
+insert '{"_msg": "private-malformed' >/dev/null
+check "a bad query is answered with its error" 'cannot parse' as_trawl -d 'query=private-term | (' "$URL/select/logsql/query"
+
+start '{"KEEP_FREE": "1000TiB"}'
+check "short of free space, it refuses new rows" 'read-only' insert '{"_msg": "private-refused"}'
+succeeds "and still finds those from before its restart" finds private-stored
+stop
+empty "its log has no rows and no search terms" "$(grep private "$WORK/log" || true)"
+echo "$PASSED passed, $FAILED failed"
+[ "$FAILED" = 0 ]
