@@ -123,6 +123,7 @@ area_build() {
 }
 
 area_api() {
+  set_up "api: search engine" need_tools victoria-logs
   set_up "api: servers" start_control_plane api
   # The estimator is compiled from the Go modules of Kubernetes.
   [ -n "$SHORT" ] || run_step "api: cost of the validation rules" "$DEV_DIR/bench" crd
@@ -154,6 +155,11 @@ area_switch() {
 area_hubble() {
   set_up "hubble: programs" need_tools hubble-relay hubble-peer
   run_step hubble nextest --profile servers --test hubble -- --skip agent::
+}
+
+area_search() {
+  set_up "search: engine" need_tools victoria-logs
+  run_step search nextest --profile servers --test search
 }
 
 area_cilium() {

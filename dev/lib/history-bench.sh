@@ -167,8 +167,8 @@ search_in_turns() {
   for ring in Trawl 'Trawl, encrypted' tcpdump; do print_row "$1" "$ring" "$WORK/$ring.runs"; done
 }
 
-# bench_search BINARIES OPTION...
-bench_search() {
+# bench_find BINARIES OPTION...
+bench_find() {
   local binaries=$1 began until
   shift
   while [ $# -gt 0 ]; do

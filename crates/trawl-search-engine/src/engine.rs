@@ -14,8 +14,6 @@ use trawl_search::row::Fields;
 use crate::args::{EngineArgs, Tenant};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Shorter than the time that a sensor waits for the worker, so that the sensor learns the cause.
-pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bounds the memory of a query. Rows beyond it are cut off.
 const MAX_RESPONSE_BYTES: usize = 8 << 20;
 

@@ -1,18 +1,24 @@
 //! Inserts rows, and finds out whether the engine has them on its disk.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use trawl_events::observation::Tap;
 use trawl_search::delivery::{Check, Checked, Receipt};
-use trawl_search::row::FORMAT;
+use trawl_search::row::{FORMAT, Fields};
 
-use crate::engine::{DELIVERY_TIMEOUT, Engine, EngineError, send};
+use crate::engine::{Engine, EngineError, send};
 use crate::logsql::{self, WORKER};
 use crate::outbox::{Destination, Undelivered};
 
+/// Shorter than the time that a sensor waits for the worker, so that the sensor learns the cause.
+const INSERT_TIMEOUT: Duration = Duration::from_secs(10);
+/// For each query of a check.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Few values each: the engine keeps the rows of one combination together, and skips the others in a search.
 const STREAM_FIELDS: &str = "format,sender,observation_type,tap.name";
 
@@ -73,7 +79,7 @@ impl Engine {
         let request = request
             .header(CONTENT_TYPE, "application/stream+json")
             .header(CONTENT_ENCODING, "gzip");
-        send(request.body(gzip), DELIVERY_TIMEOUT).await?;
+        send(request.body(gzip), INSERT_TIMEOUT).await?;
         Ok(receipt)
     }
 
@@ -89,30 +95,39 @@ impl Engine {
     /// A query failed.
     pub async fn check(&self, sender: &Sender, check: &Check) -> Result<Checked, EngineError> {
         let rows = logsql::inserted(&sender.name(), check);
-        // A part in memory has no path. In this order, an engine that is killed between the two queries has fewer rows.
+        // Rows pass an invisible buffer and then a part in memory, which has no path. The first count leaves out those in
+        // the buffer, and the second those that a crash has taken before the look into memory.
+        let visible = self.count(&rows).await?;
+        if visible.is_empty() {
+            return Ok(Checked::default());
+        }
         let in_memory = format!(
             r#"{rows} | fields receipt | block_stats | filter part_path:in("", "inmemory") | limit 1"#
         );
-        if !self
-            .query(&in_memory, DELIVERY_TIMEOUT / 2)
-            .await?
-            .rows
-            .is_empty()
-        {
+        if !self.query(&in_memory, CHECK_TIMEOUT).await?.rows.is_empty() {
             return Ok(Checked {
                 in_memory: true,
                 ..Checked::default()
             });
         }
-        let counts = format!("{rows} | stats by (receipt) count() total");
-        let counts = self.query(&counts, DELIVERY_TIMEOUT / 2).await?.rows;
-        let counts = counts
-            .iter()
-            .map(|row| Some((row.get("receipt")?.parse().ok()?, row.get("total")?.parse().ok()?)));
+        let counts = self.count(&rows).await?.into_iter();
+        let counts =
+            counts.filter_map(|(receipt, count)| Some((receipt, count.min(*visible.get(&receipt)?))));
         Ok(Checked {
             in_memory: false,
-            rows: counts.collect::<Option<_>>().ok_or(EngineError::Malformed)?,
+            rows: counts.collect(),
         })
+    }
+
+    async fn count(&self, rows: &str) -> Result<BTreeMap<Receipt, u64>, EngineError> {
+        let query = format!("{rows} | stats by (receipt) count() total");
+        let counts = self.query(&query, CHECK_TIMEOUT).await?.rows;
+        let read = |row: &Fields| Some((row.get("receipt")?.parse().ok()?, row.get("total")?.parse().ok()?));
+        counts
+            .iter()
+            .map(read)
+            .collect::<Option<_>>()
+            .ok_or(EngineError::Malformed)
     }
 
     /// The engine itself as the destination of an outbox.

@@ -2,6 +2,7 @@
 
 mod audit;
 mod burst;
+mod search;
 mod tickets;
 
 use std::path::Path;

@@ -9,4 +9,5 @@ mod leader;
 mod orders;
 mod refusals;
 mod reports;
+mod search;
 mod support;
