@@ -81,7 +81,11 @@ fn filter(rules: &Rules, new: &CaptureJobSpec, findings: &mut Findings) {
     if findings.has(FILTER) {
         return;
     }
-    match trawl_filter::compile_with(text, &rules.filter) {
+    let options = trawl_filter::Options {
+        tunnels: rules.filter.tunnels || new.filter_tunnels == Some(true),
+        ..rules.filter
+    };
+    match trawl_filter::compile_with(text, &options) {
         Err(error) => findings.problem(FILTER, error.to_string()),
         Ok(compiled) => {
             for warning in compiled.warnings {
@@ -132,6 +136,7 @@ fn changed(new: &CaptureJobSpec, old: &CaptureJobSpec) -> Vec<&'static str> {
         ("tapRef", new.tap_ref != old.tap_ref),
         ("targetNode", new.target_node != old.target_node),
         ("filter", new.filter != old.filter),
+        ("filterTunnels", new.filter_tunnels != old.filter_tunnels),
         ("duration", new.duration != old.duration),
         ("snaplen", new.snaplen != old.snaplen),
         ("maxSize", new.max_size != old.max_size),

@@ -27,6 +27,8 @@ pub const REQUESTER_ANNOTATION: &str = "trawl.cloud/requester";
 pub const CAPTURE_UID_ANNOTATION: &str = "trawl.cloud/capture-uid";
 /// On a CaptureJob: a [`crate::LegalHold`] as JSON.
 pub const LEGAL_HOLD_ANNOTATION: &str = "trawl.cloud/legal-hold";
+/// On a manual CaptureJob: the id of the observation whose flow it captures. Its creator states it, and nothing verifies it.
+pub const OBSERVATION_ANNOTATION: &str = "trawl.cloud/observation";
 /// On the CaptureJob of a policy: how many captures the policy has started with this one.
 pub const CAPTURE_NUMBER_ANNOTATION: &str = "trawl.cloud/capture-number";
 /// On a CapturePolicy: each new value requests a drill.

@@ -27,6 +27,7 @@ pub mod witness;
 
 pub use decide::decide;
 pub use engine::{Counts, Engine};
+pub use filter::flow_filter;
 pub use history::DecisionHistory;
 pub use outcome::{Failure, Mismatch, Outcome};
 pub use resolved::{Policy, Problem, ResolvedTap};

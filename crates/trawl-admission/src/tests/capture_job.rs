@@ -171,6 +171,7 @@ fn every_field_but_retention_is_immutable_by_presence_and_value() {
         (MANUAL, json!({"filter": "udp"}), "filter"),
         (MANUAL, json!({"filter": null}), "filter"),
         (MANUAL, json!({"filter": ""}), "filter"),
+        (MANUAL, json!({"filterTunnels": true}), "filterTunnels"),
         (MANUAL, json!({"duration": "2m1s"}), "duration"),
         (MANUAL, json!({"snaplen": 128}), "snaplen"),
         (MANUAL, json!({"maxSize": "51Mi"}), "maxSize"),

@@ -44,6 +44,7 @@ fn immutable(spec: &mut SchemaNode<'_>) {
         ".tapRef",
         ".targetNode",
         ".filter",
+        ".filterTunnels",
         ".snaplen",
         ".policyRef",
         ".trigger",

@@ -321,6 +321,7 @@ pub fn update() -> Vec<Case> {
         manual(json!({"filter": "udp"}), "spec.filter"),
         manual(json!({"filter": null}), "spec.filter"),
         manual(json!({"filter": ""}), "spec.filter"),
+        manual(json!({"filterTunnels": true}), "spec.filterTunnels"),
         manual(json!({"duration": "2m1s"}), "spec.duration"),
         manual(json!({"snaplen": 128}), "spec.snaplen"),
         manual(json!({"maxSize": "51Mi"}), "spec.maxSize"),
@@ -441,6 +442,9 @@ pub fn accepted() -> Vec<Case> {
         json!("1G"),
     ] {
         cases.push(manual(json!({"maxSize": size}), ""));
+    }
+    for tunnels in [true, false] {
+        cases.push(manual(json!({"filterTunnels": tunnels}), ""));
     }
     for snaplen in [0, 64, 65, 262_143, 262_144] {
         cases.push(manual(json!({"snaplen": snaplen}), ""));

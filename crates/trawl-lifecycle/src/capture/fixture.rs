@@ -89,6 +89,7 @@ impl Fixture {
             policy_ref: None,
             trigger: None,
             deduplication_key: None,
+            filter_tunnels: None,
         };
         let mut fixture = Self {
             generation: 1,

@@ -25,7 +25,7 @@ pub fn recording(job: &CaptureJob, tap: ObjectIdentity, defaults: CaptureDefault
         node: spec.target_node.clone().unwrap_or_default(),
         filter: spec.filter.clone(),
         // Suricata names the flow inside a tunnel, and Hubble names pods, whose packets an overlay network carries in one.
-        filter_tunnels: defaults.filter_tunnels || event.is_some(),
+        filter_tunnels: defaults.filter_tunnels || event.is_some() || spec.filter_tunnels == Some(true),
         drop_duplicates: defaults.drop_duplicates,
         duration_ms: spec.duration.as_millis(),
         max_size_bytes: spec.max_size.bytes(),
@@ -134,8 +134,18 @@ mod tests {
     }
 
     #[test]
-    fn only_captures_for_events_look_inside_tunnels_by_default() {
-        for (fixture, expected) in [(Fixture::policy(), true), (Fixture::new(), false)] {
+    fn looks_inside_tunnels_for_events_and_on_request() {
+        let with = |mut fixture: Fixture, tunnels| {
+            fixture.spec.filter_tunnels = tunnels;
+            fixture
+        };
+        for (fixture, expected) in [
+            (Fixture::policy(), true),
+            (with(Fixture::policy(), Some(false)), true),
+            (Fixture::new(), false),
+            (with(Fixture::new(), Some(false)), false),
+            (with(Fixture::new(), Some(true)), true),
+        ] {
             let tap = serde_json::from_value(json!({"namespace": "n", "name": "t", "uid": "u"})).unwrap();
             let spec = recording(
                 &CaptureJob::new("j", fixture.spec),

@@ -1,11 +1,41 @@
 //! The filter for an event, also where its packets have other addresses than it names.
 
+use trawl_api::TriggerType;
 use trawl_events::details::Signature;
 use trawl_events::observation::Flow;
 use trawl_filter::{Filter, Options};
-use trawl_policy::{Address, AddressForm, Template, Values};
+use trawl_policy::{Address, AddressForm, Protocol, Template, Values};
 
 use super::Failure;
+
+/// The filter for both directions of `flow`, and for no other flow between its hosts where the protocol has ports.
+///
+/// # Errors
+/// The values give no filter, as when the addresses are of two families.
+pub fn flow_filter(flow: &Flow, alert: Option<&Signature>) -> Result<String, Failure> {
+    let protocol = flow.known_protocol();
+    // Zeek states type and code of ICMP as ports, and many of its logs name no protocol.
+    let has_ports = protocol.map_or(flow.protocol.is_none(), Protocol::has_ports)
+        && flow.source.port.is_some()
+        && flow.destination.port.is_some();
+    let end = |side: &str, name: &str| match has_ports {
+        true => format!("{side} host {{{{{name}.ip}}}} and {side} port {{{{{name}.port}}}}"),
+        false => format!("{side} host {{{{{name}.ip}}}}"),
+    };
+    let direction = |from, to| format!("({} and {})", end("src", from), end("dst", to));
+    let both = format!(
+        "{} or {}",
+        direction("source", "destination"),
+        direction("destination", "source")
+    );
+    let text = match protocol {
+        Some(protocol) => format!("{} and ({both})", protocol.word()),
+        None => both,
+    };
+    let template =
+        Template::parse(&text, TriggerType::SuricataAlert).expect("every form is a valid template");
+    Ok(render(&template, flow, alert)?.0)
+}
 
 /// The first filter that compiles among those that fit the event.
 pub(super) fn render(

@@ -44,6 +44,7 @@ pub(super) fn build(
             .find(|node| *node == event.node.as_str())
             .cloned(),
         filter: Some(filter).filter(|filter| !filter.trim().is_empty()),
+        filter_tunnels: None,
         duration: bounds.duration.clone(),
         snaplen: bounds.snaplen,
         max_size: bounds.max_size.clone(),

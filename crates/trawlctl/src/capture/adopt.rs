@@ -186,6 +186,10 @@ fn adopting_job(manifest: &Manifest, requester: &str, retention: &str) -> serde_
         0 => format!("{}s", millis / 1000),
         _ => format!("{millis}ms"),
     };
+    let expansion = manifest.expansion.as_ref();
+    let tunnels = expansion
+        .is_some_and(|expansion| expansion.tunnels)
+        .then_some(true);
     serde_json::from_value(json!({
         "apiVersion": "trawl.cloud/v1alpha1", "kind": "CaptureJob",
         "metadata": {
@@ -194,7 +198,8 @@ fn adopting_job(manifest: &Manifest, requester: &str, retention: &str) -> serde_
         },
         "spec": {
             "tapRef": {"name": manifest.tap.name}, "targetNode": manifest.node,
-            "filter": manifest.filter, "snaplen": manifest.snaplen, "maxSize": bounds.max_size_bytes.to_string(),
+            "filter": manifest.filter, "filterTunnels": tunnels,
+            "snaplen": manifest.snaplen, "maxSize": bounds.max_size_bytes.to_string(),
             "duration": duration(bounds.duration_ms), "preTrigger": duration(bounds.pre_trigger_ms), "retention": retention,
         },
     }))

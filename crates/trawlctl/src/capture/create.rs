@@ -146,6 +146,7 @@ fn new_job(args: CreateArgs, node: String) -> CaptureJob {
         tap_ref: LocalRef::new(args.tap),
         target_node: Some(node),
         filter: args.filter,
+        filter_tunnels: None,
         duration: args.duration,
         snaplen: args.snaplen,
         max_size: args.max_size,

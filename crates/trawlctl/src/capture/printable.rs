@@ -1,6 +1,6 @@
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use trawl_api::names::REQUESTER_ANNOTATION;
+use trawl_api::names::{OBSERVATION_ANNOTATION, REQUESTER_ANNOTATION};
 use trawl_api::{CaptureJob, LegalHold, adopted_uid};
 
 use crate::resource::{Description, Printable};
@@ -88,6 +88,12 @@ impl Parts for CaptureJob {
             .field("Snaplen", snaplen)
             .optional("Pre-trigger", spec.pre_trigger.clone())
             .optional("Retention", spec.retention.clone());
+        if spec.filter_tunnels == Some(true) {
+            description.field("Tunnels", "the filter also looks inside them");
+        }
+        if let Some(id) = self.annotations().get(OBSERVATION_ANNOTATION) {
+            description.field("For record", id);
+        }
     }
 
     fn triggered(&self, description: &mut Description) {
