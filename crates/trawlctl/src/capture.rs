@@ -3,6 +3,7 @@
 mod adopt;
 mod create;
 mod delete;
+pub mod for_record;
 mod legal_hold;
 mod list;
 mod printable;

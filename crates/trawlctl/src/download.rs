@@ -1,5 +1,6 @@
 //! `trawlctl capture download`: writes a verified file, or none.
 
+mod connection;
 mod credentials;
 mod endpoint;
 mod gateway;
@@ -24,12 +25,15 @@ use crate::{Failure, output, trust};
 use trawl_view::SignatureCheck;
 use trawl_view::table::bytes;
 
-use credentials::Credentials;
-pub(crate) use endpoint::{Routes, check_flags, discover};
+pub(crate) use connection::{Connection, Target};
+pub(crate) use credentials::Credentials;
+pub(crate) use endpoint::{Routes, check_flags, discover, find as find_routes};
 use gateway::Gateway;
+pub(crate) use https::describe_error;
 pub(crate) use part::PartFile;
-pub(crate) use response::TransferError;
+pub(crate) use response::{Refusal, TransferError};
 pub(crate) use route::Route;
+pub(crate) use ticket::Purpose;
 pub(crate) use token::TokenSource;
 
 /// Which capture is downloaded.
@@ -63,7 +67,7 @@ impl<'a> Download<'a> {
         let credentials = Credentials {
             source: tokens,
             cluster,
-            capture: capture.name.into(),
+            purpose: Purpose::Download(capture.name.into()),
         };
         let gateway = Gateway::new(routes, capture, credentials, progress);
         let document = transfer::document("manifest", &gateway, progress).await?;
@@ -119,22 +123,35 @@ impl Destination {
     }
 }
 
+/// The installation whose gateway is asked.
+pub(crate) struct Installation {
+    /// `None`: there is no kubeconfig, and the flags name gateway, token and namespace.
+    pub cluster: Option<Cluster>,
+    pub namespace: String,
+}
+
+impl Installation {
+    pub fn find(cluster_args: &ClusterArgs, gateway: &GatewayArgs) -> Result<Self, Failure> {
+        let flags_suffice = gateway.url.is_some() && (gateway.token_stdin || gateway.token_exec.is_some());
+        match (Cluster::load(cluster_args), &cluster_args.namespace) {
+            (Ok(cluster), _) => Ok(Self {
+                namespace: cluster.namespace.clone(),
+                cluster: Some(cluster),
+            }),
+            (Err(_), Some(namespace)) if flags_suffice => Ok(Self {
+                cluster: None,
+                namespace: namespace.clone(),
+            }),
+            (Err(failure), _) => Err(failure),
+        }
+    }
+}
+
 /// `trawlctl capture download`.
 pub async fn run(cluster_args: &ClusterArgs, args: DownloadArgs) -> Result<(), Failure> {
     // Before any request and any token.
     let destination = Destination::new(["--output", "--manifest"], &args.output, args.manifest)?;
-    let flags_suffice =
-        args.gateway.url.is_some() && (args.gateway.token_stdin || args.gateway.token_exec.is_some());
-    let cluster = match Cluster::load(cluster_args) {
-        Ok(cluster) => Some(cluster),
-        Err(_) if flags_suffice && cluster_args.namespace.is_some() => None,
-        Err(failure) => return Err(failure),
-    };
-    let namespace = match (&cluster, &cluster_args.namespace) {
-        (Some(cluster), _) => cluster.namespace.clone(),
-        (None, Some(namespace)) => namespace.clone(),
-        (None, None) => unreachable!("the kubeconfig is only optional when the namespace is given"),
-    };
+    let Installation { cluster, namespace } = Installation::find(cluster_args, &args.gateway)?;
     let tokens = TokenSource::choose(&args.gateway)?;
     let capture = CaptureRef {
         namespace: &namespace,

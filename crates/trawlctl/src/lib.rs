@@ -24,6 +24,7 @@ mod output;
 mod policy;
 mod progress;
 mod resource;
+mod search;
 mod store;
 mod tap;
 mod trust;

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use trawl_api::names::GATEWAY_AUDIENCE;
 
 use super::response::TransferError;
-use super::ticket;
+use super::ticket::{self, Purpose};
 use super::token::{self, ADVICE, Token, TokenSource};
 use crate::Failure;
 use crate::connect::Cluster;
@@ -17,11 +17,11 @@ use crate::connect::Cluster;
 /// Time for the API server to say whether it accepts a token. A download with a token does not need the API server.
 const REVIEW_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The credentials for the requests about one capture.
+/// The credentials for the requests about one capture, or for searches.
 pub struct Credentials<'a> {
     pub source: &'a TokenSource,
     pub cluster: Option<&'a Cluster>,
-    pub capture: String,
+    pub purpose: Purpose,
 }
 
 impl Credentials<'_> {
@@ -41,7 +41,7 @@ impl Credentials<'_> {
             .cluster
             .ok_or_else(|| Failure::usage("--token-stdin or --token-exec is needed without a kubeconfig"))?;
         let client = cluster.client().await?;
-        let error = match ticket::create(&client, &cluster.namespace, &self.capture).await {
+        let error = match ticket::create(&client, &cluster.namespace, &self.purpose).await {
             Ok(token) => return Ok(token),
             Err(error) => error,
         };
@@ -56,7 +56,7 @@ impl Credentials<'_> {
                 return Ok(token);
             }
         }
-        Err(ticket::explain(&client, &cluster.namespace, &error).await)
+        Err(ticket::explain(&client, &cluster.namespace, &self.purpose, &error).await)
     }
 
     async fn refuse_cluster_token(&self, token: &Token) -> Result<(), Failure> {
@@ -147,7 +147,7 @@ mod tests {
             let credentials = Credentials {
                 source: &source,
                 cluster: None,
-                capture: "j".into(),
+                purpose: Purpose::Search,
             };
             assert_eq!(credentials.token().await.is_ok(), is_sent, "{claims}");
         }

@@ -9,6 +9,7 @@ use http::{HeaderMap, HeaderValue, StatusCode, header};
 use reqwest::{Response, Url};
 
 use super::CaptureRef;
+use super::connection::{Connection, Target};
 use super::credentials::Credentials;
 use super::endpoint::Routes;
 use super::response::{self, GatewayResponse, TransferError};
@@ -24,12 +25,10 @@ pub struct Artifact {
 }
 
 pub struct Gateway<'a> {
-    routes: Routes,
-    namespace: String,
+    connection: Connection<'a>,
+    name: String,
     partial: bool,
-    credentials: Credentials<'a>,
     progress: &'a Progress,
-    prefers_second_route: AtomicBool,
     link_has_failed: AtomicBool,
 }
 
@@ -41,12 +40,14 @@ impl<'a> Gateway<'a> {
         progress: &'a Progress,
     ) -> Self {
         Self {
-            routes,
-            namespace: capture.namespace.into(),
+            connection: Connection {
+                routes,
+                namespace: capture.namespace.into(),
+                credentials,
+            },
+            name: capture.name.into(),
             partial: capture.partial,
-            credentials,
             progress,
-            prefers_second_route: AtomicBool::new(false),
             link_has_failed: AtomicBool::new(false),
         }
     }
@@ -80,7 +81,7 @@ impl<'a> Gateway<'a> {
     }
 
     async fn follow(&self, link: Result<Url, Failure>, from: u64) -> Result<Response, TransferError> {
-        let response = self.routes.store.get(link?, range(from)).await;
+        let response = self.connection.routes.store.get(link?, range(from)).await;
         let response = response
             .map_err(|failure| TransferError::retryable(format!("the store cannot be reached: {failure}")))?;
         // A bucket policy may allow requests from the network of the cluster only.
@@ -93,63 +94,24 @@ impl<'a> Gateway<'a> {
         Ok(response)
     }
 
-    /// Tries the route that worked last, and then the other one.
     async fn ask(&self, leaf: &str, from: u64) -> Result<Response, TransferError> {
-        let Routes { first, second, .. } = &self.routes;
-        let Some(second) = second else {
-            return self.ask_on(first, leaf, from).await?;
-        };
-        let (preferred, other) = match self.prefers_second_route.load(Ordering::Relaxed) {
-            true => (second, first),
-            false => (first, second),
-        };
-        let error = match self.ask_on(preferred, leaf, from).await? {
-            Ok(response) => return Ok(response),
-            Err(error) => error,
-        };
-        self.progress
-            .note(&format!("{}; trying {other}", error.failure()));
-        match self.ask_on(other, leaf, from).await? {
-            Ok(response) => {
-                self.prefers_second_route.fetch_xor(true, Ordering::Relaxed);
-                Ok(response)
+        let target = |route: &Route| {
+            // Where the gateway is not exposed, the store seldom is.
+            let stream =
+                matches!(route, Route::ApiServer { .. }) || self.link_has_failed.load(Ordering::Relaxed);
+            let query = match (self.partial, stream) {
+                (true, true) => Some("partial=true&stream=true"),
+                (true, false) => Some("partial=true"),
+                (false, true) => Some("stream=true"),
+                (false, false) => None,
+            };
+            Target {
+                path: ["capturejobs", &self.name, leaf].map(String::from).into(),
+                query: query.map(String::from),
+                headers: range(from),
             }
-            // A route that is refused for good must not end the retries on the other one.
-            Err(TransferError::Final(refusal)) => {
-                self.progress.note(&refusal.to_string());
-                Err(error)
-            }
-            Err(error) => Err(error),
-        }
-    }
-
-    /// The outer error is that of the token, the inner one that of the route.
-    async fn ask_on(
-        &self,
-        route: &Route,
-        leaf: &str,
-        from: u64,
-    ) -> Result<Result<Response, TransferError>, TransferError> {
-        let token = self.credentials.token().await?;
-        // Where the gateway is not exposed, the store seldom is.
-        let stream = matches!(route, Route::ApiServer { .. }) || self.link_has_failed.load(Ordering::Relaxed);
-        let query = match (self.partial, stream) {
-            (true, true) => Some("partial=true&stream=true"),
-            (true, false) => Some("partial=true"),
-            (false, true) => Some("stream=true"),
-            (false, false) => None,
         };
-        let name = &self.credentials.capture;
-        let path = [
-            "api",
-            "v1",
-            "namespaces",
-            &self.namespace,
-            "capturejobs",
-            name,
-            leaf,
-        ];
-        Ok(route.get(&path, query, range(from), Some(&token)).await)
+        self.connection.get(target, |text| self.progress.note(text)).await
     }
 }
 

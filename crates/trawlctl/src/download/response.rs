@@ -8,6 +8,7 @@ use trawl_artifact::text::{clean, is_sha256};
 
 use super::https::describe_error;
 use crate::Failure;
+use crate::search::describe::visible;
 
 /// Header with the hash of the capture file.
 const SHA256: &str = "x-trawl-sha256";
@@ -46,6 +47,12 @@ impl TransferError {
 impl From<Failure> for TransferError {
     fn from(failure: Failure) -> Self {
         Self::Final(failure)
+    }
+}
+
+impl From<TransferError> for Failure {
+    fn from(error: TransferError) -> Self {
+        error.failure().clone()
     }
 }
 
@@ -90,7 +97,7 @@ pub async fn read(response: Response) -> Result<GatewayResponse, TransferError> 
                 sha256,
             })
         }
-        _ => Err(refusal(response).await),
+        status => Err(Refusal::read(response).await?.into_error(advice(status))),
     }
 }
 
@@ -107,11 +114,11 @@ fn redirect_target(location: &str) -> Result<Url, Failure> {
 }
 
 #[derive(Default, Deserialize)]
-struct ErrorBody {
+pub struct ErrorBody {
     #[serde(default)]
-    code: String,
+    pub code: String,
     #[serde(default)]
-    message: String,
+    pub message: String,
 }
 
 /// The `Retry-After` of a response.
@@ -137,44 +144,64 @@ pub async fn error_body(mut response: Response) -> reqwest::Result<Vec<u8>> {
     Ok(body)
 }
 
-async fn refusal(response: Response) -> TransferError {
-    let (status, wait) = (response.status(), retry_after(&response));
-    let id = response
-        .headers()
-        .get(REQUEST_ID)
-        .and_then(|v| v.to_str().ok())
-        .map(|id| clean(id, 64));
-    let body = match error_body(response).await {
-        Ok(body) => body,
-        Err(error) => {
-            return TransferError::retryable(format!(
+/// An error response of the gateway.
+pub struct Refusal {
+    pub status: StatusCode,
+    pub body: ErrorBody,
+    pub request_id: Option<String>,
+    pub wait: Option<Duration>,
+}
+
+impl Refusal {
+    pub async fn read(response: Response) -> Result<Self, TransferError> {
+        let (status, wait) = (response.status(), retry_after(&response));
+        let request_id = response
+            .headers()
+            .get(REQUEST_ID)
+            .and_then(|v| v.to_str().ok())
+            .map(|id| clean(id, 64));
+        let body = error_body(response).await.map_err(|error| {
+            TransferError::retryable(format!(
                 "the response of the gateway was interrupted: {}",
                 describe_error(error)
-            ));
+            ))
+        })?;
+        Ok(Self {
+            status,
+            body: serde_json::from_slice(&body).unwrap_or_default(),
+            request_id,
+            wait,
+        })
+    }
+
+    /// The error, with `advice` on what to do next.
+    pub fn into_error(self, advice: &str) -> TransferError {
+        let Self {
+            status, body, wait, ..
+        } = &self;
+        let code = match body.code.is_empty() {
+            true => status.to_string(),
+            false => clean(&body.code, 64),
+        };
+        let id = self.request_id.as_ref().map(|id| format!(" (request {id})"));
+        let message = format!(
+            "the gateway answered {code}: {}{}",
+            clean(&body.message, 512),
+            id.unwrap_or_default()
+        );
+        let failure = Failure::new(visible(&message)).hint(advice);
+        match *status {
+            StatusCode::NOT_IMPLEMENTED => TransferError::Final(failure),
+            StatusCode::TOO_MANY_REQUESTS => TransferError::Retryable { failure, wait: *wait },
+            _ if status.is_server_error() => TransferError::Retryable { failure, wait: *wait },
+            _ => TransferError::Final(failure),
         }
-    };
-    let body: ErrorBody = serde_json::from_slice(&body).unwrap_or_default();
-    let failure = explain(status, &body, id.as_deref());
-    let passes = matches!(status, StatusCode::TOO_MANY_REQUESTS) || status.is_server_error();
-    if passes {
-        TransferError::Retryable { failure, wait }
-    } else {
-        TransferError::Final(failure)
     }
 }
 
-fn explain(status: StatusCode, body: &ErrorBody, id: Option<&str>) -> Failure {
-    let code = if body.code.is_empty() {
-        status.to_string()
-    } else {
-        clean(&body.code, 64)
-    };
-    let id = id.map(|id| format!(" (request {id})")).unwrap_or_default();
-    let failure = Failure::new(format!(
-        "the gateway answered {code}: {}{id}",
-        clean(&body.message, 512)
-    ));
-    let next = match status {
+/// What to do about a refused download.
+fn advice(status: StatusCode) -> &'static str {
+    match status {
         StatusCode::UNAUTHORIZED => {
             "try again; a gateway that is older than trawlctl takes no tickets, only a fresh token for its audience: \
              kubectl -n trawl-system create token SERVICEACCOUNT --audience trawl-artifact-gateway"
@@ -197,8 +224,7 @@ fn explain(status: StatusCode, body: &ErrorBody, id: Option<&str>) -> Failure {
             "try again later; if it stays, show the administrator the request number"
         }
         _ => "is this the URL of a Trawl gateway?",
-    };
-    failure.hint(next)
+    }
 }
 
 #[cfg(test)]
@@ -226,7 +252,13 @@ mod tests {
                 code: "Code".into(),
                 message: "why\u{1b}[2J".into(),
             };
-            let failure = explain(status, &body, Some("r-1"));
+            let refusal = Refusal {
+                status,
+                body,
+                request_id: Some("r-1".into()),
+                wait: None,
+            };
+            let failure = Failure::from(refusal.into_error(advice(status)));
             assert!(format!("{failure:?}").contains("hint: Some"), "{status}");
             assert!(
                 failure.to_string().contains("Code: why [2J (request r-1)"),

@@ -1,4 +1,4 @@
-//! Gets a download ticket from the API server, as the user of the kubeconfig.
+//! Gets a ticket for the gateway from the API server, as the user of the kubeconfig.
 
 use k8s_openapi::api::authentication::v1::{SelfSubjectReview, UserInfo};
 use kube::api::PostParams;
@@ -9,8 +9,14 @@ use super::response::TransferError;
 use super::token::{ADVICE, Token};
 use crate::Failure;
 use crate::connect::api_failure;
+use crate::search::NO_RIGHT;
 
-const NO_TICKET: &str = "cannot get a download ticket";
+/// What a ticket is good for.
+pub enum Purpose {
+    /// A file of the capture with this name.
+    Download(String),
+    Search,
+}
 
 /// The user that the API server takes this client for.
 pub async fn whoami(client: &Client) -> Result<UserInfo, kube::Error> {
@@ -24,19 +30,32 @@ pub async fn whoami(client: &Client) -> Result<UserInfo, kube::Error> {
         .unwrap_or_default())
 }
 
-/// Creates a ticket for one request about the capture `name`, and returns its secret.
-pub async fn create(client: &Client, namespace: &str, name: &str) -> Result<Token, kube::Error> {
+/// Creates a ticket for one request, and returns its secret.
+pub async fn create(client: &Client, namespace: &str, purpose: &Purpose) -> Result<Token, kube::Error> {
     let mut random = [0; 32];
     getrandom::fill(&mut random).map_err(|error| kube::Error::Service(error.into()))?;
-    let (ticket, secret) = DownloadTicket::issue(&random, name, whoami(client).await?);
+    let user = whoami(client).await?;
+    let (ticket, secret) = match purpose {
+        Purpose::Download(name) => DownloadTicket::issue(&random, name, user),
+        Purpose::Search => DownloadTicket::issue_for_search(&random, user),
+    };
     let tickets: Api<DownloadTicket> = Api::namespaced(client.clone(), namespace);
     tickets.create(&PostParams::default(), &ticket).await?;
     Ok(Token::of_ticket(secret))
 }
 
 /// Explains why [`create`] failed, and decides whether to try again.
-pub async fn explain(client: &Client, namespace: &str, error: &kube::Error) -> TransferError {
-    let failure = api_failure(NO_TICKET, namespace, error);
+pub async fn explain(
+    client: &Client,
+    namespace: &str,
+    purpose: &Purpose,
+    error: &kube::Error,
+) -> TransferError {
+    let what = match purpose {
+        Purpose::Download(_) => "cannot get a download ticket",
+        Purpose::Search => "cannot get a ticket for the search",
+    };
+    let failure = api_failure(what, namespace, error);
     let retry = |failure| TransferError::Retryable { failure, wait: None };
     let kube::Error::Api(status) = error else {
         return retry(failure);
@@ -49,6 +68,13 @@ pub async fn explain(client: &Client, namespace: &str, error: &kube::Error) -> T
         403 if status.message.contains("capturejobs/download") => failure
             .hint("ask the administrator for the verb get on capturejobs/download in this namespace")
             .into(),
+        403 if status.message.contains("list on observations") => failure.hint(NO_RIGHT).into(),
+        // The CRD of an older release drops `search`, and then misses the name of a capture.
+        422 if matches!(purpose, Purpose::Search) && status.message.contains("spec.captureJob") => {
+            Failure::new("this installation of Trawl is older than trawlctl and has no tickets for searches")
+                .hint("ask the administrator to upgrade it, with its CRDs")
+                .into()
+        }
         // RBAC denies a request before the API server looks for its resource.
         403 | 404 if is_undefined(client).await => {
             Failure::new("this installation of Trawl is older than trawlctl and has no download tickets")

@@ -1,0 +1,142 @@
+//! Judges whether the history of a node still has a flow.
+//!
+//! A report is up to 30 s old, and on a busy link the history is shorter than that. So its start is moved on to the time
+//! at which the capture will run, at the rate that the report states.
+
+use jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt;
+use trawl_api::limits::PRE_TRIGGER;
+use trawl_api::{NetworkTap, TargetStatus};
+use trawl_events::Observation;
+use trawl_search::join::shift;
+use trawl_view::table::age;
+
+use super::{FlowTimes, MARGIN, report_of};
+use crate::tap::is_stale;
+
+/// The time that a capture pod takes to start.
+const START_DELAY: SignedDuration = SignedDuration::from_secs(3);
+
+/// How much of a flow the history has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// It reaches back to the first known time of the flow.
+    Whole,
+    /// It begins within the flow.
+    Part,
+    /// It begins after the last known time of the flow.
+    Gone,
+    Unknown,
+}
+
+pub struct Verdict {
+    pub reach: Reach,
+    pub text: String,
+}
+
+/// The earliest time that the `preTrigger` of a job made at `now` is sure to cover.
+pub fn earliest_request(now: Timestamp) -> Timestamp {
+    shift(now.checked_sub(PRE_TRIGGER.max).unwrap_or(now), MARGIN)
+}
+
+pub fn judge(
+    record: &Observation,
+    times: &FlowTimes,
+    tap: &NetworkTap,
+    node: &str,
+    now: Timestamp,
+) -> Verdict {
+    let verdict = |reach, text| Verdict { reach, text };
+    let history = format!("the history of tap {} on {node}", tap.name_any());
+    let unknown = |why: &str| {
+        verdict(
+            Reach::Unknown,
+            format!("it is unknown whether {history} has the flow: {why}"),
+        )
+    };
+    let (first, last) = (times.span.first, times.span.last);
+    let ended = match times.has_end {
+        true => format!("the flow ended at {last:.0}"),
+        false => format!("the flow was last seen at {last:.0}"),
+    };
+    let limit = earliest_request(now);
+    if last < limit {
+        return verdict(
+            Reach::Gone,
+            format!("a capture reaches at most 24h back, and {ended}"),
+        );
+    }
+    let Some(report) = report_of(tap, node) else {
+        return unknown("the tap has no report from this node");
+    };
+    let Some(from) = history_start(report, now) else {
+        return unknown("the sensor does not report how far back it reaches");
+    };
+    let from = from.max(limit);
+    if last < from {
+        let text =
+            format!("{history} no longer has the flow: it reaches back to about {from:.0}, and {ended}");
+        return verdict(Reach::Gone, text);
+    }
+    if is_stale(report, now) {
+        return unknown(&format!(
+            "its last report is {} old",
+            age(report.heartbeat_time.0, now)
+        ));
+    }
+    if let Some(doubt) = other_origin(record, tap, node) {
+        return unknown(doubt);
+    }
+    let lost = report.disk_history.as_ref().map_or(0, |disk| disk.lost_packets);
+    let losses = match lost {
+        1.. => format!("; its disk has lost {lost} packets, which may include some of this flow"),
+        _ => String::new(),
+    };
+    if first < from {
+        let text = format!(
+            "{history} has only a part of the flow: it reaches back to about {from:.0}, and the flow began at {first:.0}{losses}"
+        );
+        return verdict(Reach::Part, text);
+    }
+    let what = match times.has_start {
+        true => format!("the start of the flow at {first:.0}"),
+        false => format!("the record at {first:.0}, but no record says yet when its flow began"),
+    };
+    verdict(Reach::Whole, format!("{history} reaches back to {what}{losses}"))
+}
+
+/// Where the history will begin when a capture that is created at `now` runs.
+fn history_start(report: &TargetStatus, now: Timestamp) -> Option<Timestamp> {
+    let (from, reported) = (report.history_from.as_ref()?.0, report.heartbeat_time.0);
+    // A history that is not full drops nothing, and the rate in a stale report says nothing about the present.
+    let Some(reach) = report
+        .history_reach_milliseconds
+        .filter(|_| !is_stale(report, now))
+    else {
+        return Some(from);
+    };
+    let (reach, runs_at) = (SignedDuration::from_millis(reach), shift(now, START_DELAY));
+    let elapsed = runs_at.duration_since(reported);
+    Some(match elapsed < reach {
+        true => shift(
+            from,
+            reported
+                .duration_since(from)
+                .mul_f64(elapsed.div_duration_f64(reach)),
+        ),
+        false => shift(runs_at, -reach),
+    })
+}
+
+/// Why the packets of the record may never have been in this history.
+fn other_origin(record: &Observation, tap: &NetworkTap, node: &str) -> Option<&'static str> {
+    if record.tap.name.as_str().is_empty() {
+        Some("it reaches back far enough, but a dropped packet need not have crossed the tap's interface")
+    } else if record.tap.name.as_str() != tap.name_any() || record.target.node.as_str() != node {
+        Some("it reaches back far enough, but the record is of another tap or node")
+    } else if tap.uid().as_deref() != Some(record.tap.uid.as_str()) {
+        Some("the tap was created again after the record, and may watch another interface")
+    } else {
+        None
+    }
+}

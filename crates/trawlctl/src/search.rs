@@ -1,0 +1,11 @@
+//! Searches for observations through the gateway, for the command line and the pages.
+
+mod client;
+pub mod completeness;
+pub mod describe;
+#[cfg(test)]
+pub mod fixture;
+mod time;
+
+pub use client::{Client, NO_RIGHT, Updates, unknown_id};
+pub use time::parse_time;

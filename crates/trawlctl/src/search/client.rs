@@ -1,0 +1,325 @@
+//! The client of the gateway's search API. Each call takes one ticket, and is one record in the audit ledger.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use http::{HeaderMap, StatusCode};
+use jiff::Timestamp;
+use reqwest::Response;
+use serde::de::DeserializeOwned;
+use tokio::time::timeout;
+use trawl_artifact::text::clean;
+use trawl_search::answer::{AlertSummary, Context, HostSummary, Records, Update};
+use trawl_search::filter::Id;
+use trawl_search::request::PATH_SEGMENT;
+use trawl_search::{Filter, Request};
+
+use super::describe::visible;
+use crate::Failure;
+use crate::cli::GatewayArgs;
+use crate::connect::Cluster;
+use crate::download::{
+    Connection, Credentials, Purpose, Refusal, Route, Target, TokenSource, TransferError, describe_error,
+    find_routes,
+};
+
+/// Most bytes of an answer, and of one update.
+const MAX_ANSWER_BYTES: usize = 64 << 20;
+/// Time for the body of an answer, and for one update.
+const BODY_TIMEOUT: Duration = Duration::from_secs(120);
+/// How a gateway answers a path that it does not know.
+const NO_SUCH_PATH: &str = "path not found";
+
+pub const NO_RIGHT: &str = "ask the administrator for the verb list on observations.trawl.cloud in this namespace; the \
+                            role trawl-analyst has it";
+
+pub struct Client<'a> {
+    connection: Connection<'a>,
+}
+
+impl<'a> Client<'a> {
+    /// Finds the routes to the gateway, and sends nothing to it.
+    pub async fn new(
+        args: &GatewayArgs,
+        tokens: &'a TokenSource,
+        cluster: Option<&'a Cluster>,
+        namespace: &str,
+    ) -> Result<Self, Failure> {
+        let connection = Connection {
+            routes: find_routes(args, cluster).await?,
+            namespace: namespace.into(),
+            credentials: Credentials {
+                source: tokens,
+                cluster,
+                purpose: Purpose::Search,
+            },
+        };
+        Ok(Self { connection })
+    }
+
+    /// The newest observations that match.
+    pub async fn records(&self, filter: &Filter, limit: usize) -> Result<Records, Failure> {
+        let filter = filter.clone();
+        read(self.accepted(&Request::Records { filter, limit }).await?).await
+    }
+
+    /// Counts of the alerts that match.
+    pub async fn alerts(&self, filter: &Filter) -> Result<AlertSummary, Failure> {
+        let filter = filter.clone();
+        read(self.accepted(&Request::Alerts { filter }).await?).await
+    }
+
+    /// One observation and what belongs to it. `None`: the engine has no observation with this id.
+    pub async fn context(&self, id: Id) -> Result<Option<Context>, Failure> {
+        match self.send(&Request::Context { id }).await? {
+            Ok(response) => read(response).await.map(Some),
+            Err(refusal) if refusal.body.code == "NotFound" && refusal.body.message != NO_SUCH_PATH => {
+                Ok(None)
+            }
+            Err(refusal) => Err(explain(refusal).into()),
+        }
+    }
+
+    /// What a host did.
+    pub async fn host(
+        &self,
+        address: IpAddr,
+        since: Option<Timestamp>,
+        until: Option<Timestamp>,
+    ) -> Result<HostSummary, Failure> {
+        read(
+            self.accepted(&Request::Host {
+                address,
+                since,
+                until,
+            })
+            .await?,
+        )
+        .await
+    }
+
+    /// Observations as they reach the engine, from the `cursor` of an earlier update or from now.
+    pub async fn follow(&self, filter: &Filter, cursor: Option<u64>) -> Result<Updates, TransferError> {
+        let filter = filter.clone();
+        Ok(Updates::new(
+            self.accepted(&Request::Follow { filter, cursor }).await?,
+        ))
+    }
+
+    async fn accepted(&self, request: &Request) -> Result<Response, TransferError> {
+        self.send(request).await?.map_err(explain)
+    }
+
+    /// The outer error says why the gateway has not answered.
+    async fn send(&self, request: &Request) -> Result<Result<Response, Refusal>, TransferError> {
+        let (kind, query) = (request.kind(), request.query());
+        Request::parse(kind, &query)
+            .map_err(|error| Failure::usage(format!("the search is invalid: {error}")))?;
+        let target = |_: &Route| Target {
+            path: vec![PATH_SEGMENT.into(), kind.to_string()],
+            query: Some(query.clone()),
+            headers: HeaderMap::new(),
+        };
+        let mut notes = Vec::new();
+        let response = self
+            .connection
+            .get(target, |note| notes.push(note.to_owned()))
+            .await;
+        let response = response.map_err(|mut error| {
+            // The user needs to know why each of the two routes failed.
+            let (TransferError::Retryable { failure, .. } | TransferError::Final(failure)) = &mut error;
+            if !notes.is_empty() {
+                notes.extend(failure.advice().map(String::from));
+                *failure = failure.clone().hint(notes.join("\n"));
+            }
+            error
+        })?;
+        match response.status() {
+            StatusCode::OK => Ok(Ok(response)),
+            _ => Ok(Err(Refusal::read(response).await?)),
+        }
+    }
+}
+
+/// The failure for an id that [`Client::context`] did not find.
+pub fn unknown_id(id: Id) -> Failure {
+    Failure::new(format!("the search engine has no observation with the id {id}"))
+        .hint("it may be older than the engine's retention, or not delivered yet; trawlctl search lists ids")
+}
+
+fn explain(refusal: Refusal) -> TransferError {
+    let advice = match refusal.status {
+        StatusCode::BAD_REQUEST => "check the values of the search; the gateway may be older than trawlctl",
+        StatusCode::UNAUTHORIZED => {
+            "try again; a token must be fresh, and for the audience trawl-artifact-gateway"
+        }
+        StatusCode::FORBIDDEN => NO_RIGHT,
+        StatusCode::NOT_FOUND if refusal.body.message == NO_SUCH_PATH => {
+            "this gateway is older than trawlctl and cannot search; ask the administrator to upgrade it"
+        }
+        StatusCode::NOT_FOUND => "check the namespace (-n) and the URL of the gateway",
+        StatusCode::TOO_MANY_REQUESTS => "wait a minute: 120 searches a minute and 30 at once are allowed",
+        StatusCode::NOT_IMPLEMENTED => {
+            "this installation has no search engine; ask the administrator to add one, see docs/search-engine.md"
+        }
+        StatusCode::GATEWAY_TIMEOUT => "search a shorter period, or name a tap, a type or an address",
+        status if status.is_server_error() => {
+            "nothing was searched; try again later, and see trawlctl doctor if the error stays"
+        }
+        _ => "is this the URL of a Trawl gateway?",
+    };
+    refusal.into_error(advice)
+}
+
+async fn read<T: DeserializeOwned>(mut response: Response) -> Result<T, Failure> {
+    let mut body = Vec::new();
+    let whole = async {
+        while read_more(&mut response, &mut body).await? {}
+        Ok::<_, TransferError>(())
+    };
+    timeout(BODY_TIMEOUT, whole).await.map_err(|_| too_slow())??;
+    parse(&body)
+}
+
+/// Appends the next bytes of the body. `false` at its end.
+async fn read_more(response: &mut Response, body: &mut Vec<u8>) -> Result<bool, TransferError> {
+    let chunk = response.chunk().await.map_err(|error| {
+        TransferError::retryable(format!(
+            "the answer of the gateway was interrupted: {}",
+            describe_error(error)
+        ))
+    })?;
+    let Some(chunk) = chunk else { return Ok(false) };
+    if body.len() + chunk.len() > MAX_ANSWER_BYTES {
+        let message = format!(
+            "the answer of the gateway has more than {} MiB",
+            MAX_ANSWER_BYTES >> 20
+        );
+        return Err(Failure::new(message).hint("ask for fewer records").into());
+    }
+    body.extend_from_slice(&chunk);
+    Ok(true)
+}
+
+fn too_slow() -> TransferError {
+    TransferError::retryable(format!(
+        "the answer of the gateway timed out after {BODY_TIMEOUT:?}"
+    ))
+}
+
+fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<T, Failure> {
+    serde_json::from_slice(json).map_err(|error| {
+        // The error can quote the answer.
+        let problem = visible(&clean(&error.to_string(), 256));
+        Failure::new(format!("the answer of the gateway cannot be read: {problem}"))
+            .hint("use a trawlctl that is as new as the gateway, and check the URL of the gateway")
+    })
+}
+
+/// The answer to [`Client::follow`].
+pub struct Updates {
+    response: Response,
+    buffer: Vec<u8>,
+}
+
+impl Updates {
+    fn new(response: Response) -> Self {
+        Self {
+            response,
+            buffer: Vec::new(),
+        }
+    }
+
+    /// `None` when the gateway has ended the answer, which it does after some minutes and when the engine fails.
+    pub async fn next(&mut self) -> Result<Option<Update>, TransferError> {
+        timeout(BODY_TIMEOUT, self.read_line())
+            .await
+            .map_err(|_| too_slow())?
+    }
+
+    async fn read_line(&mut self) -> Result<Option<Update>, TransferError> {
+        let mut searched = 0;
+        loop {
+            if let Some(end) = self.buffer[searched..].iter().position(|byte| *byte == b'\n') {
+                let line = Vec::from_iter(self.buffer.drain(..=searched + end));
+                return Ok(Some(parse(&line)?));
+            }
+            searched = self.buffer.len();
+            match read_more(&mut self.response, &mut self.buffer).await? {
+                true => {}
+                false if self.buffer.is_empty() => return Ok(None),
+                false => {
+                    return Err(TransferError::retryable(
+                        "the answer of the gateway ended within an update",
+                    ));
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn response(status: u16, chunks: Vec<Vec<u8>>) -> Response {
+        let chunks = futures::stream::iter(chunks.into_iter().map(Ok::<_, std::io::Error>));
+        let response = http::Response::builder().status(status);
+        response.body(reqwest::Body::wrap_stream(chunks)).unwrap().into()
+    }
+
+    #[tokio::test]
+    async fn each_refusal_has_its_own_advice() {
+        for (status, message, advice, is_retried) in [
+            (403, "denied", "list on observations", false),
+            (404, NO_SUCH_PATH, "older than trawlctl", false),
+            (429, "too many", "wait a minute", true),
+            (501, "off", "no search engine", false),
+            (503, "down\u{202e}\u{1b}[2J", "nothing was searched", true),
+            (504, "slow", "shorter period", true),
+        ] {
+            let body = json!({"code": "Code", "message": message}).to_string();
+            let error = explain(Refusal::read(response(status, vec![body.into()])).await.unwrap());
+            assert!(error.failure().advice().unwrap().contains(advice), "{error:?}");
+            assert!(
+                error
+                    .failure()
+                    .to_string()
+                    .bytes()
+                    .all(|byte| matches!(byte, b' '..=b'~'))
+            );
+            assert_eq!(
+                matches!(error, TransferError::Retryable { .. }),
+                is_retried,
+                "{status}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn reads_updates_across_chunks_and_refuses_half_of_one() {
+        let line =
+            |cursor: u64| json!({"observations": [], "skipped": 0, "cursor": cursor}).to_string() + "\n";
+        let text = line(1) + &line(2) + "{\"obs";
+        for size in [1, 7, text.len()] {
+            let chunks = text.as_bytes().chunks(size).map(Vec::from).collect();
+            let mut updates = Updates::new(response(200, chunks));
+            for cursor in [1, 2] {
+                assert_eq!(updates.next().await.unwrap().unwrap().cursor, cursor);
+            }
+            assert!(matches!(
+                updates.next().await,
+                Err(TransferError::Retryable { .. })
+            ));
+        }
+    }
+
+    #[tokio::test]
+    async fn refuses_an_answer_beyond_the_size_limit() {
+        let chunks = vec![vec![b' '; 1024], vec![0; MAX_ANSWER_BYTES]];
+        let failure = read::<Records>(response(200, chunks)).await.unwrap_err();
+        assert!(failure.to_string().contains("more than 64 MiB"), "{failure}");
+    }
+}

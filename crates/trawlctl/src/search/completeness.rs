@@ -1,0 +1,258 @@
+//! Says what an answer may lack, so that an empty one is not read as "nothing happened".
+//!
+//! The engine knows how far back it reaches and which losses were counted. Only the status of the taps knows what has not
+//! reached the engine yet, or never will.
+
+#[cfg(test)]
+mod tests;
+
+use jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt;
+use trawl_api::{NetworkTap, SearchDelivery, TargetStatus};
+use trawl_events::details::ObservationType;
+use trawl_search::Filter;
+use trawl_search::answer::{Context, Coverage, Gap};
+use trawl_search::filter::Word;
+use trawl_search::join::{self, REACH, shift};
+use trawl_view::table::age;
+
+use super::describe::visible;
+use crate::tap::is_stale;
+
+/// Observations that wait longer than this in a spool are late.
+const BEHIND: SignedDuration = SignedDuration::from_secs(15);
+/// An engine whose oldest observation came this soon after the first tap has all that there ever was.
+const FIRST_RECORD_DELAY: SignedDuration = SignedDuration::from_mins(10);
+/// Most warnings about gaps, and about sensors.
+const MAX_OF_A_KIND: usize = 5;
+
+/// A search, and what is known about its answer.
+pub struct Searched<'a> {
+    pub filter: &'a Filter,
+    pub coverage: &'a Coverage,
+    /// `None`: they cannot be listed.
+    pub taps: Option<&'a [NetworkTap]>,
+    /// Whether nothing was found.
+    pub is_empty: bool,
+    pub now: Timestamp,
+}
+
+/// The reasons why the answer may be incomplete.
+pub fn warnings(searched: &Searched<'_>) -> Vec<String> {
+    let coverage = searched.coverage;
+    let mut warnings = Vec::from_iter(retention(searched));
+    warnings.extend(limited(coverage.gaps.iter().map(gap).collect(), "losses"));
+    if coverage.unreadable > 0 {
+        warnings.push(format!(
+            "{} matching rows of the search engine are no valid observations, and are left out",
+            coverage.unreadable
+        ));
+    }
+    match searched.taps {
+        Some(taps) => warnings.extend(of_taps(searched, taps)),
+        None => {
+            warnings.push("the taps cannot be listed, so it is unknown whether every sensor delivers".into());
+        }
+    }
+    warnings.iter().map(|warning| visible(warning)).collect()
+}
+
+/// The sensor and the period in which the records related to an observation are.
+pub fn scope_of(context: &Context) -> Filter {
+    let record = &context.observation;
+    let lifetime = join::lifetime(record);
+    Filter {
+        since: Some(lifetime.first),
+        until: Some(shift(lifetime.last, REACH)),
+        taps: record.tap.name.as_str().parse().into_iter().collect(),
+        nodes: record.target.node.as_str().parse().into_iter().collect(),
+        ..Filter::default()
+    }
+}
+
+fn retention(searched: &Searched<'_>) -> Option<String> {
+    let Some(oldest) = searched.coverage.stored_since else {
+        return Some("the search engine has no observations at all".into());
+    };
+    let created = searched
+        .taps
+        .into_iter()
+        .flatten()
+        .filter_map(ResourceExt::creation_timestamp);
+    let first_tap = created.map(|time| time.0).min();
+    let has_everything = first_tap.is_some_and(|created| oldest <= shift(created, FIRST_RECORD_DELAY));
+    let matters = match searched.filter.since {
+        Some(since) => since < oldest && (searched.is_empty || !has_everything),
+        None => searched.is_empty,
+    };
+    matters.then(|| {
+        format!("the oldest stored observation is of {oldest:.0}; nothing is known about earlier times")
+    })
+}
+
+fn gap(gap: &Gap) -> String {
+    let origin = match gap.tap.as_str() {
+        "" => "the worker (drops and decisions)".into(),
+        tap => format!("tap {tap} on {}", gap.node.as_str()),
+    };
+    format!(
+        "{} observations of {origin} between {:.0} and {:.0} were lost: {}",
+        gap.count,
+        gap.from,
+        gap.to,
+        gap.cause.as_str()
+    )
+}
+
+fn limited(mut warnings: Vec<String>, what: &str) -> Vec<String> {
+    if warnings.len() > MAX_OF_A_KIND {
+        let more = warnings.drain(MAX_OF_A_KIND - 1..).count();
+        warnings.push(format!(
+            "there are {more} more {what}; search one tap or node to see them"
+        ));
+    }
+    warnings
+}
+
+fn selects(words: &[Word], name: &str) -> bool {
+    words.is_empty() || words.iter().any(|word| word.as_str() == name)
+}
+
+fn targets(tap: &NetworkTap) -> impl Iterator<Item = &TargetStatus> {
+    tap.status.iter().flat_map(|status| &status.targets)
+}
+
+fn of_taps(searched: &Searched<'_>, all: &[NetworkTap]) -> Vec<String> {
+    let filter = searched.filter;
+    // Drops come from the worker, and need no tap.
+    if filter.types == [ObservationType::ClusterFlow] && filter.taps.is_empty() {
+        return Vec::new();
+    }
+    if all.is_empty() {
+        return vec!["there is no tap in this namespace, so no traffic is observed".into()];
+    }
+    let taps = Vec::from_iter(all.iter().filter(|tap| selects(&filter.taps, &tap.name_any())));
+    let unknown_taps = filter
+        .taps
+        .iter()
+        .filter(|name| !all.iter().any(|tap| tap.name_any() == name.as_str()));
+    let mut warnings = Vec::from_iter(unknown_taps.map(|name| format!("there is no tap \"{name}\"")));
+    for node in &filter.nodes {
+        if !taps
+            .iter()
+            .flat_map(|tap| targets(tap))
+            .any(|target| target.node_name == node.as_str())
+        {
+            warnings.push(format!("no searched tap has a sensor on the node \"{node}\""));
+        }
+    }
+    warnings.extend(missing_analyzer(&filter.types, &taps));
+    let mut problems = Vec::new();
+    for tap in taps {
+        let name = tap.name_any();
+        let matched = tap.status.as_ref().and_then(|status| status.matched_targets);
+        let reporting = targets(tap).count();
+        if reporting == 0 {
+            problems.push(format!("tap {name} has no sensor that reports"));
+        } else if let Some(matched) =
+            matched.filter(|matched| *matched as usize > reporting && filter.nodes.is_empty())
+        {
+            problems.push(format!(
+                "tap {name} has reports from only {reporting} of its {matched} nodes"
+            ));
+        }
+        for target in targets(tap).filter(|target| selects(&filter.nodes, &target.node_name)) {
+            let place = format!("tap {name} on {}", target.node_name);
+            let found = of_sensor(searched, &name, target);
+            problems.extend(found.iter().map(|problem| format!("{place}: {problem}")));
+        }
+    }
+    warnings.extend(limited(problems, "problems of sensors"));
+    warnings
+}
+
+fn missing_analyzer(types: &[ObservationType], taps: &[&NetworkTap]) -> Option<String> {
+    use ObservationType::{Certificate, Connection, Dns, File, Http, Notice, Signature, Tls};
+    let analyzers = || taps.iter().map(|tap| &tap.spec.analyzers);
+    types
+        .iter()
+        .filter(|_| !taps.is_empty())
+        .find_map(|type_| match type_ {
+            Signature if !analyzers().any(|all| all.suricata.enabled) => {
+                Some("no searched tap runs Suricata, which raises the alerts".into())
+            }
+            Connection | Dns | Http | Tls | Certificate | File | Notice
+                if !analyzers().any(|all| all.zeek.enabled) =>
+            {
+                Some(format!(
+                    "no searched tap runs Zeek, which writes the {type_} records"
+                ))
+            }
+            _ => None,
+        })
+}
+
+fn of_sensor(searched: &Searched<'_>, tap: &str, target: &TargetStatus) -> Vec<String> {
+    let reported = target.heartbeat_time.0;
+    if is_stale(target, searched.now) {
+        let ago = age(reported, searched.now);
+        return vec![format!(
+            "the last report is {ago} old, so it is unknown whether the sensor delivers"
+        )];
+    }
+    let Some(delivery) = &target.search else {
+        return vec!["the sensor does not deliver to the search engine".into()];
+    };
+    let mut problems = Vec::from_iter(delay(delivery, reported));
+    // The gap is stored only when the engine is back.
+    let has_gap = |gap: &Gap| gap.tap.as_str() == tap && gap.node.as_str() == target.node_name;
+    let last_loss = delivery.last_loss_time.as_ref().map(|time| time.0);
+    let is_earlier = last_loss
+        .zip(searched.filter.since)
+        .is_some_and(|(loss, since)| loss < since);
+    if !is_earlier && !searched.coverage.gaps.iter().any(has_gap) {
+        problems.extend(losses(delivery));
+    }
+    for analyzer in target.analyzers.iter().filter(|analyzer| !analyzer.healthy) {
+        let reason = analyzer.reason.as_deref().unwrap_or("no reason is reported");
+        problems.push(format!("{} is not healthy: {reason}", analyzer.name));
+    }
+    problems
+}
+
+/// Why observations are not searchable yet, at the time of the report.
+pub fn delay(delivery: &SearchDelivery, reported: Timestamp) -> Option<String> {
+    let waiting = delivery.waiting_observations;
+    if let Some(problem) = &delivery.problem {
+        return Some(format!(
+            "delivery fails, and {waiting} observations wait: {problem}"
+        ));
+    }
+    let since = delivery.waiting_since.as_ref()?.0;
+    (reported.duration_since(since) > BEHIND).then(|| {
+        format!(
+            "delivery is {} behind, and {waiting} observations wait",
+            age(since, reported)
+        )
+    })
+}
+
+/// What a sensor has lost since it started.
+pub fn losses(delivery: &SearchDelivery) -> Option<String> {
+    let when = delivery
+        .last_loss_time
+        .as_ref()
+        .map(|time| format!(", last at {:.0}", time.0));
+    let why = delivery
+        .last_loss_reason
+        .as_ref()
+        .map(|reason| format!(": {reason}"));
+    let lost = delivery.lost_observations;
+    (lost > 0).then(|| {
+        format!(
+            "{lost} observations were lost{}{}",
+            when.unwrap_or_default(),
+            why.unwrap_or_default()
+        )
+    })
+}

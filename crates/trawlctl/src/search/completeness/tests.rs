@@ -1,0 +1,155 @@
+use serde_json::json;
+
+use super::*;
+use crate::search::fixture::{ago, delivery, tap};
+
+/// A search of the last day on an installation that is an hour old.
+struct Case {
+    filter: Filter,
+    coverage: Coverage,
+    taps: Option<Vec<NetworkTap>>,
+    is_empty: bool,
+}
+
+fn warnings_after(change: impl FnOnce(&mut Case)) -> Vec<String> {
+    let mut case = Case {
+        filter: Filter {
+            since: Some(ago(86_400)),
+            ..Filter::default()
+        },
+        coverage: Coverage {
+            stored_since: Some(ago(3550)),
+            ..Coverage::default()
+        },
+        taps: Some(vec![tap(json!({}))]),
+        is_empty: false,
+    };
+    change(&mut case);
+    warnings(&Searched {
+        filter: &case.filter,
+        coverage: &case.coverage,
+        taps: case.taps.as_deref(),
+        is_empty: case.is_empty,
+        now: ago(0),
+    })
+}
+
+#[track_caller]
+fn assert_warns(words: &str, change: impl FnOnce(&mut Case)) {
+    let found = warnings_after(change);
+    assert!(found.len() == 1 && found[0].contains(words), "{words}: {found:?}");
+}
+
+fn lost(count: u64) -> Gap {
+    Gap {
+        tap: "north-south".into(),
+        node: "sensor-01".into(),
+        from: ago(120),
+        to: ago(60),
+        count,
+        cause: "the spool is full".into(),
+    }
+}
+
+#[test]
+fn healthy_young_installation_gives_no_warning() {
+    assert_eq!(warnings_after(|_| {}), [""; 0]);
+    let briefly = delivery(json!({"waitingObservations": 3, "waitingSince": ago(12)}));
+    let waiting = warnings_after(|case| case.taps = Some(vec![tap(json!({"search": briefly}))]));
+    assert_eq!(waiting, [""; 0]);
+}
+
+#[test]
+fn names_the_oldest_observation_when_the_period_begins_earlier() {
+    assert_warns("is of 2026-03-01T11:00:50Z", |case| case.is_empty = true);
+    assert_warns("is of 2026-03-01T11:50:00Z", |case| {
+        case.coverage.stored_since = Some(ago(600));
+    });
+    assert_warns("nothing is known", |case| {
+        (case.filter.since, case.is_empty) = (None, true);
+    });
+    assert_warns("no observations at all", |case| case.coverage.stored_since = None);
+    let covered = warnings_after(|case| (case.filter.since, case.is_empty) = (Some(ago(60)), true));
+    assert_eq!(covered, [""; 0]);
+}
+
+#[test]
+fn reports_gaps_and_unreadable_rows() {
+    assert_warns(
+        "9 observations of tap north-south on sensor-01 between 2026-03-01T11:58:00Z and 2026-03-01T11:59:00Z were lost",
+        |case| case.coverage.gaps = vec![lost(9)],
+    );
+    assert_warns("2 matching rows", |case| case.coverage.unreadable = 2);
+    let many = warnings_after(|case| case.coverage.gaps = vec![lost(1); 200]);
+    assert_eq!(many.len(), MAX_OF_A_KIND);
+    assert!(many[MAX_OF_A_KIND - 1].contains("196 more"), "{many:?}");
+}
+
+#[test]
+fn reports_each_problem_of_a_sensor() {
+    let search = |changes| json!({"search": delivery(changes)});
+    for (report, words) in [
+        (json!({"search": null}), "does not deliver"),
+        (json!({"heartbeatTime": ago(91)}), "91s old"),
+        (
+            search(json!({"problem": "down\u{202e}", "waitingObservations": 4})),
+            r"4 observations wait: down\u{202e}",
+        ),
+        (search(json!({"waitingSince": ago(70)})), "60s behind"),
+        (
+            search(json!({"lostObservations": 3, "lastLossTime": ago(60)})),
+            "3 observations were lost",
+        ),
+        (
+            json!({"analyzers": [{"name": "Zeek", "healthy": false, "reason": "crashed"}]}),
+            "Zeek is not healthy: crashed",
+        ),
+    ] {
+        assert_warns(words, |case| case.taps = Some(vec![tap(report)]));
+    }
+}
+
+#[test]
+fn reports_a_loss_once_and_not_before_the_period() {
+    let lossy = tap(json!({"search": delivery(json!({"lostObservations": 3, "lastLossTime": ago(60)}))}));
+    assert_warns("between", |case| {
+        (case.taps, case.coverage.gaps) = (Some(vec![lossy.clone()]), vec![lost(3)]);
+    });
+    let later = warnings_after(|case| (case.taps, case.filter.since) = (Some(vec![lossy]), Some(ago(30))));
+    assert_eq!(later, [""; 0]);
+}
+
+#[test]
+fn reports_taps_nodes_and_analyzers_that_are_missing() {
+    let recent = |case: &mut Case, taps| (case.filter.since, case.taps) = (Some(ago(60)), taps);
+    assert_warns("cannot be listed", |case| recent(case, None));
+    assert_warns("there is no tap in", |case| recent(case, Some(Vec::new())));
+    assert_warns("no tap \"typo\"", |case| {
+        case.filter.taps = vec!["typo".parse().unwrap()];
+    });
+    assert_warns("node \"typo\"", |case| {
+        case.filter.nodes = vec!["typo".parse().unwrap()];
+    });
+    assert_warns("runs Zeek", |case| case.filter.types = vec![ObservationType::Dns]);
+    assert_warns("no sensor that reports", |case| {
+        case.taps.as_mut().unwrap()[0].status = None;
+    });
+    assert_warns("only 1 of its 2 nodes", |case| {
+        case.taps.as_mut().unwrap()[0]
+            .status
+            .as_mut()
+            .unwrap()
+            .matched_targets = Some(2);
+    });
+}
+
+#[test]
+fn ignores_sensors_that_were_not_searched() {
+    let mut other = tap(json!({"search": null}));
+    other.metadata.name = Some("other".into());
+    let found = warnings_after(|case| {
+        case.filter.taps = vec!["north-south".parse().unwrap()];
+        case.taps.as_mut().unwrap().push(other);
+    });
+    assert_eq!(found, [""; 0]);
+}
