@@ -66,9 +66,6 @@ pub enum Action {
     /// A mirror is removed from a switch.
     #[serde(rename = "portmirror.revert")]
     PortMirrorRevert,
-    /// Stored observations are searched.
-    #[serde(rename = "observations.search")]
-    ObservationsSearch,
 }
 
 trawl_artifact::wire_names! {
@@ -91,8 +88,7 @@ trawl_artifact::wire_names! {
     PortMirrorUpdate = "portmirror.update",
     PortMirrorDelete = "portmirror.delete",
     PortMirrorConfigure = "portmirror.configure",
-    PortMirrorRevert = "portmirror.revert",
-    ObservationsSearch = "observations.search"
+    PortMirrorRevert = "portmirror.revert"
 }
 
 /// Decision on an act, or its result.

@@ -40,7 +40,7 @@ pub struct Caller {
 pub const CALLERS: [Caller; 3] = [
     Caller {
         name: "trawl-gateway",
-        actions: &[Action::ArtifactDownload, Action::ObservationsSearch],
+        actions: &[Action::ArtifactDownload],
     },
     Caller {
         name: "trawl-worker",

@@ -58,7 +58,6 @@ pub fn searched(request_id: &str, caller: Option<&Identity>, kind: Kind, error: 
         target: TARGET,
         request_id,
         decision = error.map_or("allowed", |error| error.code.decision()),
-        action = "observations.search",
         kind = kind.as_str(),
         code = error.map(|error| error.code.as_str()),
         reason = error.map(|error| error.message.as_str()),

@@ -59,10 +59,11 @@ impl SearchContext<'_> {
         };
         Entry {
             recorded_at: now,
-            action: Action::ObservationsSearch,
+            // The list of actions is closed: after a rollback, an operator could not open a ledger with a new one.
+            action: Action::ArtifactDownload,
             decision,
             reason: if decision == Decision::Allowed {
-                "Permitted"
+                "Searched"
             } else {
                 "Forbidden"
             }

@@ -79,8 +79,9 @@ async fn every_search_needs_its_own_right_and_is_recorded() {
         );
         assert_eq!(
             (denied.entry.decision, denied.entry.action),
-            (Decision::Denied, Action::ObservationsSearch)
+            (Decision::Denied, Action::ArtifactDownload)
         );
+        assert_eq!(allowed.entry.resource.kind, "Observation");
         assert!(allowed.entry.actor.username.ends_with(":ana") && !allowed.entry.message.contains(CLIENT));
     }
     site.ready("good", b"bytes").await;
