@@ -160,6 +160,7 @@ area_hubble() {
 area_search() {
   set_up "search: engine" need_tools victoria-logs
   run_step search nextest --profile servers --test search
+  run_step "search: the arguments of the component" "$DEV_DIR/tests/search-engine.sh"
 }
 
 area_cilium() {
@@ -208,6 +209,7 @@ area_helm() {
   set_up "helm: cluster" start_empty_cluster helm directory --dns
   run_step "helm: defaults" "$DEV_DIR/tests/chart.sh" "$TRAWL_CHART" "${TRAWLCTL%/*}/trawl-operator"
   run_step "helm: network values" "$DEV_DIR/tests/chart-network.sh" "$TRAWL_CHART"
+  run_step "helm: search values" "$DEV_DIR/tests/chart-search.sh" "$TRAWL_CHART"
   run_step "helm: platform values" "$DEV_DIR/tests/chart-platform.sh" "$TRAWL_CHART"
   run_step "helm: installation" "$DEV_DIR/tests/helm.sh" upgrades key_and_address reinstallation
   down_all

@@ -18,6 +18,7 @@ mod policy_alerts;
 mod port_mirror;
 mod privileges;
 mod refusals;
+mod search;
 mod site;
 mod support;
 mod tickets;
