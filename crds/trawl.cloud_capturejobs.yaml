@@ -117,6 +117,9 @@ spec:
                 description: "Capture filter in pcap syntax with numeric addresses, for example host 10.0.0.50 and tcp port 443; printable ASCII, at most 1024 bytes. Absent or empty: all packets. Immutable."
                 maxLength: 1024
                 type: string
+              filterTunnels:
+                description: "Whether the filter also matches packets inside tunnels, as it always does when requestType is Policy. Absent or false: capture.filterTunnels of the installation decides. Immutable."
+                type: boolean
               maxSize:
                 anyOf:
                 - type: integer
@@ -484,6 +487,11 @@ spec:
               rule: >-
                 has(self.filter) == has(oldSelf.filter) && (!has(self.filter) || self.filter ==
                 oldSelf.filter)
+            - fieldPath: .filterTunnels
+              message: "is immutable: leave it as it was and create another CaptureJob"
+              rule: >-
+                has(self.filterTunnels) == has(oldSelf.filterTunnels) &&
+                (!has(self.filterTunnels) || self.filterTunnels == oldSelf.filterTunnels)
             - fieldPath: .snaplen
               message: "is immutable: leave it as it was and create another CaptureJob"
               rule: >-

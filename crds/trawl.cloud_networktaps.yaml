@@ -1227,6 +1227,47 @@ spec:
                       maxLength: 253
                       minLength: 1
                       type: string
+                    search:
+                      description: "The delivery of observations to the search engine. Absent: the installation has no search engine, or the sensor has not reached the worker yet."
+                      properties:
+                        lastLossReason:
+                          description: "Why they were lost, at most 256 characters. Absent: none were."
+                          maxLength: 256
+                          type: string
+                        lastLossTime:
+                          description: "When observations were lost last. Absent: none were."
+                          format: date-time
+                          type: string
+                        lostObservations:
+                          description: Observations that no search will find, since the sensor started.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        problem:
+                          description: "Why delivery fails now, at most 256 characters. Absent: it works."
+                          maxLength: 256
+                          type: string
+                        storedObservations:
+                          description: >-
+                            Observations that were found on the disk of the engine, since the sensor
+                            started.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        waitingObservations:
+                          description: Observations that wait in the spool of the sensor. No search finds them yet.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        waitingSince:
+                          description: "When the oldest of them was put into the spool. Absent: the engine has taken every batch."
+                          format: date-time
+                          type: string
+                      required:
+                      - lostObservations
+                      - storedObservations
+                      - waitingObservations
+                      type: object
                   required:
                   - duplication
                   - heartbeatTime
