@@ -19,6 +19,7 @@ pub mod request;
 pub mod request_id;
 pub mod run;
 pub mod search;
+mod slots;
 pub mod tickets;
 
 pub use trawl_serve::tls;

@@ -11,14 +11,14 @@
 mod batch;
 mod deliver;
 mod journal;
+mod losses;
 mod seal;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use parking_lot::Mutex;
@@ -30,6 +30,8 @@ use trawl_search::row::Head;
 use trawl_spool::Spool;
 
 use journal::Journal;
+pub use losses::Loss;
+use losses::{Gap, Gaps};
 
 /// The worker, or the engine itself.
 pub trait Destination: Send {
@@ -60,6 +62,8 @@ pub struct Timing {
     pub retry: Duration,
     /// Between two requests that only ask whether there is an engine, and whether it answers.
     pub probe: Duration,
+    /// How long rows are still kept when the engine seems to be turned off. In a rollout, some workers may not know it.
+    pub no_engine_grace: Duration,
     /// For the last inserts of a program that stops.
     pub drain: Duration,
 }
@@ -72,6 +76,7 @@ impl Default for Timing {
             check_interval: Duration::from_secs(10),
             retry: Duration::from_secs(2),
             probe: Duration::from_secs(20),
+            no_engine_grace: Duration::from_secs(300),
             drain: Duration::from_secs(3),
         }
     }
@@ -95,35 +100,18 @@ pub struct OutboxState {
     pub problem: Option<String>,
 }
 
-/// Why observations were lost.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
-pub enum Loss {
-    #[error("the spool was full")]
-    SpoolFull,
-    #[error("the spool could not be written")]
-    SpoolUnwritable,
-    #[error("a file of the spool was damaged")]
-    SpoolDamaged,
-    #[error("the spool was deleted with its pod")]
-    SpoolDeleted,
-    #[error("the search engine discarded them, as it does with times outside its retention")]
-    Discarded,
-}
-
-/// Losses that have no gap row yet.
-#[derive(Clone, Copy, Debug)]
-struct PendingGap {
-    count: u64,
-    span: Span,
-}
-
 #[derive(Debug, Default)]
 struct Progress {
     state: OutboxState,
     /// Rows that are in no batch yet.
     in_journals: u64,
     backlog: Backlog,
-    gaps: BTreeMap<Loss, PendingGap>,
+    gaps: Gaps,
+    gaps_sealed_at: Option<Instant>,
+    /// Gaps that the spool did not take. They are sent from memory.
+    unspooled_gaps: Gaps,
+    /// Since when the destination answers that there is no engine.
+    no_engine_since: Option<Instant>,
 }
 
 /// No lock is held while another is taken, and `progress` never during I/O.
@@ -194,6 +182,11 @@ impl Outbox {
         }
     }
 
+    /// Takes it from an earlier process that there is an engine, until the destination has long said otherwise.
+    pub fn expect_engine(&self) {
+        self.progress.lock().state.has_engine = Some(true);
+    }
+
     /// Counts the observations that the last pod had waiting, unless its spool is this one.
     pub fn count_abandoned(&self, count: u64, span: Span) {
         if self.is_new {
@@ -245,7 +238,7 @@ impl Outbox {
         let mut progress = self.progress.lock();
         progress.state.lost += count;
         progress.state.last_loss = Some((Timestamp::now(), loss));
-        progress.add_gap(loss, PendingGap { count, span });
+        progress.gaps.add(loss, Gap { count, span });
     }
 
     /// Runs I/O of the spool beside the async tasks.
@@ -278,13 +271,5 @@ impl Progress {
     /// Rows that an earlier process wrote were never counted.
     fn leave_journal(&mut self, rows: u64) {
         self.in_journals = self.in_journals.saturating_sub(rows);
-    }
-
-    fn add_gap(&mut self, loss: Loss, gap: PendingGap) {
-        let pending = self.gaps.entry(loss).or_insert(PendingGap { count: 0, ..gap });
-        *pending = PendingGap {
-            count: pending.count + gap.count,
-            span: pending.span.union(gap.span),
-        };
     }
 }

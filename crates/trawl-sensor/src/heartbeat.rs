@@ -75,7 +75,7 @@ impl Heartbeat {
                 }
             };
             if let (Some(outbox), Some(previous)) = (&self.states.outbox, &self.previous) {
-                search::count_abandoned(outbox, previous, Timestamp::now());
+                search::resume(outbox, previous, Timestamp::now());
             }
             let _ = resume.send(self.previous.clone());
             loop {
@@ -147,7 +147,7 @@ impl Heartbeat {
             .as_ref()
             .map_or(0, |previous| previous.rejected_records);
         let outbox = self.states.outbox.as_ref();
-        target.search = outbox.and_then(|outbox| search::status(&outbox.state(), self.previous.as_ref()));
+        target.search = outbox.and_then(|outbox| search::status(&outbox.state()));
         for report in &self.states.analyzers {
             let report = report.borrow();
             target.rejected_records = target

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use reqwest::StatusCode;
 use trawl_api::{SearchDelivery, TargetStatus};
@@ -11,6 +11,9 @@ use trawl_search_engine::outbox::{Destination, Outbox, OutboxState, Undelivered}
 
 use crate::report::counter;
 use crate::worker::{Refused, WorkerClient};
+
+/// Longer than a batch waits while delivery works.
+const TOLERANCE: SignedDuration = SignedDuration::from_secs(5);
 
 /// The way to the engine.
 pub struct ThroughWorker(WorkerClient);
@@ -45,10 +48,9 @@ fn undelivered(error: anyhow::Error) -> Undelivered {
     }
 }
 
-/// The field `search` of the sensor's report. `previous` is the report of the sensor before this one.
-pub(crate) fn status(state: &OutboxState, previous: Option<&TargetStatus>) -> Option<SearchDelivery> {
-    let had_engine = previous.is_some_and(|previous| previous.search.is_some());
-    state.has_engine.unwrap_or(had_engine).then(|| SearchDelivery {
+/// The field `search` of the sensor's report.
+pub(crate) fn status(state: &OutboxState) -> Option<SearchDelivery> {
+    (state.has_engine == Some(true)).then(|| SearchDelivery {
         stored_observations: counter(state.stored),
         lost_observations: counter(state.lost),
         waiting_observations: counter(state.waiting),
@@ -62,15 +64,29 @@ pub(crate) fn status(state: &OutboxState, previous: Option<&TargetStatus>) -> Op
     })
 }
 
-/// Counts what the sensor before this one could not deliver, if its spool went with its pod. While delivery works, the
-/// few observations that wait at the time of a report are delivered a second later.
-pub(crate) fn count_abandoned(outbox: &Outbox, previous: &TargetStatus, now: Timestamp) {
+/// Continues after the report of the sensor before this one, and counts what that could not deliver if its spool went
+/// with its pod. While delivery works, the few observations that wait at the time of a report are delivered a second later.
+pub(crate) fn resume(outbox: &Outbox, previous: &TargetStatus, now: Timestamp) {
     let Some(search) = &previous.search else { return };
+    outbox.expect_engine();
     let reported = previous.heartbeat_time.0;
     let since = search.waiting_since.as_ref().map_or(reported, |time| time.0);
-    if search.problem.is_some() || reported.duration_since(since).as_secs() > 5 {
+    if search.problem.is_some() || reported.duration_since(since) > TOLERANCE {
         let span = Span::at(since).union(Span::at(now));
-        outbox.count_abandoned(search.waiting_observations.unsigned_abs(), span);
+        // The gap rows of its own losses were in that spool too.
+        let has_unsent_gaps = search
+            .last_loss_time
+            .as_ref()
+            .is_some_and(|time| since.duration_since(time.0) <= TOLERANCE);
+        let lost = if has_unsent_gaps {
+            search.lost_observations
+        } else {
+            0
+        };
+        outbox.count_abandoned(
+            search.waiting_observations.saturating_add(lost).unsigned_abs(),
+            span,
+        );
     }
 }
 
@@ -100,14 +116,19 @@ mod tests {
         for (spool, previous, lost) in [
             ("a", json!({"waitingSince": "2026-08-29T11:59:59Z"}), 0),
             ("b", json!({"waitingSince": "2026-08-29T11:50:00Z"}), 70),
+            (
+                "d",
+                json!({"problem": "", "lostObservations": 5, "lastLossTime": "2026-08-29T12:00:00Z"}),
+                75,
+            ),
             ("c", failing.clone(), 70),
             // The spool has outlived the pod.
             ("c", failing, 0),
         ] {
             let outbox = Outbox::open(&directory.path().join(spool), 16 << 20);
-            count_abandoned(&outbox, &report(previous), Timestamp::now());
+            resume(&outbox, &report(previous), Timestamp::now());
             let state = outbox.state();
-            assert_eq!(state.lost, lost, "{spool}");
+            assert_eq!(status(&state).unwrap().lost_observations, lost, "{spool}");
             assert_eq!(
                 state.last_loss.map(|(_, loss)| loss),
                 (lost > 0).then_some(Loss::SpoolDeleted)
@@ -117,18 +138,14 @@ mod tests {
 
     #[test]
     fn delivery_is_reported_only_where_there_is_an_engine() {
-        let previous = report(json!({}));
-        for (has_engine, previous, is_reported) in [
-            (Some(true), None, true),
-            (Some(false), Some(&previous), false),
-            (None, None, false),
-            (None, Some(&previous), true),
-        ] {
-            let state = OutboxState {
-                has_engine,
-                ..OutboxState::default()
-            };
-            assert_eq!(status(&state, previous).is_some(), is_reported);
+        for has_engine in [None, Some(false)] {
+            assert_eq!(
+                status(&OutboxState {
+                    has_engine,
+                    ..OutboxState::default()
+                }),
+                None
+            );
         }
     }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 /// Files take whole blocks of the disk.
@@ -158,6 +158,18 @@ impl Spool {
     /// The file cannot be read.
     pub fn read(&self, sequence: u64) -> io::Result<Vec<u8>> {
         unless_missing(fs::read(self.path(sequence)))
+    }
+
+    /// The first `max_bytes` of a batch.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn read_start(&self, sequence: u64, max_bytes: u64) -> io::Result<Vec<u8>> {
+        let mut start = Vec::new();
+        File::open(self.path(sequence))?
+            .take(max_bytes)
+            .read_to_end(&mut start)?;
+        Ok(start)
     }
 
     /// Deletes one batch.

@@ -13,7 +13,7 @@ use axum::{Extension, Router};
 use futures::StreamExt;
 use http::{HeaderMap, Uri, header};
 use serde::Serialize;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 use trawl_search::Request;
 use trawl_search::answer::Update;
@@ -28,6 +28,7 @@ use crate::connections::Source;
 use crate::error::{ApiError, ErrorCode};
 use crate::request::{self, Access, BearerToken};
 use crate::search::{self, SearchContext};
+use crate::slots::{Slot, Slots};
 use crate::{decision_log, request_id};
 
 /// Searches at a time, from their first query until their answer is sent. The largest takes about 30 MiB.
@@ -46,8 +47,8 @@ const CHUNK_BYTES: usize = 32 << 10;
 /// The engine, and the limits on its use.
 pub(super) struct Searches {
     pub engine: Option<Engine>,
-    running: Arc<Semaphore>,
-    followers: Arc<Semaphore>,
+    running: Slots,
+    followers: Slots,
     polls: Semaphore,
     /// Ends the followers, which would delay the shutdown.
     pub is_stopping: watch::Sender<bool>,
@@ -57,8 +58,8 @@ impl Default for Searches {
     fn default() -> Self {
         Self {
             engine: None,
-            running: Arc::new(Semaphore::new(MAX_SEARCHES)),
-            followers: Arc::new(Semaphore::new(MAX_FOLLOWERS)),
+            running: Slots::new(MAX_SEARCHES),
+            followers: Slots::new(MAX_FOLLOWERS),
             polls: Semaphore::new(MAX_POLLS),
             is_stopping: watch::Sender::new(false),
         }
@@ -156,9 +157,9 @@ async fn answer<B: Delivery>(
         Request::Follow { .. } => &app.searches.followers,
         _ => &app.searches.running,
     };
-    let permit = timeout(QUEUE_TIMEOUT, slots.clone().acquire_owned()).await;
+    let slot = timeout(QUEUE_TIMEOUT, slots.acquire(&caller.username)).await;
     let busy = || ApiError::rate_limited("this gateway is running too many searches", QUEUE_TIMEOUT);
-    let permit = permit.ok().and_then(Result::ok).ok_or_else(busy)?;
+    let slot = slot.ok().ok_or_else(busy)?;
     let search = Search::new(engine, now);
     let json = match request {
         Request::Records { filter, limit } => to_json(&search.records(&filter, limit).await?),
@@ -180,15 +181,15 @@ async fn answer<B: Delivery>(
                 follower: Follower::new(&filter, cursor, now),
                 ends_at: Instant::now() + FOLLOW_TIME,
                 reviewed_at: Instant::now(),
-                _permit: permit,
+                _slot: slot,
             };
             return following.respond().await;
         }
     };
-    // In chunks, so that the permit lasts as long as the memory of the answer.
+    // In chunks, so that the slot lasts as long as the memory of the answer.
     let length = json.len();
     let chunks = futures::stream::iter((0..length).step_by(CHUNK_BYTES)).map(move |start| {
-        let _ = &permit;
+        let _ = &slot;
         Ok::<_, Infallible>(json.slice(start..length.min(start + CHUNK_BYTES)))
     });
     let body = ([(header::CONTENT_LENGTH, length)], Body::from_stream(chunks));
@@ -216,7 +217,7 @@ struct Following<B> {
     follower: Follower,
     ends_at: Instant,
     reviewed_at: Instant,
-    _permit: OwnedSemaphorePermit,
+    _slot: Slot,
 }
 
 impl<B: Delivery> Following<B> {

@@ -8,8 +8,12 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use trawl_search::backlog::Summary;
 use trawl_search::delivery::Span;
+use trawl_search::row;
+
+use super::losses::Gaps;
 
 pub const SUFFIX: &str = ".batch";
+pub const MAX_HEADER_BYTES: u64 = 1024;
 
 #[derive(Serialize, Deserialize)]
 struct Header {
@@ -24,10 +28,23 @@ struct Header {
 pub struct Draft {
     rows: Vec<u8>,
     count: u64,
+    gaps: u64,
     span: Option<Span>,
 }
 
 impl Draft {
+    /// The rows that tell searches of these losses.
+    pub fn of_gaps(gaps: &Gaps, now: Timestamp) -> Self {
+        let mut draft = Self::default();
+        for (loss, gap) in &gaps.0 {
+            let mut line = Vec::new();
+            row::write_gap(now, gap.span, gap.count, &loss.to_string(), &mut line);
+            draft.add(&line, now);
+            draft.gaps += 1;
+        }
+        draft
+    }
+
     pub fn add(&mut self, line: &[u8], time: Timestamp) {
         self.rows.extend_from_slice(line);
         self.count += 1;
@@ -42,35 +59,38 @@ impl Draft {
     pub fn summary(&self, now: Timestamp) -> Option<Summary> {
         Some(Summary {
             rows: self.count,
-            observations: self.count,
+            observations: self.count - self.gaps,
             span: self.span?,
             spooled_at: now,
         })
     }
 
-    pub fn encode(&self, summary: Summary) -> Vec<u8> {
+    pub fn gzip(&self) -> Vec<u8> {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
         let gzip = encoder.write_all(&self.rows).and_then(|()| encoder.finish());
-        let gzip = gzip.expect("a vector takes every write");
+        gzip.expect("a vector takes every write")
+    }
+
+    pub fn encode(&self, summary: Summary) -> Vec<u8> {
+        let gzip = self.gzip();
         let crc32 = crc32fast::hash(&gzip);
         let header = serde_json::to_vec(&Header { summary, crc32 }).expect("all keys are strings");
         [&header[..], b"\n", &gzip].concat()
     }
 }
 
-/// A batch as it was read from its file.
-pub struct Stored<'a> {
-    pub summary: Summary,
-    /// `None` when the rows are damaged.
-    pub gzip: Option<&'a [u8]>,
+fn split(file: &[u8]) -> Option<(Header, &[u8])> {
+    let (header, rest) = file.split_at(file.iter().position(|byte| *byte == b'\n')?);
+    Some((serde_json::from_slice(header).ok()?, &rest[1..]))
 }
 
-/// `None` when the header is damaged.
-pub fn decode(file: &[u8]) -> Option<Stored<'_>> {
-    let (header, rest) = file.split_at(file.iter().position(|byte| *byte == b'\n')?);
-    let header: Header = serde_json::from_slice(header).ok()?;
-    Some(Stored {
-        summary: header.summary,
-        gzip: Some(&rest[1..]).filter(|gzip| crc32fast::hash(gzip) == header.crc32),
-    })
+/// From the start of a file. `None` when it is damaged.
+pub fn summary(start: &[u8]) -> Option<Summary> {
+    Some(split(start)?.0.summary)
+}
+
+/// The rows of a file. `None` when it is damaged.
+pub fn gzip(file: &[u8]) -> Option<&[u8]> {
+    let (header, gzip) = split(file)?;
+    (crc32fast::hash(gzip) == header.crc32).then_some(gzip)
 }

@@ -7,7 +7,8 @@ use jiff::Timestamp;
 use tokio::time::{sleep, timeout};
 use trawl_search::delivery::{Check, Span};
 
-use super::{Destination, Loss, Outbox, Timing, Undelivered, batch};
+use super::batch::{self, Draft};
+use super::{Destination, Loss, Outbox, Progress, Timing, Undelivered};
 
 /// When the next check and the next probe are due.
 struct Schedule {
@@ -25,11 +26,11 @@ impl Outbox {
             match self.step(destination, &mut schedule, timing).await {
                 None => drop(timeout(timing.seal, self.sealed.notified()).await),
                 Some(result) => {
-                    self.set_result(&result);
+                    self.set_result(&result, timing);
                     schedule.probe_at = Instant::now();
                     match result {
                         Ok(()) => schedule.probe_at += timing.probe,
-                        Err(Undelivered::NoEngine) => sleep(timing.probe).await,
+                        Err(Undelivered::NoEngine) if !self.is_wanted() => sleep(timing.probe).await,
                         Err(_) => sleep(timing.retry).await,
                     }
                 }
@@ -73,7 +74,6 @@ impl Outbox {
         destination: &mut impl Destination,
     ) -> Result<(), Undelivered> {
         while let Some(result) = self.send_next(destination).await {
-            self.set_result(&result);
             result?;
         }
         Ok(())
@@ -85,13 +85,14 @@ impl Outbox {
         destination: &mut impl Destination,
     ) -> Option<Result<(), Undelivered>> {
         loop {
-            let (sequence, summary) = self.progress.lock().backlog.next_unsent()?;
+            let next = self.progress.lock().backlog.next_unsent();
+            let Some((sequence, summary)) = next else {
+                return self.send_unspooled_gaps(destination).await;
+            };
             let file = self
                 .blocking(move |outbox| outbox.batches.lock().read(sequence))
                 .await;
-            let gzip = file
-                .ok()
-                .and_then(|file| Some(batch::decode(&file)?.gzip?.to_vec()));
+            let gzip = file.ok().and_then(|file| Some(batch::gzip(&file)?.to_vec()));
             let Some(gzip) = gzip else {
                 self.progress.lock().backlog.discard(sequence);
                 self.count_lost(Loss::SpoolDamaged, summary.observations, summary.span);
@@ -106,6 +107,24 @@ impl Outbox {
                     .mark_sent(sequence, receipt, Instant::now());
             }));
         }
+    }
+
+    /// Without a check, since there is no spool to keep them in.
+    async fn send_unspooled_gaps(
+        &self,
+        destination: &mut impl Destination,
+    ) -> Option<Result<(), Undelivered>> {
+        let gaps = std::mem::take(&mut self.progress.lock().unspooled_gaps);
+        if gaps.0.is_empty() {
+            return None;
+        }
+        let sent = destination
+            .insert(Draft::of_gaps(&gaps, Timestamp::now()).gzip())
+            .await;
+        Some(
+            sent.map(drop)
+                .inspect_err(|_| self.progress.lock().unspooled_gaps.merge(gaps)),
+        )
     }
 
     async fn confirm(
@@ -124,11 +143,19 @@ impl Outbox {
         Ok(())
     }
 
-    fn set_result(&self, result: &Result<(), Undelivered>) {
-        let state = &mut self.progress.lock().state;
+    pub(super) fn set_result(&self, result: &Result<(), Undelivered>, timing: Timing) {
+        let Progress {
+            state,
+            no_engine_since,
+            ..
+        } = &mut *self.progress.lock();
         match result {
-            Ok(()) | Err(Undelivered::Engine(_)) => state.has_engine = Some(true),
-            Err(Undelivered::NoEngine) => state.has_engine = Some(false),
+            Ok(()) | Err(Undelivered::Engine(_)) => (state.has_engine, *no_engine_since) = (Some(true), None),
+            Err(Undelivered::NoEngine) => {
+                let is_recent =
+                    no_engine_since.get_or_insert_with(Instant::now).elapsed() < timing.no_engine_grace;
+                state.has_engine = Some(is_recent && state.has_engine == Some(true));
+            }
             Err(Undelivered::Worker(_)) => {}
         }
         let problem = result.as_ref().err().map(ToString::to_string);

@@ -15,6 +15,8 @@ pub struct Journal {
     max_bytes: u64,
     file: Option<File>,
     bytes: u64,
+    /// Whether the rows of the rotated file are in batches or counted, and only its deletion is left.
+    is_sealed: bool,
 }
 
 impl Journal {
@@ -23,6 +25,7 @@ impl Journal {
             directory: directory.into(),
             max_bytes,
             file: None,
+            is_sealed: false,
             bytes: fs::metadata(directory.join(OPEN)).map_or(0, |metadata| metadata.len()),
         }
     }
@@ -56,8 +59,19 @@ impl Journal {
             .open(self.directory.join(OPEN))
     }
 
-    /// The file to seal and then delete: one that is left from an earlier attempt, or else the open one.
+    /// Deletes the file of [`Self::rotate`]. If that fails, it is tried again, and the file is not sealed twice.
+    pub fn finish(&mut self) -> io::Result<()> {
+        let path = self.directory.join(SEALING);
+        let removed = fs::remove_file(&path);
+        self.is_sealed = path.exists();
+        removed
+    }
+
+    /// The file to seal: one that is left from an earlier attempt, or else the open one.
     pub fn rotate(&mut self) -> io::Result<Option<PathBuf>> {
+        if self.is_sealed {
+            self.finish()?;
+        }
         let sealing = self.directory.join(SEALING);
         if sealing.exists() {
             return Ok(Some(sealing));

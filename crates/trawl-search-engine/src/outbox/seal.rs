@@ -1,16 +1,16 @@
 //! Turns the journal into compressed batches, also while the engine is away.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use serde::de::IgnoredAny;
 use tokio_util::sync::CancellationToken;
 use trawl_search::backlog::Summary;
 use trawl_search::delivery::{BATCH_BYTES, Span};
-use trawl_search::row::{self, Head};
+use trawl_search::row::Head;
 use trawl_spool::PushError;
 
 use super::batch::{self, Draft};
@@ -18,6 +18,10 @@ use super::{Loss, Outbox, Timing};
 
 /// While nothing can be delivered, batches are made this many times less often. Larger ones compress better.
 const OUTAGE_FACTOR: u32 = 30;
+/// In a full spool, a gap for each batch would use up the reserve of the alerts.
+const GAP_INTERVAL: Duration = Duration::from_secs(120);
+/// The engine cannot parse much later times, and would for ever refuse a batch that has no others.
+const LAST_TIME: Timestamp = Timestamp::constant(9_000_000_000, 0);
 
 /// Who wrote a journal.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,9 +36,9 @@ impl Outbox {
     pub(super) fn recover(&self) {
         let sequences = self.batches.lock().sequences();
         for sequence in sequences {
-            let file = self.batches.lock().read(sequence).unwrap_or_default();
-            match batch::decode(&file) {
-                Some(stored) => self.progress.lock().backlog.add(sequence, stored.summary),
+            let start = self.batches.lock().read_start(sequence, batch::MAX_HEADER_BYTES);
+            match batch::summary(&start.unwrap_or_default()) {
+                Some(summary) => self.progress.lock().backlog.add(sequence, summary),
                 None => {
                     // The number of its rows is unknown, and at least one.
                     self.count_lost(Loss::SpoolDamaged, 1, Span::at(Timestamp::now()));
@@ -61,7 +65,11 @@ impl Outbox {
             let is_last = stop.is_cancelled();
             let is_delivering = self.progress.lock().state.problem.is_none();
             if is_urgent || is_delivering || sealed_at.elapsed() >= timing.seal * OUTAGE_FACTOR {
-                self.blocking(|outbox| outbox.seal(Writer::ThisProcess)).await;
+                let seal = move |outbox: &Self| {
+                    outbox.seal(Writer::ThisProcess);
+                    outbox.seal_gaps(is_last);
+                };
+                self.blocking(seal).await;
                 sealed_at = Instant::now();
             }
             if is_last {
@@ -75,12 +83,11 @@ impl Outbox {
         let sealed = rotated.and_then(|path| {
             let Some(path) = path else { return Ok(()) };
             self.seal_lines(BufReader::with_capacity(1 << 16, File::open(&path)?), writer)?;
-            fs::remove_file(path)
+            self.journal.lock().finish()
         });
         if let Err(error) = sealed {
             tracing::warn!(%error, "cannot read the spool of the search engine");
         }
-        self.seal_gaps();
     }
 
     fn seal_lines(&self, mut journal: impl BufRead, writer: Writer) -> io::Result<()> {
@@ -91,6 +98,9 @@ impl Outbox {
             let is_valid =
                 writer == Writer::ThisProcess || serde_json::from_slice::<IgnoredAny>(&line).is_ok();
             match Head::of(&line).filter(|_| is_valid) {
+                Some(head) if head.time > LAST_TIME => {
+                    self.count_lost(Loss::Discarded, 1, Span::at(Timestamp::now()));
+                }
                 Some(head) if has_room || head.is_essential => draft.add(&line, head.time),
                 Some(head) => self.count_lost(Loss::SpoolFull, 1, Span::at(head.time)),
                 // The writer was killed in an append. It had not saved its cursor, so the record is read again.
@@ -121,22 +131,25 @@ impl Outbox {
         self.progress.lock().leave_journal(lines);
     }
 
-    /// A gap that does not fit into the spool waits in memory, and grows.
-    fn seal_gaps(&self) {
-        let gaps = std::mem::take(&mut self.progress.lock().gaps);
-        for (loss, gap) in gaps {
-            let (now, mut line, mut draft) = (Timestamp::now(), Vec::new(), Draft::default());
-            row::write_gap(now, gap.span, gap.count, &loss.to_string(), &mut line);
-            draft.add(&line, now);
-            let summary = Summary {
-                rows: 1,
-                observations: 0,
-                span: Span::at(now),
-                spooled_at: now,
-            };
-            if self.push(&draft, summary).is_err() {
-                self.progress.lock().add_gap(loss, gap);
-            }
+    pub(super) fn seal_gaps(&self, is_last: bool) {
+        let (has_room, mut progress) = (self.has_room(), self.progress.lock());
+        let is_due = has_room
+            || is_last
+            || progress
+                .gaps_sealed_at
+                .is_none_or(|at| at.elapsed() >= GAP_INTERVAL);
+        if !is_due || progress.gaps.0.is_empty() {
+            return;
+        }
+        progress.gaps_sealed_at = Some(Instant::now());
+        let (gaps, now) = (std::mem::take(&mut progress.gaps), Timestamp::now());
+        drop(progress);
+        let draft = Draft::of_gaps(&gaps, now);
+        if draft
+            .summary(now)
+            .is_some_and(|summary| self.push(&draft, summary).is_err())
+        {
+            self.progress.lock().unspooled_gaps.merge(gaps);
         }
     }
 

@@ -142,11 +142,53 @@ async fn spool_that_cannot_be_written_counts_and_recovers() {
     fs::write(&path, "a file is in the way").unwrap();
     let outbox = Outbox::open(&path, 16 << 20);
     outbox.add(&[connection(1), connection(2)].concat());
-    assert!(drain(&outbox).await.is_empty());
+    assert_eq!(gaps(&drain(&outbox).await), 2);
     assert_eq!((outbox.state().lost, outbox.state().waiting), (2, 0));
 
     fs::remove_file(&path).unwrap();
     outbox.add(&connection(3));
     let rows = drain(&outbox).await;
-    assert_eq!((ids(&rows), gaps(&rows)), (vec![3], 2));
+    assert_eq!((ids(&rows), gaps(&rows)), (vec![3], 0));
+}
+
+#[tokio::test]
+async fn time_that_the_engine_cannot_parse_is_counted_and_not_sent() {
+    let directory = tempfile::tempdir().unwrap();
+    let outbox = Outbox::open(directory.path(), 16 << 20);
+    outbox.add(&line(alert(1, "2300-01-01T00:00:00Z")));
+    let rows = drain(&outbox).await;
+    assert_eq!((ids(&rows), gaps(&rows)), (vec![], 1));
+}
+
+#[test]
+fn gaps_of_a_full_spool_leave_the_reserve_to_alerts() {
+    let directory = tempfile::tempdir().unwrap();
+    let outbox = Outbox::open(directory.path(), 16 << 20);
+    for _ in 0..10 {
+        outbox.progress.lock().state.spool_bytes = outbox.batches_bytes;
+        outbox.count_lost(Loss::SpoolFull, 1, Span::at(Timestamp::now()));
+        outbox.seal_gaps(false);
+    }
+    assert_eq!(outbox.batches.lock().sequences().len(), 1);
+}
+
+#[test]
+fn worker_without_an_engine_is_believed_late_once_there_was_one() {
+    let directory = tempfile::tempdir().unwrap();
+    let outbox = Outbox::open(directory.path(), 16 << 20);
+    let is_wanted_after = |result, no_engine_grace| {
+        outbox.set_result(
+            &result,
+            Timing {
+                no_engine_grace,
+                ..Timing::default()
+            },
+        );
+        outbox.is_wanted()
+    };
+    assert!(!is_wanted_after(Err(Undelivered::NoEngine), Duration::MAX));
+    assert!(is_wanted_after(Ok(()), Duration::MAX));
+    assert!(is_wanted_after(Err(Undelivered::NoEngine), Duration::MAX));
+    assert!(outbox.state().problem.is_some());
+    assert!(!is_wanted_after(Err(Undelivered::NoEngine), Duration::ZERO));
 }

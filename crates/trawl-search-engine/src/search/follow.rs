@@ -22,6 +22,17 @@ use crate::logsql;
 const OVERLAP: Duration = Duration::from_secs(30);
 /// Most rows of an update.
 const MAX_ROWS: u64 = 2000;
+/// A follower that is so many rows behind skips them, and so stays live in a flood.
+const MAX_BACKLOG: u64 = 30 * MAX_ROWS;
+
+/// The oldest inserts whose rows fit into an update, and at least one.
+fn next_inserts(mut waiting: BTreeMap<Receipt, u64>) -> BTreeMap<Receipt, u64> {
+    let mut rows: u64 = waiting.values().sum();
+    while (MAX_ROWS + 1..=MAX_BACKLOG).contains(&rows) && waiting.len() > 1 {
+        rows -= waiting.pop_last().map_or(0, |(_, newest)| newest);
+    }
+    waiting
+}
 
 /// The position of one client.
 #[derive(Debug)]
@@ -58,17 +69,14 @@ impl Follower {
         self.counts.retain(|receipt, _| *receipt >= oldest);
         self.sent.retain(|_, receipt| *receipt >= oldest);
         let recent = format!("{} receipt:>={oldest}", self.matching);
-        let counts = engine
-            .query(&format!("{recent} | stats by (receipt) count() total"), TIMEOUT)
-            .await?;
+        let limit = self.counts.len() + MAX_RECEIPTS;
+        let counts = format!("{recent} | stats by (receipt) count() total | sort by (receipt) limit {limit}");
+        let counts = engine.query(&counts, TIMEOUT).await?.rows;
         let counts = counts
-            .rows
             .iter()
             .filter_map(|row| Some((value(row, "receipt")?, value(row, "total")?)));
-        let changed: BTreeMap<Receipt, u64> = counts
-            .filter(|(receipt, rows)| self.counts.get(receipt) != Some(rows))
-            .collect();
-        let changed: BTreeMap<Receipt, u64> = changed.into_iter().take(MAX_RECEIPTS).collect();
+        let changed = counts.filter(|(receipt, rows)| self.counts.get(receipt) != Some(rows));
+        let changed = next_inserts(changed.take(MAX_RECEIPTS).collect());
         let mut update = Update::default();
         if !changed.is_empty() {
             let receipts = logsql::one_of("receipt", &Vec::from_iter(changed.keys()));

@@ -38,7 +38,7 @@ impl Delivery {
             check_interval: 4 * short,
             retry: short,
             probe: 4 * short,
-            drain: short,
+            ..Timing::default()
         };
         let outbox = Outbox::open(directory.path(), spool_bytes);
         let destination = Arc::new(engine).destination(sensor("dmz", "sensor-02"));

@@ -269,6 +269,16 @@ async fn follower_gets_late_alerts_once_and_counts_a_flood() {
     let mut resumed = Follower::new(&alerts, Some(quiet.cursor), ago(-600));
     assert!(new(resumed.poll(&engine.client).await.unwrap()).contains(&3));
 
+    for burst in [10_000, 20_000] {
+        engine
+            .add((burst..burst + 1500).map(|id| alert(id, ago(1))))
+            .await;
+    }
+    for _ in 0..2 {
+        let update = resumed.poll(&engine.client).await.unwrap();
+        assert_eq!((update.observations.len(), update.skipped), (1500, 0));
+    }
+
     engine.add((100..2600).map(|id| alert(id, ago(1)))).await;
     let flood = resumed.poll(&engine.client).await.unwrap();
     assert_eq!((flood.observations.len(), flood.skipped), (2000, 500));
