@@ -9,6 +9,7 @@ mod network;
 mod objects;
 mod refused_pods;
 mod rights;
+mod search;
 mod sensor_nodes;
 mod tickets;
 mod workloads;

@@ -5,6 +5,7 @@ use kube::ResourceExt;
 use trawl_api::{AnalyzerName, AnalyzerStatus, DiskHistory, NetworkTap, TargetStatus};
 
 use crate::resource::{Description, Printable};
+use crate::search::completeness::{delay, losses};
 use trawl_view::table::{age, bytes, or_dash};
 
 /// A report older than this is stale; see the field `heartbeatTime`.
@@ -126,6 +127,7 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
                 .as_ref()
                 .map_or("none reported".into(), disk_history),
         )
+        .field("Search", search_delivery(target, now))
         .field(
             "Rejected",
             format!("{} analyzer records", target.rejected_records),
@@ -172,6 +174,25 @@ pub fn disk_history(disk: &DiskHistory) -> String {
         size(disk.limit_bytes),
         disk.lost_packets
     )
+}
+
+/// What became of the observations of a node on their way to the search engine.
+pub fn search_delivery(target: &TargetStatus, now: Timestamp) -> String {
+    let Some(delivery) = &target.search else {
+        return "does not deliver: there is no search engine, or the sensor has not reached the worker"
+            .into();
+    };
+    let state = match is_stale(target, now) {
+        true => Some("unknown: the report is stale".into()),
+        false => delay(delivery, target.heartbeat_time.0),
+    };
+    let counts = format!("{} observations stored", delivery.stored_observations);
+    let parts = [
+        state,
+        Some(counts),
+        Some(losses(delivery).unwrap_or("none lost".into())),
+    ];
+    Vec::from_iter(parts.into_iter().flatten()).join("; ")
 }
 
 fn analyzer_report(description: &mut Description, analyzer: &AnalyzerStatus, is_stale: bool) {
@@ -261,6 +282,27 @@ mod tests {
             text.contains("a (7 packets) + b (0 packets; link of b is down)"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn describes_the_delivery_to_the_search_engine() {
+        use crate::search::fixture::{self, ago, delivery};
+        let failing = delivery(json!({"problem": "down", "waitingObservations": 2, "lostObservations": 1}));
+        for (report, words) in [
+            (json!({}), "  5 observations stored; none lost"),
+            (json!({"search": null}), "  does not deliver"),
+            (
+                json!({"heartbeatTime": ago(91)}),
+                "  unknown: the report is stale; 5 observations",
+            ),
+            (
+                json!({"search": failing}),
+                "2 observations wait: down; 5 observations stored; 1 observations were lost",
+            ),
+        ] {
+            let text = fixture::tap(report).describe(ago(0)).text();
+            assert!(text.contains(words), "{text}");
+        }
     }
 
     #[test]

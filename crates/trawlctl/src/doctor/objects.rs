@@ -29,10 +29,14 @@ const MAX_NAMES: usize = 5;
 pub async fn check_all(context: &CheckContext) -> Vec<Check> {
     let now = Timestamp::now();
     let mut checks = match resource::all::<NetworkTap>(&context.client, &context.namespace).await {
-        Ok(taps) => [Some(check_taps(&taps, now)), super::history::check(&taps, now)]
-            .into_iter()
-            .flatten()
-            .collect(),
+        Ok(taps) => [
+            Some(check_taps(&taps, now)),
+            super::history::check(&taps, now),
+            super::search::check(&taps, super::search::has_engine(context).await, now),
+        ]
+        .into_iter()
+        .flatten()
+        .collect(),
         Err(error) => vec![Check::of_error(TAPS, "the taps", &error)],
     };
     checks.push(
