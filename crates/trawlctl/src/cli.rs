@@ -8,11 +8,13 @@ use trawl_api::{ByteSize, GoDuration};
 mod capture;
 mod connect;
 mod mirror;
+mod search;
 mod ui;
 
 pub use capture::*;
 pub use connect::*;
 pub use mirror::*;
+pub use search::*;
 pub use ui::*;
 
 #[derive(Debug, Parser)]
@@ -33,6 +35,10 @@ Examples:
 
   # Show its content on one screen
   trawlctl capture view evidence.pcapng
+
+  # List the alerts of the last day, and what else one host did
+  trawlctl alerts
+  trawlctl search --address 10.0.0.50
 
   # Look at everything in your browser
   trawlctl ui
@@ -66,6 +72,10 @@ pub struct ClusterArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// List the alerts of all sensors, or follow them
+    Alerts(Box<AlertsArgs>),
+    /// Search the alerts, connections, DNS, HTTP, TLS and other records of all sensors
+    Search(Box<SearchArgs>),
     /// Captures: create, list, describe, watch, download, verify, view, report, delete, legal-hold, adopt
     #[command(subcommand, visible_aliases = ["captures"])]
     Capture(CaptureCommand),

@@ -66,6 +66,8 @@ pub fn main() -> ExitCode {
 async fn run(cli: Cli) -> Result<(), Failure> {
     let cluster_args = &cli.cluster;
     match cli.command {
+        Command::Alerts(args) => search::command::alerts(cluster_args, &args).await,
+        Command::Search(args) => search::command::search(cluster_args, &args).await,
         Command::Capture(command) => match command {
             CaptureCommand::Create(args) => capture::create(cluster_args, *args).await,
             CaptureCommand::List(args) => capture::list(cluster_args, &args).await,

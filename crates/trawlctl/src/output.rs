@@ -1,6 +1,7 @@
 //! Printing to standard output: lines, JSON and YAML.
 
 use std::io::{self, Write};
+use std::ops::ControlFlow;
 
 use serde::Serialize;
 use serde_json::json;
@@ -12,11 +13,22 @@ pub type Show = fn(&str) -> Result<(), Failure>;
 
 /// Prints `text` and a line end. A closed pipe is no failure.
 pub fn line(text: &str) -> Result<(), Failure> {
+    line_while_open(text).map(drop)
+}
+
+/// Like [`line()`], for a command that must end when its reader has: `Break` at a closed pipe.
+pub fn line_while_open(text: &str) -> Result<ControlFlow<()>, Failure> {
     let mut out = io::stdout().lock();
     match writeln!(out, "{text}").and_then(|()| out.flush()) {
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-        result => result.map_err(|error| Failure::new(format!("cannot write to standard output: {error}"))),
+        Ok(()) => Ok(ControlFlow::Continue(())),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(ControlFlow::Break(())),
+        Err(error) => Err(Failure::new(format!("cannot write to standard output: {error}"))),
     }
+}
+
+/// Prints a line on standard error. Unlike `eprintln!`, it does not panic at a closed pipe.
+pub fn note(text: &str) {
+    let _ = writeln!(io::stderr(), "{text}");
 }
 
 pub fn json<T: Serialize>(value: &T) -> Result<(), Failure> {

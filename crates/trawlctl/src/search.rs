@@ -1,10 +1,13 @@
 //! Searches for observations through the gateway, for the command line and the pages.
 
 mod client;
+pub mod command;
 pub mod completeness;
 pub mod describe;
 #[cfg(test)]
 pub mod fixture;
+mod follow;
+mod print;
 mod time;
 
 pub use client::{Client, NO_RIGHT, Updates, unknown_id};

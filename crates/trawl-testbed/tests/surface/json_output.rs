@@ -10,7 +10,7 @@ use crate::source::{self, regex};
 
 /// Output that is a serialized type: command with JSON path, file below `crates/`, type.
 #[rustfmt::skip]
-const TYPES: [(&str, &str, &str); 16] = [
+const TYPES: [(&str, &str, &str); 17] = [
     ("trawl-captured check ", "trawl-captured/src/check.rs", "Report"),
     ("trawl-captured history find ", "trawl-captured/src/history/find.rs", "Report"),
     ("trawl-captured history list []", "trawl-captured/src/history/list.rs", "Row"),
@@ -28,6 +28,8 @@ const TYPES: [(&str, &str, &str); 16] = [
     ("trawlctl filter explain .expansion", "trawl-filter/src/expansion.rs", "Expansion"),
     ("trawlctl lint .documents[]", "trawlctl/src/lint.rs", "DocumentReport"),
     ("trawlctl policy test ", "trawlctl/src/policy/dry_run.rs", "Finding"),
+    // Without --id, `search` and `alerts` print observations, which have a list of their own.
+    ("trawlctl search --id ", "trawl-search/src/answer.rs", "Context"),
 ];
 
 /// Output that is made by `json!({..})`: file below `crates/`, command, and the JSON path of each call in the file.

@@ -105,10 +105,11 @@ impl Types {
                     inner.split_once(',').context("a map")?.1,
                 );
             }
-            "str" | "String" | "PathBuf" | "Timestamp" | "IpAddr" | "GoDuration" => "string",
+            "str" | "String" | "PathBuf" | "Timestamp" | "IpAddr" | "GoDuration" | "Text" => "string",
             "u8" | "u16" | "u32" | "u64" | "usize" | "i32" | "i64" | "f64" => "number",
             "bool" => "boolean",
             // A macro defines the parts of an observation. Their fields are in the list of observations.
+            "Observation" => "object",
             name if source::rust(file)?.contains(&format!("use trawl_events::observation::{name};")) => {
                 "object"
             }

@@ -4,35 +4,48 @@ use jiff::Timestamp;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
 use trawl_api::{CaptureJob, CaptureJobSpec, LocalRef, NetworkTap, RequestType, TargetStatus};
+use trawl_search::filter::Id;
 
+use super::for_record::{self, Plan, Reach};
 use super::watch::follow;
 use crate::admission::retrying;
 use crate::cli::{ClusterArgs, CreateArgs, GatewayArgs, ObjectFormat};
-use crate::connect::{Cluster, api_failure, connect};
+use crate::connect::{Cluster, api_failure};
 use crate::download::{self, CaptureRef, Destination, TokenSource};
 use crate::resource::{Printable, print_name};
-use crate::{Failure, output, tap, trust};
+use crate::search::command::warn;
+use crate::{Failure, output, resource, search, tap, trust};
 
 /// Creates a capture, follows it with `--wait`, and also downloads it with `--download`.
 pub async fn create(cluster_args: &ClusterArgs, args: CreateArgs) -> Result<(), Failure> {
     if let Some(text) = &args.filter {
-        check_filter(text)?;
+        check_filter(text, args.tunnels)?;
     }
     let download = args
         .download
         .as_deref()
         .map(|file| PlannedDownload::new(file, &args.gateway, cluster_args))
         .transpose()?;
-    let (client, namespace) = connect(cluster_args).await?;
-    let node = match args.node.clone() {
-        Some(node) => node,
-        None => only_node(&client, &namespace, &args.tap).await?,
+    let tokens = TokenSource::choose(&args.gateway)?;
+    let cluster = Cluster::load(cluster_args)?;
+    let (client, namespace) = (cluster.client().await?, &cluster.namespace);
+    let plan = match args.record {
+        Some(id) => Some(plan_for(id, &args, &cluster, &tokens).await?),
+        None => None,
+    };
+    let wanted = match &plan {
+        Some(plan) => plan.job.clone(),
+        None => job_on_tap(&args, &client, namespace).await?,
     };
     let (wait, format) = (args.wait, args.output);
-    let jobs: Api<CaptureJob> = Api::namespaced(client.clone(), &namespace);
-    let job = new_job(args, node);
-    let job = retrying(async || jobs.create(&PostParams::default(), &job).await).await;
-    let job = job.map_err(|error| api_failure("no capture was created", &namespace, &error))?;
+    let wanted = with_bounds(wanted, args);
+    let jobs: Api<CaptureJob> = Api::namespaced(client.clone(), namespace);
+    let job = retrying(async || jobs.create(&PostParams::default(), &wanted).await).await;
+    let job = job.map_err(|error| api_failure("no capture was created", namespace, &error))?;
+    warn(&match &plan {
+        Some(plan) => plan.warnings(&job),
+        None => Vec::from_iter(for_record::tunnels_warning(&wanted, &job)),
+    });
     let name = job.name_any();
     match format {
         None => output::line(&format!("{}/{name} created", CaptureJob::PREFIX))?,
@@ -51,11 +64,11 @@ pub async fn create(cluster_args: &ClusterArgs, args: CreateArgs) -> Result<(), 
             Ok(())
         },
     };
-    follow(&client, &namespace, &name, show).await?;
+    follow(&client, namespace, &name, show).await?;
     let Some(download) = download else {
         return Ok(());
     };
-    let saved = download.run(&name, show).await;
+    let saved = download.run(&name, &tokens, show).await;
     saved.map_err(|failure| {
         let again = format!(
             "the capture is stored; download it with: trawlctl -n {namespace} capture download {name} -o FILE"
@@ -71,7 +84,6 @@ pub async fn create(cluster_args: &ClusterArgs, args: CreateArgs) -> Result<(), 
 struct PlannedDownload {
     destination: Destination,
     gateway: GatewayArgs,
-    tokens: TokenSource,
     cluster: Cluster,
 }
 
@@ -93,13 +105,12 @@ impl PlannedDownload {
         Ok(Self {
             destination,
             gateway: gateway.clone(),
-            tokens: TokenSource::choose(gateway)?,
             // Its client is made after the capture, when the credential of the first one may have expired.
             cluster: Cluster::load(cluster_args)?,
         })
     }
 
-    async fn run(&self, name: &str, show: output::Show) -> Result<(), Failure> {
+    async fn run(&self, name: &str, tokens: &TokenSource, show: output::Show) -> Result<(), Failure> {
         let capture = CaptureRef {
             namespace: &self.cluster.namespace,
             name,
@@ -109,7 +120,7 @@ impl PlannedDownload {
             &self.gateway,
             Some(&self.cluster),
             &capture,
-            &self.tokens,
+            tokens,
             &self.destination,
             show,
         )
@@ -118,8 +129,12 @@ impl PlannedDownload {
 }
 
 /// Compiles the filter before the request, so that errors are explained without a round trip.
-fn check_filter(text: &str) -> Result<(), Failure> {
-    let compiled = trawl_filter::compile_with(text, &trawl_filter::Options::default());
+fn check_filter(text: &str, tunnels: bool) -> Result<(), Failure> {
+    let options = trawl_filter::Options {
+        tunnels,
+        ..Default::default()
+    };
+    let compiled = trawl_filter::compile_with(text, &options);
     let compiled = compiled.map_err(|error| {
         Failure::usage(format!("--filter: {error}"))
             .hint("try it without a cluster: trawlctl filter explain 'EXPRESSION'")
@@ -130,37 +145,82 @@ fn check_filter(text: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-fn new_job(args: CreateArgs, node: String) -> CaptureJob {
-    let metadata = match args.name {
-        Some(name) => ObjectMeta {
-            name: Some(name),
-            ..ObjectMeta::default()
-        },
-        None => ObjectMeta {
-            generate_name: Some("manual-".into()),
-            ..ObjectMeta::default()
-        },
+/// Plans the capture of the flow of an observation, and says what the history has of it.
+async fn plan_for(
+    id: Id,
+    args: &CreateArgs,
+    cluster: &Cluster,
+    tokens: &TokenSource,
+) -> Result<Plan, Failure> {
+    let namespace = &cluster.namespace;
+    let gateway = search::Client::new(&args.gateway, tokens, Some(cluster), namespace).await?;
+    let context = gateway.context(id).await?.ok_or_else(|| search::unknown_id(id))?;
+    let taps = resource::all::<NetworkTap>(&cluster.client().await?, namespace).await;
+    let taps = taps.map_err(|error| api_failure("cannot list the taps", namespace, &error))?;
+    let tap = for_record::choose_tap(&context.observation, &taps, args.tap.as_deref())?;
+    let node = args
+        .node
+        .as_deref()
+        .unwrap_or(context.observation.target.node.as_str());
+    let plan = for_record::plan_on(&context, tap, node, Timestamp::now())?;
+    match plan.reach {
+        Reach::Whole => output::note(&plan.verdict),
+        Reach::Gone if !args.force => {
+            return Err(Failure::new(format!("no capture was created: {}", plan.verdict))
+                .hint("--force captures anyway, for a flow that may still go on; docs/history.md says how to keep more"));
+        }
+        Reach::Part | Reach::Gone | Reach::Unknown => output::note(&format!("warning: {}", plan.verdict)),
+    }
+    Ok(plan)
+}
+
+/// The job of a request without `--for`.
+async fn job_on_tap(args: &CreateArgs, client: &Client, namespace: &str) -> Result<CaptureJob, Failure> {
+    let (Some(tap), Some(max_size)) = (&args.tap, &args.max_size) else {
+        unreachable!("without --for, clap requires --tap and sets --max-size");
+    };
+    let node = match args.node.clone() {
+        Some(node) => node,
+        None => only_node(client, namespace, tap).await?,
     };
     let spec = CaptureJobSpec {
         request_type: RequestType::Manual,
-        tap_ref: LocalRef::new(args.tap),
+        tap_ref: LocalRef::new(tap),
         target_node: Some(node),
-        filter: args.filter,
-        filter_tunnels: None,
-        duration: args.duration,
-        snaplen: args.snaplen,
-        max_size: args.max_size,
-        pre_trigger: args.pre_trigger.or(args.from),
-        retention: args.retention,
+        filter: args.filter.clone(),
+        filter_tunnels: args.tunnels.then_some(true),
+        duration: args.duration.clone(),
+        snaplen: 0,
+        max_size: max_size.clone(),
+        pre_trigger: args.pre_trigger.clone().or(args.from.clone()),
+        retention: None,
         policy_ref: None,
         trigger: None,
         deduplication_key: None,
     };
-    CaptureJob {
-        metadata,
+    Ok(CaptureJob {
+        metadata: ObjectMeta {
+            generate_name: Some("manual-".into()),
+            ..ObjectMeta::default()
+        },
         spec,
         status: None,
+    })
+}
+
+/// Applies the flags that hold with and without `--for`.
+fn with_bounds(mut job: CaptureJob, args: CreateArgs) -> CaptureJob {
+    if args.name.is_some() {
+        (job.metadata.name, job.metadata.generate_name) = (args.name, None);
     }
+    job.spec = CaptureJobSpec {
+        duration: args.duration,
+        snaplen: args.snaplen,
+        max_size: args.max_size.unwrap_or(job.spec.max_size),
+        retention: args.retention,
+        ..job.spec
+    };
+    job
 }
 
 /// The node of a tap that reports exactly one.

@@ -5,6 +5,7 @@ use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client};
 use trawl_api::{CaptureJob, CaptureJobStatus, ConditionType, JobPhase, conditions};
 
+use super::for_record;
 use crate::cli::ClusterArgs;
 use crate::connect::{causes, connect};
 use crate::{Failure, output, resource};
@@ -54,11 +55,17 @@ pub async fn follow(
                 continue;
             }
         };
+        let has_missed_flow = for_record::has_missed_flow(&job);
         let status = job.status.unwrap_or_default();
         let line = describe(name, &status);
         if line != shown {
             show(&line)?;
             shown = line;
+        }
+        if has_missed_flow {
+            return Err(Failure::new(format!("capture \"{name}\" has no packet of the flow")).hint(format!(
+                "the history no longer had it, or the tap never saw it; see: trawlctl capture describe {name}"
+            )));
         }
         if let Some(end) = end(name, &status) {
             return end;

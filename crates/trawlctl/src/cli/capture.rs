@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
-use clap::builder::PossibleValuesParser;
-use clap::{Args, Subcommand, ValueHint};
+use clap::builder::{ArgPredicate, PossibleValuesParser};
+use clap::{ArgGroup, Args, Subcommand, ValueHint};
 use jiff::Timestamp;
 use trawl_api::{ByteSize, GoDuration, JobPhase};
+use trawl_search::filter::Id;
 
 use super::{ListArgs, NameArgs, ObjectFormat, ReportArgs, ReportFormat, duration, size, time_ago};
 
@@ -25,6 +26,9 @@ pub enum CaptureCommand {
 
   # The last 10 minutes of one host, from the history of the node
   trawlctl capture create --tap north-south --from -10m --filter 'host 192.0.2.7'
+
+  # The packets of an alert or a connection, by the id that trawlctl alerts or search prints
+  trawlctl capture create --for 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b --download flow.pcapng
 
   # The name only, for a script
   job=$(trawlctl capture create --tap north-south -o name)")]
@@ -199,27 +203,40 @@ pub struct AdoptArgs {
 
 #[derive(Debug, Args)]
 #[command(mut_args(|flag| match flag.get_help_heading() {
-    Some("Gateway") => flag.requires("download"),
+    Some("Gateway") => flag.requires("gateway_use"),
     _ => flag,
 }))]
+#[command(group(ArgGroup::new("gateway_use").args(["download", "record"]).multiple(true)))]
 pub struct CreateArgs {
     /// Name of the capture; otherwise one is generated that begins with "manual-"
     pub name: Option<String>,
-    /// Tap to capture on (see trawlctl tap list)
-    #[arg(long, value_name = "NAME")]
-    pub tap: String,
+    /// Cut the flow of this observation from the packet history (see trawlctl search); sets tap, node, filter, start,
+    /// size and --tunnels, and a duration of 1s
+    #[arg(long = "for", value_name = "ID", conflicts_with_all = ["filter", "pre_trigger", "from"])]
+    pub record: Option<Id>,
+    /// With --for: capture although the history no longer has the flow
+    #[arg(long, requires = "record")]
+    pub force: bool,
+    /// Tap to capture on (see trawlctl tap list); needed without --for
+    #[arg(long, value_name = "NAME", required_unless_present = "record")]
+    pub tap: Option<String>,
     /// Node to capture on; needed when the tap has more than one
     #[arg(long, value_name = "NAME")]
     pub node: Option<String>,
     /// Packets to keep, as a tcpdump filter with numeric addresses; otherwise all
     #[arg(long, value_name = "EXPRESSION")]
     pub filter: Option<String>,
+    /// Let the filter also look inside tunnels, as captures for events do
+    #[arg(long)]
+    pub tunnels: bool,
     /// Longest time to capture, 1s to 1h
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration)]
+    #[arg(default_value_if("record", ArgPredicate::IsPresent, "1s"))]
     pub duration: GoDuration,
     /// Largest file, 1Mi to 1Gi
     #[arg(long, value_name = "SIZE", default_value = "50Mi", value_parser = size)]
-    pub max_size: ByteSize,
+    #[arg(default_value_if("record", ArgPredicate::IsPresent, None))]
+    pub max_size: Option<ByteSize>,
     /// Bytes to keep of each packet, 0 for all, otherwise 64 to 262144
     #[arg(long, value_name = "BYTES", default_value_t = 0)]
     pub snaplen: i32,
@@ -263,7 +280,7 @@ pub struct DownloadArgs {
     pub gateway: GatewayArgs,
 }
 
-/// How captures are downloaded.
+/// How the gateway is reached.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Gateway")]
 pub struct GatewayArgs {

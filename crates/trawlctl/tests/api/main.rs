@@ -4,6 +4,7 @@ mod doctor;
 #[path = "../support/forward_proxy.rs"]
 mod forward_proxy;
 mod objects;
+mod search;
 mod tickets;
 mod ui;
 

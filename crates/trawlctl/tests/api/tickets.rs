@@ -60,7 +60,7 @@ async fn publish(site: &Site, data: Value) {
         .expect("ConfigMap");
 }
 
-fn as_user(site: &Site, kubeconfig: &Path, args: &[&str]) -> Command {
+pub fn as_user(site: &Site, kubeconfig: &Path, args: &[&str]) -> Command {
     let mut command = trawlctl();
     command.env("KUBECONFIG", kubeconfig).current_dir(site.dir.path());
     command.args(["-n", &site.namespace]).args(args);

@@ -1,0 +1,211 @@
+//! Arguments of `trawlctl alerts` and `trawlctl search`.
+
+use clap::builder::RangedU64ValueParser;
+use clap::{Arg, Args, value_parser};
+use jiff::Timestamp;
+use trawl_events::details::ObservationType;
+use trawl_search::Filter;
+use trawl_search::filter::{Id, Name, Network, Word, parse_type};
+use trawl_search::request::{DEFAULT_LIMIT, MAX_LIMIT};
+
+use super::{GatewayArgs, ReportFormat};
+use crate::search::parse_time;
+
+#[derive(Debug, Args)]
+#[command(mut_args(hide_trust_flags))]
+#[command(after_help = "\
+Prints the newest alerts of all sensors, the oldest first. Warnings about what the result may lack
+go to standard error. Needs list on observations; each search is recorded in the audit ledger.
+
+Examples:
+  trawlctl alerts
+  trawlctl alerts --severity 1,2 --since 7d --address 10.0.0.0/8
+  trawlctl alerts --follow -o json | jq .details.signature.message")]
+pub struct AlertsArgs {
+    /// Print one observation a line
+    #[arg(long, short, value_enum)]
+    pub output: Option<ReportFormat>,
+    #[command(flatten)]
+    pub query: QueryArgs,
+    #[command(flatten)]
+    pub gateway: GatewayArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(mut_args(hide_trust_flags))]
+#[command(after_help = "\
+Prints the newest observations of all sensors, the oldest first. Warnings about what the result may
+lack go to standard error. Needs list on observations; each search is recorded in the audit ledger.
+
+Examples:
+  # What else did the host of an alert do?
+  trawlctl search --address 192.0.2.11 --since 2h
+  trawlctl search --type dns,tls --name example.com
+
+  # One record with its connection, the decision of the policies, and whether its packets still exist
+  trawlctl search --id 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b
+
+  # Its packets
+  trawlctl capture create --for 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b --download flow.pcapng")]
+pub struct SearchArgs {
+    /// Show this observation with the records that belong to it
+    #[arg(long, conflicts_with_all = ["QueryArgs", "types"])]
+    pub id: Option<Id>,
+    /// Print one observation a line; with --id, one object
+    #[arg(long, short, value_enum)]
+    pub output: Option<ReportFormat>,
+    /// Type: alert, connection, dns, http, tls, certificate, file, notice, weird, cluster_flow or log
+    #[arg(long = "type", value_name = "TYPE", value_delimiter = ',', value_parser = parse_type, help_heading = SELECTION)]
+    pub types: Vec<ObservationType>,
+    #[command(flatten)]
+    pub query: QueryArgs,
+    #[command(flatten)]
+    pub gateway: GatewayArgs,
+}
+
+const SELECTION: &str = "Selection (a record must match one value of each flag)";
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = SELECTION)]
+pub struct QueryArgs {
+    /// Start of the period: how long ago, such as 15m, 2h or 7d, a time such as 2026-03-01T12:00:00Z, or all
+    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = since, allow_hyphen_values = true)]
+    pub since: Since,
+    /// End of the period, which is not part of it; otherwise now
+    #[arg(long, value_name = "TIME", value_parser = time, allow_hyphen_values = true)]
+    pub until: Option<Timestamp>,
+    /// Name of the tap
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub tap: Vec<Word>,
+    /// Node of the sensor
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub node: Vec<Word>,
+    /// Severity of the alert; 1 is the highest
+    #[arg(long, value_name = "NUMBER", value_delimiter = ',', value_parser = value_parser!(u8).range(1..))]
+    pub severity: Vec<u8>,
+    /// Id of the rule (sid)
+    #[arg(long, value_name = "NUMBER", value_delimiter = ',')]
+    pub rule: Vec<u32>,
+    /// Address or network at either end of the flow
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
+    pub address: Vec<Network>,
+    /// Address or network at the other end
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
+    pub peer: Vec<Network>,
+    /// Port at either end
+    #[arg(long, value_name = "NUMBER", value_delimiter = ',')]
+    pub port: Vec<u16>,
+    /// DNS query, TLS server name or HTTP host, with the names below it; may be repeated
+    #[arg(long, value_name = "NAME")]
+    pub name: Vec<Name>,
+    /// Community ID of the flow
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    pub community_id: Vec<Word>,
+    /// Most records to print of those that are stored, up to 5000
+    #[arg(long, value_name = "NUMBER", default_value_t = DEFAULT_LIMIT)]
+    #[arg(value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_LIMIT as u64))]
+    pub limit: usize,
+    /// Then print new records as they arrive, until Ctrl-C
+    #[arg(long, short, conflicts_with = "until")]
+    pub follow: bool,
+}
+
+/// `None`: all time.
+#[derive(Clone, Copy, Debug)]
+pub struct Since(Option<Timestamp>);
+
+impl QueryArgs {
+    pub fn filter(&self, types: &[ObservationType]) -> Filter {
+        Filter {
+            since: self.since.0,
+            until: self.until,
+            taps: self.tap.clone(),
+            nodes: self.node.clone(),
+            types: types.into(),
+            severities: self.severity.clone(),
+            rules: self.rule.clone(),
+            addresses: self.address.clone(),
+            peers: self.peer.clone(),
+            ports: self.port.clone(),
+            names: self.name.clone(),
+            community_ids: self.community_id.clone(),
+        }
+    }
+}
+
+fn since(text: &str) -> Result<Since, String> {
+    match text {
+        "all" => Ok(Since(None)),
+        _ => time(text)
+            .map(|time| Since(Some(time)))
+            .map_err(|advice| format!("{advice}, or all")),
+    }
+}
+
+fn time(text: &str) -> Result<Timestamp, &'static str> {
+    parse_time(text, Timestamp::now())
+}
+
+/// A search fetches no manifest.
+fn hide_trust_flags(flag: Arg) -> Arg {
+    let is_about_manifests = matches!(flag.get_id().as_str(), "manifest_key" | "no_signature_check");
+    flag.hide(is_about_manifests)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use trawl_search::Request;
+
+    use crate::cli::{Cli, Command};
+
+    const ID: &str = "5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b";
+
+    fn parse(line: &str) -> Result<Cli, clap::Error> {
+        Cli::try_parse_from(format!("trawlctl {}", line.replace("ID", ID)).split(' '))
+    }
+
+    #[test]
+    fn every_flag_reaches_the_request() {
+        let line = "search --since all --until 2026-03-01T12:00:00Z --tap a,b --node n --type alert,dns --severity 1 \
+                    --rule 7 --address 10.1.2.3/8 --peer ::1 --port 53 --name A,b. --community-id 1:x+=";
+        let Command::Search(args) = parse(line).unwrap().command else {
+            panic!("another command");
+        };
+        let filter = args.query.filter(&args.types);
+        assert_eq!(
+            Request::Alerts { filter }.query(),
+            "until=2026-03-01T12%3A00%3A00Z&tap=a&tap=b&node=n&type=signature&type=dns&severity=1&rule=7\
+             &address=10.0.0.0%2F8&peer=%3A%3A1&port=53&name=a%2Cb&community_id=1%3Ax%2B%3D"
+        );
+    }
+
+    #[test]
+    fn refuses_wrong_values_and_flags_that_would_be_ignored() {
+        for line in [
+            "search --id ID -o json",
+            "alerts -f --since -1h",
+            "capture create --for ID --gateway https://g",
+        ] {
+            parse(line).expect(line);
+        }
+        for line in [
+            "search --id 5f0c",
+            "search --id ID --port 53",
+            "search --id ID --type dns",
+            "search --type flow",
+            "search --since yesterday",
+            "search --address example.com",
+            "alerts --limit 5001",
+            "alerts --severity 0",
+            "alerts --follow --until 1h",
+            "capture create",
+            "capture create --for ID --filter tcp",
+            "capture create --for ID --from -1m",
+            "capture create --tap t --force",
+            "capture create --tap t --gateway https://g",
+        ] {
+            assert_eq!(parse(line).expect_err(line).exit_code(), 2, "{line}");
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! `trawlctl alerts` and `trawlctl search`.
+
+use jiff::{SignedDuration, Timestamp};
+use trawl_api::NetworkTap;
+use trawl_events::details::ObservationType;
+use trawl_search::Filter;
+use trawl_search::answer::{Coverage, Records};
+use trawl_search::filter::Id;
+use trawl_search::join::shift;
+use trawl_search::request::MAX_LIMIT;
+
+use super::completeness::{self, Searched};
+use super::print::{self, Printer};
+use super::{Client, follow, unknown_id};
+use crate::cli::{AlertsArgs, ClusterArgs, GatewayArgs, QueryArgs, ReportFormat, SearchArgs};
+use crate::connect::Cluster;
+use crate::download::{Installation, TokenSource};
+use crate::output::{self, note};
+use crate::{Failure, resource};
+
+/// Time for the list of taps. A search with a token does not need the API server.
+const TAPS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
+
+/// `trawlctl alerts`.
+pub async fn alerts(cluster_args: &ClusterArgs, args: &AlertsArgs) -> Result<(), Failure> {
+    let task = Task::List(&args.query, &[ObservationType::Signature]);
+    run(cluster_args, &args.gateway, args.output, task).await
+}
+
+/// `trawlctl search`.
+pub async fn search(cluster_args: &ClusterArgs, args: &SearchArgs) -> Result<(), Failure> {
+    let task = args.id.map_or(Task::List(&args.query, &args.types), Task::Show);
+    run(cluster_args, &args.gateway, args.output, task).await
+}
+
+enum Task<'a> {
+    List(&'a QueryArgs, &'a [ObservationType]),
+    Show(Id),
+}
+
+async fn run(
+    cluster_args: &ClusterArgs,
+    gateway: &GatewayArgs,
+    format: Option<ReportFormat>,
+    task: Task<'_>,
+) -> Result<(), Failure> {
+    let Installation { cluster, namespace } = Installation::find(cluster_args, gateway)?;
+    let tokens = TokenSource::choose(gateway)?;
+    let session = Session {
+        client: Client::new(gateway, &tokens, cluster.as_ref(), &namespace).await?,
+        cluster: cluster.as_ref(),
+    };
+    let (query, filter) = match task {
+        Task::Show(id) => return session.show(id, format).await,
+        Task::List(query, types) => (query, query.filter(types)),
+    };
+    let mut printer = Printer::new(format);
+    if query.follow {
+        return follow::run(&session, &filter, query.limit, &mut printer).await;
+    }
+    let records = session.client.records(&filter, query.limit).await?;
+    if printer.print(records.observations.iter().rev())?.is_continue() {
+        session.comment(&filter, &records).await;
+    }
+    Ok(())
+}
+
+/// The gateway, and the API server that knows the taps.
+pub struct Session<'a> {
+    pub client: Client<'a>,
+    cluster: Option<&'a Cluster>,
+}
+
+impl Session<'_> {
+    async fn taps(&self) -> Option<Vec<NetworkTap>> {
+        let cluster = self.cluster?;
+        let list = async {
+            resource::all(&cluster.client().await.ok()?, &cluster.namespace)
+                .await
+                .ok()
+        };
+        tokio::time::timeout(TAPS_TIMEOUT, list).await.ok()?
+    }
+
+    /// What an answer with this coverage may lack, by the present status of the taps.
+    pub async fn warnings(&self, filter: &Filter, coverage: &Coverage, is_empty: bool) -> Vec<String> {
+        completeness::warnings(&Searched {
+            filter,
+            coverage,
+            taps: self.taps().await.as_deref(),
+            is_empty,
+            now: Timestamp::now(),
+        })
+    }
+
+    /// Says on standard error that a list is empty, cut or incomplete. Returns the warnings of the last kind.
+    pub async fn comment(&self, filter: &Filter, records: &Records) -> Vec<String> {
+        let is_empty = records.observations.is_empty();
+        if is_empty {
+            let since = filter.since.map(|since| format!(" since {since:.0}"));
+            note(&format!(
+                "No stored observation{} matches.",
+                since.unwrap_or_default()
+            ));
+        }
+        warn(cut_warning(records).as_slice());
+        let warnings = self.warnings(filter, &records.coverage, is_empty).await;
+        warn(&warnings);
+        warnings
+    }
+
+    async fn show(&self, id: Id, format: Option<ReportFormat>) -> Result<(), Failure> {
+        let context = self.client.context(id).await?.ok_or_else(|| unknown_id(id))?;
+        let (taps, now) = (self.taps().await, Timestamp::now());
+        output::line(&match format {
+            Some(ReportFormat::Json) => print::json_line(&context),
+            None => print::context(&context, taps.as_deref(), now),
+        })?;
+        if context.truncated {
+            note(
+                "warning: the flow has more records than those nearest in time; search by --address, --peer and --port",
+            );
+        }
+        warn(&completeness::warnings(&Searched {
+            filter: &completeness::scope_of(&context),
+            coverage: &context.coverage,
+            taps: taps.as_deref(),
+            is_empty: false,
+            now,
+        }));
+        Ok(())
+    }
+}
+
+pub fn warn(warnings: &[String]) {
+    for warning in warnings {
+        note(&format!("warning: {warning}"));
+    }
+}
+
+fn cut_warning(records: &Records) -> Option<String> {
+    // Other records can have the time of the oldest one, so the next search includes that time.
+    let oldest = records.observations.last().map(|record| record.event_time);
+    let until = oldest.map(|time| {
+        format!(
+            "add --until {} for the older ones, ",
+            shift(time, SignedDuration::from_nanos(1))
+        )
+    });
+    records.truncated.then(|| {
+        format!(
+            "the result is cut to the newest {} records; {}raise --limit up to {MAX_LIMIT}, or narrow the search",
+            records.observations.len(),
+            until.unwrap_or_default()
+        )
+    })
+}
