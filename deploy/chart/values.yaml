@@ -9,8 +9,8 @@ images:
   registry: localhost/trawl
   pullSecrets: []
 
-# On each sensor node: the disk history, and without store.s3 the captures and the ledger. The chart creates it. It must begin with
-# /var/lib/trawl or /var/mnt/trawl.
+# On each sensor node: the disk history, and without store.s3 the captures, the ledger and the search engine's data. The chart creates
+# it. It must begin with /var/lib/trawl or /var/mnt/trawl.
 dataDirectory: /var/lib/trawl
 
 store:
@@ -73,6 +73,8 @@ network:
   dns: []
   # What trawl-mirror may reach. The default is port 443; SSH needs an entry.
   switches: []
+  # The engine of search.url. The default is the ports of its URLs, also with a cidr in apiServer.
+  search: []
   # Allows Cilium's entity kube-apiserver, by a CiliumNetworkPolicy, in place of the default of apiServer.
   cilium: false
 
@@ -102,6 +104,37 @@ diskHistory:
   cutOff: ""
   # With a key that a reboot forgets.
   encrypted: false
+
+# Keeps observations in VictoriaLogs, for `trawlctl alerts` and `trawlctl search`: docs/search-engine.md.
+search:
+  enabled: false
+  # 1.49 or newer. Pin it by digest for production.
+  image: victoriametrics/victoria-logs:v1.52.0
+  # Whole days.
+  retention: 30d
+  # Above this size the oldest days are deleted, but never the newest two.
+  size: 10Gi
+  # With less free space, nothing more is stored. Empty: 1Gi on a volume. In a directory below /var/lib it is a sixth of the
+  # node's disk, if Helm can read that from the cluster, and otherwise 20Gi.
+  keepFree: ""
+  # Without store.s3: keeps the data on a PersistentVolume. Otherwise it is in dataDirectory. Data does not move.
+  volume: false
+  volumeSize: 20Gi
+  # Implies a volume. Empty: the cluster's default.
+  storageClass: ""
+  # With store.s3: keeps the data in dataDirectory of the sensor node with this hostname, in place of a volume.
+  node: ""
+  # Merged into {requests: {cpu: 20m, memory: 128Mi}, limits: {memory: 1Gi}}.
+  resources: {}
+  # An engine of your own, in place of all of the above but `enabled`. For a cluster, its vlselect and its vlinsert.
+  url: ""
+  insertUrl: ""
+  # ACCOUNT:PROJECT. Empty: 0:0.
+  tenant: ""
+  # {token} or {username, password}.
+  credentials: {} # trawl-search
+  # The only authorities to trust for it. Empty: the public ones.
+  caPem: "" # ca.crt in trawl-search
 
 # Captures of the flows that Cilium denies: docs/hubble.md.
 hubble:

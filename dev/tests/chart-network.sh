@@ -63,6 +63,19 @@ defaults() {
   equal "values without network get the same" "$RULES" "$rules"
 }
 
+search() {
+  given 'search: {enabled: true}'
+  allows "only gateway and worker reach the search engine" search 'own/trawl-gateway|trawl-worker TCP:9428'
+  allows "and they reach no other" search-client 'own/trawl-search TCP:9428'
+  given 'search: {enabled: true, url: "https://logs.example:9471", insertUrl: "http://192.0.2.7:9481"}'
+  allows "an engine of the user's gets the ports of its URLs" search-client 'anywhere TCP:9471' '192.0.2.7/32 TCP:9481'
+  allows "and there is no policy for the bundled one" search
+  given '{search: {enabled: true, url: "https://logs.example"}, network: {search: [{cidr: 192.0.2.0/24, port: 443}]}}'
+  allows "entries replace them" search-client '192.0.2.0/24 TCP:443'
+  given '{search: {enabled: true, url: "https://logs.example"}, network: {search: [none]}}'
+  allows "also with nothing" search-client
+}
+
 stores() {
   given "$(with_store https://s3.example 'https://[2001:db8::1]:9000/')"
   allows "each bucket opens its port" store 'anywhere TCP:443' 'anywhere TCP:9000'
@@ -179,6 +192,7 @@ cilium() {
 }
 
 defaults
+search
 stores
 content
 narrowing

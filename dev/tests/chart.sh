@@ -39,7 +39,7 @@ render --set dataDirectory=/var/mnt/trawl,diskHistory.size=1Gi,config.sensor.sta
 equal "dataDirectory moves every directory" "$(jq -c '[.. | .hostPath?.path // empty] | unique' "$WORK/objects.json")" \
   '["/run/trawl","/var/mnt/trawl","/var/mnt/trawl/audit","/var/mnt/trawl/captures","/var/mnt/trawl/history"]'
 equal "captured creates them" "$(pod DaemonSet captured '.initContainers[0].args')" \
-  '["directories","/var/mnt/trawl/captures","/var/mnt/trawl/sensor","/var/mnt/trawl/audit"]'
+  '["directories","/var/mnt/trawl/captures","/var/mnt/trawl/sensor","/var/mnt/trawl/audit","/var/mnt/trawl/search"]'
 equal "the gateway finds the captures" "$(pod Deployment gateway '.containers[0].volumeMounts[] | select(.name == "store").mountPath')" /var/mnt/trawl/captures
 
 render --set-json 'patches={"DaemonSet/trawl-captured": {"spec": {"template": {"spec": {"initContainers": [{"name": "own"}], "volumes": [{"name": "socket"}]}}}}}'

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The commands of docs/install.md as they are printed, from the Helm command to a verified download. The arguments name
-# the functions of further checks. 'dev/test helm' starts a cluster with DNS, loads the images and makes the chart.
+# The commands of docs/install.md as they are printed, from the Helm command to a verified download, and a search. The arguments
+# name the functions of further checks. 'dev/test helm' starts a cluster with DNS, loads the images and makes the chart.
 set -euo pipefail
 PROGRAM=helm
 for lib in ../lib/common ../lib/prebuilt ../lib/overlay ../lib/analyst ../lib/operations checks; do
@@ -34,8 +34,9 @@ name_images() {
   done
   "${tag[@]}" "$SURICATA_IMAGE" "$(full_name suricata)"
   "${tag[@]}" "$ZEEK_IMAGE" "$(full_name zeek)"
+  "${tag[@]}" "$SEARCH_IMAGE" "$(full_name search)"
 }
-default_image() { helm show values "$TRAWL_CHART" | sed -n "s|^ *$1: {image: \"\(.*\)\"}.*|\1|p"; }
+default_image() { helm show values "$TRAWL_CHART" | sed -n -e "s|^ *$1: {image: \"\(.*\)\"}.*|\1|p" -e "/^$1:/,/^$/s|^  image: ||p"; }
 # The name that containerd gives an image without a registry.
 full_name() { echo "docker.io/$(default_image "$1")"; }
 
@@ -84,17 +85,45 @@ download_as() {
   KUBECONFIG=$WORK/$1.kubeconfig downloads_again
 }
 
+search_password() { kube get secret trawl-search -o 'jsonpath={.data.password}'; }
+# connections: the ids of those that send_packets has made.
+connections() { trawlctl search --port 9000 -o json | jq -er .id; }
+has_connection() { connections | grep -x "$1"; }
+# patiently TRIES COMMAND...: searches are limited, so it pauses between them. Shows the last failure.
+patiently() {
+  local try
+  for ((try = 1; try < $1; try++)); do ! "${@:2}" >/dev/null 2>&1 || return 0; sleep 2; done
+  "${@:2}"
+}
+# Zeek logs a flow when it has been idle, and a sensor delivers only what it sees after it has learnt of the engine.
+sends_and_finds() { send_packets 0 && patiently 5 connections; }
+
+search() {
+  local capacity
+  check "without the engine a search says so" 'no search engine' trawlctl search
+  # The default leaves more free than the disk of a test may have.
+  succeeds "the search engine is turned on" upgrade --set search.enabled=true,search.keepFree=256Mi
+  succeeds "and starts" kube rollout status deployment/trawl-search --timeout=180s
+  succeeds "a search finds what the tap has seen" patiently 15 sends_and_finds
+  capacity=$(kube get node "$NODE_NAME" -o 'jsonpath={.status.capacity.ephemeral-storage}' | numfmt --from=auto)
+  check "by default the engine leaves a sixth of the node's disk" "less than $((capacity / 6 / 1048576)) MiB" \
+    helm upgrade trawl "$TRAWL_CHART" -n $NAMESPACE --dry-run=server --set search.enabled=true
+}
+
 upgrades() {
-  local keys authority
-  keys=$(public_keys) authority=$(gateway_authority)
+  local keys authority password connection
+  keys=$(public_keys) authority=$(gateway_authority) password=$(search_password) connection=$(connections | sed -n 1p) || true
   succeeds "the upgrade command runs" as_printed Upgrading
   write_content
-  succeeds "an upgrade with local rules replaces operator and gateway" upgrade --set config.sensor.stateDirectory=/var/lib/trawl/sensor \
-    --set config.analyzers.suricata.upstream.directory.path=/var/lib/trawl/rules
+  succeeds "an upgrade with local rules replaces operator, gateway and search engine" upgrade --set search.retention=7d \
+    --set config.sensor.stateDirectory=/var/lib/trawl/sensor,config.analyzers.suricata.upstream.directory.path=/var/lib/trawl/rules
   equal "the signing key stays" "$(public_keys)" "$keys"
   equal "so does the gateway's authority" "$(gateway_authority)" "$authority"
   succeeds "and the ledger" ledger_has '"alice"'
   succeeds "and the capture" still_downloads
+  succeeds "the new engine starts" kube rollout status deployment/trawl-search --timeout=180s
+  equal "with the same password" "$(search_password)" "$password"
+  succeeds "and the observations from before" patiently 15 has_connection "$connection"
   succeeds "the tap becomes Active" kube wait networktap/$TAP --for='jsonpath={.status.phase}=Active' --timeout=180s
   succeeds "doctor finds nothing wrong" trawlctl doctor
 
@@ -152,6 +181,7 @@ blocked_paths() {
 }
 
 installation
+search
 for part; do "$part"; done
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

@@ -190,8 +190,8 @@ The rules for the server of a URL. Takes {url, scope}. A policy knows no host na
 {{- end }}
 {{- if not $addresses }}
   {{- /* A misspelt list would leave its default open. */}}
-  {{- range keys (omit $network "apiServer" "webhooks" "store" "content" "dns" "switches" "cilium") }}
-    {{- fail (printf "network.%s is no value; there are apiServer, webhooks, store, content, dns, switches and cilium" .) }}
+  {{- range keys (omit $network "apiServer" "webhooks" "store" "content" "dns" "switches" "search" "cilium") }}
+    {{- fail (printf "network.%s is no value; there are apiServer, webhooks, store, content, dns, switches, search and cilium" .) }}
   {{- end }}
 {{- else }}
   {{- $lists = omit $lists "dns" }}
@@ -201,6 +201,7 @@ The rules for the server of a URL. Takes {url, scope}. A policy knows no host na
 {{- range $name, $entries := pick $network "apiServer" "webhooks" "store" "content" "dns" "switches" }}
   {{- if $entries }}{{ $_ := set $lists $name $entries }}{{ end }}
 {{- end }}
+{{- if eq (include "trawl.search.place" .) "external" }}{{ $_ := set $lists "search" ($network.search | default (list "default")) }}{{ end }}
 
 {{- /* Taps get the resolvers that are known, not port 53 of every address. 169.254.25.10 is Kubespray's cache. */}}
 {{- $tapDns := printf "%s\n- {to: [{ipBlock: {cidr: 169.254.25.10/32}}], ports: %s}" $clusterDns (toJson $dnsPorts) }}
@@ -217,6 +218,7 @@ The rules for the server of a URL. Takes {url, scope}. A policy knows no host na
       "content" (dict "name" "trawl-content" "template" "trawl.network.content" "rules" $tapDns)
       "dns" (dict "name" "trawl-dns" "port" "53" "rules" (printf "%s\n- {ports: %s}" $clusterDns (toJson $dnsPorts)))
       "switches" (dict "name" "trawl-mirror-devices" "port" "443" "rules" "- {ports: [{protocol: TCP, port: 443}]}")
+      "search" (dict "name" "trawl-search-client" "template" "trawl.network.search")
       "webhooks" (dict "name" "trawl-webhooks" "port" "9443" "rules" "- {ports: [{protocol: TCP, port: 9443}]}") }}
 {{- range $name, $entries := $lists }}
   {{- $policy := get $policies $name }}

@@ -45,6 +45,7 @@ ports:
 {{- with $type := include "trawl.seLinuxType" . }}
 {{- $names := list "DaemonSet/trawl-captured" }}
 {{- if not $.Values.store.s3 }}{{ $names = concat $names (list "Deployment/trawl-operator" "Deployment/trawl-gateway") }}{{ end }}
+{{- if eq (include "trawl.search.place" $) "directory" }}{{ $names = append $names "Deployment/trawl-search" }}{{ end }}
 {{- range $names }}
 {{ . }}:
   spec: {template: {spec: {securityContext: {seLinuxOptions: {type: {{ toJson $type }}}}}}}

@@ -38,7 +38,8 @@ root context, the pod's spec of captured, and the container of captured as the c
 {{- $root := index . 0 }}{{ $pod := index . 1 }}{{ $container := index . 2 }}
 {{- $config := include "trawl.config" $root | fromYaml }}
 {{- $data := include "trawl.dataDirectory" $root }}
-{{- $wanted := list (dig "store" "backend" "directory" "path" "" $config) (dig "sensor" "stateDirectory" "" $config) (include "trawl.ledgerDirectory" $root) }}
+{{- $wanted := list (dig "store" "backend" "directory" "path" "" $config) (dig "sensor" "stateDirectory" "" $config) (include "trawl.ledgerDirectory" $root)
+      (include "trawl.search.directory" $root) }}
 {{- $directories := list }}
 {{- range $wanted }}{{ if hasPrefix (print $data "/") . }}{{ $directories = append $directories . }}{{ end }}{{ end }}
 {{- if $directories }}

@@ -1,27 +1,30 @@
-{{- /* Writes the values into the objects of manifests/. Definitions, signing key and ledger are kept when the release is removed. */}}
+{{- /* Writes the values into the objects of manifests/. Definitions, signing key, ledger and observations are kept when the release is removed. */}}
 {{- $v := .Values }}
 {{- include "trawl.checkUpgrade" . }}
+{{- include "trawl.search.check" . }}
+{{- $searchPlace := include "trawl.search.place" . }}
 {{- $patches := dict }}
 {{- range list "trawl.patches" "trawl.network" "trawl.platform" }}{{ $patches = include . $ | fromYaml | mergeOverwrite $patches }}{{ end }}
-{{- $secrets := include "trawl.secrets" $v | fromYaml }}
+{{- $secrets := print (include "trawl.secrets" $v) (include "trawl.search.secret" .) | fromYaml }}
 {{- with or $patches.Error $secrets.Error }}{{ fail . }}{{ end }}
 {{- $files := list "crds" (include "trawl.variant" $v) }}
 {{- if $v.monitoring.enabled }}{{ $files = append $files "monitoring" }}{{ end }}
 {{- if ($v.openshift | default dict).enabled }}{{ $files = append $files "openshift" }}{{ end }}
+{{- if $searchPlace }}{{ $files = append $files "search" }}{{ end }}
 {{- range $file := $files }}
   {{- $text := printf "manifests/%s.yaml" $file | $.Files.Get | required "this chart is incomplete: dev/release makes the whole one" }}
   {{- $text = $text | replace "trawl-system" (include "trawl.namespace" $) | replace "localhost/trawl" (trimSuffix "/" $v.images.registry) }}
   {{- range splitList "\n---\n" $text }}
     {{- $object := fromYaml . }}
     {{- $name := printf "%s/%s" $object.kind $object.metadata.name }}
-    {{- $isWanted := true }}
+    {{- $isWanted := or (ne $file "search") (not (include "trawl.search.change" (list $ $object))) }}
     {{- if and (eq $object.kind "Secret") (hasKey $secrets $object.metadata.name) }}
       {{- $data := dict }}
       {{- range $key, $value := get $secrets $object.metadata.name }}{{ $_ := set $data $key (include "trawl.text" $value | b64enc) }}{{ end }}
       {{- $_ := set $object "data" $data }}
       {{- $isWanted = not (empty $data) }}
     {{- end }}
-    {{- if has $name (list "Secret/trawl-manifest-key" "PersistentVolumeClaim/trawl-audit") }}
+    {{- if has $name (list "Secret/trawl-manifest-key" "PersistentVolumeClaim/trawl-audit" "PersistentVolumeClaim/trawl-search") }}
       {{- $_ := set $object.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
     {{- end }}
     {{- if has $object.kind (list "Deployment" "DaemonSet") }}
@@ -64,6 +67,7 @@
     {{- $containers := dig "spec" "template" "spec" "containers" list $object }}
     {{- $object = mergeOverwrite $object (get $patches $name | default dict) (get $v.patches $name | default dict) }}
     {{- if eq $name "DaemonSet/trawl-captured" }}{{ include "trawl.createDirectories" (list $ $object.spec.template.spec (first $containers)) }}{{ end }}
+    {{- if and $searchPlace (has $name (list "Deployment/trawl-worker" "Deployment/trawl-gateway")) }}{{ include "trawl.search.connect" (list $ $object) }}{{ end }}
     {{- if $isWanted }}
 ---
 {{ toYaml $object }}
