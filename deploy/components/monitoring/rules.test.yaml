@@ -210,3 +210,43 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations: {summary: "the history on disk has lost 7 packets in 15 minutes"}
+  - name: lost observations fire for sensors and for the worker
+    interval: 1m
+    input_series:
+      - {series: 'trawl_sensor_search_lost_total{pod="tap"}', values: '0x10 7x10'}
+      - {series: 'trawl_worker_search_lost_total{pod="worker"}', values: '0x10 3x10'}
+      - {series: 'trawl_sensor_search_lost_total{pod="long-ago"}', values: '5x20'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: TrawlObservationsLost, exp_alerts: []}
+      - eval_time: 12m
+        alertname: TrawlObservationsLost
+        exp_alerts:
+          - exp_labels: {severity: warning, pod: tap}
+            exp_annotations: {summary: "tap has lost 7 observations in 15 minutes, which no search will find"}
+          - exp_labels: {severity: warning, pod: worker}
+            exp_annotations: {summary: "worker has lost 3 observations in 15 minutes, which no search will find"}
+  - name: delivery that fails or is behind fires once, and busy or idle delivery does not
+    interval: 1m
+    input_series:
+      - {series: 'trawl_worker_search_failing{pod="failing"}', values: '1x20'}
+      - {series: 'trawl_worker_search_waiting{pod="failing"}', values: '9x20'}
+      - {series: 'trawl_worker_search_stored_total{pod="failing"}', values: '0x20'}
+      - {series: 'trawl_sensor_search_failing{pod="slow"}', values: '0x20'}
+      - {series: 'trawl_sensor_search_waiting{pod="slow"}', values: '900x20'}
+      - {series: 'trawl_sensor_search_stored_total{pod="slow"}', values: '0+100x20'}
+      - {series: 'trawl_sensor_search_failing{pod="busy"}', values: '0x12 1 1 0x6'}
+      - {series: 'trawl_sensor_search_waiting{pod="busy"}', values: '900x20'}
+      - {series: 'trawl_sensor_search_stored_total{pod="busy"}', values: '0+9000x20'}
+      - {series: 'trawl_sensor_search_waiting{pod="idle"}', values: '0x20'}
+      - {series: 'trawl_sensor_search_stored_total{pod="idle"}', values: '0x20'}
+    alert_rule_test:
+      - eval_time: 14m
+        alertname: TrawlSearchDeliveryFails
+        exp_alerts:
+          - exp_labels: {severity: warning, pod: failing}
+            exp_annotations: {summary: failing cannot deliver observations to the search engine}
+      - eval_time: 14m
+        alertname: TrawlSearchDeliveryBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, pod: slow}
+            exp_annotations: {summary: "900 observations wait in slow, so searches lack the last minutes"}

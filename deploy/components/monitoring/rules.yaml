@@ -293,6 +293,28 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: "the drill of a policy failed"
+    - name: trawl-search
+      rules:
+        - alert: TrawlObservationsLost
+          expr: increase(trawl_sensor_search_lost_total[15m]) > 0 or increase(trawl_worker_search_lost_total[15m]) > 0
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.pod }} has lost {{ $value | humanize }} observations in 15 minutes, which no search will find"
+        - alert: TrawlSearchDeliveryFails
+          expr: trawl_sensor_search_failing == 1 or trawl_worker_search_failing == 1
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.pod }} cannot deliver observations to the search engine"
+        - alert: TrawlSearchDeliveryBehind
+          # Something always waits on a busy tap. This is more than it has stored in five minutes.
+          expr: >-
+            (trawl_sensor_search_waiting > increase(trawl_sensor_search_stored_total[5m]) unless trawl_sensor_search_failing == 1)
+            or (trawl_worker_search_waiting > increase(trawl_worker_search_stored_total[5m]) unless trawl_worker_search_failing == 1)
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $value | humanize }} observations wait in {{ $labels.pod }}, so searches lack the last minutes"
     - name: trawl-mirrors
       rules:
         - alert: TrawlNoMirrorLeader
