@@ -80,6 +80,14 @@ in
         program=trawl-$image
         make_root root ${trawl}/bin/$program
       '';
+  oci-search = pack "search" [ "search" ] ''
+    if ! printf '%s\n' 1.49 ${pkgs.victorialogs.version} | sort --version-sort --check=quiet; then
+      echo "Trawl needs VictoriaLogs 1.49 or newer, and nixpkgs has ${pkgs.victorialogs.version}"
+      exit 1
+    fi
+    program=victoria-logs
+    make_root root ${pkgs.victorialogs}/bin/$program
+  '';
   oci-suricata = analyzer "suricata" [
     pkgs.suricata
     suricata-update

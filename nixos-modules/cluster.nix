@@ -11,6 +11,12 @@ let
   reservedMiB = config.services.trawl.captured.memoryMaxMiB;
   inherit (config.services.k3s) environmentFile nodeIP;
   nodeAddress = "10.44.0.1";
+  podDirectories = [
+    "/var/lib/trawl/audit"
+    "/var/lib/trawl/captures"
+    "/var/lib/trawl/search"
+    "/var/lib/trawl/sensor"
+  ];
 
   node = {
     services.k3s = {
@@ -67,7 +73,7 @@ let
       # k3s unpacks its programs there without fsync, and removes neither damaged nor old ones.
       "/var/lib/rancher/k3s/data"."R!" = { };
     }
-    // lib.genAttrs [ "/var/lib/trawl/audit" "/var/lib/trawl/captures" "/var/lib/trawl/sensor" ] (_: {
+    // lib.genAttrs podDirectories (_: {
       d = {
         mode = "0750";
         user = "65532";

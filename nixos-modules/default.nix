@@ -13,7 +13,12 @@ let
       config.services.trawl = {
         package = lib.mkDefault built.trawl;
         cluster.deployment = lib.mkDefault built.manifests;
-        cluster.images = built.oci-trawl.archives ++ built.oci-suricata.archives ++ built.oci-zeek.archives;
+        cluster.images = builtins.concatMap (images: images.archives) [
+          built.oci-trawl
+          built.oci-search
+          built.oci-suricata
+          built.oci-zeek
+        ];
       };
     };
 

@@ -48,6 +48,19 @@ for link in "${manifest%/*}"/*; do [ -e "$link" ] || rm -f "$link"; done
 mkdir ../site
 jq '{apiVersion: "v1", kind: "List", items: .objects}' "$site" >../site/objects.yaml
 jq '{resources: (["../embedded"] + if .objects == [] then [] else ["objects.yaml"] end), patches}' "$site" >../site/kustomization.yaml
+# `cluster.deployment` may be of a version without the search engine.
+if [ -d ../../components/search ] && jq -e .search "$site" >/dev/null; then
+  # It stops storing while the status still calls the space enough, and later than the disk history stops growing.
+  jq --argjson disk $(($(stat --file-system --format '%b * %S' "$STATE_DIRECTORY") >> 20)) '.search | {
+      RETENTION: "\(.retentionDays)d",
+      SIZE: "\([.sizeMiB // $disk / 10, $disk / 2] | min | floor)MiB",
+      KEEP_FREE: "\([$disk / 6, 10240] | min | floor)MiB"
+    } | {apiVersion: "apps/v1", kind: "Deployment", metadata: {name: "trawl-search"},
+      spec: {template: {spec: {containers: [{name: "search", env: [to_entries[] | {name: .key, value}]}]}}}}' "$site" >../site/search.yaml
+  jq '.namespace = "trawl-system" | .components = ["../../components/search", "../../components/search/node-directory"]
+    | .patches += [{path: "search.yaml"}]' ../site/kustomization.yaml >../site/with-search.yaml
+  mv ../site/{with-search,kustomization}.yaml
+fi
 kubectl kustomize ../site >"$manifest.new"
 mv "$manifest.new" "$manifest"
 

@@ -152,7 +152,7 @@ in
         type = types.listOf types.package;
         default = [ ];
         example = literalExpression "[ (pkgs.dockerTools.pullImage { /* ... */ }) ]";
-        description = "Archives of container images to preload, besides those of Trawl, Suricata, Zeek and k3s. Their names must end in `.tar`, `.tar.gz` or `.tar.zst`.";
+        description = "Archives of container images to preload, besides those of Trawl, Suricata, Zeek, VictoriaLogs and k3s. Their names must end in `.tar`, `.tar.gz` or `.tar.zst`.";
       };
       manifests = mkOption {
         type = types.attrsOf types.path;

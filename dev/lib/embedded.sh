@@ -16,6 +16,7 @@ prepare_stand_in() {
   start_stand_in "$PROGRAMS"
   add_suricata
   add_k3s
+  cp "$("$DEV_DIR/tool" victoria-logs)" "$S/programs/"
 }
 
 # site_up: the management network, and the office. The mirror interface waits in the former for its container.
@@ -143,6 +144,8 @@ check_pod_network() {
   echo "  a pod of the namespace default connects to the gateway"
   ! can_connect trawl-audit || die "a pod can connect to the audit sink: NetworkPolicies are not enforced"
   echo "  and is refused by the audit sink, which admits only the gateway and trawl-mirror"
+  ! can_connect trawl-search || die "a pod can connect to the search engine"
+  echo "  and by the search engine, which admits only the gateway and the worker"
   stop_probe default
 }
 can_connect() { in_probe default nc -w 5 "$1.$NAMESPACE.svc" "$(kube get service "$1" -o 'jsonpath={.spec.ports[0].port}')" -e /usr/bin/busybox true; }

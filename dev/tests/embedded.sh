@@ -49,6 +49,13 @@ verify() {
   grep -qaF "$MARK" "$S/alert.pcapng" || die "$JOB lacks the datagram that raised its alert"
 }
 
+# lists_alert [ID]: sets ALERT to the id of an alert of the test's rule, or finds this one again. Searches are limited.
+lists_alert() {
+  ALERT=$(trawlctl alerts --rule 1000002 -o json | jq -ers --arg id "${1:-}" 'map(.id | select(startswith($id)))[0]') || { sleep 1; return 1; }
+}
+# Sensors deliver only what they see after they have learnt of the engine.
+is_delivering() { [ -n "$(kube get networktap/mirror -o 'jsonpath={.status.targets[0].search}')" ]; }
+
 has_address() { [ -n "$(in_container "$SENSOR" ip -4 -o address show dev enp1s0)" ]; }
 has_no_address() { ! has_address; }
 has_no_default_route() { [ -z "$(in_container "$SENSOR" ip route show default)" ] || die "the sensor has a default route"; }
@@ -58,7 +65,7 @@ k3s_invocation() { in_container "$1" systemctl show --property InvocationID --va
 has_restarted() { [ "$(k3s_invocation "$1")" != "$2" ] && in_container "$1" systemctl is-active k3s; }
 containers() { kube get pods -l '!job-name' -o 'jsonpath={..containerID}'; }
 worker_container() { kube get pods -l app.kubernetes.io/name=trawl-worker -o 'jsonpath={..containerStatuses[0].containerID}'; }
-reports_detection() { { in_container "$SENSOR" trawl-appliance status || true; } | grep '^ok  *detection'; }
+reports() { { in_container "$SENSOR" trawl-appliance status || true; } | grep "^ok  *$1"; }
 
 test_first_boot() {
   sensor_configuration | configure_container "$SENSOR"
@@ -67,7 +74,11 @@ test_first_boot() {
   ! trawlctl connect "$SENSOR_ADDRESS" --fingerprint "SHA256:$(printf 'A%.0s' {1..43})" || die "a wrong fingerprint is accepted"
   [ ! -e "$S/laptop/.kube/config" ] || die "a wrong fingerprint has left a kubeconfig"
   connect_laptop
+  wait_for 120 "the sensor to deliver to the search engine" "$SENSOR" is_delivering
   alert; verify
+  wait_for 120 "trawlctl alerts to list the alert" "$SENSOR" lists_alert
+  FIRST_ALERT=$ALERT
+  wait_for 120 "the status to report the search engine" "$SENSOR" reports search
   [ "$(kube get "capturejob/$JOB" -o 'jsonpath={.spec.retention}')" = 7d ] || die "$JOB lacks the retention of trawl.json"
   trawlctl doctor
   check_pod_network
@@ -115,7 +126,7 @@ test_start_without_link() {
   sensor_configuration '.name = "renamed" | .publicName = (.management.address | rtrimstr("/24")) | .management = {interface: "enp1s0"}' | configure_container "$SENSOR"
   started=$(date +%s)
   boot_container "$SENSOR" "$(build_system embedded)" down "$MIRROR"
-  wait_for 600 "the status to report detection" "$SENSOR" reports_detection
+  wait_for 600 "the status to report detection" "$SENSOR" reports detection
   [ "$(worker_container)" != "$worker" ] || die "the status reports the detection from before the power cut"
   wait_for 600 "the tap and the policy" "$SENSOR" is_detecting "$started"
   has_no_default_route
@@ -133,6 +144,7 @@ test_dhcp_without_router() {
   wait_for 90 "a lease" dhcp has_address
   has_no_default_route
   verify
+  wait_for 120 "the first alert, after the power cut" "$SENSOR" lists_alert "$FIRST_ALERT"
   start_probe default
   wait_for 60 "a name from the resolver that DHCP has named after the start of k3s" "$SENSOR" resolves rules.example 192.0.2.99
   stop_probe default
@@ -149,6 +161,8 @@ test_rollback() {
   boot older up
   ! grep -q 'name: portmirrors.trawl.cloud' "$S/$SENSOR$K3S/server/manifests/trawl.yaml" || die "the older manifests have the CRD"
   wait_for 120 "k3s to prune a role that the older manifests lack" "$SENSOR" is_absent role/trawl-viewer
+  wait_for 120 "k3s to prune the search engine" "$SENSOR" is_absent deployment/trawl-search
+  [ -n "$(ls "$S/$SENSOR/var/lib/trawl/search/partitions")" ] || die "the rollback has deleted the observations"
   [ -z "$(kube get crd portmirrors.trawl.cloud -o 'jsonpath={.metadata.deletionTimestamp}' || echo gone)" ] || die "the rollback has deleted a CRD"
   [ "$(kube get portmirrors -o 'jsonpath={..uid}')" = "$uid" ] || die "the rollback has deleted a PortMirror"
   JOB=$earlier verify
@@ -273,9 +287,11 @@ test_released_state() {
   boot localRules up
   wait_for 300 "the pods of this version" "$SENSOR" has_only_current_images
   wait_for 300 "the tap and the policy" "$SENSOR" is_detecting 0
+  wait_for 120 "the sensor to deliver to the search engine" "$SENSOR" is_delivering
   connect_laptop
   JOB=$earlier verify
   alert; verify
+  wait_for 120 "trawlctl alerts to list the alert" "$SENSOR" lists_alert
 }
 
 on_exit() {

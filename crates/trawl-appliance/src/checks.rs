@@ -84,6 +84,12 @@ fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
                 .filter(|valid| valid.tap.is_some())
                 .map(|valid| workloads::detection(valid, facts.objects.as_ref())),
         ),
+        (
+            "search",
+            (facts.objects.as_ref().ok())
+                .filter(|_| settings.is_embedded())
+                .and_then(workloads::search),
+        ),
         (CLOCK, Some(upkeep::clock(facts))),
         (
             "certificate",

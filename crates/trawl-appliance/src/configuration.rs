@@ -13,7 +13,8 @@ use serde_json::{Map, Value};
 use trawl_config::names::{is_dns_label, is_dns_subdomain};
 
 use self::site::{
-    BucketStore, DiskHistory, InstallTarget, MemoryHistory, Rules, StarterPolicy, StarterTap, UpdateSource,
+    BucketStore, DiskHistory, InstallTarget, MemoryHistory, Rules, Search, StarterPolicy, StarterTap,
+    UpdateSource,
 };
 use crate::token::Token;
 
@@ -23,12 +24,13 @@ pub(crate) mod syntax;
 mod unusable;
 
 const MAX_BYTES: usize = 65_536;
-const OBJECTS: [&str; 8] = [
+const OBJECTS: [&str; 9] = [
     "history",
     "install",
     "memoryHistory",
     "policy",
     "rules",
+    "search",
     "store",
     "tap",
     "update",
@@ -59,6 +61,7 @@ pub struct Configuration {
     pub(crate) policy: Option<StarterPolicy>,
     pub(crate) rules: Option<Rules>,
     pub(crate) retention: Option<String>,
+    pub(crate) search: Option<Search>,
     pub(crate) store: Option<BucketStore>,
     #[serde(default)]
     pub(crate) history: DiskHistory,

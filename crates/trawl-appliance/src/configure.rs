@@ -26,7 +26,7 @@ const NODE_NAME: &str = "node-name";
 /// The fields of `trawl.json` that every version knows, and those that this one knows besides.
 const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
 const LATER_FIELDS: &str =
-    "tap policy rules retention store history memoryHistory dataDisk proxy update install usb";
+    "tap policy rules retention search store history memoryHistory dataDisk proxy update install usb";
 /// Fields that are younger than the object that has them.
 const INNER_FIELDS: [&str; 2] = ["tap.additionalInterfaces", "store.s3.proxy"];
 

@@ -26,6 +26,7 @@ pub fn describe(file: &Configuration, node_name: &str) -> Value {
         "upstream": upstream(file),
         "objects": Vec::from_iter(store.into_iter().flat_map(secrets).chain(network_policies(file))),
         "patches": Vec::from_iter(store.into_iter().flat_map(|_| ["operator", "gateway"].map(credentials_patch))),
+        "search": search(file),
         "starter": Vec::from_iter(tap.into_iter().chain(policy)),
     })
 }
@@ -50,6 +51,12 @@ fn fields(file: &Configuration) -> Value {
         fields["store"]["profile"] = json!("s3");
     }
     fields
+}
+
+/// `None` without the engine. `install.sh` fits the size to the state partition.
+fn search(file: &Configuration) -> Option<Value> {
+    let search = file.search.clone().unwrap_or_default();
+    (search.enabled).then(|| json!({"retentionDays": search.retention_days, "sizeMiB": search.size_mib()}))
 }
 
 fn upstream(file: &Configuration) -> Option<Value> {
@@ -182,11 +189,22 @@ mod tests {
     }
 
     #[test]
-    fn file_without_settings_changes_nothing() {
+    fn file_without_settings_adds_only_the_search_engine() {
         assert_eq!(
             of(&json!({})),
-            json!({"fields": {}, "backend": null, "upstream": null, "objects": [], "patches": [], "starter": []})
+            json!({"fields": {}, "backend": null, "upstream": null, "objects": [], "patches": [], "starter": [],
+                "search": {"retentionDays": 30, "sizeMiB": null}})
         );
+    }
+
+    #[test]
+    fn search_engine_gets_its_limits_or_is_turned_off() {
+        let search = |search| of(&json!({"search": search}))["search"].clone();
+        assert_eq!(
+            search(json!({"retentionDays": 7, "size": "2Gi"})),
+            json!({"retentionDays": 7, "sizeMiB": 2048})
+        );
+        assert_eq!(search(json!({"enabled": false, "size": "2Gi"})), Value::Null);
     }
 
     #[test]

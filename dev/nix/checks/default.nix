@@ -32,6 +32,7 @@ let
       "crds"
       "default"
       "manifests"
+      "oci-search"
       "oci-suricata"
       "oci-trawl"
       "oci-zeek"

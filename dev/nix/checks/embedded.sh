@@ -16,13 +16,14 @@ render() {
 }
 
 render sensor-1.example -verify_hostname
+if grep -x '  name: trawl-search' manifests/trawl.yaml; then exit 1; fi
 keys=$(cat state/keys/*)
 ln -s gone manifests/old.yaml
 render 192.0.2.5 -verify_ip
 [ ! -L manifests/old.yaml ]
 [ ! -s manifests/trawl-starter.yaml ]
 echo '{"fields": {"content": {"proxy": "http://proxy.example:3128"}}, "backend": {"s3": {"endpoint": "https://s3.example", "bucket": "captures", "region": "a"}}, "upstream": {"directory": {"path": "/var/lib/trawl/rules"}},
-  "objects": [], "patches": [], "starter": [{"kind": "CapturePolicy"}]}' >site.json
+  "objects": [], "patches": [], "search": {"retentionDays": 9, "sizeMiB": 64}, "starter": [{"kind": "CapturePolicy"}]}' >site.json
 render sensor-2.example -verify_hostname
 [ "$(grep -c 'BEGIN CERTIFICATE' manifests/trawl.yaml)" -gt 50 ] || { echo "a download does not trust a public bucket"; exit 1; }
 grep -Fx '{"kind":"CapturePolicy","spec":{"retention":"7d"}}' manifests/trawl-starter.yaml
@@ -30,7 +31,8 @@ grep -Fx '{"kind":"CapturePolicy","spec":{"retention":"7d"}}' manifests/trawl-st
 [ "$(cat state/keys/*)" = "$keys" ]
 [ "$(stat -c %a manifests/trawl.yaml)" = 600 ]
 for wanted in 'url: https://sensor-2.example:30443' 'nodePort: 30443' 'externalTrafficPolicy: Local' '"ceiling": "7d"' proxy.example \
-  'mirror-providers:' 'path: /var/lib/trawl/audit' 'trawl/mirror@sha256:'; do
+  'mirror-providers:' 'path: /var/lib/trawl/audit' 'trawl/mirror@sha256:' \
+  'trawl/search@sha256:' 'path: /var/lib/trawl/search' 'value: 9d' 'value: 64MiB' TRAWL_SEARCH_URL; do
   grep -F "$wanted" manifests/trawl.yaml || { echo "the manifests lack $wanted"; exit 1; }
 done
 if grep 'suricataUpdate\|CONFIGURATION_HASH\|image: [^@]*$' manifests/trawl.yaml; then exit 1; fi

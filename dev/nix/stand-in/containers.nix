@@ -42,13 +42,14 @@ in
     k3s.nodeIP = "198.51.100.5";
   };
 
-  # A version without the CRD of PortMirror, and without the role trawl-viewer.
+  # A version without the CRD of PortMirror, the role trawl-viewer and the search engine.
   older = system {
     trawl.cluster = {
       mode = "embedded";
       deployment = pkgs.runCommand "older-manifests" { } ''
         cp -r --no-preserve=mode ${flake.packages.x86_64-linux.manifests} $out
         sed -i /portmirrors/d $out/crds/kustomization.yaml
+        rm -r $out/deploy/components/search
         grep -rlw trawl-viewer $out/deploy | xargs sed -i s/trawl-viewer/trawl-older-viewer/
       '';
     };

@@ -124,6 +124,12 @@ let
             chmod +x $out/bin/suricata
           '';
 
+      victorialogs = withAllPrograms "victorialogs" { passthru.version = "1.52.0"; } ''
+        install -D ${
+          if isBootable then "/programs/victoria-logs" else "/usr/bin/true"
+        } $out/bin/victoria-logs
+      '';
+
       k3s =
         if isBootable then
           withAllPrograms "k3s"

@@ -13,6 +13,7 @@ use crate::objects::Objects;
 
 const OPERATOR: &str = "trawl-operator";
 const WORKER: &str = "trawl-worker";
+const SEARCH: &str = "trawl-search";
 const NAME_LABEL: &str = "app.kubernetes.io/name";
 const TAP_UID_LABEL: &str = "trawl.cloud/tap-uid";
 const SEE_PODS: &str = "if this lasts, see kubectl -n trawl-system get pods";
@@ -43,6 +44,26 @@ pub fn detection(configuration: &Configuration, objects: Result<&Objects, &Strin
     let policy = phase(&objects.policies, "policy", POLICY, "Armed")?;
     require_pod(NAME_LABEL, WORKER, WORKER)?;
     Ok(format!("{tap}, and {policy}"))
+}
+
+/// `None` when the manifests of this boot have no engine. One that lacks disk space is ready, and only sensors notice.
+pub fn search(objects: &Objects) -> Option<Outcome> {
+    let targets = (objects.taps.iter()).filter_map(|tap| tap["status"]["targets"].as_array());
+    let is_failing = targets
+        .flatten()
+        .any(|target| target["search"]["problem"].is_string());
+    objects
+        .manifest
+        .contains(&format!("name: {SEARCH}\n"))
+        .then(|| match () {
+            () if !is_available(objects, SEARCH) => {
+                Err(format!("the engine is not available yet; {SEE_PODS}"))
+            }
+            () if is_failing => {
+                Err("observations are not stored; if this lasts, see trawlctl tap describe".into())
+            }
+            () => Ok("the engine is available".into()),
+        })
 }
 
 fn phase(objects: &[Value], noun: &str, name: &str, wanted: &str) -> Outcome {

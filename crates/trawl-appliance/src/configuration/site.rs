@@ -79,6 +79,36 @@ impl MemoryHistory {
     }
 }
 
+/// The search engine of an embedded installation.
+#[derive(Clone, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub(crate) struct Search {
+    pub enabled: bool,
+    pub retention_days: u32,
+    pub size: Option<String>,
+}
+
+impl Default for Search {
+    fn default() -> Self {
+        Self {
+            enabled: true,
+            retention_days: 30,
+            size: None,
+        }
+    }
+}
+
+impl Search {
+    /// `None` without a valid size.
+    pub fn size_mib(&self) -> Option<u64> {
+        match number_and_unit(self.size.as_deref()?)? {
+            (mib @ 64..=9_999_999, "Mi") => Some(mib),
+            (gib @ 1..=9_999_999, "Gi") => Some(gib << 10),
+            _ => None,
+        }
+    }
+}
+
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct BucketStore {
@@ -143,6 +173,7 @@ pub(super) fn problems(file: &Configuration, mode: Option<Mode>) -> Vec<String> 
         ("tap", file.tap.is_some()),
         ("policy", file.policy.is_some()),
         ("retention", file.retention.is_some()),
+        ("search", file.search.is_some()),
         ("store", file.store.is_some()),
         ("rules", file.rules.is_some()),
     ];
@@ -222,7 +253,16 @@ fn detection_rules(file: &Configuration) -> Vec<Rule> {
 fn storage_rules(file: &Configuration) -> Vec<Rule> {
     let is_key = |key: &str| !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_graphic());
     let install = file.install.as_ref().map(|install| &*install.disk);
+    let search = file.search.clone().unwrap_or_default();
     vec![
+        (
+            (1..=9999).contains(&search.retention_days),
+            "search.retentionDays: must be 1 to 9999",
+        ),
+        (
+            search.size.is_none() || search.size_mib().is_some(),
+            "search.size: must be 64Mi or more as a whole number with Mi or Gi, such as 20Gi",
+        ),
         (
             file.retention.as_deref().is_none_or(Retention::is_ceiling),
             "retention: must be whole hours or days from 1h to 30d, such as 12h or 14d",

@@ -487,3 +487,18 @@ fn additional_interfaces_and_the_history_in_memory_are_checked() {
         assert!(found.contains(words), "{fields}: {found}");
     }
 }
+
+#[test]
+fn limits_of_the_search_engine_are_checked() {
+    for (search, words) in [
+        (json!({"retentionDays": 0}), "search.retentionDays: must be"),
+        (json!({"size": "0"}), "search.size: must be"),
+        (json!({"size": "10%"}), "search.size: must be"),
+        (json!([]), "search: expected an object"),
+    ] {
+        let found = problems(&embedded_file(&json!({"search": search})), Mode::Embedded);
+        assert!(found.contains(words), "{search}: {found}");
+    }
+    let found = problems(&file(&json!({"search": {}})), Mode::Join);
+    assert!(found.starts_with("search: only an embedded"), "{found}");
+}

@@ -7,7 +7,7 @@ type Fault = fn(&mut Objects);
 
 /// The ID of each container is the value of its pod's label.
 pub fn healthy() -> Objects {
-    let names = [OPERATOR, "trawl-gateway", WORKER];
+    let names = [OPERATOR, "trawl-gateway", WORKER, SEARCH];
     let deployment = |name| {
         json!({
             "metadata": {"name": name, "generation": 2},
@@ -69,6 +69,21 @@ fn pods_of_the_previous_version_do_not_count() {
 }
 
 #[test]
+fn search_is_a_problem_without_its_engine_or_delivery() {
+    let check = |fault: Fault| {
+        let mut objects = with(fault);
+        objects.manifest += "\n  name: trawl-search\n";
+        search(&objects).expect("a check")
+    };
+    assert_eq!(search(&healthy()), None);
+    assert!(check(|_| ()).is_ok());
+    let stopped = check(|o| assert!(o.running_containers.remove(SEARCH)));
+    assert!(stopped.unwrap_err().contains("not available"));
+    let full = check(|o| o.taps[0]["status"]["targets"] = json!([{"search": {"problem": "read-only"}}]));
+    assert!(full.unwrap_err().contains("not stored"));
+}
+
+#[test]
 fn status_from_before_a_reboot_does_not_count() {
     let without = |id: &str| with(|o| assert!(o.running_containers.remove(id)));
     for id in [OPERATOR, "trawl-gateway", WORKER] {
@@ -101,7 +116,7 @@ fn detection_needs_an_active_tap_and_an_armed_policy() {
     assert!(detect(Err(&"refused".into())).unwrap_err().starts_with("unknown"));
     let faults: [(Fault, &str); 6] = [
         (
-            |o| o.pods[3]["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z"),
+            |o| o.pods[4]["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z"),
             "the pod of the tap is not ready",
         ),
         (|o| o.taps.clear(), "the tap mirror is not created"),
