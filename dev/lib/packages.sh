@@ -39,6 +39,7 @@ packages_of() {
       cluster) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_node[@]}" ;;
       unit) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_lint[@]}" ;;
       python) printf '%s\n' python3-pip ;;
+      siem) printf '%s\n' "${PACKAGES_base[@]}" rsyslog rsyslog-elasticsearch ;;
       browser) printf '%s\n' "${PACKAGES_browser[@]}" ;;
       nix | appliance | embedded) printf '%s\n' "${PACKAGES_nix[@]}" ;;&
       appliance | embedded | store) echo tinyproxy-bin ;;&
@@ -103,7 +104,7 @@ install_packages() {
   "${apt[@]}" install --no-install-recommends "${missing[@]}" >&2 || die "apt-get install failed; its message is above"
   # These packages start a service, which the tests do not use.
   for package in "${missing[@]}"; do
-    case $package in suricata | docker-registry) systemctl disable --now "$package" >/dev/null 2>&1 || true ;; esac
+    case $package in suricata | docker-registry | rsyslog) systemctl disable --now "$package" >/dev/null 2>&1 || true ;; esac
     [ "$package" != openssh-server ] || systemctl disable --now ssh >/dev/null 2>&1 || true
   done
 }
