@@ -1,6 +1,7 @@
 //! `trawlctl capture`: jobs in the cluster.
 
 mod adopt;
+mod analyze;
 mod create;
 mod delete;
 pub mod for_record;
@@ -10,6 +11,7 @@ mod printable;
 mod watch;
 
 pub use adopt::adopt;
+pub use analyze::analyze;
 pub use create::create;
 pub use delete::delete;
 pub use legal_hold::legal_hold;

@@ -5,12 +5,14 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum, ValueHint};
 use trawl_api::{ByteSize, GoDuration};
 
+mod analyze;
 mod capture;
 mod connect;
 mod mirror;
 mod search;
 mod ui;
 
+pub use analyze::*;
 pub use capture::*;
 pub use connect::*;
 pub use mirror::*;

@@ -76,6 +76,7 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             CaptureCommand::Download(args) => download::run(cluster_args, *args).await,
             CaptureCommand::Verify(args) => verify::run(cluster_args, args).await,
             CaptureCommand::View(args) => view::run(&args),
+            CaptureCommand::Analyze(args) => capture::analyze(cluster_args, &args).await,
             CaptureCommand::Report(args) => ui::report::run(cluster_args, *args).await,
             CaptureCommand::Delete(args) => capture::delete(cluster_args, &args).await,
             CaptureCommand::LegalHold(args) => capture::legal_hold(cluster_args, args).await,

@@ -2,7 +2,7 @@
 
 pub mod drill;
 pub mod dry_run;
-mod log_text;
+pub mod log_text;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;

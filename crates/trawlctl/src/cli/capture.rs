@@ -8,7 +8,9 @@ use jiff::Timestamp;
 use trawl_api::{ByteSize, GoDuration, JobPhase};
 use trawl_search::filter::Id;
 
-use super::{ListArgs, NameArgs, ObjectFormat, ReportArgs, ReportFormat, duration, size, time_ago};
+use super::{
+    AnalyzeArgs, ListArgs, NameArgs, ObjectFormat, ReportArgs, ReportFormat, duration, size, time_ago,
+};
 
 #[derive(Debug, Subcommand)]
 pub enum CaptureCommand {
@@ -100,6 +102,8 @@ Examples:
   trawlctl capture view x.pcapng --flows 30
   trawlctl capture view -o json x.pcapng | jq '.flows[0]'")]
     View(ViewArgs),
+    /// Run a local Suricata over a capture and list the alerts, to try new rules on old packets
+    Analyze(Box<AnalyzeArgs>),
     /// Write one HTML file about a capture, for a ticket or a court
     Report(Box<ReportArgs>),
     /// Delete captures with their files, after a confirmation

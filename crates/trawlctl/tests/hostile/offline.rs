@@ -1,5 +1,6 @@
 //! Commands that need no cluster, on files that are right, wrong, or meant to harm.
 
+mod analyze;
 mod files;
 mod policy;
 mod policy_logs;

@@ -1,0 +1,232 @@
+//! Decides what an analysis says about itself, so that "no alerts" is never mistaken for "nothing there".
+
+use std::path::Path;
+
+use super::alerts::{Listed, MAX_ROWS};
+use super::counted;
+use super::messages::{Messages, RejectedRule};
+use super::networks::{Networks, joined};
+use super::packets::Survey;
+use super::rules::RuleFile;
+
+/// Most lines of one kind.
+const MAX_LINES: usize = 20;
+
+pub struct Analysis<'a> {
+    pub name: &'a str,
+    pub version: &'a str,
+    pub rules: &'a [RuleFile],
+    pub networks: &'a Networks,
+    pub survey: &'a Survey,
+    pub messages: &'a Messages,
+    pub listed: &'a Listed,
+}
+
+#[derive(Default)]
+pub struct Findings {
+    /// Rules that did not run, and packets that were not inspected. They make the command fail.
+    pub problems: Vec<String>,
+    /// What can hide a match although all rules ran over all packets.
+    pub warnings: Vec<String>,
+}
+
+impl Analysis<'_> {
+    pub fn summary(&self) -> String {
+        let alerts = match self.listed.alerts {
+            0 => "No alerts".into(),
+            count => counted(count, "alert"),
+        };
+        let share = |part: Option<u64>, all, noun| match part {
+            Some(part) if part == all => counted(all, noun),
+            Some(part) => format!("{part} of {}", counted(all, noun)),
+            None => format!("an unknown number of {noun}s"),
+        };
+        let home = match self.networks.home.is_empty() {
+            true => "from --config".into(),
+            false => joined(&self.networks.home),
+        };
+        format!(
+            "{alerts}: Suricata {} ran {} over {} of {}, with HOME_NET {home}",
+            self.version,
+            share(self.listed.statistics.rules_loaded, self.rule_count(), "rule"),
+            share(self.packets_read(), self.survey.packets, "packet"),
+            self.name,
+        )
+    }
+
+    pub fn findings(&self) -> Findings {
+        let mut findings = Findings::default();
+        self.check_rules(&mut findings);
+        self.check_packets(&mut findings.problems);
+        self.check_networks(&mut findings.warnings);
+        self.check_traffic(&mut findings.warnings);
+        let said = |lines: &[String]| first_lines(lines.iter().map(|line| format!("Suricata: {line}")));
+        findings.problems.extend(said(&self.messages.errors));
+        findings.warnings.extend(said(&self.messages.warnings));
+        let unlisted = self.listed.unlisted.iter();
+        let unlisted =
+            unlisted.map(|(rule, count)| format!("{} cannot be listed, of {rule}", counted(*count, "alert")));
+        findings.problems.extend(first_lines(unlisted));
+        if self.listed.omitted > 0 {
+            findings.warnings.push(format!(
+                "the table has the first {MAX_ROWS} alerts; -o json prints all"
+            ));
+        }
+        findings
+    }
+
+    fn rule_count(&self) -> u64 {
+        self.rules.iter().map(|file| file.rules).sum()
+    }
+
+    fn packets_read(&self) -> Option<u64> {
+        self.listed.counter("/decoder/pkts")
+    }
+
+    fn check_rules(&self, Findings { problems, warnings }: &mut Findings) {
+        warnings.extend(first_lines(self.rules.iter().filter_map(|file| {
+            Some(format!(
+                "{} {}; it was converted for this run, but a sensor needs it corrected",
+                file.name, file.flaw?
+            ))
+        })));
+        let Some(loaded) = self.listed.statistics.rules_loaded else {
+            return problems.push("Suricata did not report how many rules it loaded".into());
+        };
+        match self.rule_count().saturating_sub(loaded) {
+            0 => {}
+            _ if loaded == 0 => problems.push("no rule was loaded".into()),
+            missing => problems.push(format!("{} did not load", counted(missing, "rule"))),
+        }
+        problems.extend(first_lines(
+            self.messages.rejected.iter().map(|rule| self.rejection(rule)),
+        ));
+        if let Some(skipped @ 1..) = self.listed.counter("/detect/engines/0/rules_skipped") {
+            problems.push(format!(
+                "this Suricata lacks what the keyword requires asks for in {}",
+                counted(skipped, "rule")
+            ));
+        }
+    }
+
+    fn rejection(&self, rule: &RejectedRule) -> String {
+        let file = self.rules.iter().find(|file| file.path == Path::new(&rule.file));
+        let name = file.map_or(&rule.file, |file| &file.name);
+        let id = rule.id.map(|id| format!(", sid {id}")).unwrap_or_default();
+        format!("{name}, line {}{id}: {}", rule.line, rule.cause)
+    }
+
+    fn check_packets(&self, problems: &mut Vec<String>) {
+        let Survey {
+            packets,
+            untranslated,
+            damage,
+            ..
+        } = self.survey;
+        if let Some(damage) = damage {
+            problems.push(format!(
+                "{}: {damage}; only the packets before that were analyzed",
+                self.name
+            ));
+        }
+        if untranslated.total() > 0 {
+            problems.push(format!(
+                "packets were left out because their link type is not decoded: {untranslated}"
+            ));
+        }
+        let given = packets - untranslated.total();
+        match self.packets_read() {
+            Some(read) if read >= given => {}
+            Some(read) => problems.push(format!(
+                "Suricata read only {read} of {}",
+                counted(given, "packet")
+            )),
+            None => problems.push("Suricata did not report how many packets it read".into()),
+        }
+        let blindness = self.listed.statistics.blindness;
+        for (count, setting) in [
+            (blindness.session_memcap, "stream.memcap"),
+            (blindness.segment_memcap, "stream.reassembly.memcap"),
+            (blindness.flow_memcap.max(blindness.flow_evicted), "flow.memcap"),
+            (blindness.defrag_memcap, "defrag.memcap"),
+            (blindness.alert_queue_overflow, "packet-alert-max"),
+        ] {
+            if let Some(count @ 1..) = count {
+                problems.push(format!(
+                    "Suricata reached {setting} {}; raise it with --config",
+                    counted(count, "time")
+                ));
+            }
+        }
+    }
+
+    fn check_networks(&self, warnings: &mut Vec<String>) {
+        let Survey {
+            unicast_ip,
+            home,
+            crossing,
+            ..
+        } = *self.survey;
+        if self.networks.home.is_empty() || unicast_ip == 0 {
+            return;
+        }
+        if home * 100 < unicast_ip {
+            warnings.push(format!(
+                "{home} of {} are to or from HOME_NET, which most rules need; give --home-net",
+                counted(unicast_ip, "IP packet")
+            ));
+        } else if crossing == 0 {
+            warnings.push(
+                "no packet is between HOME_NET and EXTERNAL_NET, which most rules need; try --external-net 0.0.0.0/0,::/0".into(),
+            );
+        }
+    }
+
+    fn check_traffic(&self, warnings: &mut Vec<String>) {
+        let counter = |path| self.listed.counter(path);
+        for (count, noun, what) in [
+            (
+                Some(self.survey.truncated),
+                "packet",
+                "truncated by the snaplen, so rules on content miss them",
+            ),
+            (
+                counter("/decoder/invalid"),
+                "packet",
+                "with headers that Suricata cannot decode",
+            ),
+            (
+                Some(self.survey.one_sided_connections()),
+                "TCP connection",
+                "with packets in one direction only",
+            ),
+            (
+                counter("/tcp/midstream_pickups"),
+                "TCP connection",
+                "without the handshake, inspected from the first packet in the capture",
+            ),
+            (
+                self.listed.statistics.blindness.reassembly_gaps,
+                "gap",
+                "in TCP streams, where packets are missing",
+            ),
+            (
+                counter("/tcp/stream_depth_reached"),
+                "TCP stream",
+                "inspected only up to stream.reassembly.depth; raise it with --config",
+            ),
+        ] {
+            if let Some(count @ 1..) = count {
+                warnings.push(format!("{} {what}", counted(count, noun)));
+            }
+        }
+    }
+}
+
+fn first_lines(mut lines: impl Iterator<Item = String>) -> Vec<String> {
+    let mut first: Vec<String> = lines.by_ref().take(MAX_LINES).collect();
+    if let more @ 1.. = lines.count() {
+        first.push(format!("and {more} more of this kind"));
+    }
+    first
+}

@@ -1,0 +1,139 @@
+//! Rewrites a capture as one pcap file of Ethernet frames, and notes what limits an analysis of it.
+//!
+//! Suricata reads files with libpcap, which knows no compression and stops at the first interface of a pcapng file
+//! whose link type or snaplen differs from the others. Suricata itself decodes few link types.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::{self, BufWriter, Read, Seek, Write};
+
+use trawl_decompress::Decompressor;
+use trawl_pcapng::{Packet, PacketReader, ReadError};
+use trawl_view::flow::{self, FlowKey};
+use trawl_view::link::{self, LinkCounts};
+
+use super::networks::Networks;
+use super::no_temporary_file;
+use crate::Failure;
+use crate::search::describe::visible;
+
+/// The longest packet that libpcap reads.
+const SNAPLEN: u32 = 262_144;
+/// Bounds the memory for the directions of connections.
+const MAX_CONNECTIONS: usize = 500_000;
+const TCP: u8 = 6;
+
+/// What the packets of a capture are like.
+#[derive(Debug, Default)]
+pub struct Survey {
+    pub packets: u64,
+    /// Packets that Ethernet cannot carry, and that Suricata therefore does not get.
+    pub untranslated: LinkCounts,
+    pub truncated: u64,
+    pub unicast_ip: u64,
+    /// Of those, to or from a home network.
+    pub home: u64,
+    /// Of those, between a home network and an external one.
+    pub crossing: u64,
+    /// Why the file could not be read to its end.
+    pub damage: Option<String>,
+    /// For each TCP connection, whether its lower and its higher endpoint sent a packet.
+    senders: HashMap<FlowKey, [bool; 2]>,
+}
+
+impl Survey {
+    pub fn one_sided_connections(&self) -> u64 {
+        self.senders.values().filter(|sent| **sent != [true; 2]).count() as u64
+    }
+
+    fn add(&mut self, packet: &Packet, frame: &[u8], networks: &Networks) {
+        self.truncated += u64::from(packet.data.len() < packet.wire_length as usize);
+        let Some((key, sender)) = flow::decode(frame).flow else {
+            return;
+        };
+        let (from, to) = (sender.0, key.peer(sender).0);
+        // Every link has multicast, whatever its networks are.
+        if !to.is_multicast() {
+            let crosses = |home, external| networks.is_home(home) && networks.is_external(external);
+            self.unicast_ip += 1;
+            self.home += u64::from(networks.is_home(from) || networks.is_home(to));
+            self.crossing += u64::from(crosses(from, to) || crosses(to, from));
+        }
+        if key.protocol == TCP && (self.senders.len() < MAX_CONNECTIONS || self.senders.contains_key(&key)) {
+            self.senders.entry(key).or_default()[usize::from(sender == key.high)] = true;
+        }
+    }
+}
+
+/// The file has no name, so that no packet is left however the process ends.
+pub fn convert(name: &str, content: impl Read, networks: &Networks) -> Result<(File, Survey), Failure> {
+    let mut reader = Decompressor::new(content)
+        .map_err(ReadError::Io)
+        .and_then(PacketReader::open)
+        .map_err(|source| trawl_view::Error::Format {
+            file: visible(name),
+            source,
+        })?;
+    let pcap = tempfile::tempfile().and_then(|file| write_pcap(&mut reader, file, networks));
+    let (pcap, survey) = pcap.map_err(no_temporary_file)?;
+    // Suricata 7.0.10 never ends on a file without packets.
+    if survey.packets == survey.untranslated.total() {
+        let cause = match (&survey.damage, survey.packets) {
+            (Some(damage), _) => damage.clone(),
+            (None, 0) => "the capture has no packets".into(),
+            (None, _) => format!(
+                "the link type of its packets is not decoded: {}",
+                survey.untranslated
+            ),
+        };
+        return Err(Failure::new(visible(&format!(
+            "{name}: nothing was analyzed: {cause}"
+        ))));
+    }
+    Ok((pcap, survey))
+}
+
+fn write_pcap(
+    reader: &mut PacketReader<impl Read>,
+    file: File,
+    networks: &Networks,
+) -> io::Result<(File, Survey)> {
+    let (mut pcap, mut survey, mut micros) = (BufWriter::new(file), Survey::default(), 0);
+    // Microseconds, version 2.4.
+    let header = [0xA1B2_C3D4, 4 << 16 | 2, 0, 0, SNAPLEN, link::ETHERNET.into()];
+    pcap.write_all(header.map(u32::to_le_bytes).as_flattened())?;
+    survey.damage = loop {
+        let packet = match reader.next_packet() {
+            Ok(Some(packet)) => packet,
+            Ok(None) => break None,
+            Err(error) => break Some(error.to_string()),
+        };
+        survey.packets += 1;
+        let Some(frame) = link::to_ethernet(packet.link_type, &packet.data) else {
+            survey.untranslated.add(packet.link_type);
+            continue;
+        };
+        survey.add(&packet, &frame.bytes, networks);
+        // An alert at the time 0 would be invalid.
+        micros = packet.time_ns.map_or(micros, |ns| ns / 1000).max(1);
+        let (length, missing) = (
+            frame.bytes.len() as u32,
+            packet.wire_length.saturating_sub(packet.data.len() as u32),
+        );
+        let (seconds, kept) = (
+            u32::try_from(micros / 1_000_000).unwrap_or(u32::MAX),
+            length.min(SNAPLEN),
+        );
+        let record = [
+            seconds,
+            (micros % 1_000_000) as u32,
+            kept,
+            length.saturating_add(missing),
+        ];
+        pcap.write_all(record.map(u32::to_le_bytes).as_flattened())?;
+        pcap.write_all(&frame.bytes[..kept as usize])?;
+    };
+    let mut file = pcap.into_inner()?;
+    file.rewind()?;
+    Ok((file, survey))
+}
