@@ -30,12 +30,17 @@ same_conversation() {
   done
 }
 
+# stop_reference PROCESS: stops a tcpdump, and fails if it has lost packets.
+stop_reference() {
+  local lost
+  stop_process "$1"
+  lost=$(sed -n 's/^\([0-9]*\) packets dropped by kernel/\1/p' "$S/logs/$1.log")
+  [ "$lost" = 0 ] || die "the reference is not whole: tcpdump at the sender lost ${lost:-an unknown number of} packets"
+}
+
 # holds_upload CAPTURE: fails unless it has the whole of office_upload, whose handshake is older than the alert.
 holds_upload() {
-  local lost
-  stop_process sender-tcpdump
-  lost=$(sed -n 's/^\([0-9]*\) packets dropped by kernel/\1/p' "$S/logs/sender-tcpdump.log")
-  [ "$lost" = 0 ] || die "the reference is not whole: tcpdump at the sender lost ${lost:-an unknown number of} packets"
+  stop_reference sender-tcpdump
   tcpdump -r - -w - "$UPLOAD" <"$1" >"$S/upload.pcap" 2>/dev/null
   same_conversation "$S/sender.pcap" "$S/upload.pcap" "$UPLOAD" "$DESK"
   grep -qF 'trawl trigger packet: matched by' "$1" || die "the packet that raised the alert is not marked"

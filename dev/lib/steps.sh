@@ -51,7 +51,8 @@ Everything keeps running. In another shell:
   export KUBECONFIG=$KUBECONFIG
   $KUBECTL -n $NAMESPACE get networktaps,capturepolicies,capturejobs
   $TRAWLCTL tap describe $TAP
-  $KUBECTL -n $NAMESPACE logs --tail=-1 -l app.kubernetes.io/name=trawl-tap | grep signature
+  $TRAWLCTL alerts
+  $TRAWLCTL search --type connection --follow
   $TRAWLCTL policy describe around-severe-alerts
   $TRAWLCTL capture create --tap $TAP --filter 'udp port 53' --duration 10s --download dns.pcapng
   $TRAWLCTL ui
