@@ -7,7 +7,7 @@ use http::{HeaderMap, StatusCode};
 use jiff::Timestamp;
 use reqwest::Response;
 use serde::de::DeserializeOwned;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use trawl_artifact::text::clean;
 use trawl_search::answer::{AlertSummary, Context, HostSummary, Records, Update};
 use trawl_search::filter::Id;
@@ -29,6 +29,12 @@ const MAX_ANSWER_BYTES: usize = 64 << 20;
 const BODY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How a gateway answers a path that it does not know.
 const NO_SUCH_PATH: &str = "path not found";
+/// How a gateway refuses the first ticket after its start.
+const EARLY_TICKET: &str = "the ticket was created before this gateway was ready";
+/// Each replica of the gateway can refuse a ticket in this way.
+const NEW_TICKETS: usize = 5;
+/// The creation time of a ticket has whole seconds.
+const NEW_TICKET_DELAY: Duration = Duration::from_secs(1);
 
 pub const NO_RIGHT: &str = "ask the administrator for the verb list on observations.trawl.cloud in this namespace; the \
                             role trawl-analyst has it";
@@ -110,8 +116,21 @@ impl<'a> Client<'a> {
         self.send(request).await?.map_err(explain)
     }
 
-    /// The outer error says why the gateway has not answered.
+    /// Repeats the request while its ticket is older than the gateway's first check of their admission policy.
     async fn send(&self, request: &Request) -> Result<Result<Response, Refusal>, TransferError> {
+        for _ in 0..NEW_TICKETS {
+            match self.send_once(request).await? {
+                Err(refusal) if refusal.body.message.starts_with(EARLY_TICKET) => {
+                    sleep(NEW_TICKET_DELAY).await
+                }
+                answer => return Ok(answer),
+            }
+        }
+        self.send_once(request).await
+    }
+
+    /// The outer error says why the gateway has not answered.
+    async fn send_once(&self, request: &Request) -> Result<Result<Response, Refusal>, TransferError> {
         let (kind, query) = (request.kind(), request.query());
         Request::parse(kind, &query)
             .map_err(|error| Failure::usage(format!("the search is invalid: {error}")))?;
