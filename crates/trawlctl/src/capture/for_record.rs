@@ -251,5 +251,6 @@ fn max_size(context: &Context) -> ByteSize {
         payload.saturating_add(packets.saturating_mul(PACKET_OVERHEAD))
     });
     let size = sizes.fold(0, u64::saturating_add).saturating_mul(2);
-    ByteSize::from_bytes(size.clamp(DEFAULT_SIZE, MAX_SIZE).next_multiple_of(1 << 20))
+    let mebibytes = size.clamp(DEFAULT_SIZE, MAX_SIZE).div_ceil(1 << 20);
+    ByteSize::parse(&format!("{mebibytes}Mi")).expect("a whole number of mebibytes")
 }
