@@ -59,8 +59,13 @@ linker_flags() {
 }
 
 # build_settings GROUP: variables for go build. k3s needs cgo for SQLite, and has containerd only with the tag ctrd.
+# VictoriaLogs compresses with libzstd in the build of its makers, and so needs cgo too.
 build_settings() {
-  if [ "$1" = k3s ]; then echo CGO_ENABLED=1 GOFLAGS=-tags=ctrd,no_cri_dockerd; else echo CGO_ENABLED=0; fi
+  case $1 in
+    k3s) echo CGO_ENABLED=1 GOFLAGS=-tags=ctrd,no_cri_dockerd ;;
+    victoria-logs) echo CGO_ENABLED=1 GOFLAGS=-tags=netgo,osusergo ;;
+    *) echo CGO_ENABLED=0 ;;
+  esac
 }
 
 # cache_dir GROUP: named by a hash of everything that decides the bytes of the binaries.
