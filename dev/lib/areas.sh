@@ -163,6 +163,8 @@ area_search() {
   run_step "search: the arguments of the component" "$DEV_DIR/tests/search-engine.sh"
 }
 
+area_siem() { run_step siem "$DEV_DIR/tests/siem.sh"; }
+
 area_cilium() {
   set_up "cilium: programs" cargo build --workspace --test hubble --bin trawl-captured
   run_step cilium "$DEV_DIR/tests/cilium.sh" cargo nextest run --offline --workspace --color never --test-threads 1 --test hubble agent::
