@@ -29,5 +29,6 @@ pub use decide::decide;
 pub use engine::{Counts, Engine};
 pub use filter::flow_filter;
 pub use history::DecisionHistory;
+pub use job::fingerprint;
 pub use outcome::{Failure, Mismatch, Outcome};
 pub use resolved::{Policy, Problem, ResolvedTap};

@@ -89,6 +89,11 @@ fn name_and_key(event: &Event, flow: &Flow, policy: &Policy, tap: &ResolvedTap) 
     )
 }
 
+/// The `spec.trigger.fingerprint` of a job for the observation with this id.
+pub fn fingerprint(id: &str) -> String {
+    format!("sha256:{}", sha256(id))
+}
+
 fn trigger_snapshot(event: &Event, flow: &Flow) -> TriggerSnapshot {
     let (source, alert, dropped) = match &event.kind {
         EventKind::Alert { signature, .. } => (TriggerSource::SuricataAlert, Some(signature), None),
@@ -96,7 +101,7 @@ fn trigger_snapshot(event: &Event, flow: &Flow) -> TriggerSnapshot {
     };
     TriggerSnapshot {
         source,
-        fingerprint: format!("sha256:{}", sha256(&format!("{:032x}", event.id))),
+        fingerprint: fingerprint(&format!("{:032x}", event.id)),
         event_time: Time(event.time),
         observed_at: Time(event.observed_at),
         flow: Some(flow_snapshot(flow)),
