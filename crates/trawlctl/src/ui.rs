@@ -7,6 +7,7 @@
 //! | `connection`, `watch` | the client, and one cache for each kind |
 //! | `rates`, `decisions`, `capture_row` | what the caches keep of taps, policies and captures |
 //! | `download`, `ledger`, `cached` | what is fetched on demand |
+//! | `search_form`, `cut` | what a user searches for, and the capture for a record |
 //! | `pages`, `html`, `chart` | HTML and SVG from all that, without I/O |
 //! | `report` | `trawlctl capture report` |
 
@@ -15,6 +16,7 @@ mod capture_row;
 mod chart;
 mod cluster;
 mod connection;
+mod cut;
 mod decisions;
 mod download;
 mod file;
@@ -24,6 +26,7 @@ mod ledger;
 mod pages;
 mod rates;
 pub mod report;
+mod search_form;
 mod server;
 mod watch;
 

@@ -10,7 +10,11 @@ use crate::audit::args::LedgerArgs;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Serves on 127.0.0.1 until Ctrl-C, with your kubeconfig: what RBAC denies you is not shown. The
-printed link contains the secret of this session. No tap, policy or capture is changed.
+printed link contains the secret of this session. The only change that the pages can make is to
+create a capture for an alert or another record, with the button on the page of that record.
+
+Each view of the pages Alerts and Records, of a host or of a record is one search. It needs the
+same permission as trawlctl search, and is recorded in the audit ledger.
 
 The packets of a capture are read only when you ask for them. That is a download: it needs the
 same permission as trawlctl capture download, and is recorded in the audit ledger.

@@ -6,7 +6,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Api, Client, ResourceExt};
-use trawl_api::names::REQUESTER_ANNOTATION;
+use trawl_api::names::{OBSERVATION_ANNOTATION, REQUESTER_ANNOTATION};
 use trawl_api::{CaptureJob, ConditionType, ImmutablePolicyReference, JobPhase, adopted_uid, conditions};
 use trawl_lifecycle::policy::drill;
 
@@ -40,8 +40,29 @@ pub struct CaptureRow {
     pub warning: Option<Box<Condition>>,
     /// What the switch lost.
     pub mirror: Option<Box<Condition>>,
+    pub origin: Origin,
     /// All that can be searched for, in lower case.
     search_text: String,
+}
+
+/// What ties a capture to the record that it was made for.
+pub struct Origin {
+    /// The id of the record, for a capture on request.
+    pub observation: Option<String>,
+    /// Of the event, for a capture of a policy.
+    pub fingerprint: Option<String>,
+    pub community_id: Option<String>,
+}
+
+impl Origin {
+    fn of(job: &CaptureJob) -> Self {
+        let trigger = job.spec.trigger.as_ref();
+        Self {
+            observation: job.annotations().get(OBSERVATION_ANNOTATION).cloned(),
+            fingerprint: trigger.map(|trigger| trigger.fingerprint.clone()),
+            community_id: trigger.and_then(|trigger| trigger.flow.as_ref()?.community_id.clone()),
+        }
+    }
 }
 
 impl CacheEntry for CaptureRow {
@@ -53,6 +74,7 @@ impl CacheEntry for CaptureRow {
             job.annotations().get(REQUESTER_ANNOTATION).cloned(),
             drill::is_drill(&job),
         );
+        let origin = Origin::of(&job);
         let (spec, status) = (job.spec, job.status.unwrap_or_default());
         let policy = spec.policy_ref;
         let failure = status.failure.as_ref().map(|failure| failure.reason.to_string());
@@ -112,6 +134,7 @@ impl CacheEntry for CaptureRow {
             why,
             reason,
             warning,
+            origin,
             search_text,
         }
     }
@@ -167,6 +190,7 @@ pub fn why(job: &CaptureJob) -> String {
         ),
         Some((_, Some(drop))) => format!("Dropped flow: {}", drop.drop_reason),
         _ if adopted_uid(&job.metadata).is_some() => "Adopted from the store".into(),
+        _ if job.annotations().contains_key(OBSERVATION_ANNOTATION) => "On request, for a record".into(),
         _ => "On request".into(),
     }
 }

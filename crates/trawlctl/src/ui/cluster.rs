@@ -9,7 +9,7 @@ use kube::{Api, ResourceExt};
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 use trawl_api::validation::is_subdomain;
-use trawl_api::{CaptureJob, PortMirror};
+use trawl_api::{CaptureJob, NetworkTap, PortMirror};
 
 use super::cached::Cached;
 use super::capture_row::CaptureRow;
@@ -24,6 +24,7 @@ use crate::cli::{ClusterArgs, GatewayArgs};
 use crate::connect::Cluster;
 use crate::doctor::{self, Check};
 use crate::progress::Progress;
+use crate::search::Client;
 
 /// Captures whose summary is kept, each in up to 12 MiB; and as many others, for their ledger records.
 const MAX_OPEN_CAPTURES: usize = 8;
@@ -32,6 +33,8 @@ const JOB_MAX_AGE: Duration = Duration::from_secs(15);
 const CHECKS_MAX_AGE: Duration = Duration::from_secs(15);
 /// Longest time that a page waits for what is still loading; live updates bring the rest.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Longer than the gateway gives a search.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct LiveCluster {
     pub connection: Arc<Connection>,
@@ -100,6 +103,25 @@ impl LiveCluster {
             }
         };
         let _ = timeout(PAGE_TIMEOUT, poll).await;
+    }
+
+    pub fn tap_objects(&self) -> Result<Vec<NetworkTap>, NoData> {
+        let listing = self.taps.snapshot()?;
+        Ok(listing.items.iter().map(|history| history.tap.clone()).collect())
+    }
+
+    /// Asks the gateway, with the kubeconfig as it is now.
+    pub async fn search<T>(
+        &self,
+        ask: impl AsyncFnOnce(Client<'_>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let (cluster, Downloader { args, tokens }) = (self.connection.reload()?, &*self.downloader);
+        let search =
+            async { ask(Client::new(args, tokens, Some(&cluster), &cluster.namespace).await?).await };
+        timeout(SEARCH_TIMEOUT, search).await.map_err(|_| {
+            Failure::new(format!("the search timed out after {} s", SEARCH_TIMEOUT.as_secs()))
+                .hint("check whether the command that makes the token waits for a login, and what the page Health says of the gateway")
+        })?
     }
 
     /// The checks of `trawlctl doctor`, and when they ended.

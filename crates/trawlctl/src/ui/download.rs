@@ -30,8 +30,8 @@ pub enum FileState {
 }
 
 pub struct Downloader {
-    args: GatewayArgs,
-    tokens: TokenSource,
+    pub args: GatewayArgs,
+    pub tokens: TokenSource,
 }
 
 /// Whether the gateway has a file of this job, by its status.

@@ -32,13 +32,17 @@ pub struct Navigation {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Tab {
     Now,
+    Alerts,
+    Records,
     Captures,
     Policies,
     Health,
 }
 
-const TABS: [(Tab, &str, &str); 4] = [
+const TABS: [(Tab, &str, &str); 6] = [
     (Tab::Now, "Now", "."),
+    (Tab::Alerts, "Alerts", "alerts"),
+    (Tab::Records, "Records", "records"),
     (Tab::Captures, "Captures", "captures"),
     (Tab::Policies, "Policies", "policies"),
     (Tab::Health, "Health", "health"),

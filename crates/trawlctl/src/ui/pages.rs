@@ -11,6 +11,7 @@ mod losses;
 pub mod now;
 pub mod policies;
 pub mod report;
+pub mod search;
 mod tap_diagram;
 mod timeline;
 mod warning;

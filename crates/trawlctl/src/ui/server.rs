@@ -5,6 +5,7 @@
 
 mod cluster_routes;
 mod file_routes;
+mod search_routes;
 
 pub use cluster_routes::cluster_routes;
 pub use file_routes::file_routes;

@@ -1,6 +1,7 @@
 //! `trawlctl ui` against a real API server and a gateway: live pages, permissions, outages, downloads.
 
 mod load;
+mod search;
 
 use std::path::Path;
 use std::time::Duration;

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use maud::{Markup, html};
 use trawl_api::CaptureJob;
+use trawl_api::names::OBSERVATION_ANNOTATION;
 use trawl_view::table::bytes;
 
 use super::captures;
@@ -15,6 +16,7 @@ use crate::ui::capture_row::{is_in_progress, why};
 use crate::ui::download::{FileState, has_artifact, is_past_retention};
 use crate::ui::html::{self, Level, notice};
 use crate::ui::ledger::Records;
+use crate::ui::search_form::{Input, SearchForm, SearchPage};
 
 const IN_THE_FILE: &str = "Timeline, losses, flows and protocols are in the capture file";
 
@@ -25,7 +27,12 @@ pub fn of_job(job: &CaptureJob, file_state: &FileState, records: &Records, now: 
     };
     let status = job.status.as_ref();
     html! {
-        p { (captures::phase(status.and_then(|status| status.phase))) " · " (why(job)) }
+        p {
+            (captures::phase(status.and_then(|status| status.phase))) " · " (why(job))
+            @if let Some(id) = job.annotations().get(OBSERVATION_ANNOTATION) {
+                " · " a href=(SearchForm::new(SearchPage::Record).with(Input::Id, id).link()) { "Show the record" }
+            }
+        }
         div {
             @if let Some(failure) = status.and_then(|status| status.failure.as_ref()) {
                 (notice(Level::Bad, &format!("{} while {}:", failure.reason, failure.failed_phase), html! { (failure.message) }))

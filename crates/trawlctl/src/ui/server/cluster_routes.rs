@@ -1,4 +1,4 @@
-//! The routes of `trawlctl ui` on a cluster. Those that cause a ledger record accept only POST.
+//! The routes of `trawlctl ui` on a cluster. Those that download accept only POST.
 
 use std::io::{BufReader, Seek};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use tokio::io::AsyncWriteExt;
 use tokio_util::io::ReaderStream;
 use trawl_api::CaptureJob;
 
-use super::{attachment, live, respond};
+use super::{attachment, live, respond, search_routes};
 use crate::Failure;
 use crate::policy::dry_run::Policies;
 use crate::ui::cluster::LiveCluster;
@@ -32,7 +32,7 @@ use crate::ui::report;
 const MAX_EVENTS_BYTES: usize = 1 << 30;
 const CHUNK_BYTES: usize = 256 * 1024;
 
-type AppState = Arc<LiveCluster>;
+pub(super) type AppState = Arc<LiveCluster>;
 
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
@@ -61,6 +61,7 @@ pub fn cluster_routes(cluster: LiveCluster) -> Router {
             "/dry-run",
             post(dry_run).layer(DefaultBodyLimit::max(MAX_EVENTS_BYTES)),
         )
+        .merge(search_routes::routes())
         .with_state(Arc::new(cluster))
 }
 
@@ -100,7 +101,7 @@ where
     )
 }
 
-fn page(cluster: &LiveCluster, tab: Tab, title: impl Into<String>, content: Markup) -> Page {
+pub(super) fn page(cluster: &LiveCluster, tab: Tab, title: impl Into<String>, content: Markup) -> Page {
     let mut failures = Vec::new();
     for problem in cluster.no_data_reasons() {
         if let NoData::Failed(failure) = problem
@@ -210,7 +211,7 @@ async fn health_page(cluster: AppState, _: PageQuery) -> Page {
     page(&cluster, Tab::Health, "Health", content)
 }
 
-fn to_capture(name: &str) -> Response {
+pub(super) fn to_capture(name: &str) -> Response {
     Redirect::to(&html::link("capture", name)).into_response()
 }
 

@@ -1,0 +1,71 @@
+//! Cuts the flow of a record from the history of its tap: the only change that the pages make in a cluster.
+
+use jiff::Timestamp;
+use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
+use kube::Api;
+use kube::api::PostParams;
+use serde_json::json;
+use trawl_api::CaptureJob;
+use trawl_api::names::GROUP;
+use trawl_search::answer::Context;
+use trawl_search::filter::Id;
+
+use super::cluster::LiveCluster;
+use super::connection::{Connection, NoData};
+use crate::Failure;
+use crate::capture::for_record::{self, Plan, Reach};
+use crate::connect::api_failure;
+
+pub struct Created {
+    pub name: String,
+    pub warnings: Vec<String>,
+}
+
+pub fn plan(cluster: &LiveCluster, context: &Context, now: Timestamp) -> Result<Plan, Failure> {
+    let taps = cluster.tap_objects().map_err(|why| match why {
+        NoData::Loading => Failure::new("the taps are still loading").hint("try again"),
+        NoData::Denied(message) => Failure::new("you may not see the taps").hint(message),
+        NoData::Failed(failure) => failure,
+    })?;
+    for_record::plan(
+        context,
+        for_record::choose_tap(&context.observation, &taps, None)?,
+        now,
+    )
+}
+
+/// False only if the API server says so. Without an answer, the attempt to create the job decides.
+pub async fn may_create(connection: &Connection) -> bool {
+    let right = json!({"group": GROUP, "resource": "capturejobs", "verb": "create", "namespace": connection.namespace});
+    let review = serde_json::from_value(json!({"spec": {"resourceAttributes": right}})).unwrap_or_default();
+    let reviews = Api::<SelfSubjectAccessReview>::all(connection.client());
+    let answer = reviews.create(&PostParams::default(), &review).await;
+    answer
+        .ok()
+        .and_then(|answer| answer.status)
+        .is_none_or(|status| status.allowed)
+}
+
+/// Creates the job. Its name follows from `id` and `nonce`, so the API server refuses the second of a double click.
+pub async fn create(cluster: &LiveCluster, id: Id, nonce: u32) -> Result<Created, Failure> {
+    let context = cluster.search(async |client| client.context(id).await).await?;
+    let context = context.ok_or_else(|| crate::search::unknown_id(id))?;
+    let mut plan = plan(cluster, &context, Timestamp::now())?;
+    if matches!(plan.reach, Reach::Gone) {
+        return Err(Failure::new(plan.verdict));
+    }
+    let name = format!("flow-{:.8}-{nonce:08x}", id.to_string());
+    (plan.job.metadata.name, plan.job.metadata.generate_name) = (Some(name.clone()), None);
+    let namespace = &cluster.connection.namespace;
+    let jobs = Api::<CaptureJob>::namespaced(cluster.connection.client(), namespace);
+    let warnings = match jobs.create(&PostParams::default(), &plan.job).await {
+        Ok(created) => plan.warnings(&created),
+        Err(kube::Error::Api(status)) if status.reason == "AlreadyExists" => jobs
+            .get(&name)
+            .await
+            .map(|created| plan.warnings(&created))
+            .unwrap_or_default(),
+        Err(error) => return Err(api_failure("no capture was created", namespace, &error)),
+    };
+    Ok(Created { name, warnings })
+}

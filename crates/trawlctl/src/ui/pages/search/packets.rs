@@ -1,0 +1,127 @@
+//! The packets of a record: the captures that exist, and the button that cuts its flow from the history.
+
+use maud::{Markup, html};
+use trawl_lifecycle::policy::fingerprint;
+use trawl_search::answer::{Context, Join};
+use trawl_search::delivery::Span;
+use trawl_search::join::{TOLERANCE, lifetime, shift};
+
+use crate::Failure;
+use crate::capture::for_record::{Plan, Reach};
+use crate::ui::capture_row::CaptureRow;
+use crate::ui::html::{self, Level, capitalized, notice};
+use crate::ui::pages::captures;
+use crate::ui::watch::{Listing, Snapshot};
+
+pub struct Packets<'a> {
+    pub captures: &'a Snapshot<CaptureRow>,
+    pub plan: &'a Result<Plan, Failure>,
+    /// False if RBAC denies it.
+    pub may_create: bool,
+    /// Part of the name of the job, so that all clicks on one button ask for the same job.
+    pub nonce: u32,
+}
+
+impl Packets<'_> {
+    pub fn content(&self, context: &Context) -> Markup {
+        html! {
+            @match self.captures {
+                Ok(listing) => (existing(listing, context)),
+                Err(why) => (html::placeholder("captures", why)),
+            }
+            @match self.plan {
+                Ok(plan) => (self.offer(plan, &context.observation.id)),
+                Err(failure) => (notice(Level::Unknown, "The packets cannot be cut from the history.", html! {
+                    (capitalized(&failure.to_string())) "."
+                    @if let Some(advice) = failure.advice() { p { (capitalized(advice)) } }
+                    @if context.observation.flow.is_some() {
+                        p { "The command is " code { "trawlctl capture create --for " (context.observation.id) } "." }
+                    }
+                })),
+            }
+        }
+    }
+
+    fn offer(&self, plan: &Plan, id: &str) -> Markup {
+        let (level, title) = match plan.reach {
+            Reach::Whole => (Level::Good, "In the history."),
+            Reach::Part => (Level::Warn, "Partly in the history."),
+            Reach::Gone => (Level::Bad, "No longer in the history."),
+            Reach::Unknown => (Level::Unknown, "Not known to be in the history."),
+        };
+        html! {
+            div #verdict { (notice(level, title, html! { (capitalized(&plan.verdict)) "." })) }
+            @if matches!(plan.reach, Reach::Gone) {
+            } @else if self.may_create {
+                form.actions method="post" action={ "cut?id=" (html::encode(id)) "&nonce=" (self.nonce) } {
+                    button.primary aria-describedby="verdict" { "Cut the packets from the history" }
+                    span.muted { "Creates a CaptureJob in your name" @if let Some(filter) = &plan.job.spec.filter { ", with the filter " code { (filter) } } }
+                }
+            } @else {
+                (notice(Level::Unknown, "You may not create captures.", html! { "Ask the administrator for a role that allows it, such as trawl-analyst." }))
+            }
+        }
+    }
+}
+
+fn existing(listing: &Listing<CaptureRow>, context: &Context) -> Markup {
+    let exact = context
+        .related
+        .iter()
+        .filter(|related| related.join == Join::Exact);
+    let records = Vec::from_iter(
+        exact
+            .map(|related| &related.observation)
+            .chain([&context.observation]),
+    );
+    let fingerprints = Vec::from_iter(records.iter().map(|record| fingerprint(&record.id)));
+    let span = records
+        .iter()
+        .map(|record| lifetime(record))
+        .fold(lifetime(&context.observation), Span::union);
+    // A later connection from the same port has the same community ID.
+    let during = shift(span.first, -TOLERANCE)..=shift(span.last, TOLERANCE);
+    let community_id = records
+        .iter()
+        .find_map(|record| record.flow.as_ref()?.community_id.as_ref());
+    let outcomes = context.decision.iter().flat_map(|decision| &decision.outcomes);
+    let decided = Vec::from_iter(outcomes.filter_map(|outcome| Some(outcome.capture.as_ref()?.as_str())));
+    let rows = captures::newest_first(listing, |row| {
+        let origin = &row.origin;
+        decided.contains(&row.name.as_str())
+            || records
+                .iter()
+                .any(|record| origin.observation.as_ref() == Some(&record.id))
+            || origin
+                .fingerprint
+                .as_ref()
+                .is_some_and(|own| fingerprints.contains(own))
+            || community_id.is_some_and(|id| {
+                origin.community_id.as_deref() == Some(id.as_str()) && during.contains(&row.trigger_time)
+            })
+    });
+    html! {
+        @if !rows.is_empty() { (captures::table(&rows)) }
+        @if listing.total_while_loading.is_some() {
+            (captures::incomplete(listing))
+        } @else {
+            @for name in decided.iter().filter(|name| rows.iter().all(|row| row.name != **name)) {
+                p { "The capture " code { (name) } " of a policy is not in the cluster. It has expired, or was deleted." }
+            }
+            @if rows.is_empty() && decided.is_empty() { p.muted { "No capture in the cluster was made for this record or its flow." } }
+        }
+    }
+}
+
+/// The answer to the button when it created no job.
+pub fn not_created(record_link: &str, failure: &Failure) -> Markup {
+    html! { (html::failure(failure)) p { a href=(record_link) { "Back to the record" } } }
+}
+
+/// The answer to the button when the job may lack packets for a reason that its own page cannot know.
+pub fn created_with(name: &str, warnings: &[String]) -> Markup {
+    html! {
+        @for warning in warnings { (notice(Level::Warn, "Warning:", html! { (warning) "." })) }
+        p { a href=(html::link("capture", name)) { "Go to " (name) } }
+    }
+}

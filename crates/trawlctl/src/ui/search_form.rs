@@ -1,0 +1,330 @@
+//! What the user has typed into the form of a search. It becomes a request, and the links to other searches.
+
+use std::collections::BTreeMap;
+
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
+use jiff::{SignedDuration, Timestamp};
+use trawl_search::Request;
+use trawl_search::request::{InvalidRequest, Kind};
+
+use super::html::encode;
+
+pub const DEFAULT_PERIOD: &str = "24h";
+const UNITS: [(char, i64); 4] = [('d', 86_400), ('h', 3600), ('m', 60), ('s', 1)];
+
+/// A page that searches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SearchPage {
+    Alerts,
+    Host,
+    Records,
+    Record,
+}
+
+/// An input of the form.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Input {
+    Id,
+    Period,
+    Until,
+    Tap,
+    Type,
+    Severity,
+    Rule,
+    Address,
+    Peer,
+    Port,
+    Name,
+    CommunityId,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SearchForm {
+    pub page: SearchPage,
+    /// As typed; none is empty.
+    values: BTreeMap<Input, String>,
+    /// The first parameter of the URL that is no input of the page, or is repeated.
+    surplus: Option<String>,
+}
+
+impl SearchPage {
+    pub fn path(self) -> &'static str {
+        match self {
+            Self::Alerts => "alerts",
+            Self::Host => "host",
+            Self::Records => "records",
+            Self::Record => "record",
+        }
+    }
+
+    pub fn inputs(self) -> &'static [Input] {
+        use Input::*;
+        match self {
+            Self::Alerts => &[Period, Until, Tap, Severity, Rule, Address, Name],
+            Self::Host => &[Address, Period, Until],
+            Self::Records => &[
+                Period,
+                Until,
+                Tap,
+                Type,
+                Severity,
+                Rule,
+                Address,
+                Peer,
+                Port,
+                Name,
+                CommunityId,
+            ],
+            Self::Record => &[Id],
+        }
+    }
+
+    fn kind(self) -> Kind {
+        match self {
+            Self::Alerts => Kind::Alerts,
+            Self::Host => Kind::Host,
+            Self::Records => Kind::Records,
+            Self::Record => Kind::Context,
+        }
+    }
+}
+
+impl Input {
+    /// Its name in the URL of a page and, except for the period, in a request.
+    pub fn parameter(self) -> &'static str {
+        match self {
+            Self::Id => "id",
+            Self::Period => "period",
+            Self::Until => "until",
+            Self::Tap => "tap",
+            Self::Type => "type",
+            Self::Severity => "severity",
+            Self::Rule => "rule",
+            Self::Address => "address",
+            Self::Peer => "peer",
+            Self::Port => "port",
+            Self::Name => "name",
+            Self::CommunityId => "community_id",
+        }
+    }
+}
+
+impl SearchForm {
+    pub fn new(page: SearchPage) -> Self {
+        Self {
+            page,
+            values: BTreeMap::new(),
+            surplus: None,
+        }
+    }
+
+    pub fn from_parameters(page: SearchPage, parameters: Vec<(String, String)>) -> Self {
+        let mut form = Self::new(page);
+        for (name, value) in parameters
+            .into_iter()
+            .filter(|(_, value)| !value.trim().is_empty())
+        {
+            let input = page.inputs().iter().find(|input| input.parameter() == name);
+            match input.filter(|input| !form.values.contains_key(input)) {
+                Some(input) => form = form.with(*input, value),
+                None => form.surplus = form.surplus.or(Some(name)),
+            }
+        }
+        form
+    }
+
+    pub fn get(&self, input: Input) -> &str {
+        let default = if input == Input::Period {
+            DEFAULT_PERIOD
+        } else {
+            ""
+        };
+        self.values.get(&input).map_or(default, String::as_str)
+    }
+
+    pub fn with(mut self, input: Input, value: impl ToString) -> Self {
+        self.values.insert(input, value.to_string());
+        self.values.retain(|_, value| !value.is_empty());
+        self
+    }
+
+    /// The same search in the `seconds` before `until`.
+    pub fn during(self, seconds: i64, until: Timestamp) -> Self {
+        let unit = UNITS.into_iter().find(|(_, length)| seconds % length == 0);
+        let (unit, length) = unit.unwrap_or(('s', 1));
+        self.with(Input::Period, format!("{}{unit}", seconds / length))
+            .until(until)
+    }
+
+    pub fn until(self, until: Timestamp) -> Self {
+        self.with(Input::Until, until.strftime("%F %T%.f"))
+    }
+
+    /// The values that `page` has inputs for.
+    pub fn on(&self, page: SearchPage) -> Self {
+        let mut values = self.values.clone();
+        values.retain(|input, _| page.inputs().contains(input));
+        Self {
+            values,
+            ..Self::new(page)
+        }
+    }
+
+    pub fn link(&self) -> String {
+        let pairs = self
+            .values
+            .iter()
+            .map(|(input, value)| pair(input.parameter(), value));
+        match Vec::from_iter(pairs).join("&") {
+            query if query.is_empty() => self.page.path().into(),
+            query => format!("{}?{query}", self.page.path()),
+        }
+    }
+
+    pub fn request(&self, now: Timestamp) -> Result<Request, InvalidRequest> {
+        // Ignoring it would widen the search.
+        if let Some(name) = &self.surplus {
+            return Err(invalid(
+                name,
+                "not a parameter of this page, or given more than once",
+            ));
+        }
+        let mut pairs = Vec::new();
+        for input in self.page.inputs() {
+            let (name, text) = (input.parameter(), self.get(*input));
+            match input {
+                Input::Period => pairs.push(pair("since", self.start(now)?)),
+                Input::Until => pairs.extend(self.end()?.map(|until| pair(name, until))),
+                _ if text.is_empty() => {}
+                // A name on the wire can have commas and spaces.
+                Input::Name => pairs.push(pair(name, text.trim())),
+                _ => pairs.extend(text.split(',').map(|value| pair(name, value.trim()))),
+            }
+        }
+        Request::parse(self.page.kind(), &pairs.join("&"))
+    }
+
+    fn end(&self) -> Result<Option<Timestamp>, InvalidRequest> {
+        let Some(text) = self.values.get(&Input::Until) else {
+            return Ok(None);
+        };
+        let text = text.trim().trim_end_matches(" UTC");
+        let in_utc = || Offset::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok();
+        let until = text
+            .parse()
+            .ok()
+            .or_else(in_utc)
+            .filter(|until| *until > Timestamp::UNIX_EPOCH);
+        until
+            .map(Some)
+            .ok_or_else(|| invalid("until", "not a time such as 2026-08-29 12:00"))
+    }
+
+    fn start(&self, now: Timestamp) -> Result<Timestamp, InvalidRequest> {
+        let period = self.get(Input::Period);
+        let seconds = UNITS.into_iter().find_map(|(unit, length)| {
+            let count: u32 = period.strip_suffix(unit)?.parse().ok()?;
+            (count > 0).then(|| i64::from(count) * length)
+        });
+        let seconds = seconds.ok_or_else(|| invalid("period", "not a duration such as 15m, 6h or 7d"))?;
+        let start = self
+            .end()?
+            .unwrap_or(now)
+            .checked_sub(SignedDuration::from_secs(seconds));
+        Ok(start.unwrap_or_default().max(Timestamp::UNIX_EPOCH))
+    }
+}
+
+fn pair(name: &str, value: impl ToString) -> String {
+    format!("{name}={}", encode(&value.to_string()))
+}
+
+fn invalid(parameter: &str, problem: &str) -> InvalidRequest {
+    InvalidRequest {
+        parameter: trawl_artifact::text::clean(parameter, 32),
+        problem: problem.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: Timestamp = Timestamp::constant(1_800_000_000, 0);
+
+    fn request(page: SearchPage, parameters: &[(&str, &str)]) -> Result<String, String> {
+        let parameters = parameters
+            .iter()
+            .map(|(name, value)| ((*name).into(), (*value).into()));
+        let request = SearchForm::from_parameters(page, parameters.collect()).request(NOW);
+        request
+            .map(|request| request.query())
+            .map_err(|error| error.parameter)
+    }
+
+    #[test]
+    fn empty_form_searches_the_last_day() {
+        let query = request(SearchPage::Alerts, &[("rule", ""), ("until", " ")]);
+        assert_eq!(query.unwrap(), "since=2027-01-14T08%3A00%3A00Z");
+    }
+
+    #[test]
+    fn period_ends_at_a_time_in_utc_or_with_an_offset() {
+        for until in [
+            "2027-01-01 12:00",
+            "2027-01-01 12:00:00 UTC",
+            "2027-01-01T13:00:00+01:00",
+        ] {
+            assert_eq!(
+                request(SearchPage::Alerts, &[("period", "90m"), ("until", until)]).unwrap(),
+                "since=2027-01-01T10%3A30%3A00Z&until=2027-01-01T12%3A00%3A00Z"
+            );
+        }
+    }
+
+    #[test]
+    fn commas_separate_values_except_in_a_name() {
+        let query = request(
+            SearchPage::Alerts,
+            &[("severity", "1, 2"), ("name", "a,b&rule=1")],
+        );
+        assert!(
+            query
+                .unwrap()
+                .ends_with("&severity=1&severity=2&name=a%2Cb%26rule%3D1")
+        );
+    }
+
+    #[test]
+    fn refusal_names_the_input() {
+        for (page, name, value) in [
+            (SearchPage::Alerts, "period", "0h"),
+            (SearchPage::Alerts, "period", "é"),
+            (SearchPage::Alerts, "until", "yesterday"),
+            (SearchPage::Alerts, "until", "1960-01-01"),
+            (SearchPage::Alerts, "address", "192.0.2.1 OR *"),
+            (SearchPage::Alerts, "adress", "192.0.2.1"),
+            (SearchPage::Host, "address", "192.0.2.0/24"),
+            (SearchPage::Records, "port", "80,"),
+            (SearchPage::Record, "id", "7"),
+        ] {
+            assert_eq!(request(page, &[(name, value)]), Err(name.into()), "{value}");
+        }
+        let repeated = request(SearchPage::Alerts, &[("rule", "1"), ("rule", "2")]);
+        assert_eq!(repeated, Err("rule".into()));
+    }
+
+    #[test]
+    fn link_keeps_what_the_other_page_has_inputs_for() {
+        let form = SearchForm::new(SearchPage::Alerts)
+            .with(Input::Rule, 7)
+            .during(900, NOW);
+        assert_eq!(
+            form.on(SearchPage::Host)
+                .with(Input::Address, "2001:db8::1")
+                .link(),
+            "host?period=15m&until=2027-01-15%2008%3A00%3A00&address=2001%3Adb8%3A%3A1"
+        );
+    }
+}

@@ -1,0 +1,224 @@
+//! The routes that search. Each view of a page is one request to the gateway and one record in the ledger, so these
+//! pages are not live.
+
+use axum::Router;
+use axum::extract::{Query, State};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use http::{HeaderMap, StatusCode};
+use jiff::Timestamp;
+use kube::ResourceExt;
+use maud::{Markup, html};
+use serde::Deserialize;
+use trawl_events::details::ObservationType;
+use trawl_search::answer::Coverage;
+use trawl_search::filter::Id;
+use trawl_search::{Filter, Request};
+
+use super::cluster_routes::{AppState, page, to_capture};
+use super::respond;
+use crate::Failure;
+use crate::search::completeness::{self, Searched};
+use crate::ui::cluster::LiveCluster;
+use crate::ui::cut;
+use crate::ui::html::{Level, Page, Tab, notice};
+use crate::ui::pages::search::packets::{self, Packets};
+use crate::ui::pages::search::{self, alerts, form, host, record, records};
+use crate::ui::search_form::{Input, SearchForm, SearchPage};
+
+/// The answer to a search, as a page shows it.
+struct Found {
+    /// In place of the title of the page.
+    title: Option<String>,
+    /// What was searched, for the warnings.
+    filter: Filter,
+    coverage: Coverage,
+    is_empty: bool,
+    content: Markup,
+}
+
+#[derive(Deserialize)]
+struct CutQuery {
+    id: String,
+    nonce: u32,
+}
+
+pub fn routes() -> Router<AppState> {
+    let pages = [
+        SearchPage::Alerts,
+        SearchPage::Host,
+        SearchPage::Records,
+        SearchPage::Record,
+    ];
+    let routes = Router::new().route("/cut", post(cut));
+    pages.into_iter().fold(routes, |routes, shown| {
+        let handler = async move |State(cluster): State<AppState>, Query(parameters), headers: HeaderMap| {
+            // A browser that loads a page ahead of a click would put a search into the ledger that nobody made.
+            if headers.contains_key("sec-purpose") {
+                return (StatusCode::SERVICE_UNAVAILABLE, "Searches are not prefetched.\n").into_response();
+            }
+            cluster.wait_until_loaded().await;
+            respond(
+                &search_page(&cluster, &SearchForm::from_parameters(shown, parameters)).await,
+                false,
+            )
+        };
+        routes.route(&format!("/{}", shown.path()), get(handler))
+    })
+}
+
+async fn search_page(cluster: &LiveCluster, form: &SearchForm) -> Page {
+    let (now, taps) = (Timestamp::now(), cluster.tap_objects().ok());
+    let request = form.request(now);
+    let (tab, mut title) = match (form.page, &request) {
+        (_, Ok(Request::Host { address, .. })) => (Tab::Records, format!("Host {address}")),
+        (SearchPage::Alerts, _) => (Tab::Alerts, "Alerts".into()),
+        (SearchPage::Host, _) => (Tab::Records, "Host".into()),
+        (SearchPage::Records, _) => (Tab::Records, "Records".into()),
+        (SearchPage::Record, _) => (Tab::Records, "Record".into()),
+    };
+    let (status, content) = match &request {
+        Err(invalid) => (StatusCode::BAD_REQUEST, form::problem(form.page, invalid)),
+        Ok(request) => match find(cluster, request, form, now).await {
+            Err(failure) => (StatusCode::BAD_GATEWAY, search::failed(form, &failure)),
+            Ok(None) => {
+                let details = html! { "It may be older than the retention, or not stored yet." };
+                (
+                    StatusCode::NOT_FOUND,
+                    notice(
+                        Level::Unknown,
+                        "The search engine has no record with this ID.",
+                        details,
+                    ),
+                )
+            }
+            Ok(Some(found)) => {
+                let warnings = completeness::warnings(&Searched {
+                    filter: &found.filter,
+                    coverage: &found.coverage,
+                    taps: taps.as_deref(),
+                    is_empty: found.is_empty,
+                    now,
+                });
+                title = found.title.unwrap_or(title);
+                (
+                    StatusCode::OK,
+                    search::answer(form, &warnings, &found.content, now),
+                )
+            }
+        },
+    };
+    let tap_names = Vec::from_iter(taps.iter().flatten().map(ResourceExt::name_any));
+    let content = html! {
+        @if form.page != SearchPage::Record || status != StatusCode::OK {
+            (form::content(form, &tap_names, request.as_ref().err()))
+        }
+        (content)
+    };
+    page(cluster, tab, title, content).with_status(status)
+}
+
+/// `None` when no record has the ID.
+async fn find(
+    cluster: &LiveCluster,
+    request: &Request,
+    form: &SearchForm,
+    now: Timestamp,
+) -> Result<Option<Found>, Failure> {
+    Ok(Some(match request.clone() {
+        Request::Alerts { filter } => {
+            let summary = cluster
+                .search(async |client| client.alerts(&filter).await)
+                .await?;
+            Found {
+                title: None,
+                content: alerts::content(&summary, form),
+                is_empty: summary.total == 0,
+                coverage: summary.coverage,
+                filter: Filter {
+                    types: vec![ObservationType::Signature],
+                    ..filter
+                },
+            }
+        }
+        Request::Records { filter, limit } => {
+            let found = cluster
+                .search(async |client| client.records(&filter, limit).await)
+                .await?;
+            Found {
+                title: None,
+                content: records::content(&found, form),
+                is_empty: found.observations.is_empty(),
+                coverage: found.coverage,
+                filter,
+            }
+        }
+        Request::Host {
+            address,
+            since,
+            until,
+        } => {
+            let summary = cluster
+                .search(async |client| client.host(address, since, until).await)
+                .await?;
+            Found {
+                title: None,
+                content: host::content(&summary, form),
+                is_empty: summary.connections.items.is_empty() && summary.alerts.items.is_empty(),
+                coverage: summary.coverage,
+                filter: Filter {
+                    since,
+                    until,
+                    types: vec![ObservationType::Connection, ObservationType::Signature],
+                    ..Filter::default()
+                },
+            }
+        }
+        Request::Context { id } => return find_record(cluster, id, now).await,
+        Request::Follow { .. } => return Err(Failure::new("no page follows a search")),
+    }))
+}
+
+async fn find_record(cluster: &LiveCluster, id: Id, now: Timestamp) -> Result<Option<Found>, Failure> {
+    let (context, may_create) = tokio::join!(
+        cluster.search(async |client| client.context(id).await),
+        cut::may_create(&cluster.connection)
+    );
+    let Some(context) = context? else {
+        return Ok(None);
+    };
+    let packets = Packets {
+        captures: &cluster.captures.snapshot(),
+        plan: &cut::plan(cluster, &context, Timestamp::now()),
+        may_create,
+        nonce: getrandom::u32().unwrap_or(now.subsec_nanosecond().unsigned_abs()),
+    };
+    Ok(Some(Found {
+        title: Some(record::title(&context.observation)),
+        content: record::content(&context, &packets, now),
+        filter: completeness::scope_of(&context),
+        is_empty: false,
+        coverage: context.coverage,
+    }))
+}
+
+async fn cut(State(cluster): State<AppState>, Query(query): Query<CutQuery>) -> Response {
+    cluster.wait_until_loaded().await;
+    let created = match query.id.parse() {
+        Ok(id) => cut::create(&cluster, id, query.nonce).await,
+        Err(error) => Err(Failure::new(format!("id: {error}"))),
+    };
+    let page = match created {
+        Ok(created) if created.warnings.is_empty() => return to_capture(&created.name),
+        Ok(created) => {
+            let content = packets::created_with(&created.name, &created.warnings);
+            page(&cluster, Tab::Captures, "Capture created", content)
+        }
+        Err(failure) => {
+            let record = SearchForm::new(SearchPage::Record).with(Input::Id, query.id);
+            let content = packets::not_created(&record.link(), &failure);
+            page(&cluster, Tab::Captures, "No capture", content).with_status(StatusCode::UNPROCESSABLE_ENTITY)
+        }
+    };
+    respond(&page, false)
+}
