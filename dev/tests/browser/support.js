@@ -103,4 +103,4 @@ async function checkLooks(page, name) {
   assert.equal(backgrounds.size, 2);
 }
 
-module.exports = { LEDGER, as, checkLooks, go, open, save, section, see, serve, startBrowser, stopAll, trawlctl, violations };
+module.exports = { LEDGER, as, checkLooks, go, open, run, save, section, see, serve, startBrowser, stopAll, trawlctl, violations };

@@ -1,0 +1,122 @@
+// The pages that search. dev/tests/browser.sh prepares the alerts, and a transfer to port 8443 that raises none.
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const { after, before, test } = require("node:test");
+const { setTimeout: sleep } = require("node:timers/promises");
+const { as, checkLooks, go, open, run, section, see, serve, startBrowser, stopAll, trawlctl } = require("./support.js");
+
+const { DESK_NETNS, WORK } = process.env;
+const LOG4J = "LOCAL Log4j JNDI lookup in a User-Agent header";
+let link;
+
+before(async () => {
+  await startBrowser();
+  ({ link } = await serve(...as("analyst")));
+});
+after(stopAll);
+
+/** These pages do not update themselves. */
+async function reloadUntil(page, wanted) {
+  for (let tries = 0; !(await wanted.count()); tries++) {
+    assert.ok(tries < 45, `not shown: ${wanted}\n${await page.locator("main").innerText()}`);
+    await sleep(2000);
+    await page.reload();
+  }
+  return wanted.first();
+}
+
+async function openAlerts(t, link, options) {
+  const page = await open(t, link, options);
+  await go(page, "Alerts");
+  await page.getByLabel("Period").selectOption("15m");
+  await page.getByRole("button", { name: "Search" }).click();
+  await page.waitForURL(/period=15m/);
+  return page;
+}
+
+/** Clicks a link, and waits for the page with this heading. */
+async function follow(page, link, heading) {
+  await link.click();
+  await page.getByRole("heading", { level: 1, name: heading }).waitFor();
+  await page.waitForLoadState();
+}
+
+test("an alert leads to its host, to a connection that raised none, and to its packets", async (t) => {
+  const page = await openAlerts(t, link);
+  const rule = await reloadUntil(page, section(page, "By rule").getByRole("row", { name: LOG4J }));
+  for (const words of ["beacon to a listed", "remote login ports"]) await see(section(page, "By rule"), words);
+  await see(section(page, "Top hosts"), "203.0.113.66");
+  await checkLooks(page, "alerts");
+
+  await follow(page, rule.getByRole("link", { name: /UTC$/ }), `Alert: ${LOG4J}`);
+  assert.equal(await page.getByRole("link", { name: "CVE-2021-44228" }).getAttribute("rel"), "noreferrer");
+  await reloadUntil(page, section(page, "Decision of the policies").getByRole("row", { name: /around-severe-alerts.*Created/ }));
+  await reloadUntil(page, section(page, "Related records").getByRole("row", { name: /Connection/ }));
+  await reloadUntil(page, section(page, "Packets").getByRole("row", { name: /auto-.*Completed/ }));
+  await checkLooks(page, "alert");
+
+  await follow(page, section(page, "Flow").getByRole("link", { name: "192.0.2.11" }), "Host 192.0.2.11");
+  const peer = await reloadUntil(page, section(page, "Outbound connections").getByRole("link", { name: /with 192\.0\.2\.22 8443$/ }));
+  await checkLooks(page, "host");
+  await follow(page, peer, "Records");
+  await checkLooks(page, "records");
+  await follow(page, page.getByRole("table", { name: "Records" }).getByRole("rowheader").first().getByRole("link"), "Connection: ");
+  assert.equal(await section(page, "Related records").getByRole("row", { name: /Alert/ }).count(), 0);
+  for (const words of ["No capture in the cluster", "In the history."]) await see(section(page, "Packets"), words);
+  await checkLooks(page, "connection");
+
+  await page.getByRole("button", { name: "Cut the packets from the history" }).dblclick();
+  await see(page.locator("main > p"), "Completed");
+  await page.getByRole("button", { name: "Read the packets" }).click();
+  await see(page, "The file matches its manifest, and a trusted key signed that.");
+  const flows = await section(page, "Largest flows").locator("tbody tr").allInnerTexts();
+  assert.ok(flows.length > 0 && flows.every((flow) => flow.includes("192.0.2.22:8443")), flows.join());
+  const { items } = JSON.parse(await trawlctl("capture", "list", "-o", "json"));
+  const cuts = items.filter((job) => job.metadata.name.startsWith("flow-"));
+  assert.equal(cuts.length, 1, "a double click makes one job");
+  assert.ok(cuts[0].status.packetCount >= 20);
+
+  await follow(page, page.getByRole("link", { name: "Show the record" }), "Connection: ");
+  await see(section(page, "Packets"), cuts[0].metadata.name);
+});
+
+test("without scripts, a bar and a rule narrow the alerts", async (t) => {
+  const page = await openAlerts(t, link, { javaScriptEnabled: false });
+  await page.locator("svg.severities a").first().click();
+  await page.waitForURL(/period=10s&until=/);
+  await section(page, "By rule").getByRole("rowheader").first().getByRole("link").click();
+  await page.waitForURL(/until=.*rule=/);
+  assert.equal(await section(page, "By rule").getByRole("rowheader").count(), 1);
+});
+
+test("HTML and query syntax in a rule and a DNS name stay text", async (t) => {
+  const labels = ["<img src=x onerror=alert(2)>\u202e\x1b[2j", "hostile", "example", ""].map((label) => Buffer.from(label));
+  const question = labels.flatMap((label) => [label.length, ...label]);
+  fs.writeFileSync(`${WORK}/query`, Buffer.from([0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...question, 0, 1, 0, 1]));
+  await run("nsenter", `--net=${DESK_NETNS}`, "socat", "-u", `FILE:${WORK}/query`, "UDP-SENDTO:192.0.2.21:53");
+  const page = await openAlerts(t, link);
+  const alert = section(page, "Newest alerts").getByRole("link", { name: "<img src=x onerror=alert(1)> | stats count()" });
+  await follow(page, await reloadUntil(page, alert), "Alert: <img src=x");
+  await see(section(page, "Flow"), "<img src=x onerror=alert(2)>");
+  assert.doesNotMatch(await page.content(), /<img|[\u202e\x1b]/);
+  await checkLooks(page, "hostile");
+  await follow(page, section(page, "Flow").getByRole("link", { name: "hostile.example" }), "Records");
+  await see(page.getByRole("table", { name: "Records" }), "<img src=x onerror=alert(1)>");
+});
+
+test("invalid input is named and kept", async (t) => {
+  const page = await openAlerts(t, link);
+  await page.getByLabel("Address or network").fill("192.0.2.11 OR *");
+  await page.keyboard.press("Enter");
+  await see(page.getByRole("alert"), "Address or network: not an IP address");
+  assert.equal(await page.getByLabel("Address or network").inputValue(), "192.0.2.11 OR *");
+  await checkLooks(page, "invalid");
+});
+
+test("a viewer gets no alert", async (t) => {
+  const page = await open(t, (await serve(...as("viewer"))).link);
+  await go(page, "Alerts");
+  await see(page, "this page says nothing about your traffic");
+  assert.doesNotMatch(await page.content(), /192\.0\.2\.11|LOCAL/);
+  await checkLooks(page, "denied");
+});
