@@ -4,7 +4,7 @@
 use axum::Router;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
+use axum::routing::{MethodRouter, get, post};
 use http::{HeaderMap, StatusCode};
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -44,27 +44,25 @@ struct CutQuery {
 }
 
 pub fn routes() -> Router<AppState> {
-    let pages = [
-        SearchPage::Alerts,
-        SearchPage::Host,
-        SearchPage::Records,
-        SearchPage::Record,
-    ];
-    let routes = Router::new().route("/cut", post(cut));
-    pages.into_iter().fold(routes, |routes, shown| {
-        let handler = async move |State(cluster): State<AppState>, Query(parameters), headers: HeaderMap| {
-            // A browser that loads a page ahead of a click would put a search into the ledger that nobody made.
-            if headers.contains_key("sec-purpose") {
-                return (StatusCode::SERVICE_UNAVAILABLE, "Searches are not prefetched.\n").into_response();
-            }
-            cluster.wait_until_loaded().await;
-            respond(
-                &search_page(&cluster, &SearchForm::from_parameters(shown, parameters)).await,
-                false,
-            )
-        };
-        routes.route(&format!("/{}", shown.path()), get(handler))
-    })
+    Router::new()
+        .route("/alerts", search_route(SearchPage::Alerts))
+        .route("/host", search_route(SearchPage::Host))
+        .route("/records", search_route(SearchPage::Records))
+        .route("/record", search_route(SearchPage::Record))
+        .route("/cut", post(cut))
+}
+
+fn search_route(shown: SearchPage) -> MethodRouter<AppState> {
+    let handler = async move |State(cluster): State<AppState>, Query(parameters), headers: HeaderMap| {
+        // A browser that loads a page ahead of a click would put a search into the ledger that nobody made.
+        if headers.contains_key("sec-purpose") {
+            return (StatusCode::SERVICE_UNAVAILABLE, "Searches are not prefetched.\n").into_response();
+        }
+        cluster.wait_until_loaded().await;
+        let form = SearchForm::from_parameters(shown, parameters);
+        respond(&search_page(&cluster, &form).await, false)
+    };
+    get(handler)
 }
 
 async fn search_page(cluster: &LiveCluster, form: &SearchForm) -> Page {
