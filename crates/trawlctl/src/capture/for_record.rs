@@ -10,8 +10,7 @@ use kube::api::ObjectMeta;
 use trawl_api::limits::{MAX_SIZE, PRE_TRIGGER};
 use trawl_api::names::OBSERVATION_ANNOTATION;
 use trawl_api::{
-    ByteSize, CaptureJob, CaptureJobSpec, CaptureJobStatus, GoDuration, JobPhase, LocalRef, NetworkTap,
-    RequestType, TargetStatus,
+    ByteSize, CaptureJob, CaptureJobSpec, GoDuration, LocalRef, NetworkTap, RequestType, TargetStatus,
 };
 use trawl_events::Observation;
 use trawl_events::details::{Connection, Details};
@@ -167,14 +166,6 @@ impl Plan {
             .chain(tunnels_warning(&self.job, created))
             .collect()
     }
-}
-
-/// Whether a capture of a record's flow is complete, and has no packet of it.
-pub fn has_missed_flow(job: &CaptureJob) -> bool {
-    let is_empty = |status: &CaptureJobStatus| {
-        status.phase == Some(JobPhase::Completed) && status.packet_count == Some(0)
-    };
-    job.annotations().contains_key(OBSERVATION_ANNOTATION) && job.status.as_ref().is_some_and(is_empty)
 }
 
 /// An API server drops a field that its CRD lacks, and reports no error.

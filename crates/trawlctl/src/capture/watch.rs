@@ -2,10 +2,10 @@ use futures::StreamExt;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::runtime::watcher::Event;
 use kube::runtime::{WatchStreamExt, watcher};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
+use trawl_api::names::OBSERVATION_ANNOTATION;
 use trawl_api::{CaptureJob, CaptureJobStatus, ConditionType, JobPhase, conditions};
 
-use super::for_record;
 use crate::cli::ClusterArgs;
 use crate::connect::{causes, connect};
 use crate::{Failure, output, resource};
@@ -55,14 +55,15 @@ pub async fn follow(
                 continue;
             }
         };
-        let has_missed_flow = for_record::has_missed_flow(&job);
+        let is_for_record = job.annotations().contains_key(OBSERVATION_ANNOTATION);
         let status = job.status.unwrap_or_default();
         let line = describe(name, &status);
         if line != shown {
             show(&line)?;
             shown = line;
         }
-        if has_missed_flow {
+        // Another capture may be meant to show that nothing passes.
+        if is_for_record && is_empty(&status) {
             return Err(Failure::new(format!("capture \"{name}\" has no packet of the flow")).hint(format!(
                 "the history no longer had it, or the tap never saw it; see: trawlctl capture describe {name}"
             )));
@@ -99,6 +100,11 @@ fn describe(name: &str, status: &CaptureJobStatus) -> String {
         line.push_str(&format!("; warning: {}: {}", warning.reason, warning.message));
     }
     line
+}
+
+/// Whether a capture is Completed without a packet.
+pub fn is_empty(status: &CaptureJobStatus) -> bool {
+    status.phase == Some(JobPhase::Completed) && status.packet_count == Some(0)
 }
 
 /// The condition that keeps a capture Pending.
