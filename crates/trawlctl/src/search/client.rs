@@ -121,7 +121,7 @@ impl<'a> Client<'a> {
         for _ in 0..NEW_TICKETS {
             match self.send_once(request).await? {
                 Err(refusal) if refusal.body.message.starts_with(EARLY_TICKET) => {
-                    sleep(NEW_TICKET_DELAY).await
+                    sleep(NEW_TICKET_DELAY).await;
                 }
                 answer => return Ok(answer),
             }
