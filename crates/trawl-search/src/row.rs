@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use trawl_events::Observation;
 use trawl_events::details::{Details, ObservationType};
-use trawl_events::observation::{Duplication, Flow, SchemaVersion, Source, Tap, Target};
+use trawl_events::observation::{Duplication, Flow, SchemaVersion, Source, Tap};
 
 use crate::answer::Decision;
 use crate::delivery::Span;
@@ -34,8 +34,12 @@ struct ObservationRow<'a> {
     id: &'a str,
     observed_at: Timestamp,
     source: &'a Source,
-    tap: &'a Tap,
-    target: &'a Target,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tap: Option<&'a Tap>,
+    #[serde(rename = "target.node", skip_serializing_if = "Option::is_none")]
+    node: Option<&'a str>,
+    #[serde(rename = "target.interface")]
+    interface: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     flow: Option<&'a Flow>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -81,19 +85,34 @@ fn write(row: &impl Serialize, output: &mut Vec<u8>) {
 
 /// Appends the row of an observation as one line.
 pub fn write_observation(observation: &Observation, output: &mut Vec<u8>) {
+    let row = ObservationRow {
+        tap: Some(&observation.tap),
+        node: Some(observation.target.node.as_str()),
+        ..sensor_row(observation)
+    };
+    write(&row, output);
+}
+
+/// The same without tap and node, which the worker sets for the rows of a sensor.
+pub fn write_sensor_observation(observation: &Observation, output: &mut Vec<u8>) {
+    write(&sensor_row(observation), output);
+}
+
+fn sensor_row(observation: &Observation) -> ObservationRow<'_> {
     let details = &observation.details;
     let alert = match details {
         Details::Signature(alert) => Some(alert),
         _ => None,
     };
-    let row = ObservationRow {
+    ObservationRow {
         _time: observation.event_time,
         observation_type: observation.observation_type,
         id: &observation.id,
         observed_at: observation.observed_at,
         source: &observation.source,
-        tap: &observation.tap,
-        target: &observation.target,
+        tap: None,
+        node: None,
+        interface: observation.target.interface.as_str(),
         flow: observation.flow.as_ref(),
         duplication: observation.duplication,
         rule_id: alert.map(|alert| alert.rule_id),
@@ -101,8 +120,7 @@ pub fn write_observation(observation: &Observation, output: &mut Vec<u8>) {
         name: host_name(details).map(Name::canonical),
         bytes: payload_bytes(details),
         _msg: to_json(details),
-    };
-    write(&row, output);
+    }
 }
 
 /// Appends the row of the decision on the event `id`, which happened at `event_time`.

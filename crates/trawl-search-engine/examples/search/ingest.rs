@@ -84,7 +84,7 @@ impl Site {
             rows.clear();
             chunk
                 .iter()
-                .for_each(|observation| row::write_observation(observation, &mut rows));
+                .for_each(|observation| row::write_sensor_observation(observation, &mut rows));
             outbox.add(&rows);
             while outbox.state().waiting > 20 * CHUNK as u64 {
                 sleep(PAUSE).await;

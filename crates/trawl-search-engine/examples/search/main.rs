@@ -149,7 +149,7 @@ async fn searches(site: &Site, alerts: &[Observation]) -> Result<Column> {
             Timestamp::now(),
             format!("{:032x}", Timestamp::now().as_nanosecond()),
         );
-        row::write_observation(&new, &mut rows);
+        row::write_sensor_observation(&new, &mut rows);
         site.outboxes[0].add(&rows);
         let filter = Filter {
             since: Some(new.event_time),

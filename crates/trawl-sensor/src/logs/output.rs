@@ -45,7 +45,7 @@ impl<W: Write> Output<W> {
         if observation.is_drill() {
             self.observations.truncate(start);
         } else if self.outbox.as_ref().is_some_and(|outbox| outbox.is_wanted()) {
-            row::write_observation(observation, &mut self.rows);
+            row::write_sensor_observation(observation, &mut self.rows);
         }
         // An observation has a few kilobytes at most, so a batch stays within its limit.
         if self.observations.len().max(self.alerts.len()) > MAX_BATCH_BYTES / 2 {

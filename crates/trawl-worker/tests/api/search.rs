@@ -34,7 +34,7 @@ async fn start(
 
 fn batch_of(alert: &Observation) -> Vec<u8> {
     let mut rows = Vec::new();
-    row::write_observation(alert, &mut rows);
+    row::write_sensor_observation(alert, &mut rows);
     gzip(&rows)
 }
 
