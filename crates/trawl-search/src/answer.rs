@@ -172,7 +172,7 @@ pub struct Peer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NameCount {
     pub name: Text,
-    /// dns, tls, http, or log for QUIC.
+    /// dns, tls, http, or log for QUIC and for the records of Suricata.
     pub observation_type: ObservationType,
     pub count: u64,
     pub last: Timestamp,

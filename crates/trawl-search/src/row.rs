@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Value, json};
 use trawl_events::Observation;
-use trawl_events::details::{Details, ObservationType};
+use trawl_events::details::{Details, Log, ObservationType};
 use trawl_events::observation::{Duplication, Flow, SchemaVersion, Source, Tap};
 
 use crate::answer::Decision;
@@ -154,9 +154,23 @@ pub fn host_name(details: &Details) -> Option<&str> {
         Details::Tls(tls) => Some(tls.server_name.as_ref()?.as_str()),
         Details::Http(http) => Some(without_port(http.host.as_ref()?.as_str())),
         Details::Signature(alert) => Some(without_port(alert.host.as_ref()?.as_str())),
-        Details::Log(log) if log.name.as_str() == "quic" => log.fields.get("server_name")?.as_str(),
+        Details::Log(log) => logged_name(log).map(without_port),
         _ => None,
     }
+}
+
+/// Zeek's quic.log has the name at its top, and a record of EVE in an object named after its type.
+fn logged_name(log: &Log) -> Option<&str> {
+    let pointers: &[&str] = match log.name.as_str() {
+        "quic" | "tls" => &["/sni"],
+        "http" => &["/hostname"],
+        // Suricata 8 has a list of queries.
+        "dns" => &["/rrname", "/queries/0/rrname"],
+        _ => return None,
+    };
+    let of_eve = log.fields.get(log.name.as_str());
+    let of_eve = of_eve.and_then(|body| pointers.iter().find_map(|pointer| body.pointer(pointer)));
+    of_eve.or(log.fields.get("server_name"))?.as_str()
 }
 
 fn without_port(host: &str) -> &str {
@@ -253,11 +267,19 @@ mod tests {
 
     #[test]
     fn names_are_stored_in_one_form() {
+        let of_eve = |name: &str, body| json!({"log": {"name": name, "fields": {name: body}}});
         for (details, name) in [
             (json!({"dns": {"query": "WWW.Example.COM."}}), "www.example.com"),
             (json!({"http": {"host": "example.com:8080"}}), "example.com"),
             (json!({"http": {"host": "[2001:db8::1]"}}), "[2001:db8::1]"),
             (json!({"tls": {"server_name": "Example.com"}}), "example.com"),
+            (of_eve("dns", json!({"rrname": "a.example"})), "a.example"),
+            (
+                of_eve("dns", json!({"queries": [{"rrname": "b.example"}]})),
+                "b.example",
+            ),
+            (of_eve("tls", json!({"sni": "c.example"})), "c.example"),
+            (of_eve("http", json!({"hostname": "d.example"})), "d.example"),
             (
                 json!({"log": {"name": "quic", "fields": {"server_name": "q.example"}}}),
                 "q.example",

@@ -68,6 +68,8 @@ async fn recorded_logs_of_every_type_come_back_unchanged() {
             .observations,
     );
     assert_eq!(found.len(), stored.len());
+    let of_suricata = crate::found(&engine.client, &filter("type=log&name=shop.example")).await;
+    assert!(!of_suricata.is_empty());
     for (id, observation) in &stored {
         assert_eq!(&found[id], observation);
     }
