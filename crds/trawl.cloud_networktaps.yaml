@@ -1106,6 +1106,11 @@ spec:
                           format: int64
                           minimum: 0
                           type: integer
+                        cutOffBytes:
+                          description: "It keeps only so many bytes at the start of each flow. Absent: it keeps whole flows, or that is not known."
+                          format: int64
+                          minimum: 0
+                          type: integer
                         limitBytes:
                           description: Disk space that it may take.
                           format: int64
@@ -1143,7 +1148,7 @@ spec:
                       format: date-time
                       type: string
                     historyReachMilliseconds:
-                      description: "How far back the history in memory and on disk reaches at the present rate of traffic. Absent: it is not full yet, or that is not known."
+                      description: "How far back the history in memory and on disk reaches at heartbeatTime. Absent: it is not full yet, or that is not known."
                       format: int64
                       minimum: 0
                       type: integer

@@ -88,7 +88,7 @@ pub struct TargetStatus {
     /// Earliest time at which a capture could begin without a gap, at heartbeatTime. Absent: not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_from: Option<Time>,
-    /// How far back the history in memory and on disk reaches at the present rate of traffic. Absent: it is not full yet,
+    /// How far back the history in memory and on disk reaches at heartbeatTime. Absent: it is not full yet,
     /// or that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_reach_milliseconds: Option<i64>,
@@ -131,6 +131,9 @@ pub struct DiskHistory {
     /// Packets that were received and not stored, because the disk or the CPU was too slow or writing failed, since
     /// captured started.
     pub lost_packets: i64,
+    /// It keeps only so many bytes at the start of each flow. Absent: it keeps whole flows, or that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut_off_bytes: Option<i64>,
     /// What keeps it from recording or from reaching its size, at most 256 characters. Absent: nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,

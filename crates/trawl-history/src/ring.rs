@@ -191,6 +191,7 @@ impl DiskRing {
             packets: state.packets,
             lost: state.lost,
             cut_off: state.cut_off,
+            cut_off_bytes: self.settings.cut_off_bytes,
             problem: state
                 .write_problem
                 .clone()

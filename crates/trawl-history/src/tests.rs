@@ -271,6 +271,7 @@ fn cut_off_keeps_the_start_of_each_flow_and_counts_the_rest() {
         (totals.part.cut_off, totals.part.cut_off_bytes),
         (9500, Some(4500))
     );
+    assert_eq!(ring.status(0).cut_off_bytes, Some(4500));
 }
 
 #[test]

@@ -212,6 +212,7 @@ fn disk_history(status: &DiskHistoryStatus) -> DiskHistory {
         bytes: counter(status.bytes),
         limit_bytes: counter(status.budget_bytes),
         lost_packets: counter(status.lost),
+        cut_off_bytes: status.cut_off_bytes.map(counter),
         problem: status
             .problem
             .as_ref()
@@ -226,4 +227,20 @@ fn timestamp(ns: u64) -> Option<Timestamp> {
 /// A counter as the API has them.
 pub fn counter(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reports_the_cut_off_of_the_disk_only_if_there_is_one() {
+        for (cut_off_bytes, reported) in [(None, None), (Some(4096), Some(4096))] {
+            let status = DiskHistoryStatus {
+                cut_off_bytes,
+                ..DiskHistoryStatus::default()
+            };
+            assert_eq!(disk_history(&status).cut_off_bytes, reported);
+        }
+    }
 }

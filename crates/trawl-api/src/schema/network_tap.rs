@@ -222,6 +222,7 @@ fn status(status: &mut SchemaNode<'_>) {
         "diskHistory.bytes",
         "diskHistory.limitBytes",
         "diskHistory.lostPackets",
+        "diskHistory.cutOffBytes",
         "search.storedObservations",
         "search.lostObservations",
         "search.waitingObservations",
