@@ -17,6 +17,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use trawl_artifact::range::Selection;
+use trawl_search::request::NO_SUCH_PATH;
 use trawl_search_engine::Engine;
 
 use crate::authorize::{Backend, Grant, authorize};
@@ -119,7 +120,7 @@ impl<B: Delivery> App<B> {
             .fallback(async || {
                 finish(
                     &request_id::next(),
-                    Err(ApiError::new(ErrorCode::NotFound, "path not found")),
+                    Err(ApiError::new(ErrorCode::NotFound, NO_SUCH_PATH)),
                 )
             })
             .method_not_allowed_fallback(method_not_allowed)

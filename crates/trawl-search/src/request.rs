@@ -11,6 +11,8 @@ use crate::filter::{Filter, Id, MAX_VALUES, ValueError, Word, parse_type};
 
 /// The segment of the path between the namespace and the [`Kind`].
 pub const PATH_SEGMENT: &str = "search";
+/// How a gateway answers a path that it does not know. Gateways that cannot search send this text, so it must not change.
+pub const NO_SUCH_PATH: &str = "path not found";
 /// Records in an answer when the request names no limit.
 pub const DEFAULT_LIMIT: usize = 100;
 /// Most records in an answer.
