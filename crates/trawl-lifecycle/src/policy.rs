@@ -27,7 +27,7 @@ pub mod witness;
 
 pub use decide::decide;
 pub use engine::{Counts, Engine};
-pub use filter::flow_filter;
+pub use filter::{flow_filter, selects_by_ports};
 pub use history::DecisionHistory;
 pub use job::fingerprint;
 pub use outcome::{Failure, Mismatch, Outcome};

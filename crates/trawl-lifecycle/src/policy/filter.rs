@@ -8,16 +8,24 @@ use trawl_policy::{Address, AddressForm, Protocol, Template, Values};
 
 use super::Failure;
 
-/// The filter for both directions of `flow`, and for no other flow between its hosts where the protocol has ports.
+/// Whether [`flow_filter`] tests the ports of `flow`.
+#[must_use]
+pub fn selects_by_ports(flow: &Flow) -> bool {
+    // Zeek states type and code of ICMP as ports, and many of its logs name no protocol.
+    flow.known_protocol()
+        .map_or(flow.protocol.is_none(), Protocol::has_ports)
+        && flow.source.port.is_some()
+        && flow.destination.port.is_some()
+}
+
+/// The filter for both directions of `flow`. Unless [`selects_by_ports`], it selects all packets between the two hosts,
+/// of the flow's protocol if that is known.
 ///
 /// # Errors
 /// The values give no filter, as when the addresses are of two families.
 pub fn flow_filter(flow: &Flow, alert: Option<&Signature>) -> Result<String, Failure> {
     let protocol = flow.known_protocol();
-    // Zeek states type and code of ICMP as ports, and many of its logs name no protocol.
-    let has_ports = protocol.map_or(flow.protocol.is_none(), Protocol::has_ports)
-        && flow.source.port.is_some()
-        && flow.destination.port.is_some();
+    let has_ports = selects_by_ports(flow);
     let end = |side: &str, name: &str| match has_ports {
         true => format!("{side} host {{{{{name}.ip}}}} and {side} port {{{{{name}.port}}}}"),
         false => format!("{side} host {{{{{name}.ip}}}}"),
