@@ -19,7 +19,7 @@ use crate::delivery::Span;
 /// How far the times of two analyzers or nodes may differ for one packet.
 pub const TOLERANCE: SignedDuration = SignedDuration::from_secs(2);
 /// How far from a flow's known times its other records are looked for, and how long a DNS answer counts as its cause.
-pub const REACH: SignedDuration = SignedDuration::from_mins(10);
+pub const JOIN_WINDOW: SignedDuration = SignedDuration::from_mins(10);
 
 /// `time + offset`, or `time` at the ends of the range of times.
 pub fn shift(time: Timestamp, offset: SignedDuration) -> Timestamp {
@@ -38,6 +38,17 @@ pub fn lifetime(observation: &Observation) -> Span {
         }
         _ => Span::at(time),
     }
+}
+
+/// The times at which the flow of `observation` and of `others` is known to have existed.
+pub fn joint_lifetime<'a>(
+    observation: &Observation,
+    others: impl IntoIterator<Item = &'a Observation>,
+) -> Span {
+    others
+        .into_iter()
+        .map(lifetime)
+        .fold(lifetime(observation), Span::union)
 }
 
 fn overlap(a: Span, b: Span) -> bool {

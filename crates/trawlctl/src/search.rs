@@ -10,5 +10,6 @@ mod follow;
 mod print;
 mod time;
 
-pub use client::{Client, NO_RIGHT, Updates, unknown_id};
+pub use client::{Client, PERMISSION_HINT, Updates, unknown_id};
+pub use print::json_line;
 pub use time::parse_time;

@@ -7,7 +7,7 @@ use trawl_search::Filter;
 use trawl_search::answer::{Context, Decision, Ranking};
 use trawl_search::delivery::Span;
 use trawl_search::filter::Id;
-use trawl_search::join::{self, REACH, TOLERANCE, shift};
+use trawl_search::join::{self, JOIN_WINDOW, TOLERANCE, shift};
 use trawl_search::row;
 
 use super::{DAY, Search, text};
@@ -35,8 +35,8 @@ impl Search<'_> {
         };
         let lifetime = join::lifetime(&observation);
         let around = Span {
-            first: shift(lifetime.first, -REACH),
-            last: shift(lifetime.last, REACH),
+            first: shift(lifetime.first, -JOIN_WINDOW),
+            last: shift(lifetime.last, JOIN_WINDOW),
         };
         let filter = Filter {
             since: Some(around.first),
@@ -86,7 +86,7 @@ impl Search<'_> {
         let lookups = lookups(
             flow,
             Span {
-                first: shift(start, -REACH),
+                first: shift(start, -JOIN_WINDOW),
                 last: shift(start, TOLERANCE),
             },
         );

@@ -17,7 +17,8 @@ pub enum AuditCommand {
 
   # Who downloaded what today?
   trawlctl audit list --config trawl.yaml --credentials-dir auditor/ --since 2026-01-01T00:00:00Z \\
-    --action artifact.download -o json | jq -r '[.actor.username, .resource.name] | @tsv'")]
+    --action artifact.download -o json |
+    jq -r 'select(.resource.kind == \"CaptureJob\") | [.actor.username, .resource.name] | @tsv'")]
     List(ListArgs),
     /// Verify a whole ledger: is a record changed, removed, inserted, moved or not locked?
     #[command(after_help = "\

@@ -32,7 +32,7 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
 
     let mut source = source::open(cluster_args, args).await?;
     let networks = Networks::choose(args, source.tap_networks.take(), site.as_deref());
-    let (pcap, survey) = packets::convert(&source.name, source.content, &networks)?;
+    let (pcap, summary) = packets::convert(&source.name, source.content, &networks)?;
 
     // Until here no temporary file has a name, so a signal may simply end the process.
     let mut interrupts = Interrupts::listen()?;
@@ -46,7 +46,7 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
     let (mut origin, is_json) = (source.origin, args.output.is_some());
     origin.source.version = Some(suricata.version.as_str().into());
     let listing = tokio::task::spawn_blocking(move || alerts::list(run.eve, origin, is_json));
-    let listed = interrupts
+    let totals = interrupts
         .guard(listing)
         .await?
         .expect("listing does not panic")?;
@@ -56,9 +56,9 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
         version: &suricata.version,
         rules: &rules,
         networks: &networks,
-        survey: &survey,
+        packets: &summary,
         messages: &run.messages,
-        listed: &listed,
+        totals: &totals,
     };
     let findings = analysis.findings();
     match is_json {

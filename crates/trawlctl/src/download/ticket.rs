@@ -9,7 +9,7 @@ use super::response::TransferError;
 use super::token::{ADVICE, Token};
 use crate::Failure;
 use crate::connect::api_failure;
-use crate::search::NO_RIGHT;
+use crate::search::PERMISSION_HINT;
 
 /// What a ticket is good for.
 pub enum Purpose {
@@ -68,7 +68,7 @@ pub async fn explain(
         403 if status.message.contains("capturejobs/download") => failure
             .hint("ask the administrator for the verb get on capturejobs/download in this namespace")
             .into(),
-        403 if status.message.contains("list on observations") => failure.hint(NO_RIGHT).into(),
+        403 if status.message.contains("list on observations") => failure.hint(PERMISSION_HINT).into(),
         // The CRD of an older release drops `search`, and then misses the name of a capture.
         422 if matches!(purpose, Purpose::Search) && status.message.contains("spec.captureJob") => {
             Failure::new("this installation of Trawl is older than trawlctl and has no tickets for searches")

@@ -11,8 +11,9 @@ use tokio::time::{sleep, timeout};
 use trawl_artifact::text::clean;
 use trawl_search::answer::{AlertSummary, Context, HostSummary, Records, Update};
 use trawl_search::filter::Id;
-use trawl_search::request::PATH_SEGMENT;
+use trawl_search::request::{NO_SUCH_PATH, PATH_SEGMENT};
 use trawl_search::{Filter, Request};
+use trawl_ticket::EARLY_TICKET_MESSAGE;
 
 use super::describe::visible;
 use crate::Failure;
@@ -27,16 +28,12 @@ use crate::download::{
 const MAX_ANSWER_BYTES: usize = 64 << 20;
 /// Time for the body of an answer, and for one update.
 const BODY_TIMEOUT: Duration = Duration::from_secs(120);
-/// How a gateway answers a path that it does not know.
-const NO_SUCH_PATH: &str = "path not found";
-/// How a gateway refuses the first ticket after its start.
-const EARLY_TICKET: &str = "the ticket was created before this gateway was ready";
-/// Each replica of the gateway can refuse a ticket in this way.
+/// Each replica of the gateway can refuse the first ticket after its start.
 const NEW_TICKETS: usize = 5;
 /// The creation time of a ticket has whole seconds.
 const NEW_TICKET_DELAY: Duration = Duration::from_secs(1);
 
-pub const NO_RIGHT: &str = "ask the administrator for the verb list on observations.trawl.cloud in this namespace; the \
+pub const PERMISSION_HINT: &str = "ask the administrator for the verb list on observations.trawl.cloud in this namespace; the \
                             role trawl-analyst has it";
 
 pub struct Client<'a> {
@@ -120,7 +117,7 @@ impl<'a> Client<'a> {
     async fn send(&self, request: &Request) -> Result<Result<Response, Refusal>, TransferError> {
         for _ in 0..NEW_TICKETS {
             match self.send_once(request).await? {
-                Err(refusal) if refusal.body.message.starts_with(EARLY_TICKET) => {
+                Err(refusal) if refusal.body.message == EARLY_TICKET_MESSAGE => {
                     sleep(NEW_TICKET_DELAY).await;
                 }
                 answer => return Ok(answer),
@@ -172,7 +169,7 @@ fn explain(refusal: Refusal) -> TransferError {
         StatusCode::UNAUTHORIZED => {
             "try again; a token must be fresh, and for the audience trawl-artifact-gateway"
         }
-        StatusCode::FORBIDDEN => NO_RIGHT,
+        StatusCode::FORBIDDEN => PERMISSION_HINT,
         StatusCode::NOT_FOUND if refusal.body.message == NO_SUCH_PATH => {
             "this gateway is older than trawlctl and cannot search; ask the administrator to upgrade it"
         }

@@ -9,7 +9,7 @@ use trawl_search::filter::Id;
 use trawl_search::join::shift;
 use trawl_search::request::MAX_LIMIT;
 
-use super::completeness::{self, Searched};
+use super::completeness::{self, SearchOutcome};
 use super::print::{self, Printer};
 use super::{Client, follow, unknown_id};
 use crate::cli::{AlertsArgs, ClusterArgs, GatewayArgs, QueryArgs, ReportFormat, SearchArgs};
@@ -60,7 +60,7 @@ async fn run(
     }
     let records = session.client.records(&filter, query.limit).await?;
     if printer.print(records.observations.iter().rev())?.is_continue() {
-        session.comment(&filter, &records).await;
+        session.print_warnings(&filter, &records).await;
     }
     Ok(())
 }
@@ -84,7 +84,7 @@ impl Session<'_> {
 
     /// What an answer with this coverage may lack, by the present status of the taps.
     pub async fn warnings(&self, filter: &Filter, coverage: &Coverage, is_empty: bool) -> Vec<String> {
-        completeness::warnings(&Searched {
+        completeness::warnings(&SearchOutcome {
             filter,
             coverage,
             taps: self.taps().await.as_deref(),
@@ -94,7 +94,7 @@ impl Session<'_> {
     }
 
     /// Says on standard error that a list is empty, cut or incomplete. Returns the warnings of the last kind.
-    pub async fn comment(&self, filter: &Filter, records: &Records) -> Vec<String> {
+    pub async fn print_warnings(&self, filter: &Filter, records: &Records) -> Vec<String> {
         let is_empty = records.observations.is_empty();
         if is_empty {
             let since = filter.since.map(|since| format!(" since {since:.0}"));
@@ -121,7 +121,7 @@ impl Session<'_> {
                 "warning: the flow has more records than those nearest in time; search by --address, --peer and --port",
             );
         }
-        warn(&completeness::warnings(&Searched {
+        warn(&completeness::warnings(&SearchOutcome {
             filter: &completeness::scope_of(&context),
             coverage: &context.coverage,
             taps: taps.as_deref(),
@@ -149,7 +149,7 @@ fn cut_warning(records: &Records) -> Option<String> {
     });
     records.truncated.then(|| {
         format!(
-            "the result is cut to the newest {} records; {}raise --limit up to {MAX_LIMIT}, or narrow the search",
+            "the result is cut to the newest {}; {}raise --limit up to {MAX_LIMIT}, or narrow the search",
             records.observations.len(),
             until.unwrap_or_default()
         )

@@ -13,7 +13,7 @@ use trawl_events::details::ObservationType;
 use trawl_search::Filter;
 use trawl_search::answer::{Context, Coverage, Gap};
 use trawl_search::filter::Word;
-use trawl_search::join::{self, REACH, shift};
+use trawl_search::join::{self, JOIN_WINDOW, shift};
 use trawl_view::table::age;
 
 use super::describe::visible;
@@ -23,11 +23,13 @@ use crate::tap::is_stale;
 const BEHIND: SignedDuration = SignedDuration::from_secs(15);
 /// An engine whose oldest observation came this soon after the first tap has all that there ever was.
 const FIRST_RECORD_DELAY: SignedDuration = SignedDuration::from_mins(10);
+/// An observation that is older than the first tap by more than this is of a tap that no longer exists, or of Hubble.
+const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 /// Most warnings about gaps, and about sensors.
 const MAX_OF_A_KIND: usize = 5;
 
 /// A search, and what is known about its answer.
-pub struct Searched<'a> {
+pub struct SearchOutcome<'a> {
     pub filter: &'a Filter,
     pub coverage: &'a Coverage,
     /// `None`: they cannot be listed.
@@ -38,9 +40,10 @@ pub struct Searched<'a> {
 }
 
 /// The reasons why the answer may be incomplete.
-pub fn warnings(searched: &Searched<'_>) -> Vec<String> {
-    let coverage = searched.coverage;
-    let mut warnings = Vec::from_iter(retention(searched));
+pub fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
+    let coverage = outcome.coverage;
+    let mut warnings = Vec::from_iter(retention(outcome));
+    warnings.extend(wildcard(outcome.filter));
     warnings.extend(limited(coverage.gaps.iter().map(gap).collect(), "losses"));
     if coverage.unreadable > 0 {
         warnings.push(format!(
@@ -48,8 +51,8 @@ pub fn warnings(searched: &Searched<'_>) -> Vec<String> {
             coverage.unreadable
         ));
     }
-    match searched.taps {
-        Some(taps) => warnings.extend(of_taps(searched, taps)),
+    match outcome.taps {
+        Some(taps) => warnings.extend(of_taps(outcome, taps)),
         None => {
             warnings.push("the taps cannot be listed, so it is unknown whether every sensor delivers".into());
         }
@@ -63,31 +66,46 @@ pub fn scope_of(context: &Context) -> Filter {
     let lifetime = join::lifetime(record);
     Filter {
         since: Some(lifetime.first),
-        until: Some(shift(lifetime.last, REACH)),
+        until: Some(shift(lifetime.last, JOIN_WINDOW)),
         taps: record.tap.name.as_str().parse().into_iter().collect(),
         nodes: record.target.node.as_str().parse().into_iter().collect(),
         ..Filter::default()
     }
 }
 
-fn retention(searched: &Searched<'_>) -> Option<String> {
-    let Some(oldest) = searched.coverage.stored_since else {
+fn retention(outcome: &SearchOutcome<'_>) -> Option<String> {
+    let Some(oldest) = outcome.coverage.stored_since else {
         return Some("the search engine has no observations at all".into());
     };
-    let created = searched
+    let created = outcome
         .taps
         .into_iter()
         .flatten()
         .filter_map(ResourceExt::creation_timestamp);
     let first_tap = created.map(|time| time.0).min();
-    let has_everything = first_tap.is_some_and(|created| oldest <= shift(created, FIRST_RECORD_DELAY));
-    let matters = match searched.filter.since {
-        Some(since) => since < oldest && (searched.is_empty || !has_everything),
-        None => searched.is_empty,
+    let has_everything = first_tap.is_some_and(|created| {
+        (shift(created, -CLOCK_TOLERANCE)..=shift(created, FIRST_RECORD_DELAY)).contains(&oldest)
+    });
+    let matters = match outcome.filter.since {
+        Some(since) => since < oldest && (outcome.is_empty || !has_everything),
+        None => outcome.is_empty,
     };
     matters.then(|| {
         format!("the oldest stored observation is of {oldest:.0}; nothing is known about earlier times")
     })
+}
+
+/// A name on the wire can have a `*`, so it is not refused.
+fn wildcard(filter: &Filter) -> Option<String> {
+    let is_pattern = |name: &str| name.starts_with('*') || name.ends_with('*');
+    filter
+        .names
+        .iter()
+        .any(|name| is_pattern(name.as_str()))
+        .then(|| {
+            "a * in a name is no wildcard, and matches only itself; example.com also finds all names below it"
+                .into()
+        })
 }
 
 fn gap(gap: &Gap) -> String {
@@ -122,8 +140,8 @@ fn targets(tap: &NetworkTap) -> impl Iterator<Item = &TargetStatus> {
     tap.status.iter().flat_map(|status| &status.targets)
 }
 
-fn of_taps(searched: &Searched<'_>, all: &[NetworkTap]) -> Vec<String> {
-    let filter = searched.filter;
+fn of_taps(outcome: &SearchOutcome<'_>, all: &[NetworkTap]) -> Vec<String> {
+    let filter = outcome.filter;
     // Drops come from the worker, and need no tap.
     if filter.types == [ObservationType::ClusterFlow] && filter.taps.is_empty() {
         return Vec::new();
@@ -136,7 +154,10 @@ fn of_taps(searched: &Searched<'_>, all: &[NetworkTap]) -> Vec<String> {
         .taps
         .iter()
         .filter(|name| !all.iter().any(|tap| tap.name_any() == name.as_str()));
-    let mut warnings = Vec::from_iter(unknown_taps.map(|name| format!("there is no tap \"{name}\"")));
+    let mut warnings =
+        Vec::from_iter(unknown_taps.map(|name| {
+            format!("there is no tap \"{name}\": the name is wrong, or the tap no longer exists")
+        }));
     for node in &filter.nodes {
         if !taps
             .iter()
@@ -163,7 +184,7 @@ fn of_taps(searched: &Searched<'_>, all: &[NetworkTap]) -> Vec<String> {
         }
         for target in targets(tap).filter(|target| selects(&filter.nodes, &target.node_name)) {
             let place = format!("tap {name} on {}", target.node_name);
-            let found = of_sensor(searched, &name, target);
+            let found = of_sensor(outcome, &name, target);
             problems.extend(found.iter().map(|problem| format!("{place}: {problem}")));
         }
     }
@@ -192,10 +213,10 @@ fn missing_analyzer(types: &[ObservationType], taps: &[&NetworkTap]) -> Option<S
         })
 }
 
-fn of_sensor(searched: &Searched<'_>, tap: &str, target: &TargetStatus) -> Vec<String> {
+fn of_sensor(outcome: &SearchOutcome<'_>, tap: &str, target: &TargetStatus) -> Vec<String> {
     let reported = target.heartbeat_time.0;
-    if is_stale(target, searched.now) {
-        let ago = age(reported, searched.now);
+    if is_stale(target, outcome.now) {
+        let ago = age(reported, outcome.now);
         return vec![format!(
             "the last report is {ago} old, so it is unknown whether the sensor delivers"
         )];
@@ -208,9 +229,9 @@ fn of_sensor(searched: &Searched<'_>, tap: &str, target: &TargetStatus) -> Vec<S
     let has_gap = |gap: &Gap| gap.tap.as_str() == tap && gap.node.as_str() == target.node_name;
     let last_loss = delivery.last_loss_time.as_ref().map(|time| time.0);
     let is_earlier = last_loss
-        .zip(searched.filter.since)
+        .zip(outcome.filter.since)
         .is_some_and(|(loss, since)| loss < since);
-    if !is_earlier && !searched.coverage.gaps.iter().any(has_gap) {
+    if !is_earlier && !outcome.coverage.gaps.iter().any(has_gap) {
         problems.extend(losses(delivery));
     }
     for analyzer in target.analyzers.iter().filter(|analyzer| !analyzer.healthy) {

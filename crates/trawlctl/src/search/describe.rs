@@ -87,11 +87,13 @@ fn connection_summary(connection: &Connection) -> String {
     let amount =
         |count: Option<u64>, verb: &dyn Display| count.map(|count| format!("{} bytes {verb}", bytes(count)));
     let parts = [
-        text(&connection.service),
-        text(&connection.state),
+        Some(
+            text(&connection.service).map_or("connection".into(), |service| format!("{service} connection")),
+        ),
+        text(&connection.state).map(|state| format!("state {state}")),
         connection
             .duration_seconds
-            .map(|seconds| duration_ns((seconds * 1e9) as u64)),
+            .map(|seconds| format!("lasted {}", duration_ns((seconds * 1e9) as u64))),
         amount(connection.source_bytes, &"sent"),
         amount(connection.destination_bytes, &"received"),
     ];
@@ -160,7 +162,7 @@ mod tests {
         let cases = json!([
             [{"signature": {"rule_id": 7, "severity": 2, "category": "", "message": "Bad"}}, "rule 7, severity 2: Bad"],
             [{"connection": {"service": "ssl", "state": "SF", "duration_seconds": 1.5, "source_bytes": 0, "destination_bytes": 2048}},
-                "ssl, SF, 1.5s, 0 bytes sent, 2.0Ki bytes received"],
+                "ssl connection, state SF, lasted 1.5s, 0 bytes sent, 2.0Ki bytes received"],
             [{"dns": {"query": "a.test", "query_type": "A", "answers": ["192.0.2.1", "192.0.2.2"]}}, "A a.test -> 192.0.2.1, 192.0.2.2"],
             [{"http": {"method": "GET", "host": "a.test", "path": "/x", "status_code": 404}}, "GET a.test/x -> 404"],
             [{"tls": {"server_name": "a.test", "established": false}}, "a.test not established"],
@@ -176,6 +178,12 @@ mod tests {
         for case in cases {
             assert_eq!(summary(&record(case[0].clone())), case[1]);
         }
+    }
+
+    #[test]
+    fn connection_with_only_a_duration_says_what_it_is() {
+        let bare = record(json!({"connection": {"duration_seconds": 1.5}}));
+        assert_eq!(summary(&bare), "connection, lasted 1.5s");
     }
 
     #[test]

@@ -49,14 +49,20 @@ pub async fn run(
     {
         return Ok(());
     }
-    let mut warnings = session.comment(filter, &records).await;
+    let printed = session.print_warnings(filter, &records).await;
+    let mut warnings = check_taps(session, filter, &printed).await;
+    note("Following new records until Ctrl-C.");
     let mut next_check = Instant::now() + TAPS_INTERVAL;
     loop {
         if print(&stream.update, &mut seen, printer)?.is_break() {
             return Ok(());
         }
         if Instant::now() >= next_check {
-            warnings = check_taps(session, filter, &warnings).await;
+            let present = check_taps(session, filter, &warnings).await;
+            if present.is_empty() && !warnings.is_empty() {
+                note("The warnings about taps and sensors no longer apply.");
+            }
+            warnings = present;
             next_check = Instant::now() + TAPS_INTERVAL;
         }
         match stream.updates.next().await {

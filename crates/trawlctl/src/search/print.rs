@@ -85,7 +85,10 @@ fn row(record: &Observation) -> [String; COLUMNS.len()] {
         visible(&format!("{}/{}", or_dash(tap), record.target.node.as_str())),
         type_.into(),
         visible(&or_dash(record.flow.as_ref())),
-        summary(record),
+        match record.duplication {
+            Some(_) => format!("{} (suspected duplicate)", summary(record)),
+            None => summary(record),
+        },
     ]
 }
 
@@ -132,7 +135,10 @@ fn decisions(context: &Context) -> Vec<String> {
     };
     match (&context.decision, context.observation.observation_type) {
         (Some(decision), _) if decision.outcomes.is_empty() => {
-            vec![format!("none of {} matched", decision.not_matched)]
+            vec![match decision.not_matched {
+                0 => "no policy looked at it".into(),
+                count => format!("none of {count} matched"),
+            }]
         }
         (Some(decision), _) => decision.outcomes.iter().map(outcome).collect(),
         (None, ObservationType::Signature | ObservationType::ClusterFlow) => {
@@ -148,11 +154,12 @@ fn packets(context: &Context, taps: Option<&[NetworkTap]>, now: Timestamp) -> St
     };
     let tap = for_record::choose_tap(&context.observation, taps, None);
     match tap.and_then(|tap| for_record::plan(context, tap, now)) {
-        Ok(plan) if plan.reach == Reach::Gone => plan.verdict,
+        Ok(plan) if plan.reach == Reach::Gone && !plan.may_be_open => plan.verdict,
         Ok(plan) => format!(
-            "{}; trawlctl capture create --for {}",
+            "{}; trawlctl capture create --for {}{}",
             plan.verdict,
-            visible(&context.observation.id)
+            visible(&context.observation.id),
+            if plan.reach == Reach::Gone { " --force" } else { "" }
         ),
         Err(failure) => failure.to_string(),
     }
@@ -197,6 +204,20 @@ mod tests {
         assert_eq!((first.len(), second.len()), (2, 1));
         assert_eq!(first[0].find("SUMMARY"), second[0].find("rule 2019401"));
         assert!(second[0].contains(&format!("{:032x}", 2)), "{second:?}");
+    }
+
+    #[test]
+    fn sheet_marks_a_duplicate_and_says_that_no_policy_looked() {
+        let mut record = alert(1, ago(9));
+        record["duplication"] = "Suspected".into();
+        let mut subject = fixture::context(record, &[]);
+        let decision = json!({"decided_at": ago(8), "outcomes": [], "not_matched": 0});
+        subject.decision = serde_json::from_value(decision).unwrap();
+        let text = context(&subject, None, ago(0));
+        assert!(
+            text.contains("(suspected duplicate)") && text.contains("no policy looked"),
+            "{text}"
+        );
     }
 
     #[test]

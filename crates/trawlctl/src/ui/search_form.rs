@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
-use jiff::{SignedDuration, Timestamp};
+use trawl_api::GoDuration;
 use trawl_search::Request;
 use trawl_search::request::{InvalidRequest, Kind};
 
@@ -45,7 +46,7 @@ pub struct SearchForm {
     /// As typed; none is empty.
     values: BTreeMap<Input, String>,
     /// The first parameter of the URL that is no input of the page, or is repeated.
-    surplus: Option<String>,
+    unexpected_parameter: Option<String>,
 }
 
 impl SearchPage {
@@ -115,7 +116,7 @@ impl SearchForm {
         Self {
             page,
             values: BTreeMap::new(),
-            surplus: None,
+            unexpected_parameter: None,
         }
     }
 
@@ -128,7 +129,7 @@ impl SearchForm {
             let input = page.inputs().iter().find(|input| input.parameter() == name);
             match input.filter(|input| !form.values.contains_key(input)) {
                 Some(input) => form = form.with(*input, value),
-                None => form.surplus = form.surplus.or(Some(name)),
+                None => form.unexpected_parameter = form.unexpected_parameter.or(Some(name)),
             }
         }
         form
@@ -184,7 +185,7 @@ impl SearchForm {
 
     pub fn request(&self, now: Timestamp) -> Result<Request, InvalidRequest> {
         // Ignoring it would widen the search.
-        if let Some(name) = &self.surplus {
+        if let Some(name) = &self.unexpected_parameter {
             return Err(invalid(
                 name,
                 "not a parameter of this page, or given more than once",
@@ -222,16 +223,12 @@ impl SearchForm {
     }
 
     fn start(&self, now: Timestamp) -> Result<Timestamp, InvalidRequest> {
-        let period = self.get(Input::Period);
-        let seconds = UNITS.into_iter().find_map(|(unit, length)| {
-            let count: u32 = period.strip_suffix(unit)?.parse().ok()?;
-            (count > 0).then(|| i64::from(count) * length)
-        });
-        let seconds = seconds.ok_or_else(|| invalid("period", "not a duration such as 15m, 6h or 7d"))?;
-        let start = self
-            .end()?
-            .unwrap_or(now)
-            .checked_sub(SignedDuration::from_secs(seconds));
+        let period = GoDuration::parse(self.get(Input::Period))
+            .ok()
+            .map(|period| period.get());
+        let period = period.filter(|period| !period.is_zero());
+        let period = period.ok_or_else(|| invalid("period", "not a duration such as 15m, 6h or 7d"))?;
+        let start = self.end()?.unwrap_or(now).checked_sub(period);
         Ok(start.unwrap_or_default().max(Timestamp::UNIX_EPOCH))
     }
 }
@@ -277,7 +274,7 @@ mod tests {
             "2027-01-01T13:00:00+01:00",
         ] {
             assert_eq!(
-                request(SearchPage::Alerts, &[("period", "90m"), ("until", until)]).unwrap(),
+                request(SearchPage::Alerts, &[("period", "1h30m"), ("until", until)]).unwrap(),
                 "since=2027-01-01T10%3A30%3A00Z&until=2027-01-01T12%3A00%3A00Z"
             );
         }

@@ -10,7 +10,8 @@ use trawl_events::details::Details;
 use trawl_events::{Format, Normalized, Normalizer, Observation, Origin, Rejection, Statistics};
 use trawl_view::table::{self, or_dash};
 
-use crate::search::describe::{visible, visible_json};
+use crate::search::describe::visible;
+use crate::search::json_line;
 use crate::{Failure, output};
 
 /// A table is held in memory to align its columns.
@@ -18,7 +19,7 @@ pub const MAX_ROWS: usize = 1000;
 const COLUMNS: [&str; 5] = ["TIME", "SEVERITY", "RULE", "FLOW", "MESSAGE"];
 
 #[derive(Debug, Default)]
-pub struct Listed {
+pub struct AlertTotals {
     /// Also those that are not listed.
     pub alerts: u64,
     /// Alerts beyond the rows of the table.
@@ -30,42 +31,41 @@ pub struct Listed {
     counters: Value,
 }
 
-impl Listed {
+impl AlertTotals {
     /// The counter at a path such as `/decoder/pkts`.
     pub fn counter(&self, path: &str) -> Option<u64> {
         self.counters.pointer(path)?.as_u64()
     }
 }
 
-pub fn list(eve: File, origin: Origin, is_json: bool) -> Result<Listed, Failure> {
-    let (mut normalizer, mut listed, mut rows) = (Normalizer::new(origin), Listed::default(), Vec::new());
+pub fn list(eve: File, origin: Origin, is_json: bool) -> Result<AlertTotals, Failure> {
+    let (mut normalizer, mut totals, mut rows) =
+        (Normalizer::new(origin), AlertTotals::default(), Vec::new());
     let now = Timestamp::now();
     for line in BufReader::new(eve).split(b'\n') {
         let line = line.map_err(|error| Failure::new(format!("cannot read Suricata's alerts: {error}")))?;
         let record = || serde_json::from_slice::<Value>(&line).unwrap_or_default();
         match normalizer.normalize(&mut Format::Eve, &line, now) {
             Ok(Normalized::Observation(alert)) => {
-                listed.alerts += 1;
+                totals.alerts += 1;
                 if is_json {
-                    output::line(&visible_json(
-                        &serde_json::to_string(&alert).expect("all keys are strings"),
-                    ))?;
+                    output::line(&json_line(&alert))?;
                 } else if rows.len() < MAX_ROWS {
                     rows.extend(row(&alert));
                 } else {
-                    listed.omitted += 1;
+                    totals.omitted += 1;
                 }
             }
             Ok(Normalized::Statistics(statistics)) => {
-                (listed.statistics, listed.counters) = (statistics, record()["stats"].take());
+                (totals.statistics, totals.counters) = (statistics, record()["stats"].take());
             }
             Ok(_) => {}
             Err(rejection) => {
                 let alert = &record()["alert"];
                 if let Some(rule) = alert["signature_id"].as_u64() {
                     let message = alert["signature"].as_str().unwrap_or_default();
-                    listed.alerts += 1;
-                    *listed
+                    totals.alerts += 1;
+                    *totals
                         .unlisted
                         .entry(format!("rule {rule} ({message}): {}", cause(rejection)))
                         .or_default() += 1;
@@ -76,7 +76,7 @@ pub fn list(eve: File, origin: Origin, is_json: bool) -> Result<Listed, Failure>
     if !rows.is_empty() {
         output::line(&table::render(&COLUMNS, &rows))?;
     }
-    Ok(listed)
+    Ok(totals)
 }
 
 fn cause(rejection: Rejection) -> String {

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use super::alerts::{Listed, MAX_ROWS};
+use super::alerts::{AlertTotals, MAX_ROWS};
 use super::counted;
 use super::messages::{Messages, RejectedRule};
 use super::networks::{Networks, joined};
-use super::packets::Survey;
+use super::packets::PacketSummary;
 use super::rules::RuleFile;
 
 /// Most lines of one kind.
@@ -17,9 +17,9 @@ pub struct Analysis<'a> {
     pub version: &'a str,
     pub rules: &'a [RuleFile],
     pub networks: &'a Networks,
-    pub survey: &'a Survey,
+    pub packets: &'a PacketSummary,
     pub messages: &'a Messages,
-    pub listed: &'a Listed,
+    pub totals: &'a AlertTotals,
 }
 
 #[derive(Default)]
@@ -32,7 +32,7 @@ pub struct Findings {
 
 impl Analysis<'_> {
     pub fn summary(&self) -> String {
-        let alerts = match self.listed.alerts {
+        let alerts = match self.totals.alerts {
             0 => "No alerts".into(),
             count => counted(count, "alert"),
         };
@@ -48,8 +48,8 @@ impl Analysis<'_> {
         format!(
             "{alerts}: Suricata {} ran {} over {} of {}, with HOME_NET {home}",
             self.version,
-            share(self.listed.statistics.rules_loaded, self.rule_count(), "rule"),
-            share(self.packets_read(), self.survey.packets, "packet"),
+            share(self.totals.statistics.rules_loaded, self.rule_count(), "rule"),
+            share(self.packets_read(), self.packets.packets, "packet"),
             self.name,
         )
     }
@@ -60,14 +60,14 @@ impl Analysis<'_> {
         self.check_packets(&mut findings.problems);
         self.check_networks(&mut findings.warnings);
         self.check_traffic(&mut findings.warnings);
-        let said = |lines: &[String]| first_lines(lines.iter().map(|line| format!("Suricata: {line}")));
-        findings.problems.extend(said(&self.messages.errors));
-        findings.warnings.extend(said(&self.messages.warnings));
-        let unlisted = self.listed.unlisted.iter();
+        let quoted = |lines: &[String]| first_lines(lines.iter().map(|line| format!("Suricata: {line}")));
+        findings.problems.extend(quoted(&self.messages.errors));
+        findings.warnings.extend(quoted(&self.messages.warnings));
+        let unlisted = self.totals.unlisted.iter();
         let unlisted =
             unlisted.map(|(rule, count)| format!("{} cannot be listed, of {rule}", counted(*count, "alert")));
         findings.problems.extend(first_lines(unlisted));
-        if self.listed.omitted > 0 {
+        if self.totals.omitted > 0 {
             findings.warnings.push(format!(
                 "the table has the first {MAX_ROWS} alerts; -o json prints all"
             ));
@@ -80,7 +80,7 @@ impl Analysis<'_> {
     }
 
     fn packets_read(&self) -> Option<u64> {
-        self.listed.counter("/decoder/pkts")
+        self.totals.counter("/decoder/pkts")
     }
 
     fn check_rules(&self, Findings { problems, warnings }: &mut Findings) {
@@ -90,7 +90,7 @@ impl Analysis<'_> {
                 file.name, file.flaw?
             ))
         })));
-        let Some(loaded) = self.listed.statistics.rules_loaded else {
+        let Some(loaded) = self.totals.statistics.rules_loaded else {
             return problems.push("Suricata did not report how many rules it loaded".into());
         };
         match self.rule_count().saturating_sub(loaded) {
@@ -101,9 +101,9 @@ impl Analysis<'_> {
         problems.extend(first_lines(
             self.messages.rejected.iter().map(|rule| self.rejection(rule)),
         ));
-        if let Some(skipped @ 1..) = self.listed.counter("/detect/engines/0/rules_skipped") {
+        if let Some(skipped @ 1..) = self.totals.counter("/detect/engines/0/rules_skipped") {
             problems.push(format!(
-                "this Suricata lacks what the keyword requires asks for in {}",
+                "this Suricata skipped {}: it lacks a version or feature that the keyword \"requires\" names",
                 counted(skipped, "rule")
             ));
         }
@@ -117,12 +117,12 @@ impl Analysis<'_> {
     }
 
     fn check_packets(&self, problems: &mut Vec<String>) {
-        let Survey {
+        let PacketSummary {
             packets,
             untranslated,
             damage,
             ..
-        } = self.survey;
+        } = self.packets;
         if let Some(damage) = damage {
             problems.push(format!(
                 "{}: {damage}; only the packets before that were analyzed",
@@ -143,7 +143,7 @@ impl Analysis<'_> {
             )),
             None => problems.push("Suricata did not report how many packets it read".into()),
         }
-        let blindness = self.listed.statistics.blindness;
+        let blindness = self.totals.statistics.blindness;
         for (count, setting) in [
             (blindness.session_memcap, "stream.memcap"),
             (blindness.segment_memcap, "stream.reassembly.memcap"),
@@ -161,12 +161,12 @@ impl Analysis<'_> {
     }
 
     fn check_networks(&self, warnings: &mut Vec<String>) {
-        let Survey {
+        let PacketSummary {
             unicast_ip,
             home,
             crossing,
             ..
-        } = *self.survey;
+        } = *self.packets;
         if self.networks.home.is_empty() || unicast_ip == 0 {
             return;
         }
@@ -183,10 +183,10 @@ impl Analysis<'_> {
     }
 
     fn check_traffic(&self, warnings: &mut Vec<String>) {
-        let counter = |path| self.listed.counter(path);
+        let counter = |path| self.totals.counter(path);
         for (count, noun, what) in [
             (
-                Some(self.survey.truncated),
+                Some(self.packets.truncated),
                 "packet",
                 "truncated by the snaplen, so rules on content miss them",
             ),
@@ -196,7 +196,7 @@ impl Analysis<'_> {
                 "with headers that Suricata cannot decode",
             ),
             (
-                Some(self.survey.one_sided_connections()),
+                Some(self.packets.one_sided_connections()),
                 "TCP connection",
                 "with packets in one direction only",
             ),
@@ -206,7 +206,7 @@ impl Analysis<'_> {
                 "without the handshake, inspected from the first packet in the capture",
             ),
             (
-                self.listed.statistics.blindness.reassembly_gaps,
+                self.totals.statistics.blindness.reassembly_gaps,
                 "gap",
                 "in TCP streams, where packets are missing",
             ),

@@ -51,7 +51,7 @@ impl Messages {
         messages
     }
 
-    pub fn last_words(&self) -> &[String] {
+    pub fn last_errors(&self) -> &[String] {
         let lines = if self.errors.is_empty() {
             &self.plain
         } else {

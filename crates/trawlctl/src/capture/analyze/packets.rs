@@ -25,7 +25,7 @@ const TCP: u8 = 6;
 
 /// What the packets of a capture are like.
 #[derive(Debug, Default)]
-pub struct Survey {
+pub struct PacketSummary {
     pub packets: u64,
     /// Packets that Ethernet cannot carry, and that Suricata therefore does not get.
     pub untranslated: LinkCounts,
@@ -41,7 +41,7 @@ pub struct Survey {
     senders: HashMap<FlowKey, [bool; 2]>,
 }
 
-impl Survey {
+impl PacketSummary {
     pub fn one_sided_connections(&self) -> u64 {
         self.senders.values().filter(|sent| **sent != [true; 2]).count() as u64
     }
@@ -66,7 +66,11 @@ impl Survey {
 }
 
 /// The file has no name, so that no packet is left however the process ends.
-pub fn convert(name: &str, content: impl Read, networks: &Networks) -> Result<(File, Survey), Failure> {
+pub fn convert(
+    name: &str,
+    content: impl Read,
+    networks: &Networks,
+) -> Result<(File, PacketSummary), Failure> {
     let mut reader = Decompressor::new(content)
         .map_err(ReadError::Io)
         .and_then(PacketReader::open)
@@ -75,45 +79,45 @@ pub fn convert(name: &str, content: impl Read, networks: &Networks) -> Result<(F
             source,
         })?;
     let pcap = tempfile::tempfile().and_then(|file| write_pcap(&mut reader, file, networks));
-    let (pcap, survey) = pcap.map_err(no_temporary_file)?;
+    let (pcap, summary) = pcap.map_err(no_temporary_file)?;
     // Suricata 7.0.10 never ends on a file without packets.
-    if survey.packets == survey.untranslated.total() {
-        let cause = match (&survey.damage, survey.packets) {
+    if summary.packets == summary.untranslated.total() {
+        let cause = match (&summary.damage, summary.packets) {
             (Some(damage), _) => damage.clone(),
             (None, 0) => "the capture has no packets".into(),
             (None, _) => format!(
                 "the link type of its packets is not decoded: {}",
-                survey.untranslated
+                summary.untranslated
             ),
         };
         return Err(Failure::new(visible(&format!(
             "{name}: nothing was analyzed: {cause}"
         ))));
     }
-    Ok((pcap, survey))
+    Ok((pcap, summary))
 }
 
 fn write_pcap(
     reader: &mut PacketReader<impl Read>,
     file: File,
     networks: &Networks,
-) -> io::Result<(File, Survey)> {
-    let (mut pcap, mut survey, mut micros) = (BufWriter::new(file), Survey::default(), 0);
+) -> io::Result<(File, PacketSummary)> {
+    let (mut pcap, mut summary, mut micros) = (BufWriter::new(file), PacketSummary::default(), 0);
     // Microseconds, version 2.4.
     let header = [0xA1B2_C3D4, 4 << 16 | 2, 0, 0, SNAPLEN, link::ETHERNET.into()];
     pcap.write_all(header.map(u32::to_le_bytes).as_flattened())?;
-    survey.damage = loop {
+    summary.damage = loop {
         let packet = match reader.next_packet() {
             Ok(Some(packet)) => packet,
             Ok(None) => break None,
             Err(error) => break Some(error.to_string()),
         };
-        survey.packets += 1;
+        summary.packets += 1;
         let Some(frame) = link::to_ethernet(packet.link_type, &packet.data) else {
-            survey.untranslated.add(packet.link_type);
+            summary.untranslated.add(packet.link_type);
             continue;
         };
-        survey.add(&packet, &frame.bytes, networks);
+        summary.add(&packet, &frame.bytes, networks);
         // An alert at the time 0 would be invalid.
         micros = packet.time_ns.map_or(micros, |ns| ns / 1000).max(1);
         let (length, missing) = (
@@ -135,5 +139,5 @@ fn write_pcap(
     };
     let mut file = pcap.into_inner()?;
     file.rewind()?;
-    Ok((file, survey))
+    Ok((file, summary))
 }

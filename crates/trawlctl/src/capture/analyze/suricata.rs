@@ -112,7 +112,7 @@ impl Suricata {
             Ok(eve) if status.success() => Ok(Run { eve, messages }),
             _ => {
                 let failure = Failure::new(format!("Suricata ended without a result ({status})"));
-                let causes = Vec::from_iter(messages.last_words().iter().map(|line| visible(line)));
+                let causes = Vec::from_iter(messages.last_errors().iter().map(|line| visible(line)));
                 Err(if causes.is_empty() {
                     failure
                 } else {

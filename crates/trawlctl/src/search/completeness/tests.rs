@@ -25,7 +25,7 @@ fn warnings_after(change: impl FnOnce(&mut Case)) -> Vec<String> {
         is_empty: false,
     };
     change(&mut case);
-    warnings(&Searched {
+    warnings(&SearchOutcome {
         filter: &case.filter,
         coverage: &case.coverage,
         taps: case.taps.as_deref(),
@@ -71,6 +71,17 @@ fn names_the_oldest_observation_when_the_period_begins_earlier() {
     assert_warns("no observations at all", |case| case.coverage.stored_since = None);
     let covered = warnings_after(|case| (case.filter.since, case.is_empty) = (Some(ago(60)), true));
     assert_eq!(covered, [""; 0]);
+}
+
+#[test]
+fn names_the_oldest_observation_when_the_taps_are_newer() {
+    assert_warns("is of 2026-03-01T10:00:00Z", |case| {
+        case.coverage.stored_since = Some(ago(7200));
+    });
+    assert_eq!(
+        warnings_after(|case| case.coverage.stored_since = Some(ago(3605))),
+        [""; 0]
+    );
 }
 
 #[test]
@@ -152,4 +163,11 @@ fn ignores_sensors_that_were_not_searched() {
         case.taps.as_mut().unwrap().push(other);
     });
     assert_eq!(found, [""; 0]);
+}
+
+#[test]
+fn says_that_a_star_is_no_wildcard() {
+    assert_warns("no wildcard", |case| {
+        case.filter.names = vec!["*.example.com".parse().unwrap()];
+    });
 }
