@@ -16,4 +16,4 @@ pub use create::create;
 pub use delete::delete;
 pub use legal_hold::legal_hold;
 pub use list::{list, summaries};
-pub use watch::{waiting_for, watch};
+pub use watch::{NO_PACKETS, is_empty, waiting_for, watch};

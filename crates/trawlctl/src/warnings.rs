@@ -12,25 +12,34 @@ pub fn print_layer<B>() -> MapResponseLayer<fn(Response<B>) -> Response<B>> {
 }
 
 tokio::task_local! {
-    static SILENCED: ();
+    /// How the warnings begin that are not printed.
+    static SILENCED: &'static str;
 }
 
 /// Runs requests whose warnings are not printed.
 pub async fn silenced<T>(requests: impl Future<Output = T>) -> T {
-    SILENCED.scope((), requests).await
+    without("", requests).await
+}
+
+/// Runs requests, and prints none of their warnings that begin with `prefix`.
+pub async fn without<T>(prefix: &'static str, requests: impl Future<Output = T>) -> T {
+    SILENCED.scope(prefix, requests).await
+}
+
+fn is_shown(text: &str) -> bool {
+    !SILENCED
+        .try_with(|prefix| text.starts_with(prefix))
+        .unwrap_or(false)
 }
 
 fn show<B>(response: Response<B>) -> Response<B> {
-    if SILENCED.try_with(|()| ()).is_ok() {
-        return response;
-    }
     for value in response
         .headers()
         .get_all(http::header::WARNING)
         .iter()
         .take(MOST)
     {
-        if let Some(text) = value.to_str().ok().and_then(text) {
+        if let Some(text) = value.to_str().ok().and_then(text).filter(|text| is_shown(text)) {
             eprintln!("warning: {text}");
         }
     }
@@ -57,7 +66,15 @@ fn text(value: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::text;
+    use super::*;
+
+    #[tokio::test]
+    async fn silences_all_warnings_or_those_of_one_field() {
+        let shown = async || ["spec.a: x", "spec.b: x"].map(is_shown);
+        assert_eq!(shown().await, [true, true]);
+        assert_eq!(without("spec.a:", shown()).await, [false, true]);
+        assert_eq!(silenced(shown()).await, [false, false]);
+    }
 
     #[test]
     fn the_text_between_the_quotes_is_what_counts() {

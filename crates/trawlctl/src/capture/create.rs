@@ -6,7 +6,7 @@ use kube::{Api, Client, ResourceExt};
 use trawl_api::{CaptureJob, CaptureJobSpec, LocalRef, NetworkTap, RequestType, TargetStatus};
 use trawl_search::filter::Id;
 
-use super::for_record::{self, Plan, Reach};
+use super::for_record::{self, Overrides, Plan, Reach};
 use super::watch::follow;
 use crate::admission::retrying;
 use crate::cli::{ClusterArgs, CreateArgs, GatewayArgs, ObjectFormat};
@@ -14,7 +14,7 @@ use crate::connect::{Cluster, api_failure};
 use crate::download::{self, CaptureRef, Destination, TokenSource};
 use crate::resource::{Printable, print_name};
 use crate::search::command::warn;
-use crate::{Failure, output, resource, search, tap, trust};
+use crate::{Failure, output, resource, search, tap, trust, warnings};
 
 /// Creates a capture, follows it with `--wait`, and also downloads it with `--download`.
 pub async fn create(cluster_args: &ClusterArgs, args: CreateArgs) -> Result<(), Failure> {
@@ -40,7 +40,12 @@ pub async fn create(cluster_args: &ClusterArgs, args: CreateArgs) -> Result<(), 
     let (wait, format) = (args.wait, args.output);
     let wanted = with_bounds(wanted, args);
     let jobs: Api<CaptureJob> = Api::namespaced(client.clone(), namespace);
-    let job = retrying(async || jobs.create(&PostParams::default(), &wanted).await).await;
+    let creation = retrying(async || jobs.create(&PostParams::default(), &wanted).await);
+    let job = match plan {
+        // The verdict has said how far the history reaches.
+        Some(_) => warnings::without("spec.preTrigger: a capture reaches back", creation).await,
+        None => creation.await,
+    };
     let job = job.map_err(|error| api_failure("no capture was created", namespace, &error))?;
     warn(&match &plan {
         Some(plan) => plan.warnings(&job),
@@ -155,21 +160,31 @@ async fn plan_for(
     let namespace = &cluster.namespace;
     let gateway = search::Client::new(&args.gateway, tokens, Some(cluster), namespace).await?;
     let context = gateway.context(id).await?.ok_or_else(|| search::unknown_id(id))?;
-    let taps = resource::all::<NetworkTap>(&cluster.client().await?, namespace).await;
+    let client = cluster.client().await?;
+    let taps = resource::all::<NetworkTap>(&client, namespace).await;
     let taps = taps.map_err(|error| api_failure("cannot list the taps", namespace, &error))?;
     let tap = for_record::choose_tap(&context.observation, &taps, args.tap.as_deref())?;
-    let node = args
-        .node
-        .as_deref()
-        .unwrap_or(context.observation.target.node.as_str());
-    let plan = for_record::plan_on(&context, tap, node, Timestamp::now())?;
+    let node = match args.node.clone() {
+        None if !for_record::is_on_node_of(tap, &context.observation) => {
+            Some(only_node(&client, namespace, &tap.name_any()).await?)
+        }
+        node => node,
+    };
+    let overrides = Overrides {
+        node: node.as_deref(),
+        max_size: args.max_size.as_ref(),
+    };
+    let plan = for_record::plan_with(&context, tap, overrides, Timestamp::now())?;
     match plan.reach {
         Reach::Whole => output::note(&plan.verdict),
         Reach::Gone if !args.force => {
             return Err(Failure::new(format!("no capture was created: {}", plan.verdict))
                 .hint("--force captures anyway, for a flow that may still go on; docs/history.md says how to keep more"));
         }
-        Reach::Part | Reach::Gone | Reach::Unknown => output::note(&format!("warning: {}", plan.verdict)),
+        Reach::Part | Reach::Gone | Reach::Unknown => {}
+    }
+    for warning in plan.warnings_beforehand() {
+        output::note(&format!("warning: {warning}"));
     }
     Ok(plan)
 }

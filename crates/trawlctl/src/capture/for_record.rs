@@ -1,13 +1,15 @@
 //! Plans the manual capture that cuts the flow of an observation from the history of its tap.
 
+mod caveats;
 mod reach;
+mod size;
 #[cfg(test)]
 mod tests;
 
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
-use trawl_api::limits::{MAX_SIZE, PRE_TRIGGER};
+use trawl_api::limits::PRE_TRIGGER;
 use trawl_api::names::OBSERVATION_ANNOTATION;
 use trawl_api::{
     ByteSize, CaptureJob, CaptureJobSpec, GoDuration, LocalRef, NetworkTap, RequestType, TargetStatus,
@@ -24,15 +26,12 @@ use crate::Failure;
 use crate::search::describe::visible;
 
 pub use reach::Reach;
+use size::FlowSize;
 
 /// Covers the time until the job is created, and small differences between clocks.
 const MARGIN: SignedDuration = SignedDuration::from_secs(10);
 /// How long before its first record a flow is taken to have begun, when no record states its start.
 const ASSUMED_LEAD: SignedDuration = SignedDuration::from_secs(50);
-/// The size limit of a flow whose size is unknown or small.
-const DEFAULT_SIZE: u64 = 50 << 20;
-/// Bytes of headers and pcapng block for each packet, with room for a tunnel.
-const PACKET_OVERHEAD: u64 = 256;
 
 /// A capture of one flow, and what it can contain.
 #[derive(Debug)]
@@ -41,8 +40,19 @@ pub struct Plan {
     pub reach: Reach,
     /// Says `reach` to the user.
     pub verdict: String,
+    /// Why the file may have other packets too, or only the start of the flow, whatever the history has.
+    pub caveats: Vec<String>,
+    /// Whether no record states the end of the flow.
+    pub may_be_open: bool,
     /// The first known time of the flow, or the earliest that a capture can ask for.
     start: Timestamp,
+}
+
+/// What the user may choose in place of what follows from the record.
+#[derive(Clone, Copy, Default)]
+pub struct Overrides<'a> {
+    pub node: Option<&'a str>,
+    pub max_size: Option<&'a ByteSize>,
 }
 
 /// What the records say about the time of a flow.
@@ -62,10 +72,18 @@ pub fn choose_tap<'a>(
 ) -> Result<&'a NetworkTap, Failure> {
     let own = Some(observation.tap.name.as_str()).filter(|name| !name.is_empty());
     if let Some(name) = named.or(own) {
-        return taps.iter().find(|tap| tap.name_any() == name).ok_or_else(|| {
-            Failure::new(format!("there is no tap \"{}\"", visible(name)))
-                .hint("name a tap that sees the same traffic with --tap; trawlctl tap list shows them")
-        });
+        return taps
+            .iter()
+            .find(|tap| tap.name_any() == name)
+            .ok_or_else(|| match named {
+                Some(_) => Failure::new(format!("there is no tap \"{}\"", visible(name)))
+                    .hint("trawlctl tap list shows them"),
+                None => Failure::new(format!(
+                    "the tap \"{}\" of the record no longer exists",
+                    visible(name)
+                ))
+                .hint("if another tap saw the same traffic at that time, name it with --tap"),
+            });
     }
     let node = observation.target.node.as_str();
     let on_node = Vec::from_iter(taps.iter().filter(|tap| report_of(tap, node).is_some()));
@@ -87,6 +105,12 @@ pub fn choose_tap<'a>(
     }
 }
 
+/// Whether `tap` is the tap of the observation, or has a sensor on its node.
+pub fn is_on_node_of(tap: &NetworkTap, observation: &Observation) -> bool {
+    observation.tap.name.as_str() == tap.name_any()
+        || report_of(tap, observation.target.node.as_str()).is_some()
+}
+
 fn report_of<'a>(tap: &'a NetworkTap, node: &str) -> Option<&'a TargetStatus> {
     tap.status
         .as_ref()?
@@ -97,14 +121,23 @@ fn report_of<'a>(tap: &'a NetworkTap, node: &str) -> Option<&'a TargetStatus> {
 
 /// Plans the capture on the node of the record. Its `preTrigger` counts from `now`, so create the job at once.
 pub fn plan(context: &Context, tap: &NetworkTap, now: Timestamp) -> Result<Plan, Failure> {
-    plan_on(context, tap, context.observation.target.node.as_str(), now)
+    plan_with(context, tap, Overrides::default(), now)
 }
 
-/// Like [`plan`], on another node of the tap.
-pub fn plan_on(context: &Context, tap: &NetworkTap, node: &str, now: Timestamp) -> Result<Plan, Failure> {
+/// Like [`plan`], on another node of the tap or with another size limit.
+pub fn plan_with(
+    context: &Context,
+    tap: &NetworkTap,
+    overrides: Overrides<'_>,
+    now: Timestamp,
+) -> Result<Plan, Failure> {
     let record = &context.observation;
-    let filter = filter(context)?;
+    let node = overrides.node.unwrap_or(record.target.node.as_str());
+    let flow = flow(context)?;
+    let filter = filter(record, &flow)?;
     let times = flow_times(context);
+    let size = FlowSize::of(with_connections(context).filter_map(connection));
+    let max_size = overrides.max_size.cloned().unwrap_or_else(|| size::limit(size));
     // The clock of this machine may be behind, but it cannot be earlier than the last report.
     let now = report_of(tap, node).map_or(now, |report| now.max(report.heartbeat_time.0));
     let lead = if times.has_start {
@@ -116,6 +149,10 @@ pub fn plan_on(context: &Context, tap: &NetworkTap, node: &str, now: Timestamp) 
     let seconds = (back.as_secs_f64().ceil() as u64).min(PRE_TRIGGER.max.as_secs());
     let duration =
         |seconds: u64| GoDuration::parse(&format!("{seconds}s")).expect("whole seconds within a day");
+    let caveats = [
+        caveats::other_packets(&flow, &times, now),
+        caveats::too_large(size, &max_size),
+    ];
     let spec = CaptureJobSpec {
         request_type: RequestType::Manual,
         tap_ref: LocalRef::new(tap.name_any()),
@@ -124,7 +161,7 @@ pub fn plan_on(context: &Context, tap: &NetworkTap, node: &str, now: Timestamp) 
         filter_tunnels: Some(true),
         duration: duration(1),
         snaplen: 0,
-        max_size: max_size(context),
+        max_size,
         pre_trigger: Some(duration(seconds)),
         retention: None,
         policy_ref: None,
@@ -136,7 +173,7 @@ pub fn plan_on(context: &Context, tap: &NetworkTap, node: &str, now: Timestamp) 
         annotations: Some([(OBSERVATION_ANNOTATION.into(), record.id.clone())].into()),
         ..ObjectMeta::default()
     };
-    let verdict = reach::judge(record, &times, tap, node, now);
+    let verdict = reach::judge(record, &times, size, tap, node, now);
     Ok(Plan {
         job: CaptureJob {
             metadata,
@@ -145,11 +182,19 @@ pub fn plan_on(context: &Context, tap: &NetworkTap, node: &str, now: Timestamp) 
         },
         reach: verdict.reach,
         verdict: visible(&verdict.text),
+        caveats: caveats.into_iter().flatten().collect(),
+        may_be_open: !times.has_end,
         start: times.span.first.max(reach::earliest_request(now)),
     })
 }
 
 impl Plan {
+    /// The verdict unless the history has the whole flow, and the caveats.
+    pub fn warnings_beforehand(&self) -> Vec<String> {
+        let verdict = (self.reach != Reach::Whole).then_some(&self.verdict);
+        verdict.into_iter().chain(&self.caveats).cloned().collect()
+    }
+
     /// What the job that the API server has created will miss although the plan has it.
     pub fn warnings(&self, created: &CaptureJob) -> Vec<String> {
         let back = created.spec.effective_pre_trigger();
@@ -190,7 +235,7 @@ fn connection(record: &Observation) -> Option<&Connection> {
     }
 }
 
-fn filter(context: &Context) -> Result<String, Failure> {
+fn flow(context: &Context) -> Result<Flow, Failure> {
     let record = &context.observation;
     let Some(flow) = &record.flow else {
         let type_ = record.observation_type;
@@ -200,15 +245,18 @@ fn filter(context: &Context) -> Result<String, Failure> {
         .hint("choose an alert or a connection"));
     };
     // Many of Zeek's logs name no protocol, but the record of their connection does.
-    let flow = Flow {
+    Ok(Flow {
         protocol: with_connections(context).find_map(|record| record.flow.as_ref()?.protocol.clone()),
         ..flow.clone()
-    };
+    })
+}
+
+fn filter(record: &Observation, flow: &Flow) -> Result<String, Failure> {
     let alert = match &record.details {
         Details::Signature(alert) => Some(alert),
         _ => None,
     };
-    flow_filter(&flow, alert).map_err(|_| {
+    flow_filter(flow, alert).map_err(|_| {
         Failure::new(format!(
             "no filter selects the flow {}",
             visible(&flow.to_string())
@@ -221,9 +269,7 @@ fn flow_times(context: &Context) -> FlowTimes {
     let record = &context.observation;
     let has_end = with_connections(context).any(|record| connection(record).is_some());
     let states_start = matches!(&record.details, Details::Signature(alert) if alert.flow_start.is_some());
-    let mut span = with_connections(context)
-        .map(join::lifetime)
-        .fold(join::lifetime(record), Span::union);
+    let mut span = join::joint_lifetime(record, with_connections(context));
     // Zeek states no duration for a connection of one packet, and an analyzer stamps packets later than the history.
     span.last = shift(span.last, SignedDuration::from_secs(1));
     FlowTimes {
@@ -231,17 +277,4 @@ fn flow_times(context: &Context) -> FlowTimes {
         has_start: has_end || states_start,
         has_end,
     }
-}
-
-/// Twice what Zeek has counted, since a mirror can deliver each packet twice.
-fn max_size(context: &Context) -> ByteSize {
-    let sum = |counts: [Option<u64>; 2]| counts.into_iter().flatten().fold(0, u64::saturating_add);
-    let sizes = with_connections(context).filter_map(connection).map(|counted| {
-        let packets = sum([counted.source_packets, counted.destination_packets]);
-        let payload = sum([counted.source_bytes, counted.destination_bytes]);
-        payload.saturating_add(packets.saturating_mul(PACKET_OVERHEAD))
-    });
-    let size = sizes.fold(0, u64::saturating_add).saturating_mul(2);
-    let mebibytes = size.clamp(DEFAULT_SIZE, MAX_SIZE).div_ceil(1 << 20);
-    ByteSize::parse(&format!("{mebibytes}Mi")).expect("a whole number of mebibytes")
 }

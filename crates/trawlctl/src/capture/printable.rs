@@ -3,7 +3,7 @@ use kube::ResourceExt;
 use trawl_api::names::{OBSERVATION_ANNOTATION, REQUESTER_ANNOTATION};
 use trawl_api::{CaptureJob, LegalHold, adopted_uid};
 
-use super::watch::is_empty;
+use super::watch::{NO_PACKETS, is_empty};
 use crate::resource::{Description, Printable};
 use trawl_view::table::{age, bytes, or_dash, until};
 
@@ -23,7 +23,7 @@ impl Printable for CaptureJob {
             .as_ref()
             .and_then(|result| result.stop_reason);
         let warning = status.content_warning().map(|condition| condition.reason.clone());
-        let warning = warning.or_else(|| is_empty(&status).then(|| "NoPackets".into()));
+        let warning = warning.or_else(|| is_empty(&status).then(|| NO_PACKETS.into()));
         vec![
             self.name_any(),
             self.spec.request_type.to_string(),
@@ -54,7 +54,7 @@ impl Printable for CaptureJob {
                 status
                     .content_warning()
                     .map(|c| format!("{}: {}", c.reason, c.message))
-                    .or_else(|| is_empty(&status).then(|| "NoPackets: the file has no packet".into())),
+                    .or_else(|| is_empty(&status).then(|| format!("{NO_PACKETS}: the file has no packet"))),
             );
         self.requested(&mut description);
         self.triggered(&mut description);

@@ -11,6 +11,9 @@ use crate::connect::{causes, connect};
 use crate::{Failure, output, resource};
 use trawl_view::table::bytes;
 
+/// The warning for a capture that [`is_empty`].
+pub const NO_PACKETS: &str = "NoPackets";
+
 /// Follows a capture to its end.
 pub async fn watch(cluster_args: &ClusterArgs, name: &str) -> Result<(), Failure> {
     let (client, namespace) = connect(cluster_args).await?;
@@ -62,7 +65,7 @@ pub async fn follow(
             show(&line)?;
             shown = line;
         }
-        // Another capture may be meant to show that nothing passes.
+        // Only a capture for a record must have packets. Any other may be meant to show that there is no such traffic.
         if is_for_record && is_empty(&status) {
             return Err(Failure::new(format!("capture \"{name}\" has no packet of the flow")).hint(format!(
                 "the history no longer had it, or the tap never saw it; see: trawlctl capture describe {name}"

@@ -11,7 +11,7 @@ use trawl_api::{CaptureJob, ConditionType, ImmutablePolicyReference, JobPhase, a
 use trawl_lifecycle::policy::drill;
 
 use super::watch::CacheEntry;
-use crate::capture::waiting_for;
+use crate::capture::{NO_PACKETS, is_empty, waiting_for};
 
 /// Captures on one page.
 pub const PAGE_SIZE: usize = 50;
@@ -38,6 +38,8 @@ pub struct CaptureRow {
     pub reason: Option<String>,
     /// Says that the file lacks, or may lack, packets of its event or window.
     pub warning: Option<Box<Condition>>,
+    /// Whether it is Completed without a packet.
+    pub is_empty: bool,
     /// What the switch lost.
     pub mirror: Option<Box<Condition>>,
     pub origin: Origin,
@@ -80,6 +82,7 @@ impl CacheEntry for CaptureRow {
         let failure = status.failure.as_ref().map(|failure| failure.reason.to_string());
         let reason = failure.or_else(|| Some(waiting_for(&status)?.reason.clone()));
         let warning = status.content_warning().cloned().map(Box::new);
+        let is_empty = is_empty(&status);
         let flow = spec.trigger.as_ref().and_then(|trigger| trigger.flow.as_ref());
         let moment = spec
             .trigger
@@ -110,6 +113,7 @@ impl CacheEntry for CaptureRow {
             status.phase.map(JobPhase::as_str),
             reason.as_deref(),
             warning.as_ref().map(|warning| warning.reason.as_str()),
+            is_empty.then_some(NO_PACKETS),
             status.sha256.as_deref(),
         ];
         let search_text = Vec::from_iter(words.into_iter().flatten())
@@ -134,6 +138,7 @@ impl CacheEntry for CaptureRow {
             why,
             reason,
             warning,
+            is_empty,
             origin,
             search_text,
         }

@@ -14,6 +14,7 @@ use trawl_api::{CaptureJob, NetworkTap, PortMirror};
 use super::cached::Cached;
 use super::capture_row::CaptureRow;
 use super::connection::{Connection, NoData};
+use super::cut::CutWarnings;
 use super::decisions::PolicyHistory;
 use super::download::{Downloader, FileState};
 use super::ledger::{self, Ledger, RecordFilter, Records};
@@ -44,6 +45,7 @@ pub struct LiveCluster {
     pub captures: Arc<WatchCache<CaptureRow>>,
     pub downloader: Arc<Downloader>,
     pub ledger: Ledger,
+    pub cut_warnings: CutWarnings,
     jobs: Mutex<HashMap<String, FetchedJob>>,
     checks: Cached<(Vec<Check>, Timestamp)>,
     /// LRU cache, most recently used last.
@@ -76,6 +78,7 @@ impl LiveCluster {
             policies: WatchCache::start(&connection),
             captures: WatchCache::start(&connection),
             checks: Cached::new(CHECKS_MAX_AGE),
+            cut_warnings: CutWarnings::default(),
             jobs: Mutex::default(),
             open_captures: Mutex::default(),
             connection,

@@ -1,9 +1,12 @@
 //! Cuts the flow of a record from the history of its tap: the only change that the pages make in a cluster.
 
+use std::collections::VecDeque;
+
 use jiff::Timestamp;
 use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
 use kube::Api;
 use kube::api::PostParams;
+use parking_lot::Mutex;
 use serde_json::json;
 use trawl_api::CaptureJob;
 use trawl_api::names::GROUP;
@@ -13,12 +16,38 @@ use trawl_search::filter::Id;
 use super::cluster::LiveCluster;
 use super::connection::{Connection, NoData};
 use crate::Failure;
+use crate::admission::retrying;
 use crate::capture::for_record::{self, Plan, Reach};
 use crate::connect::api_failure;
 
-pub struct Created {
-    pub name: String,
-    pub warnings: Vec<String>,
+/// Captures whose warnings are kept.
+const MAX_REMEMBERED: usize = 1000;
+
+/// What the newest captures of the button were known to lack at the click. Their jobs do not say that.
+#[derive(Default)]
+pub struct CutWarnings(Mutex<VecDeque<Created>>);
+
+struct Created {
+    name: String,
+    warnings: Vec<String>,
+}
+
+impl CutWarnings {
+    pub fn of(&self, name: &str) -> Vec<String> {
+        let all = self.0.lock();
+        let created = all.iter().find(|created| created.name == name);
+        created
+            .map(|created| created.warnings.clone())
+            .unwrap_or_default()
+    }
+
+    fn remember(&self, created: Created) {
+        let mut all = self.0.lock();
+        if all.len() == MAX_REMEMBERED {
+            all.pop_front();
+        }
+        all.push_back(created);
+    }
 }
 
 pub fn plan(cluster: &LiveCluster, context: &Context, now: Timestamp) -> Result<Plan, Failure> {
@@ -46,8 +75,9 @@ pub async fn may_create(connection: &Connection) -> bool {
         .is_none_or(|status| status.allowed)
 }
 
-/// Creates the job. Its name follows from `id` and `nonce`, so the API server refuses the second of a double click.
-pub async fn create(cluster: &LiveCluster, id: Id, nonce: u32) -> Result<Created, Failure> {
+/// Creates the job, and returns its name. That follows from `id` and `nonce`, so the API server refuses the second of a
+/// double click.
+pub async fn create(cluster: &LiveCluster, id: Id, nonce: u32) -> Result<String, Failure> {
     let context = cluster.search(async |client| client.context(id).await).await?;
     let context = context.ok_or_else(|| crate::search::unknown_id(id))?;
     let mut plan = plan(cluster, &context, Timestamp::now())?;
@@ -58,7 +88,13 @@ pub async fn create(cluster: &LiveCluster, id: Id, nonce: u32) -> Result<Created
     (plan.job.metadata.name, plan.job.metadata.generate_name) = (Some(name.clone()), None);
     let namespace = &cluster.connection.namespace;
     let jobs = Api::<CaptureJob>::namespaced(cluster.connection.client(), namespace);
-    let warnings = match jobs.create(&PostParams::default(), &plan.job).await {
+    // The future of a closure that borrows is not `Send`, which a route must be.
+    let (api, job) = (jobs.clone(), plan.job.clone());
+    let attempt = move || {
+        let (api, job) = (api.clone(), job.clone());
+        async move { api.create(&PostParams::default(), &job).await }
+    };
+    let afterwards = match retrying(attempt).await {
         Ok(created) => plan.warnings(&created),
         Err(kube::Error::Api(status)) if status.reason == "AlreadyExists" => jobs
             .get(&name)
@@ -67,5 +103,9 @@ pub async fn create(cluster: &LiveCluster, id: Id, nonce: u32) -> Result<Created
             .unwrap_or_default(),
         Err(error) => return Err(api_failure("no capture was created", namespace, &error)),
     };
-    Ok(Created { name, warnings })
+    cluster.cut_warnings.remember(Created {
+        name: name.clone(),
+        warnings: [plan.warnings_beforehand(), afterwards].concat(),
+    });
+    Ok(name)
 }

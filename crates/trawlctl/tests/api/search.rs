@@ -295,6 +295,7 @@ async fn follow_survives_a_lost_gateway_and_repeats_nothing() {
     let mut out = BufReader::new(child.stdout.take().expect("output")).lines();
     let mut err = BufReader::new(child.stderr.take().expect("errors")).lines();
     assert_eq!(id_in(&next_line(&mut out).await), 1);
+    while !next_line(&mut err).await.contains("Following") {}
     engine.add([desk.connection(9, 5), alert(2, ago(0))]).await;
     assert_eq!(id_in(&next_line(&mut out).await), 2);
 
@@ -370,7 +371,7 @@ async fn captures_the_flow_of_a_record_that_the_history_still_has() {
         .await;
     let empty = waiting.await.expect("task");
     assert!(
-        empty.err.contains("reaches back to the start of the flow"),
+        empty.err.contains("reaches back to the start of the flow") && !empty.err.contains("spec.preTrigger"),
         "{empty:?}"
     );
     assert!(

@@ -1,7 +1,7 @@
 //! Judges whether the history of a node still has a flow.
 //!
 //! A report is up to 30 s old, and on a busy link the history is shorter than that. So its start is moved on to the time
-//! at which the capture will run, at the rate that the report states.
+//! at which the capture will run, so that it keeps the length that the report states.
 
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
@@ -9,9 +9,9 @@ use trawl_api::limits::PRE_TRIGGER;
 use trawl_api::{NetworkTap, TargetStatus};
 use trawl_events::Observation;
 use trawl_search::join::shift;
-use trawl_view::table::age;
+use trawl_view::table::{age, bytes};
 
-use super::{FlowTimes, MARGIN, report_of};
+use super::{FlowSize, FlowTimes, MARGIN, report_of};
 use crate::tap::is_stale;
 
 /// The time that a capture pod takes to start.
@@ -20,9 +20,9 @@ const START_DELAY: SignedDuration = SignedDuration::from_secs(3);
 /// How much of a flow the history has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
-    /// It reaches back to the first known time of the flow.
+    /// It reaches back to the start of the flow.
     Whole,
-    /// It begins within the flow.
+    /// It begins within the flow, or keeps only the start of it.
     Part,
     /// It begins after the last known time of the flow.
     Gone,
@@ -42,6 +42,7 @@ pub fn earliest_request(now: Timestamp) -> Timestamp {
 pub fn judge(
     record: &Observation,
     times: &FlowTimes,
+    size: Option<FlowSize>,
     tap: &NetworkTap,
     node: &str,
     now: Timestamp,
@@ -84,48 +85,78 @@ pub fn judge(
             age(report.heartbeat_time.0, now)
         ));
     }
-    if let Some(doubt) = other_origin(record, tap, node) {
-        return unknown(doubt);
+    if let Some(reason) = other_origin(record, tap, node) {
+        return unknown(reason);
     }
     let lost = report.disk_history.as_ref().map_or(0, |disk| disk.lost_packets);
     let losses = match lost {
         1.. => format!("; its disk has lost {lost} packets, which may include some of this flow"),
         _ => String::new(),
     };
+    let cut_off = cut_off(report, size);
+    let cut = cut_off
+        .as_ref()
+        .map(|cut_off| format!("; {}", cut_off.text))
+        .unwrap_or_default();
     if first < from {
         let text = format!(
-            "{history} has only a part of the flow: it reaches back to about {from:.0}, and the flow began at {first:.0}{losses}"
+            "{history} has only a part of the flow: it reaches back to about {from:.0}, and the flow began at {first:.0}{cut}{losses}"
         );
         return verdict(Reach::Part, text);
     }
-    let what = match times.has_start {
-        true => format!("the start of the flow at {first:.0}"),
-        false => format!("the record at {first:.0}, but no record says yet when its flow began"),
+    if !times.has_start {
+        let text = format!(
+            "{history} reaches back to the record at {first:.0}, but no record says yet when its flow began{cut}{losses}"
+        );
+        return verdict(Reach::Unknown, text);
+    }
+    let margin = match shift(first, -MARGIN) < from {
+        true => "; it lacks some seconds before the flow, for which the capture may report HistoryTooShort",
+        false => "",
     };
-    verdict(Reach::Whole, format!("{history} reaches back to {what}{losses}"))
+    verdict(
+        cut_off.map_or(Reach::Whole, |cut_off| cut_off.reach),
+        format!("{history} reaches back to the start of the flow at {first:.0}{margin}{cut}{losses}"),
+    )
+}
+
+/// What the cut-off of the disk leaves of a flow that may exceed it. A report does not say what is still in memory.
+fn cut_off(report: &TargetStatus, size: Option<FlowSize>) -> Option<Verdict> {
+    let kept = u64::try_from(report.disk_history.as_ref()?.cut_off_bytes?).ok()?;
+    let (reach, consequence) = match size {
+        Some(size) if size.most <= kept => return None,
+        Some(size) if size.least > kept => (
+            Reach::Part,
+            format!(
+                "this one has at least {}, so the rest is missing",
+                bytes(size.least)
+            ),
+        ),
+        _ => (
+            Reach::Unknown,
+            "this one may be larger, so its end may be missing".into(),
+        ),
+    };
+    let text = format!(
+        "its disk keeps only the first {} bytes of each flow, and {consequence} unless it is still in memory",
+        bytes(kept)
+    );
+    Some(Verdict { reach, text })
 }
 
 /// Where the history will begin when a capture that is created at `now` runs.
 fn history_start(report: &TargetStatus, now: Timestamp) -> Option<Timestamp> {
-    let (from, reported) = (report.history_from.as_ref()?.0, report.heartbeat_time.0);
-    // A history that is not full drops nothing, and the rate in a stale report says nothing about the present.
-    let Some(reach) = report
+    let from = report.history_from.as_ref()?.0;
+    // A history that is not full drops nothing, and the length in a stale report says nothing about the present.
+    let length = report
         .history_reach_milliseconds
-        .filter(|_| !is_stale(report, now))
-    else {
-        return Some(from);
-    };
-    let (reach, runs_at) = (SignedDuration::from_millis(reach), shift(now, START_DELAY));
-    let elapsed = runs_at.duration_since(reported);
-    Some(match elapsed < reach {
-        true => shift(
-            from,
-            reported
-                .duration_since(from)
-                .mul_f64(elapsed.div_duration_f64(reach)),
-        ),
-        false => shift(runs_at, -reach),
-    })
+        .filter(|_| !is_stale(report, now));
+    Some(length.map_or(from, |length| {
+        from.max(shift(
+            shift(now, START_DELAY),
+            -SignedDuration::from_millis(length),
+        ))
+    }))
 }
 
 /// Why the packets of the record may never have been in this history.

@@ -1,5 +1,6 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
+use trawl_api::limits::MAX_SIZE;
 use trawl_fixtures::observations::{alert, observation};
 
 use super::*;
@@ -10,7 +11,7 @@ fn ended(start: i64, end: i64) -> Value {
     observation(
         2,
         ago(start),
-        json!({"connection": {"duration_seconds": start - end}}),
+        json!({"connection": {"duration_seconds": start - end, "source_bytes": 100}}),
     )
 }
 
@@ -97,6 +98,91 @@ fn size_limit_grows_with_the_connection() {
 }
 
 #[test]
+fn flow_of_unknown_size_gets_the_largest_limit() {
+    let plan = planned(alert(1, ago(9)), &[], json!({}));
+    assert_eq!(plan.job.spec.max_size.bytes(), MAX_SIZE);
+    assert_eq!(plan.caveats, [""; 0]);
+}
+
+fn of_size(bytes: Option<u64>) -> Value {
+    observation(2, ago(100), json!({"connection": {"destination_bytes": bytes}}))
+}
+
+#[test]
+fn names_a_flow_that_exceeds_the_size_limit() {
+    let caveats = |bytes, max_size| {
+        let overrides = Overrides { node: None, max_size };
+        let plan = plan_with(
+            &context(of_size(Some(bytes)), &[]),
+            &tap(json!({})),
+            overrides,
+            ago(0),
+        );
+        plan.unwrap().warnings_beforehand().concat()
+    };
+    let small = ByteSize::parse("2Mi").unwrap();
+    assert_eq!(caveats(3 << 20, None), "");
+    assert!(caveats(3 << 20, Some(&small)).contains("size limit of 2.0Mi"));
+    assert!(caveats(3 << 30, None).contains("at least 3.0Gi bytes"));
+}
+
+#[test]
+fn verdict_follows_the_cut_off_of_the_disk() {
+    let report =
+        json!({"diskHistory": {"bytes": 1, "limitBytes": 2, "lostPackets": 0, "cutOffBytes": 65_536}});
+    for (bytes, expected) in [
+        (Some(1000), Reach::Whole),
+        (Some(60_000), Reach::Unknown),
+        (Some(1 << 20), Reach::Part),
+        (None, Reach::Unknown),
+    ] {
+        let plan = planned(of_size(bytes), &[], report.clone());
+        assert_eq!(plan.reach, expected, "{}", plan.verdict);
+        assert_eq!(
+            plan.warnings_beforehand()
+                .concat()
+                .contains("unless it is still in memory"),
+            expected != Reach::Whole
+        );
+    }
+}
+
+#[test]
+fn says_when_other_packets_are_likely() {
+    let caveats = |protocol: &str, port: Option<u16>, seconds: i64| {
+        let mut record = ended(seconds + 1, seconds);
+        record["flow"]["protocol"] = protocol.into();
+        record["flow"]["source"]["port"] = json!(port);
+        planned(record, &[], json!({})).caveats.concat()
+    };
+    assert_eq!(caveats("tcp", Some(44_321), 60), "");
+    for (found, words) in [
+        (caveats("icmp", Some(8), 60), "all icmp packets between"),
+        (caveats("tcp", None, 60), "all tcp packets between"),
+        (caveats("gre", None, 60), "all packets between"),
+        (caveats("udp", Some(443), 60), "seem to be fixed"),
+        (caveats("udp", Some(68), 60), "seem to be fixed"),
+        (caveats("tcp", Some(44_321), 7200), "was last seen"),
+    ] {
+        assert!(found.contains(words), "{words}: {found}");
+    }
+}
+
+#[test]
+fn another_tap_is_on_the_node_of_the_record_only_if_it_reports_from_there() {
+    let record = context(ended(9, 8), &[]).observation;
+    for (name, node, expected) in [
+        ("north-south", "elsewhere", true),
+        ("other", "sensor-01", true),
+        ("other", "elsewhere", false),
+    ] {
+        let mut tap = tap(json!({"nodeName": node}));
+        tap.metadata.name = Some(name.into());
+        assert_eq!(is_on_node_of(&tap, &record), expected, "{name} on {node}");
+    }
+}
+
+#[test]
 fn verdict_follows_the_history() {
     let from = |seconds| json!({"historyFrom": ago(seconds)});
     let full =
@@ -111,8 +197,8 @@ fn verdict_follows_the_history() {
         (ended(300, 200), full(305, 295), Reach::Part),
         (ended(300, 200), full(330, 320), Reach::Whole),
         (ended(9, 8), full(13, 3), Reach::Gone),
-        // A burst has just begun, and has overwritten an eighth of the hour.
-        (ended(300, 200), full(3600, 100), Reach::Whole),
+        // No record says when the flow began.
+        (alert(1, ago(100)), from(3600), Reach::Unknown),
         (ended(300, 200), json!({"historyFrom": null}), Reach::Unknown),
         (ended(300, 200), json!({"nodeName": "other"}), Reach::Unknown),
         (ended(300, 200), stale(400), Reach::Unknown),
@@ -182,4 +268,23 @@ fn warns_of_a_late_creation_and_of_a_dropped_field() {
         warnings[0].contains("after the flow") && warnings[1].contains("filterTunnels"),
         "{warnings:?}"
     );
+}
+
+#[test]
+fn verdict_explains_a_history_that_begins_just_before_the_flow() {
+    for (seconds, is_explained) in [(305, true), (320, false)] {
+        let plan = planned(ended(300, 200), &[], json!({"historyFrom": ago(seconds)}));
+        assert_eq!(
+            (plan.reach, plan.verdict.contains("HistoryTooShort")),
+            (Reach::Whole, is_explained)
+        );
+    }
+}
+
+#[test]
+fn deleted_tap_differs_from_a_wrong_name() {
+    let record = context(ended(9, 8), &[]).observation;
+    let failure = |named| choose_tap(&record, &[], named).unwrap_err().to_string();
+    assert!(failure(None).contains("no longer exists"));
+    assert!(failure(Some("typo")).contains("there is no tap"));
 }

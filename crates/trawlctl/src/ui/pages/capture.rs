@@ -20,7 +20,13 @@ use crate::ui::search_form::{Input, SearchForm, SearchPage};
 
 const IN_THE_FILE: &str = "Timeline, losses, flows and protocols are in the capture file";
 
-pub fn of_job(job: &CaptureJob, file_state: &FileState, records: &Records, now: Timestamp) -> Markup {
+pub fn of_job(
+    job: &CaptureJob,
+    cut_warnings: &[String],
+    file_state: &FileState,
+    records: &Records,
+    now: Timestamp,
+) -> Markup {
     let view = match file_state {
         FileState::Read(view) if has_artifact(job, now) => Some(&**view),
         _ => None,
@@ -34,6 +40,9 @@ pub fn of_job(job: &CaptureJob, file_state: &FileState, records: &Records, now: 
             }
         }
         div {
+            @for warning in cut_warnings {
+                (notice(Level::Warn, "When it was created:", html! { (html::capitalized(warning)) "." }))
+            }
             @if let Some(failure) = status.and_then(|status| status.failure.as_ref()) {
                 (notice(Level::Bad, &format!("{} while {}:", failure.reason, failure.failed_phase), html! { (failure.message) }))
             }

@@ -80,7 +80,7 @@ pub fn table(rows: &[&CaptureRow]) -> Markup {
                 td {
                     (phase(row.phase))
                     @if let Some(reason) = &row.reason { small { (reason) } }
-                    @if let Some(warning) = row.warning.as_deref().map(Warning::of_condition) {
+                    @if let Some(warning) = Warning::of_row(row) {
                         small { (badge(warning.level, warning.title)) " " (warning.reason) }
                     }
                 }

@@ -36,7 +36,7 @@ pub fn answer(form: &SearchForm, warnings: &[String], content: &Markup, now: Tim
         @if !warnings.is_empty() { (notice(Level::Warn, "This page may be incomplete.", list)) }
         (content)
     };
-    // Escaping leaves the characters that reorder or hide text. Here no name from the network can be forgotten.
+    // HTML escaping keeps the characters that reorder or hide text. Replacing them in the whole page covers every field.
     PreEscaped(visible(&page.0))
 }
 

@@ -5,6 +5,8 @@ use maud::{Markup, html};
 use trawl_api::{CaptureJob, ConditionType};
 use trawl_view::View;
 
+use crate::capture::{NO_PACKETS, is_empty};
+use crate::ui::capture_row::CaptureRow;
 use crate::ui::html::{self, Level, notice};
 
 pub struct Warning {
@@ -20,6 +22,9 @@ impl Warning {
         if let Some(condition) = job.and_then(|job| job.status.as_ref()?.content_warning()) {
             return Some(Self::of_condition(condition));
         }
+        if job.and_then(|job| job.status.as_ref()).is_some_and(is_empty) {
+            return Some(Self::no_packets());
+        }
         let verdict = view?.verdict().filter(|verdict| verdict.warning().is_some())?;
         let is_certain = verdict.finding.is_captured().is_some();
         Some(Self::of_event(
@@ -29,7 +34,21 @@ impl Warning {
         ))
     }
 
-    pub fn of_condition(condition: &Condition) -> Self {
+    pub fn of_row(row: &CaptureRow) -> Option<Self> {
+        let of_condition = row.warning.as_deref().map(Self::of_condition);
+        of_condition.or_else(|| row.is_empty.then(Self::no_packets))
+    }
+
+    fn no_packets() -> Self {
+        Self {
+            level: Level::Warn,
+            title: "Empty capture",
+            reason: NO_PACKETS.into(),
+            message: "the file has no packet".into(),
+        }
+    }
+
+    fn of_condition(condition: &Condition) -> Self {
         let warning = Self::of_event(condition.status == "False", &condition.reason, &condition.message);
         match ConditionType::from_wire(&condition.type_) {
             Some(ConditionType::WindowCovered) => Self {
@@ -71,6 +90,25 @@ mod tests {
     use trawl_pcapng::write::{FileHeader, header};
 
     use super::*;
+    use crate::ui::watch::CacheEntry;
+
+    #[test]
+    fn completed_job_without_packets_warns_on_its_page_and_in_the_list() {
+        for (phase, packets, expected) in [
+            ("Completed", 0, Some(NO_PACKETS)),
+            ("Completed", 1, None),
+            ("Capturing", 0, None),
+        ] {
+            let job = json!({"metadata": {}, "spec": {"tapRef": {"name": "t"}, "duration": "1s", "maxSize": "1Mi"},
+                "status": {"phase": phase, "packetCount": packets}});
+            let job: CaptureJob = serde_json::from_value(job).unwrap();
+            let row = CaptureRow::new(job.clone(), None, jiff::Timestamp::UNIX_EPOCH);
+            for warning in [Warning::of(Some(&job), None), Warning::of_row(&row)] {
+                assert_eq!(warning.map(|warning| warning.reason).as_deref(), expected);
+            }
+            assert_eq!(row.matches(&["nopackets"]), expected.is_some());
+        }
+    }
 
     #[test]
     fn bare_file_warns_unless_its_event_was_found() {

@@ -178,9 +178,10 @@ async fn capture_page(cluster: AppState, PageQuery { name, .. }: PageQuery) -> P
     let (status, content) = match cluster.job(&name).await {
         Ok(Some(job)) => {
             let (records, file_state) = (cluster.records(&job).await, cluster.file_state(&job));
+            let cut_warnings = cluster.cut_warnings.of(&name);
             (
                 StatusCode::OK,
-                capture::of_job(&job, &file_state, &records, Timestamp::now()),
+                capture::of_job(&job, &cut_warnings, &file_state, &records, Timestamp::now()),
             )
         }
         Ok(None) => (StatusCode::NOT_FOUND, describe::not_found::<CaptureJob>()),

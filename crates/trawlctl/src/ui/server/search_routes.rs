@@ -18,7 +18,7 @@ use trawl_search::{Filter, Request};
 use super::cluster_routes::{AppState, page, to_capture};
 use super::respond;
 use crate::Failure;
-use crate::search::completeness::{self, Searched};
+use crate::search::completeness::{self, SearchOutcome};
 use crate::ui::cluster::LiveCluster;
 use crate::ui::cut;
 use crate::ui::html::{Level, Page, Tab, notice};
@@ -27,7 +27,7 @@ use crate::ui::pages::search::{self, alerts, form, host, record, records};
 use crate::ui::search_form::{Input, SearchForm, SearchPage};
 
 /// The answer to a search, as a page shows it.
-struct Found {
+struct PageAnswer {
     /// In place of the title of the page.
     title: Option<String>,
     /// What was searched, for the warnings.
@@ -91,7 +91,7 @@ async fn search_page(cluster: &LiveCluster, form: &SearchForm) -> Page {
                 )
             }
             Ok(Some(found)) => {
-                let warnings = completeness::warnings(&Searched {
+                let warnings = completeness::warnings(&SearchOutcome {
                     filter: &found.filter,
                     coverage: &found.coverage,
                     taps: taps.as_deref(),
@@ -122,13 +122,13 @@ async fn find(
     request: &Request,
     form: &SearchForm,
     now: Timestamp,
-) -> Result<Option<Found>, Failure> {
+) -> Result<Option<PageAnswer>, Failure> {
     Ok(Some(match request.clone() {
         Request::Alerts { filter } => {
             let summary = cluster
                 .search(async |client| client.alerts(&filter).await)
                 .await?;
-            Found {
+            PageAnswer {
                 title: None,
                 content: alerts::content(&summary, form),
                 is_empty: summary.total == 0,
@@ -143,7 +143,7 @@ async fn find(
             let found = cluster
                 .search(async |client| client.records(&filter, limit).await)
                 .await?;
-            Found {
+            PageAnswer {
                 title: None,
                 content: records::content(&found, form),
                 is_empty: found.observations.is_empty(),
@@ -159,7 +159,7 @@ async fn find(
             let summary = cluster
                 .search(async |client| client.host(address, since, until).await)
                 .await?;
-            Found {
+            PageAnswer {
                 title: None,
                 content: host::content(&summary, form),
                 is_empty: summary.connections.items.is_empty() && summary.alerts.items.is_empty(),
@@ -177,7 +177,7 @@ async fn find(
     }))
 }
 
-async fn find_record(cluster: &LiveCluster, id: Id, now: Timestamp) -> Result<Option<Found>, Failure> {
+async fn find_record(cluster: &LiveCluster, id: Id, now: Timestamp) -> Result<Option<PageAnswer>, Failure> {
     let (context, may_create) = tokio::join!(
         cluster.search(async |client| client.context(id).await),
         cut::may_create(&cluster.connection)
@@ -191,7 +191,7 @@ async fn find_record(cluster: &LiveCluster, id: Id, now: Timestamp) -> Result<Op
         may_create,
         nonce: getrandom::u32().unwrap_or(now.subsec_nanosecond().unsigned_abs()),
     };
-    Ok(Some(Found {
+    Ok(Some(PageAnswer {
         title: Some(record::title(&context.observation)),
         content: record::content(&context, &packets, now),
         filter: completeness::scope_of(&context),
@@ -207,11 +207,7 @@ async fn cut(State(cluster): State<AppState>, Query(query): Query<CutQuery>) -> 
         Err(error) => Err(Failure::new(format!("id: {error}"))),
     };
     let page = match created {
-        Ok(created) if created.warnings.is_empty() => return to_capture(&created.name),
-        Ok(created) => {
-            let content = packets::created_with(&created.name, &created.warnings);
-            page(&cluster, Tab::Captures, "Capture created", content)
-        }
+        Ok(name) => return to_capture(&name),
         Err(failure) => {
             let record = SearchForm::new(SearchPage::Record).with(Input::Id, query.id);
             let content = packets::not_created(&record.link(), &failure);

@@ -251,6 +251,20 @@ async fn button_creates_one_job_and_only_from_its_own_page() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn page_of_the_capture_repeats_a_verdict_that_is_not_whole() -> Result<()> {
+    let engine = TestEngine::start();
+    let scene = Scene::new(Some(&engine)).await?;
+    scene.add(&engine, [alert(1, ago(60))]).await;
+    let button = address(&scene.ui.page(&record(1)).await?, "cut?")?;
+    let response = scene.ui.request(Method::POST, &button).send().await?;
+    let own_page = response.headers()["location"].to_str()?;
+    scene
+        .shows(own_page, 200, &["no record says yet when its flow began"])
+        .await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn click_plans_again_and_creates_nothing_beyond_the_history() -> Result<()> {
     let engine = TestEngine::start();
     let scene = Scene::new(Some(&engine)).await?;

@@ -3,8 +3,7 @@
 use maud::{Markup, html};
 use trawl_lifecycle::policy::fingerprint;
 use trawl_search::answer::{Context, Join};
-use trawl_search::delivery::Span;
-use trawl_search::join::{TOLERANCE, lifetime, shift};
+use trawl_search::join::{TOLERANCE, joint_lifetime, shift};
 
 use crate::Failure;
 use crate::capture::for_record::{Plan, Reach};
@@ -47,12 +46,19 @@ impl Packets<'_> {
             Reach::Whole => (Level::Good, "In the history."),
             Reach::Part => (Level::Warn, "Partly in the history."),
             Reach::Gone => (Level::Bad, "No longer in the history."),
-            Reach::Unknown => (Level::Unknown, "Not known to be in the history."),
+            Reach::Unknown => (Level::Unknown, "Not known to be wholly in the history."),
         };
         html! {
             div #verdict { (notice(level, title, html! { (capitalized(&plan.verdict)) "." })) }
             @if matches!(plan.reach, Reach::Gone) {
+                @if plan.may_be_open {
+                    p {
+                        "No record says that the flow has ended. To capture what it still sends, run "
+                        code { "trawlctl capture create --for " (id) " --force --duration 1m" } "."
+                    }
+                }
             } @else if self.may_create {
+                @for caveat in &plan.caveats { (notice(Level::Warn, "Not exactly this flow.", html! { (capitalized(caveat)) "." })) }
                 form.actions method="post" action={ "cut?id=" (html::encode(id)) "&nonce=" (self.nonce) } {
                     button.primary aria-describedby="verdict" { "Cut the packets from the history" }
                     span.muted { "Creates a CaptureJob in your name" @if let Some(filter) = &plan.job.spec.filter { ", with the filter " code { (filter) } } }
@@ -75,10 +81,7 @@ fn existing(listing: &Listing<CaptureRow>, context: &Context) -> Markup {
             .chain([&context.observation]),
     );
     let fingerprints = Vec::from_iter(records.iter().map(|record| fingerprint(&record.id)));
-    let span = records
-        .iter()
-        .map(|record| lifetime(record))
-        .fold(lifetime(&context.observation), Span::union);
+    let span = joint_lifetime(&context.observation, records.iter().copied());
     // A later connection from the same port has the same community ID.
     let during = shift(span.first, -TOLERANCE)..=shift(span.last, TOLERANCE);
     let community_id = records
@@ -116,12 +119,4 @@ fn existing(listing: &Listing<CaptureRow>, context: &Context) -> Markup {
 /// The answer to the button when it created no job.
 pub fn not_created(record_link: &str, failure: &Failure) -> Markup {
     html! { (html::failure(failure)) p { a href=(record_link) { "Back to the record" } } }
-}
-
-/// The answer to the button when the job may lack packets for a reason that its own page cannot know.
-pub fn created_with(name: &str, warnings: &[String]) -> Markup {
-    html! {
-        @for warning in warnings { (notice(Level::Warn, "Warning:", html! { (warning) "." })) }
-        p { a href=(html::link("capture", name)) { "Go to " (name) } }
-    }
 }

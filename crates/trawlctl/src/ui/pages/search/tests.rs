@@ -168,3 +168,30 @@ fn warnings_and_answers_hide_and_reorder_nothing() {
         "{page}"
     );
 }
+
+#[test]
+fn offer_names_caveats_and_the_command_for_a_flow_that_may_be_open() {
+    use crate::search::fixture::{ago, context, tap};
+    let offer = |record: Value| {
+        let context = context(record, &[]);
+        let packets = Packets {
+            captures: &listing(Vec::new()),
+            plan: &crate::capture::for_record::plan(&context, &tap(json!({})), ago(0)),
+            may_create: true,
+            nonce: 7,
+        };
+        packets.content(&context).0
+    };
+    let (open, ended) = (
+        offer(alert(1, ago(5000))),
+        offer(observation(2, ago(5000), json!({"connection": {}}))),
+    );
+    assert!(open.contains("--force") && !open.contains("cut?"), "{open}");
+    assert!(
+        ended.contains("No longer in") && !ended.contains("--force"),
+        "{ended}"
+    );
+    let mut ping = alert(1, ago(9));
+    ping["flow"]["protocol"] = "icmp".into();
+    assert!(offer(ping).contains("all icmp packets"));
+}
