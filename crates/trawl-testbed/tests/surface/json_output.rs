@@ -98,9 +98,9 @@ fn keys(code: &str) -> Vec<String> {
 
 #[test]
 fn every_command_with_json_output_has_recorded_fields() -> Result<()> {
-    // These print resources, whose fields are in the CRDs, or are former names of commands in the tables.
+    // These print resources or observations, which have their own lists, or are former names of commands in the tables.
     let listed_elsewhere = regex(
-        r"^trawlctl (capture create|(capture|tap|policy|mirror) (list|describe))$|^trawl-testbed (traffic|verify)$",
+        r"^trawlctl (alerts|capture (analyze|create)|(capture|tap|policy|mirror) (list|describe))$|^trawl-testbed (traffic|verify)$",
     );
     let fields = entries()?;
     let mut commands = 0;
