@@ -44,6 +44,11 @@ pub fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
     let coverage = outcome.coverage;
     let mut warnings = Vec::from_iter(retention(outcome));
     warnings.extend(wildcard(outcome.filter));
+    warnings.extend(
+        cannot_match(outcome)
+            .filter(|_| outcome.is_empty)
+            .map(String::from),
+    );
     warnings.extend(limited(coverage.gaps.iter().map(gap).collect(), "losses"));
     if coverage.unreadable > 0 {
         warnings.push(format!(
@@ -106,6 +111,20 @@ fn wildcard(filter: &Filter) -> Option<String> {
             "a * in a name is no wildcard, and matches only itself; example.com also finds all names below it"
                 .into()
         })
+}
+
+/// Why the filter itself explains an empty answer.
+fn cannot_match(outcome: &SearchOutcome<'_>) -> Option<&'static str> {
+    let filter = outcome.filter;
+    let needs_alerts = !filter.severities.is_empty() || !filter.rules.is_empty();
+    let excludes_alerts = !filter.types.is_empty() && !filter.types.contains(&ObservationType::Signature);
+    if needs_alerts && excludes_alerts {
+        Some("only alerts have a severity and a rule, and the searched types do not include them")
+    } else if filter.since.is_some_and(|since| since > outcome.now) {
+        Some("the period begins in the future")
+    } else {
+        None
+    }
 }
 
 fn gap(gap: &Gap) -> String {

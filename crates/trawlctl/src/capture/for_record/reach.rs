@@ -75,8 +75,13 @@ pub fn judge(
     };
     let from = from.max(limit);
     if last < from {
-        let text =
-            format!("{history} no longer has the flow: it reaches back to about {from:.0}, and {ended}");
+        let is_newer = tap.creation_timestamp().is_some_and(|created| last < created.0);
+        let lacks = if is_newer && other_origin(record, tap, node).is_some() {
+            "began after"
+        } else {
+            "no longer has"
+        };
+        let text = format!("{history} {lacks} the flow: it reaches back to about {from:.0}, and {ended}");
         return verdict(Reach::Gone, text);
     }
     if is_stale(report, now) {

@@ -288,3 +288,12 @@ fn deleted_tap_differs_from_a_wrong_name() {
     assert!(failure(None).contains("no longer exists"));
     assert!(failure(Some("typo")).contains("there is no tap"));
 }
+
+#[test]
+fn tap_that_is_newer_than_the_flow_never_had_it() {
+    let mut record = ended(5000, 4900);
+    record["tap"]["uid"] = "earlier".into();
+    let plan = planned(record, &[], json!({}));
+    assert_eq!(plan.reach, Reach::Gone);
+    assert!(plan.verdict.contains("began after the flow"), "{}", plan.verdict);
+}

@@ -171,3 +171,14 @@ fn says_that_a_star_is_no_wildcard() {
         case.filter.names = vec!["*.example.com".parse().unwrap()];
     });
 }
+
+#[test]
+fn explains_a_filter_that_cannot_match() {
+    assert_warns("in the future", |case| {
+        (case.filter.since, case.is_empty) = (Some(ago(-60)), true);
+    });
+    assert_warns("only alerts have", |case| {
+        (case.filter.since, case.is_empty) = (Some(ago(60)), true);
+        (case.filter.types, case.filter.rules) = (vec![ObservationType::ClusterFlow], vec![7]);
+    });
+}
