@@ -98,7 +98,8 @@ test("HTML and query syntax in a rule and a DNS name stay text", async (t) => {
   const alert = section(page, "Newest alerts").getByRole("link", { name: "<img src=x onerror=alert(1)> | stats count()" });
   await follow(page, await reloadUntil(page, alert), "Alert: <img src=x");
   await see(section(page, "Flow"), "<img src=x onerror=alert(2)>");
-  assert.doesNotMatch(await page.content(), /<img|[\u202e\x1b]/);
+  const content = await page.content();
+  assert.deepEqual(["<img", "\u202e", "\x1b"].filter((raw) => content.includes(raw)), []);
   await checkLooks(page, "hostile");
   await follow(page, section(page, "Flow").getByRole("link", { name: "hostile.example" }), "Records");
   await see(page.getByRole("table", { name: "Records" }), "<img src=x onerror=alert(1)>");
