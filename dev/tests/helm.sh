@@ -87,7 +87,7 @@ download_as() {
 
 search_password() { kube get secret trawl-search -o 'jsonpath={.data.password}'; }
 # connections: the ids of those that send_packets has made.
-connections() { trawlctl search --port 9000 -o json | jq -er .id; }
+connections() { trawlctl search --port 9000 -o json | jq -r .id | grep .; }
 has_connection() { connections | grep -x "$1"; }
 # patiently TRIES COMMAND...: searches are limited, so it pauses between them. Shows the last failure.
 patiently() {
