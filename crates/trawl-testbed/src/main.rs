@@ -21,7 +21,7 @@ Example:
   trawl-testbed routeros --directory switch --quirk target-in-bridge &
   trawlctl mirror check -f deploy/samples/portmirror.yaml -f switch/secrets.json
 
-More: docs/routeros-stand-in.md")]
+More: docs/contributing/routeros-stand-in.md")]
     Routeros {
         /// Receives keys, password, and secrets.json with the Secrets of both samples; they are reused at the next start
         #[arg(long)]

@@ -1,4 +1,4 @@
-//! A stand-in for a MikroTik switch: one [`Device`] behind REST and SSH. See `docs/routeros-stand-in.md`.
+//! A stand-in for a MikroTik switch: one [`Device`] behind REST and SSH. See `docs/contributing/routeros-stand-in.md`.
 //!
 //! It shares no code with the drivers, so that it cannot share their mistakes.
 

@@ -1,4 +1,4 @@
-//! The rows of docs/faults.md about the history on disk. In each, a live capture loses nothing, and what the history
+//! The rows of docs/contributing/faults.md about the history on disk. In each, a live capture loses nothing, and what the history
 //! lacks is counted or is a gap.
 
 use std::fs;
