@@ -70,7 +70,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           resources:
-            # For 150,000 packets/s, all of them captured, on a node whose CPUs are all busy; docs/install.md has a table of
+            # For 150,000 packets/s, all of them captured, on a node whose CPUs are all busy; docs/requirements.md has other
             # rates. Memory as measured with two taps that see little traffic: 116Mi.
             requests: {cpu: "1", memory: 128Mi}
             # For each tap on the node its history, and 32Mi for each interface that the kernel receives into (64Mi with many

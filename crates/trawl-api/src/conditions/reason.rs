@@ -90,7 +90,7 @@ words! {
     /// The hourly limit is reached, so no capture is started. Look: `status.decisions`.
     /// Do: wait, narrow the trigger, or raise `rateLimit.maxCapturesPerHour`.
     RateLimited
-    /// The flow was captured within the cooldown. Look: `status.lastCaptureRef`. Do: nothing, or shorten `cooldown`.
+    /// Trawl never sets this reason. Look: `status.decisions` counts events within a cooldown. Do: nothing.
     CooldownActive
     /// The policy is not armed. Do: `trawlctl policy arm` if it should start captures.
     Disarmed

@@ -25,7 +25,7 @@ const NETWORK_TAP: &str = "\
 ";
 
 const CAPTURE_POLICY: &str = "\
-This version checks, records and stores policies; nothing starts captures from them yet.
+An armed policy creates a CaptureJob for each event that it selects: [policies.md](policies.md).
 
 - Placeholders in `filterTemplate` are replaced by typed values: addresses, ports, protocols and numbers. There are no
   functions, conditions, loops or environment variables. The result is compiled as a filter before a capture starts;
