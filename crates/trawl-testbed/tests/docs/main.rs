@@ -1,5 +1,6 @@
 //! Compares `docs/` and `deploy/` with the code: reasons, exit codes, alerts, metrics and links.
 
+mod evidence;
 mod links;
 
 use std::collections::BTreeSet;
