@@ -185,7 +185,7 @@ async fn outage_beyond_the_spool_loses_counted_records_and_no_alert() {
         // So that the journal is never full.
         delivery
             .until("the rows are sealed", |state| {
-                state.spool_bytes != before.spool_bytes
+                state.spool_bytes != before.spool_bytes || state.lost >= before.lost + 40
             })
             .await;
     }
