@@ -2,8 +2,13 @@
 
 pub(crate) mod backoff;
 mod changes;
+pub(crate) mod history_limits;
+pub(crate) mod interfaces;
 mod link;
+pub(crate) mod mirror_lock;
 mod mode_review;
+pub(crate) mod open;
+pub(crate) mod settings_directory;
 mod silence;
 mod stall;
 mod status;
@@ -20,12 +25,12 @@ use trawl_dataplane::ring::RingOptions;
 use trawl_dataplane::{Engine, clock};
 use trawl_history::DiskRing;
 
-use crate::interfaces::Interfaces;
-use crate::open::{self, LosingMode};
 use backoff::Backoff;
 pub(crate) use changes::Action;
+use interfaces::Interfaces;
 use link::{Link, LinkCheck};
 use mode_review::ModeReview;
+use open::LosingMode;
 use totals::Totals;
 
 /// The open interfaces of one tap.

@@ -4,6 +4,7 @@ pub(crate) mod feed;
 pub(crate) mod history;
 mod memory;
 pub(crate) mod selftest;
+pub(crate) mod user;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,10 +14,10 @@ use clap::{Args, Parser, Subcommand};
 use trawl_control::DEFAULT_SOCKET;
 use trawl_dataplane::InterfaceName;
 use trawl_dataplane::cpu::CpuList;
-use trawl_dataplane::ring::Backend;
+use trawl_dataplane::ring::{Backend, RingOptions};
 use trawl_serve::logs::LogArgs;
 
-use crate::history_limits::{HistoryLimits, HistorySize};
+use crate::attachment::history_limits::{HistoryLimits, HistorySize};
 use crate::quantity;
 use history::{DiskArgs, HistoryCommand};
 
@@ -267,6 +268,16 @@ pub(crate) struct RingArgs {
 }
 
 impl RingArgs {
+    /// The ring options, without the limits of the history.
+    pub fn ring_options(&self) -> RingOptions {
+        RingOptions {
+            node_threads: self.node_threads,
+            busy_poll_us: self.busy_poll,
+            backend: self.backend,
+            ..RingOptions::default()
+        }
+    }
+
     pub fn history_limits(&self) -> HistoryLimits {
         HistoryLimits {
             size: self.history,

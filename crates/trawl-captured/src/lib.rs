@@ -1,47 +1,36 @@
 //! The per-node capture daemon, the one privileged program of Trawl. It has no API token, no bucket credential, and
 //! reads no more of a packet than its headers.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `daemon` | `serve`: the socket, and the requests of other processes |
+//! | `commands` | all other commands |
+//! | `attachment` | opens interfaces, changes and restores their settings, and supervises them |
+//! | `privileges` | drops capabilities |
+//! | `cli` | the command line |
+//!
+//! `daemon` and `commands` both use `attachment`, and neither uses the other.
 #![forbid(unsafe_code)]
 
-mod attach;
 mod attachment;
-mod capture;
-mod check;
 mod cli;
-mod directories;
-mod disk_history;
-mod fed_program;
-mod feed;
+mod commands;
+mod daemon;
 mod file_limit;
 mod filter;
-mod generate;
-mod history;
-mod history_limits;
-mod hold;
-mod interfaces;
-mod local_daemon;
-mod mirror_lock;
-mod open;
 mod output;
 mod privileges;
 mod quantity;
-mod record;
-mod registry;
-mod reply;
-mod selftest;
-mod serve;
-mod session;
-mod settings_directory;
-mod standalone;
-mod status;
-mod view;
-mod watch;
 
 use std::process::ExitCode;
 
 use anyhow::Context;
+use attachment::settings_directory;
 pub use cli::Cli;
 use cli::Command;
-use local_daemon::LocalDaemon;
+use commands::local_daemon::LocalDaemon;
+use commands::{attach, check, directories, feed, generate, history, record, selftest, status, watch};
+use daemon::{disk_history, serve};
 use trawl_dataplane::cpu;
 
 /// Program and version, as capture files name it.
@@ -90,7 +79,7 @@ pub fn run(cli: Cli) -> anyhow::Result<ExitCode> {
         Command::Attach(args) => on_runtime(attach::run(args)),
         Command::Feed(args) => {
             let daemon = LocalDaemon::new(&args.daemon.socket);
-            on_runtime(fed_program::run(args, daemon))
+            on_runtime(feed::run(args, daemon))
         }
         Command::Status(args) => on_runtime(status::run(args)),
         Command::History(command) => history::run(&command),

@@ -3,7 +3,7 @@
 
 use trawl_dataplane::sys::interface_state::InterfaceState;
 
-use crate::open::foreign_program;
+use crate::attachment::open::foreign_program;
 
 /// What an attachment must do now.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -14,8 +14,8 @@ use super::changes::{Action, OpenedInterface};
 use super::silence::SilenceDetector;
 use super::stall::{Finding, FrameCounts, StallDetector, interface_packets};
 use super::totals::Totals;
-use crate::mirror_lock::MirrorLock;
-use crate::open::{LosingMode, OpenInterface};
+use crate::attachment::mirror_lock::MirrorLock;
+use crate::attachment::open::{LosingMode, OpenInterface};
 
 pub(super) struct Link {
     pub name: InterfaceName,

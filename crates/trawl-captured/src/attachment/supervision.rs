@@ -10,7 +10,7 @@ use trawl_dataplane::clock;
 use super::backoff::MAX_DELAY;
 use super::link::{Link, LinkCheck};
 use super::{Action, Attachment, Predecessor};
-use crate::open::LosingMode;
+use crate::attachment::open::LosingMode;
 
 /// What was found of each interface, what to do, and the problem to report.
 type Checked = (Vec<LinkCheck>, Action, Option<String>);

@@ -7,7 +7,7 @@ use trawl_control::validation::CUT_OFF_BYTES;
 use trawl_dataplane::InterfaceName;
 
 use super::SocketArgs;
-use crate::fed_program::user::User;
+use crate::cli::user::User;
 use crate::quantity;
 
 #[derive(Debug, Args)]

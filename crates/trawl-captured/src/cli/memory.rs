@@ -8,7 +8,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, Command, Error};
 use trawl_control::validation::HISTORY_MS;
 
-use crate::history_limits::HistorySize;
+use crate::attachment::history_limits::HistorySize;
 use crate::quantity;
 
 /// Tells the default from the same size on the command line.

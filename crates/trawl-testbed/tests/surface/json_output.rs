@@ -11,12 +11,12 @@ use crate::source::{self, regex};
 /// Output that is a serialized type: command with JSON path, file below `crates/`, type.
 #[rustfmt::skip]
 const TYPES: [(&str, &str, &str); 17] = [
-    ("trawl-captured check ", "trawl-captured/src/check.rs", "Report"),
-    ("trawl-captured history find ", "trawl-captured/src/history/find.rs", "Report"),
-    ("trawl-captured history list []", "trawl-captured/src/history/list.rs", "Row"),
-    ("trawl-captured selftest ", "trawl-captured/src/selftest/report.rs", "Report"),
+    ("trawl-captured check ", "trawl-captured/src/commands/check.rs", "Report"),
+    ("trawl-captured history find ", "trawl-captured/src/commands/history/find.rs", "Report"),
+    ("trawl-captured history list []", "trawl-captured/src/commands/history/list.rs", "Row"),
+    ("trawl-captured selftest ", "trawl-captured/src/commands/selftest/report.rs", "Report"),
     ("trawl-captured status ", "trawl-control/src/client.rs", "DaemonStatus"),
-    ("trawl-captured watch ", "trawl-captured/src/view.rs", "Row"),
+    ("trawl-captured watch ", "trawl-captured/src/commands/view.rs", "Row"),
     ("trawl-gateway error ", "trawl-gateway/src/error.rs", "ErrorBody"),
     ("trawl-traffic send ", "trawl-traffic/src/cli/send.rs", "Report"),
     ("trawl-traffic verify ", "trawl-traffic/src/verify/report.rs", "Report"),

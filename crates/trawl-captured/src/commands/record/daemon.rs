@@ -1,0 +1,141 @@
+//! Records through the daemon, which has the interface and its history open.
+
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use trawl_control::{AttachmentStatus, Client, Ended, HistoryStatus, Replies, Reply, Source, Started};
+
+use super::report::ProgressLine;
+use super::trigger::Signals;
+use super::{Outcome, Prepared, missing_part, request};
+use crate::attachment::interfaces::label;
+use crate::cli::RecordArgs;
+use crate::output::message;
+
+pub(super) async fn record(
+    prepared: Prepared,
+    client: &Client,
+    attachment: &AttachmentStatus,
+) -> anyhow::Result<(RecordArgs, Outcome)> {
+    let Prepared { args, file, .. } = prepared;
+    let status = client.status().await?;
+    let mut capture = status.adapt(request(&args, attachment.tap.clone()));
+    if args.drop_duplicates && !capture.drop_duplicates {
+        bail!(
+            "the daemon (version {}) cannot drop duplicates; update it, or leave out --drop-duplicates",
+            status.daemon_version
+        );
+    }
+    let mut signals = Signals::new()?;
+    print_attachment(&args, attachment);
+    let trigger_ns = signals.wait_for_trigger(&args, Duration::ZERO).await?;
+    capture.trigger_ns = Some(trigger_ns);
+    let (mut replies, cancel) = client.capture(capture, &file).await?;
+    let started = receive_started(&mut replies).await?;
+    let mut progress = ProgressLine::new().await;
+    let mut written = (0, 0);
+    let mut cancelled = false;
+    let ended = loop {
+        tokio::select! {
+            reply = replies.next() => match reply.with_context(|| incomplete(&args))? {
+                Some(Reply::Progress(p)) => written = (p.packets, p.bytes),
+                Some(Reply::Ended(ended)) => break ended,
+                _ => bail!("the daemon ended the recording without a summary"),
+            },
+            () = signals.wait_for_stop(), if !cancelled => {
+                cancelled = true;
+                cancel.cancel()?;
+            }
+            () = progress.tick() => progress.print_written(written.0, written.1),
+        }
+    };
+    progress.finish();
+    let mut outcome = outcome(ended, &started, attachment, trigger_ns);
+    if !attachment.interfaces.is_empty()
+        && let Ok(status) = client.status().await
+    {
+        let own = status
+            .attachments
+            .iter()
+            .find(|other| other.tap == attachment.tap);
+        outcome.missing = own.and_then(missing_part).or(outcome.missing);
+    }
+    Ok((args, outcome))
+}
+
+fn incomplete(args: &RecordArgs) -> String {
+    format!(
+        "{} ends early, with what was written until then",
+        args.output.display()
+    )
+}
+
+fn outcome(ended: Ended, started: &Started, attachment: &AttachmentStatus, trigger_ns: u64) -> Outcome {
+    Outcome {
+        ended,
+        trigger_ns,
+        pre_requested_ns: trigger_ns.saturating_sub(started.requested_from_ns),
+        pre_covered_ns: trigger_ns.saturating_sub(started.covered_from_ns),
+        missing: missing_part(attachment),
+        advice: if attachment.disk_history.is_some() {
+            "`trawl-captured history list` shows what the disk has"
+        } else if started.covered_from_ns <= attachment.attached_at_ns {
+            "the daemon attached the interface only then"
+        } else if attachment
+            .history
+            .is_some_and(|history| is_limited_by_time(&history, started))
+        {
+            "give it more time: `--history-time` of `attach`, or else of `serve`"
+        } else {
+            "give it more memory: `--history` of `attach`, or else of `serve`; or a disk: `serve --disk-history`"
+        },
+    }
+}
+
+fn is_limited_by_time(history: &HistoryStatus, started: &Started) -> bool {
+    let reach_ms = started.started_at_ns.saturating_sub(started.covered_from_ns) / 1_000_000;
+    history.max_age_ms.is_some_and(|age_ms| reach_ms >= age_ms)
+}
+
+fn print_attachment(args: &RecordArgs, attachment: &AttachmentStatus) {
+    message!(
+        "the daemon has {} attached ({}, tap {}) and records into {}; Ctrl-C ends it early",
+        label(attachment),
+        attachment.mode.as_str(),
+        attachment.tap.name,
+        args.output.display()
+    );
+    if let Some(note) = args.ring.ignored_note() {
+        message!("{note}");
+    }
+    let af_packet = matches!(attachment.source, Source::NodeInterface(_));
+    if args.node && !af_packet {
+        message!(
+            "note: the daemon takes every frame away from the machine, so --node would receive nothing beside it"
+        );
+    } else if !args.node && af_packet {
+        message!(
+            "note: the daemon listens beside the machine (AF_PACKET), as with --node; use --alone to open the interface anew"
+        );
+    }
+    if let Some(problem) = &attachment.problem {
+        message!("note: {problem}");
+    }
+    if let Some(problem) = attachment
+        .disk_history
+        .as_ref()
+        .and_then(|disk| disk.problem.as_ref())
+    {
+        message!("note: history on disk: {problem}");
+    }
+}
+
+async fn receive_started(replies: &mut Replies) -> anyhow::Result<Started> {
+    loop {
+        match replies.next().await? {
+            Some(Reply::FilterAccepted) => {}
+            Some(Reply::Started(started)) => return Ok(started),
+            _ => bail!("the daemon did not start the recording"),
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! The progress line of a recording and its summary.
+
+use std::io::{IsTerminal, stderr};
+use std::time::{Duration, Instant};
+
+use tokio::time::{Interval, interval};
+use trawl_control::{AttachmentStatus, Ended, StopReason};
+
+use super::Outcome;
+use crate::cli::RecordArgs;
+use crate::commands::gaps::gap_lines;
+use crate::output::{self, message};
+use crate::quantity::{format_bytes, format_seconds};
+
+/// Prints why faster modes were refused, and what keeps packets from arriving as they should.
+pub(crate) fn print_notes(status: &AttachmentStatus) {
+    for refusal in &status.mode_refusals {
+        message!("note: {refusal}");
+    }
+    if let Some(problem) = &status.problem {
+        let missing = if status.is_partial() {
+            "a part of the traffic is missing"
+        } else {
+            "no frames arrive"
+        };
+        message!("note: {problem}; {missing} until then");
+    }
+    if let Some(problem) = status
+        .disk_history
+        .as_ref()
+        .and_then(|disk| disk.problem.as_ref())
+    {
+        message!("note: history on disk: {problem}");
+    }
+    for verdict in status.nic.iter().filter(|v| v.needs_attention()) {
+        message!("note: {}", verdict.consequence);
+    }
+}
+
+/// Redrawn every second on a terminal; a new line every five seconds otherwise.
+pub(crate) struct ProgressLine {
+    terminal: bool,
+    began: Instant,
+    ticks: Interval,
+}
+
+impl ProgressLine {
+    pub async fn new() -> Self {
+        let terminal = stderr().is_terminal();
+        let mut ticks = interval(Duration::from_secs(if terminal { 1 } else { 5 }));
+        // The first tick comes at once.
+        ticks.tick().await;
+        Self {
+            terminal,
+            began: Instant::now(),
+            ticks,
+        }
+    }
+
+    /// Waits until the line is to be printed again.
+    pub async fn tick(&mut self) {
+        self.ticks.tick().await;
+    }
+
+    pub fn print_written(&self, packets: u64, bytes: u64) {
+        self.print(&format!(
+            "{:>5.0} s  {packets} packets  {}",
+            self.began.elapsed().as_secs_f64(),
+            format_bytes(bytes)
+        ));
+    }
+
+    pub fn print(&self, line: &str) {
+        if self.terminal {
+            output::redraw_line(line);
+        } else {
+            output::message_line(line);
+        }
+    }
+
+    /// Ends a redrawn line, so that the next output begins below it.
+    pub fn finish(&self) {
+        if self.terminal {
+            output::message_line("");
+        }
+    }
+}
+
+/// Prints the summary to standard output.
+pub(super) fn print(args: &RecordArgs, outcome: &Outcome, sha256: &anyhow::Result<String>) {
+    let ended = &outcome.ended;
+    let reason = stop_reason(ended);
+    let mut text = format!(
+        "{}: {} packets, {}\nended because {reason}\n",
+        args.output.display(),
+        ended.packets,
+        format_bytes(ended.bytes)
+    );
+    if outcome.pre_requested_ns > 0 {
+        text += &pre_trigger_line(outcome);
+    }
+    let full_before = ended
+        .last_packet_ns
+        .filter(|_| ended.stop_reason == StopReason::Size);
+    if let Some(before_ns @ 1..) = full_before.map(|last_ns| outcome.trigger_ns.saturating_sub(last_ns)) {
+        text += &format!(
+            "ENDS {} BEFORE the trigger; raise --max-size, or add a --filter\n",
+            format_seconds(before_ns)
+        );
+    }
+    if let Some(problem) = &outcome.missing {
+        text += &format!("A PART OF THE TRAFFIC IS MISSING: {problem}\n");
+    }
+    let sha256 = match sha256 {
+        Ok(hash) => hash.clone(),
+        Err(e) => format!("not known: {e:#}"),
+    };
+    text += &format!("{}sha256 {sha256}\n", balance_lines(ended));
+    let _ = output::print(text.as_bytes());
+}
+
+/// Why a file ended, as the end of a sentence.
+pub(crate) fn stop_reason(ended: &Ended) -> &str {
+    match ended.stop_reason {
+        StopReason::Duration => "the duration is over",
+        StopReason::Size => "the next packet would exceed --max-size; it counts as lost by the writer",
+        StopReason::Cancelled => "it was interrupted; the file is complete up to then",
+        StopReason::Error => ended.message.as_deref().unwrap_or("of an error"),
+    }
+}
+
+/// The lines that account for every packet.
+pub(crate) fn balance_lines(ended: &Ended) -> String {
+    let disk = ended.disk.as_ref().map(|disk| {
+        format!(
+            "{disk}; read {}\n{}",
+            format_bytes(disk.read_bytes),
+            gap_lines(&disk.gaps)
+        )
+    });
+    format!("{}\n{}", ended.balance, disk.unwrap_or_default())
+}
+
+fn pre_trigger_line(outcome: &Outcome) -> String {
+    let requested = format_seconds(outcome.pre_requested_ns);
+    let covered = format_seconds(outcome.pre_covered_ns);
+    if outcome.pre_covered_ns >= outcome.pre_requested_ns {
+        format!("begins {covered} before the trigger, as requested\n")
+    } else {
+        format!(
+            "begins {covered} before the trigger, not {requested}: the history does not reach further back; {}\n",
+            outcome.advice
+        )
+    }
+}

@@ -1,0 +1,13 @@
+//! The daemon, `trawl-captured serve`: everything that acts with privileges on the requests of other processes.
+//!
+//! [`serve`] accepts connections, and [`session`] reads the request of each. The other modules serve one kind of request,
+//! with the attachments of the [`registry`].
+
+mod capture;
+pub(crate) mod disk_history;
+mod feed;
+mod hold;
+mod registry;
+mod reply;
+pub(crate) mod serve;
+mod session;

@@ -1,0 +1,274 @@
+//! The attachments of the daemon: which taps hold which interfaces open, and for how long.
+
+mod refusals;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use trawl_control::{
+    ATTACH_LINGER_SECS, Attach, AttachmentStatus, DaemonStatus, ErrorCode, ErrorReply, Feature, TapIdentity,
+};
+use trawl_dataplane::clock;
+use trawl_dataplane::ring::RingOptions;
+use trawl_history::RingOwner;
+
+use crate::attachment::history_limits::HistoryLimits;
+use crate::attachment::interfaces::Interfaces;
+use crate::attachment::{Attachment, Predecessor, RingsGuard};
+use crate::daemon::disk_history::DiskHistory;
+use refusals::Refusals;
+
+struct Entry {
+    attachment: Arc<Attachment>,
+    limits: HistoryLimits,
+    /// Connections that hold the attachment.
+    holders: usize,
+    /// When an attachment without holders is closed.
+    expires: Option<Instant>,
+}
+
+/// All attachments of the daemon.
+pub(crate) struct Registry {
+    entries: Mutex<HashMap<TapIdentity, Entry>>,
+    /// Locked while interfaces are opened or closed, so that two requests never race for one.
+    opening: tokio::sync::Mutex<Refusals>,
+    started_at_ns: u64,
+    ring: RingOptions,
+    /// For what a request leaves open.
+    default_limits: HistoryLimits,
+    history: DiskHistory,
+}
+
+impl Registry {
+    pub fn new(ring: RingOptions, default_limits: HistoryLimits, history: DiskHistory) -> Self {
+        Self {
+            entries: Mutex::default(),
+            opening: tokio::sync::Mutex::default(),
+            started_at_ns: clock::realtime_ns(),
+            ring,
+            default_limits,
+            history,
+        }
+    }
+
+    /// Opens the interfaces of a tap, or joins its open attachment.
+    pub async fn attach(&self, request: Attach) -> Result<Arc<Attachment>, ErrorReply> {
+        let interfaces = Interfaces::of_request(&request)?;
+        let limits = self.default_limits.for_request(&request);
+        let mut refusals = self.opening.lock().await;
+        if let Some(attachment) = self.join(&request.tap, &interfaces, limits) {
+            return Ok(attachment);
+        }
+        close(self.remove_conflicting(&request.tap, &interfaces)?).await;
+        let promised = self.all().iter().map(|other| other.ring.history_bytes).sum();
+        let ring = limits.apply(self.ring, promised);
+        let attempt = refusals.begin(&interfaces, ring)?;
+        let owner = RingOwner {
+            // With all names, so that the ring of one direction is never taken for a record of both.
+            interface: interfaces.to_string(),
+            namespace: request.tap.namespace.clone(),
+            name: request.tap.name.clone(),
+        };
+        let predecessor = Predecessor::with_history(self.history.ring(owner));
+        let opened = Attachment::open(request.tap, interfaces, ring, predecessor).await;
+        let opened = refusals.end(attempt, opened)?;
+        let attachment = Arc::new(opened);
+        let entry = Entry {
+            attachment: Arc::clone(&attachment),
+            limits,
+            holders: 1,
+            expires: None,
+        };
+        self.entries.lock().insert(attachment.tap.clone(), entry);
+        Ok(attachment)
+    }
+
+    /// Closes the attachment of a tap, if there is one.
+    pub async fn detach(&self, tap: &TapIdentity) {
+        let _opening = self.opening.lock().await;
+        let removed = self.entries.lock().remove(tap);
+        close(removed.into_iter().map(|e| e.attachment).collect()).await;
+    }
+
+    /// Takes one holder off an attachment. The last one starts its linger time.
+    pub fn release(&self, attachment: &Arc<Attachment>) {
+        if let Some(entry) = self.entries.lock().get_mut(&attachment.tap)
+            && Arc::ptr_eq(&entry.attachment.lease, &attachment.lease)
+        {
+            entry.holders = entry.holders.saturating_sub(1);
+            if entry.holders == 0 {
+                entry.expires = Some(Instant::now() + Duration::from_secs(ATTACH_LINGER_SECS));
+            }
+        }
+    }
+
+    pub fn find(&self, tap: &TapIdentity) -> Option<Arc<Attachment>> {
+        self.entries.lock().get(tap).map(|e| Arc::clone(&e.attachment))
+    }
+
+    /// The attachment of a tap, when its interface can receive frames, to start a capture or feed on it before the second
+    /// part of the result is dropped. Waits while the interface is reopened.
+    ///
+    /// # Errors
+    /// The refusal to send when there is none, or when its interface is unavailable.
+    pub async fn available(&self, tap: &TapIdentity) -> Result<(Arc<Attachment>, RingsGuard), ErrorReply> {
+        if let Ok(available) = self.available_now(tap) {
+            return Ok(available);
+        }
+        let _opening = self.opening.lock().await;
+        self.available_now(tap)
+    }
+
+    fn available_now(&self, tap: &TapIdentity) -> Result<(Arc<Attachment>, RingsGuard), ErrorReply> {
+        let unavailable =
+            |message: &str| ErrorReply::for_field(ErrorCode::InterfaceUnavailable, "tap", message);
+        let missing = "no interface is attached for this tap; attach it first";
+        let attachment = self.find(tap).ok_or_else(|| unavailable(missing))?;
+        match attachment.keep_open() {
+            Some(kept) => Ok((attachment, kept)),
+            None => Err(unavailable(&attachment.unavailable_reason().unwrap_or_default())),
+        }
+    }
+
+    pub fn status_of(&self, attachment: &Attachment) -> AttachmentStatus {
+        let mut status = attachment.status();
+        status.disk_history = status.disk_history.or_else(|| self.history.status_without_ring());
+        status
+    }
+
+    pub fn status(&self) -> DaemonStatus {
+        let entries = self.entries.lock();
+        let mut attachments: Vec<_> = entries.values().map(|e| self.status_of(&e.attachment)).collect();
+        drop(entries);
+        attachments.sort_by(|a, b| (&a.tap.namespace, &a.tap.name).cmp(&(&b.tap.namespace, &b.tap.name)));
+        DaemonStatus {
+            daemon_version: env!("CARGO_PKG_VERSION").into(),
+            started_at_ns: self.started_at_ns,
+            attachments,
+            features: vec![
+                Feature::Crc32,
+                Feature::DropDuplicates,
+                Feature::Hold,
+                Feature::LongPreTrigger,
+                Feature::SharedFeed,
+                Feature::SampleAddresses,
+                Feature::AdditionalInterfaces,
+                Feature::HistorySizing,
+            ],
+        }
+    }
+
+    /// Closes attachments whose linger time is over, checks the others, and reopens those that need it.
+    pub async fn supervise(&self) {
+        let _opening = self.opening.lock().await;
+        let now = Instant::now();
+        let expired: Vec<_> = self
+            .entries
+            .lock()
+            .extract_if(|_, e| e.expires.is_some_and(|t| t <= now))
+            .collect();
+        for (tap, _) in &expired {
+            tracing::info!(tap = %tap.name, "closing the attachment: no client has held it for {ATTACH_LINGER_SECS} s");
+        }
+        close(expired.into_iter().map(|(_, e)| e.attachment).collect()).await;
+        for attachment in self.all() {
+            if let Some(reopened) = attachment.supervise().await
+                && let Some(entry) = self.entries.lock().get_mut(&attachment.tap)
+            {
+                entry.attachment = Arc::new(reopened);
+            }
+        }
+    }
+
+    /// Checks the settings of every NIC. Holds no lock meanwhile, because drivers may take seconds to answer.
+    pub async fn check_nics(&self) {
+        let all = self.all();
+        let _ = tokio::task::spawn_blocking(move || all.iter().for_each(|a| a.check_nic())).await;
+    }
+
+    fn all(&self) -> Vec<Arc<Attachment>> {
+        let entries = self.entries.lock();
+        entries.values().map(|e| Arc::clone(&e.attachment)).collect()
+    }
+
+    /// Ends every capture; the interfaces stay open.
+    pub async fn end_captures(&self, message: &str) {
+        let _opening = self.opening.lock().await;
+        for entry in self.entries.lock().values() {
+            entry.attachment.engine.end_captures(message);
+        }
+    }
+
+    pub async fn close_all(&self) {
+        let _opening = self.opening.lock().await;
+        let all: Vec<_> = self.entries.lock().drain().map(|(_, e)| e.attachment).collect();
+        close(all).await;
+    }
+
+    fn join(
+        &self,
+        tap: &TapIdentity,
+        interfaces: &Interfaces,
+        limits: HistoryLimits,
+    ) -> Option<Arc<Attachment>> {
+        let mut entries = self.entries.lock();
+        let entry = entries.get_mut(tap)?;
+        let unused = entry.holders == 0 && entry.attachment.engine.active_captures() == 0;
+        let resized = unused && !entry.limits.has_same_effect(limits);
+        if entry.attachment.interfaces != *interfaces || resized {
+            return None;
+        }
+        entry.holders += 1;
+        entry.expires = None;
+        Some(Arc::clone(&entry.attachment))
+    }
+
+    /// Removes what keeps the interface from being opened: the tap's own former attachment, and attachments of other
+    /// taps that have no holder. Refuses when another tap holds the interface.
+    fn remove_conflicting(
+        &self,
+        own: &TapIdentity,
+        interfaces: &Interfaces,
+    ) -> Result<Vec<Arc<Attachment>>, ErrorReply> {
+        let mut entries = self.entries.lock();
+        let conflict = |e: &Entry| {
+            interfaces
+                .conflict_with(&e.attachment.interfaces)
+                .filter(|_| e.attachment.tap != *own)
+        };
+        let mut held = entries.iter().filter(|(_, e)| e.holders > 0);
+        if let Some((tap, interface)) = held.find_map(|(tap, e)| Some((tap, conflict(e)?))) {
+            let message = format!(
+                "interface {interface} is held by tap {}/{}; a mirror interface serves one tap: delete one of the two",
+                tap.namespace, tap.name
+            );
+            return Err(ErrorReply::for_field(
+                ErrorCode::InterfaceConflict,
+                "source.interface",
+                message,
+            ));
+        }
+        let removed = entries.extract_if(|tap, e| tap == own || conflict(e).is_some());
+        Ok(removed.map(|(_, e)| e.attachment).collect())
+    }
+}
+
+/// Closes attachments for good and disconnects their holders.
+async fn close(attachments: Vec<Arc<Attachment>>) {
+    let leases: Vec<_> = attachments.iter().map(|a| Arc::clone(&a.lease)).collect();
+    if attachments.is_empty() {
+        return;
+    }
+    // Blocking, because it waits for the receive threads.
+    let _ = tokio::task::spawn_blocking(move || {
+        for attachment in attachments {
+            attachment.close("the interface was detached");
+        }
+    })
+    .await;
+    for lease in leases {
+        lease.send_replace(true);
+    }
+}
