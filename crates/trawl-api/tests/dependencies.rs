@@ -231,7 +231,7 @@ fn captured_contains_no_http_and_no_tls() {
 #[test]
 fn standalone_contains_no_network_client() {
     let packages = compiled_into("trawl-standalone", PLATFORMS[0]);
-    assert!(packages.contains("trawl-lifecycle"));
+    assert!(packages.contains("trawl-policy"));
     assert_eq!(
         ["hyper", "kube-client", "rustls"].map(|name| packages.contains(name)),
         [false; 3]

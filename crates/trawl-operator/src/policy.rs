@@ -15,8 +15,8 @@ use trawl_api::{CapturePolicy, Reason, TriggerType};
 use trawl_config::pods::tap_objects_name;
 use trawl_kube::apply::apply_status_at;
 use trawl_kube::watch::{self, cache};
-use trawl_lifecycle::policy::orders::{ArmedPolicies, POLICIES_KEY, for_sensors};
-use trawl_lifecycle::policy::witness;
+use trawl_policy::orders::{ArmedPolicies, POLICIES_KEY, for_sensors};
+use trawl_policy::witness;
 
 use crate::context::Context;
 

@@ -1,19 +1,44 @@
-//! Filter templates of CapturePolicies: closed placeholders, typed values, specimens.
+//! CapturePolicy: which event becomes a capture, and what the policy's status says.
 //!
-//! A template is parsed once into a [`Template`]; the values of an event are parsed into [`Values`];
-//! rendering combines the two into a filter. A value is one token of the filter language, always of the same kind, so
-//! no value can make a capture wider than its template.
+//! [`decide`] is the decision for one event and one policy. The [`Engine`] applies it to many of both, and is the same in
+//! the worker, in a sensor that places holds, in a dry run, and on one machine. A policy's filter is a [`Template`].
+//!
+//! Nothing here talks to a cluster, a store or a clock.
 #![forbid(unsafe_code)]
-#![warn(missing_docs)]
 
-mod context;
-mod placeholder;
-mod specimen;
+pub mod clock;
+mod completeness;
+mod decide;
+pub mod drill;
+mod engine;
+pub mod file;
+mod filter;
+mod history;
+mod index;
+mod job;
+mod known_events;
+pub mod orders;
+mod outcome;
+mod reach;
+mod resolved;
+pub mod sources;
+pub mod status;
 mod template;
-mod values;
+#[cfg(test)]
+mod tests;
+mod threshold;
+mod window;
+pub mod witness;
 
-pub use placeholder::Placeholder;
-pub use specimen::{Checked, Event, Family, SpecimenError, check, describe};
+pub use decide::decide;
+pub use engine::{Counts, Engine};
+pub use filter::{flow_filter, selects_by_ports};
+pub use history::DecisionHistory;
+pub use job::fingerprint;
+pub use outcome::{Failure, Mismatch, Outcome};
+pub use resolved::{Policy, Problem, ResolvedTap};
+pub use template::placeholder::Placeholder;
+pub use template::specimen::{Checked, Event, Family, SpecimenError, check, describe};
+pub use template::values::{AddressForm, Values};
 pub use template::{RenderError, Template, TemplateError};
 pub use trawl_events::values::{Address, Port, Protocol, Severity, ValueError};
-pub use values::{AddressForm, Values};

@@ -1,9 +1,19 @@
 //! Templates: parsed once, rendered for each event.
+//!
+//! A template is parsed once into a [`Template`]; the values of an event are parsed into [`Values`];
+//! rendering combines the two into a filter. A value is one token of the filter language, always of the same kind, so
+//! no value can make a capture wider than its template.
+#![warn(missing_docs)]
+
+mod context;
+pub(crate) mod placeholder;
+pub(crate) mod specimen;
+pub(crate) mod values;
 
 use trawl_api::TriggerType;
 use trawl_api::limits::MAX_FILTER;
 
-use crate::{AddressForm, Placeholder, Values, context};
+use crate::{AddressForm, Placeholder, Values};
 
 /// Why a template is refused. Positions are 1-based bytes of the template, which itself is never repeated.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -15,8 +15,8 @@ use trawl_control::{Capture, ChecksumAlgorithm};
 use trawl_events::details::Signature;
 use trawl_events::observation::{Endpoint, Flow};
 use trawl_events::values::Protocol;
-use trawl_lifecycle::policy::{Policy, ResolvedTap};
 use trawl_pcapng::{Packet, PacketReader};
+use trawl_policy::{Policy, ResolvedTap};
 use trawl_recorder::request::tap_identity;
 
 use crate::logs::DRILL_LOG;

@@ -19,8 +19,8 @@ use trawl_control::validation::{MAX_HOLD_MS, MAX_HOLDS, MAX_MANUAL_HOLDS};
 use trawl_events::Observation;
 use trawl_events::event::Event;
 use trawl_lifecycle::capture::{manual_request_ns, recording};
-use trawl_lifecycle::policy::orders::{ArmedPolicies, POLICIES_KEY};
-use trawl_lifecycle::policy::{Engine, Outcome, Policy, ResolvedTap};
+use trawl_policy::orders::{ArmedPolicies, POLICIES_KEY};
+use trawl_policy::{Engine, Outcome, Policy, ResolvedTap};
 use trawl_recorder::request::{now_ns, request};
 
 use crate::sensor::Sensor;

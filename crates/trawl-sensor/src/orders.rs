@@ -3,8 +3,8 @@
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::sync::watch;
-use trawl_lifecycle::policy::orders::{DrillReport, NumberedOrder, Order, PATH, Poll};
-use trawl_lifecycle::policy::sources::SHOWN_FOR;
+use trawl_policy::orders::{DrillReport, NumberedOrder, Order, PATH, Poll};
+use trawl_policy::sources::SHOWN_FOR;
 
 use crate::alerts::AlertState;
 use crate::drill;

@@ -26,7 +26,7 @@ use trawl_config::pods::ObjectIdentity;
 use trawl_events::Origin;
 use trawl_events::event::Event;
 use trawl_lifecycle::capture::recording;
-use trawl_lifecycle::policy::{Engine, Failure, Outcome, ResolvedTap, file};
+use trawl_policy::{Engine, Failure, Outcome, ResolvedTap, file};
 use trawl_recorder::{Recorder, SigtermTime};
 use trawl_serve::signals::ShutdownSignals;
 

@@ -9,7 +9,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use trawl_lifecycle::policy::{Engine, Mismatch, Outcome};
+use trawl_policy::{Engine, Mismatch, Outcome};
 
 /// Not netlink, which the systemd unit does not allow.
 const SYSFS: &str = "/sys/class/net";

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use trawl_events::category::CATEGORIES;
 use trawl_events::event::Event;
 use trawl_events::{Format, Normalized, Normalizer, Observation, Origin};
-use trawl_lifecycle::policy::{Engine, Policy, ResolvedTap};
+use trawl_policy::{Engine, Policy, ResolvedTap};
 use trawl_worker::authenticate::SensorIdentity;
 use trawl_worker::{batch, record};
 

@@ -17,9 +17,9 @@ use trawl_events::event::{Event, EventKind};
 use trawl_events::gap::{Gap, GapCause};
 use trawl_hubble::Update;
 use trawl_kube::apply::is_conflict;
-use trawl_lifecycle::policy::orders::Order;
-use trawl_lifecycle::policy::sources::Source;
-use trawl_lifecycle::policy::{Failure, Outcome, Policy, Problem};
+use trawl_policy::orders::Order;
+use trawl_policy::sources::Source;
+use trawl_policy::{Failure, Outcome, Policy, Problem};
 
 use crate::leader::{Term, reason};
 use crate::record;

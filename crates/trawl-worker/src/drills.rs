@@ -17,9 +17,9 @@ use trawl_api::{CaptureJob, CapturePolicy, ConditionType, HubbleDropTrigger, Pol
 use trawl_events::drop_reason;
 use trawl_events::event::Event;
 use trawl_events::observation::Flow;
-use trawl_lifecycle::policy::drill::{self, DrillResult, Proof};
-use trawl_lifecycle::policy::orders::{DrillReport, Order, for_sensors};
-use trawl_lifecycle::policy::{Outcome, status};
+use trawl_policy::drill::{self, DrillResult, Proof};
+use trawl_policy::orders::{DrillReport, Order, for_sensors};
+use trawl_policy::{Outcome, status};
 
 use crate::Worker;
 use crate::authenticate::SensorIdentity;

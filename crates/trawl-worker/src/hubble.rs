@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::sync::mpsc;
 use trawl_events::gap::{Gap, GapCause};
 use trawl_hubble::{Cursor, Update};
-use trawl_lifecycle::policy::sources::Source;
+use trawl_policy::sources::Source;
 
 use crate::leader::Term;
 

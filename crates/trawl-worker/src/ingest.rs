@@ -15,9 +15,9 @@ use axum::{Json, Router};
 use jiff::Timestamp;
 use tokio::sync::{Semaphore, mpsc};
 use trawl_events::push::{self, Acknowledgement, MAX_BATCH_BYTES};
-use trawl_lifecycle::policy::orders::{self, NumberedOrder, Poll};
-use trawl_lifecycle::policy::sources::Source;
 use trawl_lifecycle::tap::relay::{self, Report, Stored};
+use trawl_policy::orders::{self, NumberedOrder, Poll};
+use trawl_policy::sources::Source;
 use trawl_search::delivery;
 
 use crate::authenticate::{Authenticator, SensorIdentity};

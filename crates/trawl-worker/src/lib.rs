@@ -12,7 +12,7 @@
 //! | `reports` | writes the reports of the sensors of large taps |
 //! | `drills` | runs requested and scheduled drills |
 //!
-//! The decisions themselves are [`trawl_lifecycle::policy`].
+//! The decisions themselves are [`trawl_policy`].
 #![forbid(unsafe_code)]
 
 pub mod authenticate;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tokio::sync::watch;
-use trawl_lifecycle::policy::orders::{NumberedOrder, Order};
+use trawl_policy::orders::{NumberedOrder, Order};
 
 use crate::authenticate::SensorIdentity;
 

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use trawl_events::event::{Event, EventKind};
-use trawl_lifecycle::policy::{Outcome, Policy};
+use trawl_policy::{Outcome, Policy};
 
 struct Outcomes<'a>(&'a [(Arc<Policy>, Outcome)]);
 

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use tokio_util::sync::CancellationToken;
 use trawl_events::event::{Event, EventKind};
-use trawl_lifecycle::policy::{Outcome, Policy};
+use trawl_policy::{Outcome, Policy};
 use trawl_search::answer::{Decision, PolicyOutcome};
 use trawl_search::filter::Id;
 use trawl_search::row;

@@ -9,9 +9,9 @@ use tokio::sync::mpsc;
 use trawl_api::{CapturePolicy, NetworkTap};
 use trawl_events::gap::Gap;
 use trawl_hubble::{Cursor, RelayConfig};
-use trawl_lifecycle::policy::sources::{Source, Sources};
-use trawl_lifecycle::policy::status::PolicyFacts;
-use trawl_lifecycle::policy::{Engine, Problem};
+use trawl_policy::sources::{Source, Sources};
+use trawl_policy::status::PolicyFacts;
+use trawl_policy::{Engine, Problem};
 use trawl_serve::metrics::Metrics;
 
 use crate::decisions::Batch;

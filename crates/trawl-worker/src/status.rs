@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep};
 use trawl_api::names::WORKER_FIELD_MANAGER;
 use trawl_api::{CapturePolicy, CapturePolicyStatus, ConditionType, Reason};
 use trawl_kube::apply::{apply, apply_status_at, is_conflict, is_not_found};
-use trawl_lifecycle::policy::status::{derive, is_urgent, new_reasons};
-use trawl_lifecycle::policy::witness;
+use trawl_policy::status::{derive, is_urgent, new_reasons};
+use trawl_policy::witness;
 
 use crate::hubble::save_cursor;
 use crate::leader::{Term, reason};

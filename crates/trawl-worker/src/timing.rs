@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use trawl_kube::lease::LeaseTiming;
-use trawl_lifecycle::policy::{drill, orders};
+use trawl_policy::{drill, orders};
 
 /// Intervals, timeouts and backoffs. The program runs with the default; tests shorten them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,8 +10,8 @@ use kube::runtime::watcher::Event;
 use tokio::sync::{Notify, oneshot};
 use trawl_api::{CaptureJob, CapturePolicy, NetworkTap, adopted_uid};
 use trawl_kube::watch::{cache, config, events};
-use trawl_lifecycle::policy::orders::Order;
-use trawl_lifecycle::policy::{Policy, ResolvedTap};
+use trawl_policy::orders::Order;
+use trawl_policy::{Policy, ResolvedTap};
 
 use crate::leader::Term;
 use crate::state::State;

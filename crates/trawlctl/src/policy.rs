@@ -108,7 +108,7 @@ impl Printable for CapturePolicy {
             .field("Armed", spec.armed)
             .optional("Phase", status.phase)
             .field("Tap", &spec.tap_ref.name)
-            .field("Proof", trawl_lifecycle::policy::drill::describe(self))
+            .field("Proof", trawl_policy::drill::describe(self))
             .optional(
                 "Drill every",
                 self.annotations().get(trawl_api::names::DRILL_EVERY_ANNOTATION),

@@ -5,7 +5,7 @@ use trawl_api::{CaptureJob, DropPoint, FlowSnapshot, HubbleSnapshot, SuricataSna
 use trawl_artifact::manifest::DiskPart;
 
 use super::VerifiedArtifact;
-use crate::policy::drill::is_drill;
+use trawl_policy::drill::is_drill;
 
 /// Names the policy, and says when the event was made up.
 pub fn policy_line(job: &CaptureJob) -> Option<String> {

@@ -4,7 +4,7 @@ use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, R
 use trawl_api::{NetworkTapStatus, TapPhase};
 
 use super::facts::{TapDecision, TapFacts, WorkloadAction};
-use crate::clock::is_from_the_future;
+use trawl_policy::clock::is_from_the_future;
 
 /// The decision for a tap without a workload. Conditions that are not `observed` are Unknown.
 pub(super) fn error(

@@ -8,8 +8,8 @@ use trawl_events::details::Details;
 use trawl_events::event::Event;
 use trawl_events::hubble::{Message, parse_line};
 use trawl_events::{Format, Normalized, Normalizer, Origin, Retained};
-use trawl_lifecycle::policy::orders::{NumberedOrder, Poll};
-use trawl_lifecycle::policy::{Engine, Outcome, Policy, ResolvedTap, file};
+use trawl_policy::orders::{NumberedOrder, Poll};
+use trawl_policy::{Engine, Outcome, Policy, ResolvedTap, file};
 
 fn policy(name: &str, trigger: serde_json::Value) -> Policy {
     let spec = json!({

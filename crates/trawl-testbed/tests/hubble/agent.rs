@@ -5,7 +5,7 @@ use trawl_api::DropPoint;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::{Attach, InterfaceSpec, Source};
 use trawl_lifecycle::capture::recording;
-use trawl_lifecycle::policy::{Engine, Outcome, ResolvedTap, file};
+use trawl_policy::{Engine, Outcome, ResolvedTap, file};
 use trawl_recorder::Recorder;
 use trawl_recorder::request::tap_identity;
 use trawl_testbed::cluster::var;

@@ -3,7 +3,7 @@
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;
 use trawl_api::CapturePolicy;
-use trawl_lifecycle::policy::witness;
+use trawl_policy::witness;
 
 use crate::support::*;
 

@@ -4,8 +4,8 @@ use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
 use trawl_api::names::{CAPTURE_UID_ANNOTATION, DRILL_ANNOTATION};
 use trawl_api::{CaptureJob, CapturePolicy};
-use trawl_lifecycle::policy::drill;
-use trawl_lifecycle::policy::orders::{DrillReport, Order, Poll};
+use trawl_policy::drill;
+use trawl_policy::orders::{DrillReport, Order, Poll};
 
 use crate::support::*;
 

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use trawl_api::names::WORKER_AUDIENCE;
 use trawl_config::pods::tap_objects_name;
 use trawl_events::push::MAX_BATCH_BYTES;
-use trawl_lifecycle::policy::orders;
+use trawl_policy::orders;
 
 use crate::support::*;
 

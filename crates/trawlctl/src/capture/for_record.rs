@@ -17,7 +17,7 @@ use trawl_api::{
 use trawl_events::Observation;
 use trawl_events::details::{Connection, Details};
 use trawl_events::observation::Flow;
-use trawl_lifecycle::policy::flow_filter;
+use trawl_policy::flow_filter;
 use trawl_search::answer::Context;
 use trawl_search::delivery::Span;
 use trawl_search::join::{self, shift};

@@ -7,8 +7,8 @@ use kube::ResourceExt;
 use trawl_api::{
     CaptureJob, CapturePolicy, ConditionType, JobPhase, NetworkTap, PolicyPhase, Reason, TapPhase,
 };
-use trawl_lifecycle::policy::drill;
 use trawl_lifecycle::timing::Timing;
+use trawl_policy::drill;
 
 use super::CheckContext;
 use super::check::Check;

@@ -80,5 +80,5 @@ pub fn read(path: &Path) -> Result<Result<Vec<Value>, String>, Failure> {
             return Ok(Err(format!("is not UTF-8 from byte {at} on")));
         }
     };
-    Ok(trawl_lifecycle::policy::file::documents(&text))
+    Ok(trawl_policy::file::documents(&text))
 }

@@ -7,7 +7,7 @@ use kube::api::PostParams;
 use kube::{Api, ResourceExt};
 use trawl_api::names::{DRILL_ANNOTATION, DRILL_EVERY_ANNOTATION};
 use trawl_api::{CaptureJob, CapturePolicy, ConditionType, Reason};
-use trawl_lifecycle::policy::drill::{self, DrillResult};
+use trawl_policy::drill::{self, DrillResult};
 
 use super::FIELD_MANAGER;
 use crate::admission::retrying;

@@ -15,7 +15,7 @@ use trawl_events::event::{Event, EventKind};
 use trawl_events::hubble::{self, Message};
 use trawl_events::observation::Flow;
 use trawl_events::{Format, Normalized, Normalizer, Observation, Origin, Rejection, without_prefix};
-use trawl_lifecycle::policy::{Engine, Outcome, Policy, ResolvedTap, file};
+use trawl_policy::{Engine, Outcome, Policy, ResolvedTap, file};
 
 use super::log_text;
 use crate::cli::DryRunArgs;

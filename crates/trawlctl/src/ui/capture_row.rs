@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Api, Client, ResourceExt};
 use trawl_api::names::{OBSERVATION_ANNOTATION, REQUESTER_ANNOTATION};
 use trawl_api::{CaptureJob, ConditionType, ImmutablePolicyReference, JobPhase, adopted_uid, conditions};
-use trawl_lifecycle::policy::drill;
+use trawl_policy::drill;
 
 use super::watch::CacheEntry;
 use crate::capture::{NO_PACKETS, is_empty, waiting_for};

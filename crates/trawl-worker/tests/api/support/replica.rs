@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use trawl_events::push::{self, Acknowledgement};
 use trawl_fixtures::wait;
 use trawl_kube::lease::LeaseTiming;
-use trawl_lifecycle::policy::orders::{self, NumberedOrder, Poll};
+use trawl_policy::orders::{self, NumberedOrder, Poll};
 use trawl_serve::metrics::Metrics;
 use trawl_worker::authenticate::Authenticator;
 use trawl_worker::{Search, Timing, Worker, ingest, leader};

@@ -20,7 +20,7 @@ use trawl_api::{CaptureJob, CapturePolicy, CapturePolicyStatus, NetworkTap, Poli
 use trawl_config::pods::tap_objects_name;
 use trawl_events::{Format, Normalized, Normalizer, Origin};
 use trawl_fixtures::wait;
-use trawl_lifecycle::policy::orders::Poll;
+use trawl_policy::orders::Poll;
 use trawl_testbed::gateway::new_namespace;
 use trawl_worker::Timing;
 

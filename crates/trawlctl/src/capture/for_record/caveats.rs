@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use trawl_api::ByteSize;
 use trawl_events::observation::Flow;
-use trawl_lifecycle::policy::selects_by_ports;
+use trawl_policy::selects_by_ports;
 use trawl_view::table::{age, bytes};
 
 use super::{FlowSize, FlowTimes};

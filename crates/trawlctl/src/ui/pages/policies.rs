@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use maud::{Markup, html};
 use trawl_api::{CapturePolicy, PolicyPhase, Reason};
-use trawl_lifecycle::policy::drill;
+use trawl_policy::drill;
 
 use crate::policy::{current_phase, warnings};
 use crate::resource::Printable;

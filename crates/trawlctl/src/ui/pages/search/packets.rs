@@ -1,7 +1,7 @@
 //! The packets of a record: the captures that exist, and the button that cuts its flow from the history.
 
 use maud::{Markup, html};
-use trawl_lifecycle::policy::fingerprint;
+use trawl_policy::fingerprint;
 use trawl_search::answer::{Context, Join};
 use trawl_search::join::{TOLERANCE, joint_lifetime, shift};
 

@@ -1,7 +1,7 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use trawl_fixtures::observations::{COMMUNITY_ID, alert, observation};
-use trawl_lifecycle::policy::fingerprint;
+use trawl_policy::fingerprint;
 use trawl_search::answer::{AlertSummary, Context};
 
 use super::packets::Packets;

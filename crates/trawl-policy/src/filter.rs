@@ -1,10 +1,10 @@
 //! The filter for an event, also where its packets have other addresses than it names.
 
+use crate::{Address, AddressForm, Protocol, Template, Values};
 use trawl_api::TriggerType;
 use trawl_events::details::Signature;
 use trawl_events::observation::Flow;
 use trawl_filter::{Filter, Options};
-use trawl_policy::{Address, AddressForm, Protocol, Template, Values};
 
 use super::Failure;
 

@@ -6,7 +6,7 @@ use etherparse::PacketBuilder;
 
 use super::*;
 
-const OVERWRITTEN: &str = include_str!("../../../../trawl-events/tests/data/eve/xff-overwrite.json");
+const OVERWRITTEN: &str = include_str!("../../../trawl-events/tests/data/eve/xff-overwrite.json");
 const HOSTS: &str = "host {{source.ip}} and host {{destination.ip}}";
 
 fn engine_with(capture: Value) -> Engine {

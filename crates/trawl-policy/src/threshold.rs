@@ -2,11 +2,11 @@
 
 use std::collections::{HashMap, VecDeque};
 
+use crate::Address;
 use k8s_openapi::jiff::Timestamp;
 use trawl_api::Threshold;
 use trawl_events::event::Event;
 use trawl_events::observation::Flow;
-use trawl_policy::Address;
 
 /// Drops that one policy remembers. Beyond it, the pairs that are furthest from the threshold start again.
 const MAX_DROPS: usize = 32_768;

@@ -5,12 +5,12 @@ use std::fmt;
 use std::hash::Hash;
 use std::time::Duration;
 
+use crate::{Address, Protocol};
 use k8s_openapi::jiff::Timestamp;
 use trawl_api::names::TAP_UID_LABEL;
 use trawl_api::{CaptureJob, FailureReason, FlowSnapshot, JobPhase};
 use trawl_events::event::Event;
 use trawl_events::observation::{Endpoint, Flow};
-use trawl_policy::{Address, Protocol};
 
 use super::completeness::Completeness;
 use super::threshold::DropCounts;

@@ -4,9 +4,9 @@ use trawl_api::DropPoint;
 
 use super::*;
 
-const EVE: &str = include_str!("../../../../trawl-events/tests/data/eve/eve.json");
-const FLOWS: &str = include_str!("../../../../trawl-events/tests/data/hubble/flows.jsonl");
-const SYNTHETIC: &str = include_str!("../../../../trawl-events/tests/data/hubble/synthetic.jsonl");
+const EVE: &str = include_str!("../../../trawl-events/tests/data/eve/eve.json");
+const FLOWS: &str = include_str!("../../../trawl-events/tests/data/hubble/flows.jsonl");
+const SYNTHETIC: &str = include_str!("../../../trawl-events/tests/data/hubble/synthetic.jsonl");
 const HOSTS: &str = "host 10.0.0.1 and host 10.0.0.2";
 
 fn line(file: &str, number: usize) -> Event {

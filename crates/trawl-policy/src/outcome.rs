@@ -28,7 +28,7 @@ pub enum Failure {
     #[error("the event has waited for more than an hour")]
     TooOld,
     #[error("filterTemplate: {0}")]
-    Render(#[from] trawl_policy::RenderError),
+    Render(#[from] crate::RenderError),
     #[error("filterTemplate with the values of the event: {0}")]
     Filter(#[from] trawl_filter::FilterError),
     #[error("cannot create the job: {0}")]

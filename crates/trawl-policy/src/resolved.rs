@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::Template;
 use trawl_api::conditions::is_true;
 use trawl_api::validation::summary;
 use trawl_api::{
@@ -15,7 +16,6 @@ use trawl_events::drop_reason;
 use trawl_events::event::{Event, EventKind};
 use trawl_events::observation::Flow;
 use trawl_filter::Filter;
-use trawl_policy::Template;
 
 use super::{Failure, Mismatch, drill, filter};
 

@@ -119,7 +119,7 @@ fn policy(name: &str, object: &Value, tap: &ResolvedTap) -> Result<Policy, Strin
     let mut policy =
         Policy::new(&CapturePolicy::new(name, spec), Ok(tap.clone())).map_err(|problem| problem.message)?;
     if !policy.template.is_blank() {
-        trawl_policy::check(&policy.template, &Default::default())
+        crate::check(&policy.template, &Default::default())
             .map_err(|error| format!("spec.capture.filterTemplate: {error}"))?;
     }
     policy.source_tap.clone_from(&tap.uid);

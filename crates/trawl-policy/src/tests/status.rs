@@ -24,10 +24,8 @@ impl Scene {
         });
         let accepted = json!({"type": "Accepted", "status": "True", "observedGeneration": 1, "lastTransitionTime": at(0)});
         let status = json!({"phase": "Active", "targets": [target], "conditions": [accepted]});
-        let tap = serde_saphyr::from_str(include_str!(
-            "../../../../../deploy/samples/networktap-mirror.yaml"
-        ))
-        .unwrap();
+        let tap = serde_saphyr::from_str(include_str!("../../../../deploy/samples/networktap-mirror.yaml"))
+            .unwrap();
         let tap = merged(
             tap,
             json!({"metadata": {"uid": TAP, "generation": 1}, "status": status}),

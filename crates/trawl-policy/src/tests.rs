@@ -16,8 +16,8 @@ use trawl_events::{Format, Normalized, Normalizer, Origin};
 
 use super::*;
 
-const ON_ALERTS: &str = include_str!("../../../../deploy/samples/capturepolicy-suricata.yaml");
-const ON_DROPS: &str = include_str!("../../../../deploy/samples/capturepolicy-hubble.yaml");
+const ON_ALERTS: &str = include_str!("../../../deploy/samples/capturepolicy-suricata.yaml");
+const ON_DROPS: &str = include_str!("../../../deploy/samples/capturepolicy-hubble.yaml");
 /// Name and UID.
 const TAP: &str = "north-south-mirror";
 const NODE: &str = "sensor-1";
