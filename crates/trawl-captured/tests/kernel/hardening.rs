@@ -1,4 +1,4 @@
-//! The documented system calls include every call that captured makes.
+//! The systemd unit allows every system call that trawl-captured makes.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,13 +9,15 @@ use trawl_feed::{Geometry, OpenFeed};
 
 use crate::support::*;
 
+const UNIT: &str = "deploy/systemd/trawl-captured.service";
+
 fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// The system calls that the documented systemd unit allows.
-fn documented() -> BTreeSet<String> {
-    let text = std::fs::read_to_string(repository().join("docs/captured-hardening.md")).unwrap();
+/// The system calls that the systemd unit allows.
+fn allowed_by_unit() -> BTreeSet<String> {
+    let text = std::fs::read_to_string(repository().join(UNIT)).unwrap();
     let calls = text
         .lines()
         .filter_map(|line| line.strip_prefix("SystemCallFilter="));
@@ -143,10 +145,10 @@ async fn every_system_call_is_in_the_documented_list() {
         );
         made.extend(traced(&host.path(&trace)));
     }
-    let surprising: Vec<_> = made.difference(&documented()).cloned().collect();
+    let surprising: Vec<_> = made.difference(&allowed_by_unit()).cloned().collect();
     assert!(
         surprising.is_empty(),
-        "not in docs/captured-hardening.md and deploy/captured-seccomp.json: {surprising:?}"
+        "not in {UNIT} and deploy/captured-seccomp.json: {surprising:?}"
     );
 }
 
@@ -156,6 +158,6 @@ fn the_seccomp_profile_allows_what_the_unit_allows() {
     let profile: serde_json::Value = serde_json::from_slice(&text).unwrap();
     let names = profile["syscalls"][0]["names"].as_array().unwrap();
     let names: BTreeSet<_> = names.iter().map(|n| n.as_str().unwrap().to_owned()).collect();
-    assert_eq!(names, documented());
+    assert_eq!(names, allowed_by_unit());
     assert_eq!(profile["defaultAction"], "SCMP_ACT_ERRNO");
 }

@@ -1,6 +1,5 @@
-//! The documented systemd units: the daemon and the commands with the users and capabilities that the units give them.
+//! The systemd units: the daemon and the commands with the users and capabilities that the units give them.
 
-use std::path::Path;
 use std::process::Command;
 
 use crate::support::*;
@@ -8,51 +7,51 @@ use crate::support::*;
 /// Stands for the group `trawl-sensors`.
 const SENSORS: u32 = 4343;
 
-/// The values of a key in the documented unit whose command line contains this text.
-fn unit_values(command: &str, key: &str) -> Vec<String> {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/captured-hardening.md");
-    let page = std::fs::read_to_string(page).unwrap();
-    let mut units = page.split("```").filter(|block| block.starts_with("ini"));
-    let unit = units.find(|unit| unit.contains(command)).unwrap().to_owned();
+const DAEMON: &str = include_str!("../../../../deploy/systemd/trawl-captured.service");
+const ATTACH: &str = include_str!("../../../../deploy/systemd/trawl-attach@.service");
+
+/// The values of a key in a unit.
+fn unit_values(unit: &str, key: &str) -> Vec<String> {
     let values = unit
         .lines()
         .filter_map(|line| line.strip_prefix(key)?.strip_prefix('='));
     values.flat_map(str::split_whitespace).map(Into::into).collect()
 }
 
-/// The program as a documented unit starts it, for the interface `near0`.
-fn by_unit(host: &TestHost, command: &str) -> Command {
-    assert_eq!(unit_values(command, "User"), ["trawl"]);
-    let capabilities = unit_values(command, "AmbientCapabilities");
-    assert_eq!(capabilities, unit_values(command, "CapabilityBoundingSet"));
+/// The program as a unit starts it, for the interface `near0`.
+fn by_unit(host: &TestHost, unit: &str) -> Command {
+    assert_eq!(unit_values(unit, "User"), ["trawl"]);
+    let capabilities = unit_values(unit, "AmbientCapabilities");
+    assert_eq!(capabilities, unit_values(unit, "CapabilityBoundingSet"));
     let capabilities: Vec<_> = capabilities
         .iter()
         .map(|c| c.strip_prefix("CAP_").unwrap().to_lowercase())
         .collect();
-    let groups: Vec<_> = unit_values(command, "SupplementaryGroups")
+    let groups: Vec<_> = unit_values(unit, "SupplementaryGroups")
         .iter()
         .map(|_| SENSORS)
         .collect();
     let capabilities: Vec<_> = capabilities.iter().map(String::as_str).collect();
     let mut program = as_user(host, &groups, &capabilities);
-    let line = unit_values(command, "ExecStart");
+    let line = unit_values(unit, "ExecStart");
     let arguments = line[1..].iter().filter(|argument| *argument != "$OPTIONS");
+    let arguments = arguments.map(|argument| argument.replace("${SOCKET_GROUP}", &SENSORS.to_string()));
     program.args(arguments.map(|argument| argument.replace("%i", NEAR)));
+    let environment = unit_values(unit, "Environment");
+    program.envs(environment.iter().map(|pair| pair.split_once('=').unwrap()));
     program.arg("--socket").arg(host.socket());
     program
 }
 
 fn documented_daemon(host: &TestHost) -> Daemon {
-    let mut daemon = by_unit(host, "trawl-captured serve");
-    daemon.args(["--socket-group", &SENSORS.to_string()]);
-    host.start_daemon(daemon)
+    host.start_daemon(by_unit(host, DAEMON))
 }
 
 #[test]
 fn root_records_and_watches_through_the_documented_units() {
     let host = host_for_users();
     let _daemon = documented_daemon(&host);
-    let attach = Recording::spawn(&host, by_unit(&host, "trawl-captured attach"));
+    let attach = Recording::spawn(&host, by_unit(&host, ATTACH));
     attach.wait_for("near0 is attached");
     let far = host.sender(FAR);
     for i in 0..100 {
