@@ -129,7 +129,7 @@ pub enum RequestType {
     Policy,
 }
 
-trawl_artifact::wire_names!(RequestType: Manual Policy);
+trawl_text::wire_names!(RequestType: Manual Policy);
 
 /// The policy as it was when it requested the capture.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -151,7 +151,7 @@ pub enum TriggerSource {
     HubbleDrop,
 }
 
-trawl_artifact::wire_names!(TriggerSource: SuricataAlert HubbleDrop);
+trawl_text::wire_names!(TriggerSource: SuricataAlert HubbleDrop);
 
 /// The event that triggered the capture, stored with the evidence.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -28,7 +28,7 @@ pub enum JobPhase {
     Expired,
 }
 
-trawl_artifact::wire_names!(JobPhase: Pending Capturing Storing Completed Failed Expired);
+trawl_text::wire_names!(JobPhase: Pending Capturing Storing Completed Failed Expired);
 
 impl JobPhase {
     /// Whether the capture is over.
@@ -163,7 +163,7 @@ pub enum FailedPhase {
     Storing,
 }
 
-trawl_artifact::wire_names!(FailedPhase: Pending Capturing Storing);
+trawl_text::wire_names!(FailedPhase: Pending Capturing Storing);
 
 /// Last result that the runner reported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -67,7 +67,7 @@ pub enum TriggerType {
     HubbleDrop,
 }
 
-trawl_artifact::wire_names!(TriggerType: SuricataAlert HubbleDrop);
+trawl_text::wire_names!(TriggerType: SuricataAlert HubbleDrop);
 
 /// The events that start a capture: a type and the one branch of that type.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -181,7 +181,7 @@ pub enum PolicyPhase {
     RateLimited,
 }
 
-trawl_artifact::wire_names!(PolicyPhase: Disarmed Armed Degraded RateLimited);
+trawl_text::wire_names!(PolicyPhase: Disarmed Armed Degraded RateLimited);
 
 /// What the event worker observed. When the worker stops reporting, the operator sets the phase and the conditions that
 /// report this, and no other field.

@@ -3,8 +3,8 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use schemars::JsonSchema;
-use trawl_artifact::sanitize::sanitize;
-use trawl_artifact::text::{MAX_MESSAGE_BYTES, clean};
+use trawl_text::sanitize;
+use trawl_text::{MAX_MESSAGE_BYTES, clean};
 
 macro_rules! words {
     ($(#[$meta:meta])* $name:ident: $($(#[$explanation:meta])* $word:ident)*) => {
@@ -12,7 +12,7 @@ macro_rules! words {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, JsonSchema)]
         pub enum $name { $($(#[$explanation])* $word),* }
 
-        trawl_artifact::wire_names!($name: $($word)*);
+        trawl_text::wire_names!($name: $($word)*);
 
         impl $name {
             /// The value with this name on the wire.

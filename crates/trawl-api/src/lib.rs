@@ -41,6 +41,6 @@ pub use network_tap_status::*;
 pub use port_mirror::*;
 pub use quantities::{ByteSize, GoDuration};
 pub use trawl_artifact::outcome::{FailureReason, Outcome, StopReason};
-pub use trawl_artifact::sanitize::sanitize;
-pub use trawl_artifact::text::{MAX_MESSAGE_BYTES, clean};
+pub use trawl_text::sanitize;
+pub use trawl_text::{MAX_MESSAGE_BYTES, clean};
 pub use validation::FieldProblem;

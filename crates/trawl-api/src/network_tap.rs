@@ -62,7 +62,7 @@ pub enum TapMode {
     Passive,
 }
 
-trawl_artifact::wire_names!(TapMode: Passive);
+trawl_text::wire_names!(TapMode: Passive);
 
 /// Kind of source of a tap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -73,7 +73,7 @@ pub enum TapType {
     NodeInterface,
 }
 
-trawl_artifact::wire_names!(TapType: MirrorInterface NodeInterface);
+trawl_text::wire_names!(TapType: MirrorInterface NodeInterface);
 
 /// One interface on the nodes that a selector matches.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -21,7 +21,7 @@ pub enum TapPhase {
     Error,
 }
 
-trawl_artifact::wire_names!(TapPhase: Pending Active Degraded Error);
+trawl_text::wire_names!(TapPhase: Pending Active Degraded Error);
 
 /// What was observed. The operator writes the aggregate; each sensor writes its own entry of targets.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -174,7 +174,7 @@ pub enum Duplication {
     Suspected,
 }
 
-trawl_artifact::wire_names!(Duplication: Unknown NotDetected Suspected);
+trawl_text::wire_names!(Duplication: Unknown NotDetected Suspected);
 
 /// Name of an analyzer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -185,7 +185,7 @@ pub enum AnalyzerName {
     Zeek,
 }
 
-trawl_artifact::wire_names!(AnalyzerName: Suricata Zeek);
+trawl_text::wire_names!(AnalyzerName: Suricata Zeek);
 
 /// Health of one analyzer on one node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -301,7 +301,7 @@ pub enum FeedKind {
     Veth,
 }
 
-trawl_artifact::wire_names!(FeedKind: SharedMemory Veth);
+trawl_text::wire_names!(FeedKind: SharedMemory Veth);
 
 /// State of an analyzer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -318,4 +318,4 @@ pub enum AnalyzerState {
     Failed,
 }
 
-trawl_artifact::wire_names!(AnalyzerState: Starting Running ContentStale Degraded Failed);
+trawl_text::wire_names!(AnalyzerState: Starting Running ContentStale Degraded Failed);

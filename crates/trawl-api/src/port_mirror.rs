@@ -55,7 +55,7 @@ pub enum MirrorProvider {
     MikroTikRouterOS7SSH,
 }
 
-trawl_artifact::wire_names!(MirrorProvider: MikroTikRouterOS7 MikroTikRouterOS7SSH);
+trawl_text::wire_names!(MirrorProvider: MikroTikRouterOS7 MikroTikRouterOS7SSH);
 
 impl std::str::FromStr for MirrorProvider {
     type Err = String;
@@ -79,7 +79,7 @@ pub enum MirrorDirection {
     Egress,
 }
 
-trawl_artifact::wire_names!(MirrorDirection: Both Ingress Egress);
+trawl_text::wire_names!(MirrorDirection: Both Ingress Egress);
 
 impl MirrorDirection {
     /// Whether what a port receives is copied.
@@ -108,7 +108,7 @@ pub enum MirrorPhase {
     Error,
 }
 
-trawl_artifact::wire_names!(MirrorPhase: Pending Active Degraded Error);
+trawl_text::wire_names!(MirrorPhase: Pending Active Degraded Error);
 
 /// What the device reports, read back by trawl-mirror. Where it differs from the spec, the device has drifted.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -190,4 +190,4 @@ pub enum MirrorChange {
     Revert,
 }
 
-trawl_artifact::wire_names!(MirrorChange: Configure Revert);
+trawl_text::wire_names!(MirrorChange: Configure Revert);

@@ -34,6 +34,7 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-store",
     "trawl-supervisor",
     "trawl-tail",
+    "trawl-text",
     "trawl-traffic",
     "trawl-view",
 ];

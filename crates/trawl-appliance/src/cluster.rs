@@ -7,7 +7,7 @@ use reqwest::{Certificate, Client, ClientBuilder, StatusCode};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use sha2::{Digest, Sha256};
-use trawl_artifact::verify::hex;
+use trawl_text::hex;
 
 use crate::token::{Credential, Token};
 

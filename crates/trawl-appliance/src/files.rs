@@ -62,7 +62,7 @@ impl<R: Read> Hashed<R> {
 
     /// SHA-256 in hex of what was read.
     pub fn finish(self) -> String {
-        trawl_artifact::verify::hex(&sha2::Digest::finalize(self.hash))
+        trawl_text::hex(&sha2::Digest::finalize(self.hash))
     }
 }
 

@@ -135,7 +135,7 @@ fn check_files(directory: &Path, id: &str) -> Result<()> {
         "the update has no version of {id}, which this sensor runs"
     );
     for (hash, name) in ours {
-        let shown = trawl_artifact::text::clean(name, 120);
+        let shown = trawl_text::clean(name, 120);
         let mut file = Hashed::new(
             File::open(directory.join(name)).with_context(|| format!("the update lacks {shown}"))?,
         );

@@ -7,12 +7,9 @@ pub mod manifest;
 pub mod outcome;
 pub mod progress;
 pub mod range;
-pub mod sanitize;
 pub mod signature;
-pub mod text;
 pub mod trigger_packet;
 pub mod verdict;
 pub mod verify;
-mod wire_names;
 
 pub use verify::{Measured, Mismatch, Verifier, VerifyError, VerifyReport};

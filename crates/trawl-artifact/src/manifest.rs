@@ -357,7 +357,7 @@ impl Manifest {
         if !named(&self.tap) {
             return refuse("tap", "namespace, name and uid must not be empty");
         }
-        if !crate::text::is_sha256(&self.sha256) {
+        if !trawl_text::is_sha256(&self.sha256) {
             return refuse("sha256", "must be 64 lower-case hex digits");
         }
         if self.ended_at < self.started_at {

@@ -12,7 +12,7 @@ pub enum StopReason {
     Error,
 }
 
-crate::wire_names!(StopReason: Duration Size Cancelled Error);
+trawl_text::wire_names!(StopReason: Duration Size Cancelled Error);
 
 /// Whether the runner did all that it was asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -21,7 +21,7 @@ pub enum Outcome {
     Failed,
 }
 
-crate::wire_names!(Outcome: Succeeded Failed);
+trawl_text::wire_names!(Outcome: Succeeded Failed);
 
 /// Why a CaptureJob failed. Closed: existing values are never repurposed.
 ///
@@ -68,7 +68,7 @@ pub enum FailureReason {
     FlowNotOnInterface,
 }
 
-crate::wire_names! {
+trawl_text::wire_names! {
     FailureReason:
     InvalidBounds InterfaceUnavailable InvalidFilter CaptureFailed SizeExceeded UploadFailed
     InternalError ArtifactMissing ArtifactMismatch TapInactive TargetUnavailable FlowNotOnInterface

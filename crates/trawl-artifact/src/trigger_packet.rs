@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::verify::short_digest;
+use trawl_text::short_digest;
 
 /// How long before its event the trigger packet may have arrived; every window begins at least this much earlier. An
 /// analyzer stamps the copy of a packet, and Hubble the report of a drop, so an event is later than its packet: by up to

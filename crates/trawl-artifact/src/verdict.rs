@@ -12,8 +12,8 @@ use std::fmt;
 pub use judge::{Search, TriggerMatch};
 
 use crate::manifest::Manifest;
-use crate::text::clean;
 use crate::trigger_packet::NOT_FOUND;
+use trawl_text::clean;
 
 /// Beginning of the comment.
 pub const COMMENT_PREFIX: &str = "trawl verdict ";
@@ -39,7 +39,7 @@ pub enum Finding {
     CaptureFailed,
 }
 
-crate::wire_names! {
+trawl_text::wire_names! {
     Finding:
     TriggerPacketFound FlowFound NotChecked HistoryTooShort SizeLimitReached PacketsLost FilterExcludesFlow
     NoPacketsObserved FlowNotOnTap TriggerPacketMissing CaptureFailed

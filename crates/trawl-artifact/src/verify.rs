@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use sha2::{Digest, Sha256};
 use trawl_pcapng::{CheckError, Checker, FileSummary};
+use trawl_text::hex;
 
 use crate::manifest::Manifest;
 
@@ -221,23 +222,6 @@ fn window_end(manifest: &Manifest) -> Timestamp {
 /// Converts nanoseconds since the epoch.
 pub fn timestamp(ns: u64) -> Option<Timestamp> {
     Timestamp::from_nanosecond(i128::from(ns)).ok()
-}
-
-/// The first 16 hex digits of the SHA-256 of `bytes`.
-pub fn short_digest(bytes: impl AsRef<[u8]>) -> String {
-    hex(&Sha256::digest(bytes)[..8])
-}
-
-/// Lower-case hex of `bytes`.
-pub fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write;
-    bytes
-        .iter()
-        .fold(String::with_capacity(bytes.len() * 2), |mut out, byte| {
-            // Writing to a String cannot fail.
-            let _ = write!(out, "{byte:02x}");
-            out
-        })
 }
 
 fn stamp(value: &Option<Timestamp>) -> String {

@@ -1,9 +1,9 @@
 //! Records as JSON: limits, hashes and comparison.
 
 use sha2::{Digest, Sha256};
-use trawl_artifact::sanitize::sanitize;
-use trawl_artifact::text::{MAX_MESSAGE_BYTES, clean};
-use trawl_artifact::verify::hex;
+use trawl_text::hex;
+use trawl_text::sanitize;
+use trawl_text::{MAX_MESSAGE_BYTES, clean};
 
 use crate::{Entry, Record, SCHEMA};
 

@@ -68,7 +68,7 @@ pub enum Action {
     PortMirrorRevert,
 }
 
-trawl_artifact::wire_names! {
+trawl_text::wire_names! {
     Action:
     NetworkTapCreate = "networktap.create",
     NetworkTapUpdate = "networktap.update",
@@ -105,7 +105,7 @@ pub enum Decision {
     Failed,
 }
 
-trawl_artifact::wire_names! {
+trawl_text::wire_names! {
     Decision:
     Allowed = "allowed",
     Denied = "denied",

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value, json};
-use trawl_artifact::text::is_sha256;
+use trawl_text::is_sha256;
 
 use crate::admission::problem_unless;
 use crate::installation::{is_pinned, is_plain_path};

@@ -201,7 +201,7 @@ pub enum Analyzer {
     Zeek,
 }
 
-trawl_artifact::wire_names!(Analyzer: Suricata = "suricata", Zeek = "zeek");
+trawl_text::wire_names!(Analyzer: Suricata = "suricata", Zeek = "zeek");
 
 /// State of a sensor for which the tap's status has no field: one JSON text per node in the ConfigMap
 /// [`tap_objects_name`]. The operator derives conditions from it, and ignores fields of later versions.

@@ -162,7 +162,7 @@ fn check_path(path: &Path) -> Result<(), ContentError> {
 
 fn refuse(path: &Path, problem: &'static str) -> ContentError {
     ContentError::Entry {
-        path: trawl_artifact::text::clean(&path.to_string_lossy(), 80),
+        path: trawl_text::clean(&path.to_string_lossy(), 80),
         problem,
     }
 }

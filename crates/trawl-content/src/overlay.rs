@@ -14,7 +14,7 @@ use oci_client::secrets::RegistryAuth;
 use oci_client::{Client, Reference, annotations, manifest};
 use serde::Deserialize;
 use serde_json::Value;
-use trawl_artifact::text::is_sha256;
+use trawl_text::is_sha256;
 
 use crate::layer::{LayerWriter, is_archive};
 use crate::{ContentError, Sources, download, tree};

@@ -17,7 +17,7 @@ macro_rules! observation_types {
             $(#[serde(rename = $name)] $body,)*
         }
 
-        trawl_artifact::wire_names!(ObservationType: $($body = $name),*);
+        trawl_text::wire_names!(ObservationType: $($body = $name),*);
 
         /// Exactly one body.
         #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

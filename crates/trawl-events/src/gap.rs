@@ -11,7 +11,7 @@ pub enum GapCause {
     Interrupted,
 }
 
-trawl_artifact::wire_names!(GapCause: NotReplayable = "not_replayable", LostEvents = "lost_events", Interrupted = "interrupted");
+trawl_text::wire_names!(GapCause: NotReplayable = "not_replayable", LostEvents = "lost_events", Interrupted = "interrupted");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gap {
@@ -23,7 +23,7 @@ impl Gap {
     pub fn new(cause: GapCause, message: impl AsRef<str>) -> Self {
         Self {
             cause,
-            message: trawl_artifact::text::clean(message.as_ref(), 200),
+            message: trawl_text::clean(message.as_ref(), 200),
         }
     }
 }

@@ -24,7 +24,7 @@ impl<const MAX: usize> From<&str> for Text<MAX> {
         if text.len() <= MAX && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
             return Self(text.to_owned());
         }
-        Self(trawl_artifact::text::clean(text, MAX))
+        Self(trawl_text::clean(text, MAX))
     }
 }
 
@@ -84,5 +84,5 @@ pub(crate) fn authority(target: &str) -> &str {
 
 /// Free text in which scripts and analyzers may quote traffic, without the secrets that can be recognized.
 pub(crate) fn sanitized<const MAX: usize>(text: &Text<2048>) -> Text<MAX> {
-    trawl_artifact::sanitize::sanitize(text.as_str()).into()
+    trawl_text::sanitize(text.as_str()).into()
 }

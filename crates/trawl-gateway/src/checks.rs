@@ -11,7 +11,7 @@ use trawl_api::{CaptureJob, ConditionType, JobPhase, Outcome, conditions};
 use trawl_artifact::keys;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::signature::TrustedKeys;
-use trawl_artifact::text::is_sha256;
+use trawl_text::is_sha256;
 
 use crate::error::{ApiError, ErrorCode};
 use crate::request::{Access, Part, Target};

@@ -1,8 +1,8 @@
 //! One log line per decision: user, artifact and reason; never a token or a presigned URL.
 
-use trawl_artifact::sanitize::sanitize;
-use trawl_artifact::text::clean;
 use trawl_search::request::Kind;
+use trawl_text::clean;
+use trawl_text::sanitize;
 
 use crate::authorize::Grant;
 use crate::checks::Identity;

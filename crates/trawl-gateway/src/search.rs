@@ -144,6 +144,6 @@ mod tests {
             "search of kind records by address, name since 2026-08-29T10:00:00Z"
         );
         assert_eq!(hash.len(), 65);
-        assert_eq!(trawl_artifact::sanitize::sanitize(&message), message);
+        assert_eq!(trawl_text::sanitize(&message), message);
     }
 }

@@ -4,9 +4,9 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::names::{GROUP, MIRROR_FIELD_MANAGER};
 use trawl_api::{Kind, MAX_MESSAGE_BYTES, MirrorChange, PortMirror};
-use trawl_artifact::verify::short_digest;
 use trawl_audit::{Action, Actor, Decision, Entry, Ledger, LedgerError, Resource};
 use trawl_lifecycle::mirror::{ChangeRecord, Stage};
+use trawl_text::short_digest;
 
 /// Leaves room for the number of the part.
 const PART_BYTES: usize = MAX_MESSAGE_BYTES - 16;

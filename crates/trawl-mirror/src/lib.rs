@@ -28,10 +28,10 @@ use kube::{Api, Client, Resource};
 use tokio::sync::Mutex;
 use trawl_api::names::MIRROR_FIELD_MANAGER;
 use trawl_api::{NetworkTap, PortMirror};
-use trawl_artifact::verify::short_digest;
 use trawl_audit::Ledger;
 use trawl_kube::events::Events;
 use trawl_kube::lease::{Candidate, Fence, fenced};
+use trawl_text::short_digest;
 
 pub use metrics::MirrorMetrics;
 pub use timing::Timing;

@@ -8,11 +8,11 @@ use trawl_api::{
     CaptureJob, CaptureJobSpec, DropPoint, FlowSnapshot, HubbleSnapshot, RequestType, SuricataSnapshot,
     TriggerSnapshot, TriggerSource,
 };
-use trawl_artifact::verify::hex;
 use trawl_events::details::Signature;
 use trawl_events::event::{DroppedPacket, Event, EventKind};
 use trawl_events::observation::Flow;
 use trawl_events::text::Text;
+use trawl_text::hex;
 
 use super::history::FlowKey;
 use super::{Failure, Policy, ResolvedTap, drill, window};

@@ -8,7 +8,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 use trawl_artifact::outcome::FailureReason;
 use trawl_artifact::progress::{CaptureStarted, FilterVerdict, ProgressBody};
-use trawl_artifact::text::{MAX_MESSAGE_BYTES, clean};
 use trawl_artifact::verify::timestamp;
 use trawl_config::pods::RecordingSpec;
 use trawl_control::validation::SHORT_PRE_TRIGGER_MS;
@@ -16,6 +15,7 @@ use trawl_control::{
     CancelHandle, Client, ClientError, DaemonStatus, Ended, ErrorCode, Feature, InterfaceStatus, Replies,
     Reply, Started,
 };
+use trawl_text::{MAX_MESSAGE_BYTES, clean};
 
 use crate::{Failure, Progress, Recorder, SigtermTime, request};
 

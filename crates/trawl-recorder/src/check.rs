@@ -3,13 +3,14 @@
 use std::fs::File;
 
 use jiff::Timestamp;
+use trawl_artifact::Measured;
 use trawl_artifact::outcome::{FailureReason, StopReason};
 use trawl_artifact::progress::{CaptureEnded, ProgressBody};
 use trawl_artifact::verdict::Verdict;
 use trawl_artifact::verify::timestamp;
-use trawl_artifact::{Measured, text};
 use trawl_config::pods::RecordingSpec;
 use trawl_pcapng::FileSummary;
+use trawl_text::clean;
 
 use crate::capture::{CaptureRun, LastReply};
 use crate::capture_file::MeasuredFile;
@@ -58,12 +59,10 @@ pub(crate) async fn check_file(
         }
         LastReply::Ended(ended) => {
             let problem = ended.message.as_deref().unwrap_or("captured gave no reason");
-            let problem = format!("the capture failed: {}", text::clean(problem, 256));
+            let problem = format!("the capture failed: {}", clean(problem, 256));
             salvage(spec, run, file, progress, problem, Some(ended)).await
         }
-        LastReply::Missing(problem) => {
-            salvage(spec, run, file, progress, text::clean(problem, 256), None).await
-        }
+        LastReply::Missing(problem) => salvage(spec, run, file, progress, clean(problem, 256), None).await,
     }
 }
 

@@ -1,9 +1,9 @@
 //! Maps errors of captured to the failure reason in the job's status.
 
 use trawl_artifact::outcome::FailureReason;
-use trawl_artifact::sanitize::sanitize;
-use trawl_artifact::text::{MAX_MESSAGE_BYTES, clean};
 use trawl_control::{ClientError, ErrorCode};
+use trawl_text::sanitize;
+use trawl_text::{MAX_MESSAGE_BYTES, clean};
 
 /// Why a capture failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

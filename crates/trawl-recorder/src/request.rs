@@ -1,11 +1,11 @@
 //! Turns a recording's spec into the request to captured.
 
-use trawl_artifact::text::clean;
 use trawl_artifact::trigger_packet;
 use trawl_artifact::verdict::Verdict;
 use trawl_config::pods::{ObjectIdentity, RecordingSpec};
 use trawl_control::validation::{self, MAX_COMMENT_BYTES};
 use trawl_control::{Capture, ChecksumAlgorithm, ClientError, TapIdentity};
+use trawl_text::clean;
 
 use crate::Failure;
 

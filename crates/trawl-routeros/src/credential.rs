@@ -69,7 +69,7 @@ impl Credential {
 
     /// Equal for all Secrets with the same host and port.
     pub fn address_digest(&self) -> String {
-        trawl_artifact::verify::short_digest(&self.address)
+        trawl_text::short_digest(&self.address)
     }
 
     pub(crate) fn password(&self) -> Option<&str> {

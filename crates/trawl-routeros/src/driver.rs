@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use trawl_api::{ManagedMirror, PortMirrorSpec, Reason, clean};
-use trawl_artifact::sanitize::{REDACTED, sanitize};
 use trawl_lifecycle::mirror::counters::PortCounters;
 use trawl_lifecycle::mirror::plan::{self, Write};
 use trawl_lifecycle::mirror::{Identity, Problem, Switch};
+use trawl_text::{REDACTED, sanitize};
 
 use crate::chips::Family;
 use crate::command::{Carrier, Command, CommandError, Menu, Row, Value};

@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use sha2::{Digest, Sha256};
-use trawl_artifact::verify::hex;
 use trawl_store::{Store, StoreError};
+use trawl_text::hex;
 
 use crate::Failure;
 use crate::retry::{StoreRetry, upload_failed};

@@ -30,7 +30,7 @@ pub enum Kind {
     Follow,
 }
 
-trawl_artifact::wire_names! {
+trawl_text::wire_names! {
     Kind: Records = "records", Alerts = "alerts", Context = "context", Host = "host", Follow = "follow"
 }
 
@@ -64,7 +64,7 @@ pub struct InvalidRequest {
 
 fn invalid(parameter: &str, problem: impl Display) -> InvalidRequest {
     InvalidRequest {
-        parameter: trawl_artifact::text::clean(parameter, 32),
+        parameter: trawl_text::clean(parameter, 32),
         problem: problem.to_string(),
     }
 }

@@ -47,7 +47,7 @@ async fn expired_token_is_a_refused_credential() {
             shown.contains("ExpiredToken") && !shown.contains("words"),
             "{shown}"
         );
-        assert_eq!(trawl_artifact::sanitize::sanitize(&shown), shown);
+        assert_eq!(trawl_text::sanitize(&shown), shown);
     }
 }
 

@@ -187,7 +187,7 @@ fn invalid(what: &str, problem: &str) -> StoreError {
 }
 
 fn unhex(text: &str) -> Option<[u8; 32]> {
-    if !trawl_artifact::text::is_sha256(text) {
+    if !trawl_text::is_sha256(text) {
         return None;
     }
     let mut out = [0; 32];

@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 use trawl_artifact::manifest::{LossBalance, Manifest};
-use trawl_artifact::text::clean;
 use trawl_artifact::verify::timestamp;
+use trawl_text::clean;
 
 use crate::table::{bytes, duration_ns, or_dash};
 use crate::{View, link};

@@ -8,8 +8,8 @@ use std::io::BufReader;
 use futures::TryStreamExt as _;
 use jiff::Timestamp;
 use serde_json::json;
-use trawl_artifact::text::clean;
 use trawl_audit::{BucketReport, Locks, Record};
+use trawl_text::clean;
 
 use crate::{Failure, output};
 use args::{ListArgs, VerifyArgs};

@@ -102,7 +102,7 @@ pub fn interface(tap: &NetworkTap) -> Option<String> {
 
 fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) {
     let stale = if is_stale(target, now) { " (stale)" } else { "" };
-    let node = trawl_artifact::text::clean(&target.node_name, 253);
+    let node = trawl_text::clean(&target.node_name, 253);
     description
         .section(&format!("Node {node}"))
         .optional("Pod", target.pod_ref.as_ref().map(|pod| &pod.name))

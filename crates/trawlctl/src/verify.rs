@@ -7,10 +7,10 @@ use std::path::Path;
 use serde_json::json;
 use trawl_api::CaptureJob;
 use trawl_artifact::manifest::Manifest;
-use trawl_artifact::text::clean;
 use trawl_artifact::verdict::Verdict;
 use trawl_artifact::verify::{compare, timestamp};
 use trawl_artifact::{Measured, Verifier};
+use trawl_text::clean;
 
 use crate::cli::{ClusterArgs, VerifyArgs};
 use crate::connect::{Cluster, connect};

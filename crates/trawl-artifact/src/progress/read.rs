@@ -9,7 +9,7 @@ use rustix::fs::OFlags;
 
 use super::{MAX_RECORD_BYTES, PROGRESS_SCHEMA, ProgressBody, ProgressError, ProgressRecord, RECORD_FILES};
 use crate::outcome::Outcome;
-use crate::text::{MAX_MESSAGE_BYTES, is_sha256};
+use trawl_text::{MAX_MESSAGE_BYTES, is_sha256};
 
 /// Sequence numbers in the order of [`RECORD_FILES`].
 const SEQUENCES: [u32; 4] = [1, 2, 3, 9];

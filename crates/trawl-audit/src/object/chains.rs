@@ -9,7 +9,7 @@ use std::future::Future;
 use jiff::Timestamp;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio::sync::{Mutex, MutexGuard};
-use trawl_artifact::verify::hex;
+use trawl_text::hex;
 
 use super::bucket::BucketError;
 use super::keys::Claim;

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use trawl_artifact::verify::hex;
+use trawl_text::hex;
 
 use super::content;
 use crate::{Entry, Record, SCHEMA, encoding};

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-use trawl_artifact::text::MAX_MESSAGE_BYTES;
+use trawl_text::MAX_MESSAGE_BYTES;
 
 use crate::fields::Fields;
 use crate::record::{Record, Rejection};

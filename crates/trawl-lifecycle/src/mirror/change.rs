@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::jiff::Timestamp;
 use trawl_api::{ManagedMirror, MirrorChange, MirrorDirection, PortMirrorSpec, Reason, clean, limits};
-use trawl_artifact::verify::short_digest;
+use trawl_text::short_digest;
 
 use super::plan::{self, Write};
 use super::{MirrorFacts, Problem, Step, Switch, holds_device, status};

@@ -8,8 +8,8 @@ use sha2::{Digest, Sha256};
 use trawl_api::conditions::Reason;
 use trawl_api::names::{GROUP, OPERATOR_FIELD_MANAGER};
 use trawl_api::{CaptureJob, CaptureJobStatus, JobPhase};
-use trawl_artifact::verify::hex;
 use trawl_audit::{Action, Actor, Decision, Entry, Ledger, LedgerError, Record, Resource};
+use trawl_text::hex;
 
 /// The CaptureJob of an act.
 #[derive(Clone, Copy, Debug)]

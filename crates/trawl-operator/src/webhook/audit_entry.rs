@@ -79,7 +79,7 @@ pub fn entry(
 
 fn sha256(mut value: Value) -> String {
     value.sort_all_objects();
-    trawl_artifact::verify::hex(&Sha256::digest(value.to_string()))
+    trawl_text::hex(&Sha256::digest(value.to_string()))
 }
 
 /// What changes of how long a capture is kept: its retention, its legal hold, or both.

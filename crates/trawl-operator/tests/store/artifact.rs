@@ -9,11 +9,12 @@ use tokio::net::TcpListener;
 use trawl_api::CaptureJob;
 use trawl_artifact::keys::{capture_key, manifest_key};
 use trawl_artifact::manifest::Manifest;
-use trawl_artifact::verify::{hex, timestamp};
+use trawl_artifact::verify::timestamp;
 use trawl_config::installation::Installation;
 use trawl_fixtures::capture::{self, FIRST_PACKET_NS, PUBLIC_KEY, pcapng, sign};
 use trawl_lifecycle::capture::ArtifactFact;
 use trawl_operator::artifact::{ExpectedArtifact, verify};
+use trawl_text::hex;
 
 use super::*;
 

@@ -106,7 +106,7 @@ fn directory() -> TestStore {
 
 fn sha256(bytes: &[u8]) -> String {
     use sha2::Digest;
-    trawl_artifact::verify::hex(&sha2::Sha256::digest(bytes))
+    trawl_text::hex(&sha2::Sha256::digest(bytes))
 }
 
 async fn content(store: &Store, key: &str) -> Vec<u8> {

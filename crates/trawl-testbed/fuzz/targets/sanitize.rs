@@ -2,8 +2,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use trawl_artifact::sanitize::sanitize;
-use trawl_artifact::text::{MAX_MESSAGE_BYTES, clean};
+use trawl_text::sanitize;
+use trawl_text::{MAX_MESSAGE_BYTES, clean};
 
 fuzz_target!(|text: &str| {
     let once = sanitize(text);

@@ -11,7 +11,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use russh::keys::PrivateKey;
 use rustls::ServerConfig;
 use rustls::server::ResolvesServerCertUsingSni;
-use trawl_artifact::verify::hex;
+use trawl_text::hex;
 
 use super::{Options, Quirk, USERNAME};
 use crate::command::output;

@@ -1,5 +1,5 @@
 use serde::Serialize;
-use trawl_artifact::text::clean;
+use trawl_text::clean;
 
 /// Longest sentence of a check, in bytes.
 const MAX_TEXT: usize = 600;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, Mode, OFlags, RenameFlags};
 use sha2::{Digest, Sha256};
-use trawl_artifact::verify::hex;
+use trawl_text::hex;
 
 use crate::Failure;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use reqwest::{Response, StatusCode, Url, header};
 use serde::Deserialize;
-use trawl_artifact::text::{clean, is_sha256};
+use trawl_text::{clean, is_sha256};
 
 use super::https::describe_error;
 use crate::Failure;

@@ -13,7 +13,7 @@ use kube::client::Body;
 use reqwest::{Response, Url};
 use tokio::time::timeout;
 use tower::BoxError;
-use trawl_artifact::text::clean;
+use trawl_text::clean;
 use trawl_ticket::AUTHORIZATION_HEADER;
 
 use super::https::{Https, READ_TIMEOUT};

@@ -1,6 +1,6 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
-use trawl_artifact::text::clean;
+use trawl_text::clean;
 
 use trawl_view::table::age;
 

@@ -8,11 +8,11 @@ use jiff::Timestamp;
 use reqwest::Response;
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
-use trawl_artifact::text::clean;
 use trawl_search::answer::{AlertSummary, Context, HostSummary, Records, Update};
 use trawl_search::filter::Id;
 use trawl_search::request::{NO_SUCH_PATH, PATH_SEGMENT};
 use trawl_search::{Filter, Request};
+use trawl_text::clean;
 use trawl_ticket::EARLY_TICKET_MESSAGE;
 
 use super::describe::visible;

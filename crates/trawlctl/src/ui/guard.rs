@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use http::{HeaderMap, Uri, header};
 use subtle::ConstantTimeEq;
-use trawl_artifact::verify::hex;
+use trawl_text::hex;
 
 use crate::Failure;
 

@@ -239,7 +239,7 @@ fn pair(name: &str, value: impl ToString) -> String {
 
 fn invalid(parameter: &str, problem: &str) -> InvalidRequest {
     InvalidRequest {
-        parameter: trawl_artifact::text::clean(parameter, 32),
+        parameter: trawl_text::clean(parameter, 32),
         problem: problem.into(),
     }
 }

@@ -19,9 +19,9 @@ use axum_server::tls_rustls::RustlsConfig;
 use futures::StreamExt;
 use rcgen::{CertificateParams, KeyPair};
 use trawl_artifact::manifest::Manifest;
-use trawl_artifact::verify::hex;
 use trawl_fixtures::capture::{self, PUBLIC_KEY, pcapng, signed_json};
 use trawl_testbed::command::{self, Finished, isolated};
+use trawl_text::hex;
 
 const TOKEN: &str = "hush-hush-token";
 /// A name in the certificate of each server, which only a proxy resolves.

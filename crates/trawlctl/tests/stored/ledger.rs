@@ -5,9 +5,9 @@ use std::fs;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use trawl_artifact::verify::hex;
 use trawl_audit::{Entry, Ledger, LedgerError, LocalLedger, ObjectLedger, Record};
 use trawl_fixtures::stored::{self, assert_whole};
+use trawl_text::hex;
 
 use crate::bucket::TestBucket;
 use crate::{VERSIONS, run, trawlctl};

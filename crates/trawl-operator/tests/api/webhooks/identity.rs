@@ -275,7 +275,7 @@ async fn record_has_the_peer_the_generation_and_the_hash_of_the_spec() {
     );
     assert_eq!(
         admission.spec_sha256,
-        trawl_artifact::verify::hex(&Sha256::digest(spec.to_string()))
+        trawl_text::hex(&Sha256::digest(spec.to_string()))
     );
     hooks.end().await;
 }

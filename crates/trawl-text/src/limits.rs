@@ -15,11 +15,6 @@ pub fn clean(text: &str, max: usize) -> String {
     out
 }
 
-/// Whether `text` is the lower-case hex of a SHA-256.
-pub fn is_sha256(text: &str) -> bool {
-    text.len() == 64 && text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,0 +1,11 @@
+//! Text for statuses, logs, errors and records: bounded, printable, without secrets, and with stable names.
+#![forbid(unsafe_code)]
+
+mod digest;
+mod limits;
+mod sanitize;
+mod wire_names;
+
+pub use digest::{hex, is_sha256, short_digest};
+pub use limits::{MAX_MESSAGE_BYTES, clean};
+pub use sanitize::{REDACTED, sanitize};
