@@ -2,31 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-fn repository() -> PathBuf {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    path.canonicalize().expect("the repository exists")
-}
-
-/// The Markdown files below `directory`, without those of build output and hidden directories.
-fn pages(directory: &Path) -> Vec<PathBuf> {
-    let mut pages = vec![];
-    for entry in fs::read_dir(directory).expect("a directory") {
-        let path = entry.expect("an entry").path();
-        let name = path
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
-        if path.is_dir() && (name == ".github" || !name.starts_with('.') && name != "target") {
-            pages.extend(self::pages(&path));
-        } else if name.ends_with(".md") {
-            pages.push(path);
-        }
-    }
-    pages
-}
+use crate::manual::{pages, repository};
 
 /// The lines of a page without code blocks.
 fn lines(page: &Path) -> Vec<String> {

@@ -1,7 +1,18 @@
-//! Compares `docs/` and `deploy/` with the code: reasons, exit codes, alerts, metrics and links.
+//! Compares `docs/` and `deploy/` with the code: reasons, exit codes, alerts, metrics, links and examples.
 
+mod commands;
+mod deployed;
+mod documents;
 mod evidence;
+mod helm;
+mod kubectl;
 mod links;
+mod manual;
+mod resources;
+mod scripts;
+mod shell;
+#[path = "../surface/source.rs"]
+mod source;
 
 use std::collections::BTreeSet;
 use std::fs;
