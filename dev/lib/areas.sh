@@ -213,7 +213,7 @@ area_helm() {
   run_step "helm: network values" "$DEV_DIR/tests/chart-network.sh" "$TRAWL_CHART"
   run_step "helm: search values" "$DEV_DIR/tests/chart-search.sh" "$TRAWL_CHART"
   run_step "helm: platform values" "$DEV_DIR/tests/chart-platform.sh" "$TRAWL_CHART"
-  run_step "helm: installation" "$DEV_DIR/tests/helm.sh" upgrades key_and_address reinstallation
+  run_step "helm: installation" "$DEV_DIR/tests/helm.sh" upgrades policy_and_troubleshooting key_and_address reinstallation
   down_all
   set_up "helm: cluster with IPv6 and a tunnel" start_empty_cluster helm6 directory --dns --ipv6 --tunnel
   run_step "helm: IPv6 and a tunnel" "$DEV_DIR/tests/helm.sh" blocked_paths

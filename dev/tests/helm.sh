@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The commands of docs/install.md as they are printed, from the Helm command to a verified download, and a search. The arguments
-# name the functions of further checks. 'dev/test helm' starts a cluster with DNS, loads the images and makes the chart.
+# name the functions of further checks, one of which runs the commands of docs/troubleshooting.md. 'dev/test helm' starts a
+# cluster with DNS, loads the images and makes the chart.
 set -euo pipefail
 PROGRAM=helm
 for lib in ../lib/common ../lib/prebuilt ../lib/overlay ../lib/analyst ../lib/operations checks; do
@@ -10,6 +11,7 @@ done
 need_helm
 
 NAMESPACE=trawl-system TAP=north-south-mirror REGISTRY=registry.invalid/sensors WORK=$(mktemp -d)
+POLICY=on-high-severity-alert HOME_RULE=1000099
 trap 'rm -rf "$WORK"' EXIT
 # shellcheck source=/dev/null
 . "$TRAWL_IMAGES/images.env"
@@ -23,6 +25,13 @@ cd "$WORK"
 as_printed() {
   awk -v heading="## $1" -v wanted="${2:-1}" '/^## / { here = $0 == heading } here && /^```/ { inside = $0 == "```sh" && ++block == wanted; next } inside' \
     "$DEV_DIR/../docs/install.md" | sed -e "s|\bNODE\b|$NODE_NAME|" -e "s|\bCHART\b|$TRAWL_CHART|" -e "s|\bREGISTRY\b|$REGISTRY|" >"$WORK/commands"
+  [ -s "$WORK/commands" ] && bash -e "$WORK/commands"
+}
+
+# step_as_printed HEADING WORDS: runs the first command with these words among the numbered steps below this heading.
+step_as_printed() {
+  awk -F '`' -v heading="## $1" -v words="$2" '/^## / { here = $0 == heading }
+    here && /^[0-9]+\. / { for (i = 2; i < NF; i += 2) if (index($i, words)) { print $i; exit } }' "$DEV_DIR/../docs/install.md" >"$WORK/commands"
   [ -s "$WORK/commands" ] && bash -e "$WORK/commands"
 }
 
@@ -115,6 +124,7 @@ upgrades() {
   keys=$(public_keys) authority=$(gateway_authority) password=$(search_password) connection=$(connections | sed -n 1p) || true
   succeeds "the upgrade command runs" as_printed Upgrading
   write_content
+  echo "alert udp \$HOME_NET any -> any 9999 (msg:\"LOCAL datagram from home\"; dsize:>0; priority:2; sid:$HOME_RULE; rev:1;)" >>"$DATA_DIR/rules/local.rules"
   succeeds "an upgrade with local rules replaces operator, gateway and search engine" upgrade --set search.retention=7d \
     --set config.sensor.stateDirectory=/var/lib/trawl/sensor,config.analyzers.suricata.upstream.directory.path=/var/lib/trawl/rules
   equal "the signing key stays" "$(public_keys)" "$keys"
@@ -130,6 +140,55 @@ upgrades() {
   check "an upgrade that would drop the generated key is refused" "add the generated key ${keys//+/.}" \
     upgrade --set "signing.publicKeys={$(write_signing_key "$WORK")}"
   check "so is one that would leave the captures behind" 'would be left behind' upgrade --set dataDirectory=/var/lib/trawl-2
+}
+
+# alerts: the ids of those of HOME_RULE. The sender, 198.18.0.1, is in none of the default home networks.
+alerts() { trawlctl alerts --rule $HOME_RULE -o json | jq -r .id | grep .; }
+sends_and_alerts() {
+  "${TRAWLCTL%/*}/trawl-traffic" send -i "$MIRROR_PEER" --sender packet --qdisc --count 4 --match 1/2 --rate 400 && alerts
+}
+# with_traffic COMMAND...
+with_traffic() {
+  local sender status=0
+  touch sending
+  while [ -e sending ]; do send_packets 1 >/dev/null; done &
+  sender=$!
+  "$@" || status=$?
+  rm sending
+  wait $sender && return $status
+}
+
+# After 'upgrades', which gives the tap its rules.
+policy_and_troubleshooting() {
+  sed -i 's|# \(homeNetworks: \[\)|\1198.18.0.0/15, |' tap.yaml
+  succeeds "the home networks are set" step_as_printed 'Set the home networks' 'kubectl apply'
+  succeeds "a rule about them fires" patiently 30 sends_and_alerts
+  succeeds "the tap is described" step_as_printed 'Set the home networks' 'tap describe'
+
+  cp "$DEV_DIR/../deploy/samples/capturepolicy-suricata.yaml" policy.yaml
+  succeeds "the sample policy is applied" step_as_printed 'Apply a policy' 'kubectl apply'
+  succeeds "and becomes ready" kube wait capturepolicy/$POLICY --for=condition=Ready --timeout=90s
+  succeeds "its drill passes" with_traffic step_as_printed 'Apply a policy' 'policy drill'
+
+  troubleshooting
+  succeeds "the policy and its captures are deleted" delete_policy
+}
+delete_policy() { kube delete capturepolicy $POLICY && kube delete capturejobs -l trawl.cloud/policy-uid --timeout=60s; }
+
+# Runs each block of docs/troubleshooting.md, without the commands that start a capture or need a machine without a cluster.
+troubleshooting() {
+  local alert pod request block
+  alert=$(alerts | sed -n 1p) || true
+  pod=$(kube get pods -l app.kubernetes.io/name=trawl-tap -o 'jsonpath={.items[0].metadata.name}')
+  request=$(kube logs -l app.kubernetes.io/name=trawl-gateway --tail=-1 | jq -Rr 'fromjson? | .request_id // empty' | sed -n 1p)
+  mkdir blocks
+  sed -E -e '/^(trawlctl (capture create|policy drill)|journalctl) /d' -e '\|^trawlctl .*/var/log/|d' \
+    -e 's/\bview FILE\b/view first.pcapng/; s/\ball\.pcapng\b/first.pcapng/; s/\bFILE\b/policy.yaml/' \
+    -e "s/\bTAP\b/$TAP/; s/\bPOLICY\b/$POLICY/; s/\bNAME\b/$(first_job)/; s/\bPOD\b/$pod/" \
+    -e "s/\bSID\b/$HOME_RULE/; s/\bID\b/$alert/; s/\bREQUEST_ID\b/${request:-no-request}/" "$DEV_DIR/../docs/troubleshooting.md" |
+    awk '/^```/ { inside = $0 == "```sh"; file = sprintf("blocks/%02d", block += inside); next } inside { print >file }'
+  for block in blocks/*; do succeeds "troubleshooting: $(head -n 1 "$block")" bash -e -o pipefail "$block"; done
+  succeeds "that page has at least 10 such blocks" test "$(find blocks -type f | wc -l)" -ge 10
 }
 
 key_and_address() {
