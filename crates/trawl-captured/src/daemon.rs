@@ -6,8 +6,8 @@
 mod capture;
 pub(crate) mod disk_history;
 mod feed;
-mod hold;
 mod registry;
 mod reply;
+mod reservation;
 pub(crate) mod serve;
 mod session;

@@ -12,8 +12,8 @@ use tokio::time::timeout;
 
 use crate::connection::{Connection, ConnectionError};
 use crate::messages::{
-    Attach, AttachmentStatus, Capture, DaemonStatus, Detach, ErrorReply, Feed, FeedStatus, Hold,
-    PROTOCOL_VERSION, Reply, Request, RequestBody, SharedFeed, TapIdentity,
+    Attach, AttachmentStatus, Capture, DaemonStatus, Detach, ErrorReply, Feed, FeedStatus, PROTOCOL_VERSION,
+    Reply, Request, RequestBody, Reservation, SharedFeed, TapIdentity,
 };
 
 /// Default timeout of one reply. Opening an interface may retry a busy queue for seconds.
@@ -185,10 +185,10 @@ impl Client {
     ///
     /// # Errors
     /// See [`ClientError`].
-    pub async fn hold(&self, request: Hold) -> Result<(), ClientError> {
-        let mut connection = self.send_request(RequestBody::Hold(request)).await?;
+    pub async fn reserve(&self, request: Reservation) -> Result<(), ClientError> {
+        let mut connection = self.send_request(RequestBody::Reserve(request)).await?;
         match self.receive_reply(&mut connection).await? {
-            Reply::Held => Ok(()),
+            Reply::Reserved => Ok(()),
             _ => Err(ClientError::Unexpected),
         }
     }

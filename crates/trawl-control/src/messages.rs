@@ -70,8 +70,10 @@ pub enum RequestBody {
     /// The same into rings in shared memory. Two descriptors are sent with this message: the memory for the packets, and
     /// that for the readers' cursors. Only for daemons with [`Feature::SharedFeed`].
     SharedFeed(SharedFeed),
-    /// Start a capture whose file comes later. Idempotent. Only for daemons with [`Feature::Hold`].
-    Hold(Hold),
+    /// Start a capture whose file comes later. Idempotent. Only for daemons with [`Feature::Reservation`].
+    // The wire protocol keeps the name that older releases use.
+    #[serde(rename = "Hold")]
+    Reserve(Reservation),
     /// Return the addresses of some recent packets of a tap. Only for daemons with [`Feature::SampleAddresses`].
     SampleAddresses(TapIdentity),
 }
@@ -80,7 +82,7 @@ pub enum RequestBody {
 /// window and bounds takes them over.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Hold {
+pub struct Reservation {
     /// With `trigger_ns`. Its comments and checksum are ignored.
     pub capture: Capture,
     /// How long it waits for that request, 1 ms to 2 minutes.
@@ -213,8 +215,8 @@ pub struct Capture {
 
 /// A reply of captured. `Attach` is answered by `Attached` (the connection then stays open), `Detach` by `Detached`,
 /// `Status` by `Status`, `Capture` by `FilterAccepted`, `Started`, `Progress`..., `Ended`, `Feed` by `Fed` (the connection then
-/// stays open), `SharedFeed` by a `Doorbell` for each ring and `Fed`, `Hold` by `Held`, `SampleAddresses` by `Addresses`.
-/// `Error` ends any of them.
+/// stays open), `SharedFeed` by a `Doorbell` for each ring and `Fed`, `Reserve` by `Reserved`,
+/// `SampleAddresses` by `Addresses`. `Error` ends any of them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", content = "value")]
 #[expect(
@@ -233,7 +235,9 @@ pub enum Reply {
     /// Carries the descriptor by which the reader of the next ring is woken.
     Doorbell,
     Fed(FeedStatus),
-    Held,
+    // The wire protocol keeps the name that older releases use.
+    #[serde(rename = "Held")]
+    Reserved,
     /// Source and destination of each packet.
     Addresses(Vec<[std::net::IpAddr; 2]>),
     Error(ErrorReply),

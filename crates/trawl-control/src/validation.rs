@@ -1,6 +1,6 @@
 //! Validates requests. Clients validate before they send, and the daemon before it opens anything.
 
-use crate::messages::{Attach, Capture, ErrorCode, ErrorReply, FeedSelection, Hold};
+use crate::messages::{Attach, Capture, ErrorCode, ErrorReply, FeedSelection, Reservation};
 
 const MAX_DURATION_MS: u64 = 3_600_000;
 const MIN_SIZE: u64 = 1 << 20;
@@ -20,12 +20,12 @@ pub const HISTORY_MS: std::ops::RangeInclusive<u64> = 1_000..=MAX_PRE_TRIGGER_MS
 pub const MAX_INTERFACES: usize = 8;
 /// How far in the future a trigger may be, in nanoseconds: the clocks of two machines differ.
 pub const TRIGGER_SLACK_NS: u64 = 1_000_000_000;
-/// Most holds of one tap for events.
-pub const MAX_HOLDS: usize = 16;
-/// Most holds of one tap for manual captures, which have no trigger.
-pub const MAX_MANUAL_HOLDS: usize = 48;
-/// Longest time that a hold waits for its capture, in milliseconds.
-pub const MAX_HOLD_MS: u64 = 120_000;
+/// Most reservations of one tap for events.
+pub const MAX_RESERVATIONS: usize = 16;
+/// Most reservations of one tap for manual captures, which have no trigger.
+pub const MAX_MANUAL_RESERVATIONS: usize = 48;
+/// Longest time that a reservation waits for its capture, in milliseconds.
+pub const MAX_RESERVATION_MS: u64 = 120_000;
 /// Longest comment, in bytes.
 pub const MAX_COMMENT_BYTES: usize = 1024;
 
@@ -91,23 +91,26 @@ pub fn validate_capture(capture: &Capture) -> Result<(), ErrorReply> {
     Ok(())
 }
 
-/// Validates the bounds of a hold.
+/// Validates the bounds of a reservation.
 ///
 /// # Errors
 /// The refusal of the first field that is out of bounds.
-pub fn validate_hold(hold: &Hold) -> Result<(), ErrorReply> {
+pub fn validate_reservation(reservation: &Reservation) -> Result<(), ErrorReply> {
     let wrong = |field, message: String| Err(ErrorReply::for_field(ErrorCode::InvalidBounds, field, message));
-    if !(1..=MAX_HOLD_MS).contains(&hold.lifetime_ms) {
-        return wrong("lifetimeMs", format!("lifetimeMs must be 1 to {MAX_HOLD_MS}"));
-    }
-    // Without a trigger, the comments tell which capture may claim it.
-    if hold.capture.trigger_ns.is_none() && hold.capture.comments.is_empty() {
+    if !(1..=MAX_RESERVATION_MS).contains(&reservation.lifetime_ms) {
         return wrong(
-            "triggerNs",
-            "triggerNs is required for a hold without comments".into(),
+            "lifetimeMs",
+            format!("lifetimeMs must be 1 to {MAX_RESERVATION_MS}"),
         );
     }
-    validate_capture(&hold.capture)
+    // Without a trigger, the comments tell which capture may claim it.
+    if reservation.capture.trigger_ns.is_none() && reservation.capture.comments.is_empty() {
+        return wrong(
+            "triggerNs",
+            "triggerNs is required for a reservation without comments".into(),
+        );
+    }
+    validate_capture(&reservation.capture)
 }
 
 /// Validates the trigger time against the local clock.

@@ -1,6 +1,6 @@
 //! The size of a history for which no size is given.
 //!
-//! All histories together get an eighth of the machine, and half of a cgroup's limit at most, because holds can take the
+//! All histories together get an eighth of the machine, and half of a cgroup's limit at most, because reservations can take the
 //! size of a history once more. It is not known how many taps will come, so each one takes half of what is left.
 //! Late taps may exceed the eighth to get a useful size, and the half only by the least size.
 

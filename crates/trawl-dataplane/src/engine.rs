@@ -25,16 +25,16 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use trawl_control::validation::{MAX_HOLDS, MAX_MANUAL_HOLDS};
-use trawl_control::{CaptureMode, HoldStatus, StopReason};
+use trawl_control::validation::{MAX_MANUAL_RESERVATIONS, MAX_RESERVATIONS};
+use trawl_control::{CaptureMode, ReservationStatus, StopReason};
 
 pub use self::feeds::FeedHandle;
 use self::receive_loop::{CaptureStart, Command};
 use self::receiver::{ReceiverHandle, refresh};
 use crate::buffers::merged_queues::RequestProgress;
 use crate::capture::destination::Destination;
-use crate::capture::hold::{HoldLimits, Holds};
 use crate::capture::output::Output;
+use crate::capture::reservation::{ReservationLimits, Reservations};
 use crate::capture::statistics::{self, MeasuredLosses};
 use crate::capture::window::Window;
 use crate::capture::writer::{self, WriterConfig};
@@ -47,7 +47,7 @@ use crate::ring::{Guard, OpenRings};
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 /// Tolerance for triggers in the future: clocks on one machine do not differ by more.
 const FUTURE_NS: u64 = 1_000_000_000;
-/// Room that a hold leaves for the header of its file: more than the longest comments and filter of a request need.
+/// Room that a reservation leaves for the header of its file: more than the longest comments and filter of a request need.
 const MAX_HEADER_BYTES: usize = 20 << 10;
 
 /// A request to the engine failed.
@@ -67,11 +67,11 @@ pub enum EngineError {
         /// Bytes of an empty file.
         needed: u64,
     },
-    /// The holds of the interface are at their limit.
+    /// The reservations of the interface are at their limit.
     #[error(
-        "the tap has {MAX_HOLDS} holds for events or {MAX_MANUAL_HOLDS} for manual captures, which is the limit; the capture will get what is left of the history"
+        "the tap has {MAX_RESERVATIONS} reservations for events or {MAX_MANUAL_RESERVATIONS} for manual captures, which is the limit; the capture will get what is left of the history"
     )]
-    TooManyHolds,
+    TooManyReservations,
     /// The trigger lies in the future.
     #[error("the trigger is {ahead_ms} ms in the future; use a time in the past, or omit it to start now")]
     Future {
@@ -93,7 +93,7 @@ pub struct Engine {
     measured: MeasuredLosses,
     next_id: AtomicU64,
     captures: Captures,
-    holds: Arc<Holds>,
+    reservations: Arc<Reservations>,
     feeds: Mutex<Vec<Arc<Feed>>>,
     disk_writer: Mutex<Option<JoinHandle<()>>>,
     /// When the link was last seen down, until the next writer has started.
@@ -133,7 +133,7 @@ impl Engine {
             },
             next_id: AtomicU64::new(1),
             captures: Captures::default(),
-            holds: Arc::default(),
+            reservations: Arc::default(),
             feeds: Mutex::default(),
             disk_writer: Mutex::default(),
             link_down_ns: AtomicU64::new(0),
@@ -152,7 +152,7 @@ impl Engine {
         Ok(engine)
     }
 
-    /// Starts a capture into `file`, or continues its hold there. `on_end` is called once, from another thread, when the
+    /// Starts a capture into `file`, or continues its reservation there. `on_end` is called once, from another thread, when the
     /// file is finished.
     ///
     /// # Errors
@@ -166,25 +166,28 @@ impl Engine {
         let destination = Destination::new(&spec, file, self.measured, on_end);
         let header_bytes = destination.header.as_ref().map_or(0, Vec::len);
         if header_bytes <= MAX_HEADER_BYTES
-            && let Some(hold) = self.holds.claim(&spec)
+            && let Some(reservation) = self.reservations.claim(&spec)
         {
-            hold.0.window.add_room((MAX_HEADER_BYTES - header_bytes) as u64);
-            // The claim of a manual hold has moved the end of its window.
+            reservation
+                .0
+                .window
+                .add_room((MAX_HEADER_BYTES - header_bytes) as u64);
+            // The claim of a manual reservation has moved the end of its window.
             refresh(&self.receivers);
-            return self.claim(hold, &spec, destination);
+            return self.claim(reservation, &spec, destination);
         }
         let id = self.new_id();
         let begins_earlier = spec.pre_trigger_ns > 0 || spec.trigger_ns.is_some();
-        if !begins_earlier || self.holds.disk_history.get().is_none() {
+        if !begins_earlier || self.reservations.disk_history.get().is_none() {
             return self.start_capture(id, &spec, header_bytes, Output::File(Box::new(destination)));
         }
         // Whether it needs the disk shows only when it has started.
-        let limits = HoldLimits::new(
+        let limits = ReservationLimits::new(
             Duration::ZERO,
             self.history().map_or(0, |history| history.budget_bytes),
         );
-        let (buffer, claim) = self.holds.buffer(id, limits);
-        let running = self.start_capture(id, &spec, header_bytes, Output::Hold(buffer))?;
+        let (buffer, claim) = self.reservations.buffer(id, limits);
+        let running = self.start_capture(id, &spec, header_bytes, Output::Reservation(buffer))?;
         self.claim((running, claim), &spec, destination)
     }
 
@@ -196,17 +199,18 @@ impl Engine {
     ///
     /// # Errors
     /// See [`EngineError`].
-    pub fn hold(&self, spec: &CaptureSpec, limits: HoldLimits) -> Result<(), EngineError> {
+    pub fn reserve(&self, spec: &CaptureSpec, limits: ReservationLimits) -> Result<(), EngineError> {
         let id = self.new_id();
-        let start =
-            |spec: &CaptureSpec, buffer| self.start_capture(id, spec, MAX_HEADER_BYTES, Output::Hold(buffer));
-        self.holds.place((id, spec), limits, start)
+        let start = |spec: &CaptureSpec, buffer| {
+            self.start_capture(id, spec, MAX_HEADER_BYTES, Output::Reservation(buffer))
+        };
+        self.reservations.place((id, spec), limits, start)
     }
 
-    /// Memory and counters of the holds.
+    /// Memory and counters of the reservations.
     #[must_use]
-    pub fn hold_status(&self) -> HoldStatus {
-        self.holds.status()
+    pub fn reservation_status(&self) -> ReservationStatus {
+        self.reservations.status()
     }
 
     fn start_capture(
@@ -271,7 +275,7 @@ impl Engine {
         });
         let out = started.inspect_err(|_| drop(captures.lock().remove(&id)))?;
         let has_disk = self
-            .holds
+            .reservations
             .disk_history
             .get()
             .is_some_and(|ring| ring.is_healthy(clock::realtime_ns()) && !ring.has_cut_off());
@@ -323,7 +327,7 @@ impl Engine {
     /// Waits for the receive threads, but not for the writers.
     pub fn stop(&self, message: &str) {
         drop(self.guard.lock().take());
-        self.holds.clear();
+        self.reservations.clear();
         for receiver in self.receivers.iter() {
             let _ = receiver.send(Command::Stop(message.into()));
         }

@@ -24,7 +24,7 @@ pub mod ring;
 #[allow(unsafe_code, reason = "system calls that no safe library offers")]
 pub mod sys;
 
-pub use capture::hold::HoldLimits;
+pub use capture::reservation::ReservationLimits;
 pub use capture::{CaptureSpec, OnEnd, RunningCapture};
 pub use disk_history::export;
 pub use engine::{Engine, EngineError, FeedHandle};

@@ -1,7 +1,7 @@
 //! CapturePolicy: which event becomes a capture, and what the policy's status says.
 //!
 //! [`decide`] is the decision for one event and one policy. The [`Engine`] applies it to many of both, and is the same in
-//! the worker, in a sensor that places holds, in a dry run, and on one machine. A policy's filter is a [`Template`].
+//! the worker, in a sensor that places reservations, in a dry run, and on one machine. A policy's filter is a [`Template`].
 //!
 //! Nothing here talks to a cluster, a store or a clock.
 #![forbid(unsafe_code)]

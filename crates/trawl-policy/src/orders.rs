@@ -15,7 +15,7 @@ pub const PATH: &str = "/v1/orders";
 /// How long the worker waits for an order before it answers with none.
 pub const POLL_TIME: Duration = Duration::from_secs(8);
 
-/// What a sensor needs to place holds without the worker.
+/// What a sensor needs to place reservations without the worker.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ArmedPolicies {
     pub defaults: CaptureDefaults,
@@ -39,8 +39,10 @@ pub type NumberedOrder = (u64, Order);
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Order {
-    /// Place the hold for this job.
-    Hold(Box<CaptureJob>),
+    /// Place the reservation for this job.
+    // The wire protocol keeps the name that older releases use.
+    #[serde(rename = "Hold")]
+    Reserve(Box<CaptureJob>),
     /// Find a flow that the policy's filter would capture; for a policy on alerts, also log an alert about it.
     Drill { id: String, policy: Box<CapturePolicy> },
 }

@@ -11,7 +11,7 @@ const BEFORE_FLOW: Duration = Duration::from_millis(500);
 
 /// The policy's `preTrigger`, lengthened to the start of the flow for a late alert and for `wholeFlow`.
 ///
-/// It depends on no clock, so that the sensor's hold and the worker's job have the same window.
+/// It depends on no clock, so that the sensor's reservation and the worker's job have the same window.
 pub(super) fn pre_trigger(event: &Event, bounds: &CaptureBounds) -> GoDuration {
     let own = bounds.effective_pre_trigger();
     let EventKind::Alert { signature, .. } = &event.kind else {

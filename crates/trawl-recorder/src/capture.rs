@@ -126,7 +126,7 @@ async fn attempt(
     let trimmed_ns = job.pre_trigger_ms.saturating_sub(asked_ms) * 1_000_000;
     started.requested_from_ns = started.requested_from_ns.saturating_sub(trimmed_ns);
     let before_ms = match job.asked_ns {
-        // The window of a claimed hold began when the sensor learnt of the request.
+        // The window of a claimed reservation began when the sensor learnt of the request.
         Some(_) => started
             .started_at_ns
             .saturating_sub(started.requested_from_ns)

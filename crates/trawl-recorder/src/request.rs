@@ -15,8 +15,8 @@ pub(crate) fn check(spec: &RecordingSpec) -> Result<(), Failure> {
         .map_err(|refusal| Failure::from(&ClientError::Refused(refusal)))
 }
 
-/// Longest lead of a manual capture, in milliseconds: as long as its hold waits for it.
-const MAX_LEAD_MS: u64 = validation::MAX_HOLD_MS;
+/// Longest lead of a manual capture, in milliseconds: as long as its reservation waits for it.
+const MAX_LEAD_MS: u64 = validation::MAX_RESERVATION_MS;
 
 /// How much earlier than its pre-trigger time the window begins, in milliseconds.
 fn lead_ms(spec: &RecordingSpec, now_ns: u64) -> u64 {

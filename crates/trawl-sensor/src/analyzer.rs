@@ -24,9 +24,9 @@ use trawl_events::observation::{Source, SourceKind, Tap, Target};
 use trawl_events::{Counters, Origin, Retained};
 
 use crate::alerts::AlertQueue;
-use crate::holds::Holds;
 use crate::init::state_directory;
 use crate::logs::{LogReader, LogState, StatisticsTotals};
+use crate::reservations::Reservations;
 use crate::sensor::{Sensor, States, on_thread, then_cancel};
 use content::ContentState;
 use control::Control;
@@ -71,7 +71,7 @@ pub async fn run(
     spec: &AnalyzerSpec,
     states: &States,
     alerts: Arc<AlertQueue>,
-    holds: Holds,
+    reservations: Reservations,
     report: watch::Sender<AnalyzerReport>,
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
@@ -124,7 +124,7 @@ pub async fn run(
         logs: spec.extra_logs.clone(),
         sensitive: spec.include_sensitive_fields,
     })
-    .with_holds(holds);
+    .with_reservations(reservations);
     for number in spec.further_workers() {
         reader.add_worker(
             sensor.volumes.worker_logs(name, number),

@@ -11,8 +11,8 @@
 //! | [`logs`] | turns its logs into observations on standard output |
 //! | [`alerts`] | pushes alerts from their spool to the worker |
 //! | [`search`] | delivers observations from their spool to the search engine |
-//! | `holds` | has captured hold the packets of the captures to come |
-//! | `orders` | asks the worker for holds and drills |
+//! | `reservations` | places reservations at the capture daemon, for captures whose pods have not started |
+//! | `orders` | asks the worker for reservations and drills |
 //! | `heartbeat` | writes this node's entry in the status of the tap; on a large tap through the worker |
 #![forbid(unsafe_code)]
 
@@ -22,7 +22,6 @@ pub mod cli;
 mod drill;
 mod health;
 mod heartbeat;
-mod holds;
 mod init;
 mod interface;
 pub mod logs;
@@ -30,6 +29,7 @@ mod metrics;
 mod orders;
 mod relay;
 mod report;
+mod reservations;
 pub mod search;
 pub mod sensor;
 mod simulation;

@@ -24,7 +24,7 @@ use trawl_search_engine::outbox::Outbox;
 use trawl_tail::Line;
 
 use crate::alerts::AlertQueue;
-use crate::holds::Holds;
+use crate::reservations::Reservations;
 use directory::LogDirectory;
 use output::Output;
 pub use statistics::{Sign, StatisticsTotals};
@@ -74,7 +74,7 @@ pub struct LogReader<W> {
 struct Records<W> {
     normalizer: Normalizer,
     output: Output<W>,
-    holds: Option<Holds>,
+    reservations: Option<Reservations>,
     state: LogState,
 }
 
@@ -98,7 +98,7 @@ impl<W: Write> LogReader<W> {
             records: Records {
                 normalizer: Normalizer::new(origin),
                 output: Output::new(output, alerts),
-                holds: None,
+                reservations: None,
                 state,
             },
         }
@@ -129,9 +129,9 @@ impl<W: Write> LogReader<W> {
         self
     }
 
-    /// Passes alerts to `holds` as well.
-    pub(crate) fn with_holds(mut self, holds: Holds) -> Self {
-        self.records.holds = Some(holds);
+    /// Passes alerts to `reservations` as well.
+    pub(crate) fn with_reservations(mut self, reservations: Reservations) -> Self {
+        self.records.reservations = Some(reservations);
         self
     }
 
@@ -226,9 +226,10 @@ impl<W: Write> Records<W> {
                     self.state.last_record = Some(now);
                 }
                 self.output.write(&observation);
-                if let (Some(holds), ObservationType::Signature) = (&self.holds, observation.observation_type)
+                if let (Some(reservations), ObservationType::Signature) =
+                    (&self.reservations, observation.observation_type)
                 {
-                    holds.add_alert(observation, now);
+                    reservations.add_alert(observation, now);
                 }
             }
             Ok(Normalized::Statistics(statistics)) => {

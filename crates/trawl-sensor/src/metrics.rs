@@ -153,22 +153,27 @@ impl Exporter<'_, '_> {
             let help = "When the last frame arrived";
             self.gauge("last_packet_timestamp_seconds", help, last as f64 / 1e9)?;
         }
-        if let Some(holds) = attachment.holds {
+        if let Some(reservations) = attachment.reservations {
+            // The metrics keep the names that dashboards use.
             self.gauge(
                 "hold_bytes",
-                "Memory of the packets that wait for their captures",
-                holds.bytes as f64,
+                "Memory used by the packets of reservations",
+                reservations.bytes as f64,
             )?;
             self.counter(
                 "holds_claimed",
-                "Holds that a capture has taken over",
-                holds.claimed,
+                "Reservations that a capture has taken over",
+                reservations.claimed,
             )?;
-            self.counter("holds_expired", "Holds that no capture came for", holds.expired)?;
+            self.counter(
+                "holds_expired",
+                "Reservations that expired before a capture took them over",
+                reservations.expired,
+            )?;
             self.counter(
                 "holds_refused",
-                "Holds beyond the limit of the tap",
-                holds.refused,
+                "Reservations refused because the tap had reached its limit",
+                reservations.refused,
             )?;
         }
         if let Some((history, from_ns)) = attachment.history.zip(attachment.history_from_ns()) {

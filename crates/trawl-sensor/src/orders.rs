@@ -8,12 +8,12 @@ use trawl_policy::sources::SHOWN_FOR;
 
 use crate::alerts::AlertState;
 use crate::drill;
-use crate::holds::Holds;
+use crate::reservations::Reservations;
 use crate::sensor::Sensor;
 use crate::worker::WorkerClient;
 
 /// Runs until it is dropped.
-pub async fn run(sensor: &Sensor, holds: &Holds, alerts: &watch::Receiver<AlertState>) {
+pub async fn run(sensor: &Sensor, reservations: &Reservations, alerts: &watch::Receiver<AlertState>) {
     let mut worker = WorkerClient::new(&sensor.volumes.worker());
     let (mut poll, mut drills, mut last_error) = (Poll::default(), FuturesUnordered::new(), None);
     let retry = sensor.timing.worker_retry;
@@ -45,7 +45,7 @@ pub async fn run(sensor: &Sensor, holds: &Holds, alerts: &watch::Receiver<AlertS
         for (number, order) in orders {
             poll.after = number;
             match order {
-                Order::Hold(job) => holds.add_job(job),
+                Order::Reserve(job) => reservations.add_job(job),
                 Order::Drill { id, policy } => drills.push(async move {
                     let sample = drill::run(sensor, &id, &policy)
                         .await

@@ -18,9 +18,9 @@ use trawl_serve::metrics::Metrics;
 use crate::alerts::{AlertQueue, AlertState};
 use crate::analyzer::{self, AnalyzerReport};
 use crate::heartbeat::Heartbeat;
-use crate::holds::Holds;
 use crate::init::state_directory;
 use crate::interface::{Interface, InterfaceState};
+use crate::reservations::Reservations;
 use crate::search::ThroughWorker;
 use crate::{Timing, orders};
 
@@ -78,8 +78,11 @@ impl Sensor {
         let (send_previous, previous) = oneshot::channel();
 
         let [stopping, analyzers_stopped, ended] = [(); 3].map(|()| CancellationToken::new());
-        let (holds, place_holds) = Holds::new(&self);
-        let for_policies = join(place_holds, orders::run(&self, &holds, &states.alerts));
+        let (reservations, place_reservations) = Reservations::new(&self);
+        let for_policies = join(
+            place_reservations,
+            orders::run(&self, &reservations, &states.alerts),
+        );
         let analyzers = self.spec.analyzers.iter().zip(reports);
         let analyzers = analyzers.map(|(spec, report)| {
             analyzer::run(
@@ -87,7 +90,7 @@ impl Sensor {
                 spec,
                 &states,
                 alerts.clone(),
-                holds.clone(),
+                reservations.clone(),
                 report,
                 &stopping,
             )

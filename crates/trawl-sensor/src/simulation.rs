@@ -13,9 +13,9 @@ use crate::alerts::AlertQueue;
 use crate::analyzer::{AnalyzerReport, site};
 use crate::health::Health;
 use crate::heartbeat::Heartbeat;
-use crate::holds::Holds;
 use crate::interface::InterfaceState;
 use crate::orders;
+use crate::reservations::Reservations;
 use crate::sensor::{Sensor, States};
 use crate::totals::Totals;
 
@@ -39,7 +39,7 @@ impl Sensor {
                 analyzer.send_replace(report);
             }
         };
-        let (holds, place_holds) = Holds::new(&self);
+        let (reservations, place_reservations) = Reservations::new(&self);
         let (never, layer, worker) = (
             CancellationToken::new(),
             watch::Sender::new(None),
@@ -47,8 +47,8 @@ impl Sensor {
         );
         tokio::join!(
             traffic,
-            place_holds,
-            orders::run(&self, &holds, &states.alerts),
+            place_reservations,
+            orders::run(&self, &reservations, &states.alerts),
             site::follow(&self, Analyzer::Suricata, &layer),
             alerts.push_to_worker(&worker, self.timing, &never),
             Heartbeat::new(&self, states.clone()).run(oneshot::channel().0, &never),

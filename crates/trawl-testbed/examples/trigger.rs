@@ -1,4 +1,4 @@
-//! `dev/bench trigger`: the time from an event to its job and to its download, and what a hold saves under load.
+//! `dev/bench trigger`: the time from an event to its job and to its download, and what a reservation saves under load.
 //! Also the time from a packet to its observation, and from the request for a tap to `Active`.
 
 use std::time::{Duration, Instant};
@@ -145,8 +145,8 @@ fn load(tap: &TestTap<'_>, per_second: u32) -> Result<impl Sized + use<>> {
     Ok(guard)
 }
 
-/// A manual job that is created together with that of the policy has no hold.
-async fn saved_by_hold(policy: &TestPolicy<'_>, per_second: u16) -> Result<Value> {
+/// A manual job that is created together with that of the policy has no reservation.
+async fn saved_by_reservation(policy: &TestPolicy<'_>, per_second: u16) -> Result<Value> {
     let (tap, _load) = (policy.tap, load(policy.tap, per_second.into())?);
     let request = JobRequest {
         tap: &tap.name,
@@ -166,8 +166,8 @@ async fn saved_by_hold(policy: &TestPolicy<'_>, per_second: u16) -> Result<Value
                 .await
                 .map(|job| manual = job.name_any())
         };
-        let (held, ..) = capture(policy, source_port, create).await?;
-        let unheld = objects::wait_for_job(
+        let (reserved, ..) = capture(policy, source_port, create).await?;
+        let unreserved = objects::wait_for_job(
             &tap.cluster.client,
             &manual,
             "its end",
@@ -175,12 +175,12 @@ async fn saved_by_hold(policy: &TestPolicy<'_>, per_second: u16) -> Result<Value
             objects::is_terminal,
         )
         .await?;
-        for (seconds, job) in before_alert.iter_mut().zip([&held, &unheld]) {
+        for (seconds, job) in before_alert.iter_mut().zip([&reserved, &unreserved]) {
             let manifest = Manifest::from_json(&std::fs::read(
                 completed_file(job)?.with_file_name("manifest.json"),
             )?)?;
             seconds.push(
-                event_time(&held)?
+                event_time(&reserved)?
                     .duration_since(manifest.covered_from)
                     .as_secs_f64(),
             );
@@ -214,9 +214,9 @@ async fn main() -> Result<()> {
     hubble.run("up --drain 100ms").await?;
     on_drops.wait_armed().await?;
     results.push(latency(&on_drops, "Relay with a drain timeout of 100ms", 300).await?);
-    println!("\n| other packets/s | covered before the alert, with a hold | without |\n|---|---|---|");
+    println!("\n| other packets/s | covered before the alert, with a reservation | without |\n|---|---|---|");
     for per_second in [5_000, 20_000, 50_000] {
-        results.push(saved_by_hold(&on_alerts, per_second).await?);
+        results.push(saved_by_reservation(&on_alerts, per_second).await?);
     }
     results.extend(taps);
     Ok(std::fs::write(

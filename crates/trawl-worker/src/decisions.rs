@@ -169,7 +169,7 @@ impl Decider<'_> {
         }
     }
 
-    /// Orders the hold and creates the job. Returns an error only when it can be retried.
+    /// Orders the reservation and creates the job. Returns an error only when it can be retried.
     async fn create(&mut self, policy: &Policy, job: &CaptureJob) -> kube::Result<Outcome> {
         let backoff = self.term.worker.timing.refusal_backoff;
         self.refusals.retain(|_, (at, _)| at.elapsed() < backoff);
@@ -181,7 +181,7 @@ impl Decider<'_> {
             self.term
                 .worker
                 .orders
-                .add(&tap.uid, node, Order::Hold(Box::new(job.clone())));
+                .add(&tap.uid, node, Order::Reserve(Box::new(job.clone())));
         }
         let api = self.term.api::<CaptureJob>();
         let params = PostParams {

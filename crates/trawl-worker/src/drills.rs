@@ -26,7 +26,7 @@ use crate::authenticate::SensorIdentity;
 use crate::decisions::{Batch, submit};
 use crate::leader::{Term, reason};
 
-/// Each drill starts a pod and takes a hold.
+/// Each drill starts a pod and takes a reservation.
 const MAX_RUNNING: usize = 4;
 
 /// The flow that the sensor has found, or why the drill has failed.

@@ -70,7 +70,7 @@ async fn watch_jobs(term: &Term, listed: &Notify) {
     let mut unlisted = BTreeSet::new();
     while let Some(change) = changes.next().await {
         if let Event::Apply(job) | Event::InitApply(job) = &change {
-            order_manual_hold(term, job);
+            order_manual_reservation(term, job);
         }
         let engine = &mut term.worker.state.lock().engine;
         match change {
@@ -91,7 +91,7 @@ async fn watch_jobs(term: &Term, listed: &Notify) {
 }
 
 /// Has the sensor save the packets of a new manual capture while its pod starts.
-fn order_manual_hold(term: &Term, job: &CaptureJob) {
+fn order_manual_reservation(term: &Term, job: &CaptureJob) {
     let is_new = job.status.is_none() && job.metadata.deletion_timestamp.is_none();
     if !is_new || job.spec.trigger.is_some() || adopted_uid(&job.metadata).is_some() {
         return;
@@ -100,6 +100,6 @@ fn order_manual_hold(term: &Term, job: &CaptureJob) {
     if let (Some(uid), Some(node)) = (tap.and_then(|tap| tap.uid()), &job.spec.target_node) {
         term.worker
             .orders
-            .add(&uid, node, Order::Hold(Box::new(job.clone())));
+            .add(&uid, node, Order::Reserve(Box::new(job.clone())));
     }
 }

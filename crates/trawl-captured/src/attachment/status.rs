@@ -38,7 +38,7 @@ impl Attachment {
             traffic: self.engine.traffic(),
             nic: self.nic(),
             feeds: self.engine.feeds(),
-            holds: Some(self.engine.hold_status()),
+            reservations: Some(self.engine.reservation_status()),
             interfaces: if interfaces.len() > 1 {
                 interfaces
             } else {

@@ -304,7 +304,7 @@ mod tests {
             traffic: None,
             nic: vec![],
             feeds: vec![],
-            holds: None,
+            reservations: None,
             interfaces: vec![],
             disk_history: None,
         }

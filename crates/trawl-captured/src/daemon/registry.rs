@@ -150,7 +150,7 @@ impl Registry {
             features: vec![
                 Feature::Crc32,
                 Feature::DropDuplicates,
-                Feature::Hold,
+                Feature::Reservation,
                 Feature::LongPreTrigger,
                 Feature::SharedFeed,
                 Feature::SampleAddresses,

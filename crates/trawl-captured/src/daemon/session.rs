@@ -7,7 +7,7 @@ use trawl_control::{Attach, Connection, ErrorReply, PeerFd, Reply, RequestBody};
 
 use crate::daemon::registry::Registry;
 use crate::daemon::reply::send_reply;
-use crate::daemon::{capture, feed, hold};
+use crate::daemon::{capture, feed, reservation};
 
 /// Serves one client until its request is done or it disconnects.
 pub(crate) async fn serve(mut connection: Connection, registry: Arc<Registry>) {
@@ -45,9 +45,9 @@ async fn answer(
             Ok(())
         }
         RequestBody::Capture(request) => capture::serve(connection, registry, request, fds.pop()).await,
-        RequestBody::Hold(request) => {
-            hold::place(registry, request).await?;
-            send_reply(connection, &Reply::Held).await;
+        RequestBody::Reserve(request) => {
+            reservation::place(registry, request).await?;
+            send_reply(connection, &Reply::Reserved).await;
             Ok(())
         }
         RequestBody::SampleAddresses(tap) => {

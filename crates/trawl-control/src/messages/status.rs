@@ -28,8 +28,10 @@ pub enum Feature {
     Crc32,
     /// `dropDuplicates` in captures.
     DropDuplicates,
-    /// The request `Hold`.
-    Hold,
+    /// The request `Reserve`.
+    // The wire protocol keeps the name that older releases use.
+    #[serde(rename = "hold")]
+    Reservation,
     /// `preTriggerMs` beyond 5 minutes.
     LongPreTrigger,
     /// The request `SharedFeed`, and `selection` in feeds.
@@ -133,9 +135,10 @@ pub struct AttachmentStatus {
     /// The feeds of analyzers.
     #[serde(default)]
     pub feeds: Vec<FeedStatus>,
-    /// Absent without [`Feature::Hold`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub holds: Option<HoldStatus>,
+    /// Absent without [`Feature::Reservation`].
+    // The wire protocol keeps the name that older releases use.
+    #[serde(rename = "holds", default, skip_serializing_if = "Option::is_none")]
+    pub reservations: Option<ReservationStatus>,
     /// Each interface of a tap that has several; empty with one. The other fields are about all of them together.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interfaces: Vec<InterfaceStatus>,
@@ -154,10 +157,10 @@ pub struct InterfaceStatus {
     pub problem: Option<String>,
 }
 
-/// The holds of an attachment. The counters restart when the interface is reopened.
+/// The reservations of an attachment. The counters restart when the interface is reopened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct HoldStatus {
+pub struct ReservationStatus {
     /// Memory of the packets that wait for their captures.
     pub bytes: u64,
     pub claimed: u64,

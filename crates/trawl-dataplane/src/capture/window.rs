@@ -46,7 +46,7 @@ pub(crate) struct Window {
     pub begun_ns: u64,
     /// 0 until all receive threads have reported how far back their history reaches.
     start_ns: AtomicU64,
-    /// Changes only to an earlier time, when the capture is cancelled or its manual hold is claimed.
+    /// Changes only to an earlier time, when the capture is cancelled or its manual reservation is claimed.
     end_ns: AtomicU64,
     /// Size limit for packets: that of the file without header and closing statistics.
     room: AtomicU64,
@@ -55,8 +55,8 @@ pub(crate) struct Window {
     pub snaplen: u32,
     /// No more packets are accepted, whatever their stamp.
     over: AtomicBool,
-    /// Its hold has no room for more packets.
-    pub is_hold_full: AtomicBool,
+    /// Its reservation has no room for more packets.
+    pub is_reservation_full: AtomicBool,
     /// Until when it counts as lagging, by the monotonic clock.
     lagging_until_ns: AtomicU64,
     /// The same for its writer being short of CPU.
@@ -79,7 +79,7 @@ impl Window {
             reserved: AtomicU64::new(0),
             snaplen,
             over: AtomicBool::new(false),
-            is_hold_full: AtomicBool::new(false),
+            is_reservation_full: AtomicBool::new(false),
             lagging_until_ns: AtomicU64::new(0),
             starved_until_ns: AtomicU64::new(0),
             cancelled_at: OnceLock::new(),

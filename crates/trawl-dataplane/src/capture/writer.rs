@@ -219,7 +219,7 @@ impl Writer {
     fn report(&self) {
         let destination = match &self.output {
             Output::File(destination) | Output::CatchingUp(destination, _) => destination,
-            Output::Hold(_) => return,
+            Output::Reservation(_) => return,
             Output::Expired => {
                 return self
                     .window

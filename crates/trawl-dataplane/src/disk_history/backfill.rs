@@ -1,5 +1,5 @@
 //! Writes the part of a capture that lies before the history in memory. The rest of the capture has started already, as a
-//! hold, and gets the file afterwards: so it does not wait for the disk.
+//! reservation, and gets the file afterwards: so it does not wait for the disk.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -93,8 +93,8 @@ impl Backfill {
             last_read.elapsed() > READ_TIMEOUT
                 || clock::realtime_ns() > window.end_ns().max(began_ns).saturating_add(OVERTIME_NS)
                 || window.cancelled_at.get().is_some_and(|at| at.elapsed() > CANCEL_TIMEOUT)
-                // Live packets come first. A hold that was full before its claim gets time to find more room.
-                || (window.is_hold_full.load(Ordering::Relaxed) && began.elapsed() > 4 * POLL_INTERVAL)
+                // Live packets come first. A reservation that was full before its claim gets time to find more room.
+                || (window.is_reservation_full.load(Ordering::Relaxed) && began.elapsed() > 4 * POLL_INTERVAL)
         };
         destination.write_header();
         while !must_stop(last_read) && destination.file.failure().is_none() {

@@ -22,7 +22,7 @@ impl Engine {
     /// # Errors
     /// A thread could not be created, or a receive thread has ended.
     pub fn ensure_disk_writer(&self, ring: &Arc<DiskRing>, is_link_up: bool) -> Result<(), EngineError> {
-        self.holds.disk_history.get_or_init(|| Arc::clone(ring));
+        self.reservations.disk_history.get_or_init(|| Arc::clone(ring));
         if !is_link_up {
             self.link_down_ns.store(clock::realtime_ns(), Ordering::Relaxed);
             return self
@@ -46,7 +46,7 @@ impl Engine {
         receivers.try_for_each(|receiver| receiver.send(Command::DiskHistory(id, from_ns, out.clone())))
     }
 
-    /// Gives a hold its file, after writing into it what the disk has of the time before the hold.
+    /// Gives a reservation its file, after writing into it what the disk has of the time before the reservation.
     pub(super) fn claim(
         &self,
         (mut running, claim): (RunningCapture, Sender<Destination>),
@@ -55,7 +55,7 @@ impl Engine {
     ) -> Result<RunningCapture, EngineError> {
         let missing = running.requested_from_ns..running.covered_from_ns;
         match self
-            .holds
+            .reservations
             .disk_history
             .get()
             .and_then(|ring| Backfill::plan(ring, missing))

@@ -65,7 +65,7 @@ impl Plan {
     }
 
     /// In zero-copy mode the buffers also fill the rings of the NIC. They grow for that into a quarter of the free memory at
-    /// most, so that other taps and holds find some.
+    /// most, so that other taps and reservations find some.
     fn layout_of(&self, name: &str, mode: CaptureMode) -> UmemLayout {
         if mode != CaptureMode::ZeroCopy {
             return self.layout;

@@ -1,4 +1,4 @@
-//! What is recorded for a CaptureJob. A hold is claimed only by an equal capture, so both come from here.
+//! What is recorded for a CaptureJob. A reservation is claimed only by an equal capture, so both come from here.
 
 use std::net::IpAddr;
 use std::time::Duration;

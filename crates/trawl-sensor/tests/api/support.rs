@@ -99,7 +99,7 @@ fn answer(script: &mut Script, body: RequestBody) -> Reply {
         | RequestBody::Feed(_)
         | RequestBody::SharedFeed(_)
         | RequestBody::SampleAddresses(_)
-        | RequestBody::Hold(_) => {
+        | RequestBody::Reserve(_) => {
             unreachable!("no analyzer runs")
         }
     }
@@ -128,7 +128,7 @@ fn attachment(script: &Script, tap: TapIdentity) -> AttachmentStatus {
         traffic: None,
         nic: vec![],
         feeds: vec![],
-        holds: None,
+        reservations: None,
         interfaces: Vec::new(),
         disk_history: None,
     }

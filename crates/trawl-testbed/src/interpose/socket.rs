@@ -150,7 +150,7 @@ fn name_of(request: &RequestBody) -> &'static str {
         RequestBody::Feed(_) => "Feed",
         RequestBody::SharedFeed(_) => "SharedFeed",
         RequestBody::SampleAddresses(_) => "SampleAddresses",
-        RequestBody::Hold(_) => "Hold",
+        RequestBody::Reserve(_) => "Hold",
     }
 }
 

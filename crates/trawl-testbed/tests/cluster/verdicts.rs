@@ -86,7 +86,7 @@ async fn capture_without_its_flow_completes_and_says_why() -> Result<()> {
 }
 
 #[tokio::test]
-async fn manual_capture_is_held_while_its_pod_starts() -> Result<()> {
+async fn manual_capture_is_reserved_while_its_pod_starts() -> Result<()> {
     let cluster = Cluster::from_env().await?;
     let tap = TestTap::start(&cluster, "holding-manual").await?;
     // A policy is Armed once the sensor asks the worker for orders.
@@ -103,6 +103,9 @@ async fn manual_capture_is_held_while_its_pod_starts() -> Result<()> {
     has_condition(&job, "WindowCovered", "True", "WindowCovered")?;
     ensure!(capture_files::numbers(&completed_file(&job)?)?.0 == Vec::from_iter(0..100));
     let claimed = async || tap.metric("holds_claimed_total").await;
-    wait_until("a claimed hold", TRUE_WITHIN, claimed, |count| *count == 1.0).await?;
+    wait_until("a claimed reservation", TRUE_WITHIN, claimed, |count| {
+        *count == 1.0
+    })
+    .await?;
     objects::delete_job(&cluster.client, &job).await
 }

@@ -248,13 +248,13 @@ impl Scene<'_> {
         Ok("two workers requested the job".into())
     }
 
-    /// Only the hold that the sensor has placed by itself can save the packets.
+    /// Only the reservation that the sensor has placed by itself can save the packets.
     async fn recycle_history(&self) -> Result<String> {
         scale_worker(0).await?;
         self.trigger().await?;
         let (tap, triggered) = (self.policy.tap, Instant::now());
         wait_until(
-            "a hold",
+            "a reservation",
             TRUE_WITHIN,
             async || tap.metric("hold_bytes").await,
             |bytes| *bytes > 0.0,

@@ -10,7 +10,7 @@ use trawl_policy::orders::{DrillReport, Order, Poll};
 use crate::support::*;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn waiting_poll_gets_the_hold_of_a_new_job() -> Result<()> {
+async fn waiting_poll_gets_the_reservation_of_a_new_job() -> Result<()> {
     let (site, sensor) = Site::new().await?;
     let worker = Replica::start(
         &site,
@@ -30,12 +30,12 @@ async fn waiting_poll_gets_the_hold_of_a_new_job() -> Result<()> {
     };
     let poll = Poll::default();
     let (orders, _) = tokio::try_join!(worker.poll(&sensor, &poll), push)?;
-    let [(_, Order::Hold(held))] = &orders[..] else {
+    let [(_, Order::Reserve(reserved))] = &orders[..] else {
         panic!("{orders:?}")
     };
     let job = &site.jobs().await?[0];
     assert_eq!(
-        (held.name_any(), &held.spec.filter),
+        (reserved.name_any(), &reserved.spec.filter),
         (job.name_any(), &job.spec.filter)
     );
     site.end().await
@@ -117,7 +117,7 @@ async fn drill_is_ordered_and_its_failure_is_recorded() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn new_manual_job_gets_a_hold_and_a_restored_one_does_not() -> Result<()> {
+async fn new_manual_job_gets_a_reservation_and_a_restored_one_does_not() -> Result<()> {
     let (site, sensor) = Site::new().await?;
     let worker = site.start_leader(&sensor, short_timers()).await?;
     worker.push(&sensor, &sensor.alert(1)).await?;
@@ -130,14 +130,17 @@ async fn new_manual_job_gets_a_hold_and_a_restored_one_does_not() -> Result<()> 
             .extend(adopted.map(|uid| (CAPTURE_UID_ANNOTATION.into(), uid.into())));
         site.api::<CaptureJob>().create(&Default::default(), &job).await?;
     }
-    let held = async || {
+    let reserved = async || {
         let orders = worker.poll(&sensor, &Poll::default()).await.ok()?;
         let manual = orders.into_iter().filter_map(|(_, order)| match order {
-            Order::Hold(job) if job.spec.trigger.is_none() => Some(job.name_any()),
+            Order::Reserve(job) if job.spec.trigger.is_none() => Some(job.name_any()),
             _ => None,
         });
         Some(Vec::from_iter(manual)).filter(|names| !names.is_empty())
     };
-    assert_eq!(wait::until_some("a manual hold", held).await, ["manual"]);
+    assert_eq!(
+        wait::until_some("a manual reservation", reserved).await,
+        ["manual"]
+    );
     site.end().await
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use trawl_control::{Hold, Source};
+use trawl_control::{Reservation, Source};
 
 use super::*;
 
@@ -131,7 +131,7 @@ async fn size_limit_ends_the_file_before_and_after_the_seam() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn capture_that_claims_a_hold_gets_the_time_before_it() {
+async fn capture_that_claims_a_reservation_gets_the_time_before_it() {
     let host = TestHost::alone();
     let _daemon = daemon(&host, &host.path("history"), &["--history=8Mi"]);
     let client = host.client();
@@ -142,16 +142,16 @@ async fn capture_that_claims_a_hold_gets_the_time_before_it() {
         trigger_ns: Some(realtime_ns()),
         ..from_the_start("", 3000)
     };
-    let hold = Hold {
+    let reservation = Reservation {
         capture: request.clone(),
         lifetime_ms: 60_000,
     };
-    client.hold(hold).await.unwrap();
+    client.reserve(reservation).await.unwrap();
     wait_until_recycled(&client).await;
     let (ended, packets) = run_capture(&host, request.clone()).await;
     assert_eq!((number_of(&packets[0]), missing(&packets)), (0, 0));
     assert!(ended.disk.unwrap().until_ns < request.trigger_ns.unwrap());
-    assert_eq!(status_of(&client, "t").await.holds.unwrap().claimed, 1);
+    assert_eq!(status_of(&client, "t").await.reservations.unwrap().claimed, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -167,7 +167,7 @@ async fn live_packets_outlast_a_slow_read_of_the_past() {
     let _load = Load::start(&host, 5_000);
     wait_until_recycled(&client).await;
     let segment = faults::segments(&host.path("history")).remove(0);
-    // More arrives meanwhile than the history and the hold have memory for.
+    // More arrives meanwhile than the history and the reservation have memory for.
     let _slow = faults::Injection::attach(&daemon, "pread64:delay_enter=8s:when=1", Some(&segment));
     let request = Capture {
         snaplen: 0,

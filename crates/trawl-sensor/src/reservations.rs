@@ -1,6 +1,7 @@
-//! Places holds at captured, so that the packets of an event or a manual request outlast the start of the capture pod.
+//! Places reservations at the capture daemon, so that the packets of an event or a manual request outlast the start
+//! of the capture pod.
 //!
-//! The sensor runs the worker's engine on its own alerts, and so places a hold without waiting for the worker.
+//! The sensor runs the worker's engine on its own alerts, and so places a reservation without waiting for the worker.
 
 use std::sync::Arc;
 
@@ -14,8 +15,8 @@ use tokio::sync::mpsc;
 use trawl_api::CaptureJob;
 use trawl_config::installation::CaptureDefaults;
 use trawl_config::pods::tap_objects_name;
-use trawl_control::Hold;
-use trawl_control::validation::{MAX_HOLD_MS, MAX_HOLDS, MAX_MANUAL_HOLDS};
+use trawl_control::Reservation;
+use trawl_control::validation::{MAX_MANUAL_RESERVATIONS, MAX_RESERVATION_MS, MAX_RESERVATIONS};
 use trawl_events::Observation;
 use trawl_events::event::Event;
 use trawl_lifecycle::capture::{manual_request_ns, recording};
@@ -27,23 +28,23 @@ use crate::sensor::Sensor;
 
 /// Takes alerts and orders. Cheap to clone.
 #[derive(Clone)]
-pub struct Holds {
+pub struct Reservations {
     engine: Arc<Mutex<Engine>>,
     jobs: mpsc::Sender<Box<CaptureJob>>,
 }
 
-impl Holds {
-    /// The task places the holds until it is dropped.
+impl Reservations {
+    /// The task places the reservations until it is dropped.
     pub fn new(sensor: &Sensor) -> (Self, impl Future<Output = ()>) {
-        let (jobs, queue) = mpsc::channel((MAX_HOLDS + MAX_MANUAL_HOLDS) * 2);
-        let holds = Self {
+        let (jobs, queue) = mpsc::channel((MAX_RESERVATIONS + MAX_MANUAL_RESERVATIONS) * 2);
+        let reservations = Self {
             engine: Arc::default(),
             jobs,
         };
-        (holds.clone(), holds.run(sensor, queue))
+        (reservations.clone(), reservations.run(sensor, queue))
     }
 
-    /// Places a hold for each job that the worker will make of an alert.
+    /// Places a reservation for each job that the worker will make of an alert.
     pub fn add_alert(&self, alert: Observation, now: Timestamp) {
         let mut engine = self.engine.lock();
         let Some(event) = Event::from_observation(alert).filter(|_| !engine.policies().is_empty()) else {
@@ -61,7 +62,7 @@ impl Holds {
         if let Err(full) = self.jobs.try_send(job) {
             tracing::warn!(
                 job = full.into_inner().name_any(),
-                "cannot place a hold: too many are waiting for captured"
+                "cannot place a reservation: too many are waiting for the capture daemon"
             );
         }
     }
@@ -88,7 +89,7 @@ impl Holds {
         let parse = |text: &String| {
             serde_json::from_str(text)
                 .inspect_err(|_| {
-                    tracing::warn!("cannot read the policies of the tap; holds wait for the worker");
+                    tracing::warn!("cannot read the policies of the tap; reservations wait for the worker");
                 })
                 .ok()
         };
@@ -113,12 +114,12 @@ async fn place(sensor: &Sensor, job: &CaptureJob, defaults: CaptureDefaults) {
     let capture = request(&spec, now_ns());
     if let Err(error) = sensor
         .captured
-        .hold(Hold {
+        .reserve(Reservation {
             capture,
-            lifetime_ms: MAX_HOLD_MS,
+            lifetime_ms: MAX_RESERVATION_MS,
         })
         .await
     {
-        tracing::warn!(job = job.name_any(), %error, "cannot place a hold");
+        tracing::warn!(job = job.name_any(), %error, "cannot place a reservation");
     }
 }

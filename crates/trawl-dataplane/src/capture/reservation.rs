@@ -1,6 +1,6 @@
-//! Holds: captures that start before they have a file. Their packets wait in memory until an equal capture claims them.
+//! Reservations: captures that start before they have a file. Their packets wait in memory until an equal capture claims them.
 //!
-//! A hold without a trigger is that of a manual capture, whose duration counts from the claim.
+//! A reservation without a trigger belongs to a manual capture, whose duration counts from the claim.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,8 +9,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use trawl_control::HoldStatus;
-use trawl_control::validation::{MAX_HOLDS, MAX_MANUAL_HOLDS};
+use trawl_control::ReservationStatus;
+use trawl_control::validation::{MAX_MANUAL_RESERVATIONS, MAX_RESERVATIONS};
 use trawl_history::{DiskRing, Spool, Spooled};
 
 use super::destination::Destination;
@@ -20,24 +20,24 @@ use crate::clock;
 use crate::engine::EngineError;
 use crate::sys::{available_memory, heap};
 
-/// Holds stop growing when the process has less memory left, so that they never cause its end.
+/// Reservations stop growing when the process has less memory left, so that they never cause its end.
 const MIN_FREE_BYTES: u64 = 64 << 20;
-/// Free memory is read whenever the holds have grown by this much.
+/// Free memory is read whenever the reservations have grown by this much.
 const MEMORY_CHECK_BYTES: u64 = 4 << 20;
-/// A hold that has taken so much memory gives it back to the kernel when it ends.
+/// A reservation that has taken so much memory gives it back to the kernel when it ends.
 const RELEASED_BYTES: u64 = 1 << 20;
 
-/// The bounds of a hold.
+/// The bounds of a reservation.
 #[derive(Clone, Copy, Debug)]
-pub struct HoldLimits {
+pub struct ReservationLimits {
     /// How long it waits for its capture.
     pub lifetime: Duration,
-    /// Memory for the packets of all holds of the interface.
+    /// Memory for the packets of all reservations of the interface.
     pub total_bytes: u64,
 }
 
-impl HoldLimits {
-    /// The holds of an interface share as much memory as its history has, and 8 MiB where that is less.
+impl ReservationLimits {
+    /// The reservations of an interface share as much memory as its history has, and 8 MiB where that is less.
     #[must_use]
     pub fn new(lifetime: Duration, history_bytes: u64) -> Self {
         Self {
@@ -53,9 +53,9 @@ struct Entry {
     claim: Sender<Destination>,
 }
 
-/// The unclaimed holds of one interface.
+/// The unclaimed reservations of one interface.
 #[derive(Default)]
-pub(crate) struct Holds {
+pub(crate) struct Reservations {
     entries: Mutex<Vec<Entry>>,
     /// The history on disk, if there is one.
     pub disk_history: OnceLock<Arc<DiskRing>>,
@@ -65,13 +65,13 @@ pub(crate) struct Holds {
     refused: AtomicU64,
 }
 
-impl Holds {
-    /// Places a hold, unless an equal one exists. `start` starts its capture with the id `id`.
+impl Reservations {
+    /// Places a reservation, unless an equal one exists. `start` starts its capture with the id `id`.
     pub fn place(
         self: &Arc<Self>,
         (id, spec): (u64, &CaptureSpec),
-        limits: HoldLimits,
-        start: impl FnOnce(&CaptureSpec, HoldBuffer) -> Result<RunningCapture, EngineError>,
+        limits: ReservationLimits,
+        start: impl FnOnce(&CaptureSpec, ReservationBuffer) -> Result<RunningCapture, EngineError>,
     ) -> Result<(), EngineError> {
         let mut entries = self.entries.lock();
         if entries.iter().any(|entry| entry.spec.selects_same_packets(spec)) {
@@ -81,9 +81,15 @@ impl Holds {
         let of_its_kind = entries
             .iter()
             .filter(|entry| entry.spec.trigger_ns.is_none() == is_manual);
-        if of_its_kind.count() >= if is_manual { MAX_MANUAL_HOLDS } else { MAX_HOLDS } {
+        if of_its_kind.count()
+            >= if is_manual {
+                MAX_MANUAL_RESERVATIONS
+            } else {
+                MAX_RESERVATIONS
+            }
+        {
             self.refused.fetch_add(1, Ordering::Relaxed);
-            return Err(EngineError::TooManyHolds);
+            return Err(EngineError::TooManyReservations);
         }
         let (mut buffer, claim) = self.buffer(id, limits);
         buffer.is_manual = is_manual;
@@ -100,12 +106,16 @@ impl Holds {
         Ok(())
     }
 
-    /// Creates the buffer of a hold, and the channel that delivers its file. Only holds in `entries` expire.
-    pub fn buffer(self: &Arc<Self>, id: u64, limits: HoldLimits) -> (HoldBuffer, Sender<Destination>) {
+    /// Creates the buffer of a reservation, and the channel that delivers its file. Only reservations in `entries` expire.
+    pub fn buffer(
+        self: &Arc<Self>,
+        id: u64,
+        limits: ReservationLimits,
+    ) -> (ReservationBuffer, Sender<Destination>) {
         let (claim, claims) = channel();
-        let buffer = HoldBuffer {
+        let buffer = ReservationBuffer {
             id,
-            holds: Arc::clone(self),
+            reservations: Arc::clone(self),
             claims,
             deadline: Instant::now() + limits.lifetime,
             total_bytes: limits.total_bytes,
@@ -118,7 +128,7 @@ impl Holds {
         (buffer, claim)
     }
 
-    /// Removes the hold of a capture. Its writer waits for the destination.
+    /// Removes the reservation of a capture. Its writer waits for the destination.
     pub fn claim(&self, spec: &CaptureSpec) -> Option<(RunningCapture, Sender<Destination>)> {
         let mut entry = self.remove(|entry| entry.spec.selects_same_packets(spec))?;
         if spec.trigger_ns.is_none() {
@@ -134,13 +144,13 @@ impl Holds {
         self.entries.lock().extract_if(.., |entry| wanted(entry)).next()
     }
 
-    /// Discards all holds.
+    /// Discards all reservations.
     pub fn clear(&self) {
         self.entries.lock().clear();
     }
 
-    pub fn status(&self) -> HoldStatus {
-        HoldStatus {
+    pub fn status(&self) -> ReservationStatus {
+        ReservationStatus {
             bytes: self.bytes.load(Ordering::Relaxed),
             claimed: self.claimed.load(Ordering::Relaxed),
             expired: self.expired.load(Ordering::Relaxed),
@@ -149,16 +159,16 @@ impl Holds {
     }
 }
 
-/// The packets of one hold, in its writer thread.
-pub(crate) struct HoldBuffer {
+/// The packets of one reservation, in its writer thread.
+pub(crate) struct ReservationBuffer {
     id: u64,
-    holds: Arc<Holds>,
+    reservations: Arc<Reservations>,
     claims: Receiver<Destination>,
     deadline: Instant,
     total_bytes: u64,
     is_manual: bool,
     chunks: VecDeque<(Chunk, PacketSummary)>,
-    /// Of the chunks in memory.
+    /// Size of the chunks that are in memory.
     bytes: u64,
     peak_bytes: u64,
     spool: Option<Spool>,
@@ -169,30 +179,30 @@ enum Chunk {
     Spooled(Spooled),
 }
 
-impl HoldBuffer {
+impl ReservationBuffer {
     /// Stores whole packet blocks. Returns false when there is no room for them.
     pub fn push(&mut self, blocks: &[u8], packets: PacketSummary) -> bool {
-        // Leaves most of the memory to the holds that have no capture yet.
+        // Leaves most of the memory to the reservations that have no capture yet.
         let is_large = self.bytes >= self.total_bytes / 4;
         let spooled = is_large.then(|| self.spool(blocks)).flatten();
         let chunk = spooled
-            .or_else(|| self.reserve(blocks).then(|| Chunk::Memory(blocks.to_vec())))
+            .or_else(|| self.take_memory(blocks).then(|| Chunk::Memory(blocks.to_vec())))
             .or_else(|| self.spool(blocks));
         chunk
             .map(|chunk| self.chunks.push_back((chunk, packets)))
             .is_some()
     }
 
-    /// Writes blocks to a temporary file. `None` for an unclaimed hold, and without a history on disk that works.
+    /// Writes blocks to a temporary file. `None` for an unclaimed reservation, and without a history on disk that works.
     fn spool(&mut self, blocks: &[u8]) -> Option<Chunk> {
         let ring = self
-            .holds
+            .reservations
             .disk_history
             .get()
             .filter(|ring| ring.is_healthy(clock::realtime_ns()))?;
         if self.spool.is_none() {
             let is_claimed = self
-                .holds
+                .reservations
                 .entries
                 .lock()
                 .iter()
@@ -202,16 +212,17 @@ impl HoldBuffer {
         self.spool.as_mut()?.write(blocks).ok().map(Chunk::Spooled)
     }
 
-    /// Takes memory for blocks from that of all holds.
-    fn reserve(&mut self, blocks: &[u8]) -> bool {
-        // A quarter of the memory is divided in advance, so that a hold on a bulk flow cannot starve the others.
-        let reserved = self.total_bytes / 4;
-        let is_small = |holds: usize| self.bytes + blocks.len() as u64 <= reserved / holds as u64;
+    /// Takes memory for blocks from the budget that all reservations share.
+    fn take_memory(&mut self, blocks: &[u8]) -> bool {
+        // A quarter of the memory is divided in advance, so that a reservation on a bulk flow cannot starve the others.
+        let quarter = self.total_bytes / 4;
+        let is_small =
+            |reservations: usize| self.bytes + blocks.len() as u64 <= quarter / reservations as u64;
         let limit = match self.is_manual {
-            false if is_small(MAX_HOLDS) => u64::MAX,
-            // Manual holds never take what is reserved for events, and the large ones leave a quarter to the small ones.
-            true if !is_small(MAX_MANUAL_HOLDS) => self.total_bytes - 2 * reserved,
-            _ => self.total_bytes - reserved,
+            false if is_small(MAX_RESERVATIONS) => u64::MAX,
+            // Manual reservations never take the quarter for events, and the large ones leave a quarter to the small ones.
+            true if !is_small(MAX_MANUAL_RESERVATIONS) => self.total_bytes - 2 * quarter,
+            _ => self.total_bytes - quarter,
         };
         let grow = |before: u64| {
             let after = before + blocks.len() as u64;
@@ -219,7 +230,7 @@ impl HoldBuffer {
             (after <= limit && (is_checked || has_free_memory())).then_some(after)
         };
         let fits = self
-            .holds
+            .reservations
             .bytes
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow)
             .is_ok();
@@ -236,7 +247,9 @@ impl HoldBuffer {
             (Some((Chunk::Memory(blocks), packets)), _) => {
                 destination.append(&blocks, packets);
                 self.bytes -= blocks.len() as u64;
-                self.holds.bytes.fetch_sub(blocks.len() as u64, Ordering::Relaxed);
+                self.reservations
+                    .bytes
+                    .fetch_sub(blocks.len() as u64, Ordering::Relaxed);
             }
             (Some((Chunk::Spooled(place), packets)), Some(spool)) => match spool.take(place) {
                 Ok(blocks) => destination.append(blocks, packets),
@@ -249,23 +262,27 @@ impl HoldBuffer {
         true
     }
 
-    /// Waits for the claim, and expires the hold when its time is over. The error is `Disconnected` then.
+    /// Waits for the claim, and expires the reservation when its time is over. The error is `Disconnected` then.
     pub fn wait_for_claim(&self, timeout: Duration) -> Result<Destination, RecvTimeoutError> {
-        if Instant::now() >= self.deadline && self.holds.remove(|entry| entry.running.id == self.id).is_some()
+        if Instant::now() >= self.deadline
+            && self
+                .reservations
+                .remove(|entry| entry.running.id == self.id)
+                .is_some()
         {
-            self.holds.expired.fetch_add(1, Ordering::Relaxed);
+            self.reservations.expired.fetch_add(1, Ordering::Relaxed);
         }
         self.claims.recv_timeout(timeout)
     }
 }
 
-impl Drop for HoldBuffer {
+impl Drop for ReservationBuffer {
     fn drop(&mut self) {
         self.chunks.clear();
         if self.peak_bytes >= RELEASED_BYTES {
             heap::release_freed_memory();
         }
-        self.holds.bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.reservations.bytes.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 

@@ -1,9 +1,9 @@
-//! Holds save the packets of a capture that starts after the history was recycled.
+//! Reservations save the packets of a capture that starts after the history was recycled.
 
 use std::time::Duration;
 
 use tokio::time::sleep;
-use trawl_control::{Capture, ErrorCode, Hold, StopReason};
+use trawl_control::{Capture, ErrorCode, Reservation, StopReason};
 use trawl_dataplane::clock::realtime_ns;
 
 use crate::support::*;
@@ -16,15 +16,15 @@ fn from_now(filter: &str, duration_ms: u64) -> Capture {
     }
 }
 
-fn hold(request: &Capture, lifetime_ms: u64) -> Hold {
-    Hold {
+fn reservation(request: &Capture, lifetime_ms: u64) -> Reservation {
+    Reservation {
         capture: request.clone(),
         lifetime_ms,
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn late_capture_with_a_hold_equals_one_that_started_at_once() {
+async fn late_capture_with_a_reservation_equals_one_that_started_at_once() {
     for source in both_sources() {
         let host = TestHost::with_queues(2, 1500);
         let _daemon = host.daemon_with(&["--history", "16Mi"]);
@@ -33,7 +33,7 @@ async fn late_capture_with_a_hold_equals_one_that_started_at_once() {
         let _load = Load::start(&host, 20_000);
         sleep(Duration::from_millis(300)).await;
         // One window is over before its capture comes.
-        let mut held = Vec::new();
+        let mut reserved = Vec::new();
         for duration_ms in [300, 4000] {
             let request = Capture {
                 pre_trigger_ms: 20,
@@ -47,16 +47,16 @@ async fn late_capture_with_a_hold_equals_one_that_started_at_once() {
             .await
             .unwrap();
             for _repeated in 0..2 {
-                client.hold(hold(&request, 60_000)).await.unwrap();
+                client.reserve(reservation(&request, 60_000)).await.unwrap();
             }
-            held.push((request, prompt));
+            reserved.push((request, prompt));
         }
         let triggered = realtime_ns();
         wait_for(&client, "a recycled history", |s| {
             s.history.is_some_and(|h| h.complete_from_ns > triggered)
         })
         .await;
-        for (request, prompt) in held {
+        for (request, prompt) in reserved {
             let path = |name| host.path(&format!("{name}{}", request.duration_ms));
             let late = start(
                 &client,
@@ -68,9 +68,9 @@ async fn late_capture_with_a_hold_equals_one_that_started_at_once() {
             )
             .await
             .unwrap();
-            let unheld = start(&client, request.clone(), path("unheld")).await.unwrap();
+            let unreserved = start(&client, request.clone(), path("unreserved")).await.unwrap();
             let from_ns = late.started.covered_from_ns;
-            assert!(from_ns < triggered && unheld.started.covered_from_ns > triggered);
+            assert!(from_ns < triggered && unreserved.started.covered_from_ns > triggered);
             let ((ended, packets), (_, mut expected)) = (late.ended().await, prompt.ended().await);
             expected.retain(|packet| packet.stamp_ns >= from_ns);
             assert!(
@@ -80,30 +80,33 @@ async fn late_capture_with_a_hold_equals_one_that_started_at_once() {
                 expected.len()
             );
         }
-        let holds = status_of(&client, "t").await.holds.unwrap();
-        assert_eq!((holds.claimed, holds.bytes), (2, 0));
+        let reservations = status_of(&client, "t").await.reservations.unwrap();
+        assert_eq!((reservations.claimed, reservations.bytes), (2, 0));
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn holds_are_bounded_in_number_bytes_and_time() {
+async fn reservations_are_bounded_in_number_bytes_and_time() {
     let host = TestHost::new();
     let _daemon = host.daemon_with(&["--history", "16Mi"]);
     let client = host.client();
     let _attachment = attach(&client, mirror(NEAR)).await;
-    let endless = refusal(client.hold(hold(&from_now("", 1), 120_001)).await);
+    let endless = refusal(client.reserve(reservation(&from_now("", 1), 120_001)).await);
     assert_eq!(endless.field.unwrap(), "lifetimeMs");
     let requests: Vec<_> = (0..16).map(|number| from_now("", 60_000 + number)).collect();
     for request in &requests {
-        client.hold(hold(request, 6000)).await.unwrap();
+        client.reserve(reservation(request, 6000)).await.unwrap();
     }
     assert_eq!(
-        refusal(client.hold(hold(&from_now("", 1), 1)).await).code,
+        refusal(client.reserve(reservation(&from_now("", 1), 1)).await).code,
         ErrorCode::TooManyCaptures
     );
 
     let load = Load::start(&host, 20_000);
-    wait_for(&client, "full holds", |s| s.holds.unwrap().bytes >= 11 << 20).await;
+    wait_for(&client, "full reservations", |s| {
+        s.reservations.unwrap().bytes >= 11 << 20
+    })
+    .await;
     let (beside, _) = start(&client, capture("t", "udp port 99", 2000), host.path("beside"))
         .await
         .unwrap()
@@ -111,7 +114,7 @@ async fn holds_are_bounded_in_number_bytes_and_time() {
         .await;
     assert_eq!(beside.balance.lost_history + beside.balance.lost_writer, 0);
     let status = status_of(&client, "t").await;
-    assert!(status.holds.unwrap().bytes <= 16 << 20);
+    assert!(status.reservations.unwrap().bytes <= 16 << 20);
     assert!(
         status.history.unwrap().packets > 8000,
         "no buffer is pinned: {status:?}"
@@ -128,26 +131,37 @@ async fn holds_are_bounded_in_number_bytes_and_time() {
         (StopReason::Cancelled, 0)
     );
     assert!(ended.balance.lost_history > 0, "what did not fit is counted");
-    wait_for(&client, "expired holds", |s| s.active_captures == 0).await;
-    let holds = status_of(&client, "t").await.holds.unwrap();
+    wait_for(&client, "expired reservations", |s| s.active_captures == 0).await;
+    let reservations = status_of(&client, "t").await.reservations.unwrap();
     assert_eq!(
-        (holds.bytes, holds.claimed, holds.expired, holds.refused),
+        (
+            reservations.bytes,
+            reservations.claimed,
+            reservations.expired,
+            reservations.refused
+        ),
         (0, 1, 15, 1)
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn hold_on_a_bulk_flow_leaves_room_for_others() {
+async fn reservation_on_a_bulk_flow_leaves_room_for_others() {
     let host = TestHost::new();
     let _daemon = host.daemon_with(&["--history", "16Mi"]);
     let client = host.client();
     let _attachment = attach(&client, mirror(NEAR)).await;
-    client.hold(hold(&from_now("", 60_000), 60_000)).await.unwrap();
+    client
+        .reserve(reservation(&from_now("", 60_000), 60_000))
+        .await
+        .unwrap();
     let _load = Load::start(&host, 20_000);
-    wait_for(&client, "a full hold", |s| s.holds.unwrap().bytes >= 11 << 20).await;
+    wait_for(&client, "a full reservation", |s| {
+        s.reservations.unwrap().bytes >= 11 << 20
+    })
+    .await;
     sleep(Duration::from_millis(500)).await;
     let small = from_now("udp port 99", 200);
-    client.hold(hold(&small, 60_000)).await.unwrap();
+    client.reserve(reservation(&small, 60_000)).await.unwrap();
     sleep(Duration::from_secs(2)).await;
     let (ended, packets) = start(&client, small, host.path("f")).await.unwrap().ended().await;
     assert!(
@@ -157,7 +171,7 @@ async fn hold_on_a_bulk_flow_leaves_room_for_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn holds_that_have_ended_leave_no_memory_behind() {
+async fn reservations_that_have_ended_leave_no_memory_behind() {
     let host = TestHost::new();
     let daemon = host.daemon();
     let client = host.client();
@@ -167,8 +181,11 @@ async fn holds_that_have_ended_leave_no_memory_behind() {
     let _load = Load::start(&host, 20_000);
     for round in 0..3 {
         let request = from_now("", 60_000);
-        client.hold(hold(&request, 60_000)).await.unwrap();
-        wait_for(&client, "a large hold", |s| s.holds.unwrap().bytes >= 30 << 20).await;
+        client.reserve(reservation(&request, 60_000)).await.unwrap();
+        wait_for(&client, "a large reservation", |s| {
+            s.reservations.unwrap().bytes >= 30 << 20
+        })
+        .await;
         let mut running = start(&client, request, host.path(&format!("{round}")))
             .await
             .unwrap();
@@ -194,7 +211,7 @@ async fn thirty_manual_captures_keep_their_windows_until_they_start() {
     let client = host.client();
     let _attachment = attach(&client, mirror(NEAR)).await;
     for job in 0..30 {
-        client.hold(hold(&manual(job), 120_000)).await.unwrap();
+        client.reserve(reservation(&manual(job), 120_000)).await.unwrap();
     }
     let (requested, far) = (realtime_ns(), host.sender(FAR));
     let send = |number| far.send(&frame(number, 99, 100)).unwrap();
@@ -213,7 +230,7 @@ async fn thirty_manual_captures_keep_their_windows_until_they_start() {
     sleep(Duration::from_millis(600)).await;
     send(1);
     let mut running = Vec::new();
-    // The last one has no hold.
+    // The last one has no reservation.
     for job in 0..=30 {
         let request = Capture {
             pre_trigger_ms: (realtime_ns() - requested) / 1_000_000,
@@ -241,7 +258,7 @@ async fn thirty_manual_captures_keep_their_windows_until_they_start() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn manual_holds_are_bounded_and_leave_room_for_events() {
+async fn manual_reservations_are_bounded_and_leave_room_for_events() {
     let host = TestHost::new();
     let _daemon = host.daemon_with(&["--history", "16Mi"]);
     let client = host.client();
@@ -251,20 +268,29 @@ async fn manual_holds_are_bounded_and_leave_room_for_events() {
         ..manual(job)
     };
     for job in 0..48 {
-        client.hold(hold(&everything(job), 60_000)).await.unwrap();
+        client
+            .reserve(reservation(&everything(job), 60_000))
+            .await
+            .unwrap();
     }
-    let refused = refusal(client.hold(hold(&everything(48), 60_000)).await);
+    let refused = refusal(client.reserve(reservation(&everything(48), 60_000)).await);
     assert_eq!(refused.code, ErrorCode::TooManyCaptures);
     let load = Load::start(&host, 2000);
-    wait_for(&client, "full holds", |s| s.holds.unwrap().bytes >= 7 << 20).await;
+    wait_for(&client, "full reservations", |s| {
+        s.reservations.unwrap().bytes >= 7 << 20
+    })
+    .await;
     sleep(Duration::from_millis(500)).await;
     load.stop();
-    assert!(status_of(&client, "t").await.holds.unwrap().bytes <= 12 << 20);
-    client.hold(hold(&from_now("", 1000), 60_000)).await.unwrap();
+    assert!(status_of(&client, "t").await.reservations.unwrap().bytes <= 12 << 20);
+    client
+        .reserve(reservation(&from_now("", 1000), 60_000))
+        .await
+        .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn claimed_hold_fills_its_whole_size() {
+async fn claimed_reservation_fills_its_whole_size() {
     let host = TestHost::new();
     let (_daemon, client) = (host.daemon(), host.client());
     let _attachment = attach(&client, mirror(NEAR)).await;
@@ -273,10 +299,11 @@ async fn claimed_hold_fills_its_whole_size() {
         max_size_bytes: 1 << 20,
         ..manual(0)
     };
-    client.hold(hold(&request, 120_000)).await.unwrap();
+    client.reserve(reservation(&request, 120_000)).await.unwrap();
     let running = start(&client, request, host.path("out")).await.unwrap();
-    wait_for(&client, "the hold is claimed", |s| {
-        s.holds.is_some_and(|holds| holds.claimed == 1)
+    wait_for(&client, "the reservation is claimed", |s| {
+        s.reservations
+            .is_some_and(|reservations| reservations.claimed == 1)
     })
     .await;
     let far = host.sender(FAR);
