@@ -255,6 +255,12 @@ area_dev() {
   run_step "dev: proof" "$DEV_DIR/tests/proof.sh"
 }
 
+area_debian() {
+  set_up "debian: programs" test_programs
+  run_step debian "$DEV_DIR/tests/debian.sh" ${SHORT:+--short}
+}
+
+area_install() { run_step install "$DEV_DIR/tests/install.sh"; }
 area_kernel() { run_step kernel nextest --profile kernel --test kernel; }
 area_hostile() { run_step hostile nextest --profile servers --test hostile; }
 area_vm() {

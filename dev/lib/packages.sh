@@ -28,6 +28,8 @@ PACKAGES_nix=(debian-archive-keyring git nix-bin perl)
 # UEFI firmware, and what signs an image and copies files to it.
 PACKAGES_appliance=(fdisk kmod mtools ovmf python3 sbsigntool)
 PACKAGES_browser=(chromium fonts-dejavu-core fonts-liberation)
+# What the container of the Debian packages runs, and their linter.
+PACKAGES_debian=(ethtool git lintian man-db suricata systemd tcpdump)
 PACKAGES_lint=(git shellcheck)
 
 # packages_of AREA...: the lists that an area needs.
@@ -38,6 +40,7 @@ packages_of() {
       control-plane | s3) printf '%s\n' "${PACKAGES_base[@]}" ;;
       cluster) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_node[@]}" ;;
       unit) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_lint[@]}" ;;
+      debian | install) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_debian[@]}" ;;
       python) printf '%s\n' python3-pip ;;
       siem) printf '%s\n' "${PACKAGES_base[@]}" rsyslog rsyslog-elasticsearch ;;
       browser) printf '%s\n' "${PACKAGES_browser[@]}" ;;

@@ -1,0 +1,112 @@
+#!/usr/bin/env bash
+# Builds the Debian packages from compiled programs, and follows docs/one-machine.md with them in a container with systemd.
+# TRAWL_PROGRAMS names the directory of the programs; the default is target/debug.
+#   usage: dev/tests/debian.sh [--short]   (without lintian and the second build)
+set -euo pipefail
+PROGRAM=dev/tests/debian.sh
+for lib in lib/common lib/process lib/packages lib/node lib/machine tests/checks tests/one-machine; do
+  # shellcheck disable=SC1090 # our own libraries
+  . "$(dirname "${BASH_SOURCE[0]}")/../$lib.sh"
+done
+[[ $* = '' || $* = --short ]] || die "usage: $PROGRAM [--short]"
+need_root
+PROGRAMS=${TRAWL_PROGRAMS:-$(target_directory)/debug}
+UNITS=(trawl-captured "$SERVICE" trawl-attach@eth0)
+S=$(mktemp -d)
+trap remove_machine EXIT
+
+release() { DPKG_DEB_COMPRESSOR_LEVEL=0 "$DEV_DIR/release" --debian --binaries "$PROGRAMS" --out "$1"; }
+running_units() { on_machine systemctl list-units --plain --no-legend --state=active,activating 'trawl*.service'; }
+evidence() { on_machine find $SERVICE_OUTPUT -type f \( -name '*.pcapng*' -o -name '*key*' \) -exec sha256sum {} + | sort; }
+
+test_files() {
+  release "$S/home"
+  succeeds "SHA256SUMS is right" env -C "$S/home" sha256sum --check --strict SHA256SUMS
+  equal "it lists both packages" "$(grep -c '\.deb$' "$S/home/SHA256SUMS")" 2
+}
+
+test_quality() {
+  (umask 077; release "$S/again")
+  empty "a second build gives the same packages" "$(diff "$S"/{home,again}/SHA256SUMS)"
+  succeeds "lintian finds no error" lintian --fail-on error "$S"/home/*.deb
+}
+
+test_installation() {
+  succeeds "trawlctl installs alone" machine_shell 'dpkg --install trawlctl_*.deb && trawlctl --version && dpkg --purge trawlctl'
+  # The default of --socket-group.
+  on_machine groupadd --non-unique --gid 65532 unrelated
+  succeeds "the manual's command installs both packages" follow 'From the Debian packages'
+  empty "no service runs" "$(running_units)"
+  empty "no service is enabled" "$(on_machine find /etc/systemd/system -name 'trawl*')"
+  empty "systemd finds no fault in the units" "$(on_machine systemd-analyze verify "${UNITS[@]/%/.service}" 2>&1 || echo failed)"
+  check "trawl-standalone has a manual page" '--policy' on_machine man trawl-standalone
+  check "commands of trawlctl have manual pages" '--manifest-key' on_machine man trawlctl-capture-verify
+  # shellcheck disable=SC2016 # for the inner shell
+  check "bash completes commands" '^record$' machine_shell '. /usr/share/bash-completion/completions/trawl-captured
+    COMP_WORDS=(trawl-captured rec) COMP_CWORD=1; _trawl__captured trawl-captured rec trawl-captured; echo "${COMPREPLY[@]}"'
+}
+
+test_log_of_a_group() {
+  machine_shell 'groupadd --force --system suricata; chgrp -R suricata /var/log/suricata; chmod -R o= /var/log/suricata'
+  on_machine systemctl restart $SERVICE
+  succeeds "the service says that it may not read the log" await_journal $SERVICE 'eve.json.*Permission denied'
+  succeeds "the manual's commands give it access" follow 'As a service' 2
+  succeeds "it reads the log then" await_journal $SERVICE '^watching'
+}
+
+# test_history: of the interface eth0, first beside the machine and then as a mirror interface, with the history on disk.
+test_history() {
+  succeeds "the manual's commands attach an interface" follow 'Begin in the past' 2
+  await_journal trawl-attach@eth0 'eth0 is attached'
+  send_datagram 198.51.100.1 5555 before-node
+  succeeds "the manual's command records it" follow 'Begin in the past' 3
+  equal "the recording holds an earlier packet" "$(payloads incident.pcapng -node)" before-node
+
+  machine_shell 'rm /etc/trawl/attach-eth0; echo OPTIONS=--disk-history=64Mi --backend=af-xdp >/etc/trawl/captured'
+  on_machine systemctl restart trawl-captured trawl-attach@eth0
+  await_journal trawl-attach@eth0 'eth0 is attached'
+  check "the confined daemon loads its XDP program" xdp on_machine ip link show eth0
+  send_datagram 198.51.100.1 5555 before-mirror
+  succeeds "it writes the history to disk" eventually 30 machine_shell 'trawl-captured history find -i eth0 --from -1h | grep 5555'
+}
+
+test_upgrade() {
+  local unit before=()
+  for unit in "${UNITS[@]}"; do before+=("$(main_pid "$unit")"); done
+  succeeds "the package installs over itself" machine_shell 'dpkg --install trawl_*.deb'
+  await_journal $SERVICE '^watching'
+  await_journal trawl-attach@eth0 'eth0 is attached'
+  for unit in "${!UNITS[@]}"; do refuses "${UNITS[unit]} has restarted" test "$(main_pid "${UNITS[unit]}")" = "${before[unit]}"; done
+  equal "trawl-attach has waited for the daemon instead of failing" "$(on_machine systemctl show --value -p NRestarts trawl-attach@eth0)" 0
+  check "the edited policy stays" 'preTrigger: 5s' on_machine cat /etc/trawl/policy.yaml
+}
+
+test_removal() {
+  succeeds "the package is removed" on_machine dpkg --remove trawl
+  empty "its services have stopped" "$(running_units)"
+  empty "the interfaces are released" "$(on_machine ip -details link | grep -E 'xdp|promiscuity [1-9]')"
+  check "the policy stays" 'preTrigger: 5s' on_machine cat /etc/trawl/policy.yaml
+  succeeds "the package is purged" on_machine dpkg --purge trawl
+  refuses "the policy is gone" on_machine test -e /etc/trawl/policy.yaml
+  empty "no service stays enabled" "$(on_machine find /etc/systemd/system -name 'trawl*')"
+}
+
+test_files
+[ $# = 1 ] || test_quality
+boot_machine
+test_installation
+start_suricata
+test_foreground
+test_feed
+start_suricata
+test_service
+kept=$(evidence)
+check "the service has a private key" '/\.state/' echo "$kept"
+test_log_of_a_group
+test_history
+test_upgrade
+on_machine systemctl stop suricata
+test_removal
+equal "captures and keys outlive upgrade, removal and purge" "$(evidence)" "$kept"
+echo "$PASSED passed, $FAILED failed"
+[ "$FAILED" = 0 ]
