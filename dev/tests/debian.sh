@@ -17,7 +17,7 @@ trap remove_machine EXIT
 
 release() { DPKG_DEB_COMPRESSOR_LEVEL=0 "$DEV_DIR/release" --debian --binaries "$PROGRAMS" --out "$1"; }
 running_units() { on_machine systemctl list-units --plain --no-legend --state=active,activating 'trawl*.service'; }
-evidence() { on_machine find $SERVICE_OUTPUT -type f \( -name '*.pcapng*' -o -name '*key*' \) -exec sha256sum {} + | sort; }
+evidence() { on_machine find "$SERVICE_OUTPUT" -type f \( -name '*.pcapng*' -o -name '*key*' \) -exec sha256sum {} + | sort; }
 
 test_files() {
   release "$S/home"
@@ -48,10 +48,10 @@ test_installation() {
 
 test_log_of_a_group() {
   machine_shell 'groupadd --force --system suricata; chgrp -R suricata /var/log/suricata; chmod -R o= /var/log/suricata'
-  on_machine systemctl restart $SERVICE
-  succeeds "the service says that it may not read the log" await_journal $SERVICE 'eve.json.*Permission denied'
+  on_machine systemctl restart "$SERVICE"
+  succeeds "the service says that it may not read the log" await_journal "$SERVICE" 'eve.json.*Permission denied'
   succeeds "the manual's commands give it access" follow 'As a service' 2
-  succeeds "it reads the log then" await_journal $SERVICE '^watching'
+  succeeds "it reads the log then" await_journal "$SERVICE" '^watching'
 }
 
 # test_history: of the interface eth0, first beside the machine and then as a mirror interface, with the history on disk.
@@ -74,7 +74,7 @@ test_upgrade() {
   local unit before=()
   for unit in "${UNITS[@]}"; do before+=("$(main_pid "$unit")"); done
   succeeds "the package installs over itself" machine_shell 'dpkg --install trawl_*.deb'
-  await_journal $SERVICE '^watching'
+  await_journal "$SERVICE" '^watching'
   await_journal trawl-attach@eth0 'eth0 is attached'
   for unit in "${!UNITS[@]}"; do refuses "${UNITS[unit]} has restarted" test "$(main_pid "${UNITS[unit]}")" = "${before[unit]}"; done
   equal "trawl-attach has waited for the daemon instead of failing" "$(on_machine systemctl show --value -p NRestarts trawl-attach@eth0)" 0

@@ -54,7 +54,7 @@ test_service() {
 
 # privileges_of UNIT
 privileges_of() {
-  on_machine awk '/^(CapEff|CapBnd|NoNewPrivs|Seccomp):/ { print $2 }' "/proc/$(main_pid "$1")/status" | paste -sd ' '
+  on_machine grep -E '^(CapEff|CapBnd|NoNewPrivs|Seccomp):' "/proc/$(main_pid "$1")/status" | cut -f2 | paste -sd ' '
 }
 main_pid() { on_machine systemctl show --value -p MainPID "$1"; }
 
