@@ -94,8 +94,8 @@ SIGTERM; the daemon closes the interface 30 s later, so that a restart of this c
 `record --pre 1m` right after an incident captures the incident. Reports problems of the interface, and attaches it \
 again when the daemon restarts.
 
-Without --node captured TAKES EVERY FRAME AWAY from this machine. docs/captured-hardening.md \
-has a systemd unit that runs this command for an interface.
+Without --node captured TAKES EVERY FRAME AWAY from this machine. The systemd unit \
+trawl-attach@.service runs this command for an interface.
 
 Examples:
   trawl-captured attach --interface mirror0 --history 1Gi
