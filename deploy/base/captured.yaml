@@ -75,7 +75,7 @@ spec:
             requests: {cpu: "1", memory: 128Mi}
             # For each tap on the node its history, and 32Mi for each interface that the kernel receives into (64Mi with many
             # queues; in zero-copy mode up to a quarter of what is free); up to 32Mi more while its captures wait for the disk,
-            # and its history once more for holds; 64Mi for the rest. This is enough for four taps. Raise it with --history. A tap
+            # and its history once more for reservations; 64Mi for the rest. This is enough for four taps. Raise it with --history. A tap
             # that does not fit is refused, and the others go on.
             limits: {memory: 768Mi}
           securityContext:

@@ -84,12 +84,12 @@ monitoring:
 
 # The last packets of each tap in memory: docs/history.md.
 history:
-  # Memory for each tap, up to 4Gi, or auto for a share of memoryLimit. Empty: 64Mi, or auto with a time. captured
-  # requests memory for one such tap.
+  # Memory for each tap, up to 4Gi, or auto for a share of memoryLimit. Empty: 64Mi, or auto with a time. The capture
+  # daemon requests memory for one such tap.
   size: ""
   # How long packets stay, such as 30s, as far as the size allows. Empty: as long as there is room.
   time: ""
-  # The memory limit of captured. Each tap needs twice its size, and 64Mi for each interface. Empty: 768Mi.
+  # The memory limit of the capture daemon. docs/requirements.md has the sum, which exceeds twice the size for each tap. Empty: 768Mi.
   memoryLimit: ""
 
 # With a size, such as 100Gi or 25%, every packet of each tap is kept on the disk of its node: docs/history.md.

@@ -52,7 +52,7 @@
         {{- $size := $history.size | default "auto" | toString }}
         {{- $tap := eq $size "auto" | ternary (printf "%dMi" (min 4096 (div $limit 4))) $size | include "trawl.mebibytes" | int }}
         {{- if lt $limit (add $tap 128) }}
-          {{- fail (printf "history.size does not fit into the memory limit of captured, %dMi; set history.memoryLimit to %dMi or more for one tap" $limit (add $tap $tap 128)) }}
+          {{- fail (printf "history.size does not fit into the memory limit of trawl-captured, %dMi; set history.memoryLimit to %dMi or more for one tap" $limit (add $tap $tap 128)) }}
         {{- end }}
         {{- $_ := set $captured.resources.requests "memory" (printf "%dMi" (max 128 (add $tap 64))) }}
       {{- end }}
