@@ -1,5 +1,6 @@
 //! Configuration, command line and command socket of Suricata.
 
+mod indentation;
 mod memory;
 pub mod site;
 
