@@ -21,7 +21,7 @@ impl<'a> AdmissionError<'a> {
     /// Returns `None` for any other error, such as a refusal by RBAC or a quota.
     pub fn of(status: &'a Status) -> Option<Self> {
         let after = |words| status.message.split_once(words).map(|(_, rest)| rest);
-        if let Some(rest) = status.message.strip_prefix("admission webhook \"")
+        if let Some(rest) = after("admission webhook \"")
             && let Some((webhook, message)) = rest.split_once("\" denied the request")
         {
             let message = message.trim_start_matches([':', ' ']);

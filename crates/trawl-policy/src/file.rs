@@ -25,6 +25,7 @@ pub fn documents(text: &str) -> Result<Vec<Value>, String> {
             _ => None,
         };
         let reason = first_line(&error.to_string());
+        // The YAML scanner has a depth limit of its own, and reports it only as text.
         if matches!(breach, Some(BudgetBreach::Depth { .. })) || reason.contains("recursion limit") {
             format!(
                 "is not YAML or JSON within the limits{place}: it is nested too deeply, more than 64 levels"

@@ -9,6 +9,8 @@ use serde_json::Value as Json;
 use trawl_api::{Reason, clean};
 use trawl_lifecycle::mirror::Problem;
 
+use crate::rejection::Rejection;
+
 /// Largest answer. The counters of 64 ports take about a tenth.
 const MAX_ANSWER_BYTES: usize = 1 << 20;
 /// Longest value that is kept.
@@ -121,22 +123,22 @@ pub enum CommandError {
 impl CommandError {
     /// Whether the device says that it lacks the menu.
     pub fn is_unknown_menu(&self) -> bool {
-        self.begins_with(&["no such command", "bad command name"])
+        self.rejection() == Some(Rejection::UnknownMenu)
     }
 
     /// Whether this model or version may lack the menu, command or property.
     pub fn is_unknown_name(&self) -> bool {
-        self.is_unknown_menu()
-            || self.begins_with(&[
-                "syntax error",
-                "expected end of command",
-                "bad parameter",
-                "input does not match",
-            ])
+        matches!(
+            self.rejection(),
+            Some(Rejection::UnknownMenu | Rejection::UnknownName)
+        )
     }
 
-    fn begins_with(&self, texts: &[&str]) -> bool {
-        matches!(self, Self::Rejected(text) if texts.iter().any(|start| text.starts_with(start)))
+    fn rejection(&self) -> Option<Rejection> {
+        match self {
+            Self::Rejected(text) => Some(Rejection::of(text)),
+            Self::Failed(_) => None,
+        }
     }
 }
 

@@ -12,6 +12,7 @@ use trawl_text::{REDACTED, sanitize};
 use crate::chips::Family;
 use crate::command::{Carrier, Command, CommandError, Menu, Row, Value};
 use crate::credential::Access;
+use crate::rejection::Rejection;
 use crate::rest::Rest;
 use crate::ssh::Ssh;
 use crate::tables::{self, EGRESS, INGRESS, Tables};
@@ -192,16 +193,16 @@ impl RouterOs {
             CommandError::Failed(problem) => return problem,
             CommandError::Rejected(text) => text,
         };
-        // RouterOS ends a command after 60 s.
-        if text == "Session closed" {
+        let rejection = Rejection::of(&text);
+        if rejection == Rejection::TimedOut {
             let message = format!(
                 "the device timed out when asked to {action} ({text}), with an unknown result; check its load"
             );
             return Problem::new(Reason::DeviceUnreachable, message);
         }
-        let advice = match text.starts_with("not enough permissions") {
-            true => "give the group of the user the policies read and write",
-            false => "see /log on the device",
+        let advice = match rejection {
+            Rejection::PermissionDenied => "give the group of the user the policies read and write",
+            _ => "see /log on the device",
         };
         let text = self
             .password

@@ -11,6 +11,7 @@ mod command;
 mod console;
 mod credential;
 mod driver;
+mod rejection;
 mod rest;
 mod ssh;
 mod tables;

@@ -1,5 +1,6 @@
 //! Turns the logs of one analyzer into observations, and keeps their volume from filling up.
 
+mod diagnostic;
 mod directory;
 mod output;
 mod statistics;
@@ -25,6 +26,7 @@ use trawl_tail::Line;
 
 use crate::alerts::AlertQueue;
 use crate::reservations::Reservations;
+use diagnostic::DiagnosticKind;
 use directory::LogDirectory;
 use output::Output;
 pub use statistics::{Sign, StatisticsTotals};
@@ -32,8 +34,6 @@ use volume::LogVolume;
 
 /// The alerts of drills, beside Suricata's log.
 pub(crate) const DRILL_LOG: &str = "drill.json";
-/// Zeek's own scripts. Odd traffic causes errors in them, which no content can mend.
-const ZEEK_SCRIPTS: [&str; 2] = ["/share/zeek/base/", "/share/zeek/policy/"];
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The progress of a [`LogReader`].
@@ -238,12 +238,10 @@ impl<W: Write> Records<W> {
             }
             Ok(Normalized::CaptureLoss { gaps, acks }) => self.state.statistics.add_capture_loss(gaps, acks),
             Ok(Normalized::Diagnostic { is_error, message }) => {
-                let last = if message.contains("Input::READER_") && message.contains("cannot open") {
-                    &mut self.state.last_unreadable_input
-                } else if is_error && !ZEEK_SCRIPTS.iter().any(|own| message.contains(own)) {
-                    &mut self.state.last_error
-                } else {
-                    &mut self.state.last_warning
+                let last = match DiagnosticKind::of(is_error, &message) {
+                    DiagnosticKind::UnreadableInput => &mut self.state.last_unreadable_input,
+                    DiagnosticKind::ScriptError => &mut self.state.last_error,
+                    DiagnosticKind::Warning => &mut self.state.last_warning,
                 };
                 *last = Some((Instant::now(), message));
             }

@@ -28,6 +28,13 @@ pub enum ClientError {
     CannotStart(String),
 }
 
+impl ClientError {
+    /// Whether the command lacked a permission. Only the text tells: it is the supervisor's reply, or the program's output.
+    pub fn is_permission_denied(&self) -> bool {
+        matches!(self, Self::CannotStart(text) if text.contains("Permission denied"))
+    }
+}
+
 /// Connects to a socket in a directory that another container writes, where a link could point to a socket of this one.
 ///
 /// # Errors

@@ -144,3 +144,16 @@ async fn analyzer_that_does_not_exit_in_time_is_reported_as_killed() {
     group.terminate(std::time::Duration::from_millis(50)).await;
     assert!(group.was_killed && group.status().await.is_none());
 }
+
+#[tokio::test]
+async fn tells_a_missing_permission_from_a_missing_program() {
+    let (directory, client) = supervisor().await;
+    let program = directory.path().join("program");
+    let start = async || {
+        let command = vec![program.display().to_string()].into();
+        client.start(command, vec![], String::new()).await.unwrap_err()
+    };
+    assert!(!start().await.is_permission_denied());
+    std::fs::write(&program, "").unwrap();
+    assert!(start().await.is_permission_denied());
+}

@@ -12,15 +12,16 @@ use kube::api::PostParams;
 use kube::runtime::events::EventType;
 use tokio::sync::{mpsc, oneshot};
 use trawl_api::names::WORKER_FIELD_MANAGER;
-use trawl_api::{CaptureJob, Reason, sanitize};
+use trawl_api::{CaptureJob, sanitize};
 use trawl_events::event::{Event, EventKind};
 use trawl_events::gap::{Gap, GapCause};
 use trawl_hubble::Update;
 use trawl_kube::apply::is_conflict;
 use trawl_policy::orders::Order;
 use trawl_policy::sources::Source;
-use trawl_policy::{Failure, Outcome, Policy, Problem};
+use trawl_policy::{Failure, Outcome, Policy};
 
+use crate::create_error::{CreateError, is_final};
 use crate::leader::{Term, reason};
 use crate::record;
 
@@ -147,16 +148,15 @@ impl Decider<'_> {
             };
             let error = match tokio::time::timeout(timing.create_timeout, self.create(&policy, &job)).await {
                 Ok(Ok(outcome)) => return Some(outcome),
-                Ok(Err(kube::Error::Api(status))) => status.message,
-                Ok(Err(error)) => error.to_string(),
-                Err(_) => "timed out".into(),
+                Ok(Err(error)) => CreateError::from(error),
+                Err(_) => CreateError::TimedOut,
             };
             tracing::warn!(
                 job = job.name_any(),
-                error = sanitize(&error),
+                error = sanitize(&error.to_string()),
                 "cannot create a CaptureJob; retrying"
             );
-            state.lock().dependency = Some(dependency_problem(&error));
+            state.lock().dependency = Some(error.problem());
             tokio::time::sleep(timing.create_retry).await;
             let current = state
                 .lock()
@@ -240,22 +240,4 @@ fn outcome_of_stored(wanted: &CaptureJob, stored: CaptureJob) -> Outcome {
         other if other != origin(wanted) => Outcome::Duplicate(stored.name_any()),
         Some(_) => Outcome::Created(Box::new(stored)),
     }
-}
-
-/// Whether the job itself is refused. RBAC and quotas answer 403 too, also for a moment while an API server starts.
-fn is_final(status: &kube::core::Status) -> bool {
-    matches!(status.code, 400 | 422) || (status.code == 403 && status.message.contains(" denied "))
-}
-
-fn dependency_problem(error: &str) -> Problem {
-    let is_ledger = error.contains(Reason::AuditUnavailable.as_str());
-    let reason = if is_ledger {
-        Reason::AuditUnavailable
-    } else {
-        Reason::DependencyUnavailable
-    };
-    Problem::new(
-        reason,
-        format!("events are waiting: cannot create a CaptureJob: {error}"),
-    )
 }

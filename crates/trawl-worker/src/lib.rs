@@ -17,6 +17,7 @@
 
 pub mod authenticate;
 pub mod batch;
+mod create_error;
 mod decisions;
 mod drills;
 mod hubble;

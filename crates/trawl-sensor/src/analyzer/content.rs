@@ -120,9 +120,9 @@ async fn wait_for_program(program: &Program, state: &watch::Sender<ContentState>
         match probe.await {
             Ok(found) => return found,
             Err(ClientError::Unavailable(_)) => sleep(Duration::from_millis(200)).await,
-            Err(ClientError::CannotStart(problem)) => {
+            Err(problem @ ClientError::CannotStart(_)) => {
                 let name = program.spec.name;
-                let needs_root = problem.contains("Permission denied") && !program.spec.has_net_raw;
+                let needs_root = problem.is_permission_denied() && !program.spec.has_net_raw;
                 let other_way = if needs_root {
                     ", or set .feed to veth if it must run as root"
                 } else {
