@@ -15,6 +15,8 @@ use trawl_search::row::FORMAT;
 
 /// The `sender` of the rows that the worker writes.
 pub const WORKER: &str = "worker";
+/// The latest time that is sent to the engine, in the year 2255. The engine stores nanoseconds in 63 bits.
+pub(crate) const LAST_TIME: Timestamp = Timestamp::constant(9_000_000_000, 0);
 
 /// A string literal, which LogsQL reads as Go does.
 pub fn quote(text: impl Display) -> String {
@@ -60,9 +62,9 @@ pub fn of_types(types: &[impl Display]) -> String {
     )
 }
 
-/// With all digits: the engine takes a time without them for the whole second. It has nanoseconds in 63 bits.
+/// With all digits: the engine takes a time without them for the whole second.
 fn time(time: Timestamp) -> String {
-    let bounded = time.clamp(Timestamp::UNIX_EPOCH, Timestamp::constant(9_000_000_000, 0));
+    let bounded = time.clamp(Timestamp::UNIX_EPOCH, LAST_TIME);
     format!("{bounded:.9}")
 }
 

@@ -133,11 +133,14 @@ impl Outbox {
     pub fn open(directory: &Path, max_bytes: u64) -> Arc<Self> {
         let is_new = !directory.exists();
         // Two journals, the open one and the one that is being sealed, take an eighth each.
-        let (journal_bytes, batches_bytes) = (max_bytes / 8, max_bytes / 4 * 3);
-        let batches = Spool::open_with_suffix(directory, batch::SUFFIX, batches_bytes).unwrap_or_else(|error| {
- tracing::warn!(%error, directory = %directory.display(), "cannot open the spool of the search engine");
- Spool::empty(directory, batch::SUFFIX, batches_bytes)
-});
+        let journal_bytes = max_bytes / 8;
+        let batches_bytes = max_bytes / 4 * 3;
+        let opened = Spool::open_with_suffix(directory, batch::SUFFIX, batches_bytes);
+        let batches = opened.unwrap_or_else(|error| {
+            let shown = directory.display();
+            tracing::warn!(%error, directory = %shown, "cannot open the spool of the search engine");
+            Spool::empty(directory, batch::SUFFIX, batches_bytes)
+        });
         let outbox = Self {
             journal: Mutex::new(Journal::open(directory, journal_bytes)),
             batches: Mutex::new(batches),
@@ -151,8 +154,8 @@ impl Outbox {
         Arc::new(outbox)
     }
 
-    /// Whether rows are worth making: false while the installation is known to have no engine.
-    pub fn is_wanted(&self) -> bool {
+    /// False while the installation is known to have no search engine. Callers then need not write rows.
+    pub fn may_have_engine(&self) -> bool {
         self.progress.lock().state.has_engine != Some(false)
     }
 
@@ -182,7 +185,8 @@ impl Outbox {
         }
     }
 
-    /// Takes it from an earlier process that there is an engine, until the destination has long said otherwise.
+    /// Assumes that the installation has a search engine, because the previous process reported one. The assumption ends
+    /// when the destination has answered [`Undelivered::NoEngine`] for [`Timing::no_engine_grace`].
     pub fn expect_engine(&self) {
         self.progress.lock().state.has_engine = Some(true);
     }
@@ -218,7 +222,7 @@ impl Outbox {
             stop.run_until_cancelled(self.deliver(&mut destination, timing)),
         );
         let drained = tokio::time::timeout(timing.drain, self.send_all(&mut destination)).await;
-        if !matches!(drained, Ok(Ok(()))) && self.is_wanted() {
+        if !matches!(drained, Ok(Ok(()))) && self.may_have_engine() {
             tracing::warn!(
                 observations = self.state().waiting,
                 "observations remain in the spool of the search engine"
@@ -268,7 +272,8 @@ impl Outbox {
 }
 
 impl Progress {
-    /// Rows that an earlier process wrote were never counted.
+    /// Subtracts rows that were sealed or lost from `in_journals`. It saturates, because rows that an earlier process left
+    /// in a journal were never added.
     fn leave_journal(&mut self, rows: u64) {
         self.in_journals = self.in_journals.saturating_sub(rows);
     }

@@ -30,7 +30,7 @@ impl Outbox {
                     schedule.probe_at = Instant::now();
                     match result {
                         Ok(()) => schedule.probe_at += timing.probe,
-                        Err(Undelivered::NoEngine) if !self.is_wanted() => sleep(timing.probe).await,
+                        Err(Undelivered::NoEngine) if !self.may_have_engine() => sleep(timing.probe).await,
                         Err(_) => sleep(timing.retry).await,
                     }
                 }

@@ -15,13 +15,12 @@ use trawl_spool::PushError;
 
 use super::batch::{self, Draft};
 use super::{Loss, Outbox, Timing};
+use crate::logsql::LAST_TIME;
 
 /// While nothing can be delivered, batches are made this many times less often. Larger ones compress better.
 const OUTAGE_FACTOR: u32 = 30;
 /// In a full spool, a gap for each batch would use up the reserve of the alerts.
 const GAP_INTERVAL: Duration = Duration::from_secs(120);
-/// The engine cannot parse much later times, and would for ever refuse a batch that has no others.
-const LAST_TIME: Timestamp = Timestamp::constant(9_000_000_000, 0);
 
 /// Who wrote a journal.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -98,6 +97,7 @@ impl Outbox {
             let is_valid =
                 writer == Writer::ThisProcess || serde_json::from_slice::<IgnoredAny>(&line).is_ok();
             match Head::of(&line).filter(|_| is_valid) {
+                // The engine would for ever refuse a batch that has only such times.
                 Some(head) if head.time > LAST_TIME => {
                     self.count_lost(Loss::Discarded, 1, Span::at(Timestamp::now()));
                 }

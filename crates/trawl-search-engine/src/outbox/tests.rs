@@ -176,7 +176,7 @@ fn gaps_of_a_full_spool_leave_the_reserve_to_alerts() {
 fn worker_without_an_engine_is_believed_late_once_there_was_one() {
     let directory = tempfile::tempdir().unwrap();
     let outbox = Outbox::open(directory.path(), 16 << 20);
-    let is_wanted_after = |result, no_engine_grace| {
+    let may_have_engine_after = |result, no_engine_grace| {
         outbox.set_result(
             &result,
             Timing {
@@ -184,11 +184,11 @@ fn worker_without_an_engine_is_believed_late_once_there_was_one() {
                 ..Timing::default()
             },
         );
-        outbox.is_wanted()
+        outbox.may_have_engine()
     };
-    assert!(!is_wanted_after(Err(Undelivered::NoEngine), Duration::MAX));
-    assert!(is_wanted_after(Ok(()), Duration::MAX));
-    assert!(is_wanted_after(Err(Undelivered::NoEngine), Duration::MAX));
+    assert!(!may_have_engine_after(Err(Undelivered::NoEngine), Duration::MAX));
+    assert!(may_have_engine_after(Ok(()), Duration::MAX));
+    assert!(may_have_engine_after(Err(Undelivered::NoEngine), Duration::MAX));
     assert!(outbox.state().problem.is_some());
-    assert!(!is_wanted_after(Err(Undelivered::NoEngine), Duration::ZERO));
+    assert!(!may_have_engine_after(Err(Undelivered::NoEngine), Duration::ZERO));
 }

@@ -44,7 +44,11 @@ impl<W: Write> Output<W> {
         }
         if observation.is_drill() {
             self.observations.truncate(start);
-        } else if self.outbox.as_ref().is_some_and(|outbox| outbox.is_wanted()) {
+        } else if self
+            .outbox
+            .as_ref()
+            .is_some_and(|outbox| outbox.may_have_engine())
+        {
             row::write_sensor_observation(observation, &mut self.rows);
         }
         // An observation has a few kilobytes at most, so a batch stays within its limit.
