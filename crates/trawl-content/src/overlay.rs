@@ -46,7 +46,13 @@ struct Descriptor {
 enum Repository {
     /// The directory of its blobs.
     Layout(PathBuf),
-    Registry(Box<(Client, Reference, RegistryAuth)>),
+    Registry(Box<Registry>),
+}
+
+struct Registry {
+    client: Client,
+    reference: Reference,
+    auth: RegistryAuth,
 }
 
 pub async fn fetch(reference: &str, sources: &Sources, layer: &mut LayerWriter) -> Result<(), ContentError> {
@@ -124,18 +130,27 @@ impl Repository {
         });
         let client = client.map_err(|error| explain(error, &reference))?;
         let auth = credentials(&sources.registry_credentials, &reference).unwrap_or(RegistryAuth::Anonymous);
-        Ok(Self::Registry(Box::new((client, reference, auth))))
+        Ok(Self::Registry(Box::new(Registry {
+            client,
+            reference,
+            auth,
+        })))
     }
 
     async fn manifest(&self, digest: &str) -> Result<Manifest, ContentError> {
-        let (hash, mut bytes) = (hex(digest)?, Vec::new());
+        let hash = hex(digest)?;
+        let mut bytes = Vec::new();
         match self {
             Self::Layout(blobs) => {
                 let file = File::open(blobs.join(hash)).map_err(unreadable_layout)?;
                 file.take(MAX_MANIFEST_BYTES).read_to_end(&mut bytes)?;
             }
             Self::Registry(registry) => {
-                let (client, reference, auth) = &**registry;
+                let Registry {
+                    client,
+                    reference,
+                    auth,
+                } = &**registry;
                 let reference = reference.clone_with_digest(digest.into());
                 let pulled = client.pull_manifest_raw(&reference, auth, MANIFEST_TYPES).await;
                 bytes = pulled.map_err(|error| explain(error, &reference))?.0.into();
@@ -150,7 +165,9 @@ impl Repository {
 
     async fn blob(&self, digest: &str, layer: &LayerWriter) -> Result<File, ContentError> {
         let hash = hex(digest)?;
-        let (client, reference, _) = match self {
+        let Registry {
+            client, reference, ..
+        } = match self {
             Self::Layout(blobs) => return File::open(blobs.join(hash)).map_err(unreadable_layout),
             Self::Registry(registry) => &**registry,
         };

@@ -17,8 +17,13 @@ pub const MAX_ENTRIES: usize = 100_000;
 /// The recent observations of one analyzer of one tap on one node.
 #[derive(Default)]
 pub struct DuplicateDetector {
-    /// Event time and time of reading, by the hash of type, flow and subject.
-    recent: HashMap<u64, (Timestamp, Timestamp)>,
+    /// By the hash of type, flow and subject.
+    recent: HashMap<u64, Occurrence>,
+}
+
+struct Occurrence {
+    event_time: Timestamp,
+    read_at: Timestamp,
 }
 
 impl DuplicateDetector {
@@ -30,7 +35,7 @@ impl DuplicateDetector {
         let (time, now) = (observation.event_time, observation.observed_at);
         let is_recent = |read: Timestamp| now.duration_since(read).abs() <= WINDOW;
         if self.recent.len() >= MAX_ENTRIES {
-            self.recent.retain(|_, (_, read)| is_recent(*read));
+            self.recent.retain(|_, earlier| is_recent(earlier.read_at));
             // Otherwise a flood would have the table searched for every record.
             if self.recent.len() > MAX_ENTRIES / 2 {
                 self.recent.clear();
@@ -43,9 +48,16 @@ impl DuplicateDetector {
         let mut key = self.recent.hasher().build_hasher();
         (observation.observation_type, &flow.protocol, ends).hash(&mut key);
         hash_subject(&observation.details, &mut key);
-        let previous = self.recent.insert(key.finish(), (time, now));
-        previous
-            .is_some_and(|(earlier, read)| is_recent(read) && time.duration_since(earlier).abs() <= TOLERANCE)
+        let previous = self.recent.insert(
+            key.finish(),
+            Occurrence {
+                event_time: time,
+                read_at: now,
+            },
+        );
+        previous.is_some_and(|earlier| {
+            is_recent(earlier.read_at) && time.duration_since(earlier.event_time).abs() <= TOLERANCE
+        })
     }
 
     #[cfg(test)]

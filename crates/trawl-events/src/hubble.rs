@@ -23,8 +23,15 @@ pub struct DropRecord<'a> {
     pub node_name: &'a str,
     /// Source and destination.
     pub addresses: [&'a str; 2],
-    pub transport: Option<(Protocol, [u32; 2])>,
+    pub transport: Option<Transport>,
     pub packet: DroppedPacket,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Transport {
+    pub protocol: Protocol,
+    /// Source and destination; 0 where the protocol has no ports.
+    pub ports: [u32; 2],
 }
 
 /// The name of the Node in a node name of Hubble.
@@ -55,13 +62,15 @@ impl DropRecord<'_> {
 
     fn flow(&self) -> Option<Flow> {
         let endpoint = |side: usize| {
-            let port = self.transport.and_then(|(_, ports)| ports[side].try_into().ok());
+            let port = self
+                .transport
+                .and_then(|transport| transport.ports[side].try_into().ok());
             Some(Endpoint::new(Address::parse(self.addresses[side]).ok()?, port))
         };
         Some(Flow::new(
             endpoint(0)?,
             endpoint(1)?,
-            self.transport.map(|(protocol, _)| protocol),
+            self.transport.map(|transport| transport.protocol),
         ))
     }
 }
@@ -98,10 +107,10 @@ fn parse_response(response: &Value) -> Result<Message, Rejection> {
     let peer = |side: &str| Peer::new(number(&flow[side]["ID"]), text(&flow[side]["namespace"]));
     let transport = flow["l4"].as_object().and_then(|layers| {
         let (name, header) = layers.iter().next()?;
-        Some((
-            Protocol::parse(name).ok()?,
-            ["source_port", "destination_port"].map(|port| number(&header[port])),
-        ))
+        Some(Transport {
+            protocol: Protocol::parse(name).ok()?,
+            ports: ["source_port", "destination_port"].map(|port| number(&header[port])),
+        })
     });
     let reason = match &flow["drop_reason_desc"] {
         Value::String(name) => name.as_str().into(),

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use prost::Message;
 use trawl_events::drop_reason;
 use trawl_events::event::{DroppedPacket, Event, Peer};
-use trawl_events::hubble::{DropRecord, TYPE_DROP, VERDICT_DROPPED};
+use trawl_events::hubble::{DropRecord, TYPE_DROP, Transport, VERDICT_DROPPED};
 use trawl_events::observation::Flow;
 use trawl_events::values::Protocol;
 
@@ -39,11 +39,26 @@ pub(crate) fn to_event(flow: proto::Flow, now: Timestamp) -> Option<Event> {
         end.map_or_else(Peer::default, |end| Peer::new(end.id, &end.namespace))
     };
     let transport = flow.l4.and_then(|l4| l4.header).map(|header| match header {
-        Header::Tcp(ports) => (Protocol::Tcp, [ports.source, ports.destination]),
-        Header::Udp(ports) => (Protocol::Udp, [ports.source, ports.destination]),
-        Header::Sctp(ports) => (Protocol::Sctp, [ports.source, ports.destination]),
-        Header::Icmp(_) => (Protocol::Icmp, [0; 2]),
-        Header::Icmp6(_) => (Protocol::Icmp6, [0; 2]),
+        Header::Tcp(ports) => Transport {
+            protocol: Protocol::Tcp,
+            ports: [ports.source, ports.destination],
+        },
+        Header::Udp(ports) => Transport {
+            protocol: Protocol::Udp,
+            ports: [ports.source, ports.destination],
+        },
+        Header::Sctp(ports) => Transport {
+            protocol: Protocol::Sctp,
+            ports: [ports.source, ports.destination],
+        },
+        Header::Icmp(_) => Transport {
+            protocol: Protocol::Icmp,
+            ports: [0; 2],
+        },
+        Header::Icmp6(_) => Transport {
+            protocol: Protocol::Icmp6,
+            ports: [0; 2],
+        },
     });
     let record = DropRecord {
         uuid: &flow.uuid,

@@ -33,17 +33,32 @@ impl Completeness {
     }
 }
 
-/// The condition `CapturesComplete`. `captures` are time of request, name and completeness, the newest first.
+/// A job whose completeness is known.
+pub(super) struct CheckedJob<'a> {
+    pub requested_at: Timestamp,
+    pub name: &'a str,
+    pub completeness: &'a Completeness,
+}
+
+/// The condition `CapturesComplete`. `captures` begins with the newest.
 pub(super) fn condition<'a>(
-    captures: impl Iterator<Item = (Timestamp, &'a str, &'a Completeness)>,
+    captures: impl Iterator<Item = CheckedJob<'a>>,
     now: Timestamp,
 ) -> ObservedCondition {
     // The newest one always counts: the passing of a day does not show that the cause is gone.
     let recent = captures
         .enumerate()
-        .take_while(|(position, (requested_at, ..))| *position == 0 || *requested_at > now - REPORTED_FOR);
-    let (mut all, mut incomplete, mut newest) = (0, 0, None);
-    for (_, (_, name, completeness)) in recent {
+        .take_while(|(position, job)| *position == 0 || job.requested_at > now - REPORTED_FOR);
+    let mut all = 0;
+    let mut incomplete = 0;
+    let mut newest = None;
+    for (
+        _,
+        CheckedJob {
+            name, completeness, ..
+        },
+    ) in recent
+    {
         all += 1;
         if let Completeness::Incomplete(cause) = completeness {
             incomplete += 1;

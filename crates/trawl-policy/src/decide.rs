@@ -3,7 +3,7 @@
 use k8s_openapi::jiff::Timestamp;
 use trawl_events::event::{Event, EventKind, REPLAY_BOUND};
 
-use super::history::FlowKey;
+use super::history::{DropCount, FlowKey};
 use super::{DecisionHistory, Failure, Mismatch, Outcome, Policy, job};
 
 /// What becomes of `event`. `None` when it is of another type or tap, or the policy is being deleted. `history` already
@@ -23,7 +23,7 @@ fn outcome(event: &Event, policy: &Policy, history: &DecisionHistory, now: Times
         return Outcome::NotMatched(mismatch);
     }
     if is_real
-        && let Some((count, needed)) = history.drop_count(policy, event)
+        && let Some(DropCount { count, needed }) = history.drop_count(policy, event)
         && count < needed
     {
         return Outcome::NotMatched(Mismatch::BelowThreshold { count, needed });

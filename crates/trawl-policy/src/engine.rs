@@ -20,10 +20,16 @@ pub struct Counts {
     pub decisions: Decisions,
     pub last_trigger: Option<Timestamp>,
     pub last_capture: Option<String>,
-    /// When a decision failed last, and why.
-    pub last_failure: Option<(Timestamp, Failure)>,
+    pub last_failure: Option<FailedDecision>,
     /// Events since [`Engine::update_counts`] with another outcome than NotMatched.
     matching: i64,
+}
+
+/// When and why a matching event gave no capture.
+#[derive(Clone, Debug, PartialEq)]
+pub struct FailedDecision {
+    pub at: Timestamp,
+    pub failure: Failure,
 }
 
 impl Counts {
@@ -34,7 +40,8 @@ impl Counts {
 
     fn add_capture(&mut self, number: i64, name: Option<&String>) {
         if number > self.decisions.matched {
-            (self.decisions.matched, self.last_capture) = (number, name.cloned());
+            self.decisions.matched = number;
+            self.last_capture = name.cloned();
         }
     }
 }
@@ -188,7 +195,10 @@ impl Engine {
                 Outcome::RateLimited => counts.decisions.rate_limited += 1,
                 Outcome::Failed(failure) => {
                     counts.decisions.failed += 1;
-                    counts.last_failure = Some((now, failure.clone()));
+                    counts.last_failure = Some(FailedDecision {
+                        at: now,
+                        failure: failure.clone(),
+                    });
                 }
             }
             counts.matching += 1;

@@ -42,7 +42,14 @@ pub fn flow_filter(flow: &Flow, alert: Option<&Signature>) -> Result<String, Fai
     };
     let template =
         Template::parse(&text, TriggerType::SuricataAlert).expect("every form is a valid template");
-    Ok(render(&template, flow, alert)?.0)
+    Ok(render(&template, flow, alert)?.text)
+}
+
+/// A template with the values of one event.
+#[derive(Debug)]
+pub struct RenderedFilter {
+    pub text: String,
+    pub compiled: Filter,
 }
 
 /// The first filter that compiles among those that fit the event.
@@ -50,7 +57,7 @@ pub(super) fn render(
     template: &Template,
     flow: &Flow,
     alert: Option<&Signature>,
-) -> Result<(String, Filter), Failure> {
+) -> Result<RenderedFilter, Failure> {
     let values = Values {
         source_ip: Some(flow.source.ip),
         source_port: flow.source.port,
@@ -87,13 +94,13 @@ pub(super) fn render(
     compile(plain)
 }
 
-fn compile(text: String) -> Result<(String, Filter), Failure> {
+fn compile(text: String) -> Result<RenderedFilter, Failure> {
     let options = Options {
         tunnels: true,
         ..Options::default()
     };
-    let filter = trawl_filter::compile_with(&text, &options)?.filter;
-    Ok((text, filter))
+    let compiled = trawl_filter::compile_with(&text, &options)?.filter;
+    Ok(RenderedFilter { text, compiled })
 }
 
 /// Selects both directions of `flow` by its ports and the address of its server.

@@ -12,7 +12,7 @@ use trawl_api::{CaptureJob, FailureReason, FlowSnapshot, JobPhase};
 use trawl_events::event::Event;
 use trawl_events::observation::{Endpoint, Flow};
 
-use super::completeness::Completeness;
+use super::completeness::{CheckedJob, Completeness};
 use super::threshold::DropCounts;
 use super::{Policy, drill};
 use crate::clock::MAX_CLOCK_SKEW;
@@ -21,15 +21,19 @@ const HOUR: Duration = Duration::from_secs(3600);
 
 /// A flow, whichever of its ends sent the packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct FlowKey(Option<Protocol>, Endpoint, Endpoint);
+pub(super) struct FlowKey {
+    protocol: Option<Protocol>,
+    lower: Endpoint,
+    higher: Endpoint,
+}
 
 impl FlowKey {
     pub fn of(flow: &Flow) -> Self {
-        Self(
-            flow.known_protocol(),
-            flow.source.min(flow.destination),
-            flow.source.max(flow.destination),
-        )
+        Self {
+            protocol: flow.known_protocol(),
+            lower: flow.source.min(flow.destination),
+            higher: flow.source.max(flow.destination),
+        }
     }
 
     fn of_snapshot(flow: &FlowSnapshot) -> Option<Self> {
@@ -51,8 +55,20 @@ impl FlowKey {
 /// Part of the deduplication key, so it must not change between versions.
 impl fmt::Display for FlowKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} {}", self.0.map_or("ip", Protocol::word), self.1, self.2)
+        write!(
+            f,
+            "{} {} {}",
+            self.protocol.map_or("ip", Protocol::word),
+            self.lower,
+            self.higher
+        )
     }
+}
+
+/// The drops between the hosts of an event, and how many the policy needs.
+pub(super) struct DropCount {
+    pub count: usize,
+    pub needed: usize,
 }
 
 #[derive(Debug)]
@@ -194,13 +210,16 @@ impl DecisionHistory {
         self.jobs.get(job)?.failure
     }
 
-    /// The jobs of a policy whose completeness is known, with the time of their request, the newest first.
-    pub(super) fn checked_jobs(
-        &self,
-        policy_uid: &str,
-    ) -> impl Iterator<Item = (Timestamp, &str, &Completeness)> {
+    /// The jobs of a policy whose completeness is known, the newest first.
+    pub(super) fn checked_jobs(&self, policy_uid: &str) -> impl Iterator<Item = CheckedJob<'_>> {
         let jobs = self.by_policy.get(policy_uid).into_iter().flatten().rev();
-        jobs.filter_map(|(time, name)| Some((*time, name.as_str(), self.jobs[name].completeness.as_ref()?)))
+        jobs.filter_map(|(time, name)| {
+            Some(CheckedJob {
+                requested_at: *time,
+                name,
+                completeness: self.jobs[name].completeness.as_ref()?,
+            })
+        })
     }
 
     pub(super) fn has_jobs(&self, policy_uid: &str) -> bool {
@@ -212,13 +231,16 @@ impl DecisionHistory {
         jobs.filter(|(_, name)| self.jobs[name].is_active).count()
     }
 
-    /// The drops between the hosts of an event, and how many the policy needs; `None` without a threshold.
-    pub(super) fn drop_count(&self, policy: &Policy, event: &Event) -> Option<(usize, usize)> {
+    /// `None` for a policy without a threshold.
+    pub(super) fn drop_count(&self, policy: &Policy, event: &Event) -> Option<DropCount> {
         let (threshold, flow) = (policy.threshold()?, event.flow.as_ref()?);
         let count = self
             .thresholds
             .get(&policy.reference.uid)
             .map_or(0, |drops| drops.count(flow, event.time, threshold));
-        Some((count, threshold.count as usize))
+        Some(DropCount {
+            count,
+            needed: threshold.count as usize,
+        })
     }
 }

@@ -32,8 +32,11 @@ pub(super) fn build(
         EventKind::Alert { signature, .. } => Some(signature),
         EventKind::Drop(_) => None,
     };
-    let (filter, _) = policy.render(flow, alert)?;
-    let (name, key) = name_and_key(event, flow, policy, tap);
+    let filter = policy.render(flow, alert)?.text;
+    let JobIdentity {
+        name,
+        deduplication_key,
+    } = identity(event, flow, policy, tap);
     let bounds = &policy.spec.capture;
     let mut spec = CaptureJobSpec {
         request_type: RequestType::Policy,
@@ -52,7 +55,7 @@ pub(super) fn build(
         retention: policy.spec.retention.clone(),
         policy_ref: Some(policy.reference.clone()),
         trigger: Some(trigger_snapshot(event, flow)),
-        deduplication_key: Some(key),
+        deduplication_key: Some(deduplication_key),
     };
     let mut problems = spec.validate();
     problems.retain(|problem| omit(&mut spec, &problem.field).is_none());
@@ -73,9 +76,13 @@ pub(super) fn build(
     Ok(job)
 }
 
-/// The name of the job, and its deduplication key. Two events of one bucket are within the cooldown of each other, so
-/// equal names never hide a capture.
-fn name_and_key(event: &Event, flow: &Flow, policy: &Policy, tap: &ResolvedTap) -> (String, String) {
+struct JobIdentity {
+    name: String,
+    deduplication_key: String,
+}
+
+/// Two events of one bucket are within the cooldown of each other, so equal names never hide a capture.
+fn identity(event: &Event, flow: &Flow, policy: &Policy, tap: &ResolvedTap) -> JobIdentity {
     let cooldown_ns = policy.spec.rate_limit.cooldown.get().as_nanos() as i128;
     let bucket_ns = event.time.as_nanosecond() / cooldown_ns * cooldown_ns;
     let hash = sha256(&format!(
@@ -83,10 +90,10 @@ fn name_and_key(event: &Event, flow: &Flow, policy: &Policy, tap: &ResolvedTap) 
         tap.uid,
         FlowKey::of(flow)
     ));
-    (
-        format!("auto-{}-{}", &hash[..16], bucket_ns / 1_000_000_000),
-        format!("sha256:{hash}"),
-    )
+    JobIdentity {
+        name: format!("auto-{}-{}", &hash[..16], bucket_ns / 1_000_000_000),
+        deduplication_key: format!("sha256:{hash}"),
+    }
 }
 
 /// The `spec.trigger.fingerprint` of a job for the observation with this id.

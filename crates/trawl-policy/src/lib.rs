@@ -31,8 +31,8 @@ mod window;
 pub mod witness;
 
 pub use decide::decide;
-pub use engine::{Counts, Engine};
-pub use filter::{flow_filter, selects_by_ports};
+pub use engine::{Counts, Engine, FailedDecision};
+pub use filter::{RenderedFilter, flow_filter, selects_by_ports};
 pub use history::DecisionHistory;
 pub use job::fingerprint;
 pub use outcome::{Failure, Mismatch, Outcome};

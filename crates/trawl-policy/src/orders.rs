@@ -50,8 +50,28 @@ pub enum Order {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DrillReport {
     pub id: String,
-    /// The flow and the time of one of its packets, or why there is none.
-    pub sample: Result<(Flow, Timestamp), String>,
+    /// The flow that the sensor found, or why there is none.
+    pub sample: Result<FlowSample, String>,
+}
+
+/// A flow, and the time of one of its packets. The protocol sends it as an array of the two.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(from = "(Flow, Timestamp)", into = "(Flow, Timestamp)")]
+pub struct FlowSample {
+    pub flow: Flow,
+    pub time: Timestamp,
+}
+
+impl From<(Flow, Timestamp)> for FlowSample {
+    fn from((flow, time): (Flow, Timestamp)) -> Self {
+        Self { flow, time }
+    }
+}
+
+impl From<FlowSample> for (Flow, Timestamp) {
+    fn from(sample: FlowSample) -> Self {
+        (sample.flow, sample.time)
+    }
 }
 
 /// A policy without what sensors do not need.
@@ -62,4 +82,27 @@ pub fn for_sensors(policy: &CapturePolicy) -> CapturePolicy {
     );
     bare.metadata.uid.clone_from(&policy.metadata.uid);
     bare
+}
+
+#[cfg(test)]
+mod tests {
+    use trawl_events::observation::Endpoint;
+
+    use super::*;
+    use crate::Address;
+
+    #[test]
+    fn flow_sample_is_an_array_in_json() {
+        let end = Endpoint::new(Address::parse("192.0.2.1").unwrap(), None);
+        let sample = FlowSample {
+            flow: Flow::new(end, end, None),
+            time: Timestamp::UNIX_EPOCH,
+        };
+        let json = serde_json::json!([sample.flow, "1970-01-01T00:00:00Z"]);
+        assert_eq!(serde_json::to_value(&sample).unwrap(), json);
+        assert_eq!(
+            serde_json::from_str::<FlowSample>(&json.to_string()).unwrap(),
+            sample
+        );
+    }
 }

@@ -15,7 +15,6 @@ use trawl_events::details::Signature;
 use trawl_events::drop_reason;
 use trawl_events::event::{Event, EventKind};
 use trawl_events::observation::Flow;
-use trawl_filter::Filter;
 
 use super::{Failure, Mismatch, drill, filter};
 
@@ -218,7 +217,7 @@ impl Policy {
     ///
     /// # Errors
     /// The event lacks a value, or its values contradict the template.
-    pub fn render(&self, flow: &Flow, alert: Option<&Signature>) -> Result<(String, Filter), Failure> {
+    pub fn render(&self, flow: &Flow, alert: Option<&Signature>) -> Result<filter::RenderedFilter, Failure> {
         filter::render(&self.template, flow, alert)
     }
 }

@@ -36,12 +36,26 @@ struct RecentGaps {
     message: String,
 }
 
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct SensorKey {
+    tap_uid: String,
+    node: String,
+}
+
+impl SensorKey {
+    fn new(tap_uid: &str, node: &str) -> Self {
+        Self {
+            tap_uid: tap_uid.into(),
+            node: node.into(),
+        }
+    }
+}
+
 #[derive(Debug)]
 pub struct Sources {
     /// The nodes whose drops arrive, or why none do.
     pub hubble: Result<BTreeSet<String>, String>,
-    /// By tap UID and node.
-    sensors: HashMap<(String, String), LastPoll>,
+    sensors: HashMap<SensorKey, LastPoll>,
     gaps: BTreeMap<(Source, GapCause), RecentGaps>,
 }
 
@@ -62,7 +76,7 @@ impl Sources {
     pub fn add_poll(&mut self, tap_uid: &str, node: &str, lost_alerts: u64, now: Timestamp) -> Option<Gap> {
         let before = self
             .sensors
-            .insert((tap_uid.into(), node.into()), LastPoll { at: now, lost_alerts });
+            .insert(SensorKey::new(tap_uid, node), LastPoll { at: now, lost_alerts });
         let is_new = lost_alerts > 0 && before.is_none_or(|before| before.lost_alerts != lost_alerts);
         is_new.then(|| {
             Gap::new(
@@ -89,7 +103,7 @@ impl Sources {
 
     /// Whether the sensor of a tap on a node is connected, and so still writes its reports.
     pub(super) fn is_polling(&self, tap_uid: &str, node: &str) -> bool {
-        self.sensors.contains_key(&(tap_uid.into(), node.into()))
+        self.sensors.contains_key(&SensorKey::new(tap_uid, node))
     }
 
     /// The number of connected sensors.

@@ -11,7 +11,7 @@ use trawl_api::{
 use trawl_events::category::known_category;
 
 use super::sources::{SHOWN_FOR, Source, Sources};
-use super::{Counts, Engine, Policy, Problem, ResolvedTap, completeness, drill, reach};
+use super::{Counts, Engine, FailedDecision, Policy, Problem, ResolvedTap, completeness, drill, reach};
 
 pub struct PolicyFacts<'a> {
     pub policy: &'a CapturePolicy,
@@ -233,12 +233,12 @@ fn ready_message(f: &PolicyFacts<'_>, counts: &Counts) -> String {
             parts.push("too many hosts for the threshold: the lowest counts were reset".into());
         }
     }
-    if let Some((at, problem)) = counts
+    if let Some(FailedDecision { at, failure }) = counts
         .last_failure
         .as_ref()
-        .filter(|(at, _)| *at > f.now - SHOWN_FOR)
+        .filter(|last| last.at > f.now - SHOWN_FOR)
     {
-        parts.push(format!("an event at {at:.0} was not captured: {problem}"));
+        parts.push(format!("an event at {at:.0} was not captured: {failure}"));
     }
     if let Some(job) = &counts.last_capture
         && let Some(reason) = f.engine.history.failure_of(job)

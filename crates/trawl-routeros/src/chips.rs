@@ -10,8 +10,8 @@ pub struct Family {
     name: &'static str,
     /// One of these is part of the `type` of the switch.
     type_contains: &'static [&'static str],
-    /// Major and minor version of the first release.
-    since: (u32, u32),
+    /// The first release of RouterOS that supports it.
+    since: Release,
     /// Property of the switch that names the target.
     pub target: &'static str,
     /// Property of each port that names the target of its ingress traffic.
@@ -23,7 +23,7 @@ pub const FAMILIES: &[Family] = &[
     Family {
         name: "Marvell Prestera 98DX or 98CX",
         type_contains: &["98DX", "98CX"],
-        since: (7, 15),
+        since: Release { major: 7, minor: 15 },
         target: "mirror-target",
         ingress_target: None,
     },
@@ -31,7 +31,7 @@ pub const FAMILIES: &[Family] = &[
     Family {
         name: "Marvell 88E6393X",
         type_contains: &["88E6393X"],
-        since: (7, 15),
+        since: Release { major: 7, minor: 15 },
         target: "mirror-egress-target",
         ingress_target: Some("mirror-ingress-target"),
     },
@@ -58,7 +58,7 @@ impl Family {
             Ok(&[major, minor, patch]) => (major, minor, patch),
             _ => return false,
         };
-        major == self.since.0 && (minor, patch, pre_release.is_none()) >= (self.since.1, 0, true)
+        major == self.since.major && (minor, patch, pre_release.is_none()) >= (self.since.minor, 0, true)
     }
 }
 
@@ -67,7 +67,7 @@ pub fn unsupported(identity: &Identity, found: &str) -> Problem {
     let needed = FAMILIES.iter().map(
         |Family {
              name,
-             since: (major, minor),
+             since: Release { major, minor },
              ..
          }| { format!("one {name} with RouterOS {major} from {major}.{minor} on") },
     );
@@ -78,6 +78,12 @@ pub fn unsupported(identity: &Identity, found: &str) -> Problem {
         Vec::from_iter(needed).join(", or ")
     );
     Problem::new(Reason::DeviceUnsupported, message)
+}
+
+#[derive(Debug)]
+struct Release {
+    major: u32,
+    minor: u32,
 }
 
 #[cfg(test)]

@@ -46,12 +46,19 @@ pub(crate) struct Rows {
 #[derive(Debug)]
 pub struct Engine {
     /// With the `ca.crt` that it was built for.
-    client: Mutex<Option<(Option<String>, Client)>>,
+    client: Mutex<Option<CachedClient>>,
     pub(crate) select_url: Url,
     pub(crate) insert_url: Url,
     tenant: Tenant,
     credentials: PathBuf,
     pub(crate) last_receipt: AtomicU64,
+}
+
+/// A client, and the CA bundle that it was built with.
+#[derive(Debug)]
+struct CachedClient {
+    ca: Option<String>,
+    client: Client,
 }
 
 impl Engine {
@@ -69,16 +76,20 @@ impl Engine {
     }
 
     fn client(&self) -> Result<Client, EngineError> {
-        let (ca, mut cached) = (read_secret(&self.credentials, "ca.crt")?, self.client.lock());
+        let ca = read_secret(&self.credentials, "ca.crt")?;
+        let mut cached = self.client.lock();
         match &*cached {
-            Some((old_ca, client)) if *old_ca == ca => Ok(client.clone()),
+            Some(old) if old.ca == ca => Ok(old.client.clone()),
             _ => {
                 let client = self.build_client(ca.as_deref());
                 let client = client.map_err(|cause| EngineError::Setup {
                     file: "ca.crt",
                     cause,
                 })?;
-                *cached = Some((ca, client.clone()));
+                *cached = Some(CachedClient {
+                    ca,
+                    client: client.clone(),
+                });
                 Ok(client)
             }
         }

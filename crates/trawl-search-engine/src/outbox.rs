@@ -205,7 +205,7 @@ impl Outbox {
             waiting_since: progress
                 .backlog
                 .next_unsent()
-                .map(|(_, summary)| summary.spooled_at),
+                .map(|batch| batch.summary.spooled_at),
             ..progress.state.clone()
         }
     }

@@ -56,6 +56,14 @@ pub struct Backlog {
     unsent_observations: u64,
 }
 
+/// A batch that waits for an insert.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnsentBatch {
+    /// Its number in the spool.
+    pub sequence: u64,
+    pub summary: Summary,
+}
+
 impl Backlog {
     pub fn add(&mut self, sequence: u64, summary: Summary) {
         let batch = Batch {
@@ -79,9 +87,12 @@ impl Backlog {
     }
 
     /// The oldest batch that waits for an insert.
-    pub fn next_unsent(&self) -> Option<(u64, Summary)> {
+    pub fn next_unsent(&self) -> Option<UnsentBatch> {
         let (sequence, batch) = self.unsent.first_key_value()?;
-        Some((*sequence, batch.summary))
+        Some(UnsentBatch {
+            sequence: *sequence,
+            summary: batch.summary,
+        })
     }
 
     pub fn unsent_observations(&self) -> u64 {
@@ -185,7 +196,7 @@ mod tests {
         let (mut backlog, now) = (backlog_of(1), Instant::now());
         kept.iter().enumerate().find_map(|(attempt, kept)| {
             assert_eq!(backlog.unsent_observations(), 10);
-            backlog.mark_sent(backlog.next_unsent().unwrap().0, 77, now);
+            backlog.mark_sent(backlog.next_unsent().unwrap().sequence, 77, now);
             backlog.next_check(now + SETTLE, SETTLE).unwrap();
             let checked = Checked {
                 in_memory: false,

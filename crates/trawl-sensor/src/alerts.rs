@@ -13,6 +13,7 @@ use trawl_events::push::{Acknowledgement, MAX_BATCH_BYTES, PATH, count_lines};
 use trawl_spool::Spool;
 
 use crate::Timing;
+use crate::incident::Incident;
 use crate::worker::WorkerClient;
 
 /// What became of the alerts since the sensor started.
@@ -21,10 +22,10 @@ pub struct AlertState {
     pub acknowledged: u64,
     /// Alerts that the worker will never have. They are on standard output all the same.
     pub lost: u64,
-    pub last_loss: Option<(Instant, String)>,
+    pub last_loss: Option<Incident>,
     pub spool_bytes: u64,
     /// Since when pushing fails, and why.
-    pub failing: Option<(Instant, String)>,
+    pub failing: Option<Incident>,
 }
 
 /// The alerts that wait for the worker.
@@ -71,7 +72,7 @@ impl AlertQueue {
     fn count_lost(&self, alerts: u64, why: String) {
         self.state.send_modify(|state| {
             state.lost += alerts;
-            state.last_loss = Some((Instant::now(), why));
+            state.last_loss = Some(Incident::new(Instant::now(), why));
         });
     }
 
@@ -104,7 +105,10 @@ impl AlertQueue {
 
     fn set_failing(&self, error: String, retry: Duration) {
         self.state.send_modify(|state| {
-            let (_, last) = state.failing.get_or_insert((Instant::now(), String::new()));
+            let last = &mut state
+                .failing
+                .get_or_insert(Incident::new(Instant::now(), ""))
+                .message;
             if *last != error {
                 tracing::warn!(
                     error,
@@ -133,7 +137,8 @@ impl AlertQueue {
             spool.remove(&front)?;
             self.state.send_modify(|state| {
                 state.acknowledged += decided;
-                (state.spool_bytes, state.failing) = (spool.used_bytes(), None);
+                state.spool_bytes = spool.used_bytes();
+                state.failing = None;
             });
         }
     }

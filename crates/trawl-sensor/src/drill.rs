@@ -16,6 +16,7 @@ use trawl_events::details::Signature;
 use trawl_events::observation::{Endpoint, Flow};
 use trawl_events::values::Protocol;
 use trawl_pcapng::{Packet, PacketReader};
+use trawl_policy::orders::FlowSample;
 use trawl_policy::{Policy, ResolvedTap};
 use trawl_recorder::request::tap_identity;
 
@@ -27,8 +28,8 @@ const SAMPLE_MS: u64 = 250;
 /// Flows of one sample for which the filter is compiled.
 const MAX_FLOWS: usize = 64;
 
-/// Returns the flow, and the time of one of its packets.
-pub async fn run(sensor: &Sensor, id: &str, policy: &CapturePolicy) -> anyhow::Result<(Flow, Timestamp)> {
+/// Finds a flow that the policy would capture, and logs an alert about it if the policy matches alerts.
+pub async fn run(sensor: &Sensor, id: &str, policy: &CapturePolicy) -> anyhow::Result<FlowSample> {
     let tap = ResolvedTap::on_node(&sensor.spec.tap.uid, &sensor.node);
     let policy = Policy::new(policy, Ok(tap)).map_err(|problem| anyhow!(problem.message))?;
     let alert = policy
@@ -42,12 +43,12 @@ pub async fn run(sensor: &Sensor, id: &str, policy: &CapturePolicy) -> anyhow::R
     while began.elapsed() < SEARCH_TIME {
         let next = tokio::time::sleep(Duration::from_millis(SAMPLE_MS));
         let packets = sample(sensor).await?;
-        if let Some((flow, time)) = newest_match(&packets, &policy, alert.as_ref()) {
+        if let Some(found) = newest_match(&packets, &policy, alert.as_ref()) {
             if let Some(alert) = &alert {
-                log_alert(sensor, id, alert, &flow, time)
+                log_alert(sensor, id, alert, &found.flow, found.time)
                     .context("cannot write to the log volume of Suricata")?;
             }
-            return Ok((flow, time));
+            return Ok(found);
         }
         // On a busy link a sample is full at once.
         next.await;
@@ -93,7 +94,7 @@ async fn sample(sensor: &Sensor) -> anyhow::Result<Vec<Packet>> {
 }
 
 /// The newest packet that the policy would capture if an event named its flow.
-fn newest_match(packets: &[Packet], policy: &Policy, alert: Option<&Signature>) -> Option<(Flow, Timestamp)> {
+fn newest_match(packets: &[Packet], policy: &Policy, alert: Option<&Signature>) -> Option<FlowSample> {
     let mut tried = HashSet::new();
     let flows = packets
         .iter()
@@ -105,9 +106,10 @@ fn newest_match(packets: &[Packet], policy: &Policy, alert: Option<&Signature>) 
     let (flow, packet) = distinct.find(|(flow, packet)| {
         policy
             .render(flow, alert)
-            .is_ok_and(|(_, filter)| filter.matches(&packet.data, packet.wire_length))
+            .is_ok_and(|filter| filter.compiled.matches(&packet.data, packet.wire_length))
     })?;
-    Some((flow, Timestamp::from_nanosecond(packet.time_ns?.into()).ok()?))
+    let time = Timestamp::from_nanosecond(packet.time_ns?.into()).ok()?;
+    Some(FlowSample { flow, time })
 }
 
 fn flow_of(frame: &[u8]) -> Option<Flow> {

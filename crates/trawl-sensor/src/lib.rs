@@ -22,6 +22,7 @@ pub mod cli;
 mod drill;
 mod health;
 mod heartbeat;
+pub mod incident;
 mod init;
 mod interface;
 pub mod logs;

@@ -25,6 +25,7 @@ use trawl_search_engine::outbox::Outbox;
 use trawl_tail::Line;
 
 use crate::alerts::AlertQueue;
+use crate::incident::Incident;
 use crate::reservations::Reservations;
 use diagnostic::DiagnosticKind;
 use directory::LogDirectory;
@@ -43,11 +44,11 @@ pub struct LogState {
     /// When the newest observation was read.
     pub last_record: Option<Timestamp>,
     /// When a malformed record was read last, and what was wrong with it.
-    pub last_malformed: Option<(Instant, String)>,
+    pub last_malformed: Option<Incident>,
     /// When Zeek has last reported an input file that it cannot read, another error, and another warning.
-    pub last_unreadable_input: Option<(Instant, String)>,
-    pub last_error: Option<(Instant, String)>,
-    pub last_warning: Option<(Instant, String)>,
+    pub last_unreadable_input: Option<Incident>,
+    pub last_error: Option<Incident>,
+    pub last_warning: Option<Incident>,
     pub statistics: StatisticsTotals,
     /// When the newest statistics were read.
     pub statistics_at: Option<Instant>,
@@ -243,7 +244,7 @@ impl<W: Write> Records<W> {
                     DiagnosticKind::ScriptError => &mut self.state.last_error,
                     DiagnosticKind::Warning => &mut self.state.last_warning,
                 };
-                *last = Some((Instant::now(), message));
+                *last = Some(Incident::new(Instant::now(), message));
             }
             Ok(Normalized::Header) | Err(Rejection::Unsupported) => {}
             Err(rejection) => self.report_malformed(&rejection.to_string(), Some(bytes)),
@@ -252,7 +253,7 @@ impl<W: Write> Records<W> {
 
     /// Logs the first few, then ever fewer.
     fn report_malformed(&mut self, problem: &str, line: Option<&[u8]>) {
-        self.state.last_malformed = Some((Instant::now(), problem.into()));
+        self.state.last_malformed = Some(Incident::new(Instant::now(), problem));
         let total = self.normalizer.counters.malformed;
         if total <= 16 || total.is_power_of_two() {
             let (analyzer, hash) = (

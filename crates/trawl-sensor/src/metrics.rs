@@ -240,24 +240,34 @@ impl Exporter<'_, '_> {
     }
 
     fn queues(&mut self, attachment: &AttachmentStatus) -> fmt::Result {
-        type Read = fn(&trawl_control::QueueStatus) -> Option<u64>;
-        let families: [(&str, &str, Read); 4] = [
-            ("queue_packets", "Frames that reached captured", |q| {
-                Some(q.counters.packets)
-            }),
-            ("queue_ring_drops", "Frames lost because the ring was full", |q| {
-                q.counters.dropped_ring
-            }),
-            ("queue_nic_drops", "Frames lost in the NIC or its driver", |q| {
-                q.counters.dropped_nic
-            }),
-            (
-                "queue_rebinds",
-                "Times that a queue was reopened after a change, a stall or lasting loss",
-                |q| Some(u64::from(q.rebinds)),
-            ),
+        struct QueueCounter {
+            name: &'static str,
+            help: &'static str,
+            read: fn(&trawl_control::QueueStatus) -> Option<u64>,
+        }
+        let families = [
+            QueueCounter {
+                name: "queue_packets",
+                help: "Frames that reached captured",
+                read: |q| Some(q.counters.packets),
+            },
+            QueueCounter {
+                name: "queue_ring_drops",
+                help: "Frames lost because the ring was full",
+                read: |q| q.counters.dropped_ring,
+            },
+            QueueCounter {
+                name: "queue_nic_drops",
+                help: "Frames lost in the NIC or its driver",
+                read: |q| q.counters.dropped_nic,
+            },
+            QueueCounter {
+                name: "queue_rebinds",
+                help: "Times that a queue was reopened after a change, a stall or lasting loss",
+                read: |q| Some(u64::from(q.rebinds)),
+            },
         ];
-        for (name, help, read) in families {
+        for QueueCounter { name, help, read } in families {
             self.family(name, help, MetricType::Counter, |e| {
                 for queue in attachment.queues.iter().take(MAX_QUEUES) {
                     if let Some(value) = read(queue) {

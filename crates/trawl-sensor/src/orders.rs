@@ -61,6 +61,6 @@ fn recent_losses(alerts: &AlertState) -> u64 {
     let is_recent = alerts
         .last_loss
         .as_ref()
-        .is_some_and(|(at, _)| at.elapsed() < SHOWN_FOR);
+        .is_some_and(|loss| loss.at.elapsed() < SHOWN_FOR);
     if is_recent { alerts.lost } else { 0 }
 }

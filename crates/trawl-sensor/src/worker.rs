@@ -46,8 +46,14 @@ pub struct WorkerClient {
     /// Has address, CA and token, which are renewed.
     directory: PathBuf,
     timeout: Duration,
-    /// With the address and the CA bundle that it was built for.
-    connection: Option<(SocketAddr, String, Client)>,
+    connection: Option<Connection>,
+}
+
+/// A client, with the address and the CA bundle that it was built for.
+struct Connection {
+    address: SocketAddr,
+    ca: String,
+    client: Client,
 }
 
 impl WorkerClient {
@@ -70,16 +76,14 @@ impl WorkerClient {
                 .ok()
                 .context("the operator has not written the ConfigMap trawl-worker")
         };
-        let (address, ca, token): (SocketAddr, _, _) = (
-            read(WORKER_ADDRESS)?.parse()?,
-            read(WORKER_CA)?,
-            read(WORKER_TOKEN)?,
-        );
+        let address: SocketAddr = read(WORKER_ADDRESS)?.parse()?;
+        let ca = read(WORKER_CA)?;
+        let token = read(WORKER_TOKEN)?;
         let mut attempt = 1;
         loop {
             // Taken out, so that a connection that failed is not used again.
             let client = match self.connection.take() {
-                Some((old_address, old_ca, client)) if (old_address, &old_ca) == (address, &ca) => client,
+                Some(old) if old.address == address && old.ca == ca => old.client,
                 _ => build_client(address, &ca)?,
             };
             let request = client.post(format!("https://{WORKER_AUDIENCE}:{}{path}", address.port()));
@@ -101,7 +105,7 @@ impl WorkerClient {
                     return Err(anyhow::Error::msg(Refused { status, text }));
                 }
                 let answer = response.json().await?;
-                self.connection = Some((address, ca, client));
+                self.connection = Some(Connection { address, ca, client });
                 return Ok(answer);
             }
             attempt += 1;

@@ -82,7 +82,7 @@ impl Workload {
     fn decode(self, bytes: &[u8], sensor: &SensorIdentity, now: Timestamp) -> Event {
         match self {
             Self::Drops => trawl_hubble::flow::decode(bytes, now).unwrap(),
-            _ => batch::check(bytes, sensor).unwrap().0.remove(0),
+            _ => batch::check(bytes, sensor).unwrap().alerts.remove(0),
         }
     }
 }

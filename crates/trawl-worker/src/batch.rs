@@ -5,12 +5,19 @@ use trawl_events::event::{Event, EventKind};
 use crate::Refusal;
 use crate::authenticate::SensorIdentity;
 
-/// The valid alerts of a batch, and the number of other lines. Those are not refused: they would block a spool for ever.
+pub struct CheckedBatch {
+    pub alerts: Vec<Event>,
+    /// The number of lines that are not valid alerts.
+    pub rejected: u64,
+}
+
+/// Parses a batch. Invalid lines are counted instead of refused, because they would block a spool for ever.
 ///
 /// # Errors
 /// An alert names another tap or node.
-pub fn check(batch: &[u8], sender: &SensorIdentity) -> Result<(Vec<Event>, u64), Refusal> {
-    let (mut alerts, mut rejected) = (Vec::new(), 0);
+pub fn check(batch: &[u8], sender: &SensorIdentity) -> Result<CheckedBatch, Refusal> {
+    let mut alerts = Vec::new();
+    let mut rejected = 0;
     for line in batch.split_inclusive(|byte| *byte == b'\n') {
         let Some(alert) = serde_json::from_slice(line)
             .ok()
@@ -30,5 +37,5 @@ pub fn check(batch: &[u8], sender: &SensorIdentity) -> Result<(Vec<Event>, u64),
         }
         alerts.push(alert);
     }
-    Ok((alerts, rejected))
+    Ok(CheckedBatch { alerts, rejected })
 }

@@ -63,7 +63,13 @@ pub async fn run(term: &Term, mut batches: mpsc::Receiver<Batch>, mut updates: m
 struct Decider<'a> {
     term: &'a Term,
     /// By the UID of the policy.
-    refusals: HashMap<String, (Instant, Failure)>,
+    refusals: HashMap<String, RecentRefusal>,
+}
+
+/// The API server has refused a job of a policy.
+struct RecentRefusal {
+    at: Instant,
+    failure: Failure,
 }
 
 impl Decider<'_> {
@@ -165,16 +171,17 @@ impl Decider<'_> {
                 .iter()
                 .find(|current| current.reference.uid == policy.reference.uid)
                 .cloned();
-            (policy, attempted) = (current?, Some(job));
+            policy = current?;
+            attempted = Some(job);
         }
     }
 
     /// Orders the reservation and creates the job. Returns an error only when it can be retried.
     async fn create(&mut self, policy: &Policy, job: &CaptureJob) -> kube::Result<Outcome> {
         let backoff = self.term.worker.timing.refusal_backoff;
-        self.refusals.retain(|_, (at, _)| at.elapsed() < backoff);
-        if let Some((_, refusal)) = self.refusals.get(&policy.reference.uid) {
-            return Ok(Outcome::Failed(refusal.clone()));
+        self.refusals.retain(|_, refusal| refusal.at.elapsed() < backoff);
+        if let Some(refusal) = self.refusals.get(&policy.reference.uid) {
+            return Ok(Outcome::Failed(refusal.failure.clone()));
         }
         // For alerts too: after a restart the sensor's cooldowns can differ from the worker's.
         if let (Ok(tap), Some(node)) = (&policy.tap, &job.spec.target_node) {
@@ -192,8 +199,13 @@ impl Decider<'_> {
             Err(error) if is_conflict(&error) => api.get(&job.name_any()).await?,
             Err(kube::Error::Api(status)) if is_final(&status) => {
                 let refusal = Failure::NotCreated(sanitize(&status.message));
-                self.refusals
-                    .insert(policy.reference.uid.clone(), (Instant::now(), refusal.clone()));
+                self.refusals.insert(
+                    policy.reference.uid.clone(),
+                    RecentRefusal {
+                        at: Instant::now(),
+                        failure: refusal.clone(),
+                    },
+                );
                 return Ok(Outcome::Failed(refusal));
             }
             created => created?,

@@ -16,9 +16,8 @@ use trawl_api::names::{DRILL_ANNOTATION, DRILL_RESULT_ANNOTATION, WORKER_FIELD_M
 use trawl_api::{CaptureJob, CapturePolicy, ConditionType, HubbleDropTrigger, PolicyPhase, clean};
 use trawl_events::drop_reason;
 use trawl_events::event::Event;
-use trawl_events::observation::Flow;
 use trawl_policy::drill::{self, DrillResult, Proof};
-use trawl_policy::orders::{DrillReport, Order, for_sensors};
+use trawl_policy::orders::{DrillReport, FlowSample, Order, for_sensors};
 use trawl_policy::{Outcome, status};
 
 use crate::Worker;
@@ -30,7 +29,7 @@ use crate::leader::{Term, reason};
 const MAX_RUNNING: usize = 4;
 
 /// The flow that the sensor has found, or why the drill has failed.
-type Progress = Result<(Flow, Timestamp), String>;
+type Progress = Result<FlowSample, String>;
 
 pub struct RunningDrill {
     tap_uid: String,
@@ -131,7 +130,8 @@ async fn prove(
     let timeout = term.worker.timing.drill_timeout;
     let deadline = Instant::now() + timeout;
     let (report, mut progress) = mpsc::channel(4);
-    let (mut ordered, mut step) = (None, "the sensor did not answer");
+    let mut ordered = None;
+    let mut step = "the sensor did not answer";
     while Instant::now() < deadline {
         match jobs.get_opt(&name).await {
             Ok(Some(job)) => match drill::result_of_job(&job) {
@@ -218,14 +218,14 @@ fn order(
 }
 
 /// A drop that the trigger selects, through the decoder of Relay's responses.
-fn dropped_flow(trigger: &HubbleDropTrigger, node: &str, (flow, time): &(Flow, Timestamp)) -> Option<Event> {
+fn dropped_flow(trigger: &HubbleDropTrigger, node: &str, sample: &FlowSample) -> Option<Event> {
     let reason = trigger
         .reasons
         .iter()
         .find_map(|name| drop_reason::number(name))?;
     let namespace = trigger.source_namespaces.first().map_or("", String::as_str);
     trawl_hubble::flow::decode(
-        &trawl_hubble::flow::encode(node, *time, flow, reason, namespace),
+        &trawl_hubble::flow::encode(node, sample.time, &sample.flow, reason, namespace),
         Timestamp::now(),
     )
 }

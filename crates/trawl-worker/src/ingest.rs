@@ -63,9 +63,10 @@ async fn receive_alerts(
         let (sensor, batches) = ingest.authenticate(peer, &headers).await?;
         let _permit = ingest.permits.acquire().await;
         let body = read(body, MAX_BATCH_BYTES).await?;
-        let (events, rejected) = tokio::task::block_in_place(|| batch::check(&body, &sensor))?;
-        let decided = events.len() as u64;
-        submit(&batches, events).await.ok_or(Refusal::NotLeading)?;
+        let batch::CheckedBatch { alerts, rejected } =
+            tokio::task::block_in_place(|| batch::check(&body, &sensor))?;
+        let decided = alerts.len() as u64;
+        submit(&batches, alerts).await.ok_or(Refusal::NotLeading)?;
         ingest.worker.metrics.rejected_alerts.inc_by(rejected);
         Ok(Json(Acknowledgement { decided, rejected }))
     };

@@ -55,7 +55,8 @@ impl Term {
         let work = async {
             // A decision without all jobs could repeat one.
             let _ = listed.await;
-            let ((send_batch, batches), (send_update, updates)) = (mpsc::channel(8), mpsc::channel(1024));
+            let (send_batch, batches) = mpsc::channel(8);
+            let (send_update, updates) = mpsc::channel(1024);
             self.worker.state.lock().batches = Some(send_batch.clone());
             let report = async {
                 tokio::time::sleep(self.worker.timing.source_grace).await;
@@ -98,7 +99,9 @@ pub async fn run(worker: Arc<Worker>, client: Client, identity: String, stop: im
     let following = || {
         worker.metrics.set_leading(false);
         let mut state = worker.state.lock();
-        (state.batches, state.dependency, state.cursor) = (None, None, None);
+        state.batches = None;
+        state.dependency = None;
+        state.cursor = None;
         state.drills.clear();
     };
     let candidate = Candidate {

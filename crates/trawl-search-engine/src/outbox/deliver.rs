@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use jiff::Timestamp;
 use tokio::time::{sleep, timeout};
+use trawl_search::backlog::UnsentBatch;
 use trawl_search::delivery::{Check, Span};
 
 use super::batch::{self, Draft};
@@ -86,7 +87,7 @@ impl Outbox {
     ) -> Option<Result<(), Undelivered>> {
         loop {
             let next = self.progress.lock().backlog.next_unsent();
-            let Some((sequence, summary)) = next else {
+            let Some(UnsentBatch { sequence, summary }) = next else {
                 return self.send_unspooled_gaps(destination).await;
             };
             let file = self

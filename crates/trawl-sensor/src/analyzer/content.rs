@@ -65,7 +65,7 @@ pub async fn run(
     state: &watch::Sender<ContentState>,
 ) {
     let program = Program::new(spec, volumes);
-    let (version, can_preload) = wait_for_program(&program, state).await;
+    let Probe { version, can_preload } = wait_for_program(&program, state).await;
     let program_obstacle = (!can_preload)
         .then(|| "its program does not load a shared libpcap, or ignores LD_PRELOAD".to_owned());
     let mut content = open(sensor, spec, volumes);
@@ -86,10 +86,8 @@ pub async fn run(
     };
     content.recheck().await;
     publish(&content, None);
-    let (interval, mut backoff) = (
-        Duration::from_secs(sensor.content.refresh_seconds.into()),
-        timing.content_backoff,
-    );
+    let interval = Duration::from_secs(sensor.content.refresh_seconds.into());
+    let mut backoff = timing.content_backoff;
     let _ = timeout(SITE_TIMEOUT, site.wait_for(Option::is_some)).await;
     loop {
         if let Some(files) = site.borrow_and_update().clone() {
@@ -113,10 +111,22 @@ pub async fn run(
     }
 }
 
-/// Waits until the analyzer's program can be run. Returns its version, and whether it can read a ring.
-async fn wait_for_program(program: &Program, state: &watch::Sender<ContentState>) -> (Option<String>, bool) {
+/// What a trial run of the analyzer's program showed.
+struct Probe {
+    version: Option<String>,
+    /// Whether it loads the library that reads rings.
+    can_preload: bool,
+}
+
+/// Waits until the analyzer's program can be run.
+async fn wait_for_program(program: &Program, state: &watch::Sender<ContentState>) -> Probe {
     loop {
-        let probe = async { Ok((program.version().await?, program.can_preload().await?)) };
+        let probe = async {
+            Ok(Probe {
+                version: program.version().await?,
+                can_preload: program.can_preload().await?,
+            })
+        };
         match probe.await {
             Ok(found) => return found,
             Err(ClientError::Unavailable(_)) => sleep(Duration::from_millis(200)).await,

@@ -16,7 +16,7 @@ use trawl_supervisor::{ProcessState, ProcessStatus};
 
 use super::content::ContentState;
 use super::feed::{self, FeedState, Feeder};
-use super::feed_choice::FeedChoice;
+use super::feed_choice::{FeedChoice, ReportedFeed};
 use super::input_note::InputNote;
 use super::monitor::{Action, Facts, KILLED, Monitor, Process};
 use super::program::Program;
@@ -248,7 +248,10 @@ impl<'a> Control<'a> {
             upstream, overlay, ..
         } = self.loaded.clone().unwrap_or_default();
         let (statistics, losses) = (facts.logs.statistics, self.monitor.losses());
-        let (feed, feed_reason) = facts.choice.reported();
+        let ReportedFeed {
+            kind: feed,
+            reason: feed_reason,
+        } = facts.choice.reported();
         let rings = facts.feed_status.as_ref().and_then(|feed| feed.rings);
         let (packets, kernel_drops) = match facts.choice {
             FeedChoice::SharedMemory => (losses.read(), losses.read().map(|_| 0)),

@@ -20,6 +20,12 @@ pub enum FeedChoice {
     Impossible(String),
 }
 
+/// `feed` and `feedReason` of the status.
+pub struct ReportedFeed<'a> {
+    pub kind: Option<FeedKind>,
+    pub reason: Option<&'a str>,
+}
+
 impl FeedChoice {
     /// `daemon_has_rings` is `None` until the daemon has answered.
     pub fn new(spec: &AnalyzerSpec, content: &ContentState, daemon_has_rings: Option<bool>) -> Self {
@@ -47,11 +53,16 @@ impl FeedChoice {
         }
     }
 
-    /// `feed` and `feedReason` of the status.
-    pub fn reported(&self) -> (Option<FeedKind>, Option<&str>) {
+    pub fn reported(&self) -> ReportedFeed<'_> {
         match self {
-            Self::Veth(reason) | Self::NeedsPrivileges(reason) => (Some(FeedKind::Veth), Some(reason)),
-            _ => (self.usable(), None),
+            Self::Veth(reason) | Self::NeedsPrivileges(reason) => ReportedFeed {
+                kind: Some(FeedKind::Veth),
+                reason: Some(reason),
+            },
+            _ => ReportedFeed {
+                kind: self.usable(),
+                reason: None,
+            },
         }
     }
 }

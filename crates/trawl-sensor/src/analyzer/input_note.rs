@@ -4,6 +4,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Instant;
 
+use crate::incident::Incident;
+
 pub struct InputNote {
     path: PathBuf,
     opened: Instant,
@@ -20,8 +22,8 @@ impl InputNote {
     }
 
     /// The report, as if it had been read when the sensor started.
-    pub fn report(&self) -> Option<(Instant, String)> {
-        Some((self.opened, self.stored.clone()?))
+    pub fn report(&self) -> Option<Incident> {
+        Some(Incident::new(self.opened, self.stored.clone()?))
     }
 
     /// Writes the report to the file, or deletes the file for `None`. After a failure the next call tries again.
@@ -48,7 +50,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let open = || InputNote::open(directory.path().join("note"));
         open().save(Some("cannot open intel.dat"));
-        assert_eq!(open().report().unwrap().1, "cannot open intel.dat");
+        assert_eq!(open().report().unwrap().message, "cannot open intel.dat");
         open().save(None);
         assert_eq!(open().report(), None);
     }

@@ -190,6 +190,18 @@ impl Program {
     }
 }
 
+/// A file that Trawl adds to the content, unless the content has a file of that name.
+pub(super) struct GeneratedFile {
+    pub name: &'static str,
+    pub text: String,
+}
+
+impl GeneratedFile {
+    pub fn new(name: &'static str, text: String) -> Self {
+        Self { name, text }
+    }
+}
+
 /// Adds the files that Trawl generates to the content in `directory`.
 pub(super) fn configure(spec: &AnalyzerSpec, directory: &Path) -> Result<(), ContentError> {
     let files: Vec<String> = tree::files(directory)?
@@ -200,11 +212,11 @@ pub(super) fn configure(spec: &AnalyzerSpec, directory: &Path) -> Result<(), Con
         Analyzer::Suricata => suricata::configuration(&files, spec)?,
         Analyzer::Zeek => zeek::configuration(&files)?,
     };
-    for (name, text) in generated
+    for file in generated
         .into_iter()
-        .filter(|(name, _)| !directory.join(name).exists())
+        .filter(|file| !directory.join(file.name).exists())
     {
-        fs::write(directory.join(name), text)?;
+        fs::write(directory.join(file.name), file.text)?;
     }
     let settings = site::settings_in(directory)?;
     match spec.name {

@@ -14,7 +14,7 @@ use trawl_content::ContentError;
 use trawl_events::{category, references};
 use trawl_supervisor::{Output, connect_untrusted, receive, send};
 
-use super::program::loadable;
+use super::program::{GeneratedFile, loadable};
 
 const CONFIGURATION: &str = include_str!("../../config/suricata.yaml");
 const YAML_HEADER: &str = "%YAML 1.1\n---\n";
@@ -77,22 +77,19 @@ pub fn mentions(text: &str, word: &str) -> bool {
 }
 
 /// The files that Trawl generates for content with these `files`.
-pub fn configuration(
-    files: &[String],
-    spec: &AnalyzerSpec,
-) -> Result<Vec<(&'static str, String)>, ContentError> {
+pub fn configuration(files: &[String], spec: &AnalyzerSpec) -> Result<Vec<GeneratedFile>, ContentError> {
     let rules = files
         .iter()
         .filter(|file| file.ends_with(".rules"))
         .map(|file| loadable(file));
     let rules = json!(rules.collect::<Result<Vec<_>, _>>()?);
     Ok(vec![
-        ("suricata.yaml", main_configuration(spec)),
-        (RULE_FILES, format!("{YAML_HEADER}rule-files: {rules}\n")),
-        ("site.yaml", format!("{YAML_HEADER}{{}}\n")),
-        ("classification.config", category::configuration()),
-        ("reference.config", references::configuration()),
-        (THRESHOLDS, String::new()),
+        GeneratedFile::new("suricata.yaml", main_configuration(spec)),
+        GeneratedFile::new(RULE_FILES, format!("{YAML_HEADER}rule-files: {rules}\n")),
+        GeneratedFile::new("site.yaml", format!("{YAML_HEADER}{{}}\n")),
+        GeneratedFile::new("classification.config", category::configuration()),
+        GeneratedFile::new("reference.config", references::configuration()),
+        GeneratedFile::new(THRESHOLDS, String::new()),
     ])
 }
 

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use trawl_config::site::SiteSettings;
 use trawl_content::ContentError;
 
-use super::program::loadable;
+use super::program::{GeneratedFile, loadable};
 use super::site::networks;
 
 const CONFIGURATION: &str = include_str!("../../config/trawl.zeek");
@@ -15,7 +15,7 @@ pub const LAST_SCRIPT: &str = "trawl-site.zeek";
 const LOAD: &str = "__load__.zeek";
 
 /// The files that Trawl generates for content with these `files`. Scripts and packages at the top are loaded.
-pub fn configuration(files: &[String]) -> Result<Vec<(&'static str, String)>, ContentError> {
+pub fn configuration(files: &[String]) -> Result<Vec<GeneratedFile>, ContentError> {
     let mut loads = String::from("# The scripts and packages of the content.\n");
     for file in files {
         let name = match file.split_once('/') {
@@ -25,7 +25,10 @@ pub fn configuration(files: &[String]) -> Result<Vec<(&'static str, String)>, Co
         };
         loads += &format!("@load ./{}\n", loadable(name)?);
     }
-    Ok(vec![(OWN_SCRIPT, CONFIGURATION.into()), (LOAD, loads)])
+    Ok(vec![
+        GeneratedFile::new(OWN_SCRIPT, CONFIGURATION.into()),
+        GeneratedFile::new(LOAD, loads),
+    ])
 }
 
 pub fn last_script(site: &SiteSettings) -> Result<String, ContentError> {
@@ -99,7 +102,7 @@ mod tests {
         .map(String::from);
         assert!(
             configuration(&files).unwrap()[1]
-                .1
+                .text
                 .ends_with(".\n@load ./a.zeek\n@load ./ja3\n")
         );
         assert!(configuration(&["a b.zeek".into()]).is_err());

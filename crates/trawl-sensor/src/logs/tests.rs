@@ -158,8 +158,8 @@ fn reports_of_zeek_reach_the_state_by_their_kind() {
         json!({"ts": 1.0, "ts_delta": 60.0, "peer": "zeek", "gaps": 3, "acks": 40, "percent_lost": 7.5});
     fs::write(f.log("capture_loss.log"), format!("{loss}\n")).unwrap();
     let (observations, state) = f.read();
-    assert!(state.last_unreadable_input.unwrap().1.contains("intel.dat"));
-    assert!(state.last_error.unwrap().1.contains("field value missing"));
+    assert!(state.last_unreadable_input.unwrap().message.contains("intel.dat"));
+    assert!(state.last_error.unwrap().message.contains("field value missing"));
     assert_eq!(
         (observations, state.last_warning, state.statistics.sign(Sign::Gap)),
         (0, None, Some(3))
@@ -175,5 +175,5 @@ fn error_in_a_script_of_zeek_itself_is_a_warning() {
     fs::write(f.log("reporter.log"), format!("{line}\n")).unwrap();
     let (_, state) = f.read();
     assert_eq!(state.last_error, None);
-    assert!(state.last_warning.unwrap().1.contains("no such index"));
+    assert!(state.last_warning.unwrap().message.contains("no such index"));
 }

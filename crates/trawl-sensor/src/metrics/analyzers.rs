@@ -15,23 +15,44 @@ use crate::analyzer::AnalyzerReport;
 use crate::logs::Sign;
 use crate::report::counter;
 
-/// A label beside `analyzer`, and the value if it is measured.
-type Sample = (Option<(&'static str, &'static str)>, Option<i64>);
-type Family = (
-    &'static str,
-    MetricType,
-    &'static str,
-    fn(&AnalyzerReport) -> Vec<Sample>,
-);
+struct Sample {
+    /// The name and value of a label beside `analyzer`.
+    label: Option<(&'static str, &'static str)>,
+    /// `None` when it is not measured.
+    value: Option<i64>,
+}
+
+struct Family {
+    name: &'static str,
+    kind: MetricType,
+    help: &'static str,
+    read: fn(&AnalyzerReport) -> Vec<Sample>,
+}
+
+impl Family {
+    const fn new(
+        name: &'static str,
+        kind: MetricType,
+        help: &'static str,
+        read: fn(&AnalyzerReport) -> Vec<Sample>,
+    ) -> Self {
+        Self {
+            name,
+            kind,
+            help,
+            read,
+        }
+    }
+}
 
 const FAMILIES: [Family; 18] = [
-    (
+    Family::new(
         "analyzer_healthy",
         Gauge,
         "Whether the analyzer is healthy",
         |r| single(Some(r.status.healthy.into())),
     ),
-    ("analyzer_state", Gauge, "Its state is 1", |r| {
+    Family::new("analyzer_state", Gauge, "Its state is 1", |r| {
         labelled(
             "state",
             AnalyzerState::ALL
@@ -39,13 +60,13 @@ const FAMILIES: [Family; 18] = [
                 .map(|s| (s.as_str(), (r.status.state == Some(*s)).into())),
         )
     }),
-    ("analyzer_restarts", Counter, "Restarts after a failure", |r| {
+    Family::new("analyzer_restarts", Counter, "Restarts after a failure", |r| {
         single(r.restarts.try_into().ok())
     }),
-    ("analyzer_packets", Counter, "Packets that it received", |r| {
+    Family::new("analyzer_packets", Counter, "Packets that it received", |r| {
         single(r.status.packets)
     }),
-    (
+    Family::new(
         "analyzer_lost_packets",
         Counter,
         "Packets of the tap that it did not receive",
@@ -55,76 +76,85 @@ const FAMILIES: [Family; 18] = [
                 ("socket", r.status.kernel_drops),
                 ("down", r.status.packets_missed),
             ];
-            stages.map(|(stage, lost)| (Some(("stage", stage)), lost)).into()
+            stages
+                .map(|(stage, lost)| Sample {
+                    label: Some(("stage", stage)),
+                    value: lost,
+                })
+                .into()
         },
     ),
-    (
+    Family::new(
         "analyzer_skipped_packets",
         Counter,
         "Packets that its filter and its cut-off kept from it",
         |r| {
             vec![
-                (Some(("reason", "filter")), r.status.packets_filtered),
-                (Some(("reason", "cut_off")), r.status.packets_cut_off),
+                Sample {
+                    label: Some(("reason", "filter")),
+                    value: r.status.packets_filtered,
+                },
+                Sample {
+                    label: Some(("reason", "cut_off")),
+                    value: r.status.packets_cut_off,
+                },
             ]
         },
     ),
-    (
+    Family::new(
         "analyzer_feed_lag_milliseconds",
         Gauge,
         "Age of the oldest packet that waits for it",
         |r| single(r.status.feed_lag_milliseconds),
     ),
-    (
+    Family::new(
         "analyzer_memcap_drops",
         Counter,
         "What it did not inspect because a memory cap was reached",
         |r| {
             let mut caps = Sign::MEMCAPS.map(|(_, cap)| cap).to_vec();
             caps.dedup();
-            let sample = |cap| {
-                (
-                    Some(("cap", cap)),
-                    r.statistics.memcap_drops(Some(cap)).map(counter),
-                )
+            let sample = |cap| Sample {
+                label: Some(("cap", cap)),
+                value: r.statistics.memcap_drops(Some(cap)).map(counter),
             };
             caps.into_iter().map(sample).collect()
         },
     ),
-    (
+    Family::new(
         "analyzer_emergencies",
         Counter,
         "Times that it entered its emergency mode",
         |r| single(r.statistics.sign(Sign::Emergency).map(counter)),
     ),
-    (
+    Family::new(
         "analyzer_reassembly_gaps",
         Counter,
         "Gaps that it found in TCP streams",
         |r| single(r.status.reassembly_gaps),
     ),
-    ("analyzer_rules", Gauge, "Rules that it has loaded", |r| {
+    Family::new("analyzer_rules", Gauge, "Rules that it has loaded", |r| {
         single(r.status.rules_loaded)
     }),
-    (
+    Family::new(
         "upstream_fetched_timestamp_seconds",
         Gauge,
         "When its upstream content was fetched",
         |r| time(&r.status.upstream_fetched_at),
     ),
-    (
+    Family::new(
         "last_record_timestamp_seconds",
         Gauge,
         "When its last observation was read",
         |r| time(&r.status.last_record_time),
     ),
-    (
+    Family::new(
         "log_volume_used_percent",
         Gauge,
         "How full its log volume is",
         |r| single(r.log_volume_usage.map(|share| (share * 100.0) as i64)),
     ),
-    ("records", Counter, "Lines of its logs", |r| {
+    Family::new("records", Counter, "Lines of its logs", |r| {
         let lines = r.records;
         labelled(
             "result",
@@ -135,7 +165,7 @@ const FAMILIES: [Family; 18] = [
             ],
         )
     }),
-    ("observations", Counter, "Observations on standard output", |r| {
+    Family::new("observations", Counter, "Observations on standard output", |r| {
         labelled(
             "type",
             ObservationType::ALL
@@ -144,13 +174,13 @@ const FAMILIES: [Family; 18] = [
                 .zip(r.records.by_type),
         )
     }),
-    (
+    Family::new(
         "duplicate_observations",
         Counter,
         "Those marked as suspected duplicates",
         |r| single(r.records.duplicates.try_into().ok()),
     ),
-    (
+    Family::new(
         "alerts",
         Counter,
         "Alerts; severity 1 is the highest",
@@ -165,7 +195,7 @@ const FAMILIES: [Family; 18] = [
 ];
 
 fn single(value: Option<i64>) -> Vec<Sample> {
-    vec![(None, value)]
+    vec![Sample { label: None, value }]
 }
 
 fn time(time: &Option<Time>) -> Vec<Sample> {
@@ -175,16 +205,25 @@ fn time(time: &Option<Time>) -> Vec<Sample> {
 fn labelled(label: &'static str, values: impl IntoIterator<Item = (&'static str, u64)>) -> Vec<Sample> {
     values
         .into_iter()
-        .map(|(name, value)| (Some((label, name)), value.try_into().ok()))
+        .map(|(name, value)| Sample {
+            label: Some((label, name)),
+            value: value.try_into().ok(),
+        })
         .collect()
 }
 
 impl Exporter<'_, '_> {
     pub(super) fn analyzers(&mut self, reports: &[AnalyzerReport]) -> fmt::Result {
-        for (name, kind, help, read) in FAMILIES {
+        for Family {
+            name,
+            kind,
+            help,
+            read,
+        } in FAMILIES
+        {
             self.family(name, help, kind, |encoder| {
                 for report in reports {
-                    for (label, value) in read(report) {
+                    for Sample { label, value } in read(report) {
                         let labels: Vec<_> = [("analyzer", report.status.name.as_str())]
                             .into_iter()
                             .chain(label)

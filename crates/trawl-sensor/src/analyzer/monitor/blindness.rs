@@ -95,7 +95,7 @@ impl Blindness {
     fn rejections(&self, f: &Facts) -> Option<String> {
         let rejected = self.increase(f.now, RECORD_WINDOW, |counts| counts.rejected);
         let all = rejected + self.increase(f.now, RECORD_WINDOW, |counts| counts.observed);
-        let (_, problem) = f.logs.last_malformed.as_ref()?;
+        let problem = &f.logs.last_malformed.as_ref()?.message;
         (rejected >= MIN_REJECTED && rejected * 100 >= all * REJECTED_PERCENT).then(|| {
             format!("{rejected} of its {all} records of the last 5 minutes were rejected: {problem}; check what its content changes about the logs")
         })

@@ -8,6 +8,7 @@ use trawl_config::pods::Analyzer;
 use super::{Facts, KILLED, Monitor, Process};
 use crate::analyzer::feed::FeedState;
 use crate::analyzer::feed_choice::FeedChoice;
+use crate::incident::Incident;
 
 /// How long a loss keeps an analyzer unhealthy, so that the status and the metrics are sure to show it.
 const RECENT: Duration = Duration::from_secs(60);
@@ -118,7 +119,7 @@ impl Monitor {
 
     /// What the running process has said about an input file. Zeek says it once, and goes on without the file.
     pub fn unreadable_input<'a>(&self, f: &'a Facts) -> Option<&'a str> {
-        let (at, message) = f.logs.last_unreadable_input.as_ref()?;
+        let Incident { at, message } = f.logs.last_unreadable_input.as_ref()?;
         self.is_of_newest_process(*at).then_some(message)
     }
 
@@ -132,7 +133,7 @@ impl Monitor {
     }
 
     fn failed_script(&self, f: &Facts) -> Option<String> {
-        let (at, message) = f.logs.last_error.as_ref()?;
+        let Incident { at, message } = f.logs.last_error.as_ref()?;
         (self.is_of_newest_process(*at) && f.now - *at < WARNING_DURATION)
             .then(|| format!("a script has failed in the last 10 minutes: {message}"))
     }
@@ -165,9 +166,9 @@ impl Monitor {
                 "its statistics lack {percent} % of its packets; remove its BPF filter, or delete the pod if a thread hangs"
             ));
         }
-        let (_, cause) = self
+        let Incident { message: cause, .. } = self
             .if_suricata(&f.alerts.last_loss)
-            .filter(|(at, _)| f.now - *at < RECENT)?;
+            .filter(|loss| f.now - loss.at < RECENT)?;
         Some(format!(
             "{} alerts did not reach the worker: {cause}; check trawl-worker and the node's disk",
             f.alerts.lost
@@ -182,9 +183,9 @@ impl Monitor {
                 format!("running with the last good content: {problem}"),
             ));
         }
-        if let Some((_, cause)) = self
+        if let Some(Incident { message: cause, .. }) = self
             .if_suricata(&f.alerts.failing)
-            .filter(|(since, _)| f.now - *since > MAX_DELAY)
+            .filter(|failing| f.now - failing.at > MAX_DELAY)
         {
             return Some((
                 Running,
@@ -239,14 +240,14 @@ impl Monitor {
     }
 
     /// Only Suricata has alerts.
-    fn if_suricata<'a>(&self, problem: &'a Option<(Instant, String)>) -> Option<&'a (Instant, String)> {
+    fn if_suricata<'a>(&self, problem: &'a Option<Incident>) -> Option<&'a Incident> {
         problem.as_ref().filter(|_| self.analyzer == Analyzer::Suricata)
     }
 }
 
-fn recent<'a>(f: &Facts, event: &'a Option<(Instant, String)>) -> Option<&'a str> {
-    let (at, text) = event.as_ref()?;
-    (f.now - *at < WARNING_DURATION).then_some(text)
+fn recent<'a>(f: &Facts, event: &'a Option<Incident>) -> Option<&'a str> {
+    let Incident { at, message } = event.as_ref()?;
+    (f.now - *at < WARNING_DURATION).then_some(message)
 }
 
 fn content_missing(f: &Facts) -> Option<Problem> {

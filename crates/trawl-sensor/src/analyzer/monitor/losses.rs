@@ -41,6 +41,28 @@ impl Total {
     }
 }
 
+#[derive(Debug)]
+struct Miss {
+    at: Instant,
+    packets: u64,
+}
+
+/// The totals of the packets for the analyzer, and of the dropped ones among them.
+#[derive(Debug)]
+struct DropSample {
+    at: Instant,
+    packets: u64,
+    drops: u64,
+}
+
+/// The totals of the packets that were fed to the analyzer, and that its statistics count.
+#[derive(Debug)]
+struct ReportSample {
+    at: Instant,
+    fed: u64,
+    received: u64,
+}
+
 #[derive(Debug, Default)]
 pub struct Losses {
     tap: Total,
@@ -53,18 +75,17 @@ pub struct Losses {
     read: Total,
     /// The part of `feed_drops` for which a ring had no room because the analyzer was down. It counts as missed.
     dropped_while_down: u64,
-    /// Time and size of each increase of `dropped_while_down` in the last ten minutes.
-    recent_misses: VecDeque<(Instant, u64)>,
+    /// Each increase of `dropped_while_down` in the last ten minutes.
+    recent_misses: VecDeque<Miss>,
     /// Whether the last facts had an open feed, and its counters.
     was_open: bool,
     had_counters: bool,
     /// Packets that were fed into a veth since the last statistics.
     unreported: u64,
     missed: u64,
-    /// Time, packets for the analyzer, and dropped packets.
-    samples: VecDeque<(Instant, u64, u64)>,
-    /// Time, fed packets and received packets, at each of the statistics of this run.
-    reports: VecDeque<(Instant, u64, u64)>,
+    samples: VecDeque<DropSample>,
+    /// One for each of the statistics of this run.
+    reports: VecDeque<ReportSample>,
     received_at: Option<Instant>,
     /// Packets that were fed since then, and when they had become too many.
     unreceived: u64,
@@ -104,7 +125,9 @@ impl Losses {
         self.unreported += fed;
         if self.received.observe(f.logs.statistics.packets) > 0 || !is_analyzing {
             self.unreported = 0;
-            (self.received_at, self.unreceived, self.suspected_at) = (Some(f.now), 0, None);
+            self.received_at = Some(f.now);
+            self.unreceived = 0;
+            self.suspected_at = None;
         } else if f.now - *self.received_at.get_or_insert(f.now) > COUNTER_LAG {
             self.unreceived += fed;
             self.suspected_at = self
@@ -112,10 +135,14 @@ impl Losses {
                 .or((self.unreceived >= STALL_PACKETS).then_some(f.now));
         }
         self.reports
-            .retain(|(at, ..)| is_analyzing && f.now - *at <= UNCOUNTED_WINDOW);
-        let is_new = |at: &Instant| self.reports.back().is_none_or(|(last, ..)| at > last);
+            .retain(|report| is_analyzing && f.now - report.at <= UNCOUNTED_WINDOW);
+        let is_new = |at: &Instant| self.reports.back().is_none_or(|last| *at > last.at);
         if let Some(at) = f.logs.statistics_at.min(f.logs.caught_up_at).filter(is_new) {
-            self.reports.push_back((at, self.fed.sum, self.received.sum));
+            self.reports.push_back(ReportSample {
+                at,
+                fed: self.fed.sum,
+                received: self.received.sum,
+            });
         }
         self.sample(f.now, self.received.sum, f.logs.statistics.drops.unwrap_or(0));
     }
@@ -129,10 +156,13 @@ impl Losses {
         if !(std::mem::replace(&mut self.had_counters, f.feed_status.is_some()) && self.had_counters) {
             self.missed += unfed;
         }
-        self.recent_misses.retain(|(at, _)| f.now - *at < MISS_WINDOW);
+        self.recent_misses.retain(|miss| f.now - miss.at < MISS_WINDOW);
         if !is_analyzing && dropped > 0 {
             self.dropped_while_down += dropped;
-            self.recent_misses.push_back((f.now, dropped));
+            self.recent_misses.push_back(Miss {
+                at: f.now,
+                packets: dropped,
+            });
         }
         let is_open = matches!(f.feed, FeedState::Open(_));
         if std::mem::replace(&mut self.was_open, is_open) && !is_open {
@@ -149,18 +179,19 @@ impl Losses {
                 &mut self.missed
             }) += unread;
         }
-        (self.unreceived, self.suspected_at) = (0, None);
+        self.unreceived = 0;
+        self.suspected_at = None;
         self.reports.clear();
     }
 
     fn sample(&mut self, now: Instant, packets: u64, drops: u64) {
         let feed_drops = self.feed_drops.sum - self.dropped_while_down;
-        self.samples.push_back((
-            now,
-            packets.saturating_add(feed_drops),
-            drops.saturating_add(feed_drops),
-        ));
-        self.samples.retain(|(at, ..)| now - *at <= LOSS_WINDOW);
+        self.samples.push_back(DropSample {
+            at: now,
+            packets: packets.saturating_add(feed_drops),
+            drops: drops.saturating_add(feed_drops),
+        });
+        self.samples.retain(|sample| now - sample.at <= LOSS_WINDOW);
     }
 
     /// Whether current statistics show none of the packets that were fed well before.
@@ -177,8 +208,8 @@ impl Losses {
     /// Percentage of the packets of the last minute that were dropped in the feed or in the analyzer's socket.
     pub fn recent_percent(&self) -> Option<u64> {
         let (first, last) = self.samples.front().zip(self.samples.back())?;
-        let [packets, drops] =
-            [(first.1, last.1), (first.2, last.2)].map(|(first, last)| last.saturating_sub(first));
+        let packets = last.packets.saturating_sub(first.packets);
+        let drops = last.drops.saturating_sub(first.drops);
         drops.saturating_mul(100).checked_div(packets)
     }
 
@@ -189,14 +220,14 @@ impl Losses {
         let mut inner = self
             .reports
             .iter()
-            .filter(|(at, ..)| *at - first.0 > COUNTER_LAG && last.0 - *at > STALL_AFTER);
-        let fed = inner.next_back()?.1 - inner.next()?.1;
-        (fed >= 1000).then(|| fed.saturating_sub(last.2 - first.2) * 100 / fed)
+            .filter(|report| report.at - first.at > COUNTER_LAG && last.at - report.at > STALL_AFTER);
+        let fed = inner.next_back()?.fed - inner.next()?.fed;
+        (fed >= 1000).then(|| fed.saturating_sub(last.received - first.received) * 100 / fed)
     }
 
     /// Packets of the last ten minutes for which a ring had no room while the analyzer was down.
     pub fn recently_missed(&self) -> Option<u64> {
-        let counts = self.recent_misses.iter().map(|(_, count)| *count);
+        let counts = self.recent_misses.iter().map(|miss| miss.packets);
         counts.reduce(u64::saturating_add)
     }
 

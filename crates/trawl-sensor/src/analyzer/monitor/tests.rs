@@ -6,6 +6,7 @@ mod rings;
 use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, Starting};
 
 use super::*;
+use crate::incident::Incident;
 
 struct Fixture {
     monitor: Monitor,
@@ -182,7 +183,7 @@ fn losses_degrade_for_a_minute() {
         (|f| f.feed_status.as_mut().unwrap().dropped = 1000, "lost 50 %"),
         (|f| f.logs.volume_full_at = Some(f.now), "log volume was full"),
         (
-            |f| f.alerts.last_loss = Some((f.now, "the spool is full".into())),
+            |f| f.alerts.last_loss = Some(Incident::new(f.now, "the spool is full")),
             "the spool is full",
         ),
     ];
@@ -218,7 +219,7 @@ fn analyzer_that_counts_only_a_part_of_its_feed_is_degraded() {
 #[test]
 fn rejected_record_is_mentioned_for_ten_minutes() {
     let mut f = Fixture::new();
-    f.facts.logs.last_malformed = Some((f.facts.now, "rule 7 needs a priority".into()));
+    f.facts.logs.last_malformed = Some(Incident::new(f.facts.now, "rule 7 needs a priority"));
     f.expect(true, Running, "rule 7 needs a priority");
     f.run(600, analyze).expect(true, Running, "");
 }

@@ -1,0 +1,19 @@
+//! A problem that the status of an analyzer mentions for a while.
+
+use std::time::Instant;
+
+/// What went wrong, and when.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Incident {
+    pub at: Instant,
+    pub message: String,
+}
+
+impl Incident {
+    pub fn new(at: Instant, message: impl Into<String>) -> Self {
+        Self {
+            at,
+            message: message.into(),
+        }
+    }
+}
