@@ -173,7 +173,7 @@ impl Observation {
     /// # Errors
     /// Names the first invalid field.
     pub fn validate(&self) -> Result<(), Rejection> {
-        let require = |holds: bool, field| holds.then_some(()).ok_or(Rejection::Field(field));
+        let require = |is_valid: bool, field| is_valid.then_some(()).ok_or(Rejection::Field(field));
         let is_hex = self.id.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
         require(self.id.len() == ID_DIGITS && is_hex, "id")?;
         require(self.event_time > Timestamp::UNIX_EPOCH, "event_time")?;

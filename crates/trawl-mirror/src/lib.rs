@@ -59,7 +59,7 @@ struct Term {
     fence: Fence,
     events: Events,
     taps: Store<NetworkTap>,
-    /// Held from the last check for contention until the status says that a PortMirror holds its device.
+    /// Held from the last check for contention until the status says that a PortMirror owns its device.
     claim_lock: Mutex<()>,
     /// The data of the ConfigMap with the counters.
     published: Mutex<BTreeMap<String, String>>,

@@ -35,13 +35,16 @@ pub(super) fn condition(
     }
     for target in targets {
         let node = &target.node_name;
-        match limit(target).or(held(target)).filter(|_| is_reporting(node)) {
+        match limit(target)
+            .or(current_reach(target))
+            .filter(|_| is_reporting(node))
+        {
             None => {
                 return unknown(format!(
                     "node {node} does not report how far back its history reaches"
                 ));
             }
-            Some(held) if held < wanted => {
+            Some(reach) if reach < wanted => {
                 return unknown(format!(
                     "the history on node {node} reaches less than preTrigger ({pre_trigger}) back, and may still be filling"
                 ));
@@ -62,11 +65,11 @@ fn limit(target: &TargetStatus) -> Option<Duration> {
     ))
 }
 
-/// The time that a history holds now. That is short on a tap that has just started.
-fn held(target: &TargetStatus) -> Option<Duration> {
-    let held = target
+/// How far back a history reaches now. That is short on a tap that has just started.
+fn current_reach(target: &TargetStatus) -> Option<Duration> {
+    let reach = target
         .heartbeat_time
         .0
         .duration_since(target.history_from.as_ref()?.0);
-    Some(held.try_into().unwrap_or_default())
+    Some(reach.try_into().unwrap_or_default())
 }

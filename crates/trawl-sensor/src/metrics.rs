@@ -180,7 +180,11 @@ impl Exporter<'_, '_> {
             let age = now.as_nanosecond() - i128::from(from_ns);
             let help = "How far back a capture may begin";
             self.gauge("history_seconds", help, age.max(0) as f64 / 1e9)?;
-            self.gauge("history_packets", "Frames held", history.packets as f64)?;
+            self.gauge(
+                "history_packets",
+                "Frames in the history in memory",
+                history.packets as f64,
+            )?;
             let help = "Memory that they may use";
             self.gauge("history_limit_bytes", help, history.budget_bytes as f64)?;
         }

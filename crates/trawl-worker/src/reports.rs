@@ -18,7 +18,7 @@ use trawl_lifecycle::tap::relay::{Report, Stored};
 use crate::leader::Term;
 
 const CONCURRENT_TAPS: usize = 2;
-/// Time for the reports of one tap, so that it cannot hold up the others.
+/// Time for the reports of one tap, so that it cannot delay the others.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The reports that wait to be written, by the UID of their tap.

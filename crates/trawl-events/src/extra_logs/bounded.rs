@@ -145,9 +145,9 @@ impl<'a> LogBuilder<'a> {
         Some(())
     }
 
-    fn within_limit(&mut self, holds: bool) -> Option<()> {
-        self.is_truncated |= !holds;
-        holds.then_some(())
+    fn within_limit(&mut self, is_within: bool) -> Option<()> {
+        self.is_truncated |= !is_within;
+        is_within.then_some(())
     }
 }
 

@@ -5,7 +5,7 @@ use trawl_testbed::node::signal;
 use crate::support::*;
 
 #[tokio::test]
-async fn unreachable_device_holds_the_finalizer_until_it_recovers() -> Result<()> {
+async fn unreachable_device_keeps_the_finalizer_until_it_recovers() -> Result<()> {
     let site = Site::new(&[], &[]).await?;
     site.activate(SSH).await?;
     site.switch.device().quirks = vec![Quirk::Offline];
@@ -24,7 +24,7 @@ async fn unreachable_device_holds_the_finalizer_until_it_recovers() -> Result<()
 }
 
 #[tokio::test]
-async fn deleted_secret_holds_the_finalizer_until_it_is_back() -> Result<()> {
+async fn deleted_secret_keeps_the_finalizer_until_it_is_back() -> Result<()> {
     let site = Site::new(&[], &[]).await?;
     site.activate(REST).await?;
     site.kubectl("delete secret/lab-switch portmirror/span --wait=false")

@@ -245,7 +245,7 @@ fn proof_belongs_to_one_policy_and_one_spec() {
 #[test]
 fn pre_trigger_beyond_a_full_history_is_a_warning() {
     let mut scene = Scene::new(ON_ALERTS);
-    for (held_ms, reach_ms, expected) in [
+    for (filled_ms, reach_ms, expected) in [
         (
             None,
             None,
@@ -265,7 +265,7 @@ fn pre_trigger_beyond_a_full_history_is_a_warning() {
         ),
     ] {
         let target = &mut scene.tap().status.as_mut().unwrap().targets[0];
-        target.history_from = held_ms.map(|held| Time(at(0) - Duration::from_millis(held)));
+        target.history_from = filled_ms.map(|filled| Time(at(0) - Duration::from_millis(filled)));
         target.history_reach_milliseconds = reach_ms;
         scene.shows("HistorySufficient", expected);
     }

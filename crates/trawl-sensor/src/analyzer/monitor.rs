@@ -80,7 +80,7 @@ struct Failure {
 pub struct Monitor {
     analyzer: Analyzer,
     timing: Timing,
-    /// For several threads of Suricata the kernel holds fragments back, so a host could make it look stalled.
+    /// For several threads of Suricata the kernel buffers fragments, so a host could make it look stalled.
     counts_every_packet: bool,
     created: Instant,
     /// When the running process was started or first found.

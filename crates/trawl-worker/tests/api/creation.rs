@@ -15,7 +15,7 @@ async fn broken_and_unanswered_requests_are_retried() -> Result<()> {
         ..short_timers()
     };
     let worker = site.start_leader(&sensor, timing).await?;
-    worker.creates.lock().faults = [Fault::LoseRequest, Fault::HoldRequest].into();
+    worker.creates.lock().faults = [Fault::LoseRequest, Fault::StallRequest].into();
     assert_eq!(worker.push(&sensor, &sensor.alert(1)).await?.decided, 1);
     assert_eq!(site.jobs().await?.len(), 1);
     assert!(worker.creates.lock().faults.is_empty());

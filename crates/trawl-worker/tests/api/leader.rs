@@ -61,7 +61,7 @@ async fn crash_before_the_acknowledgement_creates_no_second_job() -> Result<()> 
         ..short_timers()
     };
     let first = site.start_leader(&sensor, timing).await?;
-    first.creates.lock().faults = [Fault::HoldAnswer].into();
+    first.creates.lock().faults = [Fault::StallAnswer].into();
     let batch = sensor.alert(1) + &sensor.alert(2);
     let unanswered = async {
         // Answered only if a busy machine has cost the replica its Lease.

@@ -16,9 +16,9 @@ pub enum Fault {
     /// The connection breaks after the API server has created the job.
     LoseAnswer,
     /// The API server never gets the request, and the connection stays open.
-    HoldRequest,
+    StallRequest,
     /// The API server creates the job, and its answer never arrives.
-    HoldAnswer,
+    StallAnswer,
 }
 
 #[derive(Debug, Default)]
@@ -49,12 +49,12 @@ pub fn intercept(client: Client, creates: Arc<Mutex<Creates>>) -> Client {
             let Some(fault) = fault else {
                 return Ok::<_, tower::BoxError>(client.send(request).await?);
             };
-            if matches!(fault, Fault::LoseAnswer | Fault::HoldAnswer) {
+            if matches!(fault, Fault::LoseAnswer | Fault::StallAnswer) {
                 client.send(request).await?;
             }
             match fault {
                 Fault::LoseRequest | Fault::LoseAnswer => Err("connection reset".into()),
-                Fault::HoldRequest | Fault::HoldAnswer => std::future::pending().await,
+                Fault::StallRequest | Fault::StallAnswer => std::future::pending().await,
             }
         }
     });
