@@ -10,7 +10,7 @@ pub enum ContentError {
     TooManyFiles(usize),
     #[error("{path:?} {problem}; remove it")]
     Entry { path: String, problem: &'static str },
-    #[error("it holds no file")]
+    #[error("it contains no file")]
     Empty,
     #[error("not found in {0}; push it there or correct customContent.reference")]
     NotFound(String),

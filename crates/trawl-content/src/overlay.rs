@@ -160,7 +160,7 @@ impl Repository {
             return Err(ContentError::HashMismatch);
         }
         serde_json::from_slice(&bytes)
-            .map_err(|_| ContentError::Invalid("the digest is not that of an OCI manifest".into()))
+            .map_err(|_| ContentError::Invalid("the digest does not refer to an OCI manifest".into()))
     }
 
     async fn blob(&self, digest: &str, layer: &LayerWriter) -> Result<File, ContentError> {
@@ -186,7 +186,7 @@ fn hex(digest: &str) -> Result<&str, ContentError> {
 
 fn unreadable_layout(error: std::io::Error) -> ContentError {
     ContentError::Invalid(format!(
-        "content.layout must hold all its blobs, readable for user 65532: {error}"
+        "content.layout must contain all its blobs, readable for user 65532: {error}"
     ))
 }
 

@@ -42,7 +42,9 @@ pub(crate) enum RelayError {
     Status(#[from] Status),
     #[error("timed out: Hubble Relay does not answer; check its pod and the NetworkPolicy")]
     TimedOut(#[from] tokio::time::error::Elapsed),
-    #[error("Hubble Relay ended the stream, as it does without any node; check `hubble list nodes`")]
+    #[error(
+        "Hubble Relay ended the stream, which it does when it is connected to no node; check `hubble list nodes`"
+    )]
     Ended,
     #[error(transparent)]
     NodesUnknown(#[from] NodesUnknown),

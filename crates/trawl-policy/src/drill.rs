@@ -139,7 +139,7 @@ pub fn result_of_job(job: &CaptureJob) -> Option<Result<Proof, String>> {
             tap_uid: status.resolved_tap_uid.clone(),
         }),
         _ => Err(format!(
-            "CaptureJob {capture} holds no packet; check the length of the tap's history"
+            "CaptureJob {capture} contains no packet; check the length of the tap's history"
         )),
     })
 }

@@ -97,7 +97,7 @@ pub fn policies(documents: Vec<Value>, tap: &ResolvedTap) -> Result<Vec<Policy>,
     }
     match policies.is_empty() {
         true => Err(misspelled_kind(&documents).unwrap_or_else(|| {
-            "holds no CapturePolicy; see deploy/samples/capturepolicy-suricata.yaml".into()
+            "contains no CapturePolicy; see deploy/samples/capturepolicy-suricata.yaml".into()
         })),
         false => Ok(policies),
     }

@@ -165,7 +165,7 @@ fn tap_resolved(f: &PolicyFacts<'_>, tap: &Result<ResolvedTap, Problem>) -> Obse
         Ok(_) if is_mirror && f.policy.spec.trigger.type_ == TriggerType::HubbleDrop => (
             True,
             Reason::TapResolved,
-            "the tap is a MirrorInterface: captures of drops on other nodes than its own fail; use a NodeInterface tap",
+            "the tap is a MirrorInterface: captures fail for drops on any node but the tap's own; use a NodeInterface tap",
         ),
         Ok(_) => (True, Reason::TapResolved, ""),
     };
@@ -230,7 +230,7 @@ fn ready_message(f: &PolicyFacts<'_>, counts: &Counts) -> String {
             ));
         }
         if drops.overflowed_at > Some(f.now - SHOWN_FOR) {
-            parts.push("too many hosts for the threshold: the lowest counts were reset".into());
+            parts.push("too many hosts for the threshold: the lowest drop counts were reset".into());
         }
     }
     if let Some(FailedDecision { at, failure }) = counts

@@ -12,7 +12,7 @@ pub fn parse(text: &str, scheme: &str, default_port: u16) -> Result<String, Stri
         None => text,
     };
     if rest.contains('@') {
-        return Err("must not hold a user; use the keys username and password".into());
+        return Err("must not contain a user; use the keys username and password".into());
     }
     let (authority, path) = rest.split_at(rest.find(['/', '\\', '?', '#']).unwrap_or(rest.len()));
     if !matches!((scheme, path), (_, "" | "/") | ("https", "/rest" | "/rest/")) {

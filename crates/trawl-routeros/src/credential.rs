@@ -182,7 +182,7 @@ fn authorities(text: &str) -> Result<Vec<reqwest::Certificate>, &'static str> {
         .map(|der| usable(der.ok()?))
         .collect();
     all.filter(|all| !all.is_empty())
-        .ok_or("must hold certificates in PEM format")
+        .ok_or("must contain certificates in PEM format")
 }
 
 /// Also takes a line of ssh-keyscan, which begins with the host.

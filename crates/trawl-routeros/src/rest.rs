@@ -139,10 +139,10 @@ fn certificate_problem(error: &CertificateError) -> &'static str {
             "has no subject-alt-name for the address in the Secret; issue one that has"
         }
         UnknownIssuer | BadSignature => {
-            "is not signed by ca.crt; if it was replaced on purpose, put its authority there"
+            "is not signed by ca.crt; if it was replaced on purpose, put the new CA certificate into ca.crt"
         }
         _ => {
-            "is not a server certificate; issue one with key-usage=tls-server from a separate authority, and put that into ca.crt"
+            "is not a server certificate; issue one with key-usage=tls-server from a separate CA, and put the CA certificate into ca.crt"
         }
     }
 }

@@ -123,7 +123,7 @@ impl Ssh {
                 let key = PrivateKeyWithHashAlg::new(key.clone(), Some(HashAlg::Sha256));
                 (
                     session.authenticate_publickey(&self.username, key).await?,
-                    "that /user/ssh-keys has the public half of sshPrivateKey",
+                    "that /user/ssh-keys has the public key of sshPrivateKey",
                 )
             }
             Login::Password(password) => (

@@ -59,7 +59,7 @@ fn parse_url(text: &str) -> Result<Url, String> {
         || url.fragment().is_some()
     {
         return Err(
-            "must have no user, password or query; credentials belong into the Secret trawl-search".into(),
+            "must have no user, password or query; credentials belong in the Secret trawl-search".into(),
         );
     }
     url.set_path(&format!("{}/", url.path().trim_end_matches('/')));

@@ -28,7 +28,7 @@ pub enum EngineError {
     DiskFull,
     #[error("the search engine refused the credentials in the Secret trawl-search ({0})")]
     Credentials(StatusCode),
-    #[error("the search engine answered {0}; its log has the cause")]
+    #[error("the search engine answered {0}; see its log for the cause")]
     Refused(StatusCode),
     #[error("the server does not answer as VictoriaLogs does; check its URL")]
     Malformed,

@@ -98,7 +98,7 @@ impl AlertQueue {
             let bytes = self.spool.lock().used_bytes();
             tracing::warn!(
                 bytes,
-                "alerts remain in the spool; they outlive the pod only in sensor.stateDirectory"
+                "alerts remain in the spool; they are lost with the pod unless sensor.stateDirectory is set"
             );
         }
     }
@@ -128,7 +128,7 @@ impl AlertQueue {
             let Acknowledgement { decided, rejected } = worker.post(PATH, &front.bytes).await?;
             ensure!(
                 decided.checked_add(rejected) == Some(count_lines(&front.bytes)),
-                "it acknowledged another number of alerts"
+                "the worker acknowledged a different number of alerts than were sent"
             );
             if rejected > 0 {
                 self.count_lost(rejected, "the worker rejected them as invalid".into());

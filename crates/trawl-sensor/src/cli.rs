@@ -34,7 +34,7 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Prepares the volumes of the pod, and lays out the last good content. Uses no network.
+    /// Prepares the volumes of the pod, and restores the last good rules and scripts. Uses no network.
     Init(PodArgs),
     /// Attaches the interface, runs the analyzers, and prints their observations as JSON lines.
     Run(RunArgs),
@@ -45,10 +45,10 @@ enum Command {
     },
     /// Fails when the supervisor of this container does not answer.
     Probe {
-        /// As for `supervise`.
+        /// The log directory that was given to `supervise`.
         log_directory: PathBuf,
     },
-    /// Fails when the analyzer in the PATH refuses Trawl's configuration. For the build of an image.
+    /// Fails when the analyzer in the PATH refuses Trawl's configuration. Used when an image is built.
     CheckAnalyzer {
         #[arg(value_parser = ["suricata", "zeek"])]
         name: String,
@@ -59,7 +59,7 @@ enum Command {
 
 #[derive(Debug, Args)]
 struct PodArgs {
-    /// Instructions of the operator, as JSON.
+    /// The sensor's configuration as JSON, which the operator writes.
     #[arg(long)]
     spec: String,
     /// Directory in which the volumes are mounted.
@@ -69,7 +69,8 @@ struct PodArgs {
 
 impl PodArgs {
     fn spec(&self) -> anyhow::Result<SensorSpec> {
-        serde_json::from_str(&self.spec).context("--spec; operator and sensor must have the same version")
+        serde_json::from_str(&self.spec)
+            .context("cannot parse --spec; operator and sensor must have the same version")
     }
 }
 

@@ -60,7 +60,7 @@ impl Health {
     pub fn detached() -> Self {
         Self::failed(
             SensorProblemKind::Other,
-            "captured has detached the interface; attaching it again",
+            "trawl-captured has detached the interface; attaching it again",
         )
     }
 

@@ -38,7 +38,7 @@ pub fn prepare(spec: &SensorSpec, volumes: &Volumes) -> anyhow::Result<()> {
             fs::set_permissions(&logs, Permissions::from_mode(0o2770))?;
         }
         if let Err(error) = content::open(spec, analyzer, volumes).restore() {
-            tracing::warn!(analyzer = %analyzer.name, %error, "cannot lay out the last good content");
+            tracing::warn!(analyzer = %analyzer.name, %error, "cannot restore the last good content");
         }
     }
     Ok(())

@@ -78,7 +78,7 @@ impl<'a> Interface<'a> {
             return;
         }
         if let Err(error) = self.sensor.captured.detach(identity(&self.sensor.spec)).await {
-            tracing::warn!(%error, "cannot detach the interface; captured detaches it after a timeout");
+            tracing::warn!(%error, "cannot detach the interface; trawl-captured detaches it after a timeout");
         }
     }
 
@@ -89,7 +89,7 @@ impl<'a> Interface<'a> {
             return sleep(interval).await;
         };
         if let Ok(error) = timeout(interval, connection.closed()).await {
-            tracing::warn!(%error, "captured closed the attachment; attaching again");
+            tracing::warn!(%error, "trawl-captured closed the attachment; attaching again");
             self.connection = None;
             // A restarted daemon is not available at once.
             sleep(Duration::from_millis(200)).await;

@@ -114,18 +114,18 @@ impl Exporter<'_, '_> {
     }
 
     fn totals(&mut self, totals: Totals) -> fmt::Result {
-        self.counter("packets", "Frames that reached captured", totals.packets)?;
+        self.counter("packets", "Frames that reached trawl-captured", totals.packets)?;
         if let Some(bytes) = totals.bytes {
-            self.counter("bytes", "Bytes of these frames", bytes)?;
+            self.counter("bytes", "Bytes of the frames that reached trawl-captured", bytes)?;
         }
         if let Some(drops) = totals.drops {
-            self.counter("drops", "Frames lost before captured", drops)?;
+            self.counter("drops", "Frames lost before they reached trawl-captured", drops)?;
         }
         Ok(())
     }
 
     fn modes(&mut self, mode: Option<CaptureMode>) -> fmt::Result {
-        let help = "The mode in which frames are received is 1";
+        let help = "1 for the mode in which frames are received";
         self.family("capture_mode", help, MetricType::Gauge, |e| {
             for one in MODES {
                 let value = f64::from(mode == Some(one));
@@ -140,7 +140,7 @@ impl Exporter<'_, '_> {
         self.gauge("active_captures", "Captures under way", captures)?;
         self.gauge("link_up", "Whether the link is up", f64::from(attachment.link_up))?;
         let failed = attachment.interfaces.iter().filter(|one| one.problem.is_some());
-        let help = "Interfaces of a tap with several that are down, missing or silent";
+        let help = "Interfaces that are down, missing or silent, on a tap with several interfaces";
         self.gauge("failed_interfaces", help, failed.count() as f64)?;
         let wrong = attachment
             .nic
@@ -185,7 +185,7 @@ impl Exporter<'_, '_> {
                 "Frames in the history in memory",
                 history.packets as f64,
             )?;
-            let help = "Memory that they may use";
+            let help = "Memory limit of the history";
             self.gauge("history_limit_bytes", help, history.budget_bytes as f64)?;
         }
         if let Some(disk) = &attachment.disk_history {
@@ -252,7 +252,7 @@ impl Exporter<'_, '_> {
         let families = [
             QueueCounter {
                 name: "queue_packets",
-                help: "Frames that reached captured",
+                help: "Frames that reached trawl-captured",
                 read: |q| Some(q.counters.packets),
             },
             QueueCounter {

@@ -121,7 +121,8 @@ impl Authenticator {
     }
 
     async fn identify(&self, user: UserInfo) -> Result<SensorIdentity, Refusal> {
-        const NO_TAP: Refusal = Refusal::Forbidden("the token is not of the ServiceAccount of a NetworkTap");
+        const NO_TAP: Refusal =
+            Refusal::Forbidden("the token does not belong to the ServiceAccount of a NetworkTap");
         let prefix = format!(
             "system:serviceaccount:{}:{}",
             self.namespace,

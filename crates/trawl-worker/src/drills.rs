@@ -148,7 +148,7 @@ async fn prove(
             continue;
         };
         let sample = sample?;
-        step = "its event was not decided";
+        step = "the worker did not evaluate the drill's event";
         if let (Some(trigger), Some(node)) = (&policy.spec.trigger.hubble_drop, &ordered) {
             let event = dropped_flow(trigger, node, &sample)
                 .ok_or("Trawl knows none of the policy's drop reasons")?;

@@ -115,7 +115,7 @@ async fn receive_report(
     }
     tokio::select! {
         stored = ingest.worker.reports.add(&sensor.tap, report) => {
-            stored.map(Json).map_err(|_| Refusal::Unavailable("the report was not stored; the log of the worker has the cause"))
+            stored.map(Json).map_err(|_| Refusal::Unavailable("the report was not stored; see the worker's log for the cause"))
         }
         () = batches.closed() => Err(Refusal::NotLeading),
     }

@@ -63,12 +63,12 @@ impl Collector for Search {
             ),
             (
                 "worker_search_spool_bytes",
-                "Size of their spool",
+                "Disk space of the drops and decisions that wait for the search engine",
                 state.spool_bytes,
             ),
             (
                 "worker_search_failing",
-                "Whether their delivery fails",
+                "Whether delivery to the search engine fails",
                 state.problem.is_some().into(),
             ),
         ] {
@@ -95,7 +95,7 @@ impl WorkerMetrics {
             rejected_alerts: add(
                 metrics,
                 "worker_rejected_alerts",
-                "Lines of sensors that are no valid alerts",
+                "Lines from sensors that are not valid alerts",
             ),
             events: add(metrics, "trigger_events", "Events that were decided"),
             decisions: add(
@@ -125,7 +125,7 @@ impl WorkerMetrics {
             oldest_proof: add(
                 metrics,
                 "policy_oldest_proof_timestamp_seconds",
-                "The oldest among the last proofs of armed policies",
+                "Time of the last passed drill of the armed policy that has gone longest without one",
             ),
         };
         metrics.registry().register(

@@ -9,21 +9,21 @@ pub enum Refusal {
     Unauthenticated,
     #[error("{0}")]
     Forbidden(&'static str),
-    #[error("the batch must have at most 1 MiB, and arrive within 10 s")]
+    #[error("the batch must be at most 1 MiB, and arrive within 10 s")]
     Body,
-    #[error("the body is no request for orders; sensor and worker must have the same version")]
+    #[error("the body is not a valid request for orders; sensor and worker must have the same version")]
     Poll,
-    #[error("the body is no report; sensor and worker must have the same version")]
+    #[error("the body is not a valid report; sensor and worker must have the same version")]
     Report,
-    #[error("a batch of observations must have about 2 MiB at most, and arrive within 10 s")]
+    #[error("a batch of observations must be at most about 2 MiB, and arrive within 10 s")]
     Observations,
-    #[error("the body is no check of observations; sensor and worker must have the same version")]
+    #[error("the body is not a valid check of observations; sensor and worker must have the same version")]
     Check,
     #[error("this installation has no search engine")]
     NoEngine,
     #[error("{0}")]
     Engine(String),
-    #[error("this replica does not lead")]
+    #[error("this replica is not the leader")]
     NotLeading,
     #[error("another token from this address is being reviewed")]
     ReviewPending,

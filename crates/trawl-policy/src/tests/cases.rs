@@ -345,7 +345,7 @@ fn policy_file_is_refused_with_the_field() {
         ("5m", "2h", "spec.capture.duration"),
         ("armed: true", "armed: 7", "spec.armed"),
         ("and host", "and hots", "spec.capture.filterTemplate"),
-        ("kind: CapturePolicy", "kind: Pod", "holds no CapturePolicy"),
+        ("kind: CapturePolicy", "kind: Pod", "contains no CapturePolicy"),
     ] {
         let document = serde_saphyr::from_str(&ON_ALERTS.replace(right, wrong)).unwrap();
         let problem = file::policies(vec![document], &ResolvedTap::on_node(TAP, NODE)).unwrap_err();

@@ -131,7 +131,7 @@ async fn bad_certificates_pass_only_with_insecure_skip_verify() {
     for (quirk, words) in [
         (Quirk::NoSan, "no subject-alt-name"),
         (Quirk::Expired, "has expired"),
-        (Quirk::SelfSigned, "separate authority"),
+        (Quirk::SelfSigned, "separate CA"),
     ] {
         bench = bench.with_quirks(&[quirk]).await;
         bench.set("insecureSkipVerify", "false");

@@ -31,7 +31,7 @@ impl FeedChoice {
     pub fn new(spec: &AnalyzerSpec, content: &ContentState, daemon_has_rings: Option<bool>) -> Self {
         let setting = spec.settings.feed;
         let obstacle = match (setting, &content.ring_obstacle, daemon_has_rings) {
-            (FeedSetting::Veth, ..) => format!("analyzers.{}.feed in trawl.yaml says so", spec.name),
+            (FeedSetting::Veth, ..) => format!("analyzers.{}.feed in trawl.yaml is set to veth", spec.name),
             (_, Some(obstacle), _) => obstacle.clone(),
             (.., Some(false)) => "trawl-captured on this node is too old for shared memory".into(),
             (.., Some(true)) if content.current.is_some() => return Self::SharedMemory,

@@ -315,7 +315,7 @@ impl trawl_content::Analyzer for Program {
         match (tokio::io::copy(&mut rules, &mut file).await?, rules.limit()) {
             (1.., 0) => Ok(()),
             _ => Err(ContentError::Invalid(
-                "suricata-update delivered no rules, or not all".into(),
+                "suricata-update delivered no rules, or an incomplete file".into(),
             )),
         }
     }

@@ -39,7 +39,7 @@ pub fn settings_in(directory: &Path) -> Result<SiteSettings, ContentError> {
 
 /// Parses the networks, so that nothing else reaches a configuration file.
 pub fn networks(texts: &[String]) -> Result<Vec<Network>, ContentError> {
-    let invalid = || ContentError::Invalid("a network of the tap is no address or CIDR block".into());
+    let invalid = || ContentError::Invalid("a network of the tap is not an IP address or CIDR block".into());
     texts
         .iter()
         .map(|text| Network::parse(text).ok_or_else(invalid))
@@ -101,7 +101,7 @@ fn states(mut versions: BoxStream<'static, Option<ConfigMap>>) -> BoxStream<'sta
         let first = match tokio::time::timeout(ANSWER_TIMEOUT, versions.next()).await {
             Ok(found) => found.map(state),
             Err(_) => Some(Err(
-                "cannot be read; the log of the container sensor has the cause",
+                "cannot be read; see the log of the sensor container for the cause",
             )),
         };
         stream::iter(first).chain(versions.map(state))

@@ -52,24 +52,32 @@ const FAMILIES: [Family; 18] = [
         "Whether the analyzer is healthy",
         |r| single(Some(r.status.healthy.into())),
     ),
-    Family::new("analyzer_state", Gauge, "Its state is 1", |r| {
-        labelled(
-            "state",
-            AnalyzerState::ALL
-                .iter()
-                .map(|s| (s.as_str(), (r.status.state == Some(*s)).into())),
-        )
-    }),
+    Family::new(
+        "analyzer_state",
+        Gauge,
+        "1 for the current state of the analyzer",
+        |r| {
+            labelled(
+                "state",
+                AnalyzerState::ALL
+                    .iter()
+                    .map(|s| (s.as_str(), (r.status.state == Some(*s)).into())),
+            )
+        },
+    ),
     Family::new("analyzer_restarts", Counter, "Restarts after a failure", |r| {
         single(r.restarts.try_into().ok())
     }),
-    Family::new("analyzer_packets", Counter, "Packets that it received", |r| {
-        single(r.status.packets)
-    }),
+    Family::new(
+        "analyzer_packets",
+        Counter,
+        "Packets that the analyzer received",
+        |r| single(r.status.packets),
+    ),
     Family::new(
         "analyzer_lost_packets",
         Counter,
-        "Packets of the tap that it did not receive",
+        "Packets of the tap that the analyzer did not receive",
         |r| {
             let stages = [
                 ("feed", r.status.feed_drops),
@@ -87,7 +95,7 @@ const FAMILIES: [Family; 18] = [
     Family::new(
         "analyzer_skipped_packets",
         Counter,
-        "Packets that its filter and its cut-off kept from it",
+        "Packets that the analyzer's filter or cut-off excluded",
         |r| {
             vec![
                 Sample {
@@ -104,13 +112,13 @@ const FAMILIES: [Family; 18] = [
     Family::new(
         "analyzer_feed_lag_milliseconds",
         Gauge,
-        "Age of the oldest packet that waits for it",
+        "Age of the oldest packet that waits for the analyzer",
         |r| single(r.status.feed_lag_milliseconds),
     ),
     Family::new(
         "analyzer_memcap_drops",
         Counter,
-        "What it did not inspect because a memory cap was reached",
+        "Times that the analyzer skipped traffic because a memory cap was reached",
         |r| {
             let mut caps = Sign::MEMCAPS.map(|(_, cap)| cap).to_vec();
             caps.dedup();
@@ -124,37 +132,40 @@ const FAMILIES: [Family; 18] = [
     Family::new(
         "analyzer_emergencies",
         Counter,
-        "Times that it entered its emergency mode",
+        "Times that the analyzer entered its emergency mode",
         |r| single(r.statistics.sign(Sign::Emergency).map(counter)),
     ),
     Family::new(
         "analyzer_reassembly_gaps",
         Counter,
-        "Gaps that it found in TCP streams",
+        "Gaps that the analyzer found in TCP streams",
         |r| single(r.status.reassembly_gaps),
     ),
-    Family::new("analyzer_rules", Gauge, "Rules that it has loaded", |r| {
-        single(r.status.rules_loaded)
-    }),
+    Family::new(
+        "analyzer_rules",
+        Gauge,
+        "Rules that the analyzer has loaded",
+        |r| single(r.status.rules_loaded),
+    ),
     Family::new(
         "upstream_fetched_timestamp_seconds",
         Gauge,
-        "When its upstream content was fetched",
+        "When the analyzer's upstream content was fetched",
         |r| time(&r.status.upstream_fetched_at),
     ),
     Family::new(
         "last_record_timestamp_seconds",
         Gauge,
-        "When its last observation was read",
+        "When the analyzer's last observation was read",
         |r| time(&r.status.last_record_time),
     ),
     Family::new(
         "log_volume_used_percent",
         Gauge,
-        "How full its log volume is",
+        "How full the analyzer's log volume is",
         |r| single(r.log_volume_usage.map(|share| (share * 100.0) as i64)),
     ),
-    Family::new("records", Counter, "Lines of its logs", |r| {
+    Family::new("records", Counter, "Lines read from the analyzer's logs", |r| {
         let lines = r.records;
         labelled(
             "result",
@@ -177,7 +188,7 @@ const FAMILIES: [Family; 18] = [
     Family::new(
         "duplicate_observations",
         Counter,
-        "Those marked as suspected duplicates",
+        "Observations marked as suspected duplicates",
         |r| single(r.records.duplicates.try_into().ok()),
     ),
     Family::new(
@@ -263,12 +274,12 @@ impl Exporter<'_, '_> {
         )?;
         self.gauge(
             "search_spool_bytes",
-            "Disk space of their spool",
+            "Disk space of the observations that wait for the search engine",
             state.spool_bytes as f64,
         )?;
         self.gauge(
             "search_failing",
-            "Whether their delivery fails",
+            "Whether delivery to the search engine fails",
             f64::from(state.problem.is_some()),
         )
     }
@@ -286,7 +297,7 @@ impl Exporter<'_, '_> {
         )?;
         self.gauge(
             "spool_bytes",
-            "Disk space of the alerts that wait for it",
+            "Disk space of the alerts that wait for the worker",
             alerts.spool_bytes as f64,
         )
     }

@@ -97,7 +97,7 @@ impl Blindness {
         let all = rejected + self.increase(f.now, RECORD_WINDOW, |counts| counts.observed);
         let problem = &f.logs.last_malformed.as_ref()?.message;
         (rejected >= MIN_REJECTED && rejected * 100 >= all * REJECTED_PERCENT).then(|| {
-            format!("{rejected} of its {all} records of the last 5 minutes were rejected: {problem}; check what its content changes about the logs")
+            format!("{rejected} of its {all} records of the last 5 minutes were rejected: {problem}; check whether its content changes the log format")
         })
     }
 
@@ -107,7 +107,7 @@ impl Blindness {
         let (gaps, chances) = (recent(Sign::Gap), recent(Sign::ChanceOfGap));
         let has_cut_off = f.feed_status.as_ref().is_some_and(|feed| feed.cut_off.is_some());
         (!has_cut_off && gaps >= MIN_GAPS && gaps.saturating_mul(100) >= chances.saturating_mul(GAP_PERCENT)).then(|| {
-            format!("it found {gaps} gaps in TCP streams in the last two minutes, so packets are lost before it; check the load of the mirror port, and the drops of the tap")
+            format!("it found {gaps} gaps in TCP streams in the last two minutes, so packets are lost before they reach it; check the load of the mirror port, and the drops of the tap")
         })
     }
 }

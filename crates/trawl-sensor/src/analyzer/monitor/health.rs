@@ -88,7 +88,7 @@ impl Monitor {
         let reason = if let Some(problem) = &f.logs.problem {
             format!("the sensor cannot read or delete its logs: {problem}")
         } else if is_behind {
-            "the sensor is behind with its logs, and loses records when their volume is full; check the node's disk and CPU".into()
+            "the sensor is behind with reading the analyzer's logs, and loses records when their volume is full; check the node's disk and CPU".into()
         } else if f.logs.volume_full_at.is_some_and(|at| f.now - at < RECENT) {
             "its log volume was full in the last minute, and records were lost; raise sensor.logVolumeMiB"
                 .into()
@@ -145,7 +145,7 @@ impl Monitor {
     fn recent_loss(&self, f: &Facts) -> Option<String> {
         if self.rings.has_unread_ring(f) {
             return Some(format!(
-                "{} rings of its feed have no reader; remove the settings of threads from its content",
+                "{} rings of its feed have no reader; remove the thread settings from its content",
                 f.unread_rings
             ));
         }
@@ -163,7 +163,7 @@ impl Monitor {
         }
         if let Some(percent @ 10..) = self.losses.uncounted_percent() {
             return Some(format!(
-                "its statistics lack {percent} % of its packets; remove its BPF filter, or delete the pod if a thread hangs"
+                "its statistics lack {percent} % of the packets that it was sent; remove its BPF filter, or delete the pod if a thread hangs"
             ));
         }
         let Incident { message: cause, .. } = self
@@ -232,7 +232,7 @@ impl Monitor {
             "it gets all packets: trawl-captured on this node is too old for filter and cutOff".into()
         } else {
             format!(
-                "it has warned in the last 10 minutes: {}",
+                "it logged a warning in the last 10 minutes: {}",
                 recent(f, &f.logs.last_warning)?
             )
         };
@@ -267,7 +267,7 @@ fn content_missing(f: &Facts) -> Option<Problem> {
     } else if let Some(failed @ 1..) = rules.rules_failed {
         format!("{failed} rules failed to load; see the log of its container")
     } else if rules.rules_loaded == Some(0) {
-        "no rules are loaded; provide *.rules files by analyzers.suricata.upstream in trawl.yaml, or by configMap or customContent".into()
+        "no rules are loaded; provide *.rules files through analyzers.suricata.upstream in trawl.yaml, or through configMap or customContent in the tap".into()
     } else {
         return None;
     };
