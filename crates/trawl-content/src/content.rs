@@ -185,7 +185,7 @@ impl<A: Analyzer> Content<A> {
         Ok(())
     }
 
-    /// Has a new image or configuration check the last good layers, so that it need not wait for a source.
+    /// Checks the last good layers with a new image or configuration, so that the analyzer need not wait for a source.
     pub async fn recheck(&mut self) {
         let layers = self.last_good_layers();
         if !self.is_laid_out && layers.iter().any(Option::is_some) {

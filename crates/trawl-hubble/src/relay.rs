@@ -23,9 +23,9 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub struct RelayConfig {
     /// `https://host:port`, or `http://` for a Relay without TLS.
     pub url: Uri,
-    /// A name in Relay's certificate, which lacks that of its Service.
+    /// A name in Relay's certificate. The certificate does not contain the name of Relay's Service.
     pub server_name: String,
-    /// Has `ca.crt`, and for mutual TLS `tls.crt` and `tls.key`. Read for every connection.
+    /// Contains `ca.crt`, and for mutual TLS `tls.crt` and `tls.key`. Read for every connection.
     pub tls_directory: PathBuf,
     /// The name of this cluster. With Cluster Mesh, Relay also has the nodes of the others.
     pub cluster: Option<String>,

@@ -26,7 +26,7 @@ pub struct Reconciliation<'a> {
 /// Returns what was found, or `None` when the PortMirror is deleted.
 ///
 /// # Errors
-/// Only those of the API server. All others are in the status.
+/// Only errors of the API server. All other problems are reported in the status.
 pub async fn reconcile<'a>(term: &'a Term, uid: &str) -> kube::Result<Option<Reconciliation<'a>>> {
     let all = list(term).await?;
     let Some(mirror) = all

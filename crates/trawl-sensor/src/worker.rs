@@ -43,7 +43,7 @@ pub fn is_overload(error: &anyhow::Error) -> bool {
 }
 
 pub struct WorkerClient {
-    /// Has address, CA and token, which are renewed.
+    /// Contains the worker's address, its CA and the token. The kubelet renews these files.
     directory: PathBuf,
     timeout: Duration,
     connection: Option<Connection>,

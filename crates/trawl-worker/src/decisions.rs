@@ -236,7 +236,7 @@ impl Decider<'_> {
     }
 }
 
-/// The job that has the name may be that of another event, of another policy, or of a person.
+/// A stored job with the wanted name may belong to another event or policy, or be a manual one.
 fn outcome_of_stored(wanted: &CaptureJob, stored: CaptureJob) -> Outcome {
     let origin = |job: &CaptureJob| {
         Some((

@@ -42,7 +42,7 @@ pub(crate) struct State {
     pub sources: Sources,
     /// Why the job that is being created has to wait.
     pub dependency: Option<Problem>,
-    /// Behind the last drop that was decided.
+    /// The position in Hubble's stream after the last drop that was decided.
     pub cursor: Option<Cursor>,
     /// By id.
     pub drills: HashMap<String, RunningDrill>,

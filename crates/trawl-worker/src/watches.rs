@@ -90,7 +90,7 @@ async fn watch_jobs(term: &Term, listed: &Notify) {
     }
 }
 
-/// Has the sensor save the packets of a new manual capture while its pod starts.
+/// Orders the sensor to save the packets of a new manual capture while its pod starts.
 fn order_manual_reservation(term: &Term, job: &CaptureJob) {
     let is_new = job.status.is_none() && job.metadata.deletion_timestamp.is_none();
     if !is_new || job.spec.trigger.is_some() || adopted_uid(&job.metadata).is_some() {

@@ -199,7 +199,7 @@ impl<'a> Control<'a> {
         }
     }
 
-    /// Has Suricata reload changed rules and reopen a renamed log.
+    /// Tells Suricata to reload changed rules and to reopen a renamed log.
     async fn maintain(&mut self, facts: &Facts) {
         if let Some(command) = self.command.take_if(|command| command.is_finished()) {
             match command.await.unwrap_or_else(|panic| Err(panic.into())) {

@@ -1,4 +1,4 @@
-//! Has an analyzer check Trawl's configuration outside a pod, as the build of its image does.
+//! Checks Trawl's configuration with an analyzer outside a pod. The build of the analyzer's image runs this.
 
 use std::fs;
 use std::path::Path;
