@@ -1,6 +1,5 @@
 //! Configuration, command line and command socket of Suricata.
 
-mod indentation;
 mod memory;
 pub mod site;
 

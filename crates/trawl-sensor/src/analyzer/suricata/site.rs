@@ -8,10 +8,10 @@ use std::path::Path;
 use trawl_config::site::SiteSettings;
 use trawl_content::ContentError;
 
-use super::{NETWORKS, THRESHOLDS, YAML_HEADER, indentation};
+use super::{NETWORKS, THRESHOLDS, YAML_HEADER};
 use crate::analyzer::site::networks;
 
-/// Runs after the generated files were added to `files`. Also removes the indentation of rules.
+/// Runs after the generated files were added to `files`.
 pub fn apply(directory: &Path, files: &[String], site: &SiteSettings) -> Result<(), ContentError> {
     let mut variables = String::new();
     for (name, texts) in [
@@ -39,12 +39,12 @@ pub fn apply(directory: &Path, files: &[String], site: &SiteSettings) -> Result<
     }
 
     let disabled: HashSet<i64> = site.disabled_rules.iter().copied().collect();
-    for file in files.iter().filter(|file| file.ends_with(".rules")) {
+    for file in files
+        .iter()
+        .filter(|file| file.ends_with(".rules") && !disabled.is_empty())
+    {
         let path = directory.join(file);
-        indentation::remove(&path)?;
-        if !disabled.is_empty() {
-            fs::write(&path, without_rules(&fs::read(&path)?, &disabled))?;
-        }
+        fs::write(&path, without_rules(&fs::read(&path)?, &disabled))?;
     }
     Ok(())
 }
