@@ -40,9 +40,9 @@ const OBJECTS: [&str; 9] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Mode {
-    /// A node of another cluster
+    /// The sensor joins an existing k3s cluster
     Join,
-    /// With a control plane of its own
+    /// The sensor runs its own control plane
     Embedded,
 }
 

@@ -53,86 +53,88 @@ use crate::install::Erase;
 pub use crate::restore::unpack as unpack_backup;
 use crate::settings::Settings;
 
-/// Configures and reports on a Trawl appliance. More: docs/appliance.md
+/// Configure, update and back up a Trawl appliance, and show its status. See docs/appliance.md
 #[derive(Debug, Parser)]
 #[command(name = "trawl-appliance", version)]
 pub enum Cli {
-    /// Check a trawl.json before you copy it to a sensor; runs on any machine
+    /// Validate a trawl.json before you copy it to a sensor; runs on any machine
     #[command(after_help = "Example:\n  trawl-appliance check /media/TRAWL-CONF/trawl.json --mode embedded")]
     Check {
-        /// The file
+        /// The trawl.json to validate
         file: PathBuf,
-        /// The kind of image that it is for
+        /// Mode of the image that will use the file
         #[arg(long, value_enum)]
         mode: Mode,
     },
-    /// Print what works on this sensor, and what to do about the rest; exits with 1 if there is a problem
+    /// Print the status checks of this sensor, with a remedy for each problem; exits with 1 if there is a problem
     Status,
-    /// Mark the running version as bad, and reboot into the one in the other slot
+    /// Mark the running version as bad, and reboot into the other installed version
     RollBack {
-        /// Mark this version instead, after you have chosen the good one in the boot menu
+        /// Mark this version as bad instead of the running one; use it after you have chosen the good version in the
+        /// boot menu
         #[arg(long, value_name = "VERSION")]
         from: Option<String>,
     },
     /// Copy this system and its trawl.json to another disk, from which the machine can then boot
     #[command(after_help = "Example:\n  trawl-appliance install /dev/nvme0n1")]
     Install {
-        /// The whole disk
+        /// Target disk, such as /dev/nvme0n1; not a partition
         disk: PathBuf,
-        /// Erase the disk even if it has data
+        /// Erase the disk even if it contains data
         #[arg(long)]
         overwrite: bool,
     },
-    /// Install a signed new version in the other slot
+    /// Install a signed update beside the running version
     #[command(after_help = "Example:\n  ssh root@SENSOR trawl-appliance update --from - <update.tar")]
     Update {
-        /// A directory that images/publish has filled, a tar archive of one, or - for the standard input. Without it, the
-        /// server of updates
+        /// Directory written by images/publish, a tar archive of that directory, or - for standard input. Default:
+        /// download from the configured update server
         #[arg(long, value_name = "PATH")]
         from: Option<PathBuf>,
     },
-    /// Replace the rules of a sensor that takes them from a file
+    /// Replace the Suricata rules of a sensor whose rules.source is "file"
     #[command(after_help = "Example:\n  ssh root@SENSOR trawl-appliance rules - <emerging.rules.tar.gz")]
     Rules {
-        /// A file of rules, a tar or tar.gz with *.rules, or - for the standard input
+        /// Rule file, tar or tar.gz archive with *.rules files, or - for standard input
         file: PathBuf,
     },
-    /// Save the captures, ledger, keys and cluster of an embedded sensor in a tar archive
+    /// Write the captures, audit ledger, keys and cluster state of an embedded sensor to an unencrypted tar archive
     #[command(after_help = "Example:\n  (umask 077; ssh root@SENSOR trawl-appliance backup - >backup.tar)")]
     Backup {
-        /// A file that does not exist yet, or - for the standard output
+        /// Archive to create, which must not exist, or - for standard output
         file: PathBuf,
     },
-    /// Verify a backup, and reboot with it in place of the cluster, ledger and keys of this sensor
+    /// Verify a backup, replace the cluster state, audit ledger and keys of this sensor with it, and reboot
     #[command(after_help = "Example:\n  ssh root@SENSOR trawl-appliance restore - <backup.tar")]
     Restore {
-        /// The backup, or - for the standard input
+        /// Backup archive, or - for standard input
         file: PathBuf,
-        /// Delete the captures that this sensor has
+        /// Restore even if this sensor already has captures, and delete them
         #[arg(long)]
         replace: bool,
     },
-    /// Erase the captures, history, ledger, keys and cluster of this sensor, and reboot; trawl.json stays
+    /// Erase the captures, packet history, audit ledger, keys and cluster state of this sensor, and reboot; trawl.json
+    /// is kept
     #[command(after_help = "Example:\n  trawl-appliance reset sensor-1")]
     Reset {
-        /// The name of this sensor, to show that you mean it
+        /// Name of this sensor, as a confirmation
         name: String,
     },
     /// For systemd: apply trawl.json
     Configure,
-    /// For systemd: mount the data disk of trawl.json, and finish a restore
+    /// For systemd: mount the data disk that trawl.json names, and finish a pending restore
     PrepareStorage,
     /// For systemd: install on the disk that trawl.json names, and turn the machine off
     AutoInstall,
     /// For systemd: print the status on all consoles whenever it changes
     Console,
-    /// For systemd: note which checks pass now, because a new version must pass them too
+    /// For systemd: record which checks pass now, because a new version must pass them too
     SaveBaseline,
-    /// For systemd: reboot into a new version, once, two minutes after the last capture or after an hour
+    /// For systemd: reboot into a new version two minutes after the last capture ends, or after an hour at the latest
     Reboot,
     /// For systemd: wait until a new version passes its checks
     VerifyBoot {
-        /// How long to wait
+        /// Maximum time to wait, in seconds
         #[arg(long)]
         seconds: u64,
     },

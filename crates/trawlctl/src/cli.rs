@@ -23,32 +23,32 @@ pub use ui::*;
 #[command(
     name = "trawlctl",
     version,
-    about = "Create packet captures, download them, and verify their content"
+    about = "Search the alerts of Trawl sensors, and create, download and verify packet captures"
 )]
-#[command(after_help = "Exit codes: 0 done, 1 tried and failed, 2 wrong usage.
+#[command(after_help = "Exit codes: 0 success, 1 failure, 2 wrong usage.
 
 Examples:
-  # Capture two minutes of one conversation on the node of the tap, and wait until it is done
+  # Capture two minutes of one host's HTTPS traffic, and wait until the capture ends
   trawlctl capture create --tap north-south --duration 2m --wait \\
     --filter 'host 10.0.0.50 and tcp port 443'
 
-  # Download and verify it
+  # Download the capture as a pcapng file, and verify it
   trawlctl capture download manual-x7k2p -o evidence.pcapng
 
-  # Show its content on one screen
+  # Summarize the file on one screen
   trawlctl capture view evidence.pcapng
 
-  # List the alerts of the last day, and what else one host did
+  # List the alerts of the last day, and then all records of one host
   trawlctl alerts
   trawlctl search --address 10.0.0.50
 
-  # Look at everything in your browser
+  # Open the web interface in your browser
   trawlctl ui
 
-  # Validate manifests without a cluster
+  # Validate Kubernetes manifests without a cluster
   trawlctl lint deploy/samples
 
-  # Explain what a filter keeps
+  # Explain which packets a capture filter matches
   trawlctl filter explain 'host 10.0.0.50 and tcp port 443'")]
 pub struct Cli {
     #[command(flatten)]
@@ -61,63 +61,65 @@ pub struct Cli {
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Cluster")]
 pub struct ClusterArgs {
-    /// Kubeconfig file; otherwise the files of $KUBECONFIG, otherwise ~/.kube/config
+    /// Kubeconfig file. Default: the files in $KUBECONFIG, or else ~/.kube/config
     #[arg(long, global = true, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub kubeconfig: Option<PathBuf>,
-    /// Context of the kubeconfig to use instead of the current one
+    /// Kubeconfig context to use instead of the current one
     #[arg(long, global = true, value_name = "NAME")]
     pub context: Option<String>,
-    /// Namespace; otherwise that of the context, otherwise trawl-system
+    /// Namespace of Trawl. Default: the context's namespace, or else trawl-system
     #[arg(long, short, global = true, value_name = "NAME")]
     pub namespace: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// List the alerts of all sensors, or follow them
+    /// List or follow the IDS alerts of all sensors
     Alerts(Box<AlertsArgs>),
     /// Search the alerts, connections, DNS, HTTP, TLS and other records of all sensors
     Search(Box<SearchArgs>),
-    /// Captures: create, list, describe, watch, download, verify, view, report, delete, legal-hold, adopt
+    /// Create, download, verify and manage packet captures (CaptureJobs)
     #[command(subcommand, visible_aliases = ["captures"])]
     Capture(CaptureCommand),
-    /// Taps: where captures can be made
+    /// Show the NetworkTaps, which define the interfaces that Trawl monitors
     #[command(subcommand, visible_aliases = ["taps"])]
     Tap(TapCommand),
-    /// Policies: which events start captures
+    /// Show, arm and test the CapturePolicies, which start captures on alerts and dropped flows
     #[command(subcommand, visible_aliases = ["policies"])]
     Policy(PolicyCommand),
-    /// Mirrors: which switch ports are copied to a tap
+    /// Show and check the PortMirrors, which configure port mirroring (SPAN) on switches
     #[command(subcommand, visible_aliases = ["mirrors"])]
     Mirror(MirrorCommand),
-    /// Fetch the kubeconfig of an embedded sensor over SSH, and make it the current context
+    /// Fetch the kubeconfig of an embedded appliance over SSH, and make it the current context
     Connect(ConnectArgs),
-    /// Show taps, captures, policies and health in your browser; or one capture file
+    /// Open a local web interface for the cluster, or for one capture file
     Ui(Box<UiArgs>),
-    /// Check the installation: what is wrong, and what to do about it
+    /// Check the installation, and print a remedy for each problem
     #[command(after_help = "\
-One line for each check: ok, warn, fail, or skip where your permissions do not suffice; below it
-what to do. Nothing is changed. As long as the API server answers there are always the same checks, so
-that the output can be compared from day to day.
+Prints one line for each check: ok, warn, fail, or skip. A check is skipped if you lack the
+permission for it. A remedy follows each problem. The command changes nothing. As long as the API
+server answers, the same checks are listed in every run, so you can compare the output over time.
 
-Exit codes: 0 nothing failed, 1 something failed, 2 wrong usage.
+Exit codes: 0 no check failed, 1 a check failed, 2 wrong usage.
 
 Examples:
   trawlctl doctor
   trawlctl doctor -o json | jq '.checks[] | select(.outcome == \"fail\")'")]
     Doctor(DoctorArgs),
-    /// Check manifests as the cluster would, without a cluster
+    /// Validate Kubernetes manifests of Trawl's resources. Needs no cluster
     #[command(after_help = "\
-Reads YAML with any number of documents, JSON, and lists as kubectl get prints them. Documents
-of other API groups are skipped. Problems go to standard output, one per line:
+Reads multi-document YAML, JSON, and the lists that kubectl get prints. Documents of other API
+groups are skipped. Problems go to standard output, one per line:
 
   FILE:DOCUMENT KIND/NAME: FIELD: MESSAGE
 
-and warnings, about what is legal but surprising, to standard error. What only a cluster knows
-is not checked: whether the tap exists, who the caller is, and what is stored already. No kubeconfig
-is read: -n names the namespace of Trawl, otherwise trawl-system.
+Warnings about settings that are valid but probably unintended go to standard error.
 
-Exit codes: 0 everything is valid, 1 something would be refused or is no manifest, 2 wrong usage.
+Checks that need a cluster are left out: whether the tap exists, who the caller is, and which
+objects exist already. No kubeconfig is read, so the namespace of Trawl is -n, or else
+trawl-system.
+
+Exit codes: 0 all valid, 1 a document would be rejected or is not a manifest, 2 wrong usage.
 
 Examples:
   trawlctl lint policy.yaml
@@ -125,24 +127,27 @@ Examples:
   kustomize build overlays/site | trawlctl lint -
   trawlctl lint --retention-ceiling 14d -o json policy.yaml | jq '.documents[].problems'")]
     Lint(LintArgs),
-    /// Filters: explain what one means, test it on packets. Needs no cluster
+    /// Explain a capture filter (BPF), or test it on a pcap file. Needs no cluster
     #[command(subcommand, visible_aliases = ["filters"])]
     Filter(FilterCommand),
-    /// The audit ledger: list its records, and verify its integrity. Needs no cluster
+    /// List the records of the audit ledger, or verify its integrity. Needs no cluster
     #[command(subcommand)]
     Audit(crate::audit::args::AuditCommand),
-    /// The S3 buckets: print, apply and check what they need. Needs no cluster
+    /// Plan, create and check the S3 buckets and their access policies. Needs no cluster
     #[command(subcommand)]
     Store(crate::store::args::StoreCommand),
-    /// Keys: generate the key that signs manifests. Needs no cluster
+    /// Generate the key that signs capture manifests. Needs no cluster
     #[command(subcommand, visible_aliases = ["key"])]
     Keys(KeysCommand),
     /// Print a completion script for a shell
     #[command(after_help = "Example:\n  trawlctl completion bash > /etc/bash_completion.d/trawlctl")]
-    Completion { shell: clap_complete::Shell },
+    Completion {
+        /// Shell to print the script for
+        shell: clap_complete::Shell,
+    },
     /// Print the manual page, or write all pages into a directory
     Man {
-        /// Write one page per command here instead of printing the first
+        /// Write one page per command into this directory, instead of printing the main page
         #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
         directory: Option<PathBuf>,
     },
@@ -153,7 +158,7 @@ pub enum TapCommand {
     /// List taps
     #[command(visible_alias = "ls")]
     List(ListArgs),
-    /// Show one in full: spec, status, conditions
+    /// Show the spec, status and conditions of a tap
     #[command(visible_alias = "get")]
     Describe(NameArgs),
 }
@@ -163,29 +168,30 @@ pub enum PolicyCommand {
     /// List policies
     #[command(visible_alias = "ls")]
     List(ListArgs),
-    /// Show one policy in full: trigger, bounds, decisions so far, conditions
+    /// Show the trigger, limits, decision counts and conditions of a policy
     #[command(visible_alias = "get")]
     Describe(NameArgs),
     /// Allow a policy to start captures
     #[command(after_help = "Example:\n  trawlctl policy arm on-high-severity-alert")]
     Arm(PolicyArgs),
-    /// Forbid a policy to start captures; running ones continue
+    /// Stop a policy from starting captures; running captures continue
     #[command(after_help = "Example:\n  trawlctl policy disarm on-high-severity-alert")]
     Disarm(PolicyArgs),
-    /// Prove an armed policy: send a marked event through it, and wait for the verified capture
+    /// Test an armed policy end to end: send it a test event, and wait for the verified capture
     #[command(after_help = "\
-The event names a flow that is on the tap now, so the tap needs traffic. It counts in no counter
-and against no limit; its capture takes a second and is kept for 1h. Needs update on the policy.
+The test event refers to a flow that the tap currently sees, so the tap needs traffic. The event
+does not count towards the policy's counters or limits. Its capture lasts one second and is
+retained for 1h. You need the RBAC verb update on the policy.
 
 Examples:
   trawlctl policy drill on-high-severity-alert
   trawlctl policy drill on-high-severity-alert --every 24h")]
     Drill(DrillArgs),
-    /// Show which recorded events would have led to which captures, and why the others not; needs no cluster
+    /// Show which recorded events would start a capture, and why the others would not. Needs no cluster
     #[command(after_help = "\
-Prints one line for each event and policy, with the line number of the event. All policies count
-as armed and as being on one tap; the clock is that of the events. The events may be compressed
-with gzip or zstd, be UTF-16, or have syslog prefixes.
+Prints one line for each event and policy, with the line number of the event. All policies are
+treated as armed and as belonging to the same tap. Thresholds and rate limits use the timestamps
+of the events. The events may be compressed with gzip or zstd, be UTF-16, or have syslog prefixes.
 
 Examples:
   trawlctl policy test -f policy.yaml --events /var/log/suricata/eve.json
@@ -197,10 +203,10 @@ Examples:
 pub struct DrillArgs {
     /// Name of the policy
     pub name: String,
-    /// Also repeat the drill at this interval, 10m to 30d
+    /// Run the drill now, and repeat it at this interval (10m to 30d)
     #[arg(long, value_name = "DURATION", value_parser = GoDuration::parse)]
     pub every: Option<GoDuration>,
-    /// End the repeated drills, and run none
+    /// Cancel the scheduled drills, and do not run a drill now
     #[arg(long, conflicts_with = "every")]
     pub no_schedule: bool,
 }
@@ -210,24 +216,25 @@ pub struct DryRunArgs {
     /// File with one or more CapturePolicies
     #[arg(short, long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub filename: PathBuf,
-    /// Suricata's eve.json, a tap's observations, or the output of hubble observe -o jsonpb; - for standard input
+    /// File of events: Suricata's eve.json, a tap's observations, or the output of hubble observe -o jsonpb; - for
+    /// standard input
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub events: PathBuf,
-    /// Print only the events that lead to a capture
+    /// Print only the events that would start a capture
     #[arg(long)]
     pub captures: bool,
-    /// Print one JSON object a line
+    /// Output format; json prints one object per line
     #[arg(short, long, value_name = "FORMAT")]
     pub output: Option<ReportFormat>,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum KeysCommand {
-    /// Generate an Ed25519 key pair: the private key as a file, the public key for the configuration
+    /// Generate an Ed25519 key pair: write the private key to a file, and print the public key
     #[command(after_help = "\
-The runner signs the manifest of every capture; the operator rejects any other signature, and
-trawlctl capture verify checks it without a cluster. The private key is written as
-private-key.pem with mode 0600, and never replaces a file.
+The capture pod signs the manifest of every capture with the private key. The operator and
+trawlctl capture verify check the signature with the public key. The private key is written to
+private-key.pem with mode 0600. An existing file is never overwritten.
 
 Example:
   trawlctl keys generate --out deploy/overlays/s3")]
@@ -240,34 +247,39 @@ Example:
 
 #[derive(Debug, Subcommand)]
 pub enum FilterCommand {
-    /// Show what a filter means: the text in full, what is added to it, its program, and what is surprising about it
+    /// Show how Trawl interprets a filter: its full form, Trawl's additions, warnings and the BPF program
     #[command(after_help = "\
-A filter is written in the language of tcpdump, with numeric addresses and ports: names are never
-looked up. Trawl shows each frame to the filter as if it had no VLAN tags and no IPv6 extension
-headers, and lets later fragments pass a test of ports, because the plain filter would silently
-miss all of these. A filter that speaks about one of them itself is left alone in that respect;
-the explanation says so.
+Filters use the syntax of tcpdump (man pcap-filter). Addresses and ports must be numeric, because
+names are never resolved.
+
+A plain tcpdump filter silently misses packets with VLAN tags or IPv6 extension headers, and IP
+fragments after the first. Trawl therefore matches each frame as if it had no tags and no
+extension headers, and lets later fragments pass port tests. If a filter itself tests one of
+these, Trawl leaves out that addition, and the explanation says so.
 
 Examples:
   trawlctl filter explain 'host 10.0.0.50 and tcp port 443'
 
-  # What is wrong with this one? It cannot see untagged traffic
+  # A filter with a common mistake: it misses untagged traffic
   trawlctl filter explain '(vlan and host 10.0.0.50) or host 10.0.0.50'
 
-  # As tcpdump would read it
+  # Without Trawl's additions, as tcpdump interprets it
   trawlctl filter explain --literal 'port 53'")]
     Explain(ExplainArgs),
     /// Test a filter on the packets of a capture file, and explain why packets do not match
     #[command(after_help = "\
-Reads pcapng and pcap files, also with gzip or zstd. Each line is one packet, numbered as in Wireshark:
-whether it matches and what the filter saw; below a packet that does not match, each test of the
-filter with + (holds) or - (does not hold). A summary ends the output. A packet is not tested if its
-link type is not decoded, or if the filter reads an Ethernet header that it does not have.
+Reads pcapng and pcap files, which may be compressed with gzip or zstd. Prints one line per
+packet, numbered as in Wireshark, with the result and the headers that the filter saw. Below a
+packet that does not match, each test of the filter is marked + (true) or - (false). A summary
+follows.
+
+A packet is not tested if its link type is unsupported, or if the filter reads an Ethernet header
+and the packet has none.
 
 Examples:
   trawlctl filter test 'host 10.0.0.50 and udp port 53' evidence.pcapng
 
-  # The count only
+  # Print only the summary
   trawlctl filter test --limit 0 'tcp' evidence.pcapng
 
   # Numbers of the packets that do not match
@@ -277,13 +289,14 @@ Examples:
 
 #[derive(Debug, Args)]
 pub struct LintArgs {
-    /// Files, directories (their .yaml, .yml and .json files, not deeper), or - for standard input
+    /// Files, directories, or - for standard input. In a directory, the .yaml, .yml and .json files are read, but no
+    /// subdirectories
     #[arg(required = true, value_name = "FILE", value_hint = ValueHint::AnyPath)]
     pub files: Vec<PathBuf>,
-    /// Longest retention that the installation allows
+    /// Longest retention that the installation allows (retention.ceiling in its configuration)
     #[arg(long, value_name = "TIME", default_value = "30d", value_parser = duration)]
     pub retention_ceiling: GoDuration,
-    /// What to print
+    /// Output format
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
 }
@@ -291,29 +304,29 @@ pub struct LintArgs {
 /// How a filter is compiled.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct FilterArgs {
-    /// Read the filter exactly as tcpdump does: add nothing
+    /// Interpret the filter exactly as tcpdump does, without Trawl's additions
     #[arg(long, conflicts_with = "tunnels")]
     pub literal: bool,
-    /// Also look inside tunnels and other encapsulations, as captures for events always do
+    /// Also match packets inside tunnels and other encapsulations, as event-triggered captures do
     #[arg(long)]
     pub tunnels: bool,
 }
 
 #[derive(Debug, Args)]
 pub struct ExplainArgs {
-    /// The filter, in quotes; empty for everything
+    /// Filter in tcpdump syntax, in quotes; an empty filter matches every packet
     #[arg(value_name = "EXPRESSION")]
     pub expression: String,
     #[command(flatten)]
     pub filter: FilterArgs,
-    /// What to print
+    /// Output format
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
 }
 
 #[derive(Debug, Args)]
 pub struct TestArgs {
-    /// The filter, in quotes; empty for everything
+    /// Filter in tcpdump syntax, in quotes; an empty filter matches every packet
     #[arg(value_name = "EXPRESSION")]
     pub expression: String,
     /// Capture file (pcapng or pcap), or - for standard input
@@ -321,26 +334,26 @@ pub struct TestArgs {
     pub file: PathBuf,
     #[command(flatten)]
     pub filter: FilterArgs,
-    /// Packets to show; all are counted
+    /// Maximum number of packets to list; the summary counts all packets
     #[arg(long, value_name = "NUMBER", default_value_t = 100)]
     pub limit: u64,
-    /// What to print
+    /// Output format
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
 }
 
 #[derive(Debug, Args)]
 pub struct ListArgs {
-    /// What to print
+    /// Output format
     #[arg(long, short, value_enum)]
     pub output: Option<Format>,
 }
 
 #[derive(Debug, Args)]
 pub struct NameArgs {
-    /// Its name
+    /// Name of the resource
     pub name: String,
-    /// What to print; wide is its line of the wide list
+    /// Output format; wide prints the resource's row of the wide list
     #[arg(long, short, value_enum)]
     pub output: Option<Format>,
 }
@@ -353,7 +366,7 @@ pub struct PolicyArgs {
 
 #[derive(Debug, Args)]
 pub struct DoctorArgs {
-    /// What to print
+    /// Output format
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
 }

@@ -10,7 +10,7 @@ use crate::cli::ReportFormat;
 /// What to do with a ledger.
 #[derive(Debug, Subcommand)]
 pub enum AuditCommand {
-    /// List records in the order of their times
+    /// List the audit records in chronological order
     #[command(after_help = "Examples:
   trawlctl audit list --config trawl.yaml --credentials-dir auditor/
   trawlctl audit list --file ledger.jsonl --action capturejob.transition
@@ -20,18 +20,21 @@ pub enum AuditCommand {
     --action artifact.download -o json |
     jq -r 'select(.resource.kind == \"CaptureJob\") | [.actor.username, .resource.name] | @tsv'")]
     List(ListArgs),
-    /// Verify a whole ledger: is a record changed, removed, inserted, moved or not locked?
+    /// Verify that no audit record was changed, removed, inserted, reordered or left without an object lock
     #[command(after_help = "\
-In a bucket, every claim must have its record and every record its claim, with the same content; each must have one
-version and no delete marker; each record must have an object lock, and names the one that its writer wrote before it.
-In a file, each line names the line before it. Problems go to standard output, one per line:
+In a ledger file, each line contains the hash of the previous line, and this hash chain is
+verified.
+
+In a bucket, each event is stored twice, as a claim and as a record. Both objects must exist with
+the same content, one version and no delete marker. Each record must have an object lock, and must
+refer to the previous record of the same writer. Problems go to standard output, one per line:
 
   RECORD: PROBLEM
 
-Needs only to read: in a bucket s3:GetObject, s3:ListBucket, s3:ListBucketVersions, and s3:GetObjectRetention for
-the locks.
+Read access is sufficient: s3:GetObject, s3:ListBucket, s3:ListBucketVersions, and
+s3:GetObjectRetention to check the locks.
 
-Exit codes: 0 the ledger is whole, 1 it is not or could not be read, 2 wrong usage.
+Exit codes: 0 the ledger is intact, 1 it is damaged or could not be read, 2 wrong usage.
 
 Examples:
   trawlctl audit verify --config trawl.yaml --credentials-dir auditor/
@@ -43,25 +46,25 @@ Examples:
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Ledger")]
 pub struct LedgerArgs {
-    /// File of a local ledger (ledger.jsonl)
+    /// Ledger file (ledger.jsonl), if the ledger is not in a bucket
     #[arg(long, value_name = "FILE", conflicts_with_all = ["config", "endpoint"], value_hint = ValueHint::FilePath)]
     pub file: Option<PathBuf>,
-    /// Configuration file of the installation, whose section audit.s3 says where the bucket is
+    /// The installation's trawl.yaml, whose audit.s3 section names the ledger's bucket
     #[arg(long, value_name = "FILE", conflicts_with = "endpoint", value_hint = ValueHint::FilePath)]
     pub config: Option<PathBuf>,
-    /// S3 server of the bucket
+    /// URL of the S3 server with the ledger's bucket, instead of --config
     #[arg(long, value_name = "URL", requires = "bucket")]
     pub endpoint: Option<String>,
-    /// The bucket
+    /// With --endpoint: name of the ledger's bucket
     #[arg(long, value_name = "NAME", requires = "endpoint")]
     pub bucket: Option<String>,
-    /// Region of the bucket
+    /// With --endpoint: region of the bucket
     #[arg(long, value_name = "NAME", default_value = "us-east-1")]
     pub region: String,
-    /// PEM bundle, the only authorities trusted for the S3 server; otherwise those of this machine
+    /// With --endpoint: PEM file with the only CA certificates to trust for the S3 server. Default: the system's CAs
     #[arg(long, value_name = "FILE", requires = "endpoint", value_hint = ValueHint::FilePath)]
     pub ca: Option<PathBuf>,
-    /// Directory with the files access-key-id and secret-access-key of an identity that may read the bucket
+    /// Directory with the files access-key-id and secret-access-key of an S3 user that may read the bucket
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub credentials_dir: Option<PathBuf>,
 }
@@ -70,13 +73,13 @@ pub struct LedgerArgs {
 pub struct ListArgs {
     #[command(flatten)]
     pub ledger: LedgerArgs,
-    /// Only records of this time or later
+    /// Only records at or after this time, such as 2026-03-01T12:00:00Z
     #[arg(long, value_name = "TIME")]
     pub since: Option<Timestamp>,
-    /// Only this action, such as artifact.download
+    /// Only records of this action, such as artifact.download
     #[arg(long, value_name = "ACTION", value_parser = action)]
     pub action: Option<trawl_audit::Action>,
-    /// What to print: one JSON document a line
+    /// Output format; json prints one record per line
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
 }
@@ -85,11 +88,11 @@ pub struct ListArgs {
 pub struct VerifyArgs {
     #[command(flatten)]
     pub ledger: LedgerArgs,
-    /// What to print
+    /// Output format
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
 }
 
 fn action(text: &str) -> Result<trawl_audit::Action, String> {
-    serde_json::from_value(text.into()).map_err(|_| "no action of the ledger; see docs/audit.md".to_owned())
+    serde_json::from_value(text.into()).map_err(|_| "unknown action; docs/audit.md lists the actions".to_owned())
 }

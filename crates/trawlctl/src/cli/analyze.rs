@@ -9,37 +9,40 @@ use super::{GatewayArgs, ReportFormat};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Needs Suricata 7 or newer on this machine, and runs it with the settings of a sensor. A capture of
-the cluster is downloaded and verified first, and is not kept. A file needs no cluster.
+Needs Suricata 7 or newer on this machine, and runs it with the same settings as a sensor. A
+capture in the cluster is first downloaded to a temporary file and verified. A local file needs no
+cluster.
 
-The exit code is 0 when every rule ran over every packet, with or without alerts.
+The exit code is 0 if every rule ran over every packet, whether or not there were alerts.
 
 Examples:
   trawlctl capture analyze manual-x7k2p --rules new.rules
   trawlctl capture analyze x.pcap.gz --rules rules/ --home-net 192.0.2.0/24 -o json")]
 pub struct AnalyzeArgs {
-    /// Name of a capture, or a file (pcapng or pcap, also with gzip or zstd), or - for standard input
+    /// Name of a capture, a pcapng or pcap file (may be compressed with gzip or zstd), or - for standard input
     #[arg(value_name = "NAME|FILE", value_hint = ValueHint::FilePath)]
     pub capture: PathBuf,
-    /// File of rules, or a directory with *.rules; may be repeated. Otherwise the rules of this machine's Suricata
+    /// Rule file, or directory with *.rules files; may be repeated. Default: the rules of this machine's Suricata
     #[arg(long, value_name = "FILE|DIR", value_hint = ValueHint::AnyPath)]
     pub rules: Vec<PathBuf>,
-    /// HOME_NET of the rules; may be repeated. Otherwise that of the capture's tap, otherwise the private ranges
+    /// HOME_NET for the rules; may be repeated. Default: the home networks of the capture's tap, or else the private
+    /// ranges
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
     pub home_net: Vec<Network>,
-    /// EXTERNAL_NET of the rules; may be repeated. Otherwise that of the capture's tap, otherwise all but HOME_NET
+    /// EXTERNAL_NET for the rules; may be repeated. Default: the external networks of the capture's tap, or else
+    /// everything outside HOME_NET
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
     pub external_net: Vec<Network>,
-    /// The Suricata to run
+    /// Name or path of the Suricata program
     #[arg(long, value_name = "PROGRAM", default_value = "suricata", value_hint = ValueHint::CommandName)]
     pub suricata: PathBuf,
-    /// Settings of Suricata that replace those of a sensor, as a site.yaml does
+    /// Suricata YAML file that overrides the sensor's settings, like a site.yaml
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub config: Option<PathBuf>,
-    /// Accept a Failed capture, and analyze the packets that it has stored
+    /// Accept a Failed capture, and analyze the packets that were stored before it failed
     #[arg(long)]
     pub partial: bool,
-    /// What to print; json is one observation on each line
+    /// Output format; json prints one observation per line
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
     #[command(flatten)]

@@ -14,25 +14,25 @@ use super::{
 
 #[derive(Debug, Subcommand)]
 pub enum CaptureCommand {
-    /// Create a capture
+    /// Start a packet capture on a tap, or extract past packets from its packet history
     #[command(after_help = "Examples:
-  # 30 seconds of everything, at most 50Mi, on the only node of the tap
+  # Capture all packets for 30 seconds, up to 50Mi, on a tap with one node
   trawlctl capture create --tap north-south --duration 30s
 
-  # The same, as a verified file on this machine
+  # The same, then download and verify the file
   trawlctl capture create --tap north-south --duration 30s --download x.pcapng
 
-  # A named capture of DNS, first 256 bytes of each packet, kept for 7 days; follow it to its end
+  # Capture the first 256 bytes of each DNS packet, retain the file for 7 days, and wait
   trawlctl capture create dns-check --tap north-south --filter 'udp port 53' \\
     --snaplen 256 --retention 7d --wait
 
-  # The last 10 minutes of one host, from the history of the node
+  # The last 10 minutes of one host, from the node's packet history
   trawlctl capture create --tap north-south --from -10m --filter 'host 192.0.2.7'
 
   # The packets of an alert or a connection, by the id that trawlctl alerts or search prints
   trawlctl capture create --for 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b --download flow.pcapng
 
-  # The name only, for a script
+  # Print only the name, for a script
   job=$(trawlctl capture create --tap north-south -o name)")]
     Create(Box<CreateArgs>),
     /// List captures
@@ -44,26 +44,29 @@ pub enum CaptureCommand {
   trawlctl capture list -o name"
     )]
     List(CaptureListArgs),
-    /// Show one capture in full: bounds, trigger, times, result, conditions
+    /// Show the limits, trigger, times, result and conditions of a capture
     #[command(visible_alias = "get")]
     Describe(NameArgs),
-    /// Follow the phases of a capture until it ends; exit 0 when it is Completed, 1 otherwise
+    /// Print the phases of a capture until it ends; exits with 0 only if it is Completed
     #[command(after_help = "Example:
   trawlctl capture watch manual-x7k2p \\
     && trawlctl capture download manual-x7k2p -o x.pcapng")]
     Watch(WatchArgs),
-    /// Download a capture with its manifest; the files appear only after signature and hash are verified
+    /// Download a capture (pcapng) and its manifest, and verify the signature and the SHA-256 hash
     #[command(
-        after_help = "You download as the user of your kubeconfig, who needs get on capturejobs/download. The gateway
-gets a single-use ticket from the API server, never your credential.
+        after_help = "You download as the user of your kubeconfig, and need the RBAC verb get on capturejobs/download.
+trawlctl obtains a single-use ticket from the API server and sends that to the gateway, so the
+gateway never sees your credentials.
 
-A token for the audience trawl-artifact-gateway can replace the ticket. It is never given as an
-argument or in the environment, where other users of this machine could read it.
+A bearer token for the audience trawl-artifact-gateway can replace the ticket. Pass it with
+--token-stdin or --token-exec. No argument or environment variable takes a token, because other
+users of this machine could read it there.
 
-The manifest is written to FILE.manifest.json. It must be signed by a trusted key: one of
---manifest-key, otherwise one of the installation (ConfigMap trawl-config in the namespace).
+The manifest is written to FILE.manifest.json. It must be signed by a key from --manifest-key, or
+else by one of the installation's keys (ConfigMap trawl-config). The files get their final names
+only after verification.
 
-An interrupted download leaves FILE.part and is resumed when the same command runs again.
+An interrupted download leaves FILE.part. Run the same command again to resume it.
 
 Examples:
   trawlctl capture download manual-x7k2p -o x.pcapng
@@ -74,7 +77,7 @@ Examples:
         --gateway https://trawl.example.org --gateway-ca ca.crt"
     )]
     Download(Box<DownloadArgs>),
-    /// Verify a capture file: hash it, read every block, count, and compare with manifest or status
+    /// Check that a pcapng file is valid, and matches its signed manifest or its CaptureJob
     #[command(after_help = "Examples:
   # Is it a valid pcapng file?
   trawlctl capture verify x.pcapng
@@ -88,58 +91,59 @@ Examples:
   # Does it match the status in the cluster?
   trawlctl capture verify x.pcapng --job manual-x7k2p")]
     Verify(VerifyArgs),
-    /// Show a capture file on one screen: requester, reason, window, losses, timeline, largest flows
+    /// Summarize a capture file: requester, trigger, time window, packet loss, timeline and largest flows
     #[command(after_help = "\
-Reads the file once, in little memory, and needs no cluster. What the manifest knows is taken from
---manifest, otherwise from FILE.manifest.json where there is one; then the file is also compared
-with it, and the exit code is 1 when they disagree.
+Needs no cluster. The requester, trigger and packet loss come from the manifest, if there is one.
+The file is then also compared with the manifest, and the exit code is 1 if they differ.
 
-A flow is a pair of endpoints with a protocol, in both directions; of tunnelled packets the outer
-headers count. Sizes are those on the wire.
+A flow is the traffic of one protocol between two endpoints, in both directions. Tunnelled packets
+count by their innermost IP header. Sizes are the lengths of the packets on the wire.
 
 Examples:
   trawlctl capture view x.pcapng
   trawlctl capture view x.pcapng --flows 30
   trawlctl capture view -o json x.pcapng | jq '.flows[0]'")]
     View(ViewArgs),
-    /// Run a local Suricata over a capture and list the alerts, to try new rules on old packets
+    /// Run a local Suricata over a capture and list the alerts, for example to test new rules
     Analyze(Box<AnalyzeArgs>),
-    /// Write one HTML file about a capture, for a ticket or a court
+    /// Write a self-contained HTML report on a capture, with its chain of custody
     Report(Box<ReportArgs>),
-    /// Delete captures with their files, after a confirmation
+    /// Delete captures and their stored files, after a confirmation
     #[command(
         visible_alias = "rm",
         after_help = "\
-The file and the manifest are deleted from the store before the object is removed from the
-cluster. A running capture is stopped. Captures whose retention has ended are deleted
-automatically.
+The file and the manifest are deleted from the store, and then the CaptureJob is removed from the
+cluster. A running capture is stopped. You do not need this command for expired captures, because
+Trawl deletes their files automatically.
 
 Examples:
   trawlctl capture delete manual-x7k2p
   trawlctl capture delete --yes --wait manual-x7k2p manual-b2m9d"
     )]
     Delete(DeleteArgs),
-    /// Keep a capture beyond its retention, and protect it from deletion
+    /// Place or lift a legal hold, which protects a capture from expiry and deletion
     #[command(after_help = "\
-Needs the Role trawl-legal-hold. Who placed a hold, why and until when is recorded in the audit
-ledger. A capture whose retention is over is deleted as soon as its hold ends or is lifted.
+You need the Role trawl-legal-hold. The audit ledger records who placed the hold, why, and until
+when. If the retention of the capture has ended, it is deleted as soon as the hold ends or is
+lifted.
 
 Examples:
   trawlctl capture legal-hold manual-x7k2p --reason 'case 17' --until 2030-01-01T00:00:00Z
   trawlctl capture legal-hold manual-x7k2p --lift")]
     LegalHold(LegalHoldArgs),
-    /// Create CaptureJobs for stored captures that have none, after a disaster
+    /// Recreate missing CaptureJobs from the captures in the store, for disaster recovery
     #[command(after_help = "\
-Reads the store itself, and creates a CaptureJob for each manifest that is signed with a key of the
-configuration. Nothing is captured: the operator verifies each file again. Retention counts from the
-end of the capture. Captures whose retention is over are left out.
+Reads the store directly, and creates a CaptureJob for each manifest that is signed by a key in
+the configuration. No packets are captured; the operator verifies each stored file again.
+Retention counts from the end of the capture, and captures whose retention has ended are skipped.
 
-Restore saved CaptureJobs first: only they know the retention, the legal hold and the policy.
+If you have a backup of the CaptureJobs, restore it first. A manifest does not contain the
+retention, the legal hold or the policy.
 
 Examples:
   trawlctl capture adopt --config trawl.yaml --credentials-dir credentials/gateway
 
-  # Print the objects in place of creating them, also those that would be left out
+  # Print the CaptureJobs instead of creating them, including the expired ones
   trawlctl capture adopt --config trawl.yaml --credentials-dir credentials/gateway --print")]
     Adopt(AdoptArgs),
 }
@@ -178,29 +182,29 @@ impl CaptureListArgs {
 pub struct LegalHoldArgs {
     /// Name of the capture
     pub name: String,
-    /// Why it is held, such as the number of a case; at most 256 bytes
+    /// Reason for the hold, such as a case number; at most 256 bytes
     #[arg(long, value_name = "TEXT", required_unless_present = "lift")]
     pub reason: Option<String>,
     /// When the hold ends, such as 2030-01-01T00:00:00Z
     #[arg(long, value_name = "TIME", required_unless_present = "lift")]
     pub until: Option<Timestamp>,
-    /// End the hold now
+    /// Lift the hold now
     #[arg(long, conflicts_with_all = ["reason", "until"])]
     pub lift: bool,
 }
 
 #[derive(Debug, Args)]
 pub struct AdoptArgs {
-    /// Names of the captures; otherwise all
+    /// Names of the captures to adopt. Default: all
     #[arg(value_name = "NAME")]
     pub names: Vec<String>,
-    /// Configuration file of the installation, which names the store and the trusted keys
+    /// The installation's trawl.yaml, which names the store and the trusted public keys
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub config: PathBuf,
-    /// Directory with access-key-id and secret-access-key of an identity that may read and list the bucket
+    /// Directory with the files access-key-id and secret-access-key of an S3 user that may read and list the bucket
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub credentials_dir: Option<PathBuf>,
-    /// Print the CaptureJobs as YAML, and create none
+    /// Print the CaptureJobs as YAML instead of creating them
     #[arg(long)]
     pub print: bool,
 }
@@ -212,54 +216,54 @@ pub struct AdoptArgs {
 }))]
 #[command(group(ArgGroup::new("gateway_use").args(["download", "record"]).multiple(true)))]
 pub struct CreateArgs {
-    /// Name of the capture; otherwise one is generated that begins with "manual-"
+    /// Name of the capture. Default: a generated name that begins with "manual-"
     pub name: Option<String>,
-    /// Cut the flow of this observation from the packet history (see trawlctl search); sets tap, node, filter, start,
-    /// size and --tunnels, and a duration of 1s
+    /// Extract the flow of this alert or other record from the packet history; trawlctl alerts and search print the
+    /// IDs. Sets the tap, node, filter, start time, size and --tunnels, and a duration of 1s
     #[arg(long = "for", value_name = "ID", conflicts_with_all = ["filter", "pre_trigger", "from"])]
     pub record: Option<Id>,
-    /// With --for: capture although the history no longer has the flow
+    /// With --for: create the capture even if the flow is no longer in the packet history
     #[arg(long, requires = "record")]
     pub force: bool,
-    /// Tap to capture on (see trawlctl tap list); needed without --for
+    /// Tap to capture on (see trawlctl tap list); required without --for
     #[arg(long, value_name = "NAME", required_unless_present = "record")]
     pub tap: Option<String>,
-    /// Node to capture on; needed when the tap has more than one
+    /// Node to capture on; required if the tap has more than one node
     #[arg(long, value_name = "NAME")]
     pub node: Option<String>,
-    /// Packets to keep, as a tcpdump filter with numeric addresses; otherwise all
+    /// Capture filter in tcpdump syntax (BPF), with numeric addresses and ports. Default: all packets
     #[arg(long, value_name = "EXPRESSION")]
     pub filter: Option<String>,
-    /// Let the filter also look inside tunnels, as captures for events do
+    /// Also match packets inside tunnels, as event-triggered captures do
     #[arg(long)]
     pub tunnels: bool,
-    /// Longest time to capture, 1s to 1h
+    /// Maximum duration of the capture, 1s to 1h
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration)]
     #[arg(default_value_if("record", ArgPredicate::IsPresent, "1s"))]
     pub duration: GoDuration,
-    /// Largest file, 1Mi to 1Gi
+    /// Maximum file size, 1Mi to 1Gi; the capture ends when it is reached
     #[arg(long, value_name = "SIZE", default_value = "50Mi", value_parser = size)]
     #[arg(default_value_if("record", ArgPredicate::IsPresent, None))]
     pub max_size: Option<ByteSize>,
-    /// Bytes to keep of each packet, 0 for all, otherwise 64 to 262144
+    /// Bytes to keep of each packet: 64 to 262144, or 0 for whole packets
     #[arg(long, value_name = "BYTES", default_value_t = 0)]
     pub snaplen: i32,
-    /// How long to keep the file, 1h to 30d; otherwise 30d
+    /// How long the file is retained before it is deleted, 1h to 30d. Default: 30d
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub retention: Option<GoDuration>,
-    /// Begin this long before now, as far as the node's packet history reaches; at most 24h
+    /// Also include the packets of this period before now, as far as the node's packet history reaches; at most 24h
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub pre_trigger: Option<GoDuration>,
-    /// Begin at this time: relative, such as -10m, or absolute, such as 2026-03-01T12:00:00Z; sets --pre-trigger
+    /// Start the capture at a past time, such as -10m or 2026-03-01T12:00:00Z; an alternative to --pre-trigger
     #[arg(long, value_name = "TIME", value_parser = time_ago, allow_hyphen_values = true, conflicts_with = "pre_trigger")]
     pub from: Option<GoDuration>,
-    /// Follow the capture to its end, as trawlctl capture watch does
+    /// Wait until the capture ends, as trawlctl capture watch does
     #[arg(long)]
     pub wait: bool,
-    /// Follow the capture to its end, then download and verify it; the file must not exist
+    /// Wait until the capture ends, then download it to this file and verify it; the file must not exist
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub download: Option<PathBuf>,
-    /// What to print
+    /// Output format
     #[arg(long, short, value_enum)]
     pub output: Option<ObjectFormat>,
     #[command(flatten)]
@@ -274,10 +278,10 @@ pub struct DownloadArgs {
     /// File to write; it must not exist
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub output: PathBuf,
-    /// File for the manifest, which must not exist; otherwise FILE.manifest.json beside the output
+    /// File to write the manifest to; it must not exist. Default: FILE.manifest.json beside the capture file
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub manifest: Option<PathBuf>,
-    /// Accept a Failed capture, and download the packets that it has stored
+    /// Accept a Failed capture, and download the packets that were stored before it failed
     #[arg(long)]
     pub partial: bool,
     #[command(flatten)]
@@ -288,18 +292,19 @@ pub struct DownloadArgs {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Gateway")]
 pub struct GatewayArgs {
-    /// URL of the gateway; otherwise the key "url" of the ConfigMap trawl-gateway in the namespace, otherwise the
-    /// way through the API server
+    /// URL of the gateway. Default: the key "url" of the ConfigMap trawl-gateway, or else a connection through the API
+    /// server
     #[arg(long = "gateway", value_name = "URL")]
     pub url: Option<String>,
-    /// PEM bundle, the only authorities trusted for gateway and store; otherwise the key "ca.crt" of the
-    /// ConfigMap trawl-gateway, otherwise the authorities of this machine
+    /// PEM file with the only CA certificates to trust for the gateway and the store. Default: the key "ca.crt" of the
+    /// ConfigMap trawl-gateway, or else the system's CAs
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub gateway_ca: Option<PathBuf>,
-    /// Read a token for the gateway from standard input, in place of a ticket
+    /// Read a bearer token for the gateway from standard input, instead of authenticating through the kubeconfig
     #[arg(long, conflicts_with = "token_exec")]
     pub token_stdin: bool,
-    /// Shell command that prints a token for the gateway (or an ExecCredential), in place of a ticket
+    /// Shell command that prints a bearer token or an ExecCredential for the gateway, instead of authenticating through
+    /// the kubeconfig
     #[arg(long, value_name = "COMMAND", value_hint = ValueHint::CommandString)]
     pub token_exec: Option<String>,
     #[command(flatten)]
@@ -308,18 +313,18 @@ pub struct GatewayArgs {
 
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
-    /// Capture file
+    /// Uncompressed pcapng file
     #[arg(value_hint = ValueHint::FilePath)]
     pub file: PathBuf,
-    /// Manifest to compare with
+    /// Compare the file with this manifest, and verify the manifest's signature
     #[arg(long, value_name = "FILE", conflicts_with = "job", value_hint = ValueHint::FilePath)]
     pub manifest: Option<PathBuf>,
-    /// Capture in the cluster whose status to compare with
+    /// Compare the file with the status of this CaptureJob
     #[arg(long, value_name = "NAME")]
     pub job: Option<String>,
     #[command(flatten)]
     pub trust: TrustArgs,
-    /// What to print
+    /// Output format
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
 }
@@ -327,8 +332,8 @@ pub struct VerifyArgs {
 /// Which signatures of manifests are trusted.
 #[derive(Clone, Debug, Default, Args)]
 pub struct TrustArgs {
-    /// Public key that the manifest must be signed with, 32 bytes in base64; may be repeated. Otherwise those
-    /// of the installation: signing.publicKeys in the ConfigMap trawl-config
+    /// Trusted Ed25519 public key for the manifest's signature, in base64; may be repeated. Default: signing.publicKeys
+    /// in the ConfigMap trawl-config
     #[arg(long, value_name = "KEY")]
     pub manifest_key: Vec<String>,
     /// Do not verify the signature of the manifest
@@ -344,19 +349,20 @@ pub struct WatchArgs {
 
 #[derive(Debug, Args)]
 pub struct ViewArgs {
-    /// Capture file (pcapng or pcap, also with gzip or zstd), or - for standard input
+    /// A pcapng or pcap file (may be compressed with gzip or zstd), or - for standard input
     #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub file: PathBuf,
-    /// Manifest of the capture; otherwise FILE.manifest.json where there is one
+    /// Manifest of the capture. Default: FILE.manifest.json, if it exists
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub manifest: Option<PathBuf>,
-    /// Public key that the manifest must be signed with, 32 bytes in base64; may be repeated
+    /// Trusted Ed25519 public key for the manifest's signature, in base64; may be repeated. Without it, the signature
+    /// is not verified
     #[arg(long, value_name = "KEY")]
     pub manifest_key: Vec<String>,
-    /// Largest flows to show
+    /// Number of flows to list, largest first
     #[arg(long, value_name = "NUMBER", default_value_t = 10)]
     pub flows: usize,
-    /// What to print
+    /// Output format
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
 }
@@ -366,13 +372,13 @@ pub struct DeleteArgs {
     /// Names of the captures
     #[arg(required = true, value_name = "NAME")]
     pub names: Vec<String>,
-    /// Delete without a confirmation
+    /// Do not ask for confirmation
     #[arg(long, short)]
     pub yes: bool,
-    /// Wait until they are deleted with their files
+    /// Wait until the captures and their files are deleted
     #[arg(long)]
     pub wait: bool,
-    /// Longest time to wait for each
+    /// With --wait: maximum time to wait for each capture
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = duration, requires = "wait")]
     pub timeout: GoDuration,
 }

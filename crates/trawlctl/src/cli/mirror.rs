@@ -11,15 +11,15 @@ pub enum MirrorCommand {
     /// List port mirrors
     #[command(visible_alias = "ls")]
     List(ListArgs),
-    /// Show one in full: spec, what the switch reports, conditions
+    /// Show the spec and conditions of a port mirror, and the state that the switch reports
     #[command(visible_alias = "get")]
     Describe(NameArgs),
-    /// Compare what is declared with what the switch reported last, port by port
+    /// Compare the spec of a PortMirror with the last reported state of the switch, port by port
     #[command(after_help = "\
-Reads the status only, so it needs no credential of the switch. To have the switch read now, change
-any annotation of the PortMirror.
+Reads only the status of the PortMirror, so it needs no credentials for the switch. To make Trawl
+read the switch again now, change any annotation of the PortMirror.
 
-Exit codes: 0 equal, 1 different or not known, 2 wrong usage.
+Exit codes: 0 no differences, 1 differences or unknown state, 2 wrong usage.
 
 Example:
   trawlctl mirror diff lab-switch-span")]
@@ -27,21 +27,22 @@ Example:
         /// Name of the PortMirror
         name: String,
     },
-    /// Ask a switch, read-only, whether it can do what a manifest wants
+    /// Check whether a switch supports a PortMirror manifest, without changing the switch
     #[command(after_help = "\
-Connects from this machine, and shows the device, what it mirrors now, and the writes that applying
-would cause. The Secret is taken from the files, otherwise from the cluster.
+Connects to the switch from this machine. Shows the device, its current mirror settings, and the
+changes that applying the manifest would make. The Secret with the credentials is taken from the
+files, or else from the cluster.
 
-Not checked: whether the user may write, whether the pod of trawl-mirror reaches the switch, and
-whether another PortMirror uses it.
+It does not check whether the switch account has write access, whether the trawl-mirror pod can
+reach the switch, or whether another PortMirror owns the switch.
 
-Exit codes: 0 it can, 1 it cannot or did not answer, 2 wrong usage.
+Exit codes: 0 supported, 1 not supported or no answer from the switch, 2 wrong usage.
 
 Examples:
   trawlctl mirror check -f portmirror.yaml
   trawlctl mirror check -f portmirror.yaml -f secret.yaml     # without a cluster")]
     Check {
-        /// Manifests with PortMirrors and Secrets: a file, a directory, or - for standard input; may be repeated
+        /// File or directory with PortMirrors and their Secrets, or - for standard input; may be repeated
         #[arg(short = 'f', long = "filename", value_name = "FILE", required = true, value_hint = ValueHint::AnyPath)]
         files: Vec<PathBuf>,
     },

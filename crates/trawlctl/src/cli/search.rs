@@ -14,15 +14,16 @@ use crate::search::parse_time;
 #[derive(Debug, Args)]
 #[command(mut_args(hide_trust_flags))]
 #[command(after_help = "\
-Prints the newest alerts of all sensors, the oldest first. Warnings about what the result may lack
-go to standard error. Needs list on observations; each search is recorded in the audit ledger.
+Prints the most recent alerts of all sensors, in chronological order. If the result may be
+incomplete, a warning goes to standard error. You need the RBAC verb list on observations. The
+audit ledger records each search.
 
 Examples:
   trawlctl alerts
   trawlctl alerts --severity 1,2 --since 7d --address 10.0.0.0/8
   trawlctl alerts --follow -o json | jq .details.signature.message")]
 pub struct AlertsArgs {
-    /// Print one observation a line
+    /// Output format; json prints one alert per line
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
     #[command(flatten)]
@@ -34,27 +35,28 @@ pub struct AlertsArgs {
 #[derive(Debug, Args)]
 #[command(mut_args(hide_trust_flags))]
 #[command(after_help = "\
-Prints the newest observations of all sensors, the oldest first. Warnings about what the result may
-lack go to standard error. Needs list on observations; each search is recorded in the audit ledger.
+Prints the most recent records (observations) of all sensors, in chronological order. If the
+result may be incomplete, a warning goes to standard error. You need the RBAC verb list on
+observations. The audit ledger records each search.
 
 Examples:
   # What else did the host of an alert do?
   trawlctl search --address 192.0.2.11 --since 2h
   trawlctl search --type dns,tls --name example.com
 
-  # One record with its connection, the decision of the policies, and whether its packets still exist
+  # Show one record, its connection, the policies' decision, and whether its packets still exist
   trawlctl search --id 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b
 
-  # Its packets
+  # Download the packets of that record
   trawlctl capture create --for 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b --download flow.pcapng")]
 pub struct SearchArgs {
-    /// Show this observation with the records that belong to it
+    /// Show the record with this ID, and the related records of its flow
     #[arg(long, conflicts_with_all = ["QueryArgs", "types"])]
     pub id: Option<Id>,
-    /// Print one observation a line; with --id, one object
+    /// Output format; json prints one record per line, or a single object with --id
     #[arg(long, short, value_enum)]
     pub output: Option<ReportFormat>,
-    /// Type: alert, connection, dns, http, tls, certificate, file, notice, weird, cluster_flow or log
+    /// Record type: alert, connection, dns, http, tls, certificate, file, notice, weird, cluster_flow or log
     #[arg(long = "type", value_name = "TYPE", value_delimiter = ',', value_parser = parse_type, help_heading = SELECTION)]
     pub types: Vec<ObservationType>,
     #[command(flatten)]
@@ -63,15 +65,15 @@ pub struct SearchArgs {
     pub gateway: GatewayArgs,
 }
 
-const SELECTION: &str = "Selection (a record must match one value of each flag)";
+const SELECTION: &str = "Filters (all must match; a filter with several values needs one of them)";
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = SELECTION)]
 pub struct QueryArgs {
-    /// Start of the period: how long ago, such as 15m, 2h or 7d, a time such as 2026-03-01T12:00:00Z, or all
+    /// Start of the time range: an age such as 15m, 2h or 7d, a time such as 2026-03-01T12:00:00Z, or all
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = since, allow_hyphen_values = true)]
     pub since: Since,
-    /// End of the period, which is not part of it; otherwise now
+    /// End of the time range (exclusive), as an age or a time. Default: now
     #[arg(long, value_name = "TIME", value_parser = time, allow_hyphen_values = true)]
     pub until: Option<Timestamp>,
     /// Name of the tap
@@ -83,29 +85,29 @@ pub struct QueryArgs {
     /// Severity of the alert; 1 is the highest
     #[arg(long, value_name = "NUMBER", value_delimiter = ',', value_parser = value_parser!(u8).range(1..))]
     pub severity: Vec<u8>,
-    /// Id of the rule (sid)
+    /// Suricata rule ID (sid)
     #[arg(long, value_name = "NUMBER", value_delimiter = ',')]
     pub rule: Vec<u32>,
-    /// Address or network at either end of the flow
+    /// IP address or CIDR block at either end of the flow
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     pub address: Vec<Network>,
-    /// Address or network at the other end
+    /// IP address or CIDR block at the opposite end from --address
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     pub peer: Vec<Network>,
-    /// Port at either end
+    /// Source or destination port
     #[arg(long, value_name = "NUMBER", value_delimiter = ',')]
     pub port: Vec<u16>,
-    /// DNS query, TLS server name or HTTP host, with the names below it; may be repeated
+    /// DNS query, TLS server name (SNI) or HTTP host, including its subdomains; may be repeated
     #[arg(long, value_name = "NAME")]
     pub name: Vec<Name>,
     /// Community ID of the flow
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     pub community_id: Vec<Word>,
-    /// Most records to print of those that are stored, up to 5000
+    /// Maximum number of stored records to print, up to 5000
     #[arg(long, value_name = "NUMBER", default_value_t = DEFAULT_LIMIT)]
     #[arg(value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_LIMIT as u64))]
     pub limit: usize,
-    /// Then print new records as they arrive, until Ctrl-C
+    /// Keep running and print new records as they arrive, until Ctrl-C
     #[arg(long, short, conflicts_with = "until")]
     pub follow: bool,
 }

@@ -9,30 +9,31 @@ use super::policy::{Identity, Server};
 /// What to do with the buckets.
 #[derive(Debug, Subcommand)]
 pub enum StoreCommand {
-    /// Print the buckets and policies that an installation needs. Sends no request
+    /// Print the buckets and access policies that an installation needs, without contacting the server
     #[command(after_help = "Examples:
   trawlctl store plan --values values.yaml --server minio
   trawlctl store plan --config trawl.yaml --server versitygw --user runner=AKIAEXAMPLE")]
     Plan(PlanArgs),
-    /// Print one policy as JSON. Sends no request
+    /// Print one S3 access policy as JSON, without contacting the server
     #[command(after_help = "Examples:
   trawlctl store policy runner --values values.yaml > runner.json
   trawlctl store policy ledger-bucket --values values.yaml --server seaweedfs")]
     Policy(PolicyArgs),
-    /// Create the buckets, and set their policies where the server uses those
+    /// Create the buckets; on SeaweedFS and versitygw, also set their bucket policies
     #[command(after_help = "\
-Can be repeated. Deletes nothing, and keeps the statements of a bucket's policy that are not Trawl's. Creates no users,
-because S3 has no request for that. On AWS and MinIO, attach what `trawlctl store policy` prints to each user.
+The command is safe to repeat. It deletes nothing, and keeps other statements in a bucket's
+policy. It creates no users, because the S3 API cannot do that. On AWS and MinIO, attach the
+output of trawlctl store policy to each user.
 
 Example:
   trawlctl store apply --values values.yaml --server versitygw --credentials-dir admin/")]
     Apply(ApplyArgs),
-    /// Try what each credential must be able to do, and whether the store protects objects
+    /// Test the permissions of each S3 credential, and whether the server protects objects from changes
     #[command(after_help = "\
-One line for each check: ok, warn, fail, or skip for a credential that is absent. Leaves one small object in each
-bucket; the object in the ledger's bucket is locked for a day.
+Prints one line for each check: ok, warn, fail, or skip if the credential is missing. Leaves one
+small test object in each bucket. The test object in the ledger's bucket is locked for a day.
 
-Exit codes: 0 nothing failed, 1 something failed, 2 wrong usage.
+Exit codes: 0 no check failed, 1 a check failed, 2 wrong usage.
 
 Example:
   trawlctl store check --values values.yaml --credentials-dir credentials/")]
@@ -43,25 +44,25 @@ Example:
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Buckets")]
 pub struct BucketArgs {
-    /// Helm values, whose store.s3 and audit.s3 name the buckets
+    /// Helm values file, whose store.s3 and audit.s3 sections name the buckets
     #[arg(long, value_name = "FILE", conflicts_with_all = ["config", "endpoint"], value_hint = ValueHint::FilePath)]
     pub values: Option<PathBuf>,
-    /// trawl.yaml, whose store.backend.s3 and audit.s3 name the buckets
+    /// The installation's trawl.yaml, whose store.backend.s3 and audit.s3 sections name the buckets
     #[arg(long, value_name = "FILE", conflicts_with = "endpoint", value_hint = ValueHint::FilePath)]
     pub config: Option<PathBuf>,
-    /// S3 server of both buckets
+    /// URL of the S3 server with both buckets, instead of --values or --config
     #[arg(long, value_name = "URL")]
     pub endpoint: Option<String>,
-    /// The bucket of captures at that server
+    /// With --endpoint: name of the bucket for captures
     #[arg(long, value_name = "NAME", default_value = "trawl-captures", conflicts_with_all = ["config", "values"])]
     pub captures_bucket: String,
-    /// The bucket of the ledger at that server
+    /// With --endpoint: name of the bucket for the audit ledger
     #[arg(long, value_name = "NAME", default_value = "trawl-ledger", conflicts_with_all = ["config", "values"])]
     pub ledger_bucket: String,
-    /// Their region
+    /// With --endpoint: region of the buckets
     #[arg(long, value_name = "NAME", default_value = "us-east-1", conflicts_with_all = ["config", "values"])]
     pub region: String,
-    /// PEM bundle, the only authorities trusted for that server; otherwise those of this machine
+    /// With --endpoint: PEM file with the only CA certificates to trust for the S3 server. Default: the system's CAs
     #[arg(long, value_name = "FILE", conflicts_with_all = ["config", "values"], value_hint = ValueHint::FilePath)]
     pub ca: Option<PathBuf>,
 }
@@ -69,7 +70,8 @@ pub struct BucketArgs {
 /// What the server calls the five identities.
 #[derive(Debug, Default, Args)]
 pub struct Users {
-    /// The user of an identity, if it is not trawl-IDENTITY: its access key on versitygw, its ARN on AWS. Can be repeated
+    /// S3 user for one of the identities runner, operator, gateway, ledger and auditor: an access key on versitygw, an
+    /// ARN on AWS; may be repeated. Default: trawl-IDENTITY
     #[arg(long, value_name = "IDENTITY=NAME", value_parser = user)]
     pub user: Vec<(Identity, String)>,
 }
@@ -83,7 +85,7 @@ impl Users {
 
 #[derive(Debug, Args)]
 pub struct PlanArgs {
-    /// The kind of S3 server
+    /// Type of S3 server
     #[arg(long, value_enum)]
     pub server: Server,
     #[command(flatten)]
@@ -106,10 +108,10 @@ pub enum PolicyName {
 
 #[derive(Debug, Args)]
 pub struct PolicyArgs {
-    /// Whose policy
+    /// Identity or bucket whose policy to print
     #[arg(value_enum)]
     pub name: PolicyName,
-    /// The kind of S3 server
+    /// Type of S3 server
     #[arg(long, value_enum, default_value = "aws")]
     pub server: Server,
     #[command(flatten)]
@@ -120,7 +122,7 @@ pub struct PolicyArgs {
 
 #[derive(Debug, Args)]
 pub struct ApplyArgs {
-    /// Directory with the files access-key-id and secret-access-key of an administrator
+    /// Directory with the files access-key-id and secret-access-key of an S3 administrator
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub credentials_dir: PathBuf,
     #[command(flatten)]
@@ -129,7 +131,8 @@ pub struct ApplyArgs {
 
 #[derive(Debug, Args)]
 pub struct CheckArgs {
-    /// Directory with runner/, operator/, gateway/, ledger/ and auditor/, each with the files of its Secret
+    /// Directory with the subdirectories runner, operator, gateway, ledger and auditor, each with the files
+    /// access-key-id and secret-access-key
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub credentials_dir: PathBuf,
     #[command(flatten)]
