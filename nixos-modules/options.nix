@@ -17,7 +17,7 @@ in
       type = types.package;
       defaultText = literalExpression "the package trawl of the flake";
       example = literalExpression "trawl.packages.x86_64-linux.trawl";
-      description = "The programs of Trawl.";
+      description = "The package with Trawl's programs.";
     };
 
     captured = {
@@ -29,13 +29,13 @@ in
           "enp3s0f1"
           "enp5s*"
         ];
-        description = "Interfaces that receive mirrored traffic; a name may end in `*`. They get no address, send nothing, and have offloads and pause frames off and a receive ring of up to 4096 descriptors. The management interface of `trawl.json` is left out.";
+        description = "Interfaces that receive mirrored traffic; a name may end in `*`. They get no address and send nothing. Offloads and pause frames are turned off, and the receive ring gets up to 4096 descriptors. The management interface of `trawl.json` is left out.";
       };
       historyMiB = mkOption {
         type = types.ints.between 0 4096;
         default = 256;
         example = 1024;
-        description = "Memory for the last packets of each tap, so that a capture can begin in the past.";
+        description = "Size of each tap's packet history in memory, which lets a capture begin in the past.";
       };
       historyFromMemory = mkOption {
         type = types.bool;
@@ -47,57 +47,57 @@ in
         type = types.nullOr (types.ints.between 1 86400);
         default = null;
         example = 30;
-        description = "Keeps packets in memory for so many seconds, as far as the size of the history allows. With `null` they stay as long as there is room.";
+        description = "Maximum age of the packets in the memory history. A full history drops them earlier. With `null` they stay as long as there is room.";
       };
       diskHistory = {
         size = mkOption {
           type = types.nullOr diskSpace;
           default = null;
           example = "100Gi";
-          description = "Keeps every packet in `/var/lib/trawl/history` too, in a ring of this size for each tap: 64Mi or more, or a share of the file system. The images set 25%.";
+          description = "Turns on the disk history in `/var/lib/trawl/history`, and sets the size of each tap's ring buffer: 64Mi or more, or a percentage of the file system. The images set 25%.";
         };
         keepFree = mkOption {
           type = diskSpace;
           default = "20%";
           example = "10Gi";
-          description = "The rings stop growing when the file system has only this much room left.";
+          description = "The disk history stops growing when the file system has only this much free space left.";
         };
         maxAgeHours = mkOption {
           type = types.ints.between 1 10000;
           default = 24;
           example = 168;
-          description = "Older packets are deleted, also while there is room.";
+          description = "Maximum age of the packets in the disk history. Older packets are deleted even if there is free space.";
         };
         maxMegabytesPerSecond = mkOption {
           type = types.nullOr (types.ints.between 1 100000);
           default = null;
           example = 200;
-          description = "Limit for writing the ring of a tap. Packets above it are dropped and counted.";
+          description = "Maximum write rate of each tap's disk history. Packets above it are dropped and counted.";
         };
         maxCpuPercent = mkOption {
           type = types.ints.between 1 100;
           default = 100;
           example = 25;
-          description = "Share of one CPU for writing the ring of a tap.";
+          description = "Maximum percentage of one CPU for writing each tap's disk history.";
         };
         cutOffKiB = mkOption {
           type = types.nullOr (types.ints.between 1 1048576);
           default = null;
           example = 64;
-          description = "Keeps only so much of each flow, so that the ring reaches much further back.";
+          description = "Per-flow cut-off: the disk history keeps only this many KiB of each flow, so that it reaches much further back.";
         };
         encrypted = mkOption {
           type = types.bool;
           default = false;
           example = true;
-          description = "Encrypts the rings with a key in memory. After a reboot the history is empty.";
+          description = "Encrypts the disk history with a key that exists only in memory. After a reboot the history is empty.";
         };
       };
       memoryMaxMiB = mkOption {
         type = types.ints.between 128 1048576;
         default = 1536;
         example = 8192;
-        description = "Memory limit of the daemon, which the kubelet reserves too. Each tap needs its history and 64 MiB for each interface, and the daemon 64 MiB more.";
+        description = "Memory limit of the capture daemon. The kubelet reserves the same amount. Allow 64 MiB for the daemon, 64 MiB for each interface of a tap, and the size of each tap's history.";
       };
       hugePages = mkOption {
         type = types.ints.between 0 524288;
@@ -112,7 +112,7 @@ in
           2
           3
         ];
-        description = "CPUs for the receive threads. A tap has at most one thread on each. Name only CPUs that nothing else uses, for example by `isolcpus=`. Without any the kernel chooses.";
+        description = "CPUs for the receive threads. A tap has at most one thread on each. Name only CPUs that nothing else uses, for example by `isolcpus=`. If the list is empty, the kernel chooses the CPUs.";
       };
       irqCpus = mkOption {
         type = cpuList;
@@ -121,7 +121,7 @@ in
           0
           1
         ];
-        description = "CPUs that get the interrupts of the mirror interfaces in turn. Without any the kernel chooses.";
+        description = "CPUs over which the interrupts of the mirror interfaces are distributed round-robin. If the list is empty, the kernel chooses the CPUs.";
       };
       queues = mkOption {
         type = types.nullOr (types.ints.between 1 64);
@@ -152,13 +152,13 @@ in
         type = types.listOf types.package;
         default = [ ];
         example = literalExpression "[ (pkgs.dockerTools.pullImage { /* ... */ }) ]";
-        description = "Archives of container images to preload, besides those of Trawl, Suricata, Zeek, VictoriaLogs and k3s. Their names must end in `.tar`, `.tar.gz` or `.tar.zst`.";
+        description = "Additional container image archives to preload. The images of Trawl, Suricata, Zeek, VictoriaLogs and k3s are preloaded already. The file names must end in `.tar`, `.tar.gz` or `.tar.zst`.";
       };
       manifests = mkOption {
         type = types.attrsOf types.path;
         default = { };
         example = literalExpression "{ tap = ./tap.yaml; }";
-        description = "Further manifests that an embedded control plane applies. Every user of the machine can read them, so they must hold no Secret.";
+        description = "Further manifests that an embedded control plane applies. Every user of the machine can read them, so they must not contain Secrets.";
       };
       configuration = mkOption {
         type = types.attrsOf types.anything;
@@ -166,7 +166,7 @@ in
         example = {
           retention.ceiling = "7d";
         };
-        description = "Fields of [`trawl.yaml`](configuration.md) for an embedded installation. Images, store and keys are filled in. The build refuses what the operator would.";
+        description = "Fields of [`trawl.yaml`](configuration.md) for an embedded installation. Images, store and keys are filled in. The build fails if the operator would reject the configuration.";
       };
       deployment = mkOption {
         type = types.package;
@@ -177,12 +177,12 @@ in
     };
 
     firstBoot = {
-      enable = mkEnableOption "name, network and cluster of this machine from `trawl.json`, read at every boot, and its status on the consoles";
+      enable = mkEnableOption "reading the name, network and cluster of this machine from `trawl.json` at every boot, and showing its status on the consoles";
       file = mkOption {
         type = types.strMatching "(/[A-Za-z0-9_.-]+)+";
         default = "/etc/trawl/trawl.json";
         example = "/config/trawl.json";
-        description = "Where [`trawl.json`](appliance.md#trawljson) is. The systemd credential `trawl.config` takes precedence.";
+        description = "The path of [`trawl.json`](appliance.md#trawljson). The systemd credential `trawl.config` takes precedence.";
       };
       acceptUsb = mkOption {
         type = types.bool;
@@ -194,7 +194,7 @@ in
         type = types.nullOr (types.ints.between 1 65536);
         default = null;
         example = 21;
-        description = "The smallest disk with room for a state partition, for the status on the consoles. The image sets it; `null` means that there is no such partition.";
+        description = "The smallest disk that has room for a state partition. The status on the consoles reports a smaller disk. The image sets it; `null` means that there is no such partition.";
       };
     };
 
@@ -204,7 +204,7 @@ in
         type = types.nullOr (types.strMatching "https?://[^[:space:]%@]+/");
         default = null;
         example = "https://updates.example/trawl/";
-        description = "The directory that `images/publish` fills.";
+        description = "The URL of the update directory that `images/publish` writes.";
       };
       keyring = mkOption {
         type = types.nullOr types.path;
@@ -216,7 +216,7 @@ in
         type = types.strMatching "hourly|((Mon|Tue|Wed|Thu|Fri|Sat|Sun) )?([01][0-9]|2[0-3]):[0-5][0-9]";
         default = "03:00";
         example = "Sun 02:00";
-        description = "When to check for a new version: `hourly`, or a time in UTC, on every day or on one. Each machine waits up to an hour longer.";
+        description = "When to check for a new version: `hourly`, or a time in UTC, either daily or on one day of the week. Each machine adds a random delay of up to an hour.";
       };
       reboot = mkOption {
         type = types.bool;
@@ -228,13 +228,13 @@ in
         type = types.ints.between 1 9;
         default = 3;
         example = 2;
-        description = "Boots that a new version has to pass its checks, before the previous one starts again.";
+        description = "Number of boots in which a new version may try to pass its checks. After that, the previous version boots again.";
       };
       verifySeconds = mkOption {
         type = types.ints.between 10 3600;
         default = 600;
         example = 300;
-        description = "Time for the checks in each of these boots.";
+        description = "Time that a new version has to pass its checks in each boot.";
       };
     };
 
