@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use trawl_kube::admission::AdmissionError;
 
 /// Longer than Kubernetes needs to take the operator of a lost node out of its Service.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(75);
@@ -24,7 +25,14 @@ pub async fn retrying<T>(change: impl AsyncFn() -> kube::Result<T>) -> kube::Res
 }
 
 fn is_unavailable<T>(result: &kube::Result<T>) -> bool {
-    matches!(result, Err(kube::Error::Api(status)) if status.code == 500 && status.message.contains("failed calling webhook"))
+    let Err(kube::Error::Api(status)) = result else {
+        return false;
+    };
+    status.code == 500
+        && matches!(
+            AdmissionError::of(status),
+            Some(AdmissionError::CallFailed { .. })
+        )
 }
 
 #[cfg(test)]

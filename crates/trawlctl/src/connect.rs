@@ -5,8 +5,10 @@ mod proxy;
 
 use std::time::Duration;
 
+use kube::client::RustlsTlsError;
 use kube::config::{AuthInfo, ExecAuthCluster, ExecConfig, KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
+use rustls::CertificateError;
 use tokio::sync::OnceCell;
 use trawl_api::names::DEFAULT_NAMESPACE;
 
@@ -127,7 +129,8 @@ impl Cluster {
         config.read_timeout = self.read_timeout.or(config.read_timeout);
         let proxy = self.proxies.for_url(&config.cluster_url)?;
         // This runs the exec plugin, which may wait for a login.
-        tokio::task::block_in_place(|| client::new(&config, proxy.as_ref())).map_err(|error| unusable(&error))
+        tokio::task::block_in_place(|| client::new(&config, proxy.as_ref()))
+            .map_err(|error| client_failure(&error))
     }
 
     /// The exec plugin of the context's user, with the cluster if `provideClusterInfo` is set.
@@ -154,9 +157,25 @@ impl Cluster {
 }
 
 fn unusable(error: &dyn std::error::Error) -> Failure {
-    let error = error.to_string();
-    // rustls blames the private key, and kube has no variant for the cause.
-    if error.contains("UnsupportedCertVersion") {
+    Failure::usage(format!("the kubeconfig cannot be used: {error}"))
+}
+
+/// kube blames the private key for every problem of the client certificate.
+fn is_version_1_certificate(error: &kube::Error) -> bool {
+    let kube::Error::RustlsTls(RustlsTlsError::InvalidPrivateKey(cause)) = error else {
+        return false;
+    };
+    let rustls::Error::InvalidCertificate(CertificateError::Other(cause)) = cause else {
+        return false;
+    };
+    matches!(
+        cause.0.downcast_ref(),
+        Some(webpki::Error::UnsupportedCertVersion)
+    )
+}
+
+fn client_failure(error: &kube::Error) -> Failure {
+    if is_version_1_certificate(error) {
         return Failure::usage(
             "the kubeconfig cannot be used: it has a certificate of X.509 version 1, and trawlctl needs version 3",
         )
@@ -165,7 +184,7 @@ fn unusable(error: &dyn std::error::Error) -> Failure {
              or with openssl x509 -req -extfile <(echo extendedKeyUsage=clientAuth)",
         );
     }
-    Failure::usage(format!("the kubeconfig cannot be used: {error}"))
+    unusable(error)
 }
 
 /// Loads the kubeconfig and connects.
@@ -208,4 +227,47 @@ pub fn causes(error: &dyn std::error::Error) -> String {
         next = cause.source();
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use rustls::crypto::ring::default_provider;
+    use rustls::pki_types::PrivatePkcs8KeyDer;
+    use rustls::{ClientConfig, RootCertStore};
+
+    use super::*;
+
+    /// The error that kube makes of this certificate and key.
+    fn error_of(certificate: Vec<u8>, key: &rcgen::KeyPair) -> kube::Error {
+        let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+            .with_safe_default_protocol_versions()
+            .unwrap();
+        let key = PrivatePkcs8KeyDer::from(key.serialize_der());
+        let config = builder
+            .with_root_certificates(RootCertStore::empty())
+            .with_client_auth_cert(vec![certificate.into()], key.into());
+        kube::Error::RustlsTls(RustlsTlsError::InvalidPrivateKey(config.unwrap_err()))
+    }
+
+    #[test]
+    fn version_1_certificate_is_not_taken_for_a_wrong_key() {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let mut der = rcgen::CertificateParams::default()
+            .self_signed(&key)
+            .unwrap()
+            .der()
+            .to_vec();
+        let other_key = rcgen::KeyPair::generate().unwrap();
+        assert!(!is_version_1_certificate(&error_of(der.clone(), &other_key)));
+
+        // The first signed field is the version, counted from 0.
+        let version = der
+            .windows(5)
+            .position(|field| field == [0xa0, 3, 2, 1, 2])
+            .unwrap();
+        der[version + 4] = 0;
+        assert!(is_version_1_certificate(&error_of(der, &key)));
+    }
 }

@@ -8,7 +8,7 @@ mod https;
 mod part;
 mod response;
 mod route;
-mod ticket;
+pub(crate) mod ticket;
 mod token;
 mod transfer;
 

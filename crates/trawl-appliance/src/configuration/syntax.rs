@@ -1,4 +1,6 @@
-//! Turns the bytes of `trawl.json` into its fields, and explains the mistakes that editors and hands make in JSON.
+//! Turns the bytes of `trawl.json` into its fields, and explains the mistakes that editors and people make in JSON.
+//!
+//! serde_json exposes only four categories of errors, so the finer causes are read from its messages, here alone.
 
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};

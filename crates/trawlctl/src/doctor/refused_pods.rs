@@ -10,6 +10,26 @@ use super::check::Check;
 
 const FAILED_CREATE: &str = "FailedCreate";
 
+/// What refuses the pods of a workload.
+enum Refuser {
+    PodSecurity,
+    PriorityClassQuota,
+    Other,
+}
+
+impl Refuser {
+    /// Conditions and Events have the reason `FailedCreate` for every refusal, so only the message names the cause.
+    fn of(message: &str) -> Self {
+        if message.contains("violates PodSecurity") {
+            Self::PodSecurity
+        } else if message.contains("insufficient quota to match these scopes") {
+            Self::PriorityClassQuota
+        } else {
+            Self::Other
+        }
+    }
+}
+
 /// The message with which the pods of a Deployment are refused.
 pub fn of_deployment(status: &DeploymentStatus) -> Option<String> {
     let mut conditions = status.conditions.iter().flatten();
@@ -27,21 +47,22 @@ pub async fn of_daemon_set(context: &CheckContext, uid: &str) -> Option<String> 
 
 /// The failed check of a workload whose pods are refused with `message`.
 pub fn check(name: &'static str, namespace: &str, message: &str) -> Check {
-    let (refuser, advice) = if message.contains("violates PodSecurity") {
-        let label = "pod-security.kubernetes.io/enforce=privileged";
-        (
-            "Pod Security",
-            format!("kubectl label --overwrite namespace {namespace} {label}"),
-        )
-    } else if message.contains("insufficient quota to match these scopes") {
-        let advice =
-            "the cluster admits this priority class only with a ResourceQuota for it: docs/platforms.md#gke";
-        ("the quota for priority classes", advice.into())
-    } else {
-        (
+    let (refuser, advice) = match Refuser::of(message) {
+        Refuser::PodSecurity => {
+            let label = "pod-security.kubernetes.io/enforce=privileged";
+            (
+                "Pod Security",
+                format!("kubectl label --overwrite namespace {namespace} {label}"),
+            )
+        }
+        Refuser::PriorityClassQuota => {
+            let advice = "the cluster admits this priority class only with a ResourceQuota for it: docs/platforms.md#gke";
+            ("the quota for priority classes", advice.into())
+        }
+        Refuser::Other => (
             "the API server",
             "change the policy or quota that the message names: docs/platforms.md".into(),
-        )
+        ),
     };
     Check::fail(name, format!("{refuser} refuses its pods: {message}"), advice)
 }

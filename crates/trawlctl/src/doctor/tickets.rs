@@ -2,10 +2,11 @@
 
 use kube::Api;
 use kube::api::PostParams;
-use trawl_ticket::{DownloadTicket, WRONG_USER_MESSAGE};
+use trawl_ticket::DownloadTicket;
 
 use super::CheckContext;
 use super::check::Check;
+use crate::download::ticket::Rejection;
 
 const TICKETS: &str = "tickets";
 const ADVICE: &str =
@@ -24,7 +25,7 @@ pub async fn check(context: &CheckContext) -> Check {
             "the admission policy trawl-download-tickets is not enforced",
             ADVICE,
         ),
-        Err(kube::Error::Api(status)) if status.message.contains(WRONG_USER_MESSAGE) => {
+        Err(kube::Error::Api(status)) if Rejection::of(&status) == Some(Rejection::WrongUser) => {
             Check::ok(TICKETS, "the API server checks who creates them")
         }
         Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => Check::warn(

@@ -2,6 +2,7 @@
 
 use k8s_openapi::api::authentication::v1::{SelfSubjectReview, UserInfo};
 use kube::api::PostParams;
+use kube::core::Status;
 use kube::{Api, Client, Resource};
 use trawl_ticket::{DownloadTicket, WRONG_USER_MESSAGE};
 
@@ -16,6 +17,34 @@ pub enum Purpose {
     /// A file of the capture with this name.
     Download(String),
     Search,
+}
+
+/// Why the API server did not store a ticket.
+///
+/// The admission policy in `deploy/base/download-tickets.yaml` gives all its denials the same reason, so only their
+/// messages tell them apart. They are matched here alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rejection {
+    /// The ticket names another user than its creator.
+    WrongUser,
+    DownloadForbidden,
+    SearchForbidden,
+    /// The CRD of an older release drops `search`, and then misses the name of a capture.
+    CaptureJobMissing,
+}
+
+impl Rejection {
+    /// Returns `None` for any other error, such as a refusal by RBAC.
+    pub fn of(status: &Status) -> Option<Self> {
+        let mentions = |words| status.message.contains(words);
+        match status.code {
+            403 if mentions(WRONG_USER_MESSAGE) => Some(Self::WrongUser),
+            403 if mentions("capturejobs/download") => Some(Self::DownloadForbidden),
+            403 if mentions("list on observations") => Some(Self::SearchForbidden),
+            422 if mentions("spec.captureJob") => Some(Self::CaptureJobMissing),
+            _ => None,
+        }
+    }
 }
 
 /// The user that the API server takes this client for.
@@ -60,28 +89,27 @@ pub async fn explain(
     let kube::Error::Api(status) = error else {
         return retry(failure);
     };
-    match status.code {
-        429 | 500.. => retry(failure.hint("try again later")),
-        403 if status.message.contains(WRONG_USER_MESSAGE) => retry(failure.hint(format!(
+    match (status.code, Rejection::of(status)) {
+        (429 | 500.., _) => retry(failure.hint("try again later")),
+        (_, Some(Rejection::WrongUser)) => retry(failure.hint(format!(
             "the API server describes you differently in each request; give a token instead, {ADVICE}"
         ))),
-        403 if status.message.contains("capturejobs/download") => failure
+        (_, Some(Rejection::DownloadForbidden)) => failure
             .hint("ask the administrator for the verb get on capturejobs/download in this namespace")
             .into(),
-        403 if status.message.contains("list on observations") => failure.hint(PERMISSION_HINT).into(),
-        // The CRD of an older release drops `search`, and then misses the name of a capture.
-        422 if matches!(purpose, Purpose::Search) && status.message.contains("spec.captureJob") => {
+        (_, Some(Rejection::SearchForbidden)) => failure.hint(PERMISSION_HINT).into(),
+        (_, Some(Rejection::CaptureJobMissing)) if matches!(purpose, Purpose::Search) => {
             Failure::new("this installation of Trawl is older than trawlctl and has no tickets for searches")
                 .hint("ask the administrator to upgrade it, with its CRDs")
                 .into()
         }
         // RBAC denies a request before the API server looks for its resource.
-        403 | 404 if is_undefined(client).await => {
+        (403 | 404, _) if is_undefined(client).await => {
             Failure::new("this installation of Trawl is older than trawlctl and has no download tickets")
                 .hint(format!("ask the administrator to upgrade it; until then give a token, {ADVICE}"))
                 .into()
         }
-        403 => failure
+        (403, _) => failure
             .hint(format!(
                 "check that Trawl is installed in the namespace {namespace}, with the RoleBinding trawl-download-tickets"
             ))
@@ -95,4 +123,40 @@ async fn is_undefined(client: &Client) -> bool {
         .list_api_group_resources(&DownloadTicket::api_version(&()))
         .await;
     matches!(served, Err(kube::Error::Api(status)) if status.code == 404)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rejection(code: u16, message: &str) -> Option<Rejection> {
+        Rejection::of(&Status::failure(message, "").with_code(code))
+    }
+
+    #[test]
+    fn every_denial_of_the_deployed_policy_is_recognized() {
+        let manifests = include_str!("../../../../deploy/base/download-tickets.yaml");
+        let messages = manifests
+            .lines()
+            .filter_map(|line| line.strip_prefix("      message: "));
+        assert_eq!(
+            Vec::from_iter(messages.map(|message| rejection(403, message))),
+            [
+                Rejection::WrongUser,
+                Rejection::DownloadForbidden,
+                Rejection::SearchForbidden
+            ]
+            .map(Some)
+        );
+    }
+
+    #[test]
+    fn older_definition_is_recognized_and_rbac_is_not() {
+        let invalid = r#"DownloadTicket.trawl.cloud "a" is invalid: spec.captureJob: Required value"#;
+        assert_eq!(rejection(422, invalid), Some(Rejection::CaptureJobMissing));
+        assert_eq!(
+            rejection(403, r#"User "a" cannot create resource "downloadtickets""#),
+            None
+        );
+    }
 }

@@ -18,7 +18,6 @@ const REMOTE_COMMAND: &str = "k3s kubectl config view --raw";
 const MAX_OUTPUT: u64 = 256 << 10;
 /// The exit code of ssh's own errors. All others are the remote command's.
 const SSH_FAILED: i32 = 255;
-const KEY_REFUSED: &str = "Host key verification failed";
 
 /// These take precedence over the user's configuration.
 const OPTIONS: [&str; 11] = [
@@ -60,6 +59,28 @@ impl Fingerprint {
             _ => {
                 Err("must be SHA256: and 43 letters, digits, + or /, as the sensor's console shows it".into())
             }
+        }
+    }
+}
+
+/// A message of ssh that decides the advice. ssh exits with [`SSH_FAILED`] for all its errors, so only the text tells them apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SshError {
+    HostKeyUnknown,
+    HostKeyRefused,
+    PermissionDenied,
+    /// OpenSSH before 8.5 has no `KnownHostsCommand`.
+    TooOld,
+}
+
+impl SshError {
+    fn of(line: &str) -> Option<Self> {
+        match () {
+            () if line.contains("Host key verification failed") => Some(Self::HostKeyRefused),
+            () if line.contains("host key is known") => Some(Self::HostKeyUnknown),
+            () if line.contains("Permission denied") => Some(Self::PermissionDenied),
+            () if line.contains("knownhostscommand") => Some(Self::TooOld),
+            () => None,
         }
     }
 }
@@ -108,7 +129,7 @@ pub async fn fetch_kubeconfig(host: &Host, fingerprint: Option<&Fingerprint>) ->
         .take()
         .zip(child.stderr.take())
         .expect("both are piped");
-    let messages = tokio::spawn(forward_messages(stderr, fingerprint.is_some()));
+    let errors = tokio::spawn(forward_messages(stderr, fingerprint.is_some()));
 
     let mut answer = Vec::new();
     stdout
@@ -124,10 +145,10 @@ pub async fn fetch_kubeconfig(host: &Host, fingerprint: Option<&Fingerprint>) ->
     }
     let status = child.wait().await.map_err(cannot_run)?;
     // The helper of a ProxyCommand can outlive ssh, and keep the pipe open.
-    let messages = tokio::time::timeout(std::time::Duration::from_secs(2), messages).await;
-    let messages = messages.ok().and_then(Result::ok).unwrap_or_default();
+    let errors = tokio::time::timeout(std::time::Duration::from_secs(2), errors).await;
+    let errors = errors.ok().and_then(Result::ok).unwrap_or_default();
     let presented = std::fs::read_to_string(record.path()).unwrap_or_default();
-    judge(host, fingerprint, presented.trim(), status.code(), &messages)?;
+    judge(host, fingerprint, presented.trim(), status.code(), &errors)?;
     Ok(answer)
 }
 
@@ -137,7 +158,7 @@ fn judge(
     fingerprint: Option<&Fingerprint>,
     presented: &str,
     code: Option<i32>,
-    messages: &str,
+    errors: &[SshError],
 ) -> Result<(), Failure> {
     match (fingerprint, code) {
         (Some(Fingerprint(wanted)), _) if !presented.is_empty() && presented != wanted => Err(Failure::new(format!(
@@ -149,14 +170,14 @@ fn judge(
         ))
         .hint("use OpenSSH, and turn GSSAPIKeyExchange off for this host")),
         (_, Some(0)) => Ok(()),
-        (None, Some(SSH_FAILED)) if messages.contains(KEY_REFUSED) => Err(Failure::new(format!(
+        (None, Some(SSH_FAILED)) if errors.contains(&SshError::HostKeyRefused) => Err(Failure::new(format!(
             "the host key of {host} is not in known_hosts, or has changed; nothing was changed"
         ))
         .hint("add --fingerprint SHA256:... as the sensor's console shows it")),
         (_, Some(SSH_FAILED) | None) => {
-            let hint = if messages.contains("Permission denied") {
+            let hint = if errors.contains(&SshError::PermissionDenied) {
                 "your public key must be in sshKeys of the sensor's trawl.json"
-            } else if messages.contains("knownhostscommand") {
+            } else if errors.contains(&SshError::TooOld) {
                 "--fingerprint needs OpenSSH 8.5 or newer"
             } else {
                 "check the address and the status on the sensor's console"
@@ -170,19 +191,20 @@ fn judge(
     }
 }
 
-/// Prints messages as they come, since one may ask to touch a security key, and returns them.
-async fn forward_messages(stderr: impl AsyncRead + Unpin, is_pinned: bool) -> String {
+/// Prints messages as they come, since one may ask to touch a security key, and returns the errors among them.
+async fn forward_messages(stderr: impl AsyncRead + Unpin, is_pinned: bool) -> Vec<SshError> {
     let mut lines = BufReader::new(stderr.take(MAX_OUTPUT)).split(b'\n');
-    let mut messages = String::new();
+    let mut errors = Vec::new();
     while let Ok(Some(line)) = lines.next_segment().await {
         let line = trawl_api::clean(String::from_utf8_lossy(&line).trim_end(), 500);
+        let error = SshError::of(&line);
         // ssh calls a key with the wrong fingerprint unknown.
-        if !(is_pinned && (line.contains(KEY_REFUSED) || line.contains("host key is known"))) {
+        if !(is_pinned && matches!(error, Some(SshError::HostKeyRefused | SshError::HostKeyUnknown))) {
             eprintln!("{line}");
         }
-        messages += &line;
+        errors.extend(error);
     }
-    messages
+    errors
 }
 
 fn ssh() -> Command {
@@ -225,8 +247,30 @@ mod tests {
     #[test]
     fn success_without_a_checked_key_is_refused() {
         let (host, wanted) = (Host::Name("a".into()), Fingerprint(FINGERPRINT.into()));
-        assert!(judge(&host, Some(&wanted), FINGERPRINT, Some(0), "").is_ok());
-        assert!(judge(&host, Some(&wanted), "", Some(0), "").is_err());
-        assert!(judge(&host, Some(&wanted), "SHA256:other", Some(0), "").is_err());
+        assert!(judge(&host, Some(&wanted), FINGERPRINT, Some(0), &[]).is_ok());
+        assert!(judge(&host, Some(&wanted), "", Some(0), &[]).is_err());
+        assert!(judge(&host, Some(&wanted), "SHA256:other", Some(0), &[]).is_err());
+    }
+
+    #[test]
+    fn messages_of_openssh_are_classified() {
+        for (line, error) in [
+            (
+                "No ED25519 host key is known for a and you have requested strict checking.",
+                Some(SshError::HostKeyUnknown),
+            ),
+            ("Host key verification failed.", Some(SshError::HostKeyRefused)),
+            (
+                "root@a: Permission denied (publickey).",
+                Some(SshError::PermissionDenied),
+            ),
+            (
+                "command-line: line 0: Bad configuration option: knownhostscommand",
+                Some(SshError::TooOld),
+            ),
+            ("ssh: connect to host a port 22: Connection refused", None),
+        ] {
+            assert_eq!(SshError::of(line), error, "{line}");
+        }
     }
 }

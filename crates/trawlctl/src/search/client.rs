@@ -76,9 +76,7 @@ impl<'a> Client<'a> {
     pub async fn context(&self, id: Id) -> Result<Option<Context>, Failure> {
         match self.send(&Request::Context { id }).await? {
             Ok(response) => read(response).await.map(Some),
-            Err(refusal) if refusal.body.code == "NotFound" && refusal.body.message != NO_SUCH_PATH => {
-                Ok(None)
-            }
+            Err(refusal) if Cause::of(&refusal) == Cause::NoSuchRecord => Ok(None),
             Err(refusal) => Err(explain(refusal).into()),
         }
     }
@@ -117,7 +115,7 @@ impl<'a> Client<'a> {
     async fn send(&self, request: &Request) -> Result<Result<Response, Refusal>, TransferError> {
         for _ in 0..NEW_TICKETS {
             match self.send_once(request).await? {
-                Err(refusal) if refusal.body.message == EARLY_TICKET_MESSAGE => {
+                Err(refusal) if Cause::of(&refusal) == Cause::EarlyTicket => {
                     sleep(NEW_TICKET_DELAY).await;
                 }
                 answer => return Ok(answer),
@@ -163,6 +161,28 @@ pub fn unknown_id(id: Id) -> Failure {
         .hint("it may be older than the engine's retention, or not delivered yet; trawlctl search lists ids")
 }
 
+/// Refusals that share their error code with others. Released gateways tell them apart only by the message.
+#[derive(Debug, PartialEq, Eq)]
+enum Cause {
+    /// The ticket is older than the gateway's first check of the admission policy.
+    EarlyTicket,
+    /// The gateway is of a release without searches.
+    NoSuchPath,
+    NoSuchRecord,
+    Other,
+}
+
+impl Cause {
+    fn of(refusal: &Refusal) -> Self {
+        match (refusal.body.code.as_str(), refusal.body.message.as_str()) {
+            (_, EARLY_TICKET_MESSAGE) => Self::EarlyTicket,
+            (_, NO_SUCH_PATH) => Self::NoSuchPath,
+            ("NotFound", _) => Self::NoSuchRecord,
+            _ => Self::Other,
+        }
+    }
+}
+
 fn explain(refusal: Refusal) -> TransferError {
     let advice = match refusal.status {
         StatusCode::BAD_REQUEST => "check the values of the search; the gateway may be older than trawlctl",
@@ -170,7 +190,7 @@ fn explain(refusal: Refusal) -> TransferError {
             "try again; a token must be fresh, and for the audience trawl-artifact-gateway"
         }
         StatusCode::FORBIDDEN => PERMISSION_HINT,
-        StatusCode::NOT_FOUND if refusal.body.message == NO_SUCH_PATH => {
+        StatusCode::NOT_FOUND if Cause::of(&refusal) == Cause::NoSuchPath => {
             "this gateway is older than trawlctl and cannot search; ask the administrator to upgrade it"
         }
         StatusCode::NOT_FOUND => "check the namespace (-n) and the URL of the gateway",
@@ -337,5 +357,24 @@ mod tests {
         let chunks = vec![vec![b' '; 1024], vec![0; MAX_ANSWER_BYTES]];
         let failure = read::<Records>(response(200, chunks)).await.unwrap_err();
         assert!(failure.to_string().contains("more than 64 MiB"), "{failure}");
+    }
+
+    #[test]
+    fn refusals_with_the_same_code_are_told_apart() {
+        for (code, message, cause) in [
+            ("NotFound", NO_SUCH_PATH, Cause::NoSuchPath),
+            ("NotFound", "no observation has this id", Cause::NoSuchRecord),
+            ("Unauthorized", EARLY_TICKET_MESSAGE, Cause::EarlyTicket),
+            ("Unauthorized", "the ticket has expired", Cause::Other),
+        ] {
+            let body = serde_json::json!({"code": code, "message": message});
+            let refusal = Refusal {
+                status: StatusCode::BAD_REQUEST,
+                body: serde_json::from_value(body).unwrap(),
+                request_id: None,
+                wait: None,
+            };
+            assert_eq!(Cause::of(&refusal), cause, "{message}");
+        }
     }
 }

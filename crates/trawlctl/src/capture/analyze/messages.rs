@@ -1,4 +1,6 @@
 //! Sorts what Suricata printed: rules that it rejected, other errors, and warnings.
+//!
+//! Suricata 7 logs no error codes, so its messages are classified by their text, here alone.
 
 use serde_json::Value;
 

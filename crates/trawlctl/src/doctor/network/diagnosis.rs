@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicyPeer};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use trawl_kube::admission::AdmissionError;
 
 use super::policies::{self, Allowed, WEBHOOK_PORT};
 use crate::doctor::check::Check;
@@ -67,10 +68,35 @@ pub enum DryRun {
     Answered,
     /// It was admitted without them.
     NotCalled,
-    /// With the reason that the API server gives.
-    CallFailed(String),
+    /// `reason` is in the words of the API server.
+    CallFailed {
+        kind: CallFailure,
+        reason: String,
+    },
     Forbidden,
     Other(kube::Error),
+}
+
+/// Why the API server could not call a webhook.
+#[derive(Clone, Copy)]
+pub enum CallFailure {
+    UntrustedCertificate,
+    /// The operator could not tell that the call came from the API server.
+    NoProof,
+    Other,
+}
+
+impl CallFailure {
+    /// The API server passes on the error of its HTTP client, or the operator's answer, as text only.
+    fn of(reason: &str) -> Self {
+        if reason.contains("x509") {
+            Self::UntrustedCertificate
+        } else if reason.contains("no proof") {
+            Self::NoProof
+        } else {
+            Self::Other
+        }
+    }
 }
 
 impl DryRun {
@@ -78,18 +104,13 @@ impl DryRun {
         let kube::Error::Api(status) = &error else {
             return Self::Other(error);
         };
-        let after = |words| status.message.split_once(words).map(|(_, rest)| rest);
-        match after("failed calling webhook \"") {
-            Some(rest)
-                if rest
-                    .split('"')
-                    .next()
-                    .is_some_and(|name| name.ends_with(".trawl.cloud")) =>
-            {
-                // The URL makes the message long, and is the same in every installation.
-                Self::CallFailed(rest.rsplit("\": ").next().unwrap_or(rest).into())
-            }
-            _ if after(".trawl.cloud\" denied the request").is_some() => Self::Answered,
+        let is_ours = |webhook: &str| webhook.ends_with(".trawl.cloud");
+        match AdmissionError::of(status) {
+            Some(AdmissionError::CallFailed { webhook, cause }) if is_ours(webhook) => Self::CallFailed {
+                kind: CallFailure::of(cause),
+                reason: cause.into(),
+            },
+            Some(AdmissionError::WebhookDenied { webhook, .. }) if is_ours(webhook) => Self::Answered,
             _ if status.code == 403 => Self::Forbidden,
             _ => Self::Other(error),
         }
@@ -163,8 +184,8 @@ pub fn admission(dry_run: &DryRun, pods: Option<&OperatorPods>, network: &Networ
             AS_ADMINISTRATOR,
         ),
         DryRun::Other(error) => Check::of_error(ADMISSION, "a dry run of a CaptureJob", error),
-        DryRun::CallFailed(reason) => {
-            let (cause, advice) = failed_call_cause(reason, pods, network);
+        DryRun::CallFailed { kind, reason } => {
+            let (cause, advice) = failed_call_cause(*kind, pods, network);
             Check::fail(
                 ADMISSION,
                 format!("{cause}; the API server says: {reason}"),
@@ -174,25 +195,29 @@ pub fn admission(dry_run: &DryRun, pods: Option<&OperatorPods>, network: &Networ
     }
 }
 
-fn failed_call_cause(reason: &str, pods: Option<&OperatorPods>, network: &Network) -> (String, &'static str) {
-    let (cause, advice) = match pods {
-        _ if reason.contains("x509") => (
+fn failed_call_cause(
+    kind: CallFailure,
+    pods: Option<&OperatorPods>,
+    network: &Network,
+) -> (String, &'static str) {
+    let (cause, advice) = match (kind, pods) {
+        (CallFailure::UntrustedCertificate, _) => (
             "the API server does not trust the certificate of the operator",
             "a running operator repairs that within seconds: docs/webhooks.md#when-the-webhooks-are-unavailable",
         ),
-        _ if reason.contains("no proof") => (
+        (CallFailure::NoProof, _) => (
             "the operator gets no proof that calls come from the API server",
             "read the log of the operator, and apply the manifests of its version again: docs/webhooks.md#who-may-call-them",
         ),
-        None => (
+        (CallFailure::Other, None) => (
             "the API server cannot call the webhooks; the cause was not checked, because you may not read the pods",
             AS_ADMINISTRATOR,
         ),
-        Some(pods) if !pods.is_ready => (
+        (CallFailure::Other, Some(pods)) if !pods.is_ready => (
             "the operator is down, so every change is refused",
             "see the checks of the operator and of API access",
         ),
-        Some(pods) => {
+        (CallFailure::Other, Some(pods)) => {
             let (cause, advice) = ingress_cause(pods, network);
             return (
                 format!("the operator is ready, but the API server cannot reach its webhooks: {cause}"),
