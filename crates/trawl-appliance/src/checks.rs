@@ -93,8 +93,11 @@ fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
         (CLOCK, Some(upkeep::clock(facts))),
         (
             "certificate",
-            (facts.certificate_validity.filter(|_| settings.mode.is_some()))
-                .map(|validity| upkeep::certificates(validity, facts.now)),
+            (facts
+                .certificate_validity
+                .as_ref()
+                .filter(|_| settings.mode.is_some()))
+            .map(|validity| upkeep::certificates(validity, facts.now)),
         ),
         ("ssh", valid.and_then(|valid| ssh(valid, settings.mode, facts))),
     ];

@@ -95,12 +95,14 @@ pub(crate) struct Management {
 
 impl Management {
     pub fn own_address(&self) -> Option<IpAddr> {
-        Some(address_with_prefix(self.address.as_deref()?)?.0)
+        Some(address_with_prefix(self.address.as_deref()?)?.address)
     }
 
     /// The fields with an address that no host of its network can have.
     fn impossible_addresses(&self) -> Vec<String> {
-        let Some((own, prefix)) = self.address.as_deref().and_then(address_with_prefix) else {
+        let Some(HostAddress { address: own, prefix }) =
+            self.address.as_deref().and_then(address_with_prefix)
+        else {
             return Vec::new();
         };
         let is_impossible = |address: IpAddr| {
@@ -188,94 +190,107 @@ impl Configuration {
         let network = address.as_deref().and_then(address_with_prefix);
         let token = self.token.as_deref();
         let rules = [
-            (
+            require(
                 is_dns_label(&self.name),
                 "name: must be 1 to 63 lower-case letters, digits and inner dashes",
             ),
-            (
+            require(
                 is_mac_address(interface) || is_interface_name(interface),
                 "management.interface: must be a MAC address, or a name of 1 to 15 letters, digits, dots, dashes and underscores",
             ),
-            (
+            require(
                 interface != "lo",
                 "management.interface: must be a NIC, not the loopback interface",
             ),
-            (
+            require(
                 address.is_none() || network.is_some(),
                 "management.address: must be an address with its prefix length, such as 192.0.2.5/24",
             ),
-            (
+            require(
                 address.is_some() == gateway.is_some() || is_embedded && address.is_some(),
                 "management.gateway: set both it and management.address, or neither for DHCP",
             ),
-            (
+            require(
                 network
                     .zip(*gateway)
                     .is_none_or(|(network, gateway)| is_on_link(network, gateway)),
                 "management.gateway: must be another address in the network of management.address",
             ),
-            (
+            require(
                 ntp.iter().all(|server| is_host(server)),
                 "management.ntp: must be names or addresses",
             ),
-            (
+            require(
                 !joins || self.server.is_some(),
                 "server: is missing; name the k3s server to join",
             ),
-            (
+            require(
                 joins || self.server.is_none(),
                 "server: this image joins no cluster; leave it out, or flash sensor-image",
             ),
-            (
+            require(
                 self.server.as_deref().is_none_or(is_server),
                 "server: must be https://HOST:PORT without a path, such as https://192.0.2.1:6443",
             ),
-            (
+            require(
                 !joins || token.is_some(),
                 "token: is missing; make one on the server with `k3s token create`",
             ),
-            (
+            require(
                 joins || token.is_none(),
                 "token: this image joins no cluster; leave it out",
             ),
-            (
+            require(
                 token
                     .and_then(Token::parse)
                     .is_none_or(|token| !token.is_server_token),
                 "token: is that of the server, which makes its holder an administrator; make one with `k3s token create`",
             ),
-            (
+            require(
                 token.is_none_or(|token| Token::parse(token).is_some()),
                 "token: is not a token of k3s; copy all of it, without spaces and line breaks",
             ),
-            (
+            require(
                 is_embedded || self.public_name.is_none(),
                 "publicName: only an embedded control plane has one; leave it out",
             ),
-            (
+            require(
                 !is_embedded || self.public_name.is_some() || address.is_some(),
                 "publicName: is missing; with DHCP, give the name or reserved address by which you will reach this sensor",
             ),
-            (
+            require(
                 self.public_name.as_deref().is_none_or(is_host),
                 "publicName: must be a name in lower case, or an address",
             ),
-            (
+            require(
                 self.ssh_keys.iter().all(|key| is_ssh_key(key)),
                 "sshKeys: each must be the whole line of a .pub file, such as \"ssh-ed25519 AAAA...\", without a space before it or a line break",
             ),
-            (
+            require(
                 !is_embedded || !self.ssh_keys.is_empty(),
                 "sshKeys: is empty; an embedded control plane hands out its kubeconfig by SSH only",
             ),
         ];
-        rules
-            .iter()
-            .filter(|(holds, _)| !holds)
-            .map(|(_, problem)| (*problem).into())
-            .chain(site::problems(self, mode))
-            .collect()
+        violations(rules).chain(site::problems(self, mode)).collect()
     }
+}
+
+/// A condition that the file must meet.
+struct Requirement {
+    is_met: bool,
+    /// The message if it does not.
+    problem: &'static str,
+}
+
+fn require(is_met: bool, problem: &'static str) -> Requirement {
+    Requirement { is_met, problem }
+}
+
+fn violations(requirements: impl IntoIterator<Item = Requirement>) -> impl Iterator<Item = String> {
+    requirements
+        .into_iter()
+        .filter(|requirement| !requirement.is_met)
+        .map(|requirement| requirement.problem.into())
 }
 
 /// Takes the notations of Linux, Windows and Cisco, and the bare digits of a label.
@@ -302,15 +317,24 @@ fn is_host(text: &str) -> bool {
     is_name || text.parse::<IpAddr>().is_ok()
 }
 
-fn address_with_prefix(text: &str) -> Option<(IpAddr, u32)> {
-    let (address, prefix) = text.split_once('/').filter(|_| !text.contains('+'))?;
-    match (address.parse().ok()?, prefix.parse().ok()?) {
-        found @ ((IpAddr::V4(_), 1..=32) | (IpAddr::V6(_), 1..=128)) => Some(found),
-        _ => None,
-    }
+/// An address with the prefix length of its network.
+#[derive(Clone, Copy)]
+struct HostAddress {
+    address: IpAddr,
+    prefix: u32,
 }
 
-fn is_on_link((address, prefix): (IpAddr, u32), other: IpAddr) -> bool {
+fn address_with_prefix(text: &str) -> Option<HostAddress> {
+    let (address, prefix) = text.split_once('/').filter(|_| !text.contains('+'))?;
+    let host = HostAddress {
+        address: address.parse().ok()?,
+        prefix: prefix.parse().ok()?,
+    };
+    let longest = if host.address.is_ipv4() { 32 } else { 128 };
+    (1..=longest).contains(&host.prefix).then_some(host)
+}
+
+fn is_on_link(HostAddress { address, prefix }: HostAddress, other: IpAddr) -> bool {
     address != other
         && match (address, other) {
             (IpAddr::V4(a), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros() >= prefix,

@@ -1,6 +1,7 @@
 //! What the status shows of the keys of this machine.
 
 use std::fs;
+use std::ops::Range;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
@@ -8,22 +9,22 @@ use jiff::Timestamp;
 use sha2::{Digest, Sha256};
 
 pub const KUBELET_CERTIFICATE: &str = "/var/lib/rancher/k3s/agent/client-kubelet.crt";
-/// That of the image, and that of other machines.
+/// Where the image keeps its SSH host key, and where other machines do.
 const HOST_KEYS: [&str; 2] = [
     "/var/lib/ssh/ssh_host_ed25519_key.pub",
     "/etc/ssh/ssh_host_ed25519_key.pub",
 ];
 
 /// When the certificate of the kubelet begins and ends. k3s issues it at each start.
-pub fn validity() -> Option<(Timestamp, Timestamp)> {
+pub fn validity() -> Option<Range<Timestamp>> {
     let (_, pem) = x509_parser::pem::parse_x509_pem(&fs::read(KUBELET_CERTIFICATE).ok()?).ok()?;
     let validity = pem.parse_x509().ok()?.validity().clone();
     let [start, end] =
         [validity.not_before, validity.not_after].map(|time| Timestamp::from_second(time.timestamp()).ok());
-    start.zip(end)
+    Some(start?..end?)
 }
 
-/// Of the SSH host key, as `ssh-keygen -l` prints it.
+/// The fingerprint of the SSH host key, as `ssh-keygen -l` prints it.
 pub fn host_fingerprint() -> Option<String> {
     fingerprint(&HOST_KEYS.iter().find_map(|path| fs::read_to_string(path).ok())?)
 }

@@ -59,19 +59,28 @@ pub fn is_unused() -> bool {
     Path::new("/dev/disk/by-label").join(DATA_LABEL).exists() && !is_mounted()
 }
 
-/// The disk, and whether it must be formatted. Names such as `/dev/sdb` change, so the label comes first.
-fn choose<'a>(all: &'a [Device], path: &Path) -> Result<(&'a Device, bool)> {
+struct Choice<'a> {
+    disk: &'a Device,
+    /// The disk must be formatted.
+    is_new: bool,
+}
+
+/// Names such as `/dev/sdb` change, so the label comes first.
+fn choose<'a>(all: &'a [Device], path: &Path) -> Result<Choice<'a>> {
     let labelled = Vec::from_iter(all.iter().filter(|disk| disk.is_data_disk()));
     match (labelled.iter().find(|disk| disk.path == path), &labelled[..]) {
-        (Some(disk), _) | (None, [disk]) => Ok((disk, false)),
-        (None, []) => Ok((disks::unused(all, path, MIN_GIB)?, true)),
+        (Some(disk), _) | (None, [disk]) => Ok(Choice { disk, is_new: false }),
+        (None, []) => Ok(Choice {
+            disk: disks::unused(all, path, MIN_GIB)?,
+            is_new: true,
+        }),
         (None, _) => bail!("several disks have the label {DATA_LABEL}; put one of them into dataDisk"),
     }
 }
 
 fn mount(settings: &Settings, name: &Path) -> Result<PathBuf> {
-    let (path, all) = disks::wait_for(settings, name)?;
-    let (disk, is_new) = choose(&all, &path)?;
+    let disks::Awaited { path, all } = disks::wait_for(settings, name)?;
+    let Choice { disk, is_new } = choose(&all, &path)?;
     let with_disk =
         |flags: &[&str]| Vec::from_iter(flags.iter().map(PathBuf::from).chain([disk.path.clone()]));
     if is_new {
@@ -167,7 +176,7 @@ mod tests {
     fn disk_is_found_by_its_label_when_names_change() {
         let labelled = |path: &str| disk(&json!({"path": path, "label": DATA_LABEL}));
         let chosen = |others: &[serde_json::Value]| match choose(&machine(others), Path::new("/dev/vdb")) {
-            Ok((disk, is_new)) => format!("{} {is_new}", disk.path.display()),
+            Ok(Choice { disk, is_new }) => format!("{} {is_new}", disk.path.display()),
             Err(error) => error.to_string(),
         };
         assert_eq!(chosen(&[disk(&json!({}))]), "/dev/vdb true");

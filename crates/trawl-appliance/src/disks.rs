@@ -92,17 +92,23 @@ pub fn booted(all: &[Device]) -> Result<&Device> {
         .context("cannot find the disk that this system runs from")
 }
 
-/// Lists the disks when the one of this name is there, or is not coming. A link such as those in `/dev/disk` is resolved.
-pub fn wait_for(settings: &Settings, name: &Path) -> Result<(PathBuf, Vec<Device>)> {
+pub struct Awaited {
+    /// The path of the awaited disk, with links such as those in `/dev/disk` resolved.
+    pub path: PathBuf,
+    pub all: Vec<Device>,
+}
+
+/// Waits until the disk of this name appears or the wait times out, and lists all disks.
+pub fn wait_for(settings: &Settings, name: &Path) -> Result<Awaited> {
     // A disk that does not come is reported with those that did.
     let _ = settings.run(
         "udevadm",
         [Path::new("wait"), Path::new(WAIT), Path::new("--"), name],
     );
-    Ok((
-        fs::canonicalize(name).unwrap_or_else(|_| name.into()),
-        list(settings)?,
-    ))
+    Ok(Awaited {
+        path: fs::canonicalize(name).unwrap_or_else(|_| name.into()),
+        all: list(settings)?,
+    })
 }
 
 /// The disk of this path, if nothing uses it and it has this size.

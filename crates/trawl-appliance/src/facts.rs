@@ -1,6 +1,7 @@
 //! Observes the machine. What cannot be read is an error in its fact, so that the rest is still reported.
 
 use std::fs;
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Command;
@@ -44,7 +45,7 @@ pub struct Facts {
     pub now: Timestamp,
     pub is_clock_synchronized: Result<bool, String>,
     /// When the certificate of the kubelet begins and ends; `None` until k3s has made it.
-    pub certificate_validity: Option<(Timestamp, Timestamp)>,
+    pub certificate_validity: Option<Range<Timestamp>>,
     pub host_fingerprint: Option<String>,
     /// The disks that hold an image of Trawl.
     pub image_disks: Vec<String>,

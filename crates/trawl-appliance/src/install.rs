@@ -49,11 +49,9 @@ pub fn as_configured(settings: &Settings) -> Result<()> {
 /// Returns what to tell the user.
 pub fn run(settings: &Settings, name: &Path, erase: Erase) -> Result<String> {
     let image = settings.image()?;
-    let (path, all) = disks::wait_for(settings, name)?;
-    let (source, target) = (
-        disks::booted(&all)?,
-        disks::unused(&all, &path, image.min_disk_gib)?,
-    );
+    let disks::Awaited { path, all } = disks::wait_for(settings, name)?;
+    let source = disks::booted(&all)?;
+    let target = disks::unused(&all, &path, image.min_disk_gib)?;
     check_contents(
         target,
         &disks::signatures(settings, target)?,
@@ -85,9 +83,17 @@ pub fn run(settings: &Settings, name: &Path, erase: Erase) -> Result<String> {
     ))
 }
 
+/// A file that systemd-repart must copy to a partition.
+struct StagedFile {
+    /// The label of the partition.
+    label: &'static str,
+    /// The path in the partition.
+    path: PathBuf,
+}
+
 /// Fills a directory in `work` for each of the two FAT partitions, because systemd-repart 262 can skip a single file
-/// without an error. Returns the labels of the partitions and the paths in them.
-fn stage_files(image: &Image, work: &Path) -> Result<Vec<(&'static str, PathBuf)>> {
+/// without an error.
+fn stage_files(image: &Image, work: &Path) -> Result<Vec<StagedFile>> {
     let entries = boot_entries::list(&image.id).context("cannot list the kernel images in /boot")?;
     let kernel = entries.iter().find(|entry| entry.version == image.version);
     let kernel =
@@ -106,22 +112,20 @@ fn stage_files(image: &Image, work: &Path) -> Result<Vec<(&'static str, PathBuf)
     }
     fs::create_dir(work.join(CONFIGURATION_LABEL))?;
     let stage = |(label, path, bytes): (&'static str, PathBuf, Vec<u8>)| {
-        configure::write(&work.join(label).join(&path), 0o600, &bytes).map(|()| (label, path))
+        configure::write(&work.join(label).join(&path), 0o600, &bytes).map(|()| StagedFile { label, path })
     };
     contents.into_iter().map(stage).collect()
 }
 
 /// Looks for each staged file on the disk. `table` is the output of systemd-repart.
-fn check_copies(settings: &Settings, disk: &Path, table: &str, staged: &[(&str, PathBuf)]) -> Result<()> {
+fn check_copies(settings: &Settings, disk: &Path, table: &str, staged: &[StagedFile]) -> Result<()> {
     let table: Vec<Value> =
         serde_json::from_str(table).context("cannot read the output of systemd-repart")?;
-    for (label, path) in staged {
+    for StagedFile { label, path } in staged {
         let partition = table.iter().find(|partition| partition["label"] == *label);
         let offset = &partition.with_context(|| format!("the partition {label} is missing"))?["offset"];
-        let (volume, name) = (
-            format!("{}@@{offset}", disk.display()),
-            format!("::{}", path.display()),
-        );
+        let volume = format!("{}@@{offset}", disk.display());
+        let name = format!("::{}", path.display());
         settings
             .run("mdir", ["-i", &volume, &name])
             .with_context(|| format!("{} is missing", path.display()))?;

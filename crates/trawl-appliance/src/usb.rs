@@ -167,7 +167,7 @@ fn files_on_sticks(settings: &Settings) -> Result<Vec<Vec<u8>>> {
     let all = disks::list(settings)?;
     let files = volumes(&all)
         .into_iter()
-        .map(|(path, kind)| read_from(settings, path, kind));
+        .map(|volume| read_from(settings, volume.path, volume.fstype));
     files.filter_map(Result::transpose).collect()
 }
 
@@ -181,16 +181,25 @@ fn count_sticks() -> usize {
     classes.filter(|class| class.trim() == MASS_STORAGE_CLASS).count()
 }
 
+#[derive(Debug, PartialEq, Eq)]
+struct Volume<'a> {
+    path: &'a Path,
+    fstype: &'a str,
+}
+
 /// The file systems that sticks are sold with. A stick with an image of Trawl has the file of another machine.
-fn volumes(all: &[Device]) -> Vec<(&Path, &str)> {
+fn volumes(all: &[Device]) -> Vec<Volume<'_>> {
     let sticks = all
         .iter()
         .filter(|disk| disk.tran.as_deref() == Some("usb") && disk.partition(ESP_LABEL).is_none());
-    let volumes = sticks
-        .flat_map(Device::tree)
-        .filter_map(|device| Some((&*device.path, device.fstype.as_deref()?)));
+    let volumes = sticks.flat_map(Device::tree).filter_map(|device| {
+        Some(Volume {
+            path: &device.path,
+            fstype: device.fstype.as_deref()?,
+        })
+    });
     volumes
-        .filter(|(_, kind)| ["vfat", "exfat"].contains(kind))
+        .filter(|volume| ["vfat", "exfat"].contains(&volume.fstype))
         .collect()
 }
 
@@ -286,6 +295,12 @@ mod tests {
             disk(&image),
             disk(&json!({"tran": "sata", "fstype": "vfat"})),
         ]);
-        assert_eq!(volumes(&all), [(Path::new("/dev/sdb1"), "exfat")]);
+        assert_eq!(
+            volumes(&all),
+            [Volume {
+                path: Path::new("/dev/sdb1"),
+                fstype: "exfat"
+            }]
+        );
     }
 }

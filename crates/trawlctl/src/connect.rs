@@ -187,10 +187,19 @@ fn client_failure(error: &kube::Error) -> Failure {
     unusable(error)
 }
 
+/// A client of the API server, and the namespace of Trawl.
+pub struct Connected {
+    pub client: Client,
+    pub namespace: String,
+}
+
 /// Loads the kubeconfig and connects.
-pub async fn connect(cluster_args: &ClusterArgs) -> Result<(Client, String), Failure> {
+pub async fn connect(cluster_args: &ClusterArgs) -> Result<Connected, Failure> {
     let cluster = Cluster::load(cluster_args)?;
-    Ok((cluster.client().await?, cluster.namespace))
+    Ok(Connected {
+        client: cluster.client().await?,
+        namespace: cluster.namespace,
+    })
 }
 
 /// An error of the API server as a failure that begins with `what`.

@@ -33,9 +33,9 @@ struct CheckContext {
 pub async fn check_all(client: Client, namespace: String, proxies: Proxies) -> Vec<Check> {
     let context = CheckContext { client, namespace };
     let mut checks = Vec::new();
-    let (reachable, skew) = cluster::check_api_server(&context).await;
+    let cluster::ApiServerChecks { reachable, clock } = cluster::check_api_server(&context).await;
     let reachable_api = reachable.outcome != Outcome::Fail;
-    checks.extend([reachable, skew]);
+    checks.extend([reachable, clock]);
     // Without the API server all other checks would fail for the same reason.
     if reachable_api {
         checks.push(cluster::check_definitions(&context).await);

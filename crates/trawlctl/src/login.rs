@@ -32,7 +32,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &ConnectArgs) -> Result<(), F
     if name.is_empty() {
         return Err(Failure::usage("--context needs a name"));
     }
-    let (path, shadowed) = file::locate(cluster_args.kubeconfig.as_deref())?;
+    let file::Files { path, shadowed } = file::locate(cluster_args.kubeconfig.as_deref())?;
     for other in &shadowed {
         entries::check_name(&file::read(other)?, &name, host).map_err(|why| file::unchanged(other, &why))?;
     }

@@ -14,7 +14,7 @@ use trawl_api::{CapturePolicy, ConditionType, PolicyPhase, TriggerType};
 
 use crate::admission::retrying;
 use crate::cli::ClusterArgs;
-use crate::connect::{api_failure, connect};
+use crate::connect::{Connected, api_failure, connect};
 use crate::resource::{self, Description, Printable};
 use crate::{Failure, output};
 use trawl_view::table::{age, or_dash};
@@ -24,7 +24,7 @@ const FIELD_MANAGER: &str = "trawlctl";
 
 /// Arms or disarms the policy.
 pub async fn arm(cluster_args: &ClusterArgs, name: &str, armed: bool) -> Result<(), Failure> {
-    let (client, namespace) = connect(cluster_args).await?;
+    let Connected { client, namespace } = connect(cluster_args).await?;
     let policy: CapturePolicy = resource::get(&client, &namespace, name).await?;
     let word = if armed { "armed" } else { "disarmed" };
     if policy.spec.armed == armed {

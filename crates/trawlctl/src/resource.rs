@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use trawl_view::table;
 
 use crate::cli::{ClusterArgs, Format, ListArgs, NameArgs};
-use crate::connect::{api_failure, connect};
+use crate::connect::{Connected, api_failure, connect};
 use crate::{Failure, output};
 
 /// Objects in one response of the API server.
@@ -42,7 +42,7 @@ pub trait Printable:
 
 /// Lists the objects of the namespace.
 pub async fn list<K: Printable>(cluster_args: &ClusterArgs, args: &ListArgs) -> Result<(), Failure> {
-    let (client, namespace) = connect(cluster_args).await?;
+    let Connected { client, namespace } = connect(cluster_args).await?;
     print_list(all::<K>(&client, &namespace).await, args, &namespace)
 }
 
@@ -69,7 +69,7 @@ pub fn print_list<K: Printable>(
 
 /// Shows one object in full, or in the format of `-o`.
 pub async fn describe<K: Printable>(cluster_args: &ClusterArgs, args: &NameArgs) -> Result<(), Failure> {
-    let (client, namespace) = connect(cluster_args).await?;
+    let Connected { client, namespace } = connect(cluster_args).await?;
     let object = get::<K>(&client, &namespace, &args.name).await?;
     match args.output {
         Some(Format::Json) => output::json(&object),

@@ -13,7 +13,7 @@ use trawl_artifact::{Measured, Verifier};
 use trawl_text::clean;
 
 use crate::cli::{ClusterArgs, VerifyArgs};
-use crate::connect::{Cluster, connect};
+use crate::connect::{Cluster, Connected, connect};
 use crate::progress::Progress;
 use crate::{Failure, output, resource, trust};
 use trawl_view::table::{bytes, or_dash};
@@ -21,8 +21,10 @@ use trawl_view::table::{bytes, or_dash};
 /// What a file is compared with.
 enum Reference {
     Nothing,
-    /// With whether its signature was checked.
-    Manifest(Box<Manifest>, bool),
+    Manifest {
+        manifest: Box<Manifest>,
+        is_signature_checked: bool,
+    },
     Status(Box<CaptureJob>),
 }
 
@@ -36,10 +38,12 @@ pub async fn run(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Fai
     let problems = problems(&reference, &measured);
     let compared_with = match &reference {
         Reference::Nothing => "nothing".to_owned(),
-        Reference::Manifest(_, signed) => format!(
+        Reference::Manifest {
+            is_signature_checked, ..
+        } => format!(
             "{}, {}",
             or_dash(args.manifest.as_ref().map(|path| path.display())),
-            if *signed {
+            if *is_signature_checked {
                 "signature verified"
             } else {
                 "signature not checked"
@@ -52,7 +56,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Fai
         None => output::line(&text(&args.file, &measured, &compared_with))?,
     }
     if problems.is_empty() {
-        if let Reference::Manifest(manifest, _) = &reference {
+        if let Reference::Manifest { manifest, .. } = &reference {
             warn_of_missing_event(&args.file, manifest);
         }
         if args.output.is_none() {
@@ -86,18 +90,20 @@ async fn reference(cluster_args: &ClusterArgs, args: &VerifyArgs) -> Result<Refe
             Failure::new(format!("--manifest: {} is rejected: {problem}", path.display()))
                 .hint("see --manifest-key and --no-signature-check")
         })?;
-        return Ok(Reference::Manifest(Box::new(manifest), keys.is_some()));
+        return Ok(Reference::Manifest {
+            manifest: Box::new(manifest),
+            is_signature_checked: keys.is_some(),
+        });
     }
     let Some(job) = &args.job else {
         return Ok(Reference::Nothing);
     };
-    let (client, namespace) = connect(cluster_args).await?;
+    let Connected { client, namespace } = connect(cluster_args).await?;
     Ok(Reference::Status(Box::new(
         resource::get(&client, &namespace, job).await?,
     )))
 }
 
-/// Reads a capture file to its end.
 /// Prints a warning if a verified file says that it lacks the packets of its event.
 pub fn warn_of_missing_event(path: &Path, manifest: &Manifest) {
     // The longest section header.
@@ -117,6 +123,7 @@ pub fn warn_of_missing_event(path: &Path, manifest: &Manifest) {
     }
 }
 
+/// Reads a capture file to its end.
 fn measure(path: &Path) -> Result<Measured, Failure> {
     let fail = |error: std::io::Error| Failure::usage(format!("cannot read {}: {error}", path.display()));
     let mut file = File::open(path).map_err(fail)?;
@@ -146,7 +153,7 @@ fn problems(reference: &Reference, measured: &Measured) -> Vec<String> {
             Ok(_) => Vec::new(),
             Err(error) => vec![format!("the file is not valid pcapng: {error}")],
         },
-        Reference::Manifest(manifest, _) => match compare(manifest, measured.clone()) {
+        Reference::Manifest { manifest, .. } => match compare(manifest, measured.clone()) {
             Ok(_) => Vec::new(),
             Err(error) => error.mismatches.iter().map(ToString::to_string).collect(),
         },
@@ -243,7 +250,7 @@ fn report(path: &Path, measured: &Measured, reference: &Reference, problems: &[S
         "lastPacket": file.last_packet_ns.and_then(timestamp).map(|time| time.to_string()),
         "wellFormed": measured.contents.is_ok(),
         "verified": verified,
-        "signatureChecked": matches!(reference, Reference::Manifest(_, true)),
+        "signatureChecked": matches!(reference, Reference::Manifest { is_signature_checked: true, .. }),
         "problems": problems,
     })
 }

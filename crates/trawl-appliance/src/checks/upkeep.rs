@@ -1,5 +1,7 @@
 //! Checks the clock and the certificates of k3s.
 
+use std::ops::Range;
+
 use jiff::{SignedDuration, Timestamp};
 
 use super::Outcome;
@@ -19,7 +21,7 @@ pub fn clock(facts: &Facts) -> Outcome {
     }
 }
 
-pub fn certificates((start, end): (Timestamp, Timestamp), now: Timestamp) -> Outcome {
+pub fn certificates(&Range { start, end }: &Range<Timestamp>, now: Timestamp) -> Outcome {
     let advice = "check the clock, and see journalctl -u trawl-renew-certificates";
     match () {
         () if now < start => Err(format!("not valid before {}; {advice}", date(start))),
@@ -42,7 +44,7 @@ mod tests {
     #[test]
     fn certificates_are_a_problem_before_they_expire() {
         let time = |date: &str| format!("{date}T00:00:00Z").parse().unwrap();
-        let on = |date| certificates((time("2026-01-01"), time("2027-01-01")), time(date));
+        let on = |date| certificates(&(time("2026-01-01")..time("2027-01-01")), time(date));
         assert_eq!(
             on("2026-10-01").unwrap(),
             "valid until 2027-01-01, and renewed before"

@@ -5,11 +5,30 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use super::{Configuration, unusable};
 
+/// A network that the embedded cluster uses.
+struct Taken {
+    network: Ipv4Addr,
+    prefix: u32,
+    user: &'static str,
+}
+
 /// As `nixos-modules/cluster.nix` and k3s set them.
-const TAKEN: [(Ipv4Addr, u32, &str); 3] = [
-    (Ipv4Addr::new(10, 42, 0, 0), 16, "its pods"),
-    (Ipv4Addr::new(10, 43, 0, 0), 16, "its Services"),
-    (Ipv4Addr::new(10, 44, 0, 1), 32, "its node"),
+const TAKEN: [Taken; 3] = [
+    Taken {
+        network: Ipv4Addr::new(10, 42, 0, 0),
+        prefix: 16,
+        user: "its pods",
+    },
+    Taken {
+        network: Ipv4Addr::new(10, 43, 0, 0),
+        prefix: 16,
+        user: "its Services",
+    },
+    Taken {
+        network: Ipv4Addr::new(10, 44, 0, 1),
+        prefix: 32,
+        user: "its node",
+    },
 ];
 pub(crate) const ONLY_IPV6: &str =
     "an embedded control plane serves its API and downloads over IPv4 only; give the sensor an IPv4 address";
@@ -17,9 +36,13 @@ pub(crate) const ONLY_IPV6: &str =
 /// Why the sensor cannot have or reach this address.
 pub(crate) fn conflict(address: IpAddr) -> Option<String> {
     let IpAddr::V4(address) = address else { return None };
-    let (network, prefix, user) = TAKEN
+    let Taken {
+        network,
+        prefix,
+        user,
+    } = TAKEN
         .iter()
-        .find(|(network, prefix, _)| (network.to_bits() ^ address.to_bits()).leading_zeros() >= *prefix)?;
+        .find(|taken| (taken.network.to_bits() ^ address.to_bits()).leading_zeros() >= taken.prefix)?;
     Some(format!(
         "lies in {network}/{prefix}, which the embedded cluster uses for {user}; use another network"
     ))

@@ -11,7 +11,7 @@ use trawl_config::analyzers::{Archive, is_proxy};
 use trawl_config::store::S3Config;
 use trawl_control::validation::MAX_INTERFACES;
 
-use super::{Configuration, Mode, is_interface_name};
+use super::{Configuration, Mode, Requirement, is_interface_name, require, violations};
 
 /// The NetworkTap `mirror`.
 #[derive(Deserialize)]
@@ -71,11 +71,7 @@ pub(crate) struct MemoryHistory {
 impl MemoryHistory {
     /// `None` without a valid size.
     pub fn size_mib(&self) -> Option<u64> {
-        match number_and_unit(self.size.as_deref()?)? {
-            (mib @ 8..=4096, "Mi") => Some(mib),
-            (gib @ 1..=4, "Gi") => Some(gib << 10),
-            _ => None,
-        }
+        parse_mib(self.size.as_deref()?).filter(|mib| (8..=4096).contains(mib))
     }
 }
 
@@ -101,11 +97,7 @@ impl Default for Search {
 impl Search {
     /// `None` without a valid size.
     pub fn size_mib(&self) -> Option<u64> {
-        match number_and_unit(self.size.as_deref()?)? {
-            (mib @ 64..=9_999_999, "Mi") => Some(mib),
-            (gib @ 1..=9_999_999, "Gi") => Some(gib << 10),
-            _ => None,
-        }
+        parse_mib(self.size.as_deref()?).filter(|mib| *mib >= 64)
     }
 }
 
@@ -181,11 +173,8 @@ pub(super) fn problems(file: &Configuration, mode: Option<Mode>) -> Vec<String> 
         .iter()
         .filter(|(_, is_set)| *is_set && mode != Some(Mode::Embedded))
         .map(|(field, _)| format!("{field}: only an embedded control plane reads it; set it in the cluster"));
-    let broken = [detection_rules(file), storage_rules(file), source_rules(file)]
-        .into_iter()
-        .flatten()
-        .filter(|(holds, _)| !holds)
-        .map(|(_, problem)| problem.into());
+    let requirements = [detection_rules(file), storage_rules(file), source_rules(file)];
+    let broken = violations(requirements.into_iter().flatten());
     let bucket = file.store.iter().flat_map(|store| store.s3.problems("store.s3"));
     misplaced
         .chain(broken)
@@ -193,10 +182,7 @@ pub(super) fn problems(file: &Configuration, mode: Option<Mode>) -> Vec<String> 
         .collect()
 }
 
-/// Whether it holds, and the problem otherwise.
-type Rule = (bool, &'static str);
-
-fn detection_rules(file: &Configuration) -> Vec<Rule> {
+fn detection_rules(file: &Configuration) -> Vec<Requirement> {
     let (tap, policy) = (file.tap.as_ref(), file.policy.as_ref());
     let additional = tap.map_or(&[][..], |tap| &tap.additional_interfaces);
     let are_networks =
@@ -204,102 +190,102 @@ fn detection_rules(file: &Configuration) -> Vec<Rule> {
     let are_severities =
         |all: &[u8]| !all.is_empty() && is_set(all) && all.iter().all(|one| (1..=4).contains(one));
     vec![
-        (
+        require(
             tap.is_none_or(|tap| is_interface_name(&tap.interface) && tap.interface != "lo"),
             "tap.interface: must be the name of a NIC, as the console lists it",
         ),
-        (
+        require(
             tap.is_none_or(|tap| tap.interface != file.management.interface),
             "tap.interface: is the management interface; name the NIC that gets the mirrored traffic",
         ),
-        (
+        require(
             additional.len() < MAX_INTERFACES
                 && additional
                     .iter()
                     .all(|name| is_interface_name(name) && name != "lo"),
             "tap.additionalInterfaces: must be at most 7 names of NICs, as the console lists them",
         ),
-        (
+        require(
             tap.is_none_or(|tap| is_set(&Vec::from_iter(tap.interfaces()))),
             "tap.additionalInterfaces: must name each NIC once, and not that of tap.interface",
         ),
-        (
+        require(
             !additional.contains(&file.management.interface),
             "tap.additionalInterfaces: has the management interface; name only NICs that get the mirrored traffic",
         ),
-        (
+        require(
             tap.is_none_or(|tap| are_networks(&tap.home_networks)),
             "tap.homeNetworks: must be at most 256 different addresses or networks, such as 10.0.0.0/8",
         ),
-        (
+        require(
             policy.is_none() || tap.is_some(),
             "policy: needs the field tap, whose alerts it captures",
         ),
-        (
+        require(
             policy.is_none_or(|policy| are_severities(&policy.severities)),
             "policy.severities: must be different numbers from 1 to 4, and at least one",
         ),
-        (
+        require(
             policy.is_none_or(|policy| is_capture_duration(&policy.duration)),
             "policy.duration: must be whole seconds, minutes or hours from 1s to 1h, such as 30s or 5m",
         ),
-        (
+        require(
             policy.is_none_or(|policy| (1..=100).contains(&policy.max_captures_per_hour)),
             "policy.maxCapturesPerHour: must be 1 to 100",
         ),
     ]
 }
 
-fn storage_rules(file: &Configuration) -> Vec<Rule> {
+fn storage_rules(file: &Configuration) -> Vec<Requirement> {
     let is_key = |key: &str| !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_graphic());
     let install = file.install.as_ref().map(|install| &*install.disk);
     let search = file.search.clone().unwrap_or_default();
     vec![
-        (
+        require(
             (1..=9999).contains(&search.retention_days),
             "search.retentionDays: must be 1 to 9999",
         ),
-        (
+        require(
             search.size.is_none() || search.size_mib().is_some(),
             "search.size: must be 64Mi or more as a whole number with Mi or Gi, such as 20Gi",
         ),
-        (
+        require(
             file.retention.as_deref().is_none_or(Retention::is_ceiling),
             "retention: must be whole hours or days from 1h to 30d, such as 12h or 14d",
         ),
-        (
+        require(
             file.history.size.as_deref().is_none_or(is_history_size),
             "history.size: must be \"0\" for none, a share from 1% to 99%, or 64Mi or more as a whole number with M, Mi, G, Gi, T or Ti, such as 500Gi",
         ),
-        (
+        require(
             (file.history.max_age_hours).is_none_or(|hours| (1..=10_000).contains(&hours)),
             "history.maxAgeHours: must be 1 to 10000",
         ),
-        (
+        require(
             file.memory_history.size.is_none() || file.memory_history.size_mib().is_some(),
             "memoryHistory.size: must be 8Mi to 4Gi as a whole number with Mi or Gi, such as 512Mi",
         ),
-        (
+        require(
             (file.memory_history.seconds).is_none_or(|seconds| (1..=86_400).contains(&seconds)),
             "memoryHistory.seconds: must be 1 to 86400",
         ),
-        (
+        require(
             (file.store.as_ref()).is_none_or(|store| Url::parse(&store.s3.endpoint).is_ok()),
             "store.s3.endpoint: must be an address such as https://s3.example:9000",
         ),
-        (
+        require(
             file.data_disk.as_deref().is_none_or(is_device),
             "dataDisk: must be the path of a disk, such as /dev/sdb or one in /dev/disk/by-id",
         ),
-        (
+        require(
             install.is_none_or(is_device),
             "install.disk: must be the path of a disk, such as /dev/nvme0n1 or one in /dev/disk/by-id",
         ),
-        (
+        require(
             install.is_none() || install != file.data_disk.as_deref(),
             "dataDisk: must be another disk than install.disk",
         ),
-        (
+        require(
             (file.store.as_ref())
                 .is_none_or(|store| is_key(&store.access_key_id) && is_key(&store.secret_access_key)),
             "store: accessKeyId and secretAccessKey must not be empty, and have no spaces or line breaks",
@@ -307,35 +293,35 @@ fn storage_rules(file: &Configuration) -> Vec<Rule> {
     ]
 }
 
-fn source_rules(file: &Configuration) -> Vec<Rule> {
+fn source_rules(file: &Configuration) -> Vec<Requirement> {
     let (rules, update) = (file.rules.as_ref(), &file.update);
     let is_minisign_key =
         |key: &str| key.len() == 56 && key.starts_with("RW") && STANDARD.decode(key).is_ok();
     vec![
-        (
+        require(
             file.proxy.as_deref().is_none_or(is_proxy),
             "proxy: must be http://HOST:PORT without a password, such as http://proxy.example:3128",
         ),
-        (
+        require(
             rules.is_none_or(|rules| (rules.source == RuleSource::Url) == rules.url.is_some()),
             "rules.url: the source \"url\" needs it, and the others have none",
         ),
-        (
+        require(
             (rules.and_then(|rules| rules.url.as_deref())).is_none_or(|url| is_url(url, &["https"])),
             "rules.url: must begin with https://, and have no password",
         ),
-        (
+        require(
             rules.is_none_or(|rules| {
                 (rules.public_key.as_deref()).is_none_or(|key| rules.url.is_some() && is_minisign_key(key))
             }),
             "rules.publicKey: must be the 56 characters of a minisign key, and needs rules.url",
         ),
-        (
+        require(
             (update.url.as_deref())
                 .is_none_or(|url| is_url(url, &["http", "https"]) && !url.contains(['%', '@', '?', '#'])),
             "update.url: must be the http:// or https:// address of a directory, without %, @, ? and #",
         ),
-        (
+        require(
             update.key.is_none() || update.keyring().is_some(),
             "update.key: must be the output of `gpg --export | base64 -w0`",
         ),
@@ -353,6 +339,15 @@ fn number_and_unit(text: &str) -> Option<(u64, &str)> {
     let (digits, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
     let is_plain = digits == "0" || !digits.starts_with('0');
     Some((digits.parse().ok().filter(|_| is_plain)?, unit))
+}
+
+/// A whole number of up to seven digits with `Mi` or `Gi`, in MiB.
+fn parse_mib(text: &str) -> Option<u64> {
+    match number_and_unit(text)? {
+        (mib @ ..=9_999_999, "Mi") => Some(mib),
+        (gib @ ..=9_999_999, "Gi") => Some(gib << 10),
+        _ => None,
+    }
 }
 
 fn is_network(text: &str) -> bool {

@@ -18,7 +18,7 @@ use trawl_store::{Store, StoreError};
 
 use crate::admission::retrying;
 use crate::cli::{AdoptArgs, ClusterArgs};
-use crate::connect::{api_failure, causes, connect};
+use crate::connect::{Connected, api_failure, causes, connect};
 use crate::resource::{self, Printable};
 use crate::{Failure, output, trust};
 
@@ -27,7 +27,7 @@ const HEADER_BYTES: u64 = 64 << 10;
 
 /// Adopts what can be adopted, and names the rest. Running it again continues.
 pub async fn adopt(cluster_args: &ClusterArgs, args: &AdoptArgs) -> Result<(), Failure> {
-    let (client, namespace) = connect(cluster_args).await?;
+    let Connected { client, namespace } = connect(cluster_args).await?;
     let mut captures = StoredCaptures::open(args, &namespace)?;
     if captures.config.signing.generate {
         let keys = trust::installation_keys(&client, &namespace).await;
@@ -51,12 +51,14 @@ pub async fn adopt(cluster_args: &ClusterArgs, args: &AdoptArgs) -> Result<(), F
         .collect();
     for uid in &unclaimed {
         let outcome = match captures.job(uid).await {
-            Ok((job, _)) if !args.names.is_empty() && !not_found.remove(&job.name_any()) => continue,
-            Ok((job, _)) if args.print => {
+            Ok(Adoption { job, .. }) if !args.names.is_empty() && !not_found.remove(&job.name_any()) => {
+                continue;
+            }
+            Ok(Adoption { job, .. }) if args.print => {
                 printed.push(job);
                 continue;
             }
-            Ok((job, deadline)) => create(&api, &job, deadline).await,
+            Ok(Adoption { job, deadline }) => create(&api, &job, deadline).await,
             Err(problem) => Err(problem),
         };
         if let Err(problem) = outcome {
@@ -98,6 +100,13 @@ async fn create(api: &Api<CaptureJob>, job: &CaptureJob, deadline: Timestamp) ->
     }
 }
 
+/// A CaptureJob for a stored capture.
+struct Adoption {
+    job: CaptureJob,
+    /// When its retention ends.
+    deadline: Timestamp,
+}
+
 /// The captures of one namespace in the store.
 struct StoredCaptures<'a> {
     store: Store,
@@ -123,7 +132,7 @@ impl<'a> StoredCaptures<'a> {
         })
     }
 
-    /// Those with a manifest.
+    /// The UIDs of the captures that have a manifest.
     async fn uids(&self) -> Result<Vec<String>, StoreError> {
         let objects = self.store.list(&format!("captures/{}", self.namespace)).await?;
         let uids = objects.iter().filter_map(|object| {
@@ -132,8 +141,8 @@ impl<'a> StoredCaptures<'a> {
         Ok(uids.map(str::to_owned).collect())
     }
 
-    /// The CaptureJob that adopts a capture with the longest retention, and the end of that.
-    async fn job(&self, uid: &str) -> Result<(CaptureJob, Timestamp), String> {
+    /// The CaptureJob that adopts a capture with the longest retention that the installation allows.
+    async fn job(&self, uid: &str) -> Result<Adoption, String> {
         let read = async {
             self.store
                 .get(&manifest_key(self.namespace, uid))
@@ -153,13 +162,11 @@ impl<'a> StoredCaptures<'a> {
         let retention = &self.config.retention;
         let job =
             adopting_job(&manifest, &requester, &retention.ceiling).map_err(|error| error.to_string())?;
-        Ok((
-            job,
-            manifest
-                .ended_at
-                .checked_add(retention.ceiling())
-                .unwrap_or(Timestamp::MAX),
-        ))
+        let deadline = manifest
+            .ended_at
+            .checked_add(retention.ceiling())
+            .unwrap_or(Timestamp::MAX);
+        Ok(Adoption { job, deadline })
     }
 
     /// From the comments of the file, whose hash the operator then verifies.

@@ -7,7 +7,7 @@ use trawl_api::{CaptureJob, JobPhase};
 
 use crate::admission::retrying;
 use crate::cli::{ClusterArgs, DeleteArgs};
-use crate::connect::{api_failure, connect};
+use crate::connect::{Connected, api_failure, connect};
 use crate::resource::{self, Printable};
 use crate::{Failure, output};
 use trawl_view::table::bytes;
@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Deletes captures, after a confirmation on a terminal.
 pub async fn delete(cluster_args: &ClusterArgs, args: &DeleteArgs) -> Result<(), Failure> {
-    let (client, namespace) = connect(cluster_args).await?;
+    let Connected { client, namespace } = connect(cluster_args).await?;
     let mut jobs = Vec::new();
     for name in &args.names {
         jobs.push(resource::get::<CaptureJob>(&client, &namespace, name).await?);

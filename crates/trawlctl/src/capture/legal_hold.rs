@@ -8,13 +8,13 @@ use trawl_api::{CaptureJob, LegalHold};
 
 use crate::admission::retrying;
 use crate::cli::{ClusterArgs, LegalHoldArgs};
-use crate::connect::{api_failure, connect};
+use crate::connect::{Connected, api_failure, connect};
 use crate::resource::Printable;
 use crate::{Failure, output};
 
 /// Places, changes or lifts the legal hold of a capture.
 pub async fn legal_hold(cluster_args: &ClusterArgs, args: LegalHoldArgs) -> Result<(), Failure> {
-    let (client, namespace) = connect(cluster_args).await?;
+    let Connected { client, namespace } = connect(cluster_args).await?;
     let hold = args.reason.zip(args.until).map(|(reason, until)| LegalHold {
         by: String::new(),
         reason,

@@ -12,12 +12,12 @@ use trawl_artifact::verdict::Finding;
 
 use crate::Failure;
 use crate::cli::{CaptureListArgs, ClusterArgs, Format};
-use crate::connect::connect;
+use crate::connect::{Connected, connect};
 use crate::resource::{print_list, selected};
 
 /// Lists the captures that the filters select.
 pub async fn list(cluster_args: &ClusterArgs, args: &CaptureListArgs) -> Result<(), Failure> {
-    let (client, namespace) = connect(cluster_args).await?;
+    let Connected { client, namespace } = connect(cluster_args).await?;
     let fields = args.field_selector();
     let found = match args.list.output {
         None | Some(Format::Name) => summaries(&client, &namespace, &fields).await,

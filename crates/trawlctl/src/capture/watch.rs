@@ -7,7 +7,7 @@ use trawl_api::names::OBSERVATION_ANNOTATION;
 use trawl_api::{CaptureJob, CaptureJobStatus, ConditionType, JobPhase, conditions};
 
 use crate::cli::ClusterArgs;
-use crate::connect::{causes, connect};
+use crate::connect::{Connected, causes, connect};
 use crate::{Failure, output, resource};
 use trawl_view::table::bytes;
 
@@ -16,7 +16,7 @@ pub const NO_PACKETS: &str = "NoPackets";
 
 /// Follows a capture to its end.
 pub async fn watch(cluster_args: &ClusterArgs, name: &str) -> Result<(), Failure> {
-    let (client, namespace) = connect(cluster_args).await?;
+    let Connected { client, namespace } = connect(cluster_args).await?;
     follow(&client, &namespace, name, output::line).await
 }
 

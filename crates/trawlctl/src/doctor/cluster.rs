@@ -18,27 +18,32 @@ const CLOCK: &str = "clock";
 const DEFINITIONS: &str = "definitions";
 const CONFIGURATION: &str = "configuration";
 
+pub struct ApiServerChecks {
+    pub reachable: Check,
+    pub clock: Check,
+}
+
 /// Checks that the API server answers, and compares its clock with ours.
-pub async fn check_api_server(context: &CheckContext) -> (Check, Check) {
-    let unknown = || Check::skip(CLOCK, "not compared", "the API server must answer first");
+pub async fn check_api_server(context: &CheckContext) -> ApiServerChecks {
+    let failed = |reachable| ApiServerChecks {
+        reachable,
+        clock: Check::skip(CLOCK, "not compared", "the API server must answer first"),
+    };
     let version = match context.client.apiserver_version().await {
         Ok(version) => version.git_version,
         Err(kube::Error::Api(status)) => {
             let found = format!("denied: {}", status.message);
-            return (
-                Check::fail(API, found, "check the credentials in the kubeconfig"),
-                unknown(),
-            );
+            return failed(Check::fail(API, found, "check the credentials in the kubeconfig"));
         }
         Err(error) => {
             let advice = "check the address in the kubeconfig, or choose another with --context NAME";
-            return (Check::fail(API, causes(&error), advice), unknown());
+            return failed(Check::fail(API, causes(&error), advice));
         }
     };
     let before = Timestamp::now();
     let theirs = server_time(context).await;
     let after = Timestamp::now();
-    let skew = match theirs {
+    let clock = match theirs {
         Some(theirs) => check_clock(theirs, before, after),
         None => Check::skip(
             CLOCK,
@@ -46,7 +51,10 @@ pub async fn check_api_server(context: &CheckContext) -> (Check, Check) {
             "compare both clocks by hand",
         ),
     };
-    (Check::ok(API, format!("answers, {version}")), skew)
+    ApiServerChecks {
+        reachable: Check::ok(API, format!("answers, {version}")),
+        clock,
+    }
 }
 
 async fn server_time(context: &CheckContext) -> Option<Timestamp> {

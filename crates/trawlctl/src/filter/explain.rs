@@ -16,11 +16,21 @@ pub fn explain(args: &ExplainArgs) -> Result<(), Failure> {
     output::line(&text(&compiled))
 }
 
-/// The code for frames, and the code for later fragments where they are judged otherwise.
-fn listings(compiled: &Compiled) -> (Vec<String>, Option<Vec<String>>) {
+/// The disassembled BPF programs of a filter.
+#[derive(Default)]
+struct Listings {
+    code: Vec<String>,
+    /// The program for later fragments, if it differs.
+    later: Option<Vec<String>>,
+}
+
+fn listings(compiled: &Compiled) -> Listings {
     match &compiled.filter {
-        Filter::Everything => (Vec::new(), None),
-        Filter::Program(program) => (program.disassembly(), program.later_fragments_disassembly()),
+        Filter::Everything => Listings::default(),
+        Filter::Program(program) => Listings {
+            code: program.disassembly(),
+            later: program.later_fragments_disassembly(),
+        },
     }
 }
 
@@ -52,7 +62,7 @@ fn text(compiled: &Compiled) -> String {
         },
     );
     section("warnings", &warnings(compiled));
-    let (code, later) = listings(compiled);
+    let Listings { code, later } = listings(compiled);
     section(&format!("program ({} instructions)", code.len()), &code);
     let later = later.unwrap_or_default();
     section(
@@ -63,7 +73,7 @@ fn text(compiled: &Compiled) -> String {
 }
 
 fn report(compiled: &Compiled) -> serde_json::Value {
-    let (code, later) = listings(compiled);
+    let Listings { code, later } = listings(compiled);
     json!({
         "everything": compiled.filter == Filter::Everything,
         "filter": compiled.normalized,

@@ -15,10 +15,20 @@ use crate::Failure;
 const LOCK_ATTEMPTS: u32 = 30;
 const LOCK_PAUSE: Duration = Duration::from_millis(100);
 
-/// The file to change, and the further files of `$KUBECONFIG`. The first file wins when they are merged.
-pub fn locate(flag: Option<&Path>) -> Result<(PathBuf, Vec<PathBuf>), Failure> {
+/// The files of a kubeconfig. The first file wins when they are merged.
+pub struct Files {
+    /// The first file, which is the one to change.
+    pub path: PathBuf,
+    /// The further files of `$KUBECONFIG`.
+    pub shadowed: Vec<PathBuf>,
+}
+
+pub fn locate(flag: Option<&Path>) -> Result<Files, Failure> {
     if let Some(path) = flag {
-        return Ok((path.into(), Vec::new()));
+        return Ok(Files {
+            path: path.into(),
+            shadowed: Vec::new(),
+        });
     }
     let variable = env::var_os("KUBECONFIG").unwrap_or_default();
     let mut listed = env::split_paths(&variable).filter(|path| !path.as_os_str().is_empty());
@@ -27,7 +37,10 @@ pub fn locate(flag: Option<&Path>) -> Result<(PathBuf, Vec<PathBuf>), Failure> {
         .or_else(|| Some(env::home_dir()?.join(".kube/config")));
     let first =
         first.ok_or_else(|| Failure::usage("there is no home directory").hint("give --kubeconfig FILE"))?;
-    Ok((first, listed.collect()))
+    Ok(Files {
+        path: first,
+        shadowed: listed.collect(),
+    })
 }
 
 pub fn unchanged(path: &Path, why: &str) -> Failure {

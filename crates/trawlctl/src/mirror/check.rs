@@ -12,7 +12,7 @@ use trawl_lifecycle::mirror::{Problem, plan};
 use trawl_routeros::{Credential, DEFAULT_TIMEOUT};
 
 use crate::cli::ClusterArgs;
-use crate::connect::{api_failure, connect};
+use crate::connect::{Connected, api_failure, connect};
 use crate::lint::{self, manifests};
 use crate::{Failure, output};
 
@@ -93,7 +93,7 @@ async fn secret(
         });
     }
     let read = async {
-        let (client, namespace) = connect(cluster_args).await?;
+        let Connected { client, namespace } = connect(cluster_args).await?;
         let namespace = mirror.namespace().unwrap_or(namespace);
         Api::namespaced(client, &namespace)
             .get(name)

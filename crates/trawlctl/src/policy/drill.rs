@@ -12,7 +12,7 @@ use trawl_policy::drill::{self, DrillResult};
 use super::FIELD_MANAGER;
 use crate::admission::retrying;
 use crate::cli::{ClusterArgs, DrillArgs};
-use crate::connect::{api_failure, connect};
+use crate::connect::{Connected, api_failure, connect};
 use crate::{Failure, output, resource};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -20,7 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 const GRACE: Duration = Duration::from_secs(30);
 
 pub async fn run(cluster_args: &ClusterArgs, args: &DrillArgs) -> Result<(), Failure> {
-    let ((client, namespace), name) = (connect(cluster_args).await?, &args.name);
+    let Connected { client, namespace } = connect(cluster_args).await?;
+    let name = &args.name;
     let policy = request(&client, &namespace, args).await?;
     let Some(id) = drill::pending(&policy).filter(|_| !args.no_schedule) else {
         return output::line(&format!("policy {name} has no scheduled drills"));

@@ -24,7 +24,7 @@ impl Server {
     }
 }
 
-/// What a bucket holds.
+/// What a bucket is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     Captures,
@@ -41,8 +41,13 @@ pub enum Identity {
     Auditor,
 }
 
-/// The name of a statement, its actions, and its resource after the name of the bucket.
-type Grant = (&'static str, &'static [&'static str], &'static str);
+/// One statement of a policy.
+struct Grant {
+    sid: &'static str,
+    actions: &'static [&'static str],
+    /// The part of the resource after the name of the bucket.
+    below: &'static str,
+}
 
 impl Identity {
     pub const ALL: [Self; 5] = [
@@ -53,7 +58,7 @@ impl Identity {
         Self::Auditor,
     ];
 
-    /// Those that use a bucket.
+    /// The identities that use a bucket.
     pub fn of(purpose: Purpose) -> impl Iterator<Item = Self> {
         Self::ALL
             .into_iter()
@@ -80,24 +85,24 @@ impl Identity {
     #[rustfmt::skip]
     fn grants(self) -> &'static [Grant] {
         match self {
-            Self::Runner => &[("RunnerWrites", &["PutObject", "AbortMultipartUpload"], "/*")],
+            Self::Runner => &[Grant { sid: "RunnerWrites", actions: &["PutObject", "AbortMultipartUpload"], below: "/*" }],
             Self::Operator => &[
-                ("OperatorReadsAndDeletes", &["GetObject", "GetObjectVersion", "DeleteObject", "DeleteObjectVersion", "AbortMultipartUpload"], "/*"),
-                ("OperatorWritesAnnexes", &["PutObject"], "/captures/*/annex.json"),
-                ("OperatorLists", &["ListBucket", "ListBucketVersions", "ListBucketMultipartUploads", "GetBucketVersioning"], ""),
+                Grant { sid: "OperatorReadsAndDeletes", actions: &["GetObject", "GetObjectVersion", "DeleteObject", "DeleteObjectVersion", "AbortMultipartUpload"], below: "/*" },
+                Grant { sid: "OperatorWritesAnnexes", actions: &["PutObject"], below: "/captures/*/annex.json" },
+                Grant { sid: "OperatorLists", actions: &["ListBucket", "ListBucketVersions", "ListBucketMultipartUploads", "GetBucketVersioning"], below: "" },
             ],
             Self::Gateway => &[
-                ("GatewayReads", &["GetObject", "GetObjectVersion"], "/*"),
+                Grant { sid: "GatewayReads", actions: &["GetObject", "GetObjectVersion"], below: "/*" },
                 // Without it many servers respond with 403, and not 404, for a missing object.
-                ("GatewayLearnsWhatIsAbsent", &["ListBucket"], ""),
+                Grant { sid: "GatewayLearnsWhatIsAbsent", actions: &["ListBucket"], below: "" },
             ],
             Self::Ledger => &[
-                ("LedgerWritesAndReads", &["PutObject", "PutObjectRetention", "GetObject", "GetObjectRetention"], "/*"),
-                ("LedgerLists", &["ListBucket"], ""),
+                Grant { sid: "LedgerWritesAndReads", actions: &["PutObject", "PutObjectRetention", "GetObject", "GetObjectRetention"], below: "/*" },
+                Grant { sid: "LedgerLists", actions: &["ListBucket"], below: "" },
             ],
             Self::Auditor => &[
-                ("AuditorReads", &["GetObject", "GetObjectVersion", "GetObjectRetention"], "/*"),
-                ("AuditorLists", &["ListBucket", "ListBucketVersions"], ""),
+                Grant { sid: "AuditorReads", actions: &["GetObject", "GetObjectVersion", "GetObjectRetention"], below: "/*" },
+                Grant { sid: "AuditorLists", actions: &["ListBucket", "ListBucketVersions"], below: "" },
             ],
         }
     }
@@ -130,7 +135,7 @@ pub fn of_identity(identity: Identity, bucket: &S3Config, server: Server) -> Pol
         _ => "aws",
     };
     let arn = format!("arn:{partition}:s3:::{}", bucket.bucket);
-    let statement = |&(sid, actions, below): &Grant| {
+    let statement = |&Grant { sid, actions, below }: &Grant| {
         let (mut actions, mut resource) = (actions.to_vec(), json!(format!("{arn}{below}")));
         // SeaweedFS 4.18 takes the prefix of a listing for an object, and has actions of its own for parts.
         if server == Server::Seaweedfs && below.is_empty() {

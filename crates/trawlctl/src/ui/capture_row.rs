@@ -10,7 +10,7 @@ use trawl_api::names::{OBSERVATION_ANNOTATION, REQUESTER_ANNOTATION};
 use trawl_api::{CaptureJob, ConditionType, ImmutablePolicyReference, JobPhase, adopted_uid, conditions};
 use trawl_policy::drill;
 
-use super::watch::CacheEntry;
+use super::watch::{CacheEntry, Preview};
 use crate::capture::{NO_PACKETS, is_empty, waiting_for};
 
 /// Captures on one page.
@@ -145,7 +145,7 @@ impl CacheEntry for CaptureRow {
     }
 
     /// The newest captures and the newest of those in progress. A list of 10,000 whole objects takes many seconds.
-    async fn preview(client: &Client, namespace: &str) -> kube::Result<Option<(Vec<CaptureJob>, usize)>> {
+    async fn preview(client: &Client, namespace: &str) -> kube::Result<Option<Preview<CaptureJob>>> {
         let mut all = crate::capture::summaries(client, namespace, "").await?;
         if all.len() <= PAGE_SIZE {
             return Ok(None);
@@ -164,7 +164,10 @@ impl CacheEntry for CaptureRow {
         let reads = stream::iter(names).map(|name| async move { api.get_opt(&name).await });
         // Without the permission to get jobs, there is no preview.
         let jobs: Option<Vec<_>> = reads.buffer_unordered(CONCURRENT_READS).try_collect().await.ok();
-        Ok(jobs.map(|jobs| (jobs.into_iter().flatten().collect(), all.len())))
+        Ok(jobs.map(|jobs| Preview {
+            objects: jobs.into_iter().flatten().collect(),
+            total: all.len(),
+        }))
     }
 }
 

@@ -47,9 +47,15 @@ pub struct LiveCluster {
     pub ledger: Ledger,
     pub cut_warnings: CutWarnings,
     jobs: Mutex<HashMap<String, FetchedJob>>,
-    checks: Cached<(Vec<Check>, Timestamp)>,
+    checks: Cached<CheckResults>,
     /// LRU cache, most recently used last.
     open_captures: Mutex<VecDeque<Arc<OpenCapture>>>,
+}
+
+/// One run of the checks of `trawlctl doctor`.
+pub struct CheckResults {
+    pub checks: Vec<Check>,
+    pub ended: Timestamp,
 }
 
 struct FetchedJob {
@@ -127,15 +133,14 @@ impl LiveCluster {
         })?
     }
 
-    /// The checks of `trawlctl doctor`, and when they ended.
-    pub async fn checks(&self) -> Option<Arc<(Vec<Check>, Timestamp)>> {
+    pub async fn checks(&self) -> Option<Arc<CheckResults>> {
         let (client, namespace) = (self.connection.client(), self.connection.namespace.clone());
         let proxies = self.connection.proxies.clone();
         let run = |_| async {
-            (
-                doctor::check_all(client, namespace, proxies).await,
-                Timestamp::now(),
-            )
+            CheckResults {
+                checks: doctor::check_all(client, namespace, proxies).await,
+                ended: Timestamp::now(),
+            }
         };
         self.checks.get(run).await
     }

@@ -38,8 +38,16 @@ struct Source {
     progress: Arc<Progress>,
 }
 
-/// Inode, size and time of change of the capture, the manifest and the annex.
-type Version = [Option<(u64, u64, i64, i64)>; 3];
+/// Identifies the state of the capture, the manifest and the annex.
+type Version = [Option<FileVersion>; 3];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct FileVersion {
+    inode: u64,
+    size: u64,
+    ctime: i64,
+    ctime_nsec: i64,
+}
 
 impl CaptureFile {
     pub fn open(
@@ -127,7 +135,12 @@ impl Source {
         ]
         .map(|path| {
             let found = path?.metadata().ok()?;
-            Some((found.ino(), found.size(), found.ctime(), found.ctime_nsec()))
+            Some(FileVersion {
+                inode: found.ino(),
+                size: found.size(),
+                ctime: found.ctime(),
+                ctime_nsec: found.ctime_nsec(),
+            })
         })
     }
 

@@ -33,13 +33,20 @@ pub trait CacheEntry: Sized + Send + Sync + 'static {
         None
     }
 
-    /// The objects to show while a long list loads, and the number of all.
+    /// Reads the objects to show while a long list loads.
     fn preview(
         _client: &Client,
         _namespace: &str,
-    ) -> impl Future<Output = kube::Result<Option<(Vec<Self::Object>, usize)>>> + Send {
+    ) -> impl Future<Output = kube::Result<Option<Preview<Self::Object>>>> + Send {
         async { Ok(None) }
     }
+}
+
+/// A part of a long list.
+pub struct Preview<T> {
+    pub objects: Vec<T>,
+    /// The length of the whole list.
+    pub total: usize,
 }
 
 impl CacheEntry for PortMirror {
@@ -118,7 +125,7 @@ impl<T: CacheEntry> WatchCache<T> {
     async fn follow(&self, connection: &Connection, listed_at: &mut Option<Instant>) -> Result<(), NoData> {
         let (client, namespace) = (connection.client(), &connection.namespace);
         let preview = T::preview(&client, namespace).await;
-        if let Some((objects, total)) = preview.map_err(|error| connection.handle_error(&error))? {
+        if let Some(Preview { objects, total }) = preview.map_err(|error| connection.handle_error(&error))? {
             objects.into_iter().for_each(|object| self.apply(object));
             self.0.lock().status = Ok(Some(total));
         }

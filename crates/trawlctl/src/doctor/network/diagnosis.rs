@@ -62,6 +62,21 @@ impl OperatorPods {
     }
 }
 
+/// Why a path is blocked, and what to do about it.
+struct Diagnosis {
+    cause: String,
+    advice: &'static str,
+}
+
+impl Diagnosis {
+    fn new(cause: impl Into<String>, advice: &'static str) -> Self {
+        Self {
+            cause: cause.into(),
+            advice,
+        }
+    }
+}
+
 /// The result of creating a CaptureJob as a dry run.
 pub enum DryRun {
     /// The webhooks have admitted or denied it.
@@ -132,7 +147,7 @@ pub fn api_access(pods: &OperatorPods, is_lease_renewed: bool, network: &Network
             "run this again in half a minute",
         ),
         Some(_) => {
-            let (cause, advice) = egress_cause(pods, network);
+            let Diagnosis { cause, advice } = egress_cause(pods, network);
             let found = format!(
                 "the operator runs but does not reach the API server (its Lease is not renewed): {cause}"
             );
@@ -141,10 +156,10 @@ pub fn api_access(pods: &OperatorPods, is_lease_renewed: bool, network: &Network
     }
 }
 
-fn egress_cause(pods: &OperatorPods, network: &Network) -> (String, &'static str) {
+fn egress_cause(pods: &OperatorPods, network: &Network) -> Diagnosis {
     let (Some(policies), Some(servers)) = (&network.policies, &network.api_servers) else {
         let cause = "the cause was not checked, because the NetworkPolicies or the endpoints of default/kubernetes cannot be read";
-        return (cause.into(), AS_ADMINISTRATOR);
+        return Diagnosis::new(cause, AS_ADMINISTRATOR);
     };
     let allowed = |server: &SocketAddr| policies::egress(policies, &pods.labels, *server);
     let blocked = servers
@@ -152,19 +167,19 @@ fn egress_cause(pods: &OperatorPods, network: &Network) -> (String, &'static str
         .filter(|server| !allowed(server).has_address(server.ip()));
     let blocked = Vec::from_iter(blocked.map(SocketAddr::to_string));
     if !blocked.is_empty() {
-        return (
+        return Diagnosis::new(
             format!("no NetworkPolicy allows its endpoint {}", blocked.join(", ")),
             "correct or empty the Helm value network.apiServer, or the NetworkPolicy trawl-api-server of your overlay: docs/network.md",
         );
     }
     if network.has_cilium && servers.iter().any(|server| allowed(server) != Allowed::All) {
-        return (
-            "the NetworkPolicies allow it by address, and on Cilium an address does not select a node".into(),
+        return Diagnosis::new(
+            "the NetworkPolicies allow it by address, and on Cilium an address does not select a node",
             "empty the Helm value network.apiServer, and set network.cilium to true; an overlay needs the component cilium: docs/network.md#cilium",
         );
     }
-    (
-        "the NetworkPolicies allow its endpoints".into(),
+    Diagnosis::new(
+        "the NetworkPolicies allow its endpoints",
         "read the log of the operator; check firewalls, cluster-wide policies, and that network.apiServer also has the address of the Service default/kubernetes: docs/network.md#troubleshooting",
     )
 }
@@ -185,7 +200,7 @@ pub fn admission(dry_run: &DryRun, pods: Option<&OperatorPods>, network: &Networ
         ),
         DryRun::Other(error) => Check::of_error(ADMISSION, "a dry run of a CaptureJob", error),
         DryRun::CallFailed { kind, reason } => {
-            let (cause, advice) = failed_call_cause(*kind, pods, network);
+            let Diagnosis { cause, advice } = failed_call_cause(*kind, pods, network);
             Check::fail(
                 ADMISSION,
                 format!("{cause}; the API server says: {reason}"),
@@ -195,55 +210,50 @@ pub fn admission(dry_run: &DryRun, pods: Option<&OperatorPods>, network: &Networ
     }
 }
 
-fn failed_call_cause(
-    kind: CallFailure,
-    pods: Option<&OperatorPods>,
-    network: &Network,
-) -> (String, &'static str) {
-    let (cause, advice) = match (kind, pods) {
-        (CallFailure::UntrustedCertificate, _) => (
+fn failed_call_cause(kind: CallFailure, pods: Option<&OperatorPods>, network: &Network) -> Diagnosis {
+    match (kind, pods) {
+        (CallFailure::UntrustedCertificate, _) => Diagnosis::new(
             "the API server does not trust the certificate of the operator",
             "a running operator repairs that within seconds: docs/webhooks.md#when-the-webhooks-are-unavailable",
         ),
-        (CallFailure::NoProof, _) => (
+        (CallFailure::NoProof, _) => Diagnosis::new(
             "the operator gets no proof that calls come from the API server",
             "read the log of the operator, and apply the manifests of its version again: docs/webhooks.md#who-may-call-them",
         ),
-        (CallFailure::Other, None) => (
+        (CallFailure::Other, None) => Diagnosis::new(
             "the API server cannot call the webhooks; the cause was not checked, because you may not read the pods",
             AS_ADMINISTRATOR,
         ),
-        (CallFailure::Other, Some(pods)) if !pods.is_ready => (
+        (CallFailure::Other, Some(pods)) if !pods.is_ready => Diagnosis::new(
             "the operator is down, so every change is refused",
             "see the checks of the operator and of API access",
         ),
         (CallFailure::Other, Some(pods)) => {
-            let (cause, advice) = ingress_cause(pods, network);
-            return (
+            let Diagnosis { cause, advice } = ingress_cause(pods, network);
+            Diagnosis::new(
                 format!("the operator is ready, but the API server cannot reach its webhooks: {cause}"),
                 advice,
-            );
+            )
         }
-    };
-    (cause.into(), advice)
+    }
 }
 
-fn ingress_cause(pods: &OperatorPods, network: &Network) -> (String, &'static str) {
+fn ingress_cause(pods: &OperatorPods, network: &Network) -> Diagnosis {
     let Some(policies) = &network.policies else {
         let cause = "the cause was not checked, because you may not read the NetworkPolicies";
-        return (cause.into(), AS_ADMINISTRATOR);
+        return Diagnosis::new(cause, AS_ADMINISTRATOR);
     };
     let open = format!("the NetworkPolicies allow port {WEBHOOK_PORT} from everywhere");
     match policies::webhook_ingress(policies, &pods.labels) {
-        Allowed::All if network.has_konnectivity => (
+        Allowed::All if network.has_konnectivity => Diagnosis::new(
             open,
             "check the konnectivity agents in kube-system, which carry these calls: docs/network.md#troubleshooting",
         ),
-        Allowed::All => (
+        Allowed::All => Diagnosis::new(
             open,
             "open that port from the control plane to the pods in your firewall, as private GKE clusters need; the control plane of EKS cannot reach an overlay network: docs/network.md#troubleshooting",
         ),
-        Allowed::Only(peers) if peers.is_empty() => (
+        Allowed::Only(peers) if peers.is_empty() => Diagnosis::new(
             format!("no NetworkPolicy allows port {WEBHOOK_PORT}"),
             OPEN_WEBHOOKS,
         ),
@@ -255,7 +265,7 @@ fn ingress_cause(pods: &OperatorPods, network: &Network) -> (String, &'static st
                 peers.join(", "),
                 real_source(network)
             );
-            (cause, OPEN_WEBHOOKS)
+            Diagnosis::new(cause, OPEN_WEBHOOKS)
         }
     }
 }

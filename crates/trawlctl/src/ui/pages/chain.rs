@@ -7,7 +7,7 @@ use trawl_api::names::REQUESTER_ANNOTATION;
 use trawl_api::{CaptureJob, LegalHold, adopted_uid};
 use trawl_audit::{Decision, Record};
 
-use super::evidence::Evidence;
+use super::evidence::{Evidence, Verification};
 use crate::ui::capture_row::{created, why};
 use crate::ui::download::is_past_retention;
 use crate::ui::html::{self, Level, badge, notice};
@@ -21,7 +21,7 @@ pub fn content(evidence: &Evidence<'_>) -> Markup {
             (capture(evidence))
             @if let Some(job) = job { (storage(job, evidence.now)) }
             @match (evidence.view, evidence.verification()) {
-                (Some(view), Some((level, title, _))) => (step(level, "Read on this machine", None, html! { (title) " " (hash(&view.measured().sha256)) })),
+                (Some(view), Some(Verification { level, title, .. })) => (step(level, "Read on this machine", None, html! { (title) " " (hash(&view.measured().sha256)) })),
                 _ => (step(Level::Unknown, "Not read on this machine", None, html! { "Neither hash nor signature was checked here." })),
             }
         }

@@ -26,6 +26,13 @@ pub struct Evidence<'a> {
     pub now: Timestamp,
 }
 
+/// Whether a file can be relied on, and why.
+pub struct Verification {
+    pub level: Level,
+    pub title: &'static str,
+    explanation: &'static str,
+}
+
 impl Evidence<'_> {
     pub fn manifest(&self) -> Option<&Manifest> {
         self.view?.manifest()
@@ -35,34 +42,33 @@ impl Evidence<'_> {
         self.view.map_or(Ok(()), |view| check(self.job, view))
     }
 
-    /// Whether the file can be relied on, and why.
-    pub fn verification(&self) -> Option<(Level, &'static str, &'static str)> {
+    pub fn verification(&self) -> Option<Verification> {
         Some(match self.view?.signature() {
-            _ if self.check().is_err() => (
-                Level::Bad,
-                "Verification failed.",
-                "The file is truncated, or differs from its manifest or from the status of its CaptureJob.",
-            ),
-            Some(SignatureCheck::Verified) => (
-                Level::Good,
-                "Verified.",
-                "The file matches its manifest, and a trusted key signed that.",
-            ),
-            Some(SignatureCheck::NotChecked) => (
-                Level::Warn,
-                "Signature not checked.",
-                "The file matches its manifest, but anyone could have written both. Check it with --manifest-key.",
-            ),
-            Some(SignatureCheck::NotSigned) => (
-                Level::Warn,
-                "Not signed.",
-                "The file matches its manifest, but anyone could have written both.",
-            ),
-            None => (
-                Level::Unknown,
-                "No manifest.",
-                "The file was compared with nothing.",
-            ),
+            _ if self.check().is_err() => Verification {
+                level: Level::Bad,
+                title: "Verification failed.",
+                explanation: "The file is truncated, or differs from its manifest or from the status of its CaptureJob.",
+            },
+            Some(SignatureCheck::Verified) => Verification {
+                level: Level::Good,
+                title: "Verified.",
+                explanation: "The file matches its manifest, and a trusted key signed that.",
+            },
+            Some(SignatureCheck::NotChecked) => Verification {
+                level: Level::Warn,
+                title: "Signature not checked.",
+                explanation: "The file matches its manifest, but anyone could have written both. Check it with --manifest-key.",
+            },
+            Some(SignatureCheck::NotSigned) => Verification {
+                level: Level::Warn,
+                title: "Not signed.",
+                explanation: "The file matches its manifest, but anyone could have written both.",
+            },
+            None => Verification {
+                level: Level::Unknown,
+                title: "No manifest.",
+                explanation: "The file was compared with nothing.",
+            },
         })
     }
 
@@ -81,7 +87,7 @@ impl Evidence<'_> {
         let manifest = view.manifest().filter(|_| self.check().is_ok());
         html! {
             div role="status" {
-                @if let Some((level, title, words)) = self.verification() { (notice(level, title, html! { (words) })) }
+                @if let Some(Verification { level, title, explanation }) = self.verification() { (notice(level, title, html! { (explanation) })) }
                 @if let Err(failure) = self.check() { (html::failure(&failure)) }
                 @for warning in view.file_warnings() { (notice(Level::Warn, "Warning.", html! { (html::capitalized(&warning)) })) }
                 @if let Some(manifest) = view.manifest().filter(|manifest| manifest.outcome == Outcome::Failed) {

@@ -4,7 +4,8 @@ use jiff::Timestamp;
 use maud::{Markup, html};
 use trawl_view::table::age;
 
-use crate::doctor::{Check, Outcome};
+use crate::doctor::Outcome;
+use crate::ui::cluster::CheckResults;
 use crate::ui::html::{self, Level, badge};
 
 /// The worst first.
@@ -15,8 +16,8 @@ const OUTCOMES: [(Outcome, Level, &str); 4] = [
     (Outcome::Ok, Level::Good, "ok"),
 ];
 
-pub fn content(checks: Option<&(Vec<Check>, Timestamp)>, now: Timestamp) -> Markup {
-    let Some((checks, ended)) = checks else {
+pub fn content(results: Option<&CheckResults>, now: Timestamp) -> Markup {
+    let Some(CheckResults { checks, ended }) = results else {
         return html::notice(Level::Unknown, "The checks are running…", html! {});
     };
     let of = |outcome| checks.iter().filter(move |check| check.outcome == outcome);

@@ -26,15 +26,15 @@ pub fn total(manifest: Option<&Manifest>) -> Markup {
     }
 }
 
-/// `manifest` is that of the file, if the file matches it.
+/// `manifest` is the file's manifest, if the file matches it.
 pub fn content(view: &View, manifest: Option<&Manifest>, job: Option<&CaptureJob>) -> Markup {
     if manifest.is_none() && view.manifest().is_some() {
         return html! { p { "Not known: the file differs from its manifest." } };
     }
-    let (switch, switch_words) = switch(view, job);
+    let switch = switch_loss(view, job);
     let Some((manifest, balance)) = manifest.and_then(|manifest| Some((manifest, manifest.loss_balance?)))
     else {
-        return html! { (html::fields(&view.loss_fields())) @if view.annex().is_none() { p { "Switch: " (switch) " " (switch_words) } } };
+        return html! { (html::fields(&view.loss_fields())) @if view.annex().is_none() { p { "Switch: " (switch.lost) " " (switch.meaning) } } };
     };
     let row = |stage, lost, words: &str| html! { tr { th scope="row" { (stage) } td { (lost) } td.prose.muted { (words) } } };
     let history = Vec::from_iter(
@@ -47,7 +47,7 @@ pub fn content(view: &View, manifest: Option<&Manifest>, job: Option<&CaptureJob
         _ => badge(Level::Warn, html! { "at least " (number(balance.lost_history)) }),
     };
     let rows = html! {
-        (row("Switch", switch, &switch_words))
+        (row("Switch", switch.lost, &switch.meaning))
         (row("NIC", count(balance.lost_nic), "of all traffic, before the filter"))
         (row("Receive ring", count(balance.lost_ring), "of all traffic, before the filter"))
         (row("History", lost_history, &history.join("; ")))
@@ -75,34 +75,43 @@ fn count(lost: Option<u64>) -> Markup {
     }
 }
 
-/// From the annex, otherwise from the condition that says the same.
-fn switch(view: &View, job: Option<&CaptureJob>) -> (Markup, String) {
+/// What the switch lost.
+struct SwitchLoss {
+    lost: Markup,
+    meaning: String,
+}
+
+/// Reads the annex, or else the condition `MirrorComplete` of the job.
+fn switch_loss(view: &View, job: Option<&CaptureJob>) -> SwitchLoss {
     if let Some(annex) = view.annex() {
         let lost = match &annex.mirror_loss {
             MirrorLoss::Complete(_) => Some(0),
             MirrorLoss::Oversubscribed(counts) => Some(counts.missing()),
             MirrorLoss::NotMeasured { .. } => None,
         };
-        return (count(lost), format!("{}; not signed", annex.mirror_loss));
+        return SwitchLoss {
+            lost: count(lost),
+            meaning: format!("{}; not signed", annex.mirror_loss),
+        };
     }
     let condition =
         job.and_then(|job| conditions::find(&job.status.as_ref()?.conditions, ConditionType::MirrorComplete));
     let Some(condition) = condition else {
-        return (
-            badge(Level::Unknown, "not known"),
-            "no annex with the counters of a PortMirror was read".into(),
-        );
+        return SwitchLoss {
+            lost: badge(Level::Unknown, "not known"),
+            meaning: "no annex with the counters of a PortMirror was read".into(),
+        };
     };
     let lost = match condition.status.as_str() {
         "True" => count(Some(0)),
         "False" => badge(Level::Bad, "some"),
         _ => count(None),
     };
-    (
+    SwitchLoss {
         lost,
-        format!(
+        meaning: format!(
             "{}; from the CaptureJob, because no annex was read",
             condition.message
         ),
-    )
+    }
 }

@@ -34,6 +34,11 @@ struct Window {
     covered: Vec<TimeRange>,
 }
 
+struct Bar {
+    range: TimeRange,
+    packets: u64,
+}
+
 struct Chart<'a> {
     axis: TimeRange,
     slices: Option<&'a Slices>,
@@ -68,9 +73,12 @@ impl Window {
         }
     }
 
-    /// Covered and requested nanoseconds.
-    fn lengths(&self) -> (i128, i128) {
-        (self.covered.iter().map(length).sum(), length(&self.requested))
+    fn covered_ns(&self) -> i128 {
+        self.covered.iter().map(length).sum()
+    }
+
+    fn requested_ns(&self) -> i128 {
+        length(&self.requested)
     }
 }
 
@@ -84,9 +92,11 @@ fn duration(ns: i128) -> String {
 
 /// How much of the requested window the file covers.
 pub fn coverage(manifest: Option<&Manifest>) -> Markup {
-    let Some((covered, requested)) = manifest.map(|manifest| Window::of(manifest).lengths()) else {
+    let Some(window) = manifest.map(Window::of) else {
         return badge(Level::Unknown, "not known");
     };
+    let covered = window.covered_ns();
+    let requested = window.requested_ns();
     // Ignores less than a millisecond, which is the resolution of a requested window.
     match requested - covered {
         _ if covered == 0 => badge(Level::Bad, "nothing"),
@@ -97,7 +107,7 @@ pub fn coverage(manifest: Option<&Manifest>) -> Markup {
     }
 }
 
-/// `manifest` is that of the file, if the file matches it.
+/// `manifest` is the file's manifest, if the file matches it.
 pub fn content(view: &View, manifest: Option<&Manifest>) -> Markup {
     let (slices, window) = (view.timeline(), manifest.map(Window::of));
     let packets = slices.as_ref().map(|slices| {
@@ -162,7 +172,7 @@ impl Chart<'_> {
     }
 
     /// Slices, merged until they are wide enough to be seen on this axis.
-    fn bars(&self) -> Vec<(TimeRange, u64)> {
+    fn bars(&self) -> Vec<Bar> {
         let Some(slices) = self.slices else {
             return Vec::new();
         };
@@ -171,10 +181,10 @@ impl Chart<'_> {
         let chunks = slices.counts.chunks(merged.try_into().unwrap_or(usize::MAX));
         let bars = (0..).zip(chunks).map(|(index, chunk)| {
             let start = i128::from(slices.start_ns) + index * merged * width;
-            (
-                start..start + merged * width,
-                chunk.iter().map(|count| count.packets).sum(),
-            )
+            Bar {
+                range: start..start + merged * width,
+                packets: chunk.iter().map(|count| count.packets).sum(),
+            }
         });
         bars.collect()
     }
@@ -210,17 +220,21 @@ impl Chart<'_> {
 
     fn figure(&self) -> Markup {
         let bars = self.bars();
-        let rate = |(range, packets): &(TimeRange, u64)| *packets as f64 * 1e9 / length(range) as f64;
-        let highest = bars.iter().max_by_key(|(_, packets)| *packets);
+        let rate = |bar: &Bar| bar.packets as f64 * 1e9 / length(&bar.range) as f64;
+        let highest = bars.iter().max_by_key(|bar| bar.packets);
         let scale = highest.map_or("No packets".into(), |bar| match rate(bar) {
             // A rate from so few packets would mislead.
-            rate if rate < 1.0 || bar.1 < 10 => {
-                format!("Most packets: {} in {}", bar.1, duration(length(&bar.0)))
+            rate if rate < 1.0 || bar.packets < 10 => {
+                format!(
+                    "Most packets: {} in {}",
+                    bar.packets,
+                    duration(length(&bar.range))
+                )
             }
             rate => format!(
                 "Highest bar: {}/s over {}",
                 si(rate, "packets"),
-                duration(length(&bar.0))
+                duration(length(&bar.range))
             ),
         });
         let origin = Timestamp::from_nanosecond(self.origin().clamp(0, Timestamp::MAX.as_nanosecond()))
@@ -235,14 +249,14 @@ impl Chart<'_> {
             origin.strftime("%F %T%.3f UTC")
         );
         let rows = html! {
-            @for bar in &bars { tr { th scope="row" { (self.offset(bar.0.start)) } td { (number(bar.1)) } td { (format!("{:.1}", rate(bar))) } } }
+            @for bar in &bars { tr { th scope="row" { (self.offset(bar.range.start)) } td { (number(bar.packets)) } td { (format!("{:.1}", rate(bar))) } } }
         };
         html! {
             svg.timeline role="img" aria-label={ "Packets per second. " (scale) ". " (origin) } height=(BASELINE + if self.window.is_some() { 84 } else { 22 }) {
                 text y="12" { (scale) }
                 @for part in self.window.iter().flat_map(|window| self.uncovered(window)) { (self.rect("unobserved", &part, PLOT_TOP, BASELINE - PLOT_TOP)) }
-                @for (range, packets) in bars.iter().filter(|(_, packets)| *packets > 0) {
-                    @let height = bar_height(*packets, highest.map_or(1, |bar| bar.1), BASELINE - PLOT_TOP);
+                @for Bar { range, packets } in bars.iter().filter(|bar| bar.packets > 0) {
+                    @let height = bar_height(*packets, highest.map_or(1, |bar| bar.packets), BASELINE - PLOT_TOP);
                     (self.rect("bar", range, BASELINE - height, height))
                 }
                 (self.ticks())
@@ -297,7 +311,8 @@ impl Chart<'_> {
     }
 
     fn bands(&self, window: &Window) -> Markup {
-        let (covered, requested) = window.lengths();
+        let covered = window.covered_ns();
+        let requested = window.requested_ns();
         html! {
             (self.rect("requested", &window.requested, BASELINE + 28, 6))
             text y=(BASELINE + 48) { "Requested: " (duration(requested)) }
@@ -377,7 +392,7 @@ mod tests {
             let slices = Slices { start_ns, width_ns, counts: vec![Count { packets: 3, bytes: 0 }; count] };
             let axis = i128::from(start_ns) - i128::from(before)..i128::from(start_ns) + i128::from(width_ns) * count as i128;
             let chart = Chart { axis, slices: Some(&slices), window: Some(&window), trigger: trigger.map(i128::from) };
-            prop_assert_eq!(chart.bars().iter().map(|bar| bar.1).sum::<u64>(), 3 * count as u64);
+            prop_assert_eq!(chart.bars().iter().map(|bar| bar.packets).sum::<u64>(), 3 * count as u64);
             prop_assert!(!chart.figure().0.contains("NaN"));
         }
     }
