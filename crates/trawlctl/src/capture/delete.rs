@@ -60,11 +60,11 @@ async fn delete_one(client: &Client, namespace: &str, job: &CaptureJob) -> Resul
 fn describe_loss(job: &CaptureJob) -> String {
     let (name, status) = (job.name_any(), job.status.clone().unwrap_or_default());
     let size = status.size_bytes.and_then(|size| u64::try_from(size).ok());
-    let held = size.map_or(String::new(), |size| format!(" of {}", bytes(size)));
+    let of_size = size.map_or(String::new(), |size| format!(" of {}", bytes(size)));
     let until = status.retention_deadline.map(|deadline| deadline.0.to_string());
     match status.phase {
         Some(JobPhase::Completed) => format!(
-            "{name}: its file{held} and its manifest, retained until {}",
+            "{name}: its file{of_size} and its manifest, retained until {}",
             until.unwrap_or_else(|| "their deadline".into())
         ),
         Some(JobPhase::Failed) => format!("{name}: what was stored of it, if anything was"),

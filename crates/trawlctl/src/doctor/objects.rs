@@ -19,6 +19,7 @@ const TAPS: &str = "taps";
 const POLICIES: &str = "policies";
 const CAPTURES: &str = "captures";
 const RETENTION: &str = "retention";
+/// These captures are blocked, and have no legal hold. The name stays, because scripts select checks by it.
 const LEDGER: &str = "held captures";
 /// The operator deletes within minutes of the deadline.
 const LATE: Duration = Duration::from_secs(15 * 60);
@@ -220,19 +221,19 @@ fn waits_for_ledger(job: &CaptureJob) -> bool {
 
 /// Finds captures that wait for the audit ledger, which only the operator can reach.
 fn check_ledger(jobs: &[CaptureJob]) -> Check {
-    let held: Vec<String> = jobs
+    let blocked: Vec<String> = jobs
         .iter()
         .filter(|job| waits_for_ledger(job))
         .map(ResourceExt::name_any)
         .collect();
-    if held.is_empty() {
+    if blocked.is_empty() {
         return Check::ok(LEDGER, "none waits for the audit ledger");
     }
     Check::fail(
         LEDGER,
         format!(
             "the audit ledger is unavailable, and these wait for it: {}",
-            names(&held)
+            names(&blocked)
         ),
         "see the operator's log; is there room on the ledger's volume, or is its bucket reachable with the credential in the \
          Secret trawl-ledger-operator?",

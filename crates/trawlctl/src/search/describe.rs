@@ -23,7 +23,7 @@ pub fn summary(observation: &Observation) -> String {
 
 fn parts(details: &Details) -> Vec<Option<String>> {
     let word = |text: &str| Some(text.to_owned());
-    let flag = |holds: bool, text: &str| holds.then(|| text.to_owned());
+    let flag = |is_set: bool, text: &str| is_set.then(|| text.to_owned());
     match details {
         Details::Signature(alert) => vec![
             Some(format!(

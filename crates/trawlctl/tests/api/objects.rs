@@ -211,7 +211,7 @@ async fn arming_changes_nothing_else_of_a_policy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn delete_needs_a_confirmation_and_can_wait() {
     let site = Site::new(Run::Library).await;
-    for name in ["a", "b", "held"] {
+    for name in ["a", "b", "stuck"] {
         site.job(name).await;
     }
     let asked = ask(&site, &["capture", "delete", "a"]).await;
@@ -229,24 +229,24 @@ async fn delete_needs_a_confirmation_and_can_wait() {
     assert!(gone.out.contains("capturejob.trawl.cloud/b removed"), "{gone:?}");
     assert!(site.jobs().get_opt("b").await.expect("job").is_none());
 
-    // As the operator holds a job until its objects are deleted.
+    // As the operator keeps a job until its objects are deleted.
     let finalizer = json!({"metadata": {"finalizers": ["trawl.cloud/capturejob-cleanup"]}});
     let merge = async |patch: Value| {
         site.jobs()
-            .patch("held", &PatchParams::default(), &Patch::Merge(patch))
+            .patch("stuck", &PatchParams::default(), &Patch::Merge(patch))
             .await
             .expect("patch")
     };
     merge(finalizer).await;
-    let held = ask(
+    let stuck = ask(
         &site,
-        &["capture", "delete", "--yes", "--wait", "--timeout", "1s", "held"],
+        &["capture", "delete", "--yes", "--wait", "--timeout", "1s", "stuck"],
     )
     .await;
-    assert_eq!(held.code, 1, "{held:?}");
+    assert_eq!(stuck.code, 1, "{stuck:?}");
     assert!(
-        held.out.contains("deleted") && held.err.contains("still exists"),
-        "{held:?}"
+        stuck.out.contains("deleted") && stuck.err.contains("still exists"),
+        "{stuck:?}"
     );
     merge(json!({"metadata": {"finalizers": null}})).await;
     site.end().await;

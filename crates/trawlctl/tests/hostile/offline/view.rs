@@ -1,4 +1,4 @@
-//! `trawlctl capture view`, held against tshark.
+//! `trawlctl capture view`, compared with tshark.
 
 use std::collections::BTreeMap;
 use std::fs;
