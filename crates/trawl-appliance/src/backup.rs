@@ -37,12 +37,12 @@ const DATABASE: &str = "state.db";
 pub fn run(settings: &Settings, to: &Path) -> Result<()> {
     ensure!(
         settings.is_embedded(),
-        "a sensor that joins keeps its captures in its cluster; see docs/backup.md"
+        "this sensor joins a cluster, and that cluster stores its captures; see docs/backup.md"
     );
     let is_stream = to == Path::new("-");
     ensure!(
         !is_stream || !io::stdout().is_terminal(),
-        "a backup is not for a terminal; run `ssh root@SENSOR trawl-appliance backup - >backup.tar`"
+        "a backup cannot be written to a terminal; run `ssh root@SENSOR trawl-appliance backup - >backup.tar`"
     );
     let work = tempfile::tempdir_in("/var/tmp").context("cannot make a directory in /var/tmp")?;
     let (live, copy) = (
@@ -62,7 +62,7 @@ pub fn run(settings: &Settings, to: &Path) -> Result<()> {
             .and_then(|count| Ok(file.sync_all().map(|()| count)?));
         written.inspect_err(|_| drop(fs::remove_file(to)))?
     };
-    eprintln!("the backup has {count} files; it holds packets and keys, and is not encrypted");
+    eprintln!("the backup has {count} files; it contains packets and keys, and is not encrypted");
     Ok(())
 }
 
@@ -131,7 +131,7 @@ impl<W: Write> Archive<W> {
             self.builder.append_data(&mut header, name, &mut bytes)?;
             self.sums += &sum_line(&bytes.finish(), name);
             if part.limit() > 0 {
-                return Err(io::Error::other("it became shorter meanwhile; try again"));
+                return Err(io::Error::other("the file shrank while it was read; try again"));
             }
         }
         Ok(kind.is_dir())

@@ -160,7 +160,7 @@ fn disk(image: &Image, facts: &Facts) -> Outcome {
     let needed = image.min_disk_gib;
     match facts.disk_bytes.map(|bytes| bytes >> 30) {
         _ if facts.image_disks.len() > 1 => Err(format!(
-            "{} hold an image of Trawl, and their partitions can be confused; remove the USB stick, and reboot",
+            "{} each contain an image of Trawl, so the wrong partitions may be used; remove the USB stick, and reboot",
             facts.image_disks.join(" and ")
         )),
         _ if facts.has_unused_data_disk => Err(
@@ -296,7 +296,7 @@ fn mirrors(settings: &Settings, configuration: Option<&Configuration>, facts: &F
             lines_of(links)
         )),
         (_, found) if found.is_empty() => {
-            Err("there is no interface besides that for management; add a NIC for the mirror".into())
+            Err("there is no interface besides the management interface; add a NIC for the mirror".into())
         }
         (_, found) => Ok(format!("for a NetworkTap:{found}")),
     }

@@ -244,7 +244,7 @@ impl Configuration {
                 token
                     .and_then(Token::parse)
                     .is_none_or(|token| !token.is_server_token),
-                "token: is that of the server, which makes its holder an administrator; make one with `k3s token create`",
+                "token: is the k3s server token, which grants administrator rights; make one with `k3s token create`",
             ),
             require(
                 token.is_none_or(|token| Token::parse(token).is_some()),

@@ -96,8 +96,9 @@ struct StagedFile {
 fn stage_files(image: &Image, work: &Path) -> Result<Vec<StagedFile>> {
     let entries = boot_entries::list(&image.id).context("cannot list the kernel images in /boot")?;
     let kernel = entries.iter().find(|entry| entry.version == image.version);
-    let kernel =
-        kernel.context("/boot lacks the kernel image of this version; remove other disks that hold Trawl")?;
+    let kernel = kernel.context(
+        "/boot lacks the kernel image of this version; remove other disks that contain a Trawl image",
+    )?;
     let kernel_name = format!("EFI/Linux/{}_{}.efi", image.id, image.version);
     let mut contents = vec![(ESP_LABEL, PathBuf::from(kernel_name), fs::read(&kernel.path)?)];
     for loader in files::entries(Path::new("/boot/EFI/BOOT"))? {

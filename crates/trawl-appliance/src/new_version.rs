@@ -44,7 +44,7 @@ pub async fn from_server(settings: &Settings) -> Result<()> {
             .await
         }
         None => {
-            println!("this sensor has no server of updates; set update.url in trawl.json");
+            println!("this sensor has no update server; set update.url in trawl.json");
             Ok(())
         }
     }
@@ -142,7 +142,7 @@ fn check_files(directory: &Path, id: &str) -> Result<()> {
         io::copy(&mut file, &mut io::sink()).with_context(|| format!("cannot read {shown}"))?;
         ensure!(
             file.finish() == hash,
-            "{shown} is damaged: its hash is not that in {LIST}; copy it again"
+            "{shown} is damaged: its hash differs from the hash in {LIST}; copy it again"
         );
     }
     Ok(())

@@ -31,7 +31,7 @@ const NODE_FILES: &str = "rancher/k3s/agent";
 pub fn run(settings: &Settings, from: &Path, replaces_captures: bool) -> Result<()> {
     ensure!(
         settings.is_embedded(),
-        "a sensor that joins keeps its captures in its cluster; see docs/backup.md"
+        "this sensor joins a cluster, and that cluster stores its captures; see docs/backup.md"
     );
     let count =
         stage(Path::new(ROOT), files::open(from)?, replaces_captures).context("nothing was restored")?;
@@ -110,8 +110,7 @@ pub fn unpack(input: impl Read, state: &Path, captures: &Path) -> Result<usize> 
             ensure!(state.join(DATABASE_DIRECTORY).is_dir(), DAMAGED);
             return Ok(sums.lines().count());
         }
-        let target =
-            place_of(&name, state, captures).context("the backup has a path that no backup of Trawl has")?;
+        let target = place_of(&name, state, captures).context("the backup contains an unexpected path")?;
         let hash = unpack_entry(&mut entry, &target).with_context(|| format!("cannot unpack {name:?}"))?;
         sums.extend(hash.map(|hash| sum_line(&hash, &name)));
     }

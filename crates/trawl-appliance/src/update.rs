@@ -41,7 +41,7 @@ pub async fn reboot_into_new_version(settings: &Settings) -> Result<()> {
     else {
         return Ok(());
     };
-    println!("version {} waits for the captures that run", new.version);
+    println!("version {} waits for the running captures to end", new.version);
     let _ = timeout(MAX_CAPTURE_WAIT, wait_for_captures()).await;
     save(REBOOTED_FOR, &new.version)?;
     println!("rebooting into version {}", new.version);

@@ -203,7 +203,7 @@ pub(crate) async fn save(
     show(&format!("{}: its manifest", manifest_file.display()))?;
     if manifest.outcome == trawl_api::Outcome::Failed {
         eprintln!(
-            "warning: the capture is partial: it broke off at {:.0}",
+            "warning: the capture is partial: it failed at {:.0}",
             manifest.ended_at
         );
     }
@@ -302,9 +302,9 @@ fn refuse_other(manifest_file: &Path, text: &[u8]) -> Result<(), Failure> {
 pub(crate) fn refuse_existing(flag: &str, path: &Path) -> Result<(), Failure> {
     if path == Path::new("-") {
         return Err(Failure::usage(format!(
-            "{flag}: `-` is no file, and only a file can be checked before it is used"
+            "{flag}: `-` (standard output) is not supported, because the capture must be verified before it is used"
         ))
-        .hint("name a file; one that is really called so is ./-"));
+        .hint("name a file; for a file named -, write ./-"));
     }
     match path.symlink_metadata() {
         Ok(_) => Err(Failure::usage(format!(

@@ -23,6 +23,6 @@ fn options(filter: FilterArgs) -> Options {
 fn compiled(text: &str, options: &Options) -> Result<Compiled, Failure> {
     trawl_filter::compile_with(text, options).map_err(|error| {
         Failure::new(error.to_string())
-            .hint("the language is that of tcpdump, with numbers instead of names: man pcap-filter")
+            .hint("filters use the syntax of tcpdump, with numbers instead of names: man pcap-filter")
     })
 }

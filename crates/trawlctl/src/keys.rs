@@ -50,7 +50,7 @@ the Secret from it, if it is beside the kustomization.yaml; without an overlay:
 
   kubectl -n {namespace} create secret generic trawl-manifest-key --from-file={PRIVATE_KEY_FILE}={path}
 
-The public key belongs into the configuration, and to everyone who verifies captures:
+Put the public key into the configuration, and give it to everyone who verifies captures:
 
   signing:
     publicKeys:

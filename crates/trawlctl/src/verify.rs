@@ -68,7 +68,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Fai
         return Ok(());
     }
     Err(Failure::new(format!(
-        "{} is not what it should be: {}",
+        "{} failed verification: {}",
         args.file.display(),
         problems.join("; ")
     ))
@@ -192,7 +192,7 @@ pub fn compare_with_status(job: &CaptureJob, measured: &Measured) -> Vec<String>
                 .filter(|count| u64::try_from(*count) != Ok(file.packets))
             {
                 found.push(format!(
-                    "packetCount: the status says {count}, the file holds {}",
+                    "packetCount: the status says {count}, the file has {}",
                     file.packets
                 ));
             }

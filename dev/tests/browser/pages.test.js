@@ -34,7 +34,7 @@ test("a capture shows its evidence, and downloads verified files", async (t) => 
   assert.doesNotMatch(page.url(), /secret/);
   await see(page, "which was not read yet");
   await page.getByRole("button", { name: "Read the packets" }).click();
-  await see(page, "The file matches its manifest, and a trusted key signed that.");
+  await see(page, "The file matches its manifest, and a trusted key signed the manifest.");
   await see(page.locator(".tiles"), status.packetCount.toLocaleString("en"));
   const timeline = page.getByRole("img", { name: /^Packets per second/ }).first();
   for (const words of ["Trigger", /Requested: 8\.\ds/, "Covered:"]) await see(timeline, words);
@@ -55,7 +55,7 @@ test("a capture shows its evidence, and downloads verified files", async (t) => 
 test("a report stands alone, prints, and holds a manifest that verifies", async (t) => {
   await trawlctl("capture", "report", CAPTURE, "-o", `${WORK}/report.html`, ...as("analyst"), ...LEDGER);
   const page = await open(t, `file://${WORK}/report.html`, { offline: true });
-  for (const words of ["a trusted key signed that", status.sha256, "artifact.download"]) await see(page, words);
+  for (const words of ["a trusted key signed the manifest", status.sha256, "artifact.download"]) await see(page, words);
   await checkLooks(page, "report");
   await page.emulateMedia({ media: "print", colorScheme: "dark" });
   assert.equal(await page.evaluate(() => getComputedStyle(document.body).backgroundColor), "rgb(255, 255, 255)");
@@ -160,7 +160,7 @@ test("without scripts, everything but live updates works", async (t) => {
   const page = await openCapture(t, (await serve(...as("analyst"))).link, { javaScriptEnabled: false });
   await page.getByRole("button", { name: "Read the packets" }).click();
   for (let tries = 0; tries < 100 && (await page.getByText("Reading the file").count()); tries++) await page.reload();
-  for (const words of ["a trusted key signed that", "Ledger records are not available."]) await see(page, words);
+  for (const words of ["a trusted key signed the manifest", "Ledger records are not available."]) await see(page, words);
   assert.equal(fs.statSync(await save(page, "Download pcapng")).size, status.sizeBytes);
 });
 

@@ -68,7 +68,7 @@ test("an alert leads to its host, to a connection that raised none, and to its p
   await page.getByRole("button", { name: "Cut the packets from the history" }).dblclick();
   await see(page.locator("main > p"), "Completed");
   await page.getByRole("button", { name: "Read the packets" }).click();
-  await see(page, "The file matches its manifest, and a trusted key signed that.");
+  await see(page, "The file matches its manifest, and a trusted key signed the manifest.");
   const flows = await section(page, "Largest flows").locator("tbody tr").allInnerTexts();
   assert.ok(flows.length > 0 && flows.every((flow) => flow.includes("192.0.2.22:8443")), flows.join());
   const { items } = JSON.parse(await trawlctl("capture", "list", "-o", "json"));

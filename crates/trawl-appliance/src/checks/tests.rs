@@ -92,7 +92,7 @@ fn each_fault_is_the_first_problem_and_says_what_to_do() {
         ),
         (
             |f| f.image_disks.push("/dev/sda".into()),
-            "/dev/vda and /dev/sda hold an image",
+            "/dev/vda and /dev/sda each contain an image",
         ),
         (
             |f| f.notes.push(("usb", Err("not taken".into()))),

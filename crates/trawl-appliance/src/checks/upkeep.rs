@@ -14,7 +14,7 @@ pub fn clock(facts: &Facts) -> Outcome {
     match &facts.is_clock_synchronized {
         Ok(true) => Ok("synchronized".into()),
         Ok(false) => Err(format!(
-            "not synchronized, and its date is {}; captures carry its time; set management.ntp, or allow UDP port 123",
+            "not synchronized, and its date is {}; captures get their timestamps from this clock; set management.ntp, or allow UDP port 123",
             date(facts.now)
         )),
         Err(error) => Err(format!("unknown whether it is synchronized ({error})")),
@@ -29,7 +29,7 @@ pub fn certificates(&Range { start, end }: &Range<Timestamp>, now: Timestamp) ->
         () if end.duration_since(now) < MIN_VALIDITY => {
             Err(format!("not renewed, and they expire on {}; {advice}", date(end)))
         }
-        () => Ok(format!("valid until {}, and renewed before", date(end))),
+        () => Ok(format!("valid until {}, and renewed automatically", date(end))),
     }
 }
 
@@ -47,7 +47,7 @@ mod tests {
         let on = |date| certificates(&(time("2026-01-01")..time("2027-01-01")), time(date));
         assert_eq!(
             on("2026-10-01").unwrap(),
-            "valid until 2027-01-01, and renewed before"
+            "valid until 2027-01-01, and renewed automatically"
         );
         for (date, start) in [
             ("2025-12-31", "not valid before 2026-01-01"),

@@ -207,11 +207,11 @@ fn detection_rules(file: &Configuration) -> Vec<Requirement> {
         ),
         require(
             tap.is_none_or(|tap| is_set(&Vec::from_iter(tap.interfaces()))),
-            "tap.additionalInterfaces: must name each NIC once, and not that of tap.interface",
+            "tap.additionalInterfaces: must name each NIC once, and must not repeat tap.interface",
         ),
         require(
             !additional.contains(&file.management.interface),
-            "tap.additionalInterfaces: has the management interface; name only NICs that get the mirrored traffic",
+            "tap.additionalInterfaces: contains the management interface; name only NICs that get the mirrored traffic",
         ),
         require(
             tap.is_none_or(|tap| are_networks(&tap.home_networks)),
@@ -304,7 +304,7 @@ fn source_rules(file: &Configuration) -> Vec<Requirement> {
         ),
         require(
             rules.is_none_or(|rules| (rules.source == RuleSource::Url) == rules.url.is_some()),
-            "rules.url: the source \"url\" needs it, and the others have none",
+            "rules.url: the source \"url\" needs it, and the other sources do not allow it",
         ),
         require(
             (rules.and_then(|rules| rules.url.as_deref())).is_none_or(|url| is_url(url, &["https"])),

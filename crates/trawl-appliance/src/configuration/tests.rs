@@ -51,7 +51,7 @@ fn each_mistake_is_named_by_field_without_its_value() {
         (gateway("fe80::1"), "management.gateway: must be"),
         (
             json!({"token": format!("K10{}::server:hunter2", "a".repeat(64))}),
-            "token: is that of the server",
+            "token: is the k3s server token",
         ),
         (json!({"name": null}), "missing field `name`"),
         (json!({"name": "Sensor_1"}), "name: must be"),
@@ -472,7 +472,7 @@ fn additional_interfaces_and_the_history_in_memory_are_checked() {
         (tap(&["b", "b"]), "must name each NIC once"),
         (tap(&["b c"]), "at most 7 names"),
         (tap(&["b", "c", "d", "e", "f", "g", "h", "i"]), "at most 7 names"),
-        (tap(&["enp1s0"]), "has the management interface"),
+        (tap(&["enp1s0"]), "contains the management interface"),
         (
             json!({"memoryHistory": {"size": "5Gi"}}),
             "memoryHistory.size: must be",

@@ -35,13 +35,13 @@ pub fn raise_limit(settings: &Settings, history: &MemoryHistory) -> String {
         Ok(_) => format!("TRAWL_RESERVED_MIB={wanted}\n"),
         // captured reads the limit that it has, and sizes or refuses a history by that.
         Err(error) => {
-            eprintln!("cannot raise the memory limit of captured: {error:#}");
+            eprintln!("cannot raise the memory limit of trawl-captured: {error:#}");
             String::new()
         }
     }
 }
 
-/// A quarter of the machine, or up to half of it for a history of a stated size. Pinned history takes that size once more.
+/// A quarter of the machine, or up to half of it for a history of a stated size. Reservations take that size once more.
 fn limit_mib(machine_mib: u64, history_mib: Option<u64>) -> u64 {
     let needed = history_mib.map_or(0, |mib| 2 * mib + OVERHEAD_MIB);
     needed.clamp(machine_mib / 4, machine_mib / 2)

@@ -237,7 +237,7 @@ async fn drills_prove_both_triggers_and_count_nowhere() -> Result<()> {
     let _traffic = tap.background_traffic()?;
     let annotate = format!("{KUBECTL} annotate --overwrite capturepolicy {}", on_drops.name);
     shell(&format!("{annotate} trawl.cloud/drill-every=1h")).await?;
-    ensure!(shell(&drill).await?.contains("is proved"));
+    ensure!(shell(&drill).await?.contains("passed the drill"));
     for policy in [&on_alerts, &on_drops] {
         let status = policy
             .wait_condition("Accepted", "last proved by a drill at")

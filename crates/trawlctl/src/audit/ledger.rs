@@ -24,7 +24,7 @@ impl LedgerSource {
         }
         let s3 = bucket(args)?;
         let Some(credentials) = &args.credentials_dir else {
-            let hint = "it holds the files access-key-id and secret-access-key of an identity that may read the bucket";
+            let hint = "the directory must contain the files access-key-id and secret-access-key of an identity that may read the bucket";
             return Err(Failure::usage("a bucket needs --credentials-dir").hint(hint));
         };
         let config = StoreConfig {

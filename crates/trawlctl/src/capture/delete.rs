@@ -67,7 +67,7 @@ fn describe_loss(job: &CaptureJob) -> String {
             "{name}: its file{of_size} and its manifest, retained until {}",
             until.unwrap_or_else(|| "their deadline".into())
         ),
-        Some(JobPhase::Failed) => format!("{name}: what was stored of it, if anything was"),
+        Some(JobPhase::Failed) => format!("{name}: any packets that were stored before it failed"),
         Some(JobPhase::Expired) => format!("{name}: its record only; its file was deleted before"),
         _ => format!("{name}: it is still running; it is stopped, and its packets are lost"),
     }
@@ -77,7 +77,7 @@ fn confirmed(jobs: &[CaptureJob]) -> Result<bool, Failure> {
     let stdin = io::stdin();
     if !stdin.is_terminal() {
         return Err(Failure::usage(
-            "deleting evidence needs a confirmation, and standard input is no terminal",
+            "deleting evidence needs a confirmation, and standard input is not a terminal",
         )
         .hint("give --yes to delete without a confirmation"));
     }
@@ -112,7 +112,7 @@ async fn wait_until_deleted(client: &Client, namespace: &str, job: &CaptureJob) 
 fn deletion_timed_out(job: &CaptureJob) -> Failure {
     let name = job.name_any();
     Failure::new(format!("capture \"{name}\" is marked for deletion and still exists")).hint(format!(
-        "the operator releases it when its objects are deleted; see its conditions: trawlctl capture describe {name}"
+        "the operator removes it after deleting its files from the store; see its conditions: trawlctl capture describe {name}"
     ))
 }
 
@@ -140,7 +140,7 @@ mod tests {
         for (phase, words) in [
             ("Pending", "still running"),
             ("Storing", "still running"),
-            ("Failed", "what was stored"),
+            ("Failed", "packets that were stored"),
             ("Expired", "deleted before"),
         ] {
             assert!(

@@ -91,13 +91,13 @@ pub fn choose_tap<'a>(
     match on_node[..] {
         [tap] => Ok(tap),
         [] => Err(Failure::new(format!(
-            "the record is of no tap, and no tap is on its node {node}"
+            "the record does not come from a tap, and no tap is on its node {node}"
         ))
         .hint("only a tap keeps packets; name one that sees this traffic with --tap and --node")),
         _ => {
             let names = Vec::from_iter(on_node.iter().map(|tap| tap.name_any()));
             Err(Failure::usage(format!(
-                "the record is of no tap, and its node {node} has {} taps",
+                "the record does not come from a tap, and its node {node} has {} taps",
                 names.len()
             ))
             .hint(format!("choose one with --tap: {}", names.join(", "))))

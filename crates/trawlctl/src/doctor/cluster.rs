@@ -69,9 +69,9 @@ async fn server_time(context: &CheckContext) -> Option<Timestamp> {
 fn check_clock(theirs: Timestamp, before: Timestamp, after: Timestamp) -> Check {
     let (early, late) = (before.duration_since(theirs), theirs.duration_since(after));
     let off = (early - SignedDuration::from_secs(1)).max(late);
-    let found = format!("{} s from that of the API server", off.as_secs().max(0));
+    let found = format!("{} s from the API server's clock", off.as_secs().max(0));
     if off <= SignedDuration::from_secs(5) {
-        return Check::ok(CLOCK, "agrees with that of the API server");
+        return Check::ok(CLOCK, "agrees with the API server's clock");
     }
     let advice = "set both by NTP: certificates, tokens and retention deadlines depend on it";
     match off > SignedDuration::from_secs(60) {
@@ -82,8 +82,7 @@ fn check_clock(theirs: Timestamp, before: Timestamp, after: Timestamp) -> Check 
 
 /// Compares the definitions of the four kinds with those of this program.
 pub async fn check_definitions(context: &CheckContext) -> Check {
-    let advice =
-        "apply the definitions of the version that is installed: kubectl apply --server-side -k crds";
+    let advice = "apply the CRDs of the installed version: kubectl apply --server-side -k crds";
     let served = context
         .client
         .list_api_group_resources(&format!("{GROUP}/{VERSION}"))
@@ -122,7 +121,7 @@ pub async fn check_definitions(context: &CheckContext) -> Check {
     }
     if !differ.is_empty() {
         let found = format!(
-            "different from those of trawlctl {}: {}",
+            "different from the CRDs of trawlctl {}: {}",
             env!("CARGO_PKG_VERSION"),
             differ.join(", ")
         );

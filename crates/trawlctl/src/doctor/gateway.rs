@@ -37,8 +37,8 @@ pub async fn check_all(context: &CheckContext, proxies: &Proxies) -> Vec<Check> 
         }
         Err(error) => error,
     };
-    let advice = "is url in the ConfigMap trawl-gateway an address that this machine can use, and does ca.crt hold the \
-                  authority of its certificate? Remove url if the gateway is not exposed";
+    let advice = "check in the ConfigMap trawl-gateway that this machine can reach url, and that ca.crt contains the \
+                  gateway's CA. Remove url if the gateway is not exposed";
     let mut found = error.failure().to_string();
     if let Some(second) = second {
         match probe(&second).await {
@@ -59,10 +59,10 @@ async fn check_without_url(route: &Route) -> Check {
     let Err(error) = probe(route).await else {
         return Check::ok(
             ADDRESS,
-            "none is published; the gateway answers through the API server",
+            "no URL is published; the gateway answers through the API server",
         );
     };
-    let found = format!("none is published, and {}", error.failure());
+    let found = format!("no URL is published, and {}", error.failure());
     let advice = error.failure().advice().unwrap_or_default();
     match error {
         // The API server refuses the route. Users of such an installation may be giving --gateway.
@@ -88,7 +88,7 @@ fn check_certificate(answer: &Response) -> Check {
         Some(end) => check_expiry(end, Timestamp::now()),
         None => Check::skip(
             CERTIFICATE,
-            "its end cannot be read",
+            "its expiry date cannot be read",
             "look at it with openssl s_client",
         ),
     }

@@ -196,12 +196,12 @@ fn check_retention(jobs: &[CaptureJob], now: Timestamp) -> Check {
         let late = jobs.iter().filter(|job| is_kept_late(job, limit, now));
         late.map(ResourceExt::name_any).collect()
     };
-    let advice = "see the condition RetentionEnforced: trawlctl capture describe NAME; may the operator delete in the \
-                  bucket, and is no lock on it?";
+    let advice = "see the condition RetentionEnforced: trawlctl capture describe NAME; check that the operator may delete objects in the \
+                  bucket, and that they have no object lock";
     let overdue = past(Timing::default().retention_overdue);
     let late = past(LATE);
     if !overdue.is_empty() {
-        let found = format!("kept a day and more past their deadline: {}", names(&overdue));
+        let found = format!("kept a day or more past their deadline: {}", names(&overdue));
         return Check::fail(RETENTION, found, advice);
     }
     if !late.is_empty() {
@@ -235,8 +235,8 @@ fn check_ledger(jobs: &[CaptureJob]) -> Check {
             "the audit ledger is unavailable, and these wait for it: {}",
             names(&blocked)
         ),
-        "see the operator's log; is there room on the ledger's volume, or is its bucket reachable with the credential in the \
-         Secret trawl-ledger-operator?",
+        "see the operator's log; check that the ledger's volume has free space, or that its bucket is reachable with the credential in the \
+         Secret trawl-ledger-operator",
     )
 }
 

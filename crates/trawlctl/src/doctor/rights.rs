@@ -53,7 +53,7 @@ const GROUPS: [Group; 5] = [
     },
     Group {
         name: "may capture",
-        purpose: "ask for captures and follow them",
+        purpose: "create and watch captures",
         role: "trawl-analyst",
         rights: &[
             right("create", "capturejobs"),
@@ -83,7 +83,7 @@ const GROUPS: [Group; 5] = [
     },
     Group {
         name: "may delete",
-        purpose: "delete captures before their time",
+        purpose: "delete captures before their retention ends",
         role: "trawl-admin",
         rights: &[right("delete", "capturejobs")],
     },
@@ -114,7 +114,7 @@ async fn check_group(context: &CheckContext, group: &Group) -> Check {
         group.name,
         format!("you may not {}: {}", group.purpose, missing.join(", ")),
         format!(
-            "if you should, ask for: kubectl -n {} create rolebinding NAME --role={} --user=YOU",
+            "if you need this, ask an administrator to run: kubectl -n {} create rolebinding NAME --role={} --user=YOU",
             context.namespace, group.role
         ),
     )

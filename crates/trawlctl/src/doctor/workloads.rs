@@ -73,7 +73,7 @@ async fn check_captured(context: &CheckContext) -> Check {
                     "there is no DaemonSet {object} in namespace {}",
                     context.namespace
                 ),
-                "that is right only where captured runs as a service of the nodes themselves",
+                "this is expected only if trawl-captured runs as a systemd service on the nodes",
             );
         }
         Err(error) => return Check::of_error(name, &format!("the DaemonSet {object}"), &error),
@@ -177,9 +177,9 @@ async fn check_webhooks(context: &CheckContext) -> Check {
     if without > 0 {
         return Check::fail(
             WEBHOOKS,
-            format!("{without} of {} have no authority", configs.len()),
+            format!("{without} of {} have no CA bundle", configs.len()),
             "the API server refuses every change until the operator has written it: see the operator's log",
         );
     }
-    Check::ok(WEBHOOKS, format!("all {} have an authority", configs.len()))
+    Check::ok(WEBHOOKS, format!("all {} have a CA bundle", configs.len()))
 }

@@ -153,7 +153,7 @@ fn parse_url(source: &str, text: &str) -> Result<Url, Failure> {
         return Err(bad("must begin with https://, because a token is sent to it"));
     }
     if !url.username().is_empty() || url.password().is_some() {
-        return Err(bad("must not hold credentials"));
+        return Err(bad("must not contain credentials"));
     }
     if url.query().is_some() || url.fragment().is_some() {
         return Err(bad("must be without query and fragment"));
@@ -164,7 +164,7 @@ fn parse_url(source: &str, text: &str) -> Result<Url, Failure> {
 fn parse_authorities(source: &str, pem: &[u8]) -> Result<Vec<Certificate>, Failure> {
     let bad = |problem: &str| {
         Failure::usage(format!("{source}: {problem}"))
-            .hint("it must hold one or more BEGIN CERTIFICATE blocks")
+            .hint("it must contain one or more BEGIN CERTIFICATE blocks")
     };
     // reqwest accepts certificates here that rustls refuses later.
     let mut known = RootCertStore::empty();
@@ -172,11 +172,11 @@ fn parse_authorities(source: &str, pem: &[u8]) -> Result<Vec<Certificate>, Failu
         let der = der.map_err(|_| bad("it is not PEM"))?;
         known
             .add(der)
-            .map_err(|_| bad("it holds something that is no certificate"))?;
+            .map_err(|_| bad("it contains an invalid certificate"))?;
     }
     let bundle = Certificate::from_pem_bundle(pem).unwrap_or_default();
     if bundle.is_empty() {
-        return Err(bad("it holds no PEM certificate"));
+        return Err(bad("it contains no PEM certificate"));
     }
     Ok(bundle)
 }

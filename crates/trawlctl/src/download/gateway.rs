@@ -74,7 +74,7 @@ impl<'a> Gateway<'a> {
                 Err(error) => {
                     let failure = error.failure();
                     self.progress
-                        .note(&format!("{failure}; asking the gateway for the bytes"));
+                        .note(&format!("{failure}; downloading through the gateway instead"));
                 }
             }
         }
@@ -88,7 +88,7 @@ impl<'a> Gateway<'a> {
         if response.status() == StatusCode::FORBIDDEN {
             let failure = Failure::new(format!("the store answered {}", response.status()));
             return Err(failure
-                .hint("try again; if it stays, tell the administrator")
+                .hint("try again; if the error persists, tell the administrator")
                 .into());
         }
         Ok(response)

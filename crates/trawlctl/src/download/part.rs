@@ -189,23 +189,20 @@ impl PartFile {
 }
 
 fn not_resumable(path: &Path, problem: &str) -> Failure {
-    Failure::usage(format!(
-        "{} is not the rest of a download: {problem}",
-        path.display()
-    ))
-    .hint("move it away, or choose another --output")
+    Failure::usage(format!("{} cannot be resumed: {problem}", path.display()))
+        .hint("move it away, or choose another --output")
 }
 
 fn check_resumable(path: &Path, stat: &rustix::fs::Stat) -> Result<(), Failure> {
     let kind = rustix::fs::FileType::from_raw_mode(stat.st_mode);
     if kind != rustix::fs::FileType::RegularFile {
-        return Err(not_resumable(path, "it is no ordinary file"));
+        return Err(not_resumable(path, "it is not a regular file"));
     }
     if stat.st_uid != rustix::process::geteuid().as_raw() {
         return Err(not_resumable(path, "it belongs to another user"));
     }
     if stat.st_mode & 0o077 != 0 || stat.st_nlink != 1 {
-        return Err(not_resumable(path, "others can reach it"));
+        return Err(not_resumable(path, "other users have access to it"));
     }
     Ok(())
 }

@@ -79,7 +79,9 @@ pub async fn read(response: Response) -> Result<GatewayResponse, TransferError> 
         .and_then(|value| value.to_str().ok())
         .map(str::to_owned);
     if sha256.as_deref().is_some_and(|hash| !is_sha256(hash)) {
-        return Err(Failure::new("the gateway announced a hash that is no SHA-256 in lower-case hex").into());
+        return Err(
+            Failure::new("the gateway announced a hash that is not a SHA-256 in lower-case hex").into(),
+        );
     }
     match response.status() {
         StatusCode::OK | StatusCode::PARTIAL_CONTENT | StatusCode::RANGE_NOT_SATISFIABLE => {
@@ -102,8 +104,7 @@ pub async fn read(response: Response) -> Result<GatewayResponse, TransferError> 
 }
 
 fn redirect_target(location: &str) -> Result<Url, Failure> {
-    let url = Url::parse(location)
-        .map_err(|_| Failure::new("the gateway redirected to something that is no URL"))?;
+    let url = Url::parse(location).map_err(|_| Failure::new("the gateway redirected to an invalid URL"))?;
     if url.scheme() != "https" || !url.username().is_empty() || url.password().is_some() {
         return Err(
             Failure::new("the gateway redirected to a store without https, which is not followed")
@@ -210,7 +211,7 @@ fn advice(status: StatusCode) -> &'static str {
             "ask the administrator for the verb get on capturejobs/download in this namespace"
         }
         StatusCode::NOT_FOUND => {
-            "check the name with: trawlctl capture list; a name that is there lost its file"
+            "check the name with: trawlctl capture list; if the capture is listed, its file is missing from the store"
         }
         StatusCode::CONFLICT => {
             "look at its phase with: trawlctl capture describe NAME; wait with: trawlctl capture watch NAME"
@@ -221,7 +222,7 @@ fn advice(status: StatusCode) -> &'static str {
         StatusCode::BAD_REQUEST => "check the name and the namespace (-n)",
         StatusCode::TOO_MANY_REQUESTS => "wait a minute: 30 downloads a minute are allowed",
         _ if status.is_server_error() => {
-            "try again later; if it stays, show the administrator the request number"
+            "try again later; if the error persists, give the administrator the request ID"
         }
         _ => "is this the URL of a Trawl gateway?",
     }

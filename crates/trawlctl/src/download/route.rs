@@ -73,7 +73,7 @@ impl Route {
             } => {
                 let problem = match https.get(join(url, path, query), headers).await {
                     Ok(response) if *is_from_flag || is_from_gateway(&response) => return Ok(response),
-                    Ok(response) => format!("it answers {}, and is no Trawl gateway", response.status()),
+                    Ok(response) => format!("it answers {}, and is not a Trawl gateway", response.status()),
                     Err(failure) => failure.to_string(),
                 };
                 let settings = match is_from_flag {

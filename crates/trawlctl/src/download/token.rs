@@ -36,7 +36,7 @@ impl Token {
         }
         if token.len() > MAX_TOKEN_BYTES || !token.bytes().all(|b| b.is_ascii_graphic()) {
             // The text may contain a token, so it is not shown.
-            return Err(Failure::new(format!("{source} gave something that is not one token")).hint(ADVICE));
+            return Err(Failure::new(format!("{source} did not give exactly one token")).hint(ADVICE));
         }
         Ok(Self(token))
     }

@@ -88,7 +88,7 @@ pub async fn capture(
     }
     if part.sha256() != *wanted && part.is_resumed() {
         // The earlier download was of another capture.
-        progress.note("the unfinished file held other bytes; starting over");
+        progress.note("the unfinished file does not match the capture; starting over");
         part.restart()?;
         fetch(gateway, &mut part, wanted, progress).await?;
     }
@@ -185,7 +185,7 @@ async fn receive(
         }
         status => {
             return Err(Failure::new(format!("the store answered {status}"))
-                .hint("try again; if it stays, tell the administrator")
+                .hint("try again; if the error persists, tell the administrator")
                 .into());
         }
     };
@@ -259,7 +259,7 @@ async fn document_once(what: &str, gateway: &Gateway<'_>) -> Result<Document, Tr
         status => {
             return Err(
                 Failure::new(format!("the store answered {status} for the {what}"))
-                    .hint("try again; if it stays, tell the administrator")
+                    .hint("try again; if the error persists, tell the administrator")
                     .into(),
             );
         }

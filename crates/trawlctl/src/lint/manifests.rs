@@ -26,7 +26,7 @@ pub fn files(arguments: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
                 "there is no .yaml, .yml or .json file in {}",
                 path.display()
             ))
-            .hint("directories are not searched any deeper; name those that hold manifests"));
+            .hint("directories are not searched any deeper; name each directory that contains manifests"));
         }
         inside.sort();
         files.extend(inside);

@@ -52,7 +52,7 @@ impl Entries<'_> {
         }
         let list = list
             .as_array_mut()
-            .ok_or(format!("its field {kind}s is no list"))?;
+            .ok_or(format!("its field {kind}s is not a list"))?;
         let index = list
             .iter()
             .position(|entry| entry["name"] == self.name)

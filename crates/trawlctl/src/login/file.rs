@@ -67,7 +67,7 @@ fn try_update(path: &Path, change: impl FnOnce(&mut Value) -> Result<(), String>
         true => fs::canonicalize(path).map_err(|error| format!("its link cannot be followed: {error}"))?,
         false => std::path::absolute(path).map_err(describe)?,
     };
-    let directory = target.parent().ok_or("it is no regular file")?;
+    let directory = target.parent().ok_or("it is not a regular file")?;
     DirBuilder::new()
         .recursive(true)
         .mode(0o700)
@@ -121,7 +121,7 @@ fn write_beside(target: &Path, directory: &Path, text: &str, suffix: &str) -> io
 fn read_text(path: &Path) -> Result<String, String> {
     match fs::metadata(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
-        Ok(metadata) if !metadata.is_file() => Err("it is no regular file".into()),
+        Ok(metadata) if !metadata.is_file() => Err("it is not a regular file".into()),
         _ => fs::read_to_string(path).map_err(|error| error.to_string()),
     }
 }
@@ -130,8 +130,8 @@ fn parse(text: &str) -> Result<Value, String> {
     // The parser's message quotes the file, which holds secrets.
     let documents: Vec<Value> =
         serde_saphyr::from_multiple(text).map_err(|error| match error.location() {
-            Some(at) => format!("it is no valid YAML at line {}", at.line()),
-            None => "it is no valid YAML".to_owned(),
+            Some(at) => format!("it is not valid YAML at line {}", at.line()),
+            None => "it is not valid YAML".to_owned(),
         })?;
     match documents.as_slice() {
         [] | [Value::Null] => Ok(json!({"apiVersion": "v1", "kind": "Config"})),

@@ -28,7 +28,7 @@ impl Host {
             true => Ok(Self::Name(text.into())),
             false => Err(
                 "must be a host name or an IP address, without user, port or zone; \
-                          another SSH port belongs into ~/.ssh/config"
+                          set another SSH port in ~/.ssh/config"
                     .into(),
             ),
         }

@@ -139,7 +139,7 @@ pub async fn fetch_kubeconfig(host: &Host, fingerprint: Option<&Fingerprint>) ->
         .map_err(cannot_run)?;
     if answer.len() as u64 > MAX_OUTPUT {
         return Err(Failure::new(format!(
-            "the answer of {host} is no kubeconfig: it is larger than {} KiB",
+            "the answer of {host} is not a kubeconfig: it is larger than {} KiB",
             MAX_OUTPUT >> 10
         )));
     }
@@ -164,7 +164,7 @@ fn judge(
         (Some(Fingerprint(wanted)), _) if !presented.is_empty() && presented != wanted => Err(Failure::new(format!(
             "the host key of {host} has the fingerprint {presented}, not {wanted}; nothing was changed"
         ))
-        .hint("compare both with the sensor's console; if it shows yours, another machine answers at this address")),
+        .hint("compare both with the sensor's console; if it shows the fingerprint that you gave, another machine answers at this address")),
         (Some(_), Some(0)) if presented.is_empty() => Err(Failure::new(format!(
             "ssh did not check the host key of {host}; nothing was changed"
         ))

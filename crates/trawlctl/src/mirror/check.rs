@@ -31,7 +31,7 @@ pub async fn run(cluster_args: &ClusterArgs, files: &[PathBuf]) -> Result<(), Fa
         .map(|object| parse(cluster_args, object))
         .collect::<Result<_, _>>()?;
     if mirrors.is_empty() {
-        return Err(Failure::usage("the files hold no PortMirror")
+        return Err(Failure::usage("the files contain no PortMirror")
             .hint("for an example see deploy/samples/portmirror.yaml"));
     }
     let mut failed = 0;

@@ -123,7 +123,7 @@ fn report(args: &DrillArgs, result: DrillResult) -> Result<(), Failure> {
         .map(|every| format!("; the next drill is in {every}"))
         .unwrap_or_default();
     output::line(&format!(
-        "policy {name} is proved: capture {} is verified (packets: {}), and expires in 1h{schedule}",
+        "policy {name} passed the drill: capture {} is verified (packets: {}), and expires in 1h{schedule}",
         proof.capture, proof.packets
     ))
 }

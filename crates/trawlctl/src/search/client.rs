@@ -200,7 +200,7 @@ fn explain(refusal: Refusal) -> TransferError {
         }
         StatusCode::GATEWAY_TIMEOUT => "search a shorter period, or name a tap, a type or an address",
         status if status.is_server_error() => {
-            "nothing was searched; try again later, and see trawlctl doctor if the error stays"
+            "nothing was searched; try again later, and see trawlctl doctor if the error persists"
         }
         _ => "is this the URL of a Trawl gateway?",
     };

@@ -52,7 +52,7 @@ pub fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
     warnings.extend(limited(coverage.gaps.iter().map(gap).collect(), "losses"));
     if coverage.unreadable > 0 {
         warnings.push(format!(
-            "{} matching rows of the search engine are no valid observations, and are left out",
+            "{} matching rows of the search engine are not valid observations, and are left out",
             coverage.unreadable
         ));
     }
@@ -96,7 +96,7 @@ fn retention(outcome: &SearchOutcome<'_>) -> Option<String> {
         None => outcome.is_empty,
     };
     matters.then(|| {
-        format!("the oldest stored observation is of {oldest:.0}; nothing is known about earlier times")
+        format!("the oldest stored observation is from {oldest:.0}; nothing is known about earlier times")
     })
 }
 
@@ -108,7 +108,7 @@ fn wildcard(filter: &Filter) -> Option<String> {
         .iter()
         .any(|name| is_pattern(name.as_str()))
         .then(|| {
-            "a * in a name is no wildcard, and matches only itself; example.com also finds all names below it"
+            "a * in a name is not a wildcard, and matches only itself; example.com also finds all names below it"
                 .into()
         })
 }

@@ -41,7 +41,7 @@ async fn create(store: &Store, purpose: Purpose, name: &str) -> Result<(), Failu
     output::line(&format!("{name}: {}", if is_new { "created" } else { "exists" }))?;
     let (problem, hint) = match (purpose, store.bucket_lock().await.map_err(failed)?) {
         (Purpose::Captures, BucketLock::DefaultRetention) => (
-            "its default retention would keep captures past their own",
+            "its default retention would keep captures longer than their own retention",
             "remove the default retention, or name another bucket",
         ),
         (Purpose::Ledger, BucketLock::Unsupported) => (

@@ -140,7 +140,7 @@ fn is_denied<T>(result: Result<T, StoreError>) -> Outcome {
     match result {
         Err(StoreError::Denied { .. }) => Outcome::Ok,
         Ok(_) | Err(StoreError::AlreadyExists { .. } | StoreError::NotFound { .. }) => {
-            Outcome::Warn("it can, so it has more permissions than it needs".into())
+            Outcome::Warn("the request was allowed, so the user has more permissions than it needs".into())
         }
         Err(error) => Outcome::Warn(format!("not checked: {error}")),
     }

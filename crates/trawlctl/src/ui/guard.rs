@@ -113,7 +113,7 @@ impl Session {
         if is_equal(secret, &self.secret) {
             Access::LogIn
         } else if !is_equal(secret, &self.single_use_secret) {
-            Access::Refuse("the secret of the link is wrong, or that of an earlier run")
+            Access::Refuse("the secret of the link is wrong, or belongs to an earlier run")
         } else if self.is_used.swap(true, Ordering::SeqCst) {
             Access::Refuse("this link was used already; if not by you, restart trawlctl ui with --no-browser")
         } else {

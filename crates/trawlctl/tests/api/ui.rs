@@ -137,12 +137,12 @@ async fn pages_explain_a_lost_or_frozen_cluster_and_recover() -> Result<()> {
         now.until(&explained, &["north-south", "There are no", "No capture is"])
             .await?;
         capture
-            .until(&explained, &["Chain of evidence", "There is no"])
+            .until(&explained, &["Chain of custody", "There is no"])
             .await?;
         proxy.set(Link::Up);
         now.until(&["north-south", "capture?name=x"], &["unavailable", "Loading"])
             .await?;
-        capture.until(&["Chain of evidence"], &["unavailable"]).await?;
+        capture.until(&["Chain of custody"], &["unavailable"]).await?;
     }
     Ok(())
 }

@@ -203,10 +203,10 @@ async fn taken_names_and_damaged_kubeconfigs_are_left_alone() {
     let sensor = Sensor::start().await;
     for (text, words) in [
         (EXISTING, "has a context named default"),
-        ("users:\n- {token: hush", "no valid YAML at line"),
+        ("users:\n- {token: hush", "not valid YAML at line"),
         ("kind: Pod", "of the kind Config"),
         ("kind: Config\n---\nkind: Config", "not one YAML document"),
-        ("users: 3", "users is no list"),
+        ("users: 3", "users is not a list"),
     ] {
         write_config(&sensor, text);
         let done = sensor.connect(&["--context", "default"]).await;
@@ -276,8 +276,8 @@ async fn bad_answers_are_named_and_change_nothing() {
     let sensor = Sensor::start().await;
     write_config(&sensor, EXISTING);
     for (script, words) in [
-        ("true", "is no kubeconfig"),
-        ("printf '\\377Welcome'", "is no kubeconfig"),
+        ("true", "is not a kubeconfig"),
+        ("printf '\\377Welcome'", "is not a kubeconfig"),
         ("yes", "larger than 256 KiB"),
         (
             "printf 'kind: Config\\nclusters: null\\ncurrent-context: \"\"'",

@@ -262,7 +262,7 @@ async fn bytes_without_their_announced_hash_are_never_a_file() {
     let hash = sha256(b"other bytes");
     let table: Vec<(Vec<(&str, &str)>, &str)> = vec![
         (vec![], "announced no hash"),
-        (vec![("x-trawl-sha256", "abc")], "no SHA-256"),
+        (vec![("x-trawl-sha256", "abc")], "not a SHA-256"),
         (vec![("x-trawl-sha256", &hash)], "is not the capture"),
     ];
     for (headers, words) in table {

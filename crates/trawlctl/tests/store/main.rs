@@ -85,7 +85,9 @@ async fn gateway_sends_the_bytes_of_a_store_that_the_client_cannot_use() {
     let done = command::run_with_input(command, &site.token("ana").await).await;
     assert!(done.code == 0 && done.err.contains("resuming at"), "{done:?}");
     assert_eq!(
-        done.err.matches("asking the gateway for the bytes").count(),
+        done.err
+            .matches("downloading through the gateway instead")
+            .count(),
         1,
         "{done:?}"
     );

@@ -91,7 +91,7 @@ fn read(number: usize, path: &Path) -> io::Result<RuleFile> {
 fn read_bounded(reader: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     match reader.take(MAX_FILE_BYTES).read_to_end(&mut bytes)? as u64 {
-        MAX_FILE_BYTES => Err(io::Error::other("it has 512 MiB or more")),
+        MAX_FILE_BYTES => Err(io::Error::other("it is 512 MiB or larger")),
         _ => Ok(bytes),
     }
 }

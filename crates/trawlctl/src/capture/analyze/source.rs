@@ -52,7 +52,7 @@ impl Source {
         if manifest.outcome == trawl_api::Outcome::Failed {
             let end = manifest.ended_at;
             self.warnings
-                .push(format!("the capture is partial: it broke off at {end:.0}"));
+                .push(format!("the capture is partial: it failed at {end:.0}"));
         }
         if let Some(lost @ 1..) = manifest.lost() {
             self.warnings

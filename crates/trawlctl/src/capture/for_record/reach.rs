@@ -169,7 +169,7 @@ fn other_origin(record: &Observation, tap: &NetworkTap, node: &str) -> Option<&'
     if record.tap.name.as_str().is_empty() {
         Some("it reaches back far enough, but a dropped packet need not have crossed the tap's interface")
     } else if record.tap.name.as_str() != tap.name_any() || record.target.node.as_str() != node {
-        Some("it reaches back far enough, but the record is of another tap or node")
+        Some("it reaches back far enough, but the record comes from another tap or node")
     } else if tap.uid().as_deref() != Some(record.tap.uid.as_str()) {
         Some("the tap was created again after the record, and may watch another interface")
     } else {

@@ -285,6 +285,6 @@ fn real_source(network: &Network) -> &'static str {
     } else if network.has_calico {
         "on Calico the calls come from the tunnel address of the API server's node"
     } else {
-        "the calls may come from another address, such as that of a tunnel"
+        "the calls may come from another address, such as a tunnel's address"
     }
 }

@@ -61,8 +61,8 @@ fn healthy_young_installation_gives_no_warning() {
 
 #[test]
 fn names_the_oldest_observation_when_the_period_begins_earlier() {
-    assert_warns("is of 2026-03-01T11:00:50Z", |case| case.is_empty = true);
-    assert_warns("is of 2026-03-01T11:50:00Z", |case| {
+    assert_warns("is from 2026-03-01T11:00:50Z", |case| case.is_empty = true);
+    assert_warns("is from 2026-03-01T11:50:00Z", |case| {
         case.coverage.stored_since = Some(ago(600));
     });
     assert_warns("nothing is known", |case| {
@@ -75,7 +75,7 @@ fn names_the_oldest_observation_when_the_period_begins_earlier() {
 
 #[test]
 fn names_the_oldest_observation_when_the_taps_are_newer() {
-    assert_warns("is of 2026-03-01T10:00:00Z", |case| {
+    assert_warns("is from 2026-03-01T10:00:00Z", |case| {
         case.coverage.stored_since = Some(ago(7200));
     });
     assert_eq!(
@@ -167,7 +167,7 @@ fn ignores_sensors_that_were_not_searched() {
 
 #[test]
 fn says_that_a_star_is_no_wildcard() {
-    assert_warns("no wildcard", |case| {
+    assert_warns("not a wildcard", |case| {
         case.filter.names = vec!["*.example.com".parse().unwrap()];
     });
 }

@@ -1,4 +1,4 @@
-//! The chain of evidence: each step from the event to this machine, and the records of the ledger.
+//! The chain of custody: each step from the event to this machine, and the records of the ledger.
 
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -125,7 +125,9 @@ fn ledger(records: &Records) -> Markup {
         Records::NotConfigured => missing(html! {
             "They need the flags of " code { "trawlctl audit list" } ", such as " code { "--config trawl.yaml --credentials-dir auditor/" } "."
         }),
-        Records::NoManifest => missing(html! { "Without a manifest, nothing says which capture this is." }),
+        Records::NoManifest => {
+            missing(html! { "Without a manifest, the capture cannot be identified in the ledger." })
+        }
         Records::Loading => missing(html! { "The ledger is still being read." }),
         Records::Failed(failure, _) => html::failure(failure),
         Records::Read { records, .. } if records.is_empty() => notice(

@@ -69,7 +69,7 @@ impl DryRun {
         };
         let summary = html! {
             p { (html::capitalized(&self.totals.to_string())) "." }
-            p.muted { "All policies count as armed and as being on one tap; the clock is that of the events. Nothing was captured." }
+            p.muted { "All policies are treated as armed and as belonging to the same tap. Limits use the timestamps of the events. Nothing was captured." }
             @for note in &self.notes { (html::notice(Level::Info, "Note:", html! { (note) })) }
             (html::table("counts", "Outcomes", &["Policy", "Events", "Outcome"], rows))
         };

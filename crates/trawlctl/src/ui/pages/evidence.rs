@@ -52,7 +52,7 @@ impl Evidence<'_> {
             Some(SignatureCheck::Verified) => Verification {
                 level: Level::Good,
                 title: "Verified.",
-                explanation: "The file matches its manifest, and a trusted key signed that.",
+                explanation: "The file matches its manifest, and a trusted key signed the manifest.",
             },
             Some(SignatureCheck::NotChecked) => Verification {
                 level: Level::Warn,
@@ -67,7 +67,7 @@ impl Evidence<'_> {
             None => Verification {
                 level: Level::Unknown,
                 title: "No manifest.",
-                explanation: "The file was compared with nothing.",
+                explanation: "The file cannot be verified.",
             },
         })
     }
@@ -77,7 +77,7 @@ impl Evidence<'_> {
             div { @if let Some(warning) = Warning::of(self.job, self.view) { (warning.notice()) } }
             div { @if let Some(view) = self.view { (self.file_content(view)) } }
             (section("Filter", self.filter()))
-            (section("Chain of evidence", chain::content(self)))
+            (section("Chain of custody", chain::content(self)))
             @if let Some(job) = self.job { (section("CaptureJob", html::description(&job.describe(self.now)))) }
         }
     }
@@ -114,7 +114,7 @@ impl Evidence<'_> {
         let requested = match (self.manifest(), self.job) {
             (Some(manifest), _) => &manifest.filter,
             (None, Some(job)) => &job.spec.filter,
-            (None, None) => return html! { p { "Not known: only a manifest has it." } },
+            (None, None) => return html! { p { "Not known: only a manifest records the filter." } },
         };
         let Some(requested) = requested.as_ref().filter(|text| !text.is_empty()) else {
             return html! { p { "None: every packet matches." } };

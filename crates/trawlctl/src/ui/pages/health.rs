@@ -33,7 +33,7 @@ pub fn content(results: Option<&CheckResults>, now: Timestamp) -> Markup {
         }
     };
     let table = html! {
-        p.muted { "As " code { "trawlctl doctor" } " found it " (age(*ended, now)) " ago, with your permissions, and for the gateway that the cluster names." }
+        p.muted { "The checks of " code { "trawlctl doctor" } " ran " (age(*ended, now)) " ago, with your permissions and the gateway URL that the cluster publishes." }
         (html::table("checks", "Checks", &["Check", "Result", "What was found, and what to do"], rows))
     };
     html! {

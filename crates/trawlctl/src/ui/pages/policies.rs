@@ -24,7 +24,7 @@ pub fn content(
 ) -> Markup {
     let form = html! {
         p {
-            "Shows what these policies would make of recorded events, and why they would not capture the others. Open Suricata's "
+            "Shows which recorded events would start a capture, and why the others would not. Open Suricata's "
             code { "eve.json" } ", a tap's observations, or the output of " code { "hubble observe -o jsonpb" }
             ". The file stays on this machine, and nothing is captured."
         }

@@ -266,7 +266,7 @@ async fn dry_run(State(cluster): State<AppState>, form: Multipart) -> Response {
 async fn evaluate_upload(cluster: &LiveCluster, mut form: Multipart) -> Result<DryRun, Failure> {
     let not_received = |error: &dyn std::error::Error| {
         Failure::new(format!("the events were not received: {}", crate::connect::causes(error)))
-            .hint("the file may have 1 GiB at most, and needs as much space in TMPDIR; trawlctl policy test reads larger ones")
+            .hint("the file may be at most 1 GiB, and needs as much space in TMPDIR; trawlctl policy test reads larger ones")
     };
     let mut events = tokio::fs::File::from_std(tempfile::tempfile().map_err(|error| not_received(&error))?);
     while let Some(mut field) = form.next_field().await.map_err(|error| not_received(&error))? {

@@ -34,7 +34,7 @@ pub fn content(host: &HostSummary, form: &SearchForm) -> Markup {
             a href=(own.link()) { "All records of this host" }
         }
         div.columns { (peers("Outbound connections", &host.outbound)) (peers("Inbound connections", &host.inbound)) }
-        (list("Names it asked for", &host.names, &own, names(&host.names.items, &own)))
+        (list("Names that it requested", &host.names, &own, names(&host.names.items, &own)))
         (newest("Alerts", &host.alerts, &own.on(SearchPage::Alerts)))
         (newest("Newest connections", &host.connections, &connections))
     }
