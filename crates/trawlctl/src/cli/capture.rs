@@ -248,7 +248,8 @@ pub struct CreateArgs {
     /// Bytes to keep of each packet: 64 to 262144, or 0 for whole packets
     #[arg(long, value_name = "BYTES", default_value_t = 0)]
     pub snaplen: i32,
-    /// How long the file is retained before it is deleted, 1h to 30d. Default: 30d
+    /// How long the file is retained before it is deleted, 1h to 30d. Default and maximum: the installation's
+    /// retention.ceiling, which is 30d unless it was lowered
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub retention: Option<GoDuration>,
     /// Also include the packets of this period before now, as far as the node's packet history reaches; at most 24h

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn every_denial_of_the_deployed_policy_is_recognized() {
+    fn denials_of_the_deployed_policy_are_recognized() {
         let manifests = include_str!("../../../../deploy/base/download-tickets.yaml");
         let messages = manifests
             .lines()
@@ -142,11 +142,12 @@ mod tests {
         assert_eq!(
             Vec::from_iter(messages.map(|message| rejection(403, message))),
             [
-                Rejection::WrongUser,
-                Rejection::DownloadForbidden,
-                Rejection::SearchForbidden
+                Some(Rejection::WrongUser),
+                Some(Rejection::DownloadForbidden),
+                Some(Rejection::SearchForbidden),
+                // trawlctl never sets finalizers.
+                None,
             ]
-            .map(Some)
         );
     }
 
