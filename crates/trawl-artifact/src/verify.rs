@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use sha2::{Digest, Sha256};
-use trawl_pcapng::{CheckError, Checker, FileSummary};
+use trawl_pcapng::{CheckError, Checker, FileSummary, TimeSpan};
 use trawl_text::hex;
 
 use crate::manifest::Manifest;
@@ -196,7 +196,7 @@ fn compare_balance(manifest: &Manifest, file: &FileSummary) -> Option<Mismatch> 
 
 /// Checks that all packets are from the time that the capture covers.
 fn compare_window(manifest: &Manifest, file: &FileSummary) -> Option<Mismatch> {
-    let (earliest, latest) = file.span_ns?;
+    let TimeSpan { earliest, latest } = file.span_ns?;
     let covered_from = manifest.covered_from;
     if i128::from(earliest) < covered_from.as_nanosecond() - MAX_QUEUEING_NS {
         let earliest = timestamp(earliest)?;

@@ -20,7 +20,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock, watch};
-use trawl_control::{Counters, ErrorCode, ErrorReply, TapIdentity};
+use trawl_control::{ErrorCode, ErrorReply, TapIdentity};
 use trawl_dataplane::ring::RingOptions;
 use trawl_dataplane::{Engine, clock};
 use trawl_history::DiskRing;
@@ -28,10 +28,9 @@ use trawl_history::DiskRing;
 use backoff::Backoff;
 pub(crate) use changes::Action;
 use interfaces::Interfaces;
-use link::{Link, LinkCheck};
+use link::{FormerCounts, Link, LinkCheck};
 use mode_review::ModeReview;
 use open::LosingMode;
-use totals::Totals;
 
 /// The open interfaces of one tap.
 pub(crate) struct Attachment {
@@ -82,8 +81,8 @@ pub(crate) struct Predecessor {
     pub lease: Arc<watch::Sender<bool>>,
     disk_history: Option<Arc<DiskRing>>,
     rebinds: u32,
-    /// Of each interface, with the last counters of its rings.
-    totals: Vec<(Totals, Counters)>,
+    /// One for each interface.
+    totals: Vec<FormerCounts>,
     mode_review: ModeReview,
     losing: Vec<LosingMode>,
 }
@@ -129,14 +128,17 @@ impl Attachment {
         let opened_at_ns = clock::realtime_ns();
         // Clients take a new start time for a restart of the sum, so the totals of all interfaces restart together.
         let mut pairs = predecessor.totals.iter().zip(&states);
-        let are_same = pairs.all(|((totals, _), state)| totals.is_of(state.index));
-        let (mut former, mut links) = (predecessor.totals.into_iter().filter(|_| are_same), Vec::new());
+        let are_same = pairs.all(|(former, state)| former.totals.is_of(state.index));
+        let mut former = predecessor.totals.into_iter().filter(|_| are_same);
+        let mut links = Vec::new();
         for ((name, mut state), opened) in interfaces.names().iter().zip(states).zip(opened) {
             state.xdp_program = open::interface_state(name)?.xdp_program;
             links.push(Link::new(
-                (name.clone(), state),
+                name.clone(),
+                state,
                 opened,
-                (&engine, opened_at_ns),
+                &engine,
+                opened_at_ns,
                 former.next(),
             ));
         }

@@ -110,14 +110,21 @@ pub struct RunningCapture {
     pub(crate) window: Arc<Window>,
 }
 
+/// What a capture file contains so far.
+#[derive(Clone, Copy, Debug)]
+pub struct Written {
+    pub packets: u64,
+    pub bytes: u64,
+}
+
 impl RunningCapture {
     /// Packets and bytes in the file so far.
     #[must_use]
-    pub fn written(&self) -> (u64, u64) {
+    pub fn written(&self) -> Written {
         let progress = &self.window.progress;
-        (
-            progress.packets.load(Ordering::Relaxed),
-            progress.bytes.load(Ordering::Relaxed),
-        )
+        Written {
+            packets: progress.packets.load(Ordering::Relaxed),
+            bytes: progress.bytes.load(Ordering::Relaxed),
+        }
     }
 }

@@ -15,8 +15,13 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use crate::interface::InterfaceName;
 use crate::sys::ethtool::Ethtool;
 
-/// Dedicated CPUs, each with its number of receive threads.
-static DEDICATED: OnceLock<Mutex<Vec<(usize, usize)>>> = OnceLock::new();
+static DEDICATED: OnceLock<Mutex<Vec<DedicatedCpu>>> = OnceLock::new();
+
+struct DedicatedCpu {
+    number: usize,
+    /// Receive threads that are pinned to it.
+    threads: usize,
+}
 
 /// CPU numbers, written as the kernel does: `2,4-7`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,11 +95,15 @@ pub fn dedicate(cpus: &CpuList) -> io::Result<()> {
     Ok(())
 }
 
-fn without_threads(cpus: &CpuList) -> Mutex<Vec<(usize, usize)>> {
-    Mutex::new(cpus.numbers().map(|cpu| (cpu, 0)).collect())
+fn without_threads(cpus: &CpuList) -> Mutex<Vec<DedicatedCpu>> {
+    Mutex::new(
+        cpus.numbers()
+            .map(|number| DedicatedCpu { number, threads: 0 })
+            .collect(),
+    )
 }
 
-fn dedicated() -> &'static Mutex<Vec<(usize, usize)>> {
+fn dedicated() -> &'static Mutex<Vec<DedicatedCpu>> {
     DEDICATED.get_or_init(|| {
         let isolated = CpuList::read("/sys/devices/system/cpu/isolated");
         isolated
@@ -136,20 +145,20 @@ pub fn reserve() -> ReservedCpu {
     let mut dedicated = dedicated().lock();
     let least = dedicated
         .iter_mut()
-        .min_by_key(|(cpu, threads)| (*threads, !near.is_set(*cpu)));
-    ReservedCpu(least.map(|(cpu, threads)| {
-        *threads += 1;
+        .min_by_key(|cpu| (cpu.threads, !near.is_set(cpu.number)));
+    ReservedCpu(least.map(|cpu| {
+        cpu.threads += 1;
         // An error costs speed only.
-        let _ = pin_to(*cpu);
-        *cpu
+        let _ = pin_to(cpu.number);
+        cpu.number
     }))
 }
 
 impl Drop for ReservedCpu {
     fn drop(&mut self) {
         let mut dedicated = dedicated().lock();
-        if let Some((_, threads)) = dedicated.iter_mut().find(|(cpu, _)| Some(*cpu) == self.0) {
-            *threads -= 1;
+        if let Some(cpu) = dedicated.iter_mut().find(|cpu| Some(cpu.number) == self.0) {
+            cpu.threads -= 1;
         }
     }
 }
@@ -161,8 +170,8 @@ pub fn avoid_dedicated_cpus() {
         return;
     }
     let mut set = allowed().0;
-    for (cpu, _) in dedicated.iter() {
-        set.unset(*cpu);
+    for cpu in dedicated.iter() {
+        set.unset(cpu.number);
     }
     // Pinning writers and senders to a single CPU would be slower than sharing the CPUs of receive threads.
     if set.count() > 1 {

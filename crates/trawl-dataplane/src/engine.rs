@@ -32,9 +32,10 @@ pub use self::feeds::FeedHandle;
 use self::receive_loop::{CaptureStart, Command};
 use self::receiver::{ReceiverHandle, refresh};
 use crate::buffers::merged_queues::RequestProgress;
+use crate::buffers::pool::QueuePosition;
 use crate::capture::destination::Destination;
 use crate::capture::output::Output;
-use crate::capture::reservation::{ReservationLimits, Reservations};
+use crate::capture::reservation::{Claim, LimitReached, ReservationLimits, Reservations};
 use crate::capture::statistics::{self, MeasuredLosses};
 use crate::capture::window::Window;
 use crate::capture::writer::{self, WriterConfig};
@@ -78,6 +79,12 @@ pub enum EngineError {
         /// Milliseconds until the trigger.
         ahead_ms: u64,
     },
+}
+
+impl From<LimitReached> for EngineError {
+    fn from(_: LimitReached) -> Self {
+        Self::TooManyReservations
+    }
 }
 
 /// Running captures by id.
@@ -138,12 +145,15 @@ impl Engine {
             disk_writer: Mutex::default(),
             link_down_ns: AtomicU64::new(0),
         };
-        let (count, mut receivers, mut loops) = (queues.len(), Vec::new(), Vec::new());
+        let count = queues.len();
+        let mut receivers = Vec::new();
+        let mut loops = Vec::new();
         for (number, mut queue) in queues.into_iter().enumerate() {
             let losses = queue.losses()?;
             engine.measured.ring &= losses.ring.is_some();
             engine.measured.nic |= losses.nic.is_some();
-            let (receiver, receive_loop) = ReceiverHandle::new(queue, history, losses, (number, count))?;
+            let (receiver, receive_loop) =
+                ReceiverHandle::new(queue, history, losses, QueuePosition { number, count })?;
             receivers.push(receiver);
             loops.push(receive_loop);
         }
@@ -169,7 +179,7 @@ impl Engine {
             && let Some(reservation) = self.reservations.claim(&spec)
         {
             reservation
-                .0
+                .running
                 .window
                 .add_room((MAX_HEADER_BYTES - header_bytes) as u64);
             // The claim of a manual reservation has moved the end of its window.
@@ -188,7 +198,7 @@ impl Engine {
         );
         let (buffer, claim) = self.reservations.buffer(id, limits);
         let running = self.start_capture(id, &spec, header_bytes, Output::Reservation(buffer))?;
-        self.claim((running, claim), &spec, destination)
+        self.claim(Claim { running, file: claim }, &spec, destination)
     }
 
     fn new_id(&self) -> u64 {
@@ -204,7 +214,7 @@ impl Engine {
         let start = |spec: &CaptureSpec, buffer| {
             self.start_capture(id, spec, MAX_HEADER_BYTES, Output::Reservation(buffer))
         };
-        self.reservations.place((id, spec), limits, start)
+        self.reservations.place(id, spec, limits, start)
     }
 
     /// Memory and counters of the reservations.
@@ -234,7 +244,7 @@ impl Engine {
             .checked_sub(needed)
             .ok_or(EngineError::NoRoom { needed })?;
         let end_ns = trigger_ns.saturating_add(spec.duration_ns);
-        let window = Arc::new(Window::new(id, (now, end_ns), room, spec.snaplen));
+        let window = Arc::new(Window::new(id, now, end_ns, room, spec.snaplen));
         let complete_from = self.begin(spec, &window, requested_from_ns, output);
         let Ok(complete_from_ns) = complete_from else {
             window.end_now(StopReason::Error, now, Some(EngineError::Gone.to_string()));

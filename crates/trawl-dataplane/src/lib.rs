@@ -25,7 +25,7 @@ pub mod ring;
 pub mod sys;
 
 pub use capture::reservation::ReservationLimits;
-pub use capture::{CaptureSpec, OnEnd, RunningCapture};
+pub use capture::{CaptureSpec, OnEnd, RunningCapture, Written};
 pub use disk_history::export;
 pub use engine::{Engine, EngineError, FeedHandle};
 pub use feed::{FeedOutput, SendReport};

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use crate::expansion::{Layer, LeftOut, Warning};
 use crate::lexer::Token;
 use crate::program::SkippedLayers;
-use crate::syntax_tree::{Expression, HeaderField, Polarity, Qualifiers, Test, TestKind, number};
+use crate::syntax_tree::{Expression, FieldRange, HeaderField, Polarity, Qualifiers, Test, TestKind, number};
 use crate::view::is_extension;
 
 const TAG_TYPES: [u32; 3] = [0x8100, 0x88a8, 0x9100];
@@ -89,8 +89,8 @@ fn tests_header_number(qualifiers: &Qualifiers<'_>, value: &[Token<'_>]) -> Opti
 
 /// The layers whose removal would change or move the bytes of a field.
 fn layers_under(field: HeaderField<'_>) -> Vec<(Layer, &'static str)> {
-    let end = |(at, size): (u32, u32)| at.saturating_add(size);
-    let covers = |byte: u32, range: (u32, u32)| range.0 <= byte && byte < end(range);
+    let end = |range: FieldRange| range.offset.saturating_add(range.size);
+    let covers = |byte: u32, range: FieldRange| range.offset <= byte && byte < end(range);
     let mut found = Vec::new();
     match field.protocol {
         "ether" | "link" => {

@@ -6,8 +6,18 @@ mod tests;
 
 use std::net::IpAddr;
 
+use crate::decode::FragmentId;
 use crate::decode::{Packet, Packets, ip_address, udp_tunnel};
-use crate::view::{IP4, TCP, UDP};
+use crate::view::{IP4, TCP, Transport, UDP};
+
+/// The hash of a conversation, and the direction of one of its frames.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ConversationHash {
+    /// The same for both directions.
+    pub value: u64,
+    /// 0 or 1.
+    pub direction: usize,
+}
 
 /// What a frame says about its conversation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -62,7 +72,7 @@ impl Fragment {
     }
 
     pub(crate) fn of(packet: &Packet<'_>) -> Option<Self> {
-        let (id, protocol) = packet.fragment_id()?;
+        let FragmentId { id, protocol } = packet.fragment_id()?;
         let mut addresses = [0; 32];
         for (place, address) in addresses.chunks_mut(16).zip(packet.address_bytes()?) {
             place[..address.len()].copy_from_slice(address);
@@ -145,10 +155,10 @@ impl<'a> Conversation<'a> {
         Some([ip_address(self.addresses[0])?, ip_address(self.addresses[1])?])
     }
 
-    /// A hash that is the same for both directions, and which of the two the frame has: 0 or 1.
+    /// Hashes the addresses, ports and protocol.
     #[must_use]
     #[inline]
-    pub fn hash(&self, seed: [u64; 2]) -> (u64, usize) {
+    pub fn hash(&self, seed: [u64; 2]) -> ConversationHash {
         let mix = |a: u64, b: u64| {
             let product = u128::from(a ^ seed[0]) * u128::from(b ^ seed[1]);
             product as u64 ^ (product >> 64) as u64
@@ -167,7 +177,10 @@ impl<'a> Conversation<'a> {
         };
         let (source, destination) = (end(0), end(1));
         let hash = mix(source.min(destination), source.max(destination));
-        (hash, usize::from(source > destination))
+        ConversationHash {
+            value: hash,
+            direction: usize::from(source > destination),
+        }
     }
 }
 
@@ -175,8 +188,8 @@ impl Segment {
     #[inline]
     fn of(packet: &Packet<'_>) -> Option<Self> {
         let (payload, tcp) = match packet.layers.transport(packet.frame)? {
-            (UDP, at) => (at + 8, None),
-            (TCP, at) => {
+            Transport { protocol: UDP, at } => (at + 8, None),
+            Transport { protocol: TCP, at } => {
                 let header: &[u8; 14] = packet.frame.get(at..)?.first_chunk()?;
                 let word = |at: usize| u32::from_be_bytes([0, 1, 2, 3].map(|byte| header[at + byte]));
                 let tcp = Tcp {

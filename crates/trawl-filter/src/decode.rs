@@ -14,12 +14,13 @@ mod tests;
 mod tunnel;
 
 use header::{Header, Next};
+pub(crate) use packet::FragmentId;
 pub use packet::Packet;
 pub(crate) use packet::ip_address;
 pub use problem::{Problem, problem};
 pub(crate) use tunnel::{may_carry_packet, resembles_tunnel, udp_tunnel};
 
-use crate::view::{ARP, GRE, IP4, IP6, Layers};
+use crate::view::{ARP, GRE, IP4, IP6, Layers, Transport};
 
 /// Most IP headers of one frame that are decoded. Tags and other headers between them do not count.
 pub const MAX_DEPTH: usize = 16;
@@ -146,7 +147,7 @@ impl Packets<'_> {
 
 /// What the GRE header of a frame with at most two tags carries, and where that begins.
 fn outer_gre(frame: &[u8]) -> Option<(Next, usize)> {
-    let (GRE, at) = Layers::of(frame)?.transport(frame)? else {
+    let Transport { protocol: GRE, at } = Layers::of(frame)?.transport(frame)? else {
         return None;
     };
     let gre = Header::Gre.skip(frame.get(at..)?)?;

@@ -52,11 +52,26 @@ enum Next<'a> {
     Compare(bool),
 }
 
+/// The lowest and highest value of an unknown.
+#[derive(Clone, Copy)]
+struct Bounds {
+    low: u32,
+    high: u32,
+}
+
+/// A branch as a predicate on one unknown.
+struct Condition {
+    unknown: usize,
+    predicate: Predicate,
+    /// Whether the branch tests the negation of the predicate.
+    is_negated: bool,
+}
+
 #[derive(Default)]
 struct Search {
     unknowns: HashMap<Term, usize>,
-    /// The path condition: the lowest and highest value of each unknown,
-    ranges: Vec<(u32, u32)>,
+    /// The path condition: the bounds of each unknown,
+    ranges: Vec<Bounds>,
     /// and the values that it does not have.
     excluded: BTreeSet<(usize, u32)>,
     steps: usize,
@@ -88,7 +103,11 @@ impl Search {
                         machine.at += usize::from(if holds(test, a.plus, b.plus) { yes } else { no });
                         continue;
                     }
-                    let (unknown, predicate, is_negated) = self.predicate(test, a, b);
+                    let Condition {
+                        unknown,
+                        predicate,
+                        is_negated,
+                    } = self.predicate(test, a, b);
                     let skip = |is_true| usize::from(if is_true == is_negated { no } else { yes });
                     let Some(is_true) = self.decide(unknown, predicate) else {
                         return [true, false].into_iter().all(|is_true| {
@@ -109,7 +128,7 @@ impl Search {
 
     /// `None` when the path condition does not decide it.
     fn decide(&self, unknown: usize, predicate: Predicate) -> Option<bool> {
-        let (low, high) = self.ranges[unknown];
+        let Bounds { low, high } = self.ranges[unknown];
         match predicate {
             Predicate::Is(k) if k < low || k > high || self.excluded.contains(&(unknown, k)) => Some(false),
             Predicate::Is(_) => (low == high).then_some(true),
@@ -124,15 +143,15 @@ impl Search {
         is_true: bool,
         run: impl FnOnce(&mut Self) -> bool,
     ) -> bool {
-        let (low, high) = self.ranges[unknown];
+        let Bounds { low, high } = self.ranges[unknown];
         match (predicate, is_true) {
-            (Predicate::Is(k), true) => self.ranges[unknown] = (k, k),
+            (Predicate::Is(k), true) => self.ranges[unknown] = Bounds { low: k, high: k },
             (Predicate::Is(k), false) => _ = self.excluded.insert((unknown, k)),
-            (Predicate::IsAtLeast(k), true) => self.ranges[unknown] = (k, high),
-            (Predicate::IsAtLeast(k), false) => self.ranges[unknown] = (low, k - 1),
+            (Predicate::IsAtLeast(k), true) => self.ranges[unknown] = Bounds { low: k, high },
+            (Predicate::IsAtLeast(k), false) => self.ranges[unknown] = Bounds { low, high: k - 1 },
         }
         let result = run(self);
-        self.ranges[unknown] = (low, high);
+        self.ranges[unknown] = Bounds { low, high };
         if let Predicate::Is(k) = predicate {
             self.excluded.remove(&(unknown, k));
         }
@@ -188,22 +207,31 @@ impl Search {
         }
     }
 
-    /// Turns a test into a predicate on one unknown, and says whether the test is its negation.
-    fn predicate(&mut self, test: Comparison, a: Value, b: Value) -> (usize, Predicate, bool) {
-        let zero = Predicate::Is(0);
+    /// Turns a test into a predicate on one unknown.
+    fn predicate(&mut self, test: Comparison, a: Value, b: Value) -> Condition {
+        let is = |unknown, predicate| Condition {
+            unknown,
+            predicate,
+            is_negated: false,
+        };
+        let is_not_zero = |unknown| Condition {
+            unknown,
+            predicate: Predicate::Is(0),
+            is_negated: true,
+        };
         match (test, a.unknown, b.unknown) {
-            (Comparison::AnySet, ..) => (self.unknown(Term::Compute(Alu::And, a, b)), zero, true),
+            (Comparison::AnySet, ..) => is_not_zero(self.unknown(Term::Compute(Alu::And, a, b))),
             (Comparison::Equal, Some(unknown), None) => {
-                (unknown, Predicate::Is(b.plus.wrapping_sub(a.plus)), false)
+                is(unknown, Predicate::Is(b.plus.wrapping_sub(a.plus)))
             }
-            (Comparison::Equal, ..) => (self.unknown(Term::Compute(Alu::Sub, a, b)), zero, false),
+            (Comparison::Equal, ..) => is(self.unknown(Term::Compute(Alu::Sub, a, b)), Predicate::Is(0)),
             (Comparison::AtLeast, Some(unknown), None) if a.plus == 0 => {
-                (unknown, Predicate::IsAtLeast(b.plus), false)
+                is(unknown, Predicate::IsAtLeast(b.plus))
             }
             (Comparison::Greater, Some(unknown), None) if a.plus == 0 && b.plus < u32::MAX => {
-                (unknown, Predicate::IsAtLeast(b.plus + 1), false)
+                is(unknown, Predicate::IsAtLeast(b.plus + 1))
             }
-            _ => (self.unknown(Term::Test(test, a, b)), zero, true),
+            _ => is_not_zero(self.unknown(Term::Test(test, a, b))),
         }
     }
 
@@ -216,7 +244,10 @@ impl Search {
 
     fn unknown(&mut self, term: Term) -> usize {
         *self.unknowns.entry(term).or_insert_with(|| {
-            self.ranges.push((0, u32::MAX));
+            self.ranges.push(Bounds {
+                low: 0,
+                high: u32::MAX,
+            });
             self.ranges.len() - 1
         })
     }

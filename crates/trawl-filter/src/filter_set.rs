@@ -40,12 +40,19 @@ pub struct FilterSet {
     opens_tunnels: bool,
 }
 
+/// Eight bytes of a frame, of which a mask selects those for the key.
+#[derive(Clone, Copy, Debug, Default)]
+struct KeyWord {
+    at: usize,
+    mask: u64,
+}
+
 /// What is cached for frames of one shape.
 #[derive(Debug, Default)]
 struct Plan {
     min_length: usize,
-    /// Parts of the frame, each at an offset and under a mask.
-    key: [(usize, u64); MAX_KEY_WORDS],
+
+    key: [KeyWord; MAX_KEY_WORDS],
     key_words: usize,
     cached: Vec<usize>,
     /// Filters that depend on more than the key.
@@ -192,7 +199,10 @@ impl Plan {
             let at = (bytes.trailing_zeros() as usize).min(plan.min_length - 8);
             let taken = (bytes >> at) as u8;
             let mask = std::array::from_fn(|bit| if taken >> bit & 1 == 1 { 0xff } else { 0 });
-            plan.key[plan.key_words] = (at, u64::from_ne_bytes(mask));
+            plan.key[plan.key_words] = KeyWord {
+                at,
+                mask: u64::from_ne_bytes(mask),
+            };
             plan.key_words += 1;
             bytes &= !(0xff << at);
         }
@@ -203,7 +213,7 @@ impl Plan {
     #[inline]
     fn read_key(&self, frame: &[u8], words: usize) -> [u64; MAX_KEY_WORDS] {
         let mut key = [0; MAX_KEY_WORDS];
-        for (word, (at, mask)) in key.iter_mut().zip(&self.key).take(words) {
+        for (word, KeyWord { at, mask }) in key.iter_mut().zip(&self.key).take(words) {
             let bytes = frame.get(*at..).and_then(|rest| rest.first_chunk());
             *word = bytes.map_or(0, |bytes| u64::from_ne_bytes(*bytes)) & mask;
         }

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use crate::decode::Packets;
-use crate::view::{SCTP, TCP, UDP};
+use crate::view::{SCTP, TCP, Transport, UDP};
 
 pub(crate) const PROTOCOLS: [(u8, &str); 5] = [
     (1, "icmp"),
@@ -64,7 +64,11 @@ impl Flow {
         };
         let role = match packet.layers.transport(frame) {
             None => Role::LaterFragment,
-            Some((TCP, at)) if frame.get(at + 13).is_some_and(|flags| flags & 0x12 == 0x02) => Role::Syn,
+            Some(Transport { protocol: TCP, at })
+                if frame.get(at + 13).is_some_and(|flags| flags & 0x12 == 0x02) =>
+            {
+                Role::Syn
+            }
             Some(_) => Role::Other,
         };
         Some((flow, role))

@@ -34,7 +34,7 @@ mod trace;
 mod view;
 
 pub use compile::{COMPILE_DEADLINE, compile, compile_with};
-pub use conversation::{Conversation, Datagram, Fragment, Segment, Tcp};
+pub use conversation::{Conversation, ConversationHash, Datagram, Fragment, Segment, Tcp};
 pub use decode::mirrored_frame;
 pub use error::FilterError;
 pub use expansion::{Compiled, Expansion, Layer, LeftOut, Options, Warning};

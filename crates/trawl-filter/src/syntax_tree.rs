@@ -46,12 +46,19 @@ pub(crate) enum TestKind<'a> {
     Relation(Vec<Token<'a>>, Vec<HeaderField<'a>>),
 }
 
+/// The bytes of a header that a filter reads.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FieldRange {
+    pub offset: u32,
+    pub size: u32,
+}
+
 /// `ether[12:2]` in a comparison.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HeaderField<'a> {
     pub(crate) protocol: &'a str,
-    /// Offset and size when they are plain numbers.
-    pub(crate) range: Option<(u32, u32)>,
+    /// `None` unless offset and size are plain numbers.
+    pub(crate) range: Option<FieldRange>,
 }
 
 /// Whether a test stands under an even number of negations.

@@ -40,9 +40,9 @@ pub fn trace(text: &str, options: &Options, frame: &[u8], wire_length: u32) -> R
     let compiled = compile_with(text, options)?;
     let mirrored = compiled.expansion.erspan.then(|| decode::mirrored_frame(frame));
     let Some(mirrored) = mirrored.flatten() else {
-        return trace_itself((text, options), &compiled.filter, frame, wire_length);
+        return trace_itself(text, options, &compiled.filter, frame, wire_length);
     };
-    let trace = trace_itself((text, options), &compiled.filter, mirrored, wire_length)?;
+    let trace = trace_itself(text, options, &compiled.filter, mirrored, wire_length)?;
     let carrier = describe(frame, Layers::of(frame), &[]);
     Ok(Trace {
         headers: format!("{carrier}, ERSPAN with {}", trace.headers),
@@ -52,7 +52,8 @@ pub fn trace(text: &str, options: &Options, frame: &[u8], wire_length: u32) -> R
 
 /// Explains the result for a frame that is not seen as ERSPAN.
 fn trace_itself(
-    (text, options): (&str, &Options),
+    text: &str,
+    options: &Options,
     filter: &Filter,
     frame: &[u8],
     wire_length: u32,

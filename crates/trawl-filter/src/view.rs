@@ -156,6 +156,14 @@ pub(crate) fn is_extension(protocol: u8) -> bool {
     IS_EXTENSION[usize::from(protocol)]
 }
 
+/// What an IP packet carries.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Transport {
+    pub protocol: u8,
+    /// Offset of its header in the frame.
+    pub at: usize,
+}
+
 impl Layers {
     /// Finds the layers of a frame.
     pub(crate) fn of(frame: &[u8]) -> Option<Self> {
@@ -170,17 +178,26 @@ impl Layers {
 
     /// The protocol that the IP packet carries, and where its header begins. `None` for a later fragment, which has none.
     #[inline]
-    pub(crate) fn transport(&self, frame: &[u8]) -> Option<(u8, usize)> {
+    pub(crate) fn transport(&self, frame: &[u8]) -> Option<Transport> {
         if self.later_fragment {
             return None;
         }
         match (self.ethertype, self.extensions) {
             (IP4, _) => {
                 let header = usize::from(frame.get(self.payload)? & 0xf) * 4;
-                Some((*frame.get(self.payload + 9)?, self.payload + header))
+                Some(Transport {
+                    protocol: *frame.get(self.payload + 9)?,
+                    at: self.payload + header,
+                })
             }
-            (IP6, Some(extensions)) => Some((extensions.protocol, extensions.end)),
-            (IP6, None) => Some((*frame.get(self.payload + NEXT_HEADER)?, self.payload + IP6_HEADER)),
+            (IP6, Some(extensions)) => Some(Transport {
+                protocol: extensions.protocol,
+                at: extensions.end,
+            }),
+            (IP6, None) => Some(Transport {
+                protocol: *frame.get(self.payload + NEXT_HEADER)?,
+                at: self.payload + IP6_HEADER,
+            }),
             _ => None,
         }
     }
@@ -198,17 +215,23 @@ impl Layers {
         if ethertype == IP4 {
             layers.later_fragment = be16(frame, payload + 6).is_some_and(|word| word & 0x1fff != 0);
         } else if ethertype == IP6
-            && let Some((extensions, later)) = extensions(frame, payload)
+            && let Some(walked) = extensions(frame, payload)
         {
-            (layers.extensions, layers.later_fragment) = (Some(extensions), later);
+            layers.extensions = Some(walked.extensions);
+            layers.later_fragment = walked.is_later_fragment;
         }
         layers
     }
 }
 
-/// Walks the extension headers. Also returns whether the packet is a later fragment. `None` when there are none, or the
-/// frame ends within them.
-fn extensions(frame: &[u8], ip6: usize) -> Option<(Extensions, bool)> {
+/// The result of walking the extension headers of IPv6.
+struct Walked {
+    extensions: Extensions,
+    is_later_fragment: bool,
+}
+
+/// Walks the extension headers. `None` when there are none, or the frame ends within them.
+fn extensions(frame: &[u8], ip6: usize) -> Option<Walked> {
     let mut found = Extensions {
         end: ip6 + IP6_HEADER,
         protocol: *frame.get(ip6 + NEXT_HEADER).filter(|next| is_extension(**next))?,
@@ -228,7 +251,10 @@ fn extensions(frame: &[u8], ip6: usize) -> Option<(Extensions, bool)> {
         };
         (found.protocol, found.end) = (next, found.end + bytes);
     }
-    Some((found, is_later))
+    Some(Walked {
+        extensions: found,
+        is_later_fragment: is_later,
+    })
 }
 
 /// A frame from which bytes are cut out, and of which a few are replaced.

@@ -12,6 +12,12 @@ const MAX_WORDS: usize = 4096;
 /// indexed only one level of VXLAN, GRE and Geneve. There are several, so that they are not all there by chance.
 const MARKER_KEYS: Range<u64> = 5 << 32..5 << 32 | 16;
 
+/// The bits of a key, which are all in one word of the filter.
+struct KeyBits {
+    word: usize,
+    bits: u64,
+}
+
 /// The number of its words is a power of two.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Bloom(Vec<u64>);
@@ -37,7 +43,7 @@ impl Bloom {
 
     #[inline]
     fn insert_hash(&mut self, hash: u64) {
-        let (word, bits) = self.locate(hash);
+        let KeyBits { word, bits } = self.locate(hash);
         self.0[word] |= bits;
     }
 
@@ -55,16 +61,19 @@ impl Bloom {
     }
 
     fn contains(&self, hash: u64) -> bool {
-        let (word, bits) = self.locate(hash);
+        let KeyBits { word, bits } = self.locate(hash);
         self.0.get(word).is_none_or(|found| found & bits == bits)
     }
 
     #[inline]
-    fn locate(&self, hash: u64) -> (usize, u64) {
+    fn locate(&self, hash: u64) -> KeyBits {
         let bits = [58, 52, 46, 40]
             .iter()
             .fold(0, |bits, shift| bits | 1 << (hash >> shift & 63));
-        (hash as usize & self.0.len().wrapping_sub(1), bits)
+        KeyBits {
+            word: hash as usize & self.0.len().wrapping_sub(1),
+            bits,
+        }
     }
 
     /// Adds the keys of a filter that is not larger.

@@ -42,6 +42,13 @@ impl Kind {
     }
 }
 
+/// The value in an envelope.
+pub(crate) struct Decoded<T> {
+    pub value: T,
+    /// The offset behind the envelope.
+    pub end: u64,
+}
+
 /// A file of envelopes.
 pub(crate) struct EnvelopeFile {
     pub file: File,
@@ -108,7 +115,8 @@ impl EnvelopeFile {
     pub fn read<'a>(
         &self,
         kind: Kind,
-        (offset, room): (u64, u64),
+        offset: u64,
+        room: u64,
         buffer: &'a mut Pages,
     ) -> io::Result<Option<&'a [u8]>> {
         let room = usize::try_from(room).unwrap_or(MAX_BYTES).clamp(PAGE, MAX_BYTES);
@@ -145,12 +153,15 @@ impl EnvelopeFile {
         is_valid.then_some(HEADER..HEADER + payload.len())
     }
 
-    /// Reads a value, and returns it with the offset behind it.
-    pub fn decode<T: DeserializeOwned>(&self, kind: Kind, offset: u64) -> io::Result<Option<(T, u64)>> {
+    /// Reads the value in the envelope at `offset`.
+    pub fn decode<T: DeserializeOwned>(&self, kind: Kind, offset: u64) -> io::Result<Option<Decoded<T>>> {
         let mut buffer = Pages::default();
-        let payload = self.read(kind, (offset, 0), &mut buffer)?;
+        let payload = self.read(kind, offset, 0, &mut buffer)?;
         let value = payload.and_then(|payload| postcard::from_bytes(payload).ok());
-        Ok(value.map(|value| (value, offset + padded_length(&buffer))))
+        Ok(value.map(|value| Decoded {
+            value,
+            end: offset + padded_length(&buffer),
+        }))
     }
 
     /// Returns false when the file ends before.

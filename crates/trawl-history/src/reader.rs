@@ -16,7 +16,7 @@ use crate::envelope::{EnvelopeFile, Kind};
 use crate::pages::Pages;
 use crate::snapshot::{Piece, Snapshot};
 use batch::Batch;
-pub use progress::{Progress, Totals};
+pub use progress::{Progress, RingAndNic, Totals};
 use read_ahead::ReadAhead;
 
 /// Never fails: what cannot be read is counted as lost, or is a gap.
@@ -168,10 +168,14 @@ impl Reader {
         let (contents, progress) = (&entry.header.contents, &mut self.progress);
         let covered = overlap(contents, &open.period);
         progress.cover(contents, covered.clone());
-        let place = (entry.offset, entry.header.length);
+
         let ahead = is_requested.then(|| self.read_ahead.next_block()).flatten();
         // A batch fails as a whole, so each of its blocks gets a read of its own before it counts as lost.
-        let records = ahead.or_else(|| open.file.read(Kind::Packets, place, &mut self.buffer).ok()?);
+        let records = ahead.or_else(|| {
+            open.file
+                .read(Kind::Packets, entry.offset, entry.header.length, &mut self.buffer)
+                .ok()?
+        });
         let Some(records) = records else {
             progress.unreadable += contents.packets;
             return ControlFlow::Continue(());

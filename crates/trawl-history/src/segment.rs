@@ -76,8 +76,9 @@ impl Segment {
         let file = segment.open(false, key)?;
         segment.bytes = file.file.metadata()?.len();
         let summary_at = segment.bytes.saturating_sub(SUMMARY_BYTES) / PAGE as u64 * PAGE as u64;
-        if let Ok(Some((summary, _))) = file.decode(Kind::Summary, summary_at) {
-            (segment.summary, segment.index) = (summary, None);
+        if let Ok(Some(summary)) = file.decode(Kind::Summary, summary_at) {
+            segment.summary = summary.value;
+            segment.index = None;
         } else {
             for entry in scan::scan(&file)? {
                 segment.add(Arc::clone(&entry), &entry.header.contents.keys);
@@ -144,7 +145,7 @@ impl Segment {
             return Ok(index.clone());
         }
         match file.decode::<Vec<IndexEntry>>(Kind::Index, self.summary.end) {
-            Ok(Some((entries, _))) => Ok(entries.into_iter().map(Arc::new).collect()),
+            Ok(Some(entries)) => Ok(entries.value.into_iter().map(Arc::new).collect()),
             _ => scan::scan(file),
         }
     }

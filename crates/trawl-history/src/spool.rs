@@ -24,7 +24,10 @@ pub struct Spool {
 
 /// Where bytes are in a spool.
 #[derive(Clone, Copy, Debug)]
-pub struct Spooled(u64, u64);
+pub struct Spooled {
+    offset: u64,
+    room: u64,
+}
 
 impl Spool {
     /// # Errors
@@ -56,8 +59,11 @@ impl Spool {
         envelope::begin(&mut self.buffer);
         self.buffer.extend(bytes);
         self.file.write(Kind::Packets, self.end, &mut self.buffer)?;
-        let place = Spooled(self.end, envelope::padded_length(&self.buffer));
-        self.end += place.1;
+        let place = Spooled {
+            offset: self.end,
+            room: envelope::padded_length(&self.buffer),
+        };
+        self.end += place.room;
         Ok(place)
     }
 
@@ -65,8 +71,8 @@ impl Spool {
     ///
     /// # Errors
     /// Those of the system, or the bytes have changed.
-    pub fn take(&mut self, Spooled(offset, room): Spooled) -> io::Result<&[u8]> {
-        let bytes = self.file.read(Kind::Packets, (offset, room), &mut self.buffer)?;
+    pub fn take(&mut self, Spooled { offset, room }: Spooled) -> io::Result<&[u8]> {
+        let bytes = self.file.read(Kind::Packets, offset, room, &mut self.buffer)?;
         let hole = rustix::fs::FallocateFlags::PUNCH_HOLE | rustix::fs::FallocateFlags::KEEP_SIZE;
         let _ = rustix::fs::fallocate(&self.file.file, hole, offset, room);
         bytes.ok_or_else(|| io::Error::other("the checksum is wrong"))

@@ -88,7 +88,7 @@ fn read(ring: &DiskRing, filter: &str, window: Range<u64>) -> (Vec<u64>, Totals)
 }
 
 fn lost_ring(totals: &Totals) -> Option<u64> {
-    totals.lost_before_receiving([Some(0); 2])[0]
+    totals.lost_before_receiving(RingAndNic::ZERO).ring
 }
 
 struct Host {
@@ -141,7 +141,7 @@ fn any_window_has_exactly_its_packets_and_their_count() {
         let window = stamp(numbers.start) - early..stamp(numbers.end) - early;
         let (all, totals) = read(&ring, "", window.clone());
         prop_assert!(all.into_iter().eq(numbers.clone()));
-        prop_assert_eq!((lost_ring(&totals), totals.lost_before_receiving([Some(0); 2])[1], totals.part.lost), (Some(0), None, 0));
+        prop_assert_eq!((lost_ring(&totals), totals.lost_before_receiving(RingAndNic::ZERO).nic, totals.part.lost), (Some(0), None, 0));
         let (some, totals) = read(&ring, &format!("port {}", 10_000 + flow), window);
         prop_assert_eq!(totals.frames, numbers.end - numbers.start);
         prop_assert!(some.into_iter().eq(numbers.filter(|number| number / 100 == flow)));

@@ -33,8 +33,8 @@ pub struct FileSummary {
     pub first_packet_ns: Option<u64>,
     /// Time stamp of the last packet in the file, nanoseconds since the epoch.
     pub last_packet_ns: Option<u64>,
-    /// Smallest and largest timestamp, whatever the order of the packets.
-    pub span_ns: Option<(u64, u64)>,
+    /// The time that the packets span, whatever their order.
+    pub span_ns: Option<TimeSpan>,
     /// Sections in the file.
     pub sections: u32,
     /// Interfaces of the last section.
@@ -45,6 +45,13 @@ pub struct FileSummary {
     pub comments: Vec<String>,
 }
 
+/// The smallest and the largest timestamp of a file, in nanoseconds since the epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimeSpan {
+    pub earliest: u64,
+    pub latest: u64,
+}
+
 impl FileSummary {
     fn count(&mut self, packet: PacketInfo) {
         self.packets += 1;
@@ -52,8 +59,12 @@ impl FileSummary {
         if let Some(timestamp) = packet.timestamp_ns {
             self.first_packet_ns.get_or_insert(timestamp);
             self.last_packet_ns = Some(timestamp);
-            let (earliest, latest) = self.span_ns.unwrap_or((timestamp, timestamp));
-            self.span_ns = Some((earliest.min(timestamp), latest.max(timestamp)));
+            let span = self.span_ns.get_or_insert(TimeSpan {
+                earliest: timestamp,
+                latest: timestamp,
+            });
+            span.earliest = span.earliest.min(timestamp);
+            span.latest = span.latest.max(timestamp);
         }
     }
 }

@@ -12,6 +12,6 @@ mod interface;
 pub mod read;
 pub mod write;
 
-pub use check::{CheckError, Checker, FileSummary};
+pub use check::{CheckError, Checker, FileSummary, TimeSpan};
 pub use interface::{Interface, TimestampResolution};
 pub use read::{Packet, PacketReader, ReadError};

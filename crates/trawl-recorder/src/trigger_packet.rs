@@ -49,7 +49,7 @@ pub(crate) fn judge(
         is_excluded: probe::is_excluded(spec),
     };
     let verdict = search.judge(manifest);
-    if let Some((end, how)) = mark.filter(|_| verdict.finding.is_captured() != Some(false)) {
+    if let Some(Mark { end, how }) = mark.filter(|_| verdict.finding.is_captured() != Some(false)) {
         comment::move_to_packet(file, NOT_FOUND, end, &format!("{COMMENT}: {how}"))?;
     }
     let verdict = interface_problem
@@ -64,6 +64,14 @@ fn compile(text: &str, tunnels: bool) -> Option<Filter> {
         tunnels,
     };
     Some(trawl_filter::compile_with(text, &options).ok()?.filter)
+}
+
+/// The packet that gets a comment as the trigger.
+struct Mark {
+    /// The offset where its block ends.
+    end: u64,
+    /// How it was recognised.
+    how: &'static str,
 }
 
 /// The packets of a file that may have caused an event, each as the offset where its block ends.
@@ -129,23 +137,23 @@ impl Candidates {
         Ok(found)
     }
 
-    /// How well the best one fits, where it ends, and how it was recognised.
+    /// Chooses the best candidate, and returns how well it fits.
     fn best(
         &self,
         wanted: &TriggerPacket,
         drops_duplicates: bool,
         has_losses: bool,
-    ) -> (TriggerMatch, Option<(u64, &'static str)>) {
+    ) -> (TriggerMatch, Option<Mark>) {
         // Otherwise the file would have a packet with the digest. A dropped duplicate can differ from its original.
         let digest_decides =
             wanted.digest.is_some() && !wanted.details.is_late && !self.is_cut && !drops_duplicates;
         match (self.by_digest, self.by_stamp, self.by_time) {
-            (Some(end), ..) => (TriggerMatch::Exact, Some((end, BY_DIGEST))),
+            (Some(end), ..) => (TriggerMatch::Exact, Some(Mark { end, how: BY_DIGEST })),
             // A neighbour of a lost packet has nearly the same time.
             (_, Some(end), _) if !(digest_decides && has_losses) => {
-                (TriggerMatch::ByTime, Some((end, BY_TIME)))
+                (TriggerMatch::ByTime, Some(Mark { end, how: BY_TIME }))
             }
-            (.., Some(end)) if !digest_decides => (TriggerMatch::ByTime, Some((end, BY_TIME))),
+            (.., Some(end)) if !digest_decides => (TriggerMatch::ByTime, Some(Mark { end, how: BY_TIME })),
             _ if self.has_cut_headers && !self.has_flow => {
                 (TriggerMatch::NotSearched("snaplen has cut their headers"), None)
             }

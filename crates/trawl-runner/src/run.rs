@@ -176,8 +176,8 @@ async fn upload_artifact(
 ) -> Result<(), Failure> {
     let json = manifest.to_json().map_err(|e| Failure::internal(e.to_string()))?;
     let (namespace, uid) = (&manifest.job.namespace, &manifest.job.uid);
-    let file = (path, manifest.size_bytes, manifest.sha256.as_str());
-    upload::file(store, &keys::capture_key(namespace, uid), file, retry).await?;
+    let key = keys::capture_key(namespace, uid);
+    upload::file(store, &key, path, manifest.size_bytes, &manifest.sha256, retry).await?;
     upload::bytes(store, &keys::manifest_key(namespace, uid), json.into(), retry).await
 }
 

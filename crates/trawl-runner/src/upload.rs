@@ -19,7 +19,9 @@ const ABORT_TIMEOUT: Duration = Duration::from_secs(15);
 pub(crate) async fn file(
     store: &Store,
     key: &str,
-    (path, size, sha256): (&Path, u64, &str),
+    path: &Path,
+    size: u64,
+    sha256: &str,
     retry: &mut StoreRetry,
 ) -> Result<(), Failure> {
     let mut upload = store.upload(key, path, size, sha256).map_err(upload_failed)?;

@@ -181,15 +181,15 @@ impl Stream {
     }
 
     fn finish(self, stream: u16) -> StreamReport {
-        let (gaps, missing) = self.numbers.gaps();
+        let gaps = self.numbers.gaps();
         let bounds = self.numbers.bounds();
         StreamReport {
             stream,
             distinct: self.numbers.count(),
-            first: bounds.map(|(first, _)| first),
-            last: bounds.map(|(_, last)| last),
-            gaps,
-            missing,
+            first: bounds.map(|bounds| bounds.first),
+            last: bounds.map(|bounds| bounds.last),
+            gaps: gaps.count,
+            missing: gaps.missing,
             ..self.report
         }
     }

@@ -6,6 +6,7 @@ use trawl_artifact::verify::timestamp;
 use trawl_text::clean;
 
 use crate::table::{bytes, duration_ns, or_dash};
+use crate::tally::PacketComment;
 use crate::{View, link};
 
 /// Longest value, in bytes.
@@ -63,8 +64,8 @@ impl View {
     pub(crate) fn trigger_packet_ns(&self) -> Option<u64> {
         let mut comments = self.tally.comments.iter();
         comments
-            .find(|(_, text)| text.starts_with(trawl_artifact::trigger_packet::COMMENT))?
-            .0
+            .find(|comment| comment.text.starts_with(trawl_artifact::trigger_packet::COMMENT))?
+            .time_ns
     }
 }
 
@@ -220,8 +221,12 @@ fn reasons(fields: &mut Vec<Field>, view: &View) {
         field(fields, name, clean(ours.unwrap_or(comment), MAX_TEXT));
         name = "";
     }
-    for (time, comment) in &view.tally.comments {
-        let at = time.and_then(timestamp);
+    for PacketComment {
+        time_ns,
+        text: comment,
+    } in &view.tally.comments
+    {
+        let at = time_ns.and_then(timestamp);
         field(
             fields,
             name,

@@ -52,7 +52,7 @@ pub fn report(view: &View, most: usize) -> Value {
         })),
         "comments": file.comments,
         "packetComments": view.tally.comments.iter()
-            .map(|(at, text)| json!({"time": time(*at), "text": text})).collect::<Vec<_>>(),
+            .map(|comment| json!({"time": time(comment.time_ns), "text": comment.text})).collect::<Vec<_>>(),
         "statistics": view.statistics,
         "packets": view.tally.count.packets,
         "wireBytes": view.tally.count.bytes,

@@ -31,8 +31,16 @@ pub struct Tally {
     pub last_ns: Option<u64>,
     pub flows: Flows,
     pub timeline: Timeline,
-    /// Time and text of the first comments on packets.
-    pub comments: Vec<(Option<u64>, String)>,
+    /// The first comments on packets.
+    pub comments: Vec<PacketComment>,
+}
+
+/// The comment on a packet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PacketComment {
+    /// The timestamp of the packet.
+    pub time_ns: Option<u64>,
+    pub text: String,
 }
 
 impl Tally {
@@ -77,7 +85,10 @@ impl Tally {
         if let Some(comment) = &packet.comment
             && self.comments.len() < MAX_COMMENTS
         {
-            self.comments.push((packet.time_ns, comment.clone()));
+            self.comments.push(PacketComment {
+                time_ns: packet.time_ns,
+                text: comment.clone(),
+            });
         }
     }
 

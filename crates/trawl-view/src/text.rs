@@ -96,10 +96,10 @@ fn trigger_mark(lines: &mut Vec<String>, view: &View, slices: &Slices) {
         return;
     };
     let moment = match view.trigger_packet_ns().and(view.measured.salvageable.span_ns) {
-        Some((first, last)) => format!(
+        Some(span) => format!(
             "{} before, {} after",
-            duration_ns(at.saturating_sub(first)),
-            duration_ns(last.saturating_sub(at))
+            duration_ns(at.saturating_sub(span.earliest)),
+            duration_ns(span.latest.saturating_sub(at))
         ),
         None => or_dash(timestamp(at)),
     };

@@ -114,7 +114,11 @@ impl View {
         let mut verifier = Verifier::new();
         let mut content =
             BufReader::with_capacity(READ_SIZE, Inspected(content, |bytes: &[u8]| verifier.push(bytes)));
-        let (tally, statistics, broken) = match read_packets(&mut content) {
+        let Contents {
+            tally,
+            statistics,
+            broken,
+        } = match read_packets(&mut content) {
             Ok(read) => read,
             Err(source) => return Err(Error::Format { file, source }),
         };
@@ -223,8 +227,16 @@ impl View {
     }
 }
 
-/// The counters, the comments of the interface statistics, and the error that has ended the packets early.
-fn read_packets(content: impl Read) -> Result<(Tally, Vec<String>, Option<ReadError>), ReadError> {
+/// What was read of a file.
+struct Contents {
+    tally: Tally,
+    /// The comments of the interface statistics.
+    statistics: Vec<String>,
+    /// The error that has ended the packets early.
+    broken: Option<ReadError>,
+}
+
+fn read_packets(content: impl Read) -> Result<Contents, ReadError> {
     let (mut packets, mut tally) = (PacketReader::open(content)?, Tally::default());
     let broken = loop {
         match packets.next_packet() {
@@ -233,7 +245,11 @@ fn read_packets(content: impl Read) -> Result<(Tally, Vec<String>, Option<ReadEr
             Err(error) => break Some(error),
         }
     };
-    Ok((tally, packets.statistics_comments().to_vec(), broken))
+    Ok(Contents {
+        tally,
+        statistics: packets.statistics_comments().to_vec(),
+        broken,
+    })
 }
 
 /// Shows the bytes that are read through it to a function.

@@ -8,21 +8,29 @@ pub(crate) const MAX_DELAY: Duration = Duration::from_secs(120);
 
 /// No delay before the first attempt, then one that doubles until an attempt helps.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Backoff(Option<(Instant, Duration)>);
+pub(crate) struct Backoff(Option<Attempt>);
+
+/// The last attempt.
+#[derive(Clone, Copy, Debug)]
+struct Attempt {
+    at: Instant,
+    /// Until the next one.
+    delay: Duration,
+}
 
 impl Backoff {
     /// Whether the next attempt may begin.
     pub fn is_due(&self, now: Instant) -> bool {
-        self.0.is_none_or(|(last, delay)| now >= last + delay)
+        self.0.is_none_or(|last| now >= last.at + last.delay)
     }
 
     /// Counts an attempt. The delay begins anew when the interface worked for longer than twice the last one.
     pub fn attempt(&mut self, now: Instant, worked: Duration) {
         let delay = match self.0 {
-            Some((_, last)) if worked <= 2 * last => (2 * last).min(MAX_DELAY),
+            Some(Attempt { delay: last, .. }) if worked <= 2 * last => (2 * last).min(MAX_DELAY),
             _ => MIN_DELAY,
         };
-        self.0 = Some((now, delay));
+        self.0 = Some(Attempt { at: now, delay });
     }
 }
 

@@ -42,22 +42,38 @@ pub(super) struct LinkCheck {
     pub problem: Option<String>,
 }
 
+/// What the closed rings of an interface have counted.
+pub(super) struct FormerCounts {
+    pub totals: Totals,
+    /// The last counters of those rings.
+    pub last: Counters,
+}
+
+/// Whether frames reach the rings.
+struct RingCheck {
+    action: Action,
+    /// Set when frames may not reach them.
+    suspicion: Option<String>,
+}
+
 impl Link {
-    /// `state` has the XDP program that the interface has with its rings open. `former` is the totals and last counters of
-    /// the rings that these replace.
+    /// `state` has the XDP program that the interface has with its rings open. `former` belongs to the rings that
+    /// these replace.
     pub fn new(
-        (name, state): (InterfaceName, InterfaceState),
+        name: InterfaceName,
+        state: InterfaceState,
         opened: OpenInterface,
-        (engine, opened_at_ns): (&Engine, u64),
-        former: Option<(Totals, Counters)>,
+        engine: &Engine,
+        opened_at_ns: u64,
+        former: Option<FormerCounts>,
     ) -> Self {
         let mut totals = Totals::new(opened_at_ns, state.index);
         totals.align(
             interface_packets(&name),
             engine.counters_of(opened.queues.clone()),
         );
-        if let Some((former, counters)) = former {
-            totals = totals.after(former, counters);
+        if let Some(former) = former {
+            totals = totals.after(former.totals, former.last);
         }
         let (repairs, lock) = opened.mirror.map(|mirror| (mirror.repairs, mirror.lock)).unzip();
         Self {
@@ -79,7 +95,7 @@ impl Link {
         }
     }
 
-    /// Those of its present rings.
+    /// The counters of its present rings.
     pub fn ring_counters(&self, engine: &Engine) -> Counters {
         engine.counters_of(self.queues.clone())
     }
@@ -138,7 +154,7 @@ impl Link {
         let foreign = now.as_ref().and_then(|now| self.opened.foreign_program(now));
         let mut suspicion = None;
         if action == Action::Keep {
-            (action, suspicion) = self.check_rings(engine, foreign.is_some());
+            RingCheck { action, suspicion } = self.check_rings(engine, foreign.is_some());
         }
         if action == Action::Keep && suspicion.is_none() {
             self.align_node_totals(engine);
@@ -205,12 +221,14 @@ impl Link {
         std::iter::once(interface).chain(queues).collect()
     }
 
-    /// Whether frames reach the rings, and a suspicion that they do not.
-    fn check_rings(&self, engine: &Engine, filtered: bool) -> (Action, Option<String>) {
+    fn check_rings(&self, engine: &Engine, filtered: bool) -> RingCheck {
         let name = &self.name;
         if engine.has_ended() {
             let reason = format!("receiving on {name} ended unexpectedly");
-            return (Action::Reopen(reason), None);
+            return RingCheck {
+                action: Action::Reopen(reason),
+                suspicion: None,
+            };
         }
         let counts = self.frame_counts(engine, filtered);
         let mut stalls = self.stalls.lock();
@@ -222,11 +240,20 @@ impl Link {
             .collect();
         let message = format!("frames arrive at {name} and none of them reaches captured");
         if findings.contains(&Finding::Stalled) {
-            (Action::Reopen(message), None)
+            RingCheck {
+                action: Action::Reopen(message),
+                suspicion: None,
+            }
         } else if findings.contains(&Finding::Suspect) {
-            (Action::Keep, Some(message))
+            RingCheck {
+                action: Action::Keep,
+                suspicion: Some(message),
+            }
         } else {
-            (Action::Keep, None)
+            RingCheck {
+                action: Action::Keep,
+                suspicion: None,
+            }
         }
     }
 

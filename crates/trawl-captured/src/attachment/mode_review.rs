@@ -17,11 +17,18 @@ const MAX_PAUSE: Duration = Duration::from_secs(3600);
 /// Watches the losses of an interface.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ModeReview {
-    /// When the last comparison began, and the pause after it.
-    compared: Option<(Instant, Duration)>,
+    compared: Option<Comparison>,
     /// The counters at the last check.
     counters: Counters,
     losing_checks: u32,
+}
+
+/// The last comparison of the modes.
+#[derive(Clone, Copy, Debug)]
+struct Comparison {
+    began: Instant,
+    /// Until the next one.
+    pause: Duration,
 }
 
 impl ModeReview {
@@ -32,15 +39,15 @@ impl ModeReview {
         let lost = lost(&counters).saturating_sub(lost(&before));
         let is_losing = arrived >= MIN_RATE && lost * 1000 > arrived;
         self.losing_checks = if is_losing { self.losing_checks + 1 } else { 0 };
-        self.losing_checks >= LOSING_CHECKS && self.compared.is_none_or(|(at, pause)| now >= at + pause)
+        self.losing_checks >= LOSING_CHECKS && self.compared.is_none_or(|last| now >= last.began + last.pause)
     }
 
     /// Notes that the modes are compared now.
     pub fn begin(&mut self, now: Instant) {
         let pause = self
             .compared
-            .map_or(FIRST_PAUSE, |(_, last)| (last * 2).min(MAX_PAUSE));
-        self.compared = Some((now, pause));
+            .map_or(FIRST_PAUSE, |last| (last.pause * 2).min(MAX_PAUSE));
+        self.compared = Some(Comparison { began: now, pause });
     }
 }
 

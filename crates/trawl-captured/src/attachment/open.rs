@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use trawl_control::{CaptureMode, ErrorCode, ErrorReply, Source};
 use trawl_dataplane::nic::{self, Repairs};
-use trawl_dataplane::ring::{OpenRings, RingOptions, mirror, tpacket};
+use trawl_dataplane::ring::{RingOptions, mirror, tpacket};
 use trawl_dataplane::sys::carrier::{self, NEGOTIATION_TIMEOUT};
 use trawl_dataplane::sys::interface_state::{self, InterfaceState};
 use trawl_dataplane::{
@@ -108,8 +108,10 @@ pub(crate) fn interfaces(
     let mut opened: Vec<OpenInterface> = Vec::new();
     let mut all_rings = Vec::new();
     for (name, mut mirror, before) in prepared {
-        let (mut rings, has_alternative) =
-            rings(&interfaces.source, name, ring, before).map_err(|e| open_error(&e))?;
+        let mirror::OpenMirror {
+            mut rings,
+            has_alternative,
+        } = rings(&interfaces.source, name, ring, before).map_err(|e| open_error(&e))?;
         if let Some(PreparedMirror { repairs, .. }) = &mut mirror {
             rings.refusals.extend(repairs.notes.clone());
             repairs.queue_buffer_bytes = rings.queues.first().map(|queue| queue.buffer_bytes());
@@ -159,22 +161,22 @@ fn prepare(
     Ok(PreparedMirror { repairs, lock })
 }
 
-/// Opens the rings that belong to the kind of source. Also returns whether the backends may be compared later.
+/// Opens the rings that belong to the kind of source.  A node interface never has an alternative backend.
 fn rings(
     kind: &Source,
     name: &InterfaceName,
     ring: &RingOptions,
     before: mirror::Before,
-) -> Result<(OpenRings, bool), OpenError> {
+) -> Result<mirror::OpenMirror, OpenError> {
     let name = name.clone();
     match kind {
-        Source::MirrorInterface(_) => {
-            let opened = mirror::open(&MirrorInterface(name), ring, before)?;
-            Ok((opened.rings, opened.has_alternative))
-        }
+        Source::MirrorInterface(_) => mirror::open(&MirrorInterface(name), ring, before),
         Source::NodeInterface(spec) => {
             let promiscuous = spec.promiscuous;
-            Ok((tpacket::open(&NodeInterface { name, promiscuous }, ring)?, false))
+            Ok(mirror::OpenMirror {
+                rings: tpacket::open(&NodeInterface { name, promiscuous }, ring)?,
+                has_alternative: false,
+            })
         }
     }
 }

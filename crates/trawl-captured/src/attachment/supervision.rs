@@ -8,12 +8,17 @@ use std::time::{Duration, Instant};
 use trawl_dataplane::clock;
 
 use super::backoff::MAX_DELAY;
-use super::link::{Link, LinkCheck};
+use super::link::{FormerCounts, Link, LinkCheck};
 use super::{Action, Attachment, Predecessor};
 use crate::attachment::open::LosingMode;
 
-/// What was found of each interface, what to do, and the problem to report.
-type Checked = (Vec<LinkCheck>, Action, Option<String>);
+/// The result of checking all interfaces.
+struct Checked {
+    links: Vec<LinkCheck>,
+    action: Action,
+    /// For the status.
+    problem: Option<String>,
+}
 
 impl Attachment {
     /// Compares the interface with what was opened, and closes or reopens its rings when they no longer fit. Returns
@@ -47,15 +52,24 @@ impl Attachment {
             self.check_open(may_reopen)
         };
         let mut state = self.state.lock();
-        let (links, action, problem) = checked.unwrap_or_else(|e| {
+        let Checked {
+            links,
+            action,
+            problem,
+        } = checked.unwrap_or_else(|e| {
             let problem = format!("cannot read the state of interface {}: {e}", self.interfaces);
-            (state.links.clone(), Action::Keep, Some(problem))
+            Checked {
+                links: state.links.clone(),
+                action: Action::Keep,
+                problem: Some(problem),
+            }
         });
         let is_up = |links: &[LinkCheck]| !links.is_empty() && links.iter().all(|link| link.is_up);
         if (is_up(&state.links), &state.problem) != (is_up(&links), &problem) {
             tracing::info!(interface = %self.interfaces, up = is_up(&links), problem, "interface changed");
         }
-        (state.links, state.problem) = (links, problem);
+        state.links = links;
+        state.problem = problem;
         match action {
             Action::Reopen(_) | Action::CompareModes if !may_reopen => Action::Keep,
             action => action,
@@ -86,7 +100,11 @@ impl Attachment {
             Action::Release(reason) => Some(reason.clone()),
             _ => problems(&links),
         };
-        Ok((links, action, problem))
+        Ok(Checked {
+            links,
+            action,
+            problem,
+        })
     }
 
     /// Keeps its writer running, and logs when its problem changes.
@@ -114,7 +132,11 @@ impl Attachment {
             None => Action::Reopen(self.unavailable_reason().unwrap_or_default()),
         };
         let problem = obstacle.or_else(|| self.unavailable_reason());
-        Ok((links, action, problem))
+        Ok(Checked {
+            links,
+            action,
+            problem,
+        })
     }
 
     /// Whether a capture or feed runs, which closing the rings would end.
@@ -162,7 +184,10 @@ impl Attachment {
             worked = self.opened_at.elapsed();
             self.release(reason).await;
         }
-        let totals = |link: &Link| (*link.totals.lock(), link.ring_counters(&self.engine));
+        let totals = |link: &Link| FormerCounts {
+            totals: *link.totals.lock(),
+            last: link.ring_counters(&self.engine),
+        };
         let predecessor = Predecessor {
             lease: Arc::clone(&self.lease),
             disk_history: self.disk_history.clone(),

@@ -100,7 +100,17 @@ fn connect(socket: &Path) -> Option<OwnedFd> {
     Some(stream)
 }
 
-fn namespace(path: &str) -> Option<(u64, u64)> {
+/// Identifies a network namespace.
+#[derive(PartialEq, Eq)]
+struct NamespaceId {
+    device: u64,
+    inode: u64,
+}
+
+fn namespace(path: &str) -> Option<NamespaceId> {
     let found = std::fs::metadata(path).ok()?;
-    Some((found.dev(), found.ino()))
+    Some(NamespaceId {
+        device: found.dev(),
+        inode: found.ino(),
+    })
 }

@@ -25,17 +25,23 @@ pub(crate) struct Row {
     status: AttachmentStatus,
 }
 
+/// What arrives in a second.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rate {
+    pub packets: f64,
+    pub bits: f64,
+}
+
 impl Row {
-    /// `rate` is packets and bits per second.
-    pub fn new(time_ns: u64, status: &AttachmentStatus, rate: Option<(f64, f64)>) -> Self {
+    pub fn new(time_ns: u64, status: &AttachmentStatus, rate: Option<Rate>) -> Self {
         let held = status
             .history_from_ns()
             .map(|from_ns| time_ns.saturating_sub(from_ns) as f64 / 1e9);
         Self {
             time_ns,
             interface: interfaces::label(status),
-            packets_per_second: rate.map(|(packets, _)| packets.round() as u64),
-            bits_per_second: rate.map(|(_, bits)| bits.round() as u64),
+            packets_per_second: rate.map(|rate| rate.packets.round() as u64),
+            bits_per_second: rate.map(|rate| rate.bits.round() as u64),
             history_seconds: held,
             status: status.clone(),
         }
@@ -312,7 +318,14 @@ mod tests {
 
     #[test]
     fn line_shows_rates_losses_history_and_dash_for_unmeasured() {
-        let line = lines(&[Row::new(NOW, &status(), Some((1234.4, 9.5e6)))]);
+        let line = lines(&[Row::new(
+            NOW,
+            &status(),
+            Some(Rate {
+                packets: 1234.4,
+                bits: 9.5e6,
+            }),
+        )]);
         assert_eq!(
             line,
             "08:00:00Z  mirror0  zero-copy  1234 packets/s  9.5 Mbit/s  lost: ring 7, nic -  \
@@ -366,7 +379,15 @@ mod tests {
 
     #[test]
     fn a_row_as_json_holds_the_rates_beside_the_status() {
-        let row = serde_json::to_value(Row::new(NOW, &status(), Some((10.0, 80.0)))).unwrap();
+        let row = serde_json::to_value(Row::new(
+            NOW,
+            &status(),
+            Some(Rate {
+                packets: 10.0,
+                bits: 80.0,
+            }),
+        ))
+        .unwrap();
         assert_eq!(row["packetsPerSecond"], 10);
         assert_eq!(row["historySeconds"], 2.5);
         assert_eq!(row["counters"]["packets"], 5000);

@@ -17,7 +17,7 @@ use crate::attachment::interfaces::Interfaces;
 use crate::cli::WatchArgs;
 use crate::commands::local_daemon::LocalDaemon;
 use crate::commands::own_interface;
-use crate::commands::view::{self, Row};
+use crate::commands::view::{self, Rate, Row};
 use crate::output;
 use crate::output::message;
 
@@ -111,8 +111,15 @@ impl StatusSource {
     }
 }
 
-/// Time, packets and bytes of the last reading, for each opening of an attachment.
-type Totals = HashMap<(TapIdentity, u64), (Duration, u64, u64)>;
+/// The counters of an attachment at one time.
+struct Reading {
+    at: Duration,
+    packets: u64,
+    bytes: u64,
+}
+
+/// The last reading for each opening of an attachment, by its tap and the time of the opening.
+type Totals = HashMap<(TapIdentity, u64), Reading>;
 
 /// One row for each attachment, with its rates since the last reading.
 fn rows(statuses: &[AttachmentStatus], totals: &mut Totals, now: Duration) -> Vec<Row> {
@@ -121,15 +128,22 @@ fn rows(statuses: &[AttachmentStatus], totals: &mut Totals, now: Duration) -> Ve
     let rows = statuses.iter().map(|status| {
         let key = (status.tap.clone(), status.attached_at_ns);
         let (packets, bytes) = (status.counters.packets, status.counters.bytes);
-        let rate = totals.get(&key).map(|(then, last_packets, last_bytes)| {
-            let seconds = (now - *then).as_secs_f64().max(0.001);
+        let rate = totals.get(&key).map(|then| {
+            let seconds = (now - then.at).as_secs_f64().max(0.001);
             let per_second = |n: u64, last: u64| n.saturating_sub(last) as f64 / seconds;
-            (
-                per_second(packets, *last_packets),
-                per_second(bytes, *last_bytes) * 8.0,
-            )
+            Rate {
+                packets: per_second(packets, then.packets),
+                bits: per_second(bytes, then.bytes) * 8.0,
+            }
         });
-        current.insert(key, (now, packets, bytes));
+        current.insert(
+            key,
+            Reading {
+                at: now,
+                packets,
+                bytes,
+            },
+        );
         Row::new(time_ns, status, rate)
     });
     let rows = rows.collect();

@@ -169,10 +169,10 @@ impl<'a> ProgressTimer<'a> {
 
     async fn next(&mut self) -> Reply {
         self.ticks.tick().await;
-        let (packets, bytes) = self.running.written();
+        let written = self.running.written();
         Reply::Progress(Progress {
-            packets,
-            bytes,
+            packets: written.packets,
+            bytes: written.bytes,
             elapsed_ms: self.began.elapsed().as_millis() as u64,
         })
     }

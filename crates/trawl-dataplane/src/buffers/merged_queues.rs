@@ -12,6 +12,13 @@ const REQUEST_INTERVAL: Duration = Duration::from_millis(50);
 /// The same while a receive thread lacks room for more packets.
 const URGENT_INTERVAL: Duration = Duration::from_millis(3);
 
+/// A message from a receive thread to a writer or sender.
+pub(crate) struct Numbered<M> {
+    /// Number of the queue among those that the recipient merges.
+    pub queue: usize,
+    pub message: M,
+}
+
 /// A message of a receive thread.
 #[derive(Debug)]
 pub(crate) enum QueueMessage<B> {

@@ -45,6 +45,13 @@ impl From<Batch> for Buffers {
     }
 }
 
+/// Which of the receive queues of a tap this is.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct QueuePosition {
+    pub number: usize,
+    pub count: usize,
+}
+
 /// The buffer pool of one receive thread.
 pub(crate) struct BufferPool {
     /// Number of the receive queue.
@@ -63,7 +70,7 @@ pub(crate) struct BufferPool {
 
 impl BufferPool {
     /// Creates the pool of queue `number` of `count`. Lent buffers come back through `returns`.
-    pub fn new((number, count): (usize, usize), returns: Arc<Returns>) -> Self {
+    pub fn new(QueuePosition { number, count }: QueuePosition, returns: Arc<Returns>) -> Self {
         Self {
             queue: number,
             queue_option: (count > 1).then_some(number as u32),

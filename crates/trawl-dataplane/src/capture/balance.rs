@@ -1,6 +1,7 @@
 //! The loss balance of a capture, from the counts of its receive threads and of its part from disk.
 
 use trawl_control::LossBalance;
+use trawl_history::RingAndNic;
 
 use super::destination::DiskTotals;
 
@@ -17,8 +18,8 @@ pub(crate) struct Counts {
     /// `None`: not measured.
     pub lost_ring: Option<u64>,
     pub lost_nic: Option<u64>,
-    /// Those of these two that may be from before this part.
-    pub lost_at_start: [u64; 2],
+    /// The losses in ring and NIC that may be from before this part.
+    pub lost_at_start: RingAndNic<u64>,
     /// Whether it has dropped packets beyond the size limit.
     pub is_full: bool,
 }
@@ -33,18 +34,25 @@ impl Counts {
         }
     }
 
+    pub fn lost_before_receiving(&self) -> RingAndNic<Option<u64>> {
+        RingAndNic {
+            ring: self.lost_ring,
+            nic: self.lost_nic,
+        }
+    }
+
     /// Adds the earlier part of the window.
     pub fn with_disk(self, DiskTotals { totals, duplicates }: &DiskTotals) -> Self {
-        let later = totals.not_on_disk([self.lost_ring, self.lost_nic], self.lost_at_start);
-        let [lost_ring, lost_nic] = totals.lost_before_receiving(later);
+        let later = totals.not_on_disk(self.lost_before_receiving(), self.lost_at_start);
+        let lost = totals.lost_before_receiving(later);
         Self {
             frames: self.frames + totals.frames,
             matched: self.matched + totals.matched,
             lost_history: self.lost_history + totals.part.lost + totals.part.cut_off,
             duplicates: duplicates.map(|earlier| earlier + self.duplicates.unwrap_or(0)),
-            lost_ring,
-            lost_nic,
-            lost_at_start: [0; 2],
+            lost_ring: lost.ring,
+            lost_nic: lost.nic,
+            lost_at_start: RingAndNic::default(),
             is_full: self.is_full,
         }
     }

@@ -14,21 +14,28 @@ pub(super) fn of_this_thread() -> Duration {
     Duration::from_nanos(ns.unwrap_or(0))
 }
 
+/// How long a thread had waited in all at one time.
+#[derive(Clone, Copy, Debug)]
+struct Reading {
+    at: Instant,
+    waited: Duration,
+}
+
 /// Finds out whether a thread is short of CPU.
 #[derive(Debug, Default)]
 pub(super) struct CpuShortage {
-    last: Option<(Instant, Duration)>,
+    last: Option<Reading>,
 }
 
 impl CpuShortage {
-    /// Whether a period has ended in which the thread was. `waited` reads the total, as [`of_this_thread`] does.
+    /// Whether a period has ended in which the thread was short of CPU. `waited` reads the total, as [`of_this_thread`] does.
     pub fn is_found(&mut self, now: Instant, waited: impl FnOnce() -> Duration) -> bool {
-        if self.last.is_some_and(|(at, _)| now - at < PERIOD) {
+        if self.last.is_some_and(|last| now - last.at < PERIOD) {
             return false;
         }
         let waited = waited();
-        let last = self.last.replace((now, waited));
-        last.is_some_and(|(at, before)| waited.saturating_sub(before) > (now - at).mul_f64(MAX_SHARE))
+        let last = self.last.replace(Reading { at: now, waited });
+        last.is_some_and(|last| waited.saturating_sub(last.waited) > (now - last.at).mul_f64(MAX_SHARE))
     }
 }
 

@@ -26,6 +26,15 @@ pub(crate) struct DiskTotals {
     pub duplicates: Option<u64>,
 }
 
+/// When a capture began.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CaptureTimes {
+    /// The start of its part from memory.
+    pub from_ns: u64,
+    /// When it was requested.
+    pub begun_ns: u64,
+}
+
 /// The file of a capture, and the receiver of its summary.
 pub(crate) struct Destination {
     pub file: OutputFile,
@@ -151,12 +160,14 @@ impl Destination {
         (blocks, packets)
     }
 
-    /// Writes the statistics. `counts` are those of the part from memory, whose window has these two times: its start,
-    /// and that of the request.
+    /// Writes the statistics. `counts` covers the part from memory.
     pub fn finish(
         mut self,
         mut counts: Counts,
-        (mut from_ns, begun_ns): (u64, u64),
+        CaptureTimes {
+            mut from_ns,
+            begun_ns,
+        }: CaptureTimes,
         mut ending: Ending,
         clock_source: &str,
     ) -> (Ended, OnEnd) {
@@ -171,8 +182,7 @@ impl Destination {
         if let Some(disk) = &mut self.disk {
             let has_memory_part = ending.at_ns > from_ns || self.packets.packets > disk.totals.part.packets;
             let later = if has_memory_part { counts } else { Counts::none() };
-            disk.totals.part.has_uncounted_losses =
-                disk.totals.is_lower_bound([later.lost_ring, later.lost_nic]);
+            disk.totals.part.has_uncounted_losses = disk.totals.is_lower_bound(later.lost_before_receiving());
             counts = later.with_disk(disk);
             from_ns = disk.totals.from_ns;
         }
@@ -180,8 +190,8 @@ impl Destination {
         let balance = counts.balance(self.packets.packets);
         debug_assert!(balance.adds_up(), "{balance:?}");
         let disk = self.disk.map(|disk| disk.totals.part);
-        let window = (from_ns, ending.at_ns.max(from_ns));
-        let closing = statistics::block(self.measured, window, (&balance, disk.as_ref()), clock_source);
+        let window = from_ns..ending.at_ns.max(from_ns);
+        let closing = statistics::block(self.measured, window, &balance, disk.as_ref(), clock_source);
         self.file.append(&closing);
         let failure = self.file.failure().map(str::to_owned);
         let ended = Ended {

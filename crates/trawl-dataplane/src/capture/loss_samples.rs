@@ -12,10 +12,18 @@ pub(crate) use pending::PendingSummary;
 const MOST: usize = 2 * 2048;
 const SPACING_NS: u64 = 150_000_000;
 
-/// Loss totals of a queue, each with the time of reading in nanoseconds since the epoch.
+/// The loss totals of a queue at one time.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LossSample {
+    /// Nanoseconds since the epoch.
+    pub at_ns: u64,
+    pub losses: Losses,
+}
+
+/// The samples of one queue, oldest first.
 #[derive(Debug)]
 pub(crate) struct LossSamples {
-    samples: VecDeque<(u64, Losses)>,
+    samples: VecDeque<LossSample>,
     /// Captures that wait for a later sample.
     pending: Vec<PendingSummary>,
 }
@@ -23,7 +31,7 @@ pub(crate) struct LossSamples {
 impl LossSamples {
     pub fn new(at_ns: u64, losses: Losses) -> Self {
         Self {
-            samples: [(at_ns, losses)].into(),
+            samples: [LossSample { at_ns, losses }].into(),
             pending: Vec::new(),
         }
     }
@@ -36,45 +44,52 @@ impl LossSamples {
             .and_then(|i| self.samples.get(i));
         let is_same = |other: &Losses| counts(other) == counts(&losses);
         let stands_still = |then| is_same(then) && is_same(&self.now());
-        if last_but_one.is_some_and(|(at, then)| at_ns.saturating_sub(*at) < SPACING_NS || stands_still(then))
+        if last_but_one
+            .is_some_and(|then| at_ns.saturating_sub(then.at_ns) < SPACING_NS || stands_still(&then.losses))
         {
             self.samples.pop_back();
         } else if self.samples.len() == MOST {
             // The first one stays, so that a window that begins before the others is not taken for one without losses.
             self.samples.remove(1);
         }
-        self.samples.push_back((at_ns, losses));
+        self.samples.push_back(LossSample { at_ns, losses });
     }
 
     /// The latest totals.
     pub fn now(&self) -> Losses {
-        self.samples.back().map_or_else(Losses::default, |(_, l)| *l)
+        self.samples
+            .back()
+            .map_or_else(Losses::default, |sample| sample.losses)
     }
 
     /// The totals at this time, or of the last sample before it.
     pub fn before(&self, ns: u64) -> Losses {
-        let later = self.samples.partition_point(|(at, _)| *at <= ns);
+        let later = self.samples.partition_point(|sample| sample.at_ns <= ns);
         self.samples
             .get(later.saturating_sub(1))
-            .map(|(_, l)| *l)
+            .map(|sample| sample.losses)
             .unwrap_or_default()
     }
 
     /// The first sample that has all that the NIC lost until this time.
     fn nic_after(&self, ns: u64) -> Option<Losses> {
         // A window can end with the stamp of a frame, which may be a little ahead of the clock.
-        let first = self.samples.partition_point(|(at, _)| *at < ns);
+        let first = self.samples.partition_point(|sample| sample.at_ns < ns);
         let mut later = self.samples.range(first.min(self.samples.len() - 1)..);
-        let found = later.find(|(at, losses)| losses.nic_counted_until_ns(*at) >= ns.min(*at));
-        found.map(|(_, losses)| *losses)
+        let found =
+            later.find(|sample| sample.losses.nic_counted_until_ns(sample.at_ns) >= ns.min(sample.at_ns));
+        found.map(|sample| sample.losses)
     }
 
     /// Losses from `start_ns` to `end_ns`, each rounded outwards to the next sample. Those of the NIC are not known until
     /// its counters have been refreshed.
     pub fn between(&self, start_ns: u64, end_ns: u64) -> Losses {
-        let after = self.samples.partition_point(|(at, _)| *at < end_ns);
+        let after = self.samples.partition_point(|sample| sample.at_ns < end_ns);
         let then = self.before(start_ns);
-        let until = self.samples.get(after).map_or_else(|| self.now(), |(_, l)| *l);
+        let until = self
+            .samples
+            .get(after)
+            .map_or_else(|| self.now(), |sample| sample.losses);
         // A counter that decreased or was missing gives no difference.
         let since = |now: Option<u64>, then: Option<u64>| now?.checked_sub(then?);
         Losses {
@@ -230,6 +245,8 @@ mod tests {
 
     #[test]
     fn a_summary_names_the_losses_that_the_disk_has_too() {
+        use trawl_history::RingAndNic;
+
         use crate::capture::writer::{FromQueue, QueueSummary};
 
         let at = |second, ring, lost| {
@@ -249,7 +266,7 @@ mod tests {
             lost_history: 0,
             duplicates: None,
             losses: Losses::default(),
-            lost_at_start: [0; 2],
+            lost_at_start: RingAndNic::default(),
             clock_source: "",
         };
         let window_ns = 10 * SECOND..20 * SECOND;
@@ -260,9 +277,12 @@ mod tests {
             out,
         }
         .send(&samples);
-        let Ok((_, FromQueue::Summary(summary))) = sent.try_recv() else {
+        let Ok(FromQueue::Summary(summary)) = sent.try_recv().map(|sent| sent.message) else {
             panic!("no summary was sent");
         };
-        assert_eq!((summary.losses.nic, summary.lost_at_start), (Some(43), [2, 40]));
+        assert_eq!(
+            (summary.losses.nic, summary.lost_at_start),
+            (Some(43), RingAndNic { ring: 2, nic: 40 })
+        );
     }
 }

@@ -17,7 +17,6 @@ use super::destination::Destination;
 use super::{CaptureSpec, RunningCapture};
 use crate::buffers::packet_blocks::PacketSummary;
 use crate::clock;
-use crate::engine::EngineError;
 use crate::sys::{available_memory, heap};
 
 /// Reservations stop growing when the process has less memory left, so that they never cause its end.
@@ -47,6 +46,16 @@ impl ReservationLimits {
     }
 }
 
+/// A capture that is running without a file.
+pub(crate) struct Claim {
+    pub running: RunningCapture,
+    /// Delivers the file to its writer.
+    pub file: Sender<Destination>,
+}
+
+/// The interface has as many reservations of this kind as it may have.
+pub(crate) struct LimitReached;
+
 struct Entry {
     spec: CaptureSpec,
     running: RunningCapture,
@@ -67,12 +76,13 @@ pub(crate) struct Reservations {
 
 impl Reservations {
     /// Places a reservation, unless an equal one exists. `start` starts its capture with the id `id`.
-    pub fn place(
+    pub fn place<E: From<LimitReached>>(
         self: &Arc<Self>,
-        (id, spec): (u64, &CaptureSpec),
+        id: u64,
+        spec: &CaptureSpec,
         limits: ReservationLimits,
-        start: impl FnOnce(&CaptureSpec, ReservationBuffer) -> Result<RunningCapture, EngineError>,
-    ) -> Result<(), EngineError> {
+        start: impl FnOnce(&CaptureSpec, ReservationBuffer) -> Result<RunningCapture, E>,
+    ) -> Result<(), E> {
         let mut entries = self.entries.lock();
         if entries.iter().any(|entry| entry.spec.selects_same_packets(spec)) {
             return Ok(());
@@ -81,15 +91,14 @@ impl Reservations {
         let of_its_kind = entries
             .iter()
             .filter(|entry| entry.spec.trigger_ns.is_none() == is_manual);
-        if of_its_kind.count()
-            >= if is_manual {
-                MAX_MANUAL_RESERVATIONS
-            } else {
-                MAX_RESERVATIONS
-            }
-        {
+        let most = if is_manual {
+            MAX_MANUAL_RESERVATIONS
+        } else {
+            MAX_RESERVATIONS
+        };
+        if of_its_kind.count() >= most {
             self.refused.fetch_add(1, Ordering::Relaxed);
-            return Err(EngineError::TooManyReservations);
+            return Err(LimitReached.into());
         }
         let (mut buffer, claim) = self.buffer(id, limits);
         buffer.is_manual = is_manual;
@@ -129,7 +138,7 @@ impl Reservations {
     }
 
     /// Removes the reservation of a capture. Its writer waits for the destination.
-    pub fn claim(&self, spec: &CaptureSpec) -> Option<(RunningCapture, Sender<Destination>)> {
+    pub fn claim(&self, spec: &CaptureSpec) -> Option<Claim> {
         let mut entry = self.remove(|entry| entry.spec.selects_same_packets(spec))?;
         if spec.trigger_ns.is_none() {
             let now = clock::realtime_ns();
@@ -137,7 +146,10 @@ impl Reservations {
             entry.running.window.shorten(now.saturating_add(spec.duration_ns));
         }
         self.claimed.fetch_add(1, Ordering::Relaxed);
-        Some((entry.running, entry.claim))
+        Some(Claim {
+            running: entry.running,
+            file: entry.claim,
+        })
     }
 
     fn remove(&self, wanted: impl Fn(&Entry) -> bool) -> Option<Entry> {

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
 use trawl_control::StopReason;
+use trawl_history::RingAndNic;
 use trawl_pcapng::write;
 
 use super::loss_samples::PendingSummary;
 use super::recent_frames::RecentFrames;
 use super::window::Window;
 use super::writer::{FromQueue, QueueSummary, WriterMessage};
-use crate::buffers::merged_queues::QueueMessage;
+use crate::buffers::merged_queues::{Numbered, QueueMessage};
 use crate::buffers::packet_blocks::PacketBlocks;
 use crate::buffers::pool::BufferPool;
 use crate::clock;
@@ -192,7 +193,14 @@ impl CaptureSink {
     }
 
     fn send(&self, message: FromQueue, pool: &BufferPool) {
-        if self.out.send((pool.queue, message)).is_err() {
+        if self
+            .out
+            .send(Numbered {
+                queue: pool.queue,
+                message,
+            })
+            .is_err()
+        {
             let message = "the writer ended unexpectedly; start a new capture";
             self.window
                 .end_now(StopReason::Error, clock::realtime_ns(), Some(message.into()));
@@ -233,7 +241,7 @@ impl CaptureSink {
             lost_history: self.lost_history,
             duplicates: self.recent.is_some().then_some(self.duplicates),
             losses,
-            lost_at_start: [0; 2],
+            lost_at_start: RingAndNic::default(),
             clock_source,
         };
         PendingSummary {

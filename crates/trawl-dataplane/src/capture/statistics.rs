@@ -1,7 +1,8 @@
 //! The statistics block at the end of a file: the loss balance as numbers and as a comment.
 
-use trawl_control::{DiskPart, LossBalance};
+use std::ops::Range;
 
+use trawl_control::{DiskPart, LossBalance};
 use trawl_pcapng::write::{self, InterfaceStatistics};
 
 /// Which loss counters are measured. Fixed when a capture starts, because it determines the length of the block.
@@ -14,8 +15,9 @@ pub(crate) struct MeasuredLosses {
 /// Builds the block. Its length depends only on `measured` and on whether there is a part from disk, since its room is reserved when the capture starts.
 pub(crate) fn block(
     measured: MeasuredLosses,
-    (start_ns, end_ns): (u64, u64),
-    (balance, disk): (&LossBalance, Option<&DiskPart>),
+    window_ns: Range<u64>,
+    balance: &LossBalance,
+    disk: Option<&DiskPart>,
     clock: &str,
 ) -> Vec<u8> {
     let interface_dropped = balance.lost_nic.filter(|_| measured.nic);
@@ -29,8 +31,8 @@ pub(crate) fn block(
     let comment = format!("{:length$}", comment_of(balance, clock) + &note);
     write::interface_statistics(&InterfaceStatistics {
         comment: &comment,
-        start_ns,
-        end_ns,
+        start_ns: window_ns.start,
+        end_ns: window_ns.end,
         received: balance.seen.saturating_add(balance.lost_ring.unwrap_or(0)),
         accepted: balance.matched,
         delivered: balance.written,
@@ -41,7 +43,7 @@ pub(crate) fn block(
 
 /// Length of the block in bytes.
 pub(crate) fn length(measured: MeasuredLosses) -> u64 {
-    block(measured, (0, 0), (&LONGEST, None), "").len() as u64
+    block(measured, 0..0, &LONGEST, None, "").len() as u64
 }
 
 /// What a part from disk adds to the block.
@@ -82,8 +84,7 @@ mod tests {
             balance.lost_ring = Some(0);
             balance.seen = 0;
             let announced = length(measured);
-            let written =
-                |b: &LossBalance| block(measured, (1, 2), (b, None), "kernel-realtime").len() as u64;
+            let written = |b: &LossBalance| block(measured, 1..2, b, None, "kernel-realtime").len() as u64;
             assert_eq!(written(&balance), announced);
             balance.lost_nic = None;
             balance.lost_ring = None;
@@ -101,12 +102,7 @@ mod tests {
                 has_uncounted_losses: true,
                 ..DiskPart::default()
             };
-            let longest = block(
-                measured,
-                (1, 2),
-                (&LONGEST, Some(&disk)),
-                &"c".repeat(CLOCK_BYTES),
-            );
+            let longest = block(measured, 1..2, &LONGEST, Some(&disk), &"c".repeat(CLOCK_BYTES));
             assert_eq!(longest.len(), announced as usize + DISK_NOTE_BYTES);
         }
     }

@@ -69,7 +69,7 @@ pub(crate) struct Window {
 
 impl Window {
     /// Creates a window that is not open yet, with the time of the request and its end.
-    pub fn new(id: u64, (begun_ns, end_ns): (u64, u64), room: u64, snaplen: u32) -> Self {
+    pub fn new(id: u64, begun_ns: u64, end_ns: u64, room: u64, snaplen: u32) -> Self {
         Self {
             id,
             begun_ns,
@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn a_past_window_cannot_be_cut() {
-        let window = Window::new(1, (0, 100), 300, 0);
+        let window = Window::new(1, 0, 100, 300, 0);
         window.cut(StopReason::Error, 100, Some("too late".into()));
         assert_eq!(
             (window.ending().reason, window.ending().at_ns),
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn reserves_up_to_the_last_byte_and_no_further() {
-        let window = Window::new(1, (0, 100), 300, 0);
+        let window = Window::new(1, 0, 100, 300, 0);
         assert!(window.reserve(200));
         assert!(!window.reserve(101));
         assert!(window.reserve(100));
@@ -226,7 +226,7 @@ mod tests {
 
     #[test]
     fn the_first_reason_stays() {
-        let window = Window::new(1, (0, 100), 300, 0);
+        let window = Window::new(1, 0, 100, 300, 0);
         assert_eq!(window.ending().reason, StopReason::Duration);
         window.end_now(StopReason::Size, 50, None);
         window.cut(StopReason::Cancelled, 60, None);
@@ -238,7 +238,7 @@ mod tests {
 
     #[test]
     fn a_cut_never_makes_a_window_longer() {
-        let window = Window::new(1, (0, 100), 300, 0);
+        let window = Window::new(1, 0, 100, 300, 0);
         window.cut(StopReason::Cancelled, 160, None);
         assert_eq!(window.end_ns(), 100);
     }

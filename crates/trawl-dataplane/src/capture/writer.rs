@@ -5,16 +5,17 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 use trawl_control::StopReason;
+use trawl_history::RingAndNic;
 
 use super::balance::Counts;
 use super::cpu_wait::{self, CpuShortage};
-use super::destination::Destination;
+use super::destination::{CaptureTimes, Destination};
 use super::output::Output;
 use super::statistics::MeasuredLosses;
 use super::window::Window;
 use crate::buffers::lent::Lent;
 use crate::buffers::merge::{Run, Slice};
-use crate::buffers::merged_queues::{MergedQueues, QueueMessage, RequestProgress};
+use crate::buffers::merged_queues::{MergedQueues, Numbered, QueueMessage, RequestProgress};
 use crate::buffers::packet_blocks::{FULL_BYTES, PacketBlocks, PacketSummary};
 use crate::ring::queue::Losses;
 use crate::{clock, cpu};
@@ -30,13 +31,12 @@ pub(crate) struct QueueSummary {
     /// Matching frames that were dropped because they arrived a second time. `None` when duplicates are kept.
     pub duplicates: Option<u64>,
     pub losses: Losses,
-    /// Those of the ring and of the NIC that may be from before the window.
-    pub lost_at_start: [u64; 2],
+    /// The part of the losses that may be from before the window.
+    pub lost_at_start: RingAndNic<u64>,
     pub clock_source: &'static str,
 }
 
-/// A message of the receive thread with this number.
-pub(crate) type WriterMessage = (usize, FromQueue);
+pub(crate) type WriterMessage = Numbered<FromQueue>;
 
 pub(crate) enum FromQueue {
     Packets(QueueMessage<Lent<PacketBlocks>>),
@@ -138,7 +138,7 @@ impl Writer {
         }
     }
 
-    fn receive(&mut self, (queue, message): WriterMessage) {
+    fn receive(&mut self, Numbered { queue, message }: WriterMessage) {
         match message {
             FromQueue::Packets(packets) => self.queues.receive(queue, packets),
             FromQueue::Summary(summary) => {
@@ -241,12 +241,12 @@ impl Writer {
             destination.file.fail(message);
         }
         let ending = self.window.ending();
-        let times = (
-            self.window.start_ns().unwrap_or(ending.at_ns),
-            self.window.begun_ns,
-        );
+        let start = CaptureTimes {
+            from_ns: self.window.start_ns().unwrap_or(ending.at_ns),
+            begun_ns: self.window.begun_ns,
+        };
         let clock_source = self.summaries.first().map_or("unknown", |p| p.clock_source);
-        let (ended, on_end) = destination.finish(self.counts(), times, ending, clock_source);
+        let (ended, on_end) = destination.finish(self.counts(), start, ending, clock_source);
         // Returns the buffers that are left before the client learns of the end.
         drop(self);
         on_end(ended);
@@ -267,7 +267,10 @@ impl Writer {
             duplicates: parts.iter().filter_map(|p| p.duplicates).reduce(|a, b| a + b),
             lost_ring: ring.filter(|_| all && self.measured.ring),
             lost_nic: nic.filter(|_| all && self.measured.nic),
-            lost_at_start: [sum(|p| p.lost_at_start[0]), sum(|p| p.lost_at_start[1])],
+            lost_at_start: RingAndNic {
+                ring: sum(|p| p.lost_at_start.ring),
+                nic: sum(|p| p.lost_at_start.nic),
+            },
             is_full: self.is_full,
         }
     }

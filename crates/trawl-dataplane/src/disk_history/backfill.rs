@@ -60,16 +60,20 @@ impl Backfill {
     pub fn start(
         self,
         spec: &CaptureSpec,
-        (mut destination, window): (Destination, Arc<Window>),
+        mut destination: Destination,
+        window: Arc<Window>,
         claim: Sender<Destination>,
     ) -> std::io::Result<()> {
         let room = destination.reserve_disk_note();
         let encoder = Encoder::new(spec, self.period.start, room);
-        let (state, (out, chunks)) = (encoder.state(), sync_channel(2));
-        let (ring, snapshot, until_ns) = (Arc::clone(&self.ring), self.snapshot.clone(), self.period.end);
+        let state = encoder.state();
+        let (out, chunks) = sync_channel(2);
+        let ring = Arc::clone(&self.ring);
+        let snapshot = self.snapshot.clone();
+        let until_ns = self.period.end;
         // Two threads, because a read cannot be interrupted.
         let reading = std::thread::Builder::new().name("trawl-reader".into());
-        reading.spawn(move || read(encoder, (&ring, &snapshot), until_ns, &out))?;
+        reading.spawn(move || read(encoder, &ring, &snapshot, until_ns, &out))?;
         let writing = std::thread::Builder::new().name("trawl-backfill".into());
         writing.spawn(move || {
             init_file_thread();
@@ -117,12 +121,7 @@ impl Backfill {
     }
 }
 
-fn read(
-    mut encoder: Encoder,
-    (ring, snapshot): (&DiskRing, &Snapshot),
-    until_ns: u64,
-    out: &SyncSender<Chunk>,
-) {
+fn read(mut encoder: Encoder, ring: &DiskRing, snapshot: &Snapshot, until_ns: u64, out: &SyncSender<Chunk>) {
     init_file_thread();
     let mut send_all = |snapshot: &Snapshot, until_ns| {
         encoder.reader.extend(snapshot, until_ns);

@@ -9,15 +9,16 @@ use trawl_history::Snapshot;
 use super::encoder::Encoder;
 use crate::capture::CaptureSpec;
 use crate::capture::balance::Counts;
-use crate::capture::destination::Destination;
+use crate::capture::destination::{CaptureTimes, Destination};
 use crate::capture::statistics::MeasuredLosses;
 use crate::capture::window::Ending;
 
-/// Ignores the times of `spec`. `progress` is told the time that was reached, and may end the file there.
+/// Ignores the times of `spec`. `progress` is called with the time that was reached, and may end the file there.
 pub fn export(
     snapshot: &Snapshot,
     window: Range<u64>,
-    (spec, file): (&CaptureSpec, File),
+    spec: &CaptureSpec,
+    file: File,
     mut progress: impl FnMut(u64) -> ControlFlow<()>,
 ) -> Ended {
     let measured = MeasuredLosses {
@@ -47,7 +48,10 @@ pub fn export(
     destination.disk = Some(encoder.state().totals(snapshot, ending.at_ns));
     let (ended, _) = destination.finish(
         Counts::none(),
-        (window.start, window.start),
+        CaptureTimes {
+            from_ns: window.start,
+            begun_ns: window.start,
+        },
         ending,
         "as recorded",
     );

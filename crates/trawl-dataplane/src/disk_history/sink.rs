@@ -1,6 +1,8 @@
 //! Copies frames from the history in memory to the writer of the history on disk. A frame is lost only if it is recycled
 //! before it is copied.
 
+use std::ops::Range;
+
 use trawl_history::{Loss, Stage};
 
 use super::writer::{FromQueue, ToWriter};
@@ -8,6 +10,7 @@ use crate::buffers::batch::Batch;
 use crate::buffers::merged_queues::QueueMessage;
 use crate::buffers::packet_blocks::FULL_BYTES;
 use crate::buffers::pool::BufferPool;
+use crate::capture::loss_samples::LossSample;
 use crate::ring::history::{Position, QueueHistory};
 use crate::ring::queue::Losses;
 
@@ -26,13 +29,13 @@ pub(crate) struct DiskSink {
     pending_bytes: usize,
     out: ToWriter,
     /// The loss counters when they were read last.
-    sample: (u64, Losses),
+    sample: LossSample,
 }
 
 impl DiskSink {
     /// Starts at this position. `sample` is the time since when no frame is missing, with the loss counters then.
-    pub fn new(id: u64, out: ToWriter, at: Position, sample: (u64, Losses), pool: &mut BufferPool) -> Self {
-        let (from_ns, _) = sample;
+    pub fn new(id: u64, out: ToWriter, at: Position, sample: LossSample, pool: &mut BufferPool) -> Self {
+        let from_ns = sample.at_ns;
         let sink = Self {
             id,
             at,
@@ -99,7 +102,7 @@ impl DiskSink {
     }
 
     /// Passes its frames on, and reports how far it is. All frames until `live_ns` are before `end`.
-    pub fn report(&mut self, (end, live_ns): (Position, u64), pool: &mut BufferPool) {
+    pub fn report(&mut self, end: Position, live_ns: u64, pool: &mut BufferPool) {
         if self.out.is_stalled() {
             return;
         }
@@ -111,14 +114,15 @@ impl DiskSink {
         self.send(FromQueue::Packets(report), pool);
     }
 
-    /// Reports what the receive ring and the NIC have lost since the last call. The counters were read between two times.
-    pub fn count_losses(&mut self, (before_ns, after_ns): (u64, u64), losses: Losses, pool: &BufferPool) {
+    /// Reports what the receive ring and the NIC have lost since the last call. The counters were read during `read_ns`.
+    pub fn count_losses(&mut self, read_ns: Range<u64>, losses: Losses, pool: &BufferPool) {
         // They are reported later, together.
         if self.out.is_stalled() {
             return;
         }
-        let (from_ns, then) = std::mem::replace(&mut self.sample, (before_ns, losses));
-        for loss in losses_between((from_ns, then), (after_ns, losses)) {
+        let sample = |at_ns| LossSample { at_ns, losses };
+        let then = std::mem::replace(&mut self.sample, sample(read_ns.start));
+        for loss in losses_between(then, sample(read_ns.end)) {
             self.send(FromQueue::Loss(loss), pool);
         }
     }
@@ -130,7 +134,10 @@ impl DiskSink {
 
     /// Tells the writer that this queue sends no more, and that the last losses of a NIC with a lag are not known.
     pub fn finish(self, now_ns: u64, pool: &BufferPool) {
-        let (read_ns, losses) = self.sample;
+        let LossSample {
+            at_ns: read_ns,
+            losses,
+        } = self.sample;
         let from_ns = losses.nic_counted_until_ns(read_ns);
         if from_ns < read_ns {
             let unknown = Loss {
@@ -151,8 +158,14 @@ impl DiskSink {
 
 /// What was lost, or may have been, between two readings of the counters.
 fn losses_between(
-    (from_ns, then): (u64, Losses),
-    (until_ns, now): (u64, Losses),
+    LossSample {
+        at_ns: from_ns,
+        losses: then,
+    }: LossSample,
+    LossSample {
+        at_ns: until_ns,
+        losses: now,
+    }: LossSample,
 ) -> impl Iterator<Item = Loss> {
     let ring = Loss {
         stage: Stage::ReceiveRing,
@@ -193,7 +206,8 @@ mod tests {
             }))
         };
         let found = |then, now| {
-            let losses = losses_between((1000, then), (1200, now));
+            let sample = |at_ns, losses| LossSample { at_ns, losses };
+            let losses = losses_between(sample(1000, then), sample(1200, now));
             Vec::from_iter(losses.map(|loss| (loss.from_ns, loss.packets)))
         };
         assert_eq!(found(nic(Some(2)), nic(Some(7))), [(700, Some(5))]);

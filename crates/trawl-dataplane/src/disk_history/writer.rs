@@ -10,7 +10,7 @@ use trawl_history::{DiskRing, Loss, Packet, Writer};
 
 use crate::buffers::batch::Batch;
 use crate::buffers::lent::Lent;
-use crate::buffers::merged_queues::{MergedQueues, QueueMessage, RequestProgress};
+use crate::buffers::merged_queues::{MergedQueues, Numbered, QueueMessage, RequestProgress};
 use crate::capture::statistics::MeasuredLosses;
 use crate::capture::writer::init_file_thread;
 
@@ -25,7 +25,7 @@ const MAX_MESSAGES: usize = 16_384;
 /// The channel from the receive threads to the writer.
 #[derive(Clone)]
 pub(crate) struct ToWriter {
-    sender: Sender<(usize, FromQueue)>,
+    sender: Sender<Numbered<FromQueue>>,
     waiting: Arc<AtomicUsize>,
 }
 
@@ -33,7 +33,7 @@ impl ToWriter {
     /// Ignores a writer that has ended: the engine replaces it, and the sinks with it.
     pub fn send(&self, queue: usize, message: FromQueue) {
         self.waiting.fetch_add(1, Ordering::Relaxed);
-        let _ = self.sender.send((queue, message));
+        let _ = self.sender.send(Numbered { queue, message });
     }
 
     /// Whether so many messages wait that no more reports may be sent, as when the disk hangs.
@@ -55,9 +55,11 @@ pub(crate) enum FromQueue {
 pub(crate) fn start(
     ring: Arc<DiskRing>,
     measured: MeasuredLosses,
-    (queues, request): (usize, RequestProgress),
+    queues: usize,
+    request: RequestProgress,
 ) -> std::io::Result<(ToWriter, JoinHandle<()>)> {
-    let ((sender, messages), waiting) = (channel(), Arc::default());
+    let (sender, messages) = channel();
+    let waiting = Arc::default();
     let out = ToWriter {
         sender,
         waiting: Arc::clone(&waiting),
@@ -98,7 +100,7 @@ struct DiskWriter<'a> {
 }
 
 impl DiskWriter<'_> {
-    fn run(mut self, messages: &Receiver<(usize, FromQueue)>) {
+    fn run(mut self, messages: &Receiver<Numbered<FromQueue>>) {
         while self.deadline.is_none_or(|deadline| Instant::now() < deadline) {
             match messages.recv_timeout(self.queues.request_missing().min(END_TIMEOUT)) {
                 Ok(message) => self.receive(message),
@@ -111,7 +113,7 @@ impl DiskWriter<'_> {
         self.writer.finish(self.queues.complete_until_ns());
     }
 
-    fn receive(&mut self, (queue, message): (usize, FromQueue)) {
+    fn receive(&mut self, Numbered { queue, message }: Numbered<FromQueue>) {
         self.waiting.fetch_sub(1, Ordering::Relaxed);
         match message {
             FromQueue::Start(from_ns) => self.writer.start_at(from_ns),

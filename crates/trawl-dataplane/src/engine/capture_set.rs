@@ -20,6 +20,14 @@ pub(crate) struct CaptureSet {
     next_end_ns: u64,
 }
 
+/// A capture that was stopped because its writer is behind.
+pub(crate) struct BlockedCapture {
+    pub selection: Selection,
+    pub sink: CaptureSink,
+    /// Index in the visit of the frame at which it continues.
+    pub index: u64,
+}
+
 /// Captures with the same filter.
 struct FilterGroup {
     selection: Selection,
@@ -111,13 +119,16 @@ impl CaptureSet {
         })
     }
 
-    /// Removes a capture that was stopped during this visit. Returns it with its filter and the index of the frame at
-    /// which it continues. The filter stays in the set, since the capture soon comes back.
-    pub fn take_blocked(&mut self) -> Option<(Selection, CaptureSink, u64)> {
+    /// Removes a capture that was stopped during this visit. Its filter stays in the set, since the capture soon comes back.
+    pub fn take_blocked(&mut self) -> Option<BlockedCapture> {
         self.groups.iter_mut().find_map(|group| {
             let mut sinks = group.sinks.iter().enumerate();
             let (place, index) = sinks.find_map(|(i, sink)| Some((i, sink.blocked_at()?)))?;
-            Some((group.selection.clone(), group.sinks.swap_remove(place), index))
+            Some(BlockedCapture {
+                selection: group.selection.clone(),
+                sink: group.sinks.swap_remove(place),
+                index,
+            })
         })
     }
 

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::mpsc::Sender;
 
 use trawl_history::DiskRing;
 
 use super::receive_loop::Command;
 use super::{Engine, EngineError};
 use crate::capture::destination::Destination;
+use crate::capture::reservation::Claim;
 use crate::capture::{CaptureSpec, RunningCapture};
 use crate::clock;
 use crate::disk_history::backfill::Backfill;
@@ -34,22 +34,29 @@ impl Engine {
         if ring.has_writer() || running.as_ref().is_some_and(|thread| !thread.is_finished()) {
             return Ok(());
         }
-        let (id, queues) = (self.new_id(), self.receivers.len());
+        let id = self.new_id();
+        let queues = self.receivers.len();
         let requests = self.progress_requests(id, (0..queues).collect());
-        let (out, thread) = writer::start(Arc::clone(ring), self.measured, (queues, requests))?;
+        let (out, thread) = writer::start(Arc::clone(ring), self.measured, queues, requests)?;
         *running = Some(thread);
         let from_ns = self
             .link_down_ns
             .swap(0, Ordering::Relaxed)
             .min(clock::realtime_ns());
         let mut receivers = self.receivers.iter();
-        receivers.try_for_each(|receiver| receiver.send(Command::DiskHistory(id, from_ns, out.clone())))
+        receivers.try_for_each(|receiver| {
+            receiver.send(Command::DiskHistory {
+                id,
+                from_ns,
+                out: out.clone(),
+            })
+        })
     }
 
     /// Gives a reservation its file, after writing into it what the disk has of the time before the reservation.
     pub(super) fn claim(
         &self,
-        (mut running, claim): (RunningCapture, Sender<Destination>),
+        Claim { mut running, file }: Claim,
         spec: &CaptureSpec,
         destination: Destination,
     ) -> Result<RunningCapture, EngineError> {
@@ -62,9 +69,9 @@ impl Engine {
         {
             Some(backfill) => {
                 running.covered_from_ns = backfill.period.start;
-                backfill.start(spec, (destination, Arc::clone(&running.window)), claim)?;
+                backfill.start(spec, destination, Arc::clone(&running.window), file)?;
             }
-            None => claim.send(destination).map_err(|_| EngineError::Gone)?,
+            None => file.send(destination).map_err(|_| EngineError::Gone)?,
         }
         Ok(running)
     }

@@ -10,7 +10,7 @@ use super::receive_loop::Command;
 use super::receiver::{ReceiverHandle, refresh};
 use super::{Engine, EngineError};
 use crate::feed::direct::DirectFeed;
-use crate::feed::sender::{self, Feed};
+use crate::feed::sender::{self, Feed, ToSender};
 use crate::feed::{FeedOutput, RingOutput, Selection};
 
 /// A running feed. Dropping it ends the feed.
@@ -97,17 +97,26 @@ impl Engine {
     }
 
     fn start_senders(&self, feed: &Arc<Feed>, outputs: Vec<Box<dyn FeedOutput>>) -> Result<(), EngineError> {
-        let (id, senders) = (self.new_id(), outputs.len());
+        let id = self.new_id();
+        let senders = outputs.len();
         for (number, output) in outputs.into_iter().enumerate() {
             let queues: Vec<_> = (number..self.receivers.len()).step_by(senders).collect();
             let (out, batches) = channel();
             // Before the sender starts: it may ask a queue at once.
             for (place, queue) in queues.iter().enumerate() {
-                let out = (place, out.clone());
-                self.receivers[*queue].send(Command::Feed(id, Arc::clone(feed), out))?;
+                let out = ToSender {
+                    place,
+                    batches: out.clone(),
+                };
+                self.receivers[*queue].send(Command::Feed {
+                    id,
+                    feed: Arc::clone(feed),
+                    out,
+                })?;
             }
-            let merged = (queues.len(), self.progress_requests(id, queues));
-            sender::start((Arc::clone(feed), number), output, merged, batches)?;
+            let count = queues.len();
+            let request = self.progress_requests(id, queues);
+            sender::start(Arc::clone(feed), number, output, count, request, batches)?;
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use trawl_filter::Selection;
 
-use super::capture_set::CaptureSet;
+use super::capture_set::{BlockedCapture, CaptureSet};
 use crate::buffers::pool::BufferPool;
 use crate::capture::sink::CaptureSink;
 use crate::ring::history::{Position, QueueHistory, Recycling};
@@ -103,9 +103,15 @@ impl HistoryCursor {
             index += 1;
         });
         self.count_lost(from, from + visited.overrun);
-        if let Some((selection, sink, index)) = self.captures.take_blocked() {
+        if let Some(BlockedCapture {
+            selection,
+            sink,
+            index,
+        }) = self.captures.take_blocked()
+        {
             self.captures.add(selection, sink);
-            (self.waits_for_writer, self.flush_at) = (true, None);
+            self.waits_for_writer = true;
+            self.flush_at = None;
             self.at = Position::of(from + visited.overrun + index);
         } else {
             self.reached_ns = reached_ns;
@@ -173,11 +179,20 @@ pub(super) fn readable_from_ns(history: &QueueHistory, now: u64, has_disk: bool)
     history.lasting_from_ns(now.saturating_sub(start_ns))
 }
 
-/// Finds the first frame at or after a time. Returns its position, and the time since when no frame is missing: later
-/// than the given one when another queue has just recycled frames.
-pub(super) fn seek_complete(history: &mut QueueHistory, from_ns: u64) -> (Position, u64) {
+/// A position from which the history has no gap.
+pub(super) struct CompleteFrom {
+    pub at: Position,
+    /// No frame is missing since this time. It is later than requested when another queue has just recycled frames.
+    pub from_ns: u64,
+}
+
+/// Finds the first frame at or after a time.
+pub(super) fn seek_complete(history: &mut QueueHistory, from_ns: u64) -> CompleteFrom {
     let at = history.seek(from_ns);
-    (at, from_ns.max(history.state().complete_from_ns))
+    CompleteFrom {
+        at,
+        from_ns: from_ns.max(history.state().complete_from_ns),
+    }
 }
 
 /// The number of filled blocks at which the writer of a paused cursor must go on. Half of the blocks until its frame is

@@ -5,7 +5,6 @@ mod closing;
 mod progress;
 mod wait;
 
-use std::ops::ControlFlow;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,13 +12,13 @@ use std::sync::mpsc::{Receiver, Sender, SyncSender, TryRecvError};
 
 use trawl_filter::Filter;
 
-use super::capture_set::CaptureSet;
-use super::history_cursor::{HistoryCursor, readable_from_ns, seek_complete};
+use super::capture_set::{BlockedCapture, CaptureSet};
+use super::history_cursor::{CompleteFrom, HistoryCursor, readable_from_ns, seek_complete};
 use super::totals::QueueTotals;
 use super::traffic_sample::TrafficSampler;
-use crate::buffers::pool::{BufferPool, Buffers, ReturnedBuffers};
+use crate::buffers::pool::{BufferPool, Buffers, QueuePosition, ReturnedBuffers};
 use crate::buffers::returns::Returns;
-use crate::capture::loss_samples::LossSamples;
+use crate::capture::loss_samples::{LossSample, LossSamples};
 use crate::capture::sink::CaptureSink;
 use crate::capture::window::Window;
 use crate::capture::writer::WriterMessage;
@@ -27,7 +26,7 @@ use crate::clock;
 use crate::disk_history::sink::DiskSink;
 use crate::disk_history::writer::ToWriter;
 use crate::feed::direct::DirectFeed;
-use crate::feed::sender::{BatchSender, Feed};
+use crate::feed::sender::{Feed, ToSender};
 use crate::feed::sink::FeedSink;
 use crate::ring::history::{Position, QueueHistory};
 use crate::ring::queue::{ReceivedTotals, Ring};
@@ -42,12 +41,20 @@ const BACKLOG_FRAMES: u64 = 64;
 pub(crate) enum Command {
     /// Starts a capture. The reply is the time from which on it gets every frame of this queue.
     Capture(Box<CaptureStart>, SyncSender<u64>),
-    /// Starts a feed with this id, whose sender knows this queue by the number.
-    Feed(u64, Arc<Feed>, (usize, BatchSender)),
+    /// Starts a feed.
+    Feed {
+        id: u64,
+        feed: Arc<Feed>,
+        out: ToSender,
+    },
     /// Starts a feed whose rings this thread writes.
     DirectFeed(Box<DirectFeed>),
-    /// Starts writing the history to disk, under this id and not before this time.
-    DiskHistory(u64, u64, ToWriter),
+    /// Starts writing the history to disk, not before `from_ns`.
+    DiskHistory {
+        id: u64,
+        from_ns: u64,
+        out: ToWriter,
+    },
     EndDiskHistory,
     /// The writer or sender of the capture or feed with this id waits for earlier frames than it has.
     ReportProgress(u64),
@@ -63,9 +70,19 @@ pub(crate) struct CaptureStart {
     pub drop_duplicates: bool,
     pub window: Arc<Window>,
     pub from_ns: u64,
-    /// Whether the history on disk has the oldest frames of that in memory too.
+    /// Whether the oldest frames of the history in memory can also be read from disk.
     pub has_disk: bool,
     pub out: Sender<WriterMessage>,
+}
+
+/// The state of a queue after [`ReceiveLoop::step`].
+pub(crate) enum StepOutcome {
+    /// More frames may be waiting, in the ring or in the history.
+    Busy,
+    /// Nothing is left to do now.
+    Drained,
+    /// The queue has ended its captures and feeds, and must be dropped.
+    Stopped,
 }
 
 pub(crate) struct ReceiveLoop {
@@ -98,11 +115,12 @@ pub(crate) struct ReceiveLoop {
 
 impl ReceiveLoop {
     pub fn new(
-        (ring, history): (Box<dyn Ring>, QueueHistory),
+        ring: Box<dyn Ring>,
+        history: QueueHistory,
         commands: Receiver<Command>,
         wake: Arc<OwnedFd>,
         totals: Arc<QueueTotals>,
-        position: (usize, usize),
+        position: QueuePosition,
     ) -> Self {
         let (returns, returned) = Returns::channel(Arc::clone(&wake));
         let losses = totals.report().losses;
@@ -117,7 +135,7 @@ impl ReceiveLoop {
             returned,
             wake,
             totals,
-            captures: CaptureSet::new(position.1),
+            captures: CaptureSet::new(position.count),
             cursors: Vec::new(),
             feeds: Vec::new(),
             direct_feeds: Vec::new(),
@@ -140,20 +158,26 @@ impl ReceiveLoop {
         self.captures.is_empty() && self.cursors.is_empty()
     }
 
-    /// Obeys commands and receives once. Continues with true when nothing is left to do now, and breaks when it has stopped.
-    pub fn step(&mut self) -> ControlFlow<(), bool> {
+    /// Handles the pending commands, and receives once.
+    pub fn step(&mut self) -> StepOutcome {
         let now = clock::realtime_ns();
         self.check_clock_step(now);
         let message = loop {
             match self.commands.try_recv() {
                 Ok(Command::Stop(message)) => break message,
                 Ok(command) => self.handle_command(command),
-                Err(TryRecvError::Empty) => return ControlFlow::Continue(self.poll_once(now)),
+                Err(TryRecvError::Empty) => {
+                    return if self.poll_once(now) {
+                        StepOutcome::Drained
+                    } else {
+                        StepOutcome::Busy
+                    };
+                }
                 Err(TryRecvError::Disconnected) => break "the interface was closed".into(),
             }
         };
         self.stop(&message);
-        ControlFlow::Break(())
+        StepOutcome::Stopped
     }
 
     /// Ends all captures when the clock was set back. Their windows refer to the old time: they would end an hour
@@ -175,15 +199,16 @@ impl ReceiveLoop {
         self.live = self.history.end();
         self.samples = LossSamples::new(now, self.samples.now());
         self.totals.last_packet_ns.store(0, Ordering::Relaxed);
-        (self.latest_clock_ns, self.last_tick_ns) = (now, 0);
+        self.latest_clock_ns = now;
+        self.last_tick_ns = 0;
     }
 
     /// Receives once, and serves captures and feeds. Returns true when nothing is left to do now.
     pub fn poll_once(&mut self, now: u64) -> bool {
         self.recycle_returned();
         // The kernel drops frames at a full ring for much less than it costs to receive them.
-        let holds_back = self.outruns_writers();
-        let arrived = if holds_back {
+        let is_throttled = self.outruns_writers();
+        let arrived = if is_throttled {
             ReceivedTotals::default()
         } else {
             self.receive()
@@ -193,7 +218,7 @@ impl ReceiveLoop {
         if let Some(disk) = self.disk.as_mut().filter(|_| arrived.frames < BACKLOG_FRAMES) {
             disk.advance(&mut self.history, &mut self.pool);
         }
-        let drained = arrived.frames == 0 && !holds_back;
+        let drained = arrived.frames == 0 && !is_throttled;
         self.close_due(now, drained);
         self.report_progress(now, drained);
         self.force_flushes();
@@ -240,7 +265,8 @@ impl ReceiveLoop {
     fn deliver_consecutive(&mut self) {
         let (captures, feeds, pool) = (&mut self.captures, &mut self.feeds, &mut self.pool);
         let direct_feeds = &mut self.direct_feeds;
-        let (from, mut index) = (self.live.number, 0);
+        let from = self.live.number;
+        let mut index = 0;
         let visited = self.history.visit(&mut self.live, u64::MAX, &mut |frame| {
             captures.offer(frame, index, pool);
             for feed in feeds.iter_mut() {
@@ -264,8 +290,13 @@ impl ReceiveLoop {
     /// Turns captures whose writers are behind into cursors, which continue from the history when the writer has room
     /// again.
     fn move_blocked_to_cursors(&mut self, first: u64) {
-        while let Some((filter, sink, index)) = self.captures.take_blocked() {
-            let cursor = HistoryCursor::resume_at(filter, sink, first + index);
+        while let Some(BlockedCapture {
+            selection,
+            sink,
+            index,
+        }) = self.captures.take_blocked()
+        {
+            let cursor = HistoryCursor::resume_at(selection, sink, first + index);
             self.cursors.push(cursor);
         }
     }
@@ -324,22 +355,26 @@ impl ReceiveLoop {
                     sink.drop_duplicates(&self.pool);
                 }
                 let readable_ns = readable_from_ns(&self.history, self.latest_clock_ns, start.has_disk);
-                let (at, from_ns) = seek_complete(&mut self.history, start.from_ns.max(readable_ns));
+                let CompleteFrom { at, from_ns } =
+                    seek_complete(&mut self.history, start.from_ns.max(readable_ns));
                 self.cursors
                     .push(HistoryCursor::new(start.filter.into(), sink, at));
                 self.divide_pool();
                 let _ = reply.send(from_ns);
             }
-            Command::Feed(id, feed, out) => {
+            Command::Feed { id, feed, out } => {
                 self.feeds.push(FeedSink::new(id, feed, out, &mut self.pool));
                 self.divide_pool();
             }
             Command::DirectFeed(feed) => self.direct_feeds.push(*feed),
             Command::EndDiskHistory => self.end_disk_history(self.latest_clock_ns),
-            Command::DiskHistory(id, from_ns, out) => {
+            Command::DiskHistory { id, from_ns, out } => {
                 let readable_ns = readable_from_ns(&self.history, self.latest_clock_ns, false);
-                let (at, from_ns) = seek_complete(&mut self.history, from_ns.max(readable_ns));
-                let sample = (from_ns, self.samples.before(from_ns));
+                let CompleteFrom { at, from_ns } = seek_complete(&mut self.history, from_ns.max(readable_ns));
+                let sample = LossSample {
+                    at_ns: from_ns,
+                    losses: self.samples.before(from_ns),
+                };
                 self.disk = Some(DiskSink::new(id, out, at, sample, &mut self.pool));
             }
             Command::Pause(resumed) => resumed.recv().unwrap_or_default(),

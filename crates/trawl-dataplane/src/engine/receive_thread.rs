@@ -4,13 +4,13 @@
 //! the writers a smaller share of it.
 
 use std::io;
-use std::ops::ControlFlow;
+
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use rustix::event::{PollFd, Timespec, poll};
 
-use super::receive_loop::ReceiveLoop;
+use super::receive_loop::{ReceiveLoop, StepOutcome};
 use crate::{clock, cpu};
 
 /// How long the thread leaves its core to writers that it outruns.
@@ -48,12 +48,13 @@ impl ReceiveThread {
         while !self.queues.is_empty() {
             let (mut is_drained, mut has_work) = (true, false);
             self.queues.retain_mut(|queue| match queue.step() {
-                ControlFlow::Continue(drained) => {
-                    is_drained &= drained;
-                    has_work |= !drained && !queue.outruns_writers();
+                StepOutcome::Busy => {
+                    is_drained = false;
+                    has_work |= !queue.outruns_writers();
                     true
                 }
-                ControlFlow::Break(()) => false,
+                StepOutcome::Drained => true,
+                StepOutcome::Stopped => false,
             });
             if is_drained {
                 self.sleep(was_busy);

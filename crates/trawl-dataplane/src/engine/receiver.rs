@@ -10,6 +10,7 @@ use rustix::event::{EventfdFlags, eventfd};
 use super::EngineError;
 use super::receive_loop::{Command, ReceiveLoop};
 use super::totals::{QueueTotals, Report};
+use crate::buffers::pool::QueuePosition;
 use crate::clock;
 use crate::ring::history::History;
 use crate::ring::queue::{Losses, Ring};
@@ -23,12 +24,12 @@ pub(super) struct ReceiverHandle {
 }
 
 impl ReceiverHandle {
-    /// Prepares queue `number` of `count` for a receive thread.
+    /// Prepares a queue for a receive thread.
     pub fn new(
         ring: Box<dyn Ring>,
         history: &History,
         losses: Losses,
-        (number, count): (usize, usize),
+        position: QueuePosition,
     ) -> Result<(Self, ReceiveLoop), EngineError> {
         let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
         let wake = Arc::new(eventfd(0, flags).map_err(io::Error::from)?);
@@ -44,11 +45,12 @@ impl ReceiverHandle {
         };
         let (commands, inbox) = channel();
         let receive_loop = ReceiveLoop::new(
-            (ring, history),
+            ring,
+            history,
             inbox,
             Arc::clone(&wake),
             Arc::clone(&totals),
-            (number, count),
+            position,
         );
         let receiver = Self {
             commands,

@@ -73,7 +73,7 @@ impl Router {
 
     #[inline]
     fn ring_of(&self, conversation: &Conversation<'_>) -> usize {
-        (((conversation.hash(SEED).0 >> 32) * self.rings as u64) >> 32) as usize
+        (((conversation.hash(SEED).value >> 32) * self.rings as u64) >> 32) as usize
     }
 
     fn route_fragment(

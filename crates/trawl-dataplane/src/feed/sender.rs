@@ -11,7 +11,7 @@ use trawl_feed::Gauge;
 
 use super::pending::PendingBatch;
 use super::{FeedOutput, Selection, SendReport};
-use crate::buffers::merged_queues::{MergedQueues, QueueMessage, RequestProgress};
+use crate::buffers::merged_queues::{MergedQueues, Numbered, QueueMessage, RequestProgress};
 use crate::cpu;
 
 /// Interval at which the output is checked while no frames arrive.
@@ -19,9 +19,24 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Frames after which an output gets them.
 const MAX_FRAMES: usize = 512;
 
-/// A message of a receive thread, with the number of its queue among those of the sender.
-pub(crate) type BatchMessage = (usize, QueueMessage<PendingBatch>);
-pub(crate) type BatchSender = Sender<BatchMessage>;
+pub(crate) type BatchMessage = Numbered<QueueMessage<PendingBatch>>;
+
+/// The channel from one receive thread to its sender.
+pub(crate) struct ToSender {
+    /// Number of the queue among those of the sender.
+    pub place: usize,
+    pub batches: Sender<BatchMessage>,
+}
+
+impl ToSender {
+    /// Ignores a sender that has ended, since that ends the feed.
+    pub fn send(&self, message: QueueMessage<PendingBatch>) {
+        let _ = self.batches.send(Numbered {
+            queue: self.place,
+            message,
+        });
+    }
+}
 
 /// State of a feed, shared by its threads.
 #[derive(Debug, Default)]
@@ -117,7 +132,7 @@ impl FeedSender {
         loop {
             let timeout = self.queues.request_missing();
             match batches.recv_timeout(timeout.min(CHECK_INTERVAL)) {
-                Ok((queue, message)) => self.queues.receive(queue, message),
+                Ok(Numbered { queue, message }) => self.queues.receive(queue, message),
                 Err(RecvTimeoutError::Timeout) if timeout > CHECK_INTERVAL => {
                     self.feed.count(self.number, self.output.idle());
                 }
@@ -128,7 +143,7 @@ impl FeedSender {
                     return;
                 }
             }
-            for (queue, message) in batches.try_iter() {
+            for Numbered { queue, message } in batches.try_iter() {
                 self.queues.receive(queue, message);
             }
             while self.send_next() {}
@@ -163,9 +178,11 @@ impl Drop for FeedSender {
 /// Starts a sender thread for some receive queues. It ends and drops its output when their threads have dropped the
 /// channel.
 pub(crate) fn start(
-    (feed, number): (Arc<Feed>, usize),
+    feed: Arc<Feed>,
+    number: usize,
     output: Box<dyn FeedOutput>,
-    (queues, request): (usize, RequestProgress),
+    queues: usize,
+    request: RequestProgress,
     batches: Receiver<BatchMessage>,
 ) -> std::io::Result<()> {
     std::thread::Builder::new()

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::pending::PendingBatch;
-use super::sender::{BatchSender, Feed};
+use super::sender::{Feed, ToSender};
 use crate::buffers::batch::Batch;
 use crate::buffers::merged_queues::QueueMessage;
 use crate::buffers::pool::BufferPool;
@@ -23,20 +23,17 @@ pub(crate) struct FeedSink {
     pub id: u64,
     pub feed: Arc<Feed>,
     batch: Batch,
-    out: BatchSender,
-    /// Number of this queue among those of the sender.
-    place: usize,
+    out: ToSender,
     dropped: u64,
 }
 
 impl FeedSink {
-    pub fn new(id: u64, feed: Arc<Feed>, (place, out): (usize, BatchSender), pool: &mut BufferPool) -> Self {
+    pub fn new(id: u64, feed: Arc<Feed>, out: ToSender, pool: &mut BufferPool) -> Self {
         Self {
             id,
             feed,
             batch: pool.batch(),
             out,
-            place,
             dropped: 0,
         }
     }
@@ -75,9 +72,9 @@ impl FeedSink {
             packets: PendingBatch::new(pool.lend(self.id, full), &self.feed),
             lacks_room: self.uses(2),
         };
-        let _ = self.out.send((self.place, packets));
+        self.out.send(packets);
         if self.uses(3) {
-            let _ = self.out.send((self.place, QueueMessage::ForceFlush));
+            self.out.send(QueueMessage::ForceFlush);
         }
     }
 
@@ -90,7 +87,7 @@ impl FeedSink {
     pub fn report(&mut self, complete_until_ns: u64, pool: &mut BufferPool) {
         self.flush(pool);
         let report = QueueMessage::CompleteUntil(complete_until_ns);
-        let _ = self.out.send((self.place, report));
+        self.out.send(report);
     }
 }
 
@@ -101,6 +98,7 @@ mod tests {
     use rustix::event::{EventfdFlags, eventfd};
 
     use super::*;
+    use crate::buffers::pool::QueuePosition;
     use crate::buffers::returns::Returns;
 
     /// Offers 8 MiB to each queue of a feed whose sender is stuck. Returns the bytes that are kept for it.
@@ -116,12 +114,26 @@ mod tests {
             unfinished_checksum: false,
         };
         for queue in 0..queues {
-            let mut pool = BufferPool::new((queue, queues), Arc::clone(&returns));
-            let mut sink = FeedSink::new(1, Arc::clone(&feed), (queue, out.clone()), &mut pool);
+            let mut pool = BufferPool::new(
+                QueuePosition {
+                    number: queue,
+                    count: queues,
+                },
+                Arc::clone(&returns),
+            );
+            let mut sink = FeedSink::new(
+                1,
+                Arc::clone(&feed),
+                ToSender {
+                    place: queue,
+                    batches: out.clone(),
+                },
+                &mut pool,
+            );
             (0..MAX_PENDING_BYTES / bytes.len()).for_each(|_| sink.offer(&frame, &mut pool));
             sink.flush(&mut pool);
         }
-        let kept = unread.try_iter().map(|(_, message)| match message {
+        let kept = unread.try_iter().map(|sent| match sent.message {
             QueueMessage::Packets { packets, .. } => packets.copied.len(),
             _ => 0,
         });

@@ -52,21 +52,37 @@ pub(super) struct Peer {
     pub features: Vec<Feature>,
 }
 
+/// The receive queues of a NIC.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct QueueCount {
+    pub in_use: u32,
+    /// `None` when the driver does not report it.
+    pub max: Option<u32>,
+}
+
 impl NicFacts {
-    /// Receive queues in use, and the maximum if it is known.
-    pub(super) fn queues(&self) -> Reading<(u32, Option<u32>)> {
+    pub(super) fn queues(&self) -> Reading<QueueCount> {
         if let Ok(c) = &self.channels {
             let max = if c.max_combined > 0 {
                 c.max_combined
             } else {
                 c.max_rx
             };
-            return Ok((c.rx + c.combined, Some(max)));
+            return Ok(QueueCount {
+                in_use: c.rx + c.combined,
+                max: Some(max),
+            });
         }
         match (&self.queues, &self.link) {
-            (Ok(q), _) if q.queues > 0 => Ok((q.queues, None)),
+            (Ok(q), _) if q.queues > 0 => Ok(QueueCount {
+                in_use: q.queues,
+                max: None,
+            }),
             // A single allocated queue must be in use.
-            (_, Ok(link)) if link.rx_queues == Some(1) => Ok((1, Some(1))),
+            (_, Ok(link)) if link.rx_queues == Some(1) => Ok(QueueCount {
+                in_use: 1,
+                max: Some(1),
+            }),
             (_, Err(why)) => Err(why.clone()),
             _ => Err("the number of receive queues in use is not reported by the driver".into()),
         }
@@ -74,7 +90,7 @@ impl NicFacts {
 
     /// Whether both directions of a connection come to the same receive queue.
     pub(super) fn is_symmetric(&self) -> Reading<bool> {
-        if self.queues()?.0 <= 1 {
+        if self.queues()?.in_use <= 1 {
             return Ok(true);
         }
         let (hash, fields) = (self.hash.as_ref(), self.fields.as_ref());

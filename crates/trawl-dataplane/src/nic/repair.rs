@@ -189,20 +189,21 @@ fn disable(tool: &Ethtool, name: &InterfaceName, features: &[&str]) -> Vec<Repai
         feature: String::from(feature),
         failure: failures
             .iter()
-            .find(|(f, _)| *f == feature)
-            .map(|(_, why)| why.clone()),
+            .find(|failed| failed.feature == feature)
+            .map(|failed| failed.why.clone()),
     };
     features.iter().map(outcome).collect()
 }
 
-/// Turns features on or off. Returns why each of the others is not as wanted.
-fn change<'a>(
-    tool: &Ethtool,
-    name: &InterfaceName,
-    features: &[&'a str],
-    on: bool,
-) -> Vec<(&'a str, String)> {
-    let attempt = |features: &[&'a str]| -> Vec<(&'a str, String)> {
+/// A feature that is not as wanted.
+struct Unchanged<'a> {
+    feature: &'a str,
+    why: String,
+}
+
+/// Turns features on or off. Returns those that could not be changed.
+fn change<'a>(tool: &Ethtool, name: &InterfaceName, features: &[&'a str], on: bool) -> Vec<Unchanged<'a>> {
+    let attempt = |features: &[&'a str]| -> Vec<Unchanged<'a>> {
         let request = tool.set_features(name, features, on);
         let after = tool.features(name);
         let refusal = |feature: &&'a str| {
@@ -211,7 +212,10 @@ fn change<'a>(
                 .as_ref()
                 .map(is_wanted)
                 .map_err(|e| io::Error::other(e.to_string()));
-            Some((*feature, failure(is_wanted, &request)?))
+            Some(Unchanged {
+                feature,
+                why: failure(is_wanted, &request)?,
+            })
         };
         features.iter().filter_map(refusal).collect()
     };
@@ -225,13 +229,13 @@ fn change<'a>(
     }
     // One refused feature can keep the others from changing: the kernel passes all on together, and again with each later
     // request until the refused one is withdrawn.
-    let withdraw = |refused: &[(&str, String)]| {
-        let features: Vec<&str> = refused.iter().map(|(feature, _)| *feature).collect();
+    let withdraw = |refused: &[Unchanged<'_>]| {
+        let features: Vec<&str> = refused.iter().map(|failed| failed.feature).collect();
         let _ = tool.set_features(name, &features, !on);
     };
     withdraw(&refused);
-    let alone = refused.iter().flat_map(|(feature, _)| {
-        let refused = attempt(&[*feature]);
+    let alone = refused.iter().flat_map(|failed| {
+        let refused = attempt(&[failed.feature]);
         if !refused.is_empty() {
             withdraw(&refused);
         }

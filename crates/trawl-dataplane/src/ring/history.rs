@@ -21,7 +21,7 @@ use std::sync::Arc;
 use self::block::{Block, Pages};
 use self::pool::Pool;
 pub use self::queue_history::{Position, QueueHistory, VisitTotals};
-use super::memory_budget::{self, ChargedTo};
+use super::memory_budget::{self, Allocation, ChargedTo};
 use super::{OpenError, RingOptions};
 use crate::interface::InterfaceName;
 use crate::sys::available_memory;
@@ -84,7 +84,7 @@ impl History {
                 options.history_age,
             ))));
         }
-        memory_budget::check(name, &[(bytes, ChargedTo::Cgroup)])?;
+        memory_budget::check(name, &[Allocation::new(bytes, ChargedTo::Cgroup)])?;
         let pages = options.history_age.map_or(Pages::Resident, |_| Pages::OnDemand);
         let blocks = allocate(pages).map_err(|e| OpenError::at(name, "map the memory of the history", e))?;
         Ok(Self(Arc::new(Pool::new(blocks, pages, options.history_age))))

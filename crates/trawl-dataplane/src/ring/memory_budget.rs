@@ -18,12 +18,28 @@ pub(super) enum ChargedTo {
     Machine,
 }
 
-/// Checks that allocations of so many bytes fit, when they are made in this order.
+/// Memory that is about to be allocated.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Allocation {
+    pub bytes: u64,
+    pub charged_to: ChargedTo,
+}
+
+impl Allocation {
+    pub fn new(bytes: u64, charged_to: ChargedTo) -> Self {
+        Self { bytes, charged_to }
+    }
+}
+
+/// Checks that allocations fit, when they are made in this order.
 ///
 /// # Errors
 /// [`OpenError::NoMemory`].
-pub(super) fn check(interface: &str, allocations: &[(u64, ChargedTo)]) -> Result<(), OpenError> {
-    let (of_cgroup, of_machine) = charges(allocations, available_memory::in_huge_pages());
+pub(super) fn check(interface: &str, allocations: &[Allocation]) -> Result<(), OpenError> {
+    let Charges {
+        of_cgroup,
+        of_machine,
+    } = charges(allocations, available_memory::in_huge_pages());
     let limits = [
         (of_cgroup, available_memory::in_cgroup()),
         (of_machine, available_memory::on_machine()),
@@ -36,10 +52,15 @@ pub(super) fn check(interface: &str, allocations: &[(u64, ChargedTo)]) -> Result
     Ok(())
 }
 
-/// The bytes that the allocations take from the cgroup and from the machine.
-fn charges(allocations: &[(u64, ChargedTo)], mut in_huge_pages: u64) -> (u64, u64) {
+/// The bytes that allocations take from the cgroup and from the machine.
+struct Charges {
+    of_cgroup: u64,
+    of_machine: u64,
+}
+
+fn charges(allocations: &[Allocation], mut in_huge_pages: u64) -> Charges {
     let (mut of_cgroup, mut of_kernel) = (0u64, 0);
-    for &(bytes, charged_to) in allocations {
+    for &Allocation { bytes, charged_to } in allocations {
         match charged_to {
             ChargedTo::HugePages if bytes <= in_huge_pages => {
                 in_huge_pages -= bytes.next_multiple_of(HUGE_PAGE);
@@ -48,7 +69,10 @@ fn charges(allocations: &[(u64, ChargedTo)], mut in_huge_pages: u64) -> (u64, u6
             ChargedTo::Machine => of_kernel += bytes,
         }
     }
-    (of_cgroup, of_cgroup.saturating_add(of_kernel))
+    Charges {
+        of_cgroup,
+        of_machine: of_cgroup.saturating_add(of_kernel),
+    }
 }
 
 fn fits(needed: u64, limit: &AvailableMemory) -> bool {
@@ -87,7 +111,7 @@ mod tests {
 
     #[test]
     fn huge_pages_and_rings_of_the_kernel_spare_the_cgroup() {
-        let (history, buffers) = ((64 << 20, ChargedTo::HugePages), 32 << 20);
+        let (history, buffers) = (Allocation::new(64 << 20, ChargedTo::HugePages), 32 << 20);
         for (kind, huge, wanted) in [
             (ChargedTo::HugePages, 0, (96, 96)),
             (ChargedTo::HugePages, 32, (64, 64)),
@@ -96,8 +120,11 @@ mod tests {
             (ChargedTo::Machine, 0, (64, 96)),
             (ChargedTo::Machine, 96, (0, 32)),
         ] {
-            let (cgroup, machine) = charges(&[history, (buffers, kind)], huge << 20);
-            assert_eq!((cgroup >> 20, machine >> 20), wanted, "{kind:?} {huge}");
+            let Charges {
+                of_cgroup,
+                of_machine,
+            } = charges(&[history, Allocation::new(buffers, kind)], huge << 20);
+            assert_eq!((of_cgroup >> 20, of_machine >> 20), wanted, "{kind:?} {huge}");
         }
     }
 

@@ -15,7 +15,7 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
 use trawl_control::CaptureMode;
 
 use super::history::History;
-use super::memory_budget::{self, ChargedTo};
+use super::memory_budget::{self, Allocation, ChargedTo};
 use super::{Guard, OpenError, OpenRings, Ring, RingOptions, find_link, find_mirror_link};
 use crate::interface::{InterfaceName, MirrorInterface, NodeInterface};
 use crate::sys::device::Link;
@@ -62,7 +62,10 @@ fn check_memory(
     history_bytes: u64,
 ) -> Result<(), OpenError> {
     let rings = (blocks_per_queue(options) * BLOCK_BYTES * threads(options)) as u64;
-    let allocations = [(history_bytes, ChargedTo::HugePages), (rings, ChargedTo::Machine)];
+    let allocations = [
+        Allocation::new(history_bytes, ChargedTo::HugePages),
+        Allocation::new(rings, ChargedTo::Machine),
+    ];
     memory_budget::check(interface.as_str(), &allocations)
 }
 
@@ -145,7 +148,7 @@ fn open_queues(
     let received_only = selection.is_mirror || link.loopback;
     let mut group = None;
     for _ in 0..threads {
-        let fd = open_blocked_socket(received_only).map_err(|(step, e)| OpenError::at(name, step, e))?;
+        let fd = open_blocked_socket(name, received_only)?;
         let queue = PacketQueue::new(fd, blocks_per_queue(options))
             .map_err(|e| OpenError::at(name, "set up the TPACKET_V3 ring", e))?;
         bind(queue.socket(), link.index, libc::ETH_P_ALL as u16)
@@ -188,13 +191,13 @@ fn open_queues(
 
 /// Opens a socket that receives nothing before [`accept_frames`]: otherwise each member of a fanout group would
 /// receive all frames until it has joined.
-fn open_blocked_socket(received_only: bool) -> Result<OwnedFd, (&'static str, io::Error)> {
+fn open_blocked_socket(name: &str, received_only: bool) -> Result<OwnedFd, OpenError> {
     // Protocol 0 queues nothing before the ring is mapped and the socket is bound.
     let fd = socket_with(AddressFamily::PACKET, SocketType::RAW, SocketFlags::CLOEXEC, None)
-        .map_err(|e| ("open an AF_PACKET socket", e.into()))?;
+        .map_err(|e| OpenError::at(name, "open an AF_PACKET socket", io::Error::from(e)))?;
     if received_only {
         set_option(fd.as_fd(), libc::SOL_PACKET, PACKET_IGNORE_OUTGOING, &1i32)
-            .map_err(|e| ("ignore sent frames", e))?;
+            .map_err(|e| OpenError::at(name, "ignore sent frames", e))?;
     }
     let mut reject_all = libc::sock_filter {
         code: (libc::BPF_RET | libc::BPF_K) as u16,
@@ -207,7 +210,7 @@ fn open_blocked_socket(received_only: bool) -> Result<OwnedFd, (&'static str, io
         filter: &raw mut reject_all,
     };
     set_option(fd.as_fd(), libc::SOL_SOCKET, libc::SO_ATTACH_FILTER, &program)
-        .map_err(|e| ("attach a filter to the AF_PACKET socket", e))?;
+        .map_err(|e| OpenError::at(name, "attach a filter to the AF_PACKET socket", e))?;
     Ok(fd)
 }
 

@@ -17,7 +17,7 @@ mod umem_region;
 use trawl_control::CaptureMode;
 
 use super::history::History;
-use super::memory_budget::{self, ChargedTo};
+use super::memory_budget::{self, Allocation, ChargedTo};
 use super::{OpenError, OpenRings, RingOptions, find_mirror_link};
 use crate::interface::MirrorInterface;
 use crate::sys::device::{self, Link};
@@ -54,7 +54,10 @@ impl Plan {
         let layout = UmemLayout::new(mtu, &driver, queues);
         memory_budget::check(
             name,
-            &[(history_bytes, ChargedTo::HugePages), allocation(&layout, queues)],
+            &[
+                Allocation::new(history_bytes, ChargedTo::HugePages),
+                allocation(&layout, queues),
+            ],
         )?;
         Ok(Self {
             link,
@@ -86,13 +89,13 @@ impl Plan {
 }
 
 /// The memory of the buffers of all queues.
-fn allocation(layout: &UmemLayout, queues: u32) -> (u64, ChargedTo) {
+fn allocation(layout: &UmemLayout, queues: u32) -> Allocation {
     let charged_to = if layout.fills_huge_pages() {
         ChargedTo::HugePages
     } else {
         ChargedTo::Cgroup
     };
-    (layout.byte_length() * u64::from(queues), charged_to)
+    Allocation::new(layout.byte_length() * u64::from(queues), charged_to)
 }
 
 /// Refuses what [`History::new`] and [`open`] would refuse, as far as that shows without changing the interface.

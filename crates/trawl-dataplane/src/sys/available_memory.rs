@@ -99,17 +99,24 @@ fn directories(own: &str, mounts: &str) -> Vec<PathBuf> {
         if !is_v2 && !controllers.split(',').any(|name| name == "memory") {
             continue;
         }
-        if let Some((root, mount)) = mounts.lines().find_map(|line| mounted(line, is_v2)) {
+        if let Some(Mount { root, point }) = mounts.lines().find_map(|line| mounted(line, is_v2)) {
             // A container sees its own cgroup as the root of the mount, whatever path the kernel reports.
             let below = Path::new(path).strip_prefix(root).unwrap_or(Path::new(""));
-            found.extend(below.ancestors().map(|path| mount.join(path)));
+            found.extend(below.ancestors().map(|path| point.join(path)));
         }
     }
     found
 }
 
-/// Root and mount point of a line of `mountinfo`, when it is the memory hierarchy.
-fn mounted(line: &str, is_v2: bool) -> Option<(&str, &Path)> {
+/// A line of `mountinfo`.
+struct Mount<'a> {
+    /// The cgroup that is mounted.
+    root: &'a str,
+    point: &'a Path,
+}
+
+/// Parses a line of `mountinfo`, when it is the memory hierarchy.
+fn mounted(line: &str, is_v2: bool) -> Option<Mount<'_>> {
     let (mount, kind) = line.split_once(" - ")?;
     let mut mount = mount.split(' ').skip(3);
     let (root, point) = (mount.next()?, mount.next()?);
@@ -119,7 +126,10 @@ fn mounted(line: &str, is_v2: bool) -> Option<(&str, &Path)> {
         true => file_system == "cgroup2",
         false => file_system == "cgroup" && options.split(',').any(|name| name == "memory"),
     };
-    is_memory.then_some((root, Path::new(point)))
+    is_memory.then_some(Mount {
+        root,
+        point: Path::new(point),
+    })
 }
 
 /// What a cgroup leaves. `None` when it has no limit. The page cache counts as free: the kernel reclaims it first.

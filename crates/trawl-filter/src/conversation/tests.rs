@@ -87,16 +87,15 @@ fn wrappings(packet: &[u8], variant: u8) -> Vec<Vec<u8>> {
 fn both_directions_have_one_hash_in_every_wrapping() {
     let there = wrappings(&ip6([1, 2], TCP, &tcp([40_000, 80])), 1);
     let back = wrappings(&ip6([2, 1], TCP, &tcp([80, 40_000])), 2);
-    let (expected, direction) = Conversation::of(there.last().unwrap()).hash(SEED);
+    let expected = Conversation::of(there.last().unwrap()).hash(SEED);
     for (number, (there, back)) in there.iter().zip(&back).enumerate() {
-        assert_eq!(
-            Conversation::of(there).hash(SEED),
-            (expected, direction),
-            "{number}"
-        );
+        assert_eq!(Conversation::of(there).hash(SEED), expected, "{number}");
         assert_eq!(
             Conversation::of(back).hash(SEED),
-            (expected, 1 - direction),
+            ConversationHash {
+                direction: 1 - expected.direction,
+                ..expected
+            },
             "{number}"
         );
         assert_eq!(
@@ -112,7 +111,7 @@ fn flows_between_two_hosts_spread_evenly() {
     let mut counts = [0; 4];
     for port in 40_000..44_000 {
         let frame = ethernet(&[8, 0], &ip4([1, 2], TCP, 0, &tcp([port, 443])));
-        counts[(Conversation::of(&frame).hash(SEED).0 >> 62) as usize] += 1;
+        counts[(Conversation::of(&frame).hash(SEED).value >> 62) as usize] += 1;
     }
     assert!(
         counts.iter().all(|count| (900..1100).contains(count)),

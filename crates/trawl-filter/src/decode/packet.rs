@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use super::header::Header;
-use crate::view::{IP4, IP6, Layers, SCTP, TCP, UDP, be16};
+use crate::view::{IP4, IP6, Layers, SCTP, TCP, Transport, UDP, be16};
 
 /// What an Ethernet header or a tunnel carries, behind all tags and labels.
 #[derive(Clone, Copy, Debug)]
@@ -17,6 +17,13 @@ pub struct Packet<'a> {
     pub(crate) link: Option<usize>,
     /// The first header behind the previous packet that is neither Ethernet nor a VLAN tag.
     pub(crate) carrier: Option<Header>,
+}
+
+/// What tells the fragments of different datagrams between two hosts apart.
+pub(crate) struct FragmentId {
+    pub id: u32,
+    /// 0 for IPv6, which does not tell datagrams apart by their protocol.
+    pub protocol: u8,
 }
 
 impl<'a> Packet<'a> {
@@ -85,7 +92,10 @@ impl<'a> Packet<'a> {
     #[inline]
     pub(crate) fn header_with_ports(&self) -> Option<&'a [u8]> {
         match self.layers.transport(self.frame)? {
-            (TCP | UDP | SCTP, at) => Some(self.frame.get(at..).unwrap_or_default()),
+            Transport {
+                protocol: TCP | UDP | SCTP,
+                at,
+            } => Some(self.frame.get(at..).unwrap_or_default()),
             _ => None,
         }
     }
@@ -98,7 +108,7 @@ impl<'a> Packet<'a> {
             later_fragment: false,
             ..self.layers
         };
-        layers.transport(self.frame).map(|(protocol, _)| protocol)
+        layers.transport(self.frame).map(|transport| transport.protocol)
     }
 
     /// The offset behind its last byte, as its IP header states it.
@@ -111,15 +121,21 @@ impl<'a> Packet<'a> {
         Some(self.layers.payload + length)
     }
 
-    /// Identification and protocol, if it is a fragment. IPv6 does not tell datagrams apart by their protocol.
+    /// `None` unless it is a fragment.
     #[inline]
-    pub(crate) fn fragment_id(&self) -> Option<(u32, u8)> {
+    pub(crate) fn fragment_id(&self) -> Option<FragmentId> {
         let bytes = self.network();
         if self.layers.ethertype == IP4 {
-            return (be16(bytes, 6)? & 0x3fff != 0).then_some((be16(bytes, 4)?.into(), *bytes.get(9)?));
+            return (be16(bytes, 6)? & 0x3fff != 0).then_some(FragmentId {
+                id: be16(bytes, 4)?.into(),
+                protocol: *bytes.get(9)?,
+            });
         }
         let id = self.frame.get(self.layers.extensions?.fragment? + 4..)?;
-        Some((u32::from_be_bytes(*id.first_chunk()?), 0))
+        Some(FragmentId {
+            id: u32::from_be_bytes(*id.first_chunk()?),
+            protocol: 0,
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{MAX_DEPTH, Packet, Packets};
-use crate::view::{IP4, IP6, TCP, UDP, be16, is_extension};
+use crate::view::{IP4, IP6, TCP, Transport, UDP, be16, is_extension};
 
 /// Why the flow of a frame may be another than the one that was decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,7 +58,7 @@ fn check(packet: &Packet<'_>, limit: usize) -> Result<(), Problem> {
     let is_stated = be16(bytes, if version == 4 { 2 } else { 4 }) != Some(0);
     let end = packet.stated_end().filter(|_| is_stated).unwrap_or(limit);
     ensure(end <= limit, Problem::Malformed)?;
-    let Some((protocol, at)) = packet.layers.transport(packet.frame) else {
+    let Some(Transport { protocol, at }) = packet.layers.transport(packet.frame) else {
         return Ok(());
     };
     ensure(version == 4 || !is_extension(protocol), Problem::Truncated)?;

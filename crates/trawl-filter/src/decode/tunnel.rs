@@ -2,7 +2,7 @@
 
 use super::Packet;
 use super::header::{Header, MAX_802_3_LENGTH, Next, Step};
-use crate::view::{FrameStart, GRE, IP4, IP6, TCP, UDP, be16};
+use crate::view::{FrameStart, GRE, IP4, IP6, TCP, Transport, UDP, be16};
 
 const IP4_IN_IP: u8 = 4;
 const IP6_IN_IP: u8 = 41;
@@ -12,7 +12,7 @@ const TEREDO_PORT: u16 = 3544;
 /// The header of the tunnel that a packet carries, and its offset in the frame.
 #[inline]
 pub(super) fn of(packet: &Packet<'_>) -> Option<(Header, usize)> {
-    let (protocol, at) = packet.layers.transport(packet.frame)?;
+    let Transport { protocol, at } = packet.layers.transport(packet.frame)?;
     match protocol {
         UDP => Some((udp_tunnel(packet.frame.get(at..)?)?, at + UDP_HEADER)),
         GRE => Some((Header::Gre, at)),

@@ -11,6 +11,21 @@ pub(super) struct FrameShape {
     udp: bool,
 }
 
+/// The bits of a byte that are equal in all frames of a shape.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KnownBits {
+    pub mask: u8,
+    pub value: u8,
+}
+
+impl KnownBits {
+    const NONE: Self = Self { mask: 0, value: 0 };
+
+    fn all(value: u8) -> Self {
+        Self { mask: 0xff, value }
+    }
+}
+
 impl FrameShape {
     pub(super) const COUNT: usize = 4 * (MAX_TAGS + 1);
 
@@ -42,28 +57,31 @@ impl FrameShape {
     }
 
     /// Bits of a byte that are equal in all frames of this shape, and their values.
-    pub(super) fn known_bits(self, at: usize) -> (u8, u8) {
+    pub(super) fn known_bits(self, at: usize) -> KnownBits {
         let ip = PAYLOAD + self.tag_bytes();
         match at.checked_sub(ip) {
             Some(at) => self.known_bits_of_ip(at),
-            None if at >= ip - 2 => (0xff, if self.ip6 { IP6 } else { IP4 }.to_be_bytes()[at % 2]),
+            None if at >= ip - 2 => KnownBits::all(if self.ip6 { IP6 } else { IP4 }.to_be_bytes()[at % 2]),
             None if at >= 12 && at % 4 < 2 => {
                 let [first, others @ ..] = VLAN.map(|tag| tag.to_be_bytes()[at % 2]);
                 let known = others.iter().fold(0xff, |known, other| known & !(first ^ other));
-                (known, first & known)
+                KnownBits {
+                    mask: known,
+                    value: first & known,
+                }
             }
-            None => (0, 0),
+            None => KnownBits::NONE,
         }
     }
 
-    fn known_bits_of_ip(self, at: usize) -> (u8, u8) {
+    fn known_bits_of_ip(self, at: usize) -> KnownBits {
         match (self.ip6, at) {
-            (false, 0) => (0xff, 0x45),
+            (false, 0) => KnownBits::all(0x45),
             // The fragment offset.
-            (false, 6) => (0x1f, 0),
-            (false, 7) => (0xff, 0),
-            (false, 9) | (true, 6) => (0xff, if self.udp { UDP } else { TCP }),
-            _ => (0, 0),
+            (false, 6) => KnownBits { mask: 0x1f, value: 0 },
+            (false, 7) => KnownBits::all(0),
+            (false, 9) | (true, 6) => KnownBits::all(if self.udp { UDP } else { TCP }),
+            _ => KnownBits::NONE,
         }
     }
 

@@ -124,10 +124,10 @@ impl Analysis {
             // Bit 127 is taken.
             (place < 127).then_some(())?;
             self.found.min_length = self.found.min_length.max(place + 1);
-            let (known, bits) = self.shape.known_bits(place);
-            value.known = value.known << 8 | u32::from(known);
-            value.bits = value.bits << 8 | u32::from(bits);
-            value.from |= u128::from(known != 0xff) << place;
+            let known = self.shape.known_bits(place);
+            value.known = value.known << 8 | u32::from(known.mask);
+            value.bits = value.bits << 8 | u32::from(known.value);
+            value.from |= u128::from(known.mask != 0xff) << place;
         }
         Some(value)
     }

@@ -170,7 +170,7 @@ fn the_longest_key_has_room() {
     };
     let frame = frame.frame();
     let shape = FrameShape::of(&frame).unwrap();
-    let texts = (0..76).filter(|at| shape.is_stable(*at) && shape.known_bits(*at).0 != 0xff);
+    let texts = (0..76).filter(|at| shape.is_stable(*at) && shape.known_bits(*at).mask != 0xff);
     let texts: Vec<_> = texts.map(|at| format!("ether[{at}]&8!=0")).collect();
     let options = Options {
         literal: true,

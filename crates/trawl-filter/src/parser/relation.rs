@@ -2,7 +2,7 @@
 
 use super::{ParseError, Parser, is_protocol};
 use crate::lexer::TokenKind;
-use crate::syntax_tree::{HeaderField, TestKind, number};
+use crate::syntax_tree::{FieldRange, HeaderField, TestKind, number};
 
 const ARITHMETIC: &[&str] = &["+", "-", "*", "/", "%", "&", "|", "^", "<<", ">>"];
 const COMPARISONS: &[&str] = &["=", "==", "!=", "<", ">", "<=", ">="];
@@ -106,7 +106,7 @@ impl<'a> Parser<'_, 'a> {
         }
         fields.push(HeaderField {
             protocol,
-            range: offset.zip(size),
+            range: offset.zip(size).map(|(offset, size)| FieldRange { offset, size }),
         });
         self.expect("]")
     }

@@ -28,6 +28,21 @@ pub struct Progress {
     gaps: Vec<Period>,
 }
 
+/// A value for each stage that loses packets before they are received.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RingAndNic<T> {
+    pub ring: T,
+    pub nic: T,
+}
+
+impl RingAndNic<Option<u64>> {
+    /// Both stages were measured, and lost nothing.
+    pub const ZERO: Self = Self {
+        ring: Some(0),
+        nic: Some(0),
+    };
+}
+
 /// The balance of a window on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Totals {
@@ -35,8 +50,7 @@ pub struct Totals {
     /// Frames that the disk has, and those that matched.
     pub frames: u64,
     pub matched: u64,
-    /// Those of the receive ring and of the NIC.
-    losses: [CountedLosses; 2],
+    losses: RingAndNic<CountedLosses>,
     /// Its `packets` start as `matched`. The caller subtracts those that it does not write.
     pub part: DiskPart,
 }
@@ -83,31 +97,45 @@ impl CountedLosses {
         let sum = self.packets.saturating_add(later.unwrap_or(0));
         (sum > 0 || self.is_exact_with(later)).then_some(sum)
     }
+
+    fn is_lower_bound_with(self, later: Option<u64>) -> bool {
+        self.with(later).is_some() && !self.is_exact_with(later)
+    }
+
+    fn subtract_shared(self, later: Option<u64>, at_seam: u64) -> Option<u64> {
+        later.map(|lost| lost.saturating_sub(self.after_end.min(at_seam)))
+    }
 }
 
 impl Totals {
     /// Losses of the receive ring and of the NIC, with those of a later part of the window. Where some time was not
     /// counted they are lower bounds, and `None` in place of 0.
     #[must_use]
-    pub fn lost_before_receiving(&self, later: [Option<u64>; 2]) -> [Option<u64>; 2] {
-        std::array::from_fn(|stage| self.losses[stage].with(later[stage]))
+    pub fn lost_before_receiving(&self, later: RingAndNic<Option<u64>>) -> RingAndNic<Option<u64>> {
+        RingAndNic {
+            ring: self.losses.ring.with(later.ring),
+            nic: self.losses.nic.with(later.nic),
+        }
     }
 
     /// Whether [`Self::lost_before_receiving`] gives a figure that is only a lower bound.
     #[must_use]
-    pub fn is_lower_bound(&self, later: [Option<u64>; 2]) -> bool {
-        let mut stages = self.losses.iter().zip(later);
-        stages.any(|(earlier, later)| earlier.with(later).is_some() && !earlier.is_exact_with(later))
+    pub fn is_lower_bound(&self, later: RingAndNic<Option<u64>>) -> bool {
+        self.losses.ring.is_lower_bound_with(later.ring) || self.losses.nic.is_lower_bound_with(later.nic)
     }
 
     /// The losses of a later part without those that this part has too. Both parts round outwards, so both count those
     /// that may be from either side of the seam. `at_seam` says how many of them the later part has.
     #[must_use]
-    pub fn not_on_disk(&self, later: [Option<u64>; 2], at_seam: [u64; 2]) -> [Option<u64>; 2] {
-        std::array::from_fn(|stage| {
-            let shared = self.losses[stage].after_end.min(at_seam[stage]);
-            later[stage].map(|lost| lost.saturating_sub(shared))
-        })
+    pub fn not_on_disk(
+        &self,
+        later: RingAndNic<Option<u64>>,
+        at_seam: RingAndNic<u64>,
+    ) -> RingAndNic<Option<u64>> {
+        RingAndNic {
+            ring: self.losses.ring.subtract_shared(later.ring, at_seam.ring),
+            nic: self.losses.nic.subtract_shared(later.nic, at_seam.nic),
+        }
     }
 }
 
@@ -166,10 +194,10 @@ impl Progress {
             from_ns: self.from_ns,
             frames: self.frames,
             matched: self.matched,
-            losses: [
-                lost(Stage::ReceiveRing, self.measures_ring),
-                lost(Stage::Nic, self.measures_nic),
-            ],
+            losses: RingAndNic {
+                ring: lost(Stage::ReceiveRing, self.measures_ring),
+                nic: lost(Stage::Nic, self.measures_nic),
+            },
             part: DiskPart {
                 until_ns,
                 packets: self.matched,
@@ -181,7 +209,7 @@ impl Progress {
                 has_uncounted_losses: false,
             },
         };
-        totals.part.has_uncounted_losses = totals.is_lower_bound([Some(0); 2]);
+        totals.part.has_uncounted_losses = totals.is_lower_bound(RingAndNic::ZERO);
         totals
     }
 }

@@ -19,11 +19,17 @@ static SPARE_THREADS: AtomicUsize = AtomicUsize::new(2 * MAX_THREADS);
 pub(super) struct ReadAhead {
     spare_threads: &'static AtomicUsize,
     idle: Vec<(Loader, HugePages)>,
-    /// Oldest first, each with the number of its blocks.
-    loading: VecDeque<(Loader, usize)>,
+    /// Oldest first.
+    loading: VecDeque<Loading>,
     current: Option<(Loader, LoadedBatch)>,
     /// Blocks that come next and whose thread has panicked.
     failed_blocks: usize,
+}
+
+/// A thread that is reading a batch of so many blocks.
+struct Loading {
+    loader: Loader,
+    blocks: usize,
 }
 
 /// A thread. It ends when this is dropped, and is not waited for, because its disk may hang.
@@ -69,7 +75,7 @@ impl ReadAhead {
         if let Some((loader, buffer)) = self.idle.pop_if(|_| blocks > 0) {
             // If the thread has ended, receiving from it fails too.
             let _ = loader.batches.send((batch, buffer));
-            self.loading.push_back((loader, blocks));
+            self.loading.push_back(Loading { loader, blocks });
         }
     }
 
@@ -77,7 +83,7 @@ impl ReadAhead {
     pub fn next_block(&mut self) -> Option<&[u8]> {
         self.release_used_batch();
         if self.current.is_none() && self.failed_blocks == 0 {
-            let (loader, blocks) = self.loading.pop_front()?;
+            let Loading { loader, blocks } = self.loading.pop_front()?;
             match loader.loaded.recv() {
                 Ok(batch) => self.current = Some((loader, batch)),
                 Err(_) => self.failed_blocks = blocks,

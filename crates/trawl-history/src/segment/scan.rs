@@ -31,7 +31,10 @@ pub(super) fn scan(file: &EnvelopeFile) -> io::Result<Index> {
 
 fn header_at(file: &EnvelopeFile, offset: u64) -> io::Result<Option<IndexEntry>> {
     let found = file.decode::<BlockHeader>(Kind::Header, offset)?;
-    Ok(found.map(|(header, offset)| IndexEntry { offset, header }))
+    Ok(found.map(|header| IndexEntry {
+        offset: header.end,
+        header: header.value,
+    }))
 }
 
 fn search(file: &EnvelopeFile, range: std::ops::Range<u64>) -> Option<IndexEntry> {

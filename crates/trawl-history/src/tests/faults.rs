@@ -51,7 +51,16 @@ fn crash_takes_only_the_last_block_and_leaves_a_gap() {
         until_ns: stamp(12_000),
     };
     assert_eq!((lost_ring(&totals), &totals.part.gaps[..]), (None, &[gap][..]));
-    assert_eq!(totals.lost_before_receiving([Some(5), None]), [Some(5), None]);
+    assert_eq!(
+        totals.lost_before_receiving(RingAndNic {
+            ring: Some(5),
+            nic: None
+        }),
+        RingAndNic {
+            ring: Some(5),
+            nic: None
+        }
+    );
     assert_eq!(
         ring.status(stamp(13_000)).recorded.unwrap().from_ns,
         stamp(12_000)

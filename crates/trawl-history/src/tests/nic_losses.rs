@@ -24,8 +24,17 @@ fn totals_with(losses: &[(Range<u64>, Option<u64>)]) -> Totals {
 #[test]
 fn known_losses_survive_an_unknown_one_as_a_lower_bound() {
     let totals = totals_with(&[(100..200, Some(1_000_000)), (3000..4000, None)]);
-    let later = [Some(0), Some(3)];
-    assert_eq!(totals.lost_before_receiving(later), [Some(0), Some(1_000_003)]);
+    let later = RingAndNic {
+        ring: Some(0),
+        nic: Some(3),
+    };
+    assert_eq!(
+        totals.lost_before_receiving(later),
+        RingAndNic {
+            ring: Some(0),
+            nic: Some(1_000_003)
+        }
+    );
     assert!(totals.is_lower_bound(later));
     assert!(totals.part.to_string().contains("not all losses were counted"));
 }
@@ -33,10 +42,25 @@ fn known_losses_survive_an_unknown_one_as_a_lower_bound() {
 #[test]
 fn losses_are_exact_only_when_both_parts_were_counted() {
     let totals = totals_with(&[(100..200, Some(5))]);
-    assert!(!totals.part.has_uncounted_losses && !totals.is_lower_bound([Some(0), Some(3)]));
-    assert!(totals.is_lower_bound([Some(0), None]));
+    assert!(
+        !totals.part.has_uncounted_losses
+            && !totals.is_lower_bound(RingAndNic {
+                ring: Some(0),
+                nic: Some(3)
+            })
+    );
+    assert!(totals.is_lower_bound(RingAndNic {
+        ring: Some(0),
+        nic: None
+    }));
     let unknown = totals_with(&[(100..200, None)]);
-    assert_eq!(unknown.lost_before_receiving([Some(0); 2]), [Some(0), None]);
+    assert_eq!(
+        unknown.lost_before_receiving(RingAndNic::ZERO),
+        RingAndNic {
+            ring: Some(0),
+            nic: None
+        }
+    );
 }
 
 #[test]
@@ -44,8 +68,14 @@ fn a_loss_that_shows_after_the_seam_is_counted_once() {
     let lost = |on_disk: &[_]| {
         let totals = totals_with(on_disk);
         // Memory has counted 43, of which 40 showed so soon that they may be from before the seam.
-        let later = totals.not_on_disk([Some(0), Some(43)], [0, 40]);
-        totals.lost_before_receiving(later)[1]
+        let later = totals.not_on_disk(
+            RingAndNic {
+                ring: Some(0),
+                nic: Some(43),
+            },
+            RingAndNic { ring: 0, nic: 40 },
+        );
+        totals.lost_before_receiving(later).nic
     };
     let early = || (100..200, Some(500));
     assert_eq!(lost(&[early(), (5000..7000, Some(40))]), Some(543));
@@ -56,6 +86,12 @@ fn a_loss_that_shows_after_the_seam_is_counted_once() {
 #[test]
 fn merged_losses_replace_none_that_may_not_be_on_disk_yet() {
     let many = Vec::from_iter((0..90).map(|at| (at * 70..at * 70 + 70, Some(1))));
-    let later = [Some(0), Some(43)];
-    assert_eq!(totals_with(&many).not_on_disk(later, [0, 40]), later);
+    let later = RingAndNic {
+        ring: Some(0),
+        nic: Some(43),
+    };
+    assert_eq!(
+        totals_with(&many).not_on_disk(later, RingAndNic { ring: 0, nic: 40 }),
+        later
+    );
 }

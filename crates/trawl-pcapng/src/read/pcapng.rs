@@ -104,7 +104,7 @@ impl Context {
             .ok()
             .and_then(|n| self.interfaces.get(n));
         let captured = order.u32(body, 12);
-        let packet = packet(source, interface, body, 20, (captured, order.u32(body, 16)))?;
+        let packet = packet(source, interface, body, 20, captured, order.u32(body, 16))?;
         let ticks = u64::from(order.u32(body, 4)) << 32 | u64::from(order.u32(body, 8));
         Ok(Packet {
             time_ns: interface.and_then(|interface| interface.nanoseconds(ticks)),
@@ -117,7 +117,7 @@ impl Context {
         let interface = self.interfaces.first();
         let wire_length = source.order.u32(body, 0);
         let captured = interface.map_or(0, |interface| interface.captured(wire_length));
-        packet(source, interface, body, 4, (captured, wire_length))
+        packet(source, interface, body, 4, captured, wire_length)
     }
 }
 
@@ -138,13 +138,14 @@ fn read_body(source: &mut Source<impl Read>, head: &[u8; 12]) -> Result<Vec<u8>,
     Ok(body)
 }
 
-/// A packet whose bytes begin at `start` of the body. `lengths` are those in the file and on the wire.
+/// A packet whose bytes begin at `start` of the body. `captured` is its length in the file.
 fn packet(
     source: &Source<impl Read>,
     interface: Option<&Interface>,
     body: &[u8],
     start: usize,
-    (captured, wire_length): (u32, u32),
+    captured: u32,
+    wire_length: u32,
 ) -> Result<Packet, ReadError> {
     let interface = interface.ok_or_else(|| source.damaged("its interface is not described"))?;
     let length = usize::try_from(captured).unwrap_or(usize::MAX);

@@ -17,12 +17,13 @@ fuzz_target!(|input: (u8, &[u8])| {
     assert!(whole.summary().whole_bytes <= bytes.len() as u64);
     // The shortest packet block has 16 bytes.
     assert!(whole.summary().packets <= bytes.len() as u64 / 16);
-    if let (Some((earliest, latest)), Some(first), Some(last)) = (
+    if let (Some(span), Some(first), Some(last)) = (
         whole.summary().span_ns,
         whole.summary().first_packet_ns,
         whole.summary().last_packet_ns,
     ) {
-        assert!((earliest..=latest).contains(&first) && (earliest..=latest).contains(&last));
+        let span = span.earliest..=span.latest;
+        assert!(span.contains(&first) && span.contains(&last));
     }
     let salvaged = whole.summary().clone();
     if let Some(verdict) = Verdict::of_file(&salvaged.comments, salvaged.packets, None) {

@@ -17,8 +17,10 @@ const MAX_WAIT: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub struct ForwardingSender {
     sender: PacketSender,
-    /// The statistics of all interfaces, and the beginning of the line of the receiving end.
-    statistics: (File, String),
+    /// The statistics of all interfaces.
+    statistics: File,
+    /// How the line of the receiving end begins in them.
+    line_prefix: String,
     /// The count of the receiving end as it was read last, and as it will be when all frames have arrived.
     received: u64,
     expected: u64,
@@ -36,7 +38,8 @@ impl ForwardingSender {
         let mut sender = Self {
             _attached: bpf::attach(&program, index_of(pair[1])?)?,
             sender: PacketSender::open(pair[0], true)?,
-            statistics: (File::open("/proc/thread-self/net/dev")?, format!("{to}:")),
+            statistics: File::open("/proc/thread-self/net/dev")?,
+            line_prefix: format!("{to}:"),
             received: 0,
             expected: 0,
         };
@@ -62,9 +65,9 @@ impl ForwardingSender {
     }
 
     fn count_received(&mut self) -> io::Result<()> {
-        let (file, name) = &mut self.statistics;
-        file.rewind()?;
-        let text = io::read_to_string(file)?;
+        let name = &self.line_prefix;
+        self.statistics.rewind()?;
+        let text = io::read_to_string(&self.statistics)?;
         let mut lines = text.lines().map(str::trim_start);
         let packets = lines.find_map(|line| {
             line.strip_prefix(name.as_str())?

@@ -14,12 +14,27 @@ pub(crate) enum Arrival {
     TooScattered,
 }
 
+/// Consecutive numbers, or the bounds of a set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Span {
+    pub first: u64,
+    pub last: u64,
+}
+
+/// The holes between the lowest and the highest number of a set.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Gaps {
+    pub count: u64,
+    /// The numbers in all of them.
+    pub missing: u64,
+}
+
 /// Ranges of numbers, first and last of each. No two are adjacent.
 #[derive(Debug, Default)]
 pub(crate) struct NumberSet {
     ranges: BTreeMap<u64, u64>,
     /// The highest range, kept apart because almost every number extends it.
-    top: Option<(u64, u64)>,
+    top: Option<Span>,
     count: u64,
 }
 
@@ -32,22 +47,28 @@ impl NumberSet {
 
     fn place(&mut self, number: u64) -> Arrival {
         match &mut self.top {
-            Some((_, last)) if last.checked_add(1) == Some(number) => {
+            Some(Span { last, .. }) if last.checked_add(1) == Some(number) => {
                 *last = number;
                 Arrival::New
             }
-            Some((first, last)) if number > *last => {
+            Some(Span { first, last }) if number > *last => {
                 if self.ranges.len() >= MAX_RANGES {
                     return Arrival::TooScattered;
                 }
                 self.ranges.insert(*first, *last);
-                self.top = Some((number, number));
+                self.top = Some(Span {
+                    first: number,
+                    last: number,
+                });
                 Arrival::New
             }
-            Some((first, _)) if number >= *first => Arrival::Duplicate,
+            Some(Span { first, .. }) if number >= *first => Arrival::Duplicate,
             Some(_) => self.place_below(number),
             None => {
-                self.top = Some((number, number));
+                self.top = Some(Span {
+                    first: number,
+                    last: number,
+                });
                 Arrival::New
             }
         }
@@ -71,7 +92,7 @@ impl NumberSet {
             last = l;
         }
         match &mut self.top {
-            Some((top, _)) if last + 1 == *top => *top = first,
+            Some(Span { first: top, .. }) if last + 1 == *top => *top = first,
             _ if self.ranges.len() >= MAX_RANGES => return Arrival::TooScattered,
             _ => drop(self.ranges.insert(first, last)),
         }
@@ -84,20 +105,22 @@ impl NumberSet {
     }
 
     /// Lowest and highest number.
-    pub fn bounds(&self) -> Option<(u64, u64)> {
-        let (top, last) = self.top?;
+    pub fn bounds(&self) -> Option<Span> {
+        let Span { first: top, last } = self.top?;
         let first = self.ranges.first_key_value().map_or(top, |(first, _)| *first);
-        Some((first, last))
+        Some(Span { first, last })
     }
 
-    /// Holes between lowest and highest, and how many numbers lie in them.
-    pub fn gaps(&self) -> (u64, u64) {
-        let Some((first, last)) = self.bounds() else {
-            return (0, 0);
+    pub fn gaps(&self) -> Gaps {
+        let Some(Span { first, last }) = self.bounds() else {
+            return Gaps::default();
         };
         // Saturates only for 0 to u64::MAX, whose count does not fit a u64.
         let span = (last - first).saturating_add(1);
-        (self.ranges.len() as u64, span.saturating_sub(self.count))
+        Gaps {
+            count: self.ranges.len() as u64,
+            missing: span.saturating_sub(self.count),
+        }
     }
 }
 
@@ -118,11 +141,11 @@ mod tests {
                 prop_assert_eq!(numbers.add(number), if new { Arrival::New } else { Arrival::Duplicate });
             }
             prop_assert_eq!(numbers.count(), set.len() as u64);
-            let bounds = set.first().copied().zip(set.last().copied());
+            let bounds = set.first().copied().zip(set.last().copied()).map(|(first, last)| Span { first, last });
             prop_assert_eq!(numbers.bounds(), bounds);
-            if let Some((first, last)) = bounds {
+            if let Some(Span { first, last }) = bounds {
                 let holes = (first..last).filter(|n| set.contains(n) && !set.contains(&(n + 1))).count();
-                prop_assert_eq!(numbers.gaps(), (holes as u64, last - first + 1 - set.len() as u64));
+                prop_assert_eq!(numbers.gaps(), Gaps { count: holes as u64, missing: last - first + 1 - set.len() as u64 });
             }
         }
     }
@@ -134,7 +157,13 @@ mod tests {
             assert_eq!(numbers.add(number), Arrival::New);
         }
         assert_eq!(numbers.add(u64::MAX), Arrival::Duplicate);
-        assert_eq!(numbers.bounds(), Some((0, u64::MAX)));
-        assert_eq!(numbers.gaps().0, 1);
+        assert_eq!(
+            numbers.bounds(),
+            Some(Span {
+                first: 0,
+                last: u64::MAX
+            })
+        );
+        assert_eq!(numbers.gaps().count, 1);
     }
 }

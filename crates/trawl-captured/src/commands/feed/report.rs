@@ -27,8 +27,10 @@ pub(super) struct Report {
     was_interrupted: bool,
     oldest_unread_ns: Option<u64>,
     problem: Option<String>,
-    /// The totals at the last warnings, and the lasting condition that they named.
-    warned: (Counts, Option<String>),
+    /// The totals at the last warnings.
+    warned_counts: Counts,
+    /// The lasting condition that the last warnings named.
+    warned_condition: Option<String>,
 }
 
 impl Report {
@@ -58,8 +60,11 @@ impl Report {
     }
 
     pub fn end_feed(&mut self) {
-        (self.earlier, self.current) = (self.sum(), Counts::default());
-        (self.lost_at_start, self.oldest_unread_ns, self.was_interrupted) = (None, None, true);
+        self.earlier = self.sum();
+        self.current = Counts::default();
+        self.lost_at_start = None;
+        self.oldest_unread_ns = None;
+        self.was_interrupted = true;
     }
 
     /// Messages about what has changed since the last call: the condition of the program, and the losses.
@@ -74,7 +79,8 @@ impl Report {
             self.oldest_unread_ns.is_some_and(is_late).then(|| advice.into())
         };
         let now = self.sum();
-        let (before, reported) = std::mem::replace(&mut self.warned, (now, condition.clone()));
+        let before = std::mem::replace(&mut self.warned_counts, now);
+        let reported = std::mem::replace(&mut self.warned_condition, condition.clone());
         let losses = [
             (
                 now.dropped.saturating_sub(before.dropped),

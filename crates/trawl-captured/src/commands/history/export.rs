@@ -70,18 +70,13 @@ fn export(args: &ExportArgs, query: &Query, file: File, is_stopped: &AtomicBool)
         checksum: ChecksumAlgorithm::Sha256,
     };
     let mut line = ProgressLine::new(query.window.clone());
-    trawl_dataplane::export(
-        &query.snapshot,
-        query.window.clone(),
-        (&spec, file),
-        |reached_ns| {
-            line.update(reached_ns);
-            match is_stopped.load(Ordering::Relaxed) {
-                true => ControlFlow::Break(()),
-                false => ControlFlow::Continue(()),
-            }
-        },
-    )
+    trawl_dataplane::export(&query.snapshot, query.window.clone(), &spec, file, |reached_ns| {
+        line.update(reached_ns);
+        match is_stopped.load(Ordering::Relaxed) {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
+        }
+    })
 }
 
 fn summary(args: &ExportArgs, query: &Query, ended: &Ended) -> String {

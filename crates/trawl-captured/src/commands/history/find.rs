@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use serde::Serialize;
 use trawl_control::DiskPart;
 use trawl_filter::{Endpoint, Flow, protocol_name};
+use trawl_history::RingAndNic;
 use trawl_history::{Packet, Reader};
 
 use super::query::{ProgressLine, Query};
@@ -108,7 +109,7 @@ fn find(query: Query, limit: usize) -> Report {
         .progress()
         .clone()
         .totals(&query.snapshot, query.window.end);
-    let [lost_ring, lost_nic] = totals.lost_before_receiving([Some(0); 2]);
+    let lost = totals.lost_before_receiving(RingAndNic::ZERO);
     let mut flows: Vec<_> = table.flows.into_iter().collect();
     flows.sort_by_key(|(flow, totals)| (std::cmp::Reverse(totals.bytes), *flow));
     Report {
@@ -117,8 +118,8 @@ fn find(query: Query, limit: usize) -> Report {
         flows: flows.into_iter().take(limit).map(row).collect(),
         other_packets: table.other_packets,
         disk: totals.part,
-        lost_ring,
-        lost_nic,
+        lost_ring: lost.ring,
+        lost_nic: lost.nic,
     }
 }
 

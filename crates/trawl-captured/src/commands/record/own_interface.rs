@@ -138,8 +138,8 @@ async fn follow(
                 }
             }
             () = progress.tick() => {
-                let (packets, bytes) = running.written();
-                progress.print_written(packets, bytes);
+                let written = running.written();
+                progress.print_written(written.packets, written.bytes);
             }
         }
     }

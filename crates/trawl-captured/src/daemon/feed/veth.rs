@@ -33,7 +33,7 @@ pub(crate) async fn serve(
     let _permit = acquire_permit()?;
     let (attachment, kept_open) = registry.available(&request.tap).await?;
     let mtu = tap_mtu(&attachment.interfaces)?;
-    let (feed, host_end) = start(&attachment, (name.clone(), selection), namespace, mtu).await?;
+    let (feed, host_end) = start(&attachment, name.clone(), selection, namespace, mtu).await?;
     drop(kept_open);
     tracing::info!(tap = %request.tap.name, feed = %name, "feed started");
     let mut result = Ok(());
@@ -49,7 +49,8 @@ pub(crate) async fn serve(
 
 async fn start(
     attachment: &Arc<Attachment>,
-    (name, selection): (InterfaceName, Selection),
+    name: InterfaceName,
+    selection: Selection,
     namespace: PeerFd,
     mtu: u32,
 ) -> Result<(FeedHandle, InterfaceName), ErrorReply> {

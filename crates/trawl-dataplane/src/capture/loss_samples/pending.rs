@@ -3,6 +3,9 @@
 use std::ops::Range;
 use std::sync::mpsc::Sender;
 
+use crate::buffers::merged_queues::Numbered;
+use trawl_history::RingAndNic;
+
 use super::LossSamples;
 use crate::capture::writer::{FromQueue, QueueSummary, WriterMessage};
 use crate::sys::nic_losses::MAX_LOSS_LAG;
@@ -27,8 +30,14 @@ impl PendingSummary {
     pub(super) fn send(mut self, samples: &LossSamples) {
         self.summary.losses.nic = samples.between(self.window_ns.start, self.window_ns.end).nic;
         let at_start = samples.between(self.window_ns.start, self.window_ns.start);
-        self.summary.lost_at_start = [at_start.ring, at_start.nic].map(|lost| lost.unwrap_or(0));
+        self.summary.lost_at_start = RingAndNic {
+            ring: at_start.ring.unwrap_or(0),
+            nic: at_start.nic.unwrap_or(0),
+        };
         // A writer that has ended needs no summary.
-        let _ = self.out.send((self.queue, FromQueue::Summary(self.summary)));
+        let _ = self.out.send(Numbered {
+            queue: self.queue,
+            message: FromQueue::Summary(self.summary),
+        });
     }
 }

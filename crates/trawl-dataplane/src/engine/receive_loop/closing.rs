@@ -86,7 +86,7 @@ impl ReceiveLoop {
                 self.samples.add(now, losses);
                 report.losses = losses;
                 if let Some(disk) = &mut self.disk {
-                    disk.count_losses((now, clock::realtime_ns()), losses, &self.pool);
+                    disk.count_losses(now..clock::realtime_ns(), losses, &self.pool);
                 }
             }
             Err(e) => {
@@ -146,7 +146,7 @@ impl ReceiveLoop {
         let is_drained = self.receive().frames == 0;
         self.deliver_arrived();
         let live_ns = self.live_until_ns(now, is_drained);
-        disk.report((self.history.end(), live_ns), &mut self.pool);
+        disk.report(self.history.end(), live_ns, &mut self.pool);
         disk.finish(now, &self.pool);
     }
 

@@ -21,7 +21,7 @@ fn wait_for_written(capture: &Capturing, packets: u64) {
     let what = format!("{packets} packets are written");
     blocking::until(
         &what,
-        || capture.running.written().0,
+        || capture.running.written().packets,
         |written| *written >= packets,
     );
 }
@@ -204,7 +204,9 @@ fn reports_the_covered_start_when_the_history_is_shorter() {
     let covered_ns = capture.running.covered_from_ns;
     let first = (0..3000).find(|n| wires[0].stamp(*n) >= covered_ns).unwrap();
     assert!((1990..2015).contains(&first), "{first}");
-    blocking::until_true("it has come out of the way", || capture.running.written().0 > 500);
+    blocking::until_true("it has come out of the way", || {
+        capture.running.written().packets > 500
+    });
     wires[0].send(100);
     blocking::until_true("all has arrived", || engine.counters().packets == 3100);
     engine.stop("done");
@@ -410,7 +412,7 @@ fn a_blocked_writer_loses_only_its_own_packets() {
     assert!(ended.message.unwrap().contains("Broken pipe"));
     let b = ended.balance;
     assert!(b.adds_up() && b.lost_writer + b.lost_history > 0, "{b:?}");
-    assert_eq!(running.written().0, ended.packets);
+    assert_eq!(running.written().packets, ended.packets);
 }
 
 #[test]

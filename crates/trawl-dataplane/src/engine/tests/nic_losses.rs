@@ -24,7 +24,7 @@ fn waiting_capture(nics: usize) -> (Engine, Vec<Arc<Wire>>, Capturing) {
     wires[0].send(10);
     blocking::until_true("they have arrived", || engine.counters().packets == 10);
     engine.cancel(capture.running.id, StopReason::Cancelled, None);
-    blocking::until_true("they are written", || capture.running.written().0 == 10);
+    blocking::until_true("they are written", || capture.running.written().packets == 10);
     (engine, wires, capture)
 }
 

@@ -8,6 +8,7 @@ use rustix::event::{EventfdFlags, eventfd};
 
 use super::*;
 use crate::buffers::merged_queues::QueueMessage;
+use crate::buffers::pool::QueuePosition;
 use crate::capture::writer::FromQueue;
 use crate::engine::receive_loop::ReceiveLoop;
 use wire::STEP_NS;
@@ -72,13 +73,18 @@ struct TestCapture {
 impl Harness {
     fn new(budget: u64, max_pending_bytes: usize) -> Self {
         let wire = Wire::new(&Arc::new(FIRST_NS.into()));
-        let queue = (
-            WireQueue::open(&wire),
-            wire::history(1, budget).add_queue(1).unwrap(),
-        );
+        let ring = WireQueue::open(&wire);
+        let history = wire::history(1, budget).add_queue(1).unwrap();
         let (commands, inbox) = channel();
         let wake = Arc::new(eventfd(0, EventfdFlags::NONBLOCK).unwrap());
-        let mut receive_loop = ReceiveLoop::new(queue, inbox, wake, Arc::default(), (0, 1));
+        let mut receive_loop = ReceiveLoop::new(
+            ring,
+            history,
+            inbox,
+            wake,
+            Arc::default(),
+            QueuePosition { number: 0, count: 1 },
+        );
         receive_loop.set_max_pending_bytes(max_pending_bytes);
         Self {
             receive_loop,
@@ -100,7 +106,7 @@ impl Harness {
 
     fn start(&mut self, number: u64, filter: usize, room: u64, from_ns: u64, end_ns: u64) {
         let (file, (done, ended)) = (empty_file(), channel());
-        let window = Arc::new(Window::new(number, (0, end_ns), room, 0));
+        let window = Arc::new(Window::new(number, 0, end_ns, room, 0));
         let measured = MeasuredLosses {
             ring: true,
             nic: false,
@@ -265,14 +271,22 @@ fn a_paused_capture_is_flushed_before_another_queue_recycles_its_frames() {
     let history = wire::history(2, 500);
     let [quiet, busy] = [(); 2].map(|()| Wire::new(&Arc::new(FIRST_NS.into())));
     let [mut paused, mut other] = [(0, &quiet), (1, &busy)].map(|(number, wire)| {
-        let queue = (WireQueue::open(wire), history.add_queue(1).unwrap());
+        let ring = WireQueue::open(wire);
+        let history = history.add_queue(1).unwrap();
         let wake = Arc::new(eventfd(0, EventfdFlags::NONBLOCK).unwrap());
-        ReceiveLoop::new(queue, channel().1, wake, Arc::default(), (number, 2))
+        ReceiveLoop::new(
+            ring,
+            history,
+            channel().1,
+            wake,
+            Arc::default(),
+            QueuePosition { number, count: 2 },
+        )
     });
     paused.set_max_pending_bytes(500);
     // The test is the writer, and returns no buffer.
     let (out, messages) = channel();
-    let window = Arc::new(Window::new(1, (0, u64::MAX), u64::MAX / 2, 0));
+    let window = Arc::new(Window::new(1, 0, u64::MAX, u64::MAX / 2, 0));
     let start = CaptureStart {
         filter: COMPILED[0].clone(),
         drop_duplicates: false,
@@ -289,7 +303,7 @@ fn a_paused_capture_is_flushed_before_another_queue_recycles_its_frames() {
         busy.send(frames);
         while !other.poll_once(FIRST_NS) {}
         while !paused.poll_once(FIRST_NS) {}
-        unreturned.extend(messages.try_iter().map(|(_, message)| message));
+        unreturned.extend(messages.try_iter().map(|sent| sent.message));
         unreturned
             .iter()
             .any(|message| matches!(message, FromQueue::Packets(QueueMessage::ForceFlush)))

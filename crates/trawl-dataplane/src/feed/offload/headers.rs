@@ -50,13 +50,19 @@ impl Headers {
     /// Reads a frame. `None` when it has no unfinished checksum of TCP or UDP.
     pub fn read(frame: &[u8]) -> Option<Self> {
         let mut layers = Vec::with_capacity(MAX_LAYERS);
-        let (mut ether_type, mut at) = network(frame, 0)?;
+        let mut next = network(frame, 0)?;
         while layers.len() < MAX_LAYERS {
-            let ip = Ip::read(frame, ether_type, at)?;
+            let ip = Ip::read(frame, next.ether_type, next.at)?;
             layers.push(ip.layer);
-            (ether_type, at) = match ip.protocol {
-                IPV4_IN_IP => (0x0800, ip.payload),
-                IPV6_IN_IP => (0x86dd, ip.payload),
+            next = match ip.protocol {
+                IPV4_IN_IP => Network {
+                    ether_type: 0x0800,
+                    at: ip.payload,
+                },
+                IPV6_IN_IP => Network {
+                    ether_type: 0x86dd,
+                    at: ip.payload,
+                },
                 TCP | UDP => {
                     let transport = Transport {
                         protocol: ip.protocol,
@@ -92,13 +98,23 @@ fn tunneled(frame: &[u8], transport: Transport) -> Option<usize> {
     }
 }
 
-/// EtherType and offset of the network header, behind all VLAN tags.
-fn network(frame: &[u8], start: usize) -> Option<(u16, usize)> {
+/// The header behind the Ethernet header or a tunnel.
+struct Network {
+    ether_type: u16,
+    /// Offset of the header in the frame.
+    at: usize,
+}
+
+/// Finds the network header, behind all VLAN tags.
+fn network(frame: &[u8], start: usize) -> Option<Network> {
     let mut at = start + ETHER_TYPE;
     while let 0x8100 | 0x88a8 | 0x9100 = u16_at(frame, at)? {
         at += 4;
     }
-    Some((u16_at(frame, at)?, at + 2))
+    Some(Network {
+        ether_type: u16_at(frame, at)?,
+        at: at + 2,
+    })
 }
 
 struct Ip {
@@ -122,29 +138,28 @@ impl Ip {
                 })
             }
             // A jumbogram has length 0.
-            0x86dd if u16_at(frame, at + 4)? > 0 => {
-                let (protocol, payload) = skip_options(frame, *frame.get(at + 6)?, at + 40)?;
-                Some(Self {
-                    layer: Layer::Ipv6(at),
-                    protocol,
-                    payload,
-                })
-            }
+            0x86dd if u16_at(frame, at + 4)? > 0 => Self::after_ipv6_options(frame, at),
             _ => None,
         }
     }
-}
 
-/// Skips the extension headers of IPv6.
-fn skip_options(frame: &[u8], mut protocol: u8, mut at: usize) -> Option<(u8, usize)> {
-    const HOP_BY_HOP: u8 = 0;
-    const ROUTING: u8 = 43;
-    const DESTINATION: u8 = 60;
-    while let HOP_BY_HOP | ROUTING | DESTINATION = protocol {
-        protocol = *frame.get(at)?;
-        at += 8 + 8 * usize::from(*frame.get(at + 1)?);
+    /// Reads the IPv6 header at `start`, and skips its extension headers.
+    fn after_ipv6_options(frame: &[u8], start: usize) -> Option<Self> {
+        const HOP_BY_HOP: u8 = 0;
+        const ROUTING: u8 = 43;
+        const DESTINATION: u8 = 60;
+        let mut protocol = *frame.get(start + 6)?;
+        let mut at = start + 40;
+        while let HOP_BY_HOP | ROUTING | DESTINATION = protocol {
+            protocol = *frame.get(at)?;
+            at += 8 + 8 * usize::from(*frame.get(at + 1)?);
+        }
+        Some(Self {
+            layer: Layer::Ipv6(start),
+            protocol,
+            payload: at,
+        })
     }
-    Some((protocol, at))
 }
 
 /// Sum over addresses, protocol and length, which an unfinished checksum consists of.

@@ -65,7 +65,10 @@ fn headers_of(
         set_length(&mut new, *layer, length, number);
     }
     let ip = headers.layers.last().copied();
-    let place = (payload.start - first, payload.end == frame.len());
+    let place = Place {
+        offset: payload.start - first,
+        is_last: payload.end == frame.len(),
+    };
     set_tcp(&mut new, headers.transport, ip, length, place);
     // From the inside out: each sum covers the ones inside.
     for pair in headers.layers.windows(2).rev() {
@@ -92,8 +95,22 @@ fn set_length(new: &mut [u8], layer: Layer, length: usize, number: usize) {
     }
 }
 
-/// Sets what differs between segments. `offset`: of the payload in the stream, `last`: whether it is the last one.
-fn set_tcp(new: &mut [u8], tcp: Transport, ip: Option<Layer>, length: usize, (offset, last): (usize, bool)) {
+/// Where a segment is in the frame that was cut.
+#[derive(Clone, Copy)]
+struct Place {
+    /// Offset of its payload in the whole payload.
+    offset: usize,
+    is_last: bool,
+}
+
+/// Sets what differs between segments.
+fn set_tcp(
+    new: &mut [u8],
+    tcp: Transport,
+    ip: Option<Layer>,
+    length: usize,
+    Place { offset, is_last }: Place,
+) {
     const FIN_AND_PSH: u8 = 0x09;
     const CWR: u8 = 0x80;
     let sequence = &mut new[tcp.at + 4..tcp.at + 8];
@@ -102,7 +119,7 @@ fn set_tcp(new: &mut [u8], tcp: Transport, ip: Option<Layer>, length: usize, (of
         .fold(0, |number, byte| number << 8 | u32::from(*byte));
     sequence.copy_from_slice(&number.wrapping_add(offset as u32).to_be_bytes());
     let flags = &mut new[tcp.at + 13];
-    *flags &= if last { !0 } else { !FIN_AND_PSH };
+    *flags &= if is_last { !0 } else { !FIN_AND_PSH };
     *flags &= if offset == 0 { !0 } else { !CWR };
     if let Some(ip) = ip {
         let unfinished = pseudo_header_sum(new, ip, TCP, length - tcp.at);

@@ -3,7 +3,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 
-use trawl_filter::{Conversation, Tcp};
+use trawl_filter::{Conversation, ConversationHash, Tcp};
 
 const SETS: usize = 1 << 15;
 const WAYS: usize = 4;
@@ -53,7 +53,11 @@ impl CutOff {
         let Some(segment) = conversation.segment else {
             return true;
         };
-        let ((hash, direction), limit) = (conversation.hash(self.seed), self.limit);
+        let ConversationHash {
+            value: hash,
+            direction,
+        } = conversation.hash(self.seed);
+        let limit = self.limit;
         let flow = self.flow(hash, (stamp_ns / 1_000_000_000) as u32);
         let is_admitted = match segment.tcp {
             Some(tcp) => flow.admits_tcp(direction, tcp, segment.payload_bytes, limit),

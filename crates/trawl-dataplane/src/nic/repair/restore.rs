@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::former_settings::{FormerSettings, leftovers};
-use super::{Access, change};
+use super::{Access, Unchanged, change};
 use crate::ring::tpacket::drop_filter;
 use crate::sys::deferred_interrupts::{self, InterruptSettings};
 use crate::sys::netlink::rtnetlink;
@@ -45,9 +45,16 @@ pub(super) fn restore(access: &mut Access, former: &FormerSettings) -> Vec<Strin
     let advice = "if the interface is still there, run";
     let features = match &current {
         Ok(current) => change(tool, current, &former.features(), true),
-        Err(why) => former.features().iter().map(|f| (*f, why.clone())).collect(),
+        Err(why) => former
+            .features()
+            .iter()
+            .map(|f| Unchanged {
+                feature: f,
+                why: why.clone(),
+            })
+            .collect(),
     };
-    let features = features.into_iter().map(|(feature, why)| {
+    let features = features.into_iter().map(|Unchanged { feature, why }| {
         format!("{feature} of {name} could not be turned on again ({why}); {advice}: ethtool -K {name} {feature} on")
     });
     let key = former.hash_key.as_ref().and_then(|key| {

@@ -4,7 +4,7 @@ use trawl_control::{CaptureMode, NicState, NicVerdict};
 
 use super::{good_if, unknown, verdict};
 use crate::nic::Purpose;
-use crate::nic::facts::{HASH_KEY, NicFacts, RepairAttempt, key_text};
+use crate::nic::facts::{HASH_KEY, NicFacts, QueueCount, RepairAttempt, key_text};
 use crate::sys::netlink::netdev::QueueFacts;
 
 /// Drivers that refuse `autoneg off` in `ethtool -A`. Others, such as igb, keep pause frames on without it.
@@ -38,7 +38,7 @@ pub(super) fn queues(facts: &NicFacts) -> NicVerdict {
     let wanted = facts.cpus.map(|cpus| format!("at most {cpus}, as many as CPUs"));
     match (facts.queues(), facts.cpus) {
         (Err(why), _) => unknown("queues", wanted.as_deref(), &why),
-        (Ok((now, max)), cpus) => {
+        (Ok(QueueCount { in_use: now, max }), cpus) => {
             let found = max.map_or_else(|| now.to_string(), |max| format!("{now} of {max}"));
             let enough = cpus.is_none_or(|cpus| now <= cpus);
             let consequence = if enough {
@@ -102,7 +102,7 @@ pub(super) fn rss(facts: &NicFacts, purpose: Purpose, attempts: &[RepairAttempt]
     let attempt = attempts.iter().find(|a| a.feature == HASH_KEY);
     let (found, state, consequence) = match (facts.queues(), facts.is_symmetric()) {
         (Err(why), _) => return unknown("rss", wanted, &why),
-        (Ok((0 | 1, _)), _) => (
+        (Ok(QueueCount { in_use: 0 | 1, .. }), _) => (
             "one queue",
             NicState::Good,
             "all packets come in the order of the wire".to_owned(),

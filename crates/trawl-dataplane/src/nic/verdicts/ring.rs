@@ -23,7 +23,7 @@ pub(super) fn ring(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
         format!("at least {least}"),
     );
     let is_zero_copy = purpose == Purpose::Mirror && facts.expected_mode() == CaptureMode::ZeroCopy;
-    let queues = facts.queues().map_or(1, |(now, _)| now.max(1));
+    let queues = facts.queues().map_or(1, |queues| queues.in_use.max(1));
     let fillable = if is_zero_copy {
         fillable(facts, queues)
     } else {

@@ -42,8 +42,8 @@ struct State {
     queues: Vec<SealedBlocks>,
     /// The sequence number of the block that is sealed next.
     sequence: u64,
-    /// Empty blocks that have memory, with the monotonic time since when they are empty. The newest is last.
-    spare: VecDeque<(u64, Block)>,
+    /// Empty blocks that have memory. The newest is last.
+    spare: VecDeque<SpareBlock>,
     /// Empty blocks that have no memory yet, and the memory that is reserved for them.
     released: Vec<Block>,
     reservation: MemoryReservation,
@@ -88,10 +88,18 @@ impl SealedBlocks {
     }
 }
 
+/// An empty block that has memory.
+#[derive(Debug)]
+struct SpareBlock {
+    /// The monotonic time at which it became empty.
+    since_ns: u64,
+    block: Block,
+}
+
 impl State {
     /// Takes an empty block, or else the oldest. Takes one with undelivered frames only when there is no other.
     fn take(&mut self) -> Option<Block> {
-        if let Some((_, block)) = self.spare.pop_back() {
+        if let Some(SpareBlock { block, .. }) = self.spare.pop_back() {
             return Some(block);
         }
         if let Some(block) = self.released.pop() {
@@ -126,7 +134,8 @@ impl State {
     fn discard_while(&mut self, queue: usize, is_unwanted: impl Fn(&BlockIndex) -> bool) {
         let (sealed, now) = (&mut self.queues[queue], clock::monotonic_ns());
         while sealed.oldest().is_some_and(&is_unwanted) {
-            self.spare.extend(sealed.evict().map(|block| (now, block)));
+            self.spare
+                .extend(sealed.evict().map(|block| SpareBlock { since_ns: now, block }));
         }
     }
 
@@ -143,7 +152,9 @@ impl Pool {
             state.released.extend(lowest_last);
             state.reservation.set((count * block_bytes) as u64);
         } else {
-            state.spare.extend(lowest_last.map(|block| (0, block)));
+            state
+                .spare
+                .extend(lowest_last.map(|block| SpareBlock { since_ns: 0, block }));
         }
         Self {
             blocks: count,
@@ -296,12 +307,12 @@ impl Pool {
     /// Releases some of the blocks that are spare since before this monotonic time.
     fn release_spare(&self, before_ns: u64) {
         let mut state = self.state.lock();
-        let count = state.spare.partition_point(|(since_ns, _)| *since_ns < before_ns);
+        let count = state.spare.partition_point(|spare| spare.since_ns < before_ns);
         if count == 0 {
             return;
         }
         let idle = state.spare.drain(..count.min(MAX_RELEASED));
-        let mut idle: Vec<Block> = idle.map(|(_, block)| block).collect();
+        let mut idle: Vec<Block> = idle.map(|spare| spare.block).collect();
         drop(state);
         idle.iter_mut().for_each(Block::release);
         let mut state = self.state.lock();
@@ -340,7 +351,10 @@ impl Drop for BlockGuard<'_> {
         // Of the reader and the queue that evicts the block, exactly one gets it.
         if let Some(evicted) = self.block.take().and_then(Arc::into_inner) {
             let mut state = self.pool.state.lock();
-            state.spare.push_back((clock::monotonic_ns(), evicted));
+            state.spare.push_back(SpareBlock {
+                since_ns: clock::monotonic_ns(),
+                block: evicted,
+            });
         }
     }
 }

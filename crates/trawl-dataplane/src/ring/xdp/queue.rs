@@ -13,6 +13,7 @@ use super::clock_offset::ClockOffset;
 use super::program::{FrameCounters, FrameCounts};
 use super::socket::{BoundSocket, is_bound, wake_kernel};
 use super::umem_layout::UmemLayout;
+use super::umem_region::Stamped;
 use crate::clock;
 use crate::ring::history::QueueHistory;
 use crate::ring::prefetch::PREFETCH_DISTANCE;
@@ -120,7 +121,7 @@ impl XdpQueue {
                 }
                 received = &self.partial;
             }
-            let (stamp, bytes) = region.split_stamp(received);
+            let Stamped { stamp, bytes } = region.split_stamp(received);
             self.lacks_stamps = stamp.is_none();
             let frame = Frame {
                 bytes,

@@ -17,7 +17,7 @@ use super::program::Hook;
 use super::umem_layout::{KERNEL_HEADROOM, UmemLayout};
 use super::umem_region::UmemRegion;
 use crate::ring::RingOptions;
-use crate::ring::memory_budget::{self, ChargedTo};
+use crate::ring::memory_budget::{self, Allocation, ChargedTo};
 use crate::sys::available_memory;
 use crate::sys::socket_option::{get_option, set_option};
 
@@ -62,8 +62,11 @@ impl RegisteredUmem {
                 return Ok(memory);
             }
             // A pod may use only the huge pages that it has requested, however many are free.
-            memory_budget::check(interface, &[(layout.byte_length(), ChargedTo::Cgroup)])
-                .map_err(io::Error::other)?;
+            memory_budget::check(
+                interface,
+                &[Allocation::new(layout.byte_length(), ChargedTo::Cgroup)],
+            )
+            .map_err(io::Error::other)?;
         }
         Self::map(layout, false)
     }

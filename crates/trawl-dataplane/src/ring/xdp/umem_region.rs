@@ -16,6 +16,14 @@ pub(super) struct UmemRegion {
 // SAFETY: any thread may access the mapping; the contracts of the methods say when.
 unsafe impl Send for UmemRegion {}
 
+/// Received bytes, divided.
+pub(super) struct Stamped<'a> {
+    /// The monotonic time, if the XDP program wrote it.
+    pub stamp: Option<u64>,
+    /// The frame.
+    pub bytes: &'a [u8],
+}
+
 impl UmemRegion {
     /// # Safety
     /// `base` points to `length` bytes that stay mapped as long as this value lives.
@@ -48,13 +56,19 @@ impl UmemRegion {
 
     /// Divides received bytes into the monotonic stamp, if the XDP program wrote one, and the frame.
     #[inline]
-    pub fn split_stamp<'a>(&self, received: &'a [u8]) -> (Option<u64>, &'a [u8]) {
+    pub fn split_stamp<'a>(&self, received: &'a [u8]) -> Stamped<'a> {
         if let Some((stamp, rest)) = received.split_first_chunk()
             && let Some((magic, frame)) = rest.split_first_chunk()
             && u64::from_ne_bytes(*magic) == self.magic
         {
-            return (Some(u64::from_ne_bytes(*stamp)), frame);
+            return Stamped {
+                stamp: Some(u64::from_ne_bytes(*stamp)),
+                bytes: frame,
+            };
         }
-        (None, received)
+        Stamped {
+            stamp: None,
+            bytes: received,
+        }
     }
 }

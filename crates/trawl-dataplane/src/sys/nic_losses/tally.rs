@@ -26,12 +26,20 @@ pub(super) struct Statistics {
     pub queue_overruns: Option<u64>,
 }
 
+/// Identifies an ethtool counter, whose name need not be unique.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Key {
+    name: String,
+    /// How many counters before it have that name.
+    occurrence: usize,
+}
+
 /// One counter of the interface. A [`Counter`] of the table stands for one of them in each queue.
 #[derive(Debug)]
 struct Tracked {
     counter: &'static Counter,
-    /// Its ethtool name, and how many counters before it have that name.
-    key: (String, usize),
+
+    key: Key,
     /// Its place in the ethtool values.
     position: Option<usize>,
     /// `None` while it is absent.
@@ -39,7 +47,7 @@ struct Tracked {
 }
 
 impl Tracked {
-    fn new(counter: &'static Counter, key: (String, usize), position: Option<usize>) -> Self {
+    fn new(counter: &'static Counter, key: Key, position: Option<usize>) -> Self {
         Self {
             counter,
             key,
@@ -89,7 +97,7 @@ impl Sum {
             .filter(|c| !matches!(c.source, Source::Ethtool(_)));
         Self {
             counters,
-            tracked: Vec::from_iter(unnamed.map(|counter| Tracked::new(counter, Default::default(), None))),
+            tracked: Vec::from_iter(unnamed.map(|counter| Tracked::new(counter, Key::default(), None))),
             added: 0,
             subtracted: 0,
             frames: 0,
@@ -107,7 +115,10 @@ impl Sum {
                 continue;
             };
             let occurrence = occurrences.entry(name).and_modify(|n| *n += 1).or_insert(0);
-            let key = (name.clone(), *occurrence);
+            let key = Key {
+                name: name.clone(),
+                occurrence: *occurrence,
+            };
             match self.tracked.iter_mut().find(|one| one.key == key) {
                 Some(known) => known.position = Some(position),
                 None => self.tracked.push(Tracked::new(counter, key, Some(position))),

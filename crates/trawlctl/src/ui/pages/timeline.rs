@@ -120,7 +120,7 @@ pub fn content(view: &View, manifest: Option<&Manifest>) -> Markup {
         .salvageable
         .span_ns
         .filter(|_| window.is_some())
-        .map(|(_, last)| i128::from(last));
+        .map(|span| i128::from(span.latest));
     let used = packets
         .clone()
         .map(|packets| packets.start..last.map_or(packets.end, |last| last.min(packets.end)));
