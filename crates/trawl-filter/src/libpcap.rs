@@ -140,7 +140,8 @@ const ADVICE: &[(&str, &str)] = &[
     ),
 ];
 
-/// Replaces libpcap's message, which may repeat parts of the text.
+/// Replaces libpcap's message, which may repeat parts of the text. `pcap_compile` has no error codes, so this is the one
+/// place that reads its messages.
 fn explain(error: &pcap::Error) -> FilterError {
     let message = match error {
         pcap::Error::PcapError(text) => text.as_str(),

@@ -72,6 +72,8 @@ impl DerefMut for Pages {
 /// Opens a file for direct I/O, where its file system has that. A new one is for its owner alone.
 pub(crate) fn open_direct(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
     let file = options.mode(0o600).open(path)?;
+    // Set after the open, which would fail on a file system without direct I/O. The write-back of cached pages would
+    // stall other writers.
     let _ = fcntl_setfl(&file, fcntl_getfl(&file)? | OFlags::DIRECT);
     Ok(file)
 }

@@ -101,6 +101,8 @@ impl DirectWriter {
         let pages = &mut self.buffer.bytes_mut()[..(end + MIN_FILLER).next_multiple_of(PAGE)];
         let rest = &mut pages[end..];
         rest.copy_from_slice(&filler(rest.len()));
+        // One write at a time: the file must always end with a whole block, and ext4 waits for every direct write that
+        // makes a file longer anyway.
         file.write_all_at(pages, length - start as u64)
     }
 

@@ -62,6 +62,7 @@ fn check_memory(
     history_bytes: u64,
 ) -> Result<(), OpenError> {
     let rings = (blocks_per_queue(options) * BLOCK_BYTES * threads(options)) as u64;
+    // The rings are memory of the kernel, for which no cgroup is charged.
     let allocations = [
         Allocation::new(history_bytes, ChargedTo::HugePages),
         Allocation::new(rings, ChargedTo::Machine),
@@ -153,6 +154,7 @@ fn open_queues(
             .map_err(|e| OpenError::at(name, "set up the TPACKET_V3 ring", e))?;
         bind(queue.socket(), link.index, libc::ETH_P_ALL as u16)
             .map_err(|e| OpenError::at(name, "bind the AF_PACKET socket", e))?;
+        // Between the bind and the join, the socket is offered every frame of the interface. Its filter rejects them.
         if threads > 1 {
             group = Some(
                 join_fanout(queue.socket(), group)

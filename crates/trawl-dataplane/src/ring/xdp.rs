@@ -90,6 +90,7 @@ impl Plan {
 
 /// The memory of the buffers of all queues.
 fn allocation(layout: &UmemLayout, queues: u32) -> Allocation {
+    // Unlike the rings of AF_PACKET, frame memory counts for the cgroup, and the kernel kills a process that exceeds its limit.
     let charged_to = if layout.fills_huge_pages() {
         ChargedTo::HugePages
     } else {

@@ -112,6 +112,7 @@ impl PacketQueue {
             tp_block_nr: blocks as u32,
             tp_frame_size: BLOCK_BYTES as u32,
             tp_frame_nr: blocks as u32,
+            // The kernel hands a block over after 20 to 40 ms however empty it is, so a quiet link uses up whole blocks.
             tp_retire_blk_tov: RETIRE_MS,
             tp_sizeof_priv: 0,
             tp_feature_req_word: 0,
@@ -158,6 +159,9 @@ impl PacketQueue {
 impl Ring for PacketQueue {
     fn receive(&mut self, history: &mut QueueHistory) -> io::Result<ReceivedTotals> {
         let mut arrived = ReceivedTotals::default();
+        // Before it takes the lock of the ring, the kernel drops a frame if both the current block and the one a quarter of
+        // the ring ahead are in use. The current one looks so while another CPU retires it. So single frames can be lost
+        // once this reader is three quarters behind, although the ring is not full.
         let end_block = self.next_block + BLOCKS_PER_CALL.min(self.map.blocks / 4) as u64;
         // The kernel may retire empty blocks, and a call without frames must mean that the ring is empty.
         while self.next_block < end_block || arrived.frames == 0 {
