@@ -27,7 +27,7 @@ pub trait FeedOutput: Send {
         None
     }
 
-    /// Called as [`Self::check`] is. An output that holds frames back can send them here.
+    /// Called as [`Self::check`] is. An output that buffers frames can send them here.
     fn idle(&mut self) -> SendReport {
         SendReport {
             problem: self.check(),

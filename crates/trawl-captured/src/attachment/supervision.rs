@@ -177,7 +177,7 @@ impl Attachment {
         let _ = tokio::task::spawn_blocking(move || this.close(&reason)).await;
     }
 
-    /// Opens the interface that has the name now. Holders keep their hold.
+    /// Opens the interface that has the name now. Its clients stay connected.
     async fn reopen(self: &Arc<Self>, reason: String, losing: Vec<LosingMode>) -> Option<Self> {
         let mut worked = Duration::ZERO;
         if self.unavailable_reason().is_none() {

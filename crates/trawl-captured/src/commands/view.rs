@@ -34,7 +34,7 @@ pub(crate) struct Rate {
 
 impl Row {
     pub fn new(time_ns: u64, status: &AttachmentStatus, rate: Option<Rate>) -> Self {
-        let held = status
+        let seconds = status
             .history_from_ns()
             .map(|from_ns| time_ns.saturating_sub(from_ns) as f64 / 1e9);
         Self {
@@ -42,7 +42,7 @@ impl Row {
             interface: interfaces::label(status),
             packets_per_second: rate.map(|rate| rate.packets.round() as u64),
             bits_per_second: rate.map(|rate| rate.bits.round() as u64),
-            history_seconds: held,
+            history_seconds: seconds,
             status: status.clone(),
         }
     }
@@ -65,9 +65,9 @@ impl Row {
 
     fn history(&self) -> String {
         match (self.history_seconds, &self.status.history) {
-            (Some(held), Some(h)) => format!(
+            (Some(seconds), Some(h)) => format!(
                 "{} ({} packets in {}{})",
-                format_seconds((held * 1e9) as u64),
+                format_seconds((seconds * 1e9) as u64),
                 h.packets,
                 format_bytes(h.budget_bytes),
                 self.status

@@ -1,4 +1,4 @@
-//! The attachments of the daemon: which taps hold which interfaces open, and for how long.
+//! The attachments of the daemon: which taps keep which interfaces open, and for how long.
 
 mod refusals;
 
@@ -23,9 +23,9 @@ use refusals::Refusals;
 struct Entry {
     attachment: Arc<Attachment>,
     limits: HistoryLimits,
-    /// Connections that hold the attachment.
-    holders: usize,
-    /// When an attachment without holders is closed.
+    /// Connections that use the attachment.
+    clients: usize,
+    /// When an attachment without clients is closed.
     expires: Option<Instant>,
 }
 
@@ -78,7 +78,7 @@ impl Registry {
         let entry = Entry {
             attachment: Arc::clone(&attachment),
             limits,
-            holders: 1,
+            clients: 1,
             expires: None,
         };
         self.entries.lock().insert(attachment.tap.clone(), entry);
@@ -92,13 +92,13 @@ impl Registry {
         close(removed.into_iter().map(|e| e.attachment).collect()).await;
     }
 
-    /// Takes one holder off an attachment. The last one starts its linger time.
+    /// Takes one client off an attachment. The last one starts its linger time.
     pub fn release(&self, attachment: &Arc<Attachment>) {
         if let Some(entry) = self.entries.lock().get_mut(&attachment.tap)
             && Arc::ptr_eq(&entry.attachment.lease, &attachment.lease)
         {
-            entry.holders = entry.holders.saturating_sub(1);
-            if entry.holders == 0 {
+            entry.clients = entry.clients.saturating_sub(1);
+            if entry.clients == 0 {
                 entry.expires = Some(Instant::now() + Duration::from_secs(ATTACH_LINGER_SECS));
             }
         }
@@ -215,18 +215,18 @@ impl Registry {
     ) -> Option<Arc<Attachment>> {
         let mut entries = self.entries.lock();
         let entry = entries.get_mut(tap)?;
-        let unused = entry.holders == 0 && entry.attachment.engine.active_captures() == 0;
+        let unused = entry.clients == 0 && entry.attachment.engine.active_captures() == 0;
         let resized = unused && !entry.limits.has_same_effect(limits);
         if entry.attachment.interfaces != *interfaces || resized {
             return None;
         }
-        entry.holders += 1;
+        entry.clients += 1;
         entry.expires = None;
         Some(Arc::clone(&entry.attachment))
     }
 
     /// Removes what keeps the interface from being opened: the tap's own former attachment, and attachments of other
-    /// taps that have no holder. Refuses when another tap holds the interface.
+    /// taps that have no client. Refuses when another tap uses the interface.
     fn remove_conflicting(
         &self,
         own: &TapIdentity,
@@ -238,8 +238,8 @@ impl Registry {
                 .conflict_with(&e.attachment.interfaces)
                 .filter(|_| e.attachment.tap != *own)
         };
-        let mut held = entries.iter().filter(|(_, e)| e.holders > 0);
-        if let Some((tap, interface)) = held.find_map(|(tap, e)| Some((tap, conflict(e)?))) {
+        let mut in_use = entries.iter().filter(|(_, e)| e.clients > 0);
+        if let Some((tap, interface)) = in_use.find_map(|(tap, e)| Some((tap, conflict(e)?))) {
             let message = format!(
                 "interface {interface} is held by tap {}/{}; a mirror interface serves one tap: delete one of the two",
                 tap.namespace, tap.name
@@ -255,7 +255,7 @@ impl Registry {
     }
 }
 
-/// Closes attachments for good and disconnects their holders.
+/// Closes attachments for good and disconnects their clients.
 async fn close(attachments: Vec<Arc<Attachment>>) {
     let leases: Vec<_> = attachments.iter().map(|a| Arc::clone(&a.lease)).collect();
     if attachments.is_empty() {

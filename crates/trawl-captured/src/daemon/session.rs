@@ -60,7 +60,7 @@ async fn answer(
     }
 }
 
-/// Holds an attachment until the client disconnects or the attachment is closed.
+/// Keeps an attachment open until the client disconnects or the attachment is closed.
 async fn attach(connection: &mut Connection, registry: &Registry, request: Attach) -> Result<(), ErrorReply> {
     let attachment = registry.attach(request).await?;
     let mut closed = attachment.lease.subscribe();

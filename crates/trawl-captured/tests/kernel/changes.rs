@@ -276,14 +276,14 @@ async fn captures_start_while_an_interface_is_reopened() {
 fn add_busy_interface(host: &TestHost, name: &str, far: &str) -> impl Send + use<> {
     host.namespace.add_veth(&["lan0"], &[far]);
     host.shell("ethtool -K lan0 gro on");
-    let holder = host.namespace.spawn(|| {
+    let owner = host.namespace.spawn(|| {
         let lan0 = trawl_dataplane::MirrorInterface("lan0".parse().unwrap());
         let opened = trawl_dataplane::ring::xdp::open(&lan0, &Default::default()).unwrap();
         let trawl_dataplane::ring::OpenRings { guard, queues, .. } = opened;
         drop(guard);
         queues
     });
-    let queues = holder.join().unwrap();
+    let queues = owner.join().unwrap();
     host.shell(&format!(
         "ip link set lan0 down; ip link set lan0 name {name}; ip link set {name} up"
     ));

@@ -320,12 +320,12 @@ async fn nic_repairs_are_reported_and_reverted_on_detach_and_shutdown() {
     let mut daemon = host.daemon();
     let client = host.client();
     for _ in 0..2 {
-        let held = attach(&client, mirror(NEAR)).await;
+        let attached = attach(&client, mirror(NEAR)).await;
         let repaired = |v: &&trawl_control::NicVerdict| v.state == trawl_control::NicState::Repaired;
         assert!(
-            held.status().nic.iter().any(|v| repaired(&v)),
+            attached.status().nic.iter().any(|v| repaired(&v)),
             "{:?}",
-            held.status().nic
+            attached.status().nic
         );
         assert!(features().contains("rx-vlan-offload: off"));
         client.detach(tap("t")).await.unwrap();

@@ -49,7 +49,7 @@ async fn killed_daemon_leaves_no_xdp_program_and_restart_attaches() {
     let host = TestHost::new();
     let mut daemon = host.daemon();
     let client = host.client();
-    let mut held = attach(&client, mirror(NEAR)).await;
+    let mut attached = attach(&client, mirror(NEAR)).await;
     assert_eq!(xdp_programs(&host), 1);
     let running = start(&client, capture("t", "", 60_000), host.path("f"))
         .await
@@ -61,11 +61,11 @@ async fn killed_daemon_leaves_no_xdp_program_and_restart_attaches() {
         replies.next().await.is_err(),
         "a capture whose daemon died is no success"
     );
-    held.closed().await;
+    attached.closed().await;
     blocking::until_true("the program is gone", || xdp_programs(&host) == 0);
     let _daemon = host.daemon();
-    let held = attach(&client, mirror(NEAR)).await;
-    assert_eq!(held.status().mode, trawl_control::CaptureMode::Copy);
+    let attached = attach(&client, mirror(NEAR)).await;
+    assert_eq!(attached.status().mode, trawl_control::CaptureMode::Copy);
     assert_eq!(xdp_programs(&host), 1);
     client.detach(tap("t")).await.unwrap();
     assert_eq!(xdp_programs(&host), 0);
@@ -98,11 +98,11 @@ async fn attachment_and_counters_survive_a_short_disconnect() {
     let host = TestHost::new();
     let _daemon = host.daemon();
     let client = host.client();
-    let held = attach(&client, mirror(NEAR)).await;
-    let first = held.status().clone();
+    let attached = attach(&client, mirror(NEAR)).await;
+    let first = attached.status().clone();
     host.sender(FAR).send(&frame(1, 53, 100)).unwrap();
     wait_for(&client, "the packet arrived", |s| s.counters.packets == 1).await;
-    drop(held);
+    drop(attached);
     tokio::time::sleep(Duration::from_millis(1500)).await;
     let again = attach(&client, mirror(NEAR)).await;
     assert_eq!(again.status().attached_at_ns, first.attached_at_ns);
@@ -114,7 +114,7 @@ async fn mirror_interface_serves_one_tap_and_node_interface_many() {
     let host = TestHost::new();
     let _daemon = host.daemon();
     let client = host.client();
-    let held = attach(&client, mirror(NEAR)).await;
+    let attached = attach(&client, mirror(NEAR)).await;
     for source in [mirror(NEAR), node(NEAR)] {
         let refused = client
             .attach(Attach::new(tap("second"), source))
@@ -127,7 +127,7 @@ async fn mirror_interface_serves_one_tap_and_node_interface_many() {
         assert!(refused.message.contains("trawl-system/t"), "{}", refused.message);
     }
     // An attachment without clients is replaced at once.
-    drop(held);
+    drop(attached);
     let request = Attach::new(tap("second"), mirror(NEAR));
     // The daemon must see the disconnect first. An attachment that is not replaced stays for 30 s.
     let wait = Wait::new("the attachment is replaced").within(Duration::from_secs(20));
@@ -171,7 +171,7 @@ async fn deleted_interface_ends_captures_and_is_reopened_when_recreated() {
         let host = TestHost::new();
         let _daemon = host.daemon();
         let client = host.client();
-        let held = attach(&client, source).await;
+        let attached = attach(&client, source).await;
         let running = start(&client, capture("t", "", 60_000), host.path("f"))
             .await
             .unwrap();
@@ -188,7 +188,7 @@ async fn deleted_interface_ends_captures_and_is_reopened_when_recreated() {
         assert_eq!(refused.code, ErrorCode::InterfaceUnavailable);
         host.add_link();
         wait_for(&client, "it is open again", |s| {
-            s.problem.is_none() && s.ifindex != held.status().ifindex
+            s.problem.is_none() && s.ifindex != attached.status().ifindex
         })
         .await;
         let running = start(&client, capture("t", "", 2_500), host.path("h"))
@@ -206,7 +206,7 @@ async fn interface_that_returns_with_its_old_ifindex_is_reopened() {
         elsewhere.ip(&["link", "del", NEAR]);
         let _daemon = host.daemon();
         let client = host.client();
-        let held = attach(&client, source).await;
+        let attached = attach(&client, source).await;
         host.ip(&["link", "set", NEAR, "netns", elsewhere.namespace.name()]);
         wait_for(&client, "it is gone", |s| {
             s.problem.as_deref().is_some_and(|p| p.contains("is gone"))
@@ -217,7 +217,7 @@ async fn interface_that_returns_with_its_old_ifindex_is_reopened() {
         wait_for(&client, "it is back", |s| s.link_up && s.problem.is_none()).await;
         assert_eq!(
             status_of(&client, "t").await.ifindex,
-            held.status().ifindex,
+            attached.status().ifindex,
             "this test is about the same number"
         );
         let running = start(&client, capture("t", "", 2_500), host.path("f"))
@@ -299,10 +299,10 @@ async fn the_status_of_many_taps_with_their_verdicts_arrives_whole() {
     let host = TestHost::new();
     let _daemon = host.daemon_with(&["--history", "0"]);
     let client = host.client();
-    let mut held = Vec::new();
+    let mut attached = Vec::new();
     for i in 0..24 {
         let request = Attach::new(tap(&format!("t{i}")), node(NEAR));
-        held.push(client.attach(request).await.unwrap());
+        attached.push(client.attach(request).await.unwrap());
     }
     let status = client.status().await.unwrap();
     let size = serde_json::to_vec(&status).unwrap().len();

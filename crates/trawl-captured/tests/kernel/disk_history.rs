@@ -32,10 +32,10 @@ fn daemon(host: &TestHost, directory: &Path, arguments: &[&str]) -> Daemon {
 async fn wait_for_disk(
     client: &Client,
     what: &str,
-    holds: impl Fn(&DiskHistoryStatus) -> bool,
+    is_met: impl Fn(&DiskHistoryStatus) -> bool,
 ) -> DiskHistoryStatus {
     let status = wait_for(client, what, |status| {
-        holds(status.disk_history.as_ref().unwrap())
+        is_met(status.disk_history.as_ref().unwrap())
     })
     .await;
     status.disk_history.unwrap()

@@ -142,18 +142,19 @@ async fn reports_actual_capture_mode_and_refusals_of_better_ones() {
     let host = TestHost::new();
     let _daemon = host.daemon();
     let client = host.client();
-    let held = attach(&client, mirror(NEAR)).await;
+    let attached = attach(&client, mirror(NEAR)).await;
     // veth has XDP in its driver and no zero-copy.
-    assert_eq!(held.status().mode, CaptureMode::Copy);
+    assert_eq!(attached.status().mode, CaptureMode::Copy);
     assert!(
-        held.status()
+        attached
+            .status()
             .mode_refusals
             .iter()
             .any(|r| r.starts_with("zero-copy: ")),
         "{:?}",
-        held.status()
+        attached.status()
     );
-    assert!(!held.status().mode_proved);
+    assert!(!attached.status().mode_proved);
     host.sender(FAR).send(&frame(1, 53, 100)).unwrap();
     wait_for(&client, "the mode is proved", |s| s.mode_proved).await;
     // Frames that need several buffers change nothing about that; an interface without XDP leaves the generic mode.

@@ -96,8 +96,8 @@ async fn packets_of_all_queues_are_in_order_and_name_their_queue() {
     let _daemon = host.daemon_with(&["--node-threads", "2"]);
     for (source, name) in both_sources().into_iter().zip(["mirror", "node"]) {
         let client = host.client();
-        let held = attach(&client, source).await;
-        assert_eq!(held.status().queues.len(), 2);
+        let attached = attach(&client, source).await;
+        assert_eq!(attached.status().queues.len(), 2);
         let running = start(&client, capture("t", "udp", 60_000), host.path(name))
             .await
             .unwrap();
@@ -127,6 +127,6 @@ async fn packets_of_all_queues_are_in_order_and_name_their_queue() {
             [FRAMES as usize; 2]
         );
         assert!(read("capinfos", &[file]).contains("Number of interfaces in file: 1"));
-        drop(held);
+        drop(attached);
     }
 }

@@ -162,7 +162,7 @@ async fn reports_covered_start_when_history_is_shorter_than_requested() {
         let host = TestHost::new();
         let _daemon = host.daemon();
         let client = host.client();
-        let held = attach(&client, source).await;
+        let attached = attach(&client, source).await;
         host.sender(FAR).send(&frame(7, 53, 100)).unwrap();
         wait_for_frames(&client, 1).await;
         let request = Capture {
@@ -173,7 +173,7 @@ async fn reports_covered_start_when_history_is_shorter_than_requested() {
         let started = running.started.clone();
         let span = started.covered_from_ns - started.requested_from_ns;
         assert!(span > 290_000_000_000, "{started:?}");
-        let opened = held.status().attached_at_ns;
+        let opened = attached.status().attached_at_ns;
         assert!(
             started.covered_from_ns.abs_diff(opened) < 2_000_000_000,
             "{started:?}"

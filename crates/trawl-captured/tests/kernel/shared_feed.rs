@@ -53,12 +53,12 @@ impl<'a> Fed<'a> {
     }
 }
 
-async fn wait_for_feed(client: &Client, condition: &str, holds: impl Fn(&FeedStatus) -> bool) -> FeedStatus {
+async fn wait_for_feed(client: &Client, condition: &str, is_met: impl Fn(&FeedStatus) -> bool) -> FeedStatus {
     let feed = async || {
         let attachments = client.status().await.ok()?.attachments;
         attachments.into_iter().flat_map(|tap| tap.feeds).next()
     };
-    let found = wait::until(condition, feed, |feed| feed.as_ref().is_some_and(&holds));
+    let found = wait::until(condition, feed, |feed| feed.as_ref().is_some_and(&is_met));
     found.await.unwrap()
 }
 

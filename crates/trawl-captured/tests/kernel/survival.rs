@@ -221,7 +221,7 @@ async fn feed_that_fails_reports_why_and_removes_its_interfaces() {
     let (host, analyzer) = (TestHost::new(), TestHost::new());
     let _daemon = host.daemon();
     let client = host.client();
-    let held = attach(&client, mirror(NEAR)).await;
+    let attached = attach(&client, mirror(NEAR)).await;
     let ends = || host.shell("ip -o link").matches("trawlf").count();
     let reason = |error: ClientError| match error {
         ClientError::Refused(refused) if refused.code == ErrorCode::FeedFailed => refused.message,
@@ -244,7 +244,7 @@ async fn feed_that_fails_reports_why_and_removes_its_interfaces() {
     host.ip(&["link", "del", NEAR]);
     host.add_link();
     wait_for(&client, "it is open again", |s| {
-        s.problem.is_none() && s.ifindex != held.status().ifindex
+        s.problem.is_none() && s.ifindex != attached.status().ifindex
     })
     .await;
     let why = reason(fed.closed().await);

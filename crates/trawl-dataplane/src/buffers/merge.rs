@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_set_back_holds_up_no_packet() {
+    fn a_clock_that_was_set_back_delays_no_packet() {
         const HOUR: u64 = 3600 * STEP_NS;
         let (mut merge, mut out) = (Merge::new(2), Packets::new());
         merge.push(0, vec![(0, 0, HOUR), (0, 1, HOUR + 2)]);

@@ -78,7 +78,7 @@ impl<B: Run> MergedQueues<B> {
         self.merge.complete_until_ns()
     }
 
-    /// Must be called when [`MergedQueues::next`] has returned `None`: asks the queues that hold up others. Returns how
+    /// Must be called when [`MergedQueues::next`] has returned `None`: asks the queues that delay others. Returns how
     /// long to wait for a message.
     pub fn request_missing(&mut self) -> Duration {
         if !self.merge.is_waiting() {

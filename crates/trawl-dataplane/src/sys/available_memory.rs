@@ -32,21 +32,21 @@ impl AvailableMemory {
     }
 }
 
-/// The bytes of all reservations of this process.
+/// The bytes of all [`PromisedMemory`] of this process.
 static RESERVED: AtomicU64 = AtomicU64::new(0);
 
 /// Memory that a history may still take without another check. The kernel does not know of it yet.
 #[derive(Debug, Default)]
-pub(crate) struct MemoryReservation(u64);
+pub(crate) struct PromisedMemory(u64);
 
-impl MemoryReservation {
+impl PromisedMemory {
     pub fn set(&mut self, bytes: u64) {
         RESERVED.fetch_add(bytes.wrapping_sub(self.0), Ordering::Relaxed);
         self.0 = bytes;
     }
 }
 
-impl Drop for MemoryReservation {
+impl Drop for PromisedMemory {
     fn drop(&mut self) {
         self.set(0);
     }

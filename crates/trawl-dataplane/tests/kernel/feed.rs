@@ -508,13 +508,13 @@ fn a_feed_works_within_the_namespace_of_captured() {
 }
 
 /// Set in the process that is to be killed: the namespace of the analyzer.
-const HOLD: &str = "TRAWL_TEST_HOLDS_A_FEED";
+const KEEP_OPEN: &str = "TRAWL_TEST_KEEPS_A_FEED";
 
 #[test]
 fn deletes_only_leftovers_of_killed_daemons() {
-    if let Ok(path) = std::env::var(HOLD) {
+    if let Ok(path) = std::env::var(KEEP_OPEN) {
         let _veth = create(&mon(), File::open(path).unwrap().into()).unwrap();
-        println!("\nholding");
+        println!("\nready");
         std::thread::sleep(std::time::Duration::from_secs(60));
         return;
     }
@@ -526,11 +526,11 @@ fn deletes_only_leftovers_of_killed_daemons() {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command
         .args(["--exact", test, "--nocapture"])
-        .env(HOLD, killed.path())
+        .env(KEEP_OPEN, killed.path())
         .stdout(Stdio::piped());
     let mut child = KillOnDrop::spawn(&mut command);
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-    assert!(lines.any(|line| line.unwrap() == "holding"));
+    assert!(lines.any(|line| line.unwrap() == "ready"));
     assert_eq!(
         feed::clean_leftovers().unwrap(),
         Vec::<String>::new(),

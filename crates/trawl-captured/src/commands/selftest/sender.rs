@@ -10,7 +10,7 @@ use trawl_traffic::sender::packet::{BATCH, PacketSender};
 
 use super::frames::Frames;
 
-/// A port that takes no frame for so long is held back by its link.
+/// A port that takes no frame for so long is stalled by its link.
 const BLOCKED_TIMEOUT: Duration = Duration::from_secs(1);
 /// So that a pause of the whole machine is not taken for that.
 const MIN_RETRIES: u32 = 1000;

@@ -46,15 +46,15 @@ fn load(kind: StepKind, frames: Frames) -> Load {
     Load { kind, frames, rate }
 }
 
-fn no_hold() -> anyhow::Result<()> {
+fn no_pause() -> anyhow::Result<()> {
     Ok(())
 }
 
 impl Sequence<'_> {
-    fn step<H>(&mut self, mut load: Load, hold: impl FnOnce() -> anyhow::Result<H>) -> anyhow::Result<Step> {
+    fn step<H>(&mut self, mut load: Load, pause: impl FnOnce() -> anyhow::Result<H>) -> anyhow::Result<Step> {
         let number = self.measured.steps.len() + 1;
         load.frames.stream = number as u16;
-        let step = self.runner.run(load, hold)?;
+        let step = self.runner.run(load, pause)?;
         message!("{}", report::progress(number, &step));
         self.measured.steps.push(step.clone());
         Ok(step)
@@ -67,14 +67,15 @@ impl Sequence<'_> {
             self.runner.attachment.engine.mode().as_str()
         );
         let listen = load(StepKind::Listen, Frames::of_size(MIN_FRAME, 0));
-        let heard = self.runner.run(listen, no_hold)?.file;
+        let heard = self.runner.run(listen, no_pause)?.file;
         let foreign = heard.packets() - heard.lldp;
         if foreign > 0 {
             let found =
                 format!("{foreign} frames of another sender arrived at {receive}, so nothing was sent");
             return Ok(Some(WrongCable(found)));
         }
-        let Step { sent, file, .. } = self.step(load(StepKind::Sizes, Frames::of_all_sizes(mtu)), no_hold)?;
+        let Step { sent, file, .. } =
+            self.step(load(StepKind::Sizes, Frames::of_all_sizes(mtu)), no_pause)?;
         if file.intact + file.corrupted == 0 {
             let found = format!("none of the {sent} frames sent on {send} arrived at {receive}");
             return Ok(Some(WrongCable(found)));
@@ -126,12 +127,13 @@ impl Sequence<'_> {
             let count = self.runner.args.max_size / (size as u64 + BLOCK_OVERHEAD);
             let found = rate_search::search(size, |rate| {
                 let (kind, frames) = (StepKind::Rate, Frames::of_size(size, count));
-                self.step(Load { kind, frames, rate }, no_hold).map(|step| Trial {
-                    rate: step.packets_per_second,
-                    is_lossless: step.sent > 0 && step.file.intact == step.sent,
-                    // Each thread sends an equal share, which can leave a remainder.
-                    is_cut_short: step.planned - step.sent < 64,
-                })
+                self.step(Load { kind, frames, rate }, no_pause)
+                    .map(|step| Trial {
+                        rate: step.packets_per_second,
+                        is_lossless: step.sent > 0 && step.file.intact == step.sent,
+                        // Each thread sends an equal share, which can leave a remainder.
+                        is_cut_short: step.planned - step.sent < 64,
+                    })
             })?;
             self.measured.rates.push(found);
         }

@@ -57,14 +57,14 @@ pub(super) struct StepRunner<'a> {
 }
 
 impl StepRunner<'_> {
-    /// `hold` keeps the receiver from receiving until it is dropped, which is when all frames are sent.
-    pub fn run<H>(&self, load: Load, hold: impl FnOnce() -> anyhow::Result<H>) -> anyhow::Result<Step> {
+    /// `pause` keeps the receiver from receiving until it is dropped, which is when all frames are sent.
+    pub fn run<H>(&self, load: Load, pause: impl FnOnce() -> anyhow::Result<H>) -> anyhow::Result<Step> {
         let engine = &self.attachment.engine;
         let (on_end, ended) = mpsc::channel();
         let on_end = Box::new(move |summary| drop(on_end.send(summary)));
         let running = engine.capture(self.spec(&load.frames), self.emptied_file()?, on_end)?;
         let before = self.accounted();
-        let sending = hold().and_then(|_held| {
+        let sending = pause().and_then(|_paused| {
             let began = Instant::now();
             let sent = self.send(&load, before).with_context(|| {
                 format!("cannot send on {}{}", self.args.send, privileges::missing_hint())

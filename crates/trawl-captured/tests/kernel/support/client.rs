@@ -136,10 +136,10 @@ impl Running {
 pub async fn wait_for(
     client: &Client,
     condition: &str,
-    holds: impl Fn(&AttachmentStatus) -> bool,
+    is_met: impl Fn(&AttachmentStatus) -> bool,
 ) -> AttachmentStatus {
     let wait = Wait::new(condition).every(Duration::from_millis(20));
-    wait.until(async || status_of(client, "t").await, holds)
+    wait.until(async || status_of(client, "t").await, is_met)
         .await
         .unwrap()
 }

@@ -19,7 +19,7 @@ use super::block::{Block, Pages};
 use super::record::BlockIndex;
 use super::{HistoryState, Recycling};
 use crate::clock;
-use crate::sys::available_memory::MemoryReservation;
+use crate::sys::available_memory::PromisedMemory;
 
 /// Frames stay this much longer than the age, for the time from an event to its capture.
 const AGE_MARGIN: Duration = Duration::from_secs(1);
@@ -46,7 +46,7 @@ struct State {
     spare: VecDeque<SpareBlock>,
     /// Empty blocks that have no memory yet, and the memory that is reserved for them.
     released: Vec<Block>,
-    reservation: MemoryReservation,
+    promised: PromisedMemory,
 }
 
 /// The sealed blocks of one queue.
@@ -103,7 +103,7 @@ impl State {
             return Some(block);
         }
         if let Some(block) = self.released.pop() {
-            self.reservation.set((self.released.len() * block.len()) as u64);
+            self.promised.set((self.released.len() * block.len()) as u64);
             return Some(block);
         }
         loop {
@@ -150,7 +150,7 @@ impl Pool {
         let (mut state, lowest_last) = (State::default(), blocks.into_iter().rev());
         if pages == Pages::OnDemand {
             state.released.extend(lowest_last);
-            state.reservation.set((count * block_bytes) as u64);
+            state.promised.set((count * block_bytes) as u64);
         } else {
             state
                 .spare
@@ -318,7 +318,7 @@ impl Pool {
         let mut state = self.state.lock();
         state.released.append(&mut idle);
         let bytes = state.released.len() * self.block_bytes;
-        state.reservation.set(bytes as u64);
+        state.promised.set(bytes as u64);
     }
 
     /// Discards all frames of a queue before this number, and lets its history begin at this time.

@@ -189,20 +189,20 @@ fn a_backlog_with_old_stamps_is_not_recycled_first() {
 #[test]
 fn frames_stay_until_they_are_delivered() {
     let history = History::of_blocks(16, 256).unwrap();
-    let [mut held_up, mut busy] = [1, 1].map(|ns| history.add_queue(ns).unwrap());
+    let [mut stalled, mut busy] = [1, 1].map(|ns| history.add_queue(ns).unwrap());
     let mut flood = || {
         for _ in 0..200 {
             busy.push(&frame(&[0; 48], 100));
             busy.mark_delivered();
         }
     };
-    (1..=20).for_each(|stamp| held_up.push(&frame(&[0; 48], stamp)));
+    (1..=20).for_each(|stamp| stalled.push(&frame(&[0; 48], stamp)));
     flood();
-    assert_eq!(held_up.state().packets, 20);
-    held_up.mark_delivered();
+    assert_eq!(stalled.state().packets, 20);
+    stalled.mark_delivered();
     flood();
     assert_eq!(
-        held_up.state().packets,
+        stalled.state().packets,
         4,
         "only the block that it writes is left"
     );
