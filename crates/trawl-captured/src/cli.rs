@@ -71,7 +71,7 @@ Examples:
   trawl-captured record --interface eth0 --node --pre 30s --wait --duration 10s -o crash.pcapng
   trawl-captured record -i tap0 -i tap1 -o both-directions.pcapng
 
-Without --node captured TAKES EVERY FRAME AWAY from this machine: right for a port that \
+Without --node, trawl-captured TAKES EVERY FRAME AWAY from this machine: right for a port that \
 only receives mirrored traffic, wrong for a port that the machine itself uses.
 
 --pre begins the file that long before the trigger. The trigger is now, or with --wait the moment at which you press \
@@ -94,7 +94,7 @@ SIGTERM; the daemon closes the interface 30 s later, so that a restart of this c
 `record --pre 1m` right after an incident captures the incident. Reports problems of the interface, and attaches it \
 again when the daemon restarts.
 
-Without --node captured TAKES EVERY FRAME AWAY from this machine. The systemd unit \
+Without --node, trawl-captured TAKES EVERY FRAME AWAY from this machine. The systemd unit \
 trawl-attach@.service runs this command for an interface.
 
 Examples:
@@ -108,9 +108,9 @@ Exit codes: 0 ended by a signal, 1 the interface could not be attached, 2 wrong 
     #[command(after_help = "\
 The program captures on the interface trawl0, which exists for it alone: a preloaded library reads the packets from shared \
 memory. It needs no privileges, sees the time stamps of the capture files, and goes on when the daemon restarts. A slow \
-program costs no capture a packet. The last line accounts for the packets of the feed.
+program causes no packet loss in captures. The last line accounts for the packets of the feed.
 
-An interface that the daemon of this machine has attached is used as it is. Any other is attached, and without --node captured \
+An interface that the daemon of this machine has attached is used as it is. Any other is attached, and without --node trawl-captured \
 TAKES EVERY FRAME AWAY from this machine. When no daemon runs, this command starts one, and then needs root.
 
 Examples:
@@ -119,7 +119,7 @@ Examples:
   trawl-captured feed -i mirror0 --threads 4 --cut-off 1Mi -- \\
     suricata --pcap=trawl0 --runmode workers --set pcap.0.interface=trawl0 --set pcap.0.threads=4
 
-Exit codes: that of the program, 1 it could not be started, 2 wrong usage.")]
+Exit codes: the program's exit code, 1 it could not be started, 2 wrong usage.")]
     Feed(feed::FeedArgs),
     /// List, search and export the history on disk.
     #[command(
@@ -249,12 +249,12 @@ pub(crate) struct RingArgs {
     /// is room.
     #[arg(long, env = "TRAWL_HISTORY_TIME", value_name = "TIME", value_parser = memory::parse_time)]
     pub history_time: Option<Duration>,
-    /// Receive threads for a node's own interface, 1 to 64; a mirror interface has one for each of its queues. No tap
-    /// has more of them than there are cores.
+    /// Receive threads for a node's own interface, 1 to 64; a mirror interface has one for each of its queues. A tap
+    /// never has more receive threads than there are cores.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub node_threads: u32,
-    /// Read mirror interfaces this way. Without this option it is af-xdp where the NIC has zero-copy, and elsewhere the one
-    /// that keeps the frames whole and receives more of them. The status names af-xdp by its mode: zero-copy, copy or generic.
+    /// How mirror interfaces are read. The default is af-xdp if the NIC supports zero-copy, and otherwise the backend that
+    /// keeps the frames unchanged and receives more of them. The status names af-xdp by its mode: zero-copy, copy or generic.
     #[arg(long, value_parser = backend_parser(), conflicts_with = "busy_poll")]
     pub backend: Option<Backend>,
     /// Poll a mirror interface, this many microseconds at a time, instead of waiting for interrupts: less delay, and each
@@ -359,14 +359,14 @@ pub(crate) struct AttachArgs {
     /// Interface to attach. Repeat it for each port of a network TAP: their packets are merged in time order.
     #[arg(long, short, value_name = "IF", required = true)]
     pub interface: Vec<InterfaceName>,
-    /// The machine uses this interface itself: listen beside it (AF_PACKET) instead of taking its frames.
+    /// The machine uses this interface itself: copy its frames (AF_PACKET) instead of taking them away.
     #[arg(long)]
     pub node: bool,
-    /// Memory for packet history, 0 to 4Gi; without it, that of `serve --history`.
+    /// Memory for packet history, 0 to 4Gi; without it, the daemon's `serve --history` applies.
     #[arg(long, value_name = "SIZE", value_parser = quantity::parse_history_size)]
     pub history: Option<u64>,
-    /// Keep packets in memory for this long, 1s to 24h, as far as the memory allows; without it, as `serve --history-time`
-    /// says.
+    /// Keep packets in memory for this long, 1s to 24h, as far as the memory allows; without it, the daemon's
+    /// `serve --history-time` applies.
     #[arg(long, value_name = "TIME", value_parser = memory::parse_time)]
     pub history_time: Option<Duration>,
     #[command(flatten)]
@@ -378,7 +378,7 @@ pub(crate) struct WatchArgs {
     /// Interface to watch; without it, all that the daemon has attached. Repeat it for each port of a network TAP.
     #[arg(long, short, value_name = "IF")]
     pub interface: Vec<InterfaceName>,
-    /// The machine uses this interface itself: listen beside it (AF_PACKET) instead of taking its frames.
+    /// The machine uses this interface itself: copy its frames (AF_PACKET) instead of taking them away.
     #[arg(long, requires = "interface", conflicts_with_all = ["backend", "busy_poll"])]
     pub node: bool,
     /// Print one JSON object per second and interface.
@@ -401,7 +401,7 @@ pub(crate) struct RecordArgs {
     /// Interface to record. Repeat it for each port of a network TAP: their packets are merged in time order.
     #[arg(long, short, value_name = "IF", required = true)]
     pub interface: Vec<InterfaceName>,
-    /// The machine uses this interface itself: listen beside it (AF_PACKET) instead of taking its frames.
+    /// The machine uses this interface itself: copy its frames (AF_PACKET) instead of taking them away.
     #[arg(long, conflicts_with_all = ["backend", "busy_poll"])]
     pub node: bool,
     /// Record only packets that match; without it, all.
@@ -425,7 +425,7 @@ pub(crate) struct RecordArgs {
     /// How long before the trigger the file begins, up to 24h.
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = quantity::parse_duration)]
     pub pre: Duration,
-    /// The trigger is Enter or SIGUSR1, not now.
+    /// Wait for Enter or SIGUSR1 as the trigger, instead of starting at once.
     #[arg(long)]
     pub wait: bool,
     /// File to write; must not exist.

@@ -80,7 +80,7 @@ pub fn validate_capture(capture: &Capture) -> Result<(), ErrorReply> {
         return wrong("preTriggerMs", format!("must be 0 to {MAX_PRE_TRIGGER_MS}"));
     }
     if capture.comments.len() > MAX_COMMENTS {
-        return wrong("comments", format!("may hold {MAX_COMMENTS} entries at most"));
+        return wrong("comments", format!("may contain {MAX_COMMENTS} entries at most"));
     }
     if let Some(i) = capture.comments.iter().position(|c| c.len() > MAX_COMMENT_BYTES) {
         return wrong(

@@ -70,7 +70,7 @@ pub enum EngineError {
     },
     /// The reservations of the interface are at their limit.
     #[error(
-        "the tap has {MAX_RESERVATIONS} reservations for events or {MAX_MANUAL_RESERVATIONS} for manual captures, which is the limit; the capture will get what is left of the history"
+        "the tap has reached its limit of {MAX_RESERVATIONS} reservations for events or {MAX_MANUAL_RESERVATIONS} for manual captures; the capture will get what is left of the history"
     )]
     TooManyReservations,
     /// The trigger lies in the future.

@@ -113,7 +113,7 @@ fn find_mirror_link(interface: &MirrorInterface) -> Result<Link, OpenError> {
 pub enum OpenError {
     /// No interface has this name in this network namespace.
     #[error(
-        "interface {0} not found in this network namespace; check the name with `ip link`, and that the daemon runs in that of the node"
+        "interface {0} not found in this network namespace; check the name with `ip link`, and that the daemon runs in the node's network namespace"
     )]
     NoSuchInterface(String),
     /// The process lacks a capability.

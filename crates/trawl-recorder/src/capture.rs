@@ -117,7 +117,7 @@ async fn attempt(
         request.pre_trigger_ms = request.pre_trigger_ms.min(required.max(SHORT_PRE_TRIGGER_MS));
     }
     if job.drop_duplicates && !request.drop_duplicates {
-        tracing::warn!(version = %status.daemon_version, "captured cannot drop duplicates, and keeps them; update it");
+        tracing::warn!(version = %status.daemon_version, "trawl-captured cannot drop duplicates, and keeps them; update it");
     }
     let asked_ms = request.pre_trigger_ms;
     let (mut replies, cancel) = client.capture(request, file).await.map_err(|e| start_error(&e))?;
@@ -199,7 +199,7 @@ async fn wait_for_start(
                 return Ok(started);
             }
             Ok(_) => {
-                let problem = "captured ended the capture before it began";
+                let problem = "trawl-captured ended the capture before it began";
                 return Err(StartError::Final(Failure::new(
                     FailureReason::CaptureFailed,
                     problem,
@@ -259,7 +259,7 @@ async fn wait_for_end(
                 Ok(Some(Reply::Progress(now))) => {
                     tracing::debug!(packets = now.packets, bytes = now.bytes, elapsed_ms = now.elapsed_ms, "capturing");
                 }
-                Ok(_) => return LastReply::Missing("captured answered out of order".into()),
+                Ok(_) => return LastReply::Missing("trawl-captured answered out of order".into()),
                 Err(error) => return LastReply::Missing(Failure::from(&error).message),
             },
             Ok(_) = sigterm.wait_for(Option::is_some), if !cancelled => {
@@ -271,7 +271,7 @@ async fn wait_for_end(
                 }
             }
             () = sleep_until(deadline) => {
-                return LastReply::Missing("captured did not end the capture in time".into());
+                return LastReply::Missing("trawl-captured did not end the capture in time".into());
             }
         }
     }

@@ -58,7 +58,10 @@ pub(crate) async fn check_file(
             })
         }
         LastReply::Ended(ended) => {
-            let problem = ended.message.as_deref().unwrap_or("captured gave no reason");
+            let problem = ended
+                .message
+                .as_deref()
+                .unwrap_or("trawl-captured gave no reason");
             let problem = format!("the capture failed: {}", clean(problem, 256));
             salvage(spec, run, file, progress, problem, Some(ended)).await
         }
@@ -145,21 +148,21 @@ fn compare(ended: &trawl_control::Ended, file: &MeasuredFile) -> Result<FileSumm
     let refuse = |message: String| Err(Failure::new(FailureReason::CaptureFailed, message));
     if measured.size_bytes != ended.bytes {
         return refuse(format!(
-            "captured reports {} bytes, the file has {}",
+            "trawl-captured reports {} bytes, the file has {}",
             ended.bytes, measured.size_bytes
         ));
     }
     if !file.has_checksum(&ended.checksum) {
-        return refuse("the file does not have the checksum that captured reports".into());
+        return refuse("the file does not have the checksum that trawl-captured reports".into());
     }
     match &measured.contents {
         Err(error) => refuse(format!("the capture file cannot be read as pcapng: {error}")),
         Ok(found) if found.packets != ended.packets => refuse(format!(
-            "captured reports {} packets, the file holds {}",
+            "trawl-captured reports {} packets, the file contains {}",
             ended.packets, found.packets
         )),
         Ok(found) if !balances(ended, found.packets) => {
-            refuse("captured reports a loss balance that does not account for every packet".into())
+            refuse("trawl-captured reports a loss balance that does not account for every packet".into())
         }
         Ok(found) => Ok(found.clone()),
     }

@@ -1,4 +1,4 @@
-//! Has captured fill a file, checks it, marks the trigger packet, and builds the manifest.
+//! Records a capture file through the capture daemon, checks it, marks the trigger packet, and builds the manifest.
 //!
 //! The runner uploads the result; on one machine it stays in a directory.
 #![forbid(unsafe_code)]
@@ -25,14 +25,14 @@ pub use failure::Failure;
 
 /// When SIGTERM arrived, if it did.
 pub type SigtermTime = Option<Instant>;
-/// Is told each step of a recording.
+/// Called at each step of a recording.
 pub type Progress<'a> = &'a (dyn Fn(ProgressBody) + Sync);
 
-/// Records through one captured.
+/// Records through one capture daemon.
 #[derive(Clone, Debug)]
 pub struct Recorder {
     pub socket: PathBuf,
-    /// How long the start is retried while captured is unavailable.
+    /// How long the start is retried while the daemon is unavailable.
     pub start_budget: Duration,
 }
 

@@ -138,7 +138,7 @@ async fn capture_and_store(
     };
     let (size, bound) = (manifest.size_bytes, manifest.bounds.max_size_bytes);
     if size > bound {
-        let message = format!("the file has {size} bytes, the bound was {bound}");
+        let message = format!("the file has {size} bytes, which exceeds its limit of {bound}");
         return Err(Failure::new(FailureReason::SizeExceeded, message));
     }
 
@@ -194,7 +194,7 @@ fn signing_key(path: &Path, trusted: &[String]) -> Result<SigningKey, Failure> {
         return Ok(key);
     }
     Err(Failure::internal(
-        "the key in the Secret that signing.secret names is not among signing.publicKeys: add its public half there, \
+        "the key in the Secret that signing.secret names is not among signing.publicKeys: add its public key there, \
          or put the right key into the Secret",
     ))
 }

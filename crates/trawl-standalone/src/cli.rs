@@ -29,7 +29,7 @@ pub struct Args {
     /// network TAP: their packets are merged in time order
     #[arg(short, long = "interface", value_name = "INTERFACE", required = true)]
     pub interfaces: Vec<String>,
-    /// The interface receives only mirrored traffic: own it by AF_XDP. This takes every frame away from all other
+    /// The interface receives only mirrored traffic: read it exclusively, with AF_XDP. This takes every frame away from all other
     /// programs, so Suricata must run on a feed
     #[arg(long)]
     pub mirror: bool,
@@ -40,8 +40,8 @@ pub struct Args {
     /// Directory for the captures
     #[arg(short, long, value_name = "DIR")]
     pub output: PathBuf,
-    /// Memory for the packets before an alert, such as 512Mi; a share of the machine's memory if trawl-captured states
-    /// none either [default: that of trawl-captured]
+    /// Memory for the packets before an alert, such as 512Mi. If trawl-captured has no --history either, a share of the
+    /// machine's memory is used [default: the --history of trawl-captured]
     #[arg(long, value_name = "SIZE", value_parser = history_bytes)]
     pub history: Option<u64>,
     /// Keeps packets in memory for this long, such as 30s, as far as --history allows

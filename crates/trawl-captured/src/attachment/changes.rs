@@ -52,7 +52,9 @@ impl OpenedInterface {
     fn compare_af_xdp(&self, now: &InterfaceState) -> Action {
         let (name, opened) = (&self.state.name, &self.state);
         if now.xdp_program.is_none() {
-            return Action::Reopen(format!("captured's XDP program was removed from {name}"));
+            return Action::Reopen(format!(
+                "the XDP program of trawl-captured was removed from {name}"
+            ));
         }
         if let (Some(queues), Some(before)) = (now.queues, opened.queues)
             && queues != before

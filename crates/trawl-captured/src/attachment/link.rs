@@ -238,7 +238,7 @@ impl Link {
             .zip(stalls.iter_mut())
             .filter_map(|(counts, stall)| counts.map(|counts| stall.check(counts)))
             .collect();
-        let message = format!("frames arrive at {name} and none of them reaches captured");
+        let message = format!("frames arrive at {name} and none of them reaches trawl-captured");
         if findings.contains(&Finding::Stalled) {
             RingCheck {
                 action: Action::Reopen(message),

@@ -118,7 +118,7 @@ impl Attachment {
         let problem = ring.status(clock::realtime_ns()).problem;
         let before = std::mem::replace(&mut self.state.lock().disk_problem, problem.clone());
         if before.is_some() != problem.is_some() {
-            tracing::warn!(interface = %self.interfaces, problem, "the history on disk changed");
+            tracing::warn!(interface = %self.interfaces, problem, "the state of the history on disk changed");
         }
     }
 

@@ -15,7 +15,7 @@ pub(crate) struct FeedArgs {
     /// Interface whose packets the program gets. Repeat it for each port of a network TAP: their packets are merged in time order.
     #[arg(long, short, value_name = "IF", required = true)]
     pub interface: Vec<InterfaceName>,
-    /// The machine uses this interface itself: listen beside it (AF_PACKET) instead of taking its frames.
+    /// The machine uses this interface itself: copy its frames (AF_PACKET) instead of taking them away.
     #[arg(long)]
     pub node: bool,
     /// How many threads or processes of the program open trawl0, 1 to 64. Each gets whole conversations.

@@ -130,7 +130,7 @@ pub(crate) struct QueryArgs {
     /// Start of the window: so long ago, such as -10m, or a time such as 2026-03-01T12:00:00Z.
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = quantity::parse_time)]
     pub from: u64,
-    /// Its end, in the same forms.
+    /// End of the window, in the same forms as --from.
     #[arg(long, value_name = "TIME", default_value = "now", allow_hyphen_values = true, value_parser = quantity::parse_time)]
     pub to: u64,
     /// Only packets that match; without it, all.

@@ -32,7 +32,7 @@ pub(crate) async fn run(args: AttachArgs) -> anyhow::Result<ExitCode> {
         () = keep_attached(&client, &request, first) => {}
         () = signals.recv() => {
             let seconds = trawl_control::ATTACH_LINGER_SECS;
-            message!("stopped; the daemon closes {interfaces} in {seconds} s unless another client holds it");
+            message!("stopped; the daemon closes {interfaces} in {seconds} s unless another client uses it");
         }
     }
     Ok(ExitCode::SUCCESS)

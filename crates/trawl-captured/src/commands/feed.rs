@@ -62,7 +62,7 @@ pub(crate) async fn run(args: FeedArgs, daemon: LocalDaemon) -> anyhow::Result<E
         };
         let status = stop(&mut program).await?;
         if !feeder.count(LAST_ANSWER_TIMEOUT).await && guard.is_some() {
-            message!("warning: the daemon has not given its last counts, so these may be too low");
+            message!("warning: the daemon did not report its final counts, so these counts may be too low");
         }
         message!("{}", feeder.report);
         failure.map_or(Ok(()), Err)?;

@@ -48,7 +48,7 @@ impl DiskHistory {
             Ok(directory) => Self::On(Arc::new(directory)),
             Err(error) => {
                 let problem = format!(
-                    "cannot use {}: {error}; repair that, and restart captured",
+                    "cannot use {}: {error}; repair that, and restart trawl-captured",
                     args.directory.display()
                 );
                 tracing::error!(problem, "keeping no history on disk");
@@ -104,7 +104,7 @@ fn open_directory(args: &DiskArgs, size: DiskSpace) -> io::Result<Directory> {
     // As on an appliance whose state partition is missing.
     if file_system.is_in_memory && matches!(size, DiskSpace::Percent(_)) {
         return Err(io::Error::other(
-            "it is in memory, of which no share can be taken; mount a disk there, or give a size",
+            "it is in memory, where the size cannot be a percentage; mount a disk there, or give a size",
         ));
     }
     let key = args.key.as_ref().map(|path| {

@@ -170,7 +170,7 @@ impl Registry {
             .extract_if(|_, e| e.expires.is_some_and(|t| t <= now))
             .collect();
         for (tap, _) in &expired {
-            tracing::info!(tap = %tap.name, "closing the attachment: no client has held it for {ATTACH_LINGER_SECS} s");
+            tracing::info!(tap = %tap.name, "closing the attachment: no client has used it for {ATTACH_LINGER_SECS} s");
         }
         close(expired.into_iter().map(|(_, e)| e.attachment).collect()).await;
         for attachment in self.all() {
@@ -241,7 +241,7 @@ impl Registry {
         let mut in_use = entries.iter().filter(|(_, e)| e.clients > 0);
         if let Some((tap, interface)) = in_use.find_map(|(tap, e)| Some((tap, conflict(e)?))) {
             let message = format!(
-                "interface {interface} is held by tap {}/{}; a mirror interface serves one tap: delete one of the two",
+                "interface {interface} is in use by tap {}/{}; a mirror interface serves one tap: delete one of the two",
                 tap.namespace, tap.name
             );
             return Err(ErrorReply::for_field(

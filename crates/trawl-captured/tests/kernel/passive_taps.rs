@@ -221,7 +221,7 @@ async fn each_interface_belongs_to_one_mirror_tap() {
     let (_daemon, client) = (host.daemon(), host.client());
     let mut one = attach(&client, mirror(NEAR)).await;
     let refused = refusal(client.attach(request("u", mirror(SECOND), &[NEAR])).await);
-    assert!(refused.message.contains("near0 is held"), "{refused:?}");
+    assert!(refused.message.contains("near0 is in use by"), "{refused:?}");
     // The same tap with one more interface must not join what it had.
     let both = attach_both(&client, mirror(NEAR)).await;
     assert_eq!(both.status().interfaces.len(), 2);

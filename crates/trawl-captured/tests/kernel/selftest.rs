@@ -229,7 +229,7 @@ fn refuses_what_is_no_free_port_with_a_link() {
     assert_refused(&host, [NEAR, NEAR], "name the same port");
     host.ip(&["link", "property", "add", "dev", NEAR, "altname", "other0"]);
     assert_refused(&host, ["other0", NEAR], "name the same port");
-    assert_refused(&host, ["lo", NEAR], "lo is no Ethernet port");
+    assert_refused(&host, ["lo", NEAR], "lo is not an Ethernet port");
     assert_refused(&host, ["absent0", NEAR], "absent0");
     host.ip(&["link", "set", MIDDLE, "down"]);
     assert_refused(&host, [MIDDLE, NEAR], "middle0 is down");

@@ -95,7 +95,12 @@ async fn stalled_ring_is_reported_and_reopened() {
         .unwrap();
     host.move_link_unnoticed(&daemon);
     let stalled = wait_for(&client, "it is printed", |s| s.problem.is_some()).await;
-    assert!(stalled.problem.unwrap().contains("none of them reaches captured"));
+    assert!(
+        stalled
+            .problem
+            .unwrap()
+            .contains("none of them reaches trawl-captured")
+    );
     let (ended, packets) = running.ended().await;
     assert_eq!(ended.stop_reason, StopReason::Error);
     assert!(ended.message.unwrap().contains("reopening it"));

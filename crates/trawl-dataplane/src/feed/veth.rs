@@ -49,7 +49,7 @@ pub enum FeedError {
     NameTaken(InterfaceName),
     /// The process lacks a capability.
     #[error(
-        "no permission to {step}; captured needs CAP_NET_ADMIN and CAP_NET_RAW, also over the user namespace that the analyzer's network namespace belongs to"
+        "no permission to {step}; trawl-captured needs CAP_NET_ADMIN and CAP_NET_RAW, also over the user namespace that the analyzer's network namespace belongs to"
     )]
     NotPermitted {
         /// The step that failed.
@@ -188,7 +188,7 @@ impl Veth {
         let (name, end) = (&self.link.name, &self.link.end);
         match rtnetlink::by_index(&mut self.link.netlink.lock(), self.link.index) {
             Ok(link) if !link.is_up() => Some(format!(
-                "{end}, the feed's end at captured, is down; run: ip link set {end} up"
+                "{end}, the feed's end on the node, is down; run: ip link set {end} up"
             )),
             Ok(link) if !link.has_carrier() => Some(format!(
                 "{name} is down in the analyzer's network namespace; run there: ip link set {name} up"

@@ -61,13 +61,11 @@ fn conflict(link_use: &LinkUse) -> Option<String> {
     }
     if link_use.address == AddressOrigin::Configured {
         return Some(format!(
-            "{name} has an IP address: the node would lose the traffic of it; {advice}"
+            "{name} has an IP address: the node would lose its traffic; {advice}"
         ));
     }
     if link_use.default_route {
-        return Some(format!(
-            "{name} is where the default route of the node leads; {advice}"
-        ));
+        return Some(format!("{name} carries the default route of the node; {advice}"));
     }
     if let Some(index) = link.master {
         let master = all.iter().find(|l| l.index == index);
@@ -80,7 +78,7 @@ fn conflict(link_use: &LinkUse) -> Option<String> {
     }
     if let Some(upper_device) = upper_device(link, all) {
         return Some(format!(
-            "{upper_device} sits on {name} and would receive nothing more; delete it, or tap {name} as a node interface instead"
+            "{upper_device} is stacked on {name} and would receive nothing more; delete it, or tap {name} as a node interface instead"
         ));
     }
     let ports: Vec<&str> = all
@@ -177,7 +175,7 @@ mod tests {
                         ..link(3, "eth1.7", Some("vlan"))
                     });
                 }),
-                "eth1.7 sits on eth1",
+                "eth1.7 is stacked on eth1",
             ),
             (
                 with(&|a| {

@@ -128,7 +128,7 @@ impl Repairs {
             interrupts.map(|read| read.and_then(|_| deferred_interrupts::write(name, index, DEFERRED)));
         if let Some(Err(e)) = deferred {
             self.notes.push(format!(
-                "busy-poll: interrupts of {name} cannot be deferred ({e}), so they still take part of the frames; run as root: {}",
+                "busy-poll: interrupts of {name} cannot be deferred ({e}), so some frames are still received by interrupt; run as root: {}",
                 interrupt_command(name.as_str(), DEFERRED)
             ));
         }

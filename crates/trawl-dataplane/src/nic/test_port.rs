@@ -40,7 +40,7 @@ fn find_conflict(name: &InterfaceName, role: Role) -> io::Result<Option<String>>
     let port = mirror_conflict::read(name).map_err(io::Error::other)?;
     let (port, link) = port.zip(device::link(name)?).ok_or(io::ErrorKind::NotFound)?;
     if !link.ethernet || link.loopback {
-        return Ok(Some(format!("is no Ethernet port; {ADVICE}")));
+        return Ok(Some(format!("is not an Ethernet port; {ADVICE}")));
     }
     // Routers peer over link-local addresses alone, and the kernel sends frames of its own from them.
     let is_link_local = role == Role::Sender && has_ipv6_address(&port.link.name)?;

@@ -324,7 +324,7 @@ fn rejects_an_interface_in_use_as_mirror_interface() {
     assert_eq!(nic::mirror_conflict(&near().0), None);
     assert_eq!(nic::mirror_conflict(&name("bridge0")), None);
     network.shell("ip link add maclan0 link near0 type macvlan");
-    refused(NEAR, "maclan0 sits on near0");
+    refused(NEAR, "maclan0 is stacked on near0");
     network.shell("ip link del maclan0; ip route add default dev near0");
     refused(NEAR, "default route");
     network.shell("ip route replace default nexthop dev far0 nexthop dev near0");

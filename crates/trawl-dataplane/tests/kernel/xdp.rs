@@ -158,7 +158,7 @@ fn leaves_a_foreign_xdp_program_attached_and_reports_it() {
     network.shell(&format!("bpftool net attach xdpdrv id {id} dev {NEAR}"));
     let error = try_mirror(NEAR, &history(0)).unwrap_err().to_string();
     assert!(
-        error.contains("another program holds the interface: find it with"),
+        error.contains("another program uses the interface: find it with"),
         "{error}"
     );
     let still = network.shell(&format!("ip -d link show {NEAR}"));
@@ -240,5 +240,5 @@ fn opening_waits_for_a_ring_that_is_closing() {
     closing.join().unwrap();
     // Of two that stay, the second is refused and says why.
     let error = try_mirror(NEAR, &history(0)).unwrap_err().to_string();
-    assert!(error.contains("another program holds the interface"), "{error}");
+    assert!(error.contains("another program uses the interface"), "{error}");
 }

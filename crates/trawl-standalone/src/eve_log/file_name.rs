@@ -39,7 +39,7 @@ impl NamePattern {
         }
         let pattern = glob::Pattern::new(&glob);
         Ok(Self(pattern.map_err(|error| {
-            anyhow!("{text} is no pattern: {}", error.msg)
+            anyhow!("{text} is not a valid pattern: {}", error.msg)
         })?))
     }
 
@@ -82,7 +82,7 @@ fn date_field(letter: Option<char>) -> anyhow::Result<&'static str> {
         Some('a' | 'A' | 'b' | 'B' | 'h' | 'p' | 'P' | 'Z') => "?*",
         Some('%') => "%",
         _ => bail!(
-            "%{} is no date field that is known here; write * in its place, or %% for a percent sign",
+            "%{} is not a supported date field; write * in its place, or %% for a percent sign",
             String::from_iter(letter)
         ),
     })
@@ -173,9 +173,9 @@ mod tests {
     #[test]
     fn names_what_is_wrong_with_a_pattern() {
         for (pattern, words) in [
-            ("eve-%Q", "%Q is no date field"),
-            ("eve%", "% is no"),
-            ("eve[", "no pattern"),
+            ("eve-%Q", "%Q is not a supported date field"),
+            ("eve%", "% is not a supported"),
+            ("eve[", "not a valid pattern"),
             ("**", "one *"),
         ] {
             let error = NamePattern::parse(pattern).unwrap_err().to_string();

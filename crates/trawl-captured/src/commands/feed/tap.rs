@@ -62,7 +62,7 @@ impl Tap {
         let features = self.client().status().await?.features;
         ensure!(
             features.contains(&Feature::SharedFeed),
-            "the running trawl-captured has no feeds through shared memory; update and restart it"
+            "the running trawl-captured does not support feeds through shared memory; update and restart it"
         );
         let found = self.daemon.attachment_of(&self.interfaces).await?;
         if let Some(other) = found.filter(|found| found.tap != self.request.tap) {

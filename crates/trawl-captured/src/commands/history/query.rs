@@ -65,7 +65,7 @@ impl Query {
         let Some(from_ns) = snapshot.covered_from_ns(args.from..until_ns) else {
             let wanted = format_period(args.from, until_ns);
             bail!(
-                "the history of {interface} does not cover {wanted}; `trawl-captured history list` shows what it has"
+                "the history of {interface} does not cover {wanted}; `trawl-captured history list` shows the times that it covers"
             );
         };
         if from_ns > args.from {

@@ -78,16 +78,16 @@ fn outcome(ended: Ended, started: &Started, attachment: &AttachmentStatus, trigg
         pre_covered_ns: trigger_ns.saturating_sub(started.covered_from_ns),
         missing: missing_part(attachment),
         advice: if attachment.disk_history.is_some() {
-            "`trawl-captured history list` shows what the disk has"
+            "`trawl-captured history list` shows the times that the disk covers"
         } else if started.covered_from_ns <= attachment.attached_at_ns {
             "the daemon attached the interface only then"
         } else if attachment
             .history
             .is_some_and(|history| is_limited_by_time(&history, started))
         {
-            "give it more time: `--history-time` of `attach`, or else of `serve`"
+            "raise `--history-time` of `attach`, or else of `serve`"
         } else {
-            "give it more memory: `--history` of `attach`, or else of `serve`; or a disk: `serve --disk-history`"
+            "give it more memory with `--history` of `attach` or `serve`, or keep a history on disk with `serve --disk-history`"
         },
     }
 }

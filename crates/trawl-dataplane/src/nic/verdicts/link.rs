@@ -70,7 +70,7 @@ pub(super) fn promiscuity(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
         return unknown("promiscuity", wanted, "not reported by this kernel");
     };
     let alone = format!(
-        "only frames for this node's own address are let through, and a program that is not captured has it open; end that program, or run: ip link set {} promisc on",
+        "only frames for this node's own address are let through, and a program other than trawl-captured has the interface open; end that program, or run: ip link set {} promisc on",
         facts.name
     );
     let (state, consequence) = match (count, purpose, facts.is_open()) {
@@ -86,7 +86,7 @@ pub(super) fn promiscuity(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
         ),
         (0, Purpose::Mirror, Some(false)) => (
             NicState::Good,
-            "captured turns it on while the interface is attached; until then only frames for this node's own address are let through",
+            "trawl-captured turns it on while the interface is attached; until then only frames for this node's own address are let through",
         ),
     };
     let found = if count > 0 { "on" } else { "off" };
@@ -102,7 +102,7 @@ pub(super) fn link(facts: &NicFacts) -> NicVerdict {
         (true, true) => ("up", "frames can arrive".to_owned()),
         (true, false) => (
             "no carrier",
-            "nothing arrives until the cable, or the other end, is there".to_owned(),
+            "nothing arrives; check the cable and the port at its other end".to_owned(),
         ),
         (false, _) => (
             "down",

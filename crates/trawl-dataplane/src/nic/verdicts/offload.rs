@@ -57,7 +57,7 @@ impl Offload {
             );
         }
         let consequence = format!(
-            "{}, since captured has turned off {} until detach",
+            "{}, since trawl-captured has turned off {} until detach",
             self.harmless,
             repaired.join(" and ")
         );
@@ -85,13 +85,15 @@ fn why_on(facts: &NicFacts, on: &[&Feature], purpose: Purpose, attempts: &[Repai
     match (tried.iter().find_map(|a| a.failure.as_ref()), purpose) {
         (Some(why), _) => format!("turning it off failed ({why}); run: {command}"),
         (None, _) if !tried.is_empty() => {
-            format!("captured turned it off, and another program turned it on again; run: {command}")
+            format!("trawl-captured turned it off, and another program turned it on again; run: {command}")
         }
         (None, Purpose::Node) => format!(
-            "captured does not change interfaces that carry the node's own traffic; to change it, run: {command}"
+            "trawl-captured does not change interfaces that carry the node's own traffic; to change it, run: {command}"
         ),
         (None, Purpose::Mirror) => {
-            format!("captured turns it off when it attaches the interface; to do it now, run: {command}")
+            format!(
+                "trawl-captured turns it off when it attaches the interface; to do it now, run: {command}"
+            )
         }
     }
 }
@@ -173,7 +175,7 @@ fn sender_vlan(facts: &NicFacts, judged: NicVerdict) -> NicVerdict {
             Some("off"),
             NicState::Wrong,
             format!(
-                "the sending end hands the VLAN tags that its kernel adds over beside the frames, so those captured packets have none; run: {}",
+                "the sending end passes the VLAN tags that its kernel adds as metadata, outside the frames, so those captured packets have none; run: {}",
                 command(&peer.name)
             ),
         );
@@ -191,7 +193,7 @@ fn sender_vlan(facts: &NicFacts, judged: NicVerdict) -> NicVerdict {
     NicVerdict {
         state: NicState::Unknown,
         consequence: format!(
-            "{evidence}; the sending end may hand tags over beside the frames, so that captured packets have none; to prevent it, run there: {}",
+            "{evidence}; the sending end may pass tags as metadata, outside the frames, so that captured packets have none; to prevent it, run there: {}",
             command("INTERFACE")
         ),
         ..judged
@@ -210,7 +212,7 @@ pub(super) fn vlan_filter(facts: &NicFacts, purpose: Purpose, attempts: &[Repair
     let passes = match (promiscuity, purpose) {
         (Some(1..), _) => Some("the filter is on, and promiscuous mode lets frames of all VLANs through"),
         (Some(0), Purpose::Mirror) if facts.is_open() == Some(false) => Some(
-            "the filter is on, and promiscuous mode, which captured turns on while the interface is attached, lets frames of all VLANs through",
+            "the filter is on, and promiscuous mode, which trawl-captured turns on while the interface is attached, lets frames of all VLANs through",
         ),
         _ => None,
     };

@@ -85,10 +85,10 @@ pub(super) fn sockets(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
         }) => {
             let found = format!("{sockets} of {queues} queues");
             let consequence = match sockets {
-                0 => "no AF_XDP socket is open on it now; captured opens one per receive queue",
+                0 => "no AF_XDP socket is open on it now; trawl-captured opens one per receive queue",
                 n if n == queues => "every receive queue is captured",
                 _ => {
-                    "frames that come to a queue without a socket are not captured; attach it again, and see whether another program holds the other queues"
+                    "frames that come to a queue without a socket are not captured; attach it again, and see whether another program uses the other queues"
                 }
             };
             let good = *sockets == 0 || sockets == queues;
@@ -111,7 +111,7 @@ pub(super) fn rss(facts: &NicFacts, purpose: Purpose, attempts: &[RepairAttempt]
         (_, Ok(true)) if attempt.is_some_and(|a| a.failure.is_none()) => (
             "not symmetric",
             NicState::Repaired,
-            format!("{SYMMETRIC}, since captured has set a symmetric hash key until detach"),
+            format!("{SYMMETRIC}, since trawl-captured has set a symmetric hash key until detach"),
         ),
         (_, Ok(true)) => ("symmetric", NicState::Good, SYMMETRIC.to_owned()),
         (_, Ok(false)) => {
@@ -134,7 +134,7 @@ fn symmetry_advice(facts: &NicFacts, purpose: Purpose, attempt: Option<&RepairAt
     };
     if purpose == Purpose::Mirror && attempt.is_none() {
         return format!(
-            "captured sets a symmetric hash key when it attaches the interface; if the driver refuses it, {one_queue}"
+            "trawl-captured sets a symmetric hash key when it attaches the interface; if the driver refuses it, {one_queue}"
         );
     }
     format!("run: ethtool -X {name} hkey {}, or {one_queue}", key_text(&key))
@@ -153,7 +153,7 @@ pub(super) fn pause(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
             "on",
             NicState::Wrong,
             format!(
-                "when its ring is full, the NIC makes the switch wait, which then loses frames that nothing here counts; not changed by captured since that resets the link; run: ethtool -A {} {}rx off tx off",
+                "when its ring is full, the NIC makes the switch wait, which then loses frames that nothing here counts; trawl-captured does not change this, because that resets the link; run: ethtool -A {} {}rx off tx off",
                 facts.name,
                 if ALWAYS_NEGOTIATE_PAUSE.contains(&facts.driver_name()) {
                     ""
@@ -224,7 +224,7 @@ pub(super) fn xdp(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
                 }
                 () => (
                     NicState::Good,
-                    "the driver can put frames straight into captured's memory",
+                    "the driver can put frames straight into the memory of trawl-captured",
                 ),
             };
             verdict("xdp", found, wanted, state, consequence)

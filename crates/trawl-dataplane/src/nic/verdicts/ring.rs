@@ -32,7 +32,7 @@ pub(super) fn ring(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
     let filled = filled(facts).filter(|_| is_zero_copy).unwrap_or(fillable);
     let (state, consequence) = if ring.now > filled {
         found += &format!(", with buffers for {filled}");
-        wanted += ", and no more than captured has buffers for";
+        wanted += ", and no more than trawl-captured has buffers for";
         let remedy = if ring.now <= fillable {
             "there was too little memory for more buffers; raise the memory limit or reduce `--history`, and attach it again".into()
         } else {
@@ -42,13 +42,16 @@ pub(super) fn ring(facts: &NicFacts, purpose: Purpose) -> NicVerdict {
             "in zero-copy mode the receive rings stay partly empty, so that a burst is lost in the NIC";
         (NicState::Wrong, format!("{harm}; {remedy}"))
     } else if ring.now < least {
-        let harm = "a burst that outruns the receive ring is lost in the NIC; larger rings are not set by captured since that resets the link";
+        let harm = "a burst that outruns the receive ring is lost in the NIC; trawl-captured does not enlarge the rings, because that resets the link";
         (
             NicState::Wrong,
             format!("{harm}; {}", commands(facts, ring, fillable)),
         )
     } else {
-        (NicState::Good, "the NIC's receive rings hold a burst".into())
+        (
+            NicState::Good,
+            "the NIC's receive rings are large enough for a burst".into(),
+        )
     };
     verdict("ring", found, Some(&wanted), state, consequence)
 }

@@ -206,7 +206,7 @@ fn advice(error: &io::Error, multi_buffer: bool) -> &'static str {
             "; before Linux 6.1.53 the kernel refuses the program of a process without CAP_PERFMON"
         }
         Some(libc::EBUSY | libc::EEXIST) => {
-            "; another program holds the interface: find it with `ip link` or `bpftool net`"
+            "; another program uses the interface: find it with `ip link` or `bpftool net`"
         }
         Some(libc::ENOBUFS | libc::ENOMEM) => "; give the process CAP_IPC_LOCK or a higher RLIMIT_MEMLOCK",
         Some(libc::ERANGE | libc::E2BIG) => "; the MTU is too large for it",
