@@ -162,9 +162,7 @@ async fn grant<B: Backend>(
         now: backend.now(),
     };
     if let Err(error) = checks::access(&access, Access::Download(target)) {
-        if let Err(cause) = backend.record(context().denied(&error)).await {
-            tracing::error!(request_id, cause, "cannot record a denial");
-        }
+        record_denial(backend, context().denied(&error)).await;
         return Err(error);
     }
 
@@ -192,11 +190,24 @@ async fn grant<B: Backend>(
         (target.part() == Part::Capture).then_some(size),
     )?;
 
-    let recorded = backend.record(context().allowed(&artifact)).await;
-    recorded.map_err(|cause| ApiError::unavailable("the audit ledger", cause))?;
+    record_grant(backend, context().allowed(&artifact)).await?;
     // After the store and the ledger, whose answers may have taken long.
     let ttl = checks::link_ttl(artifact.deadline, backend.now())?;
     Ok(Grant { artifact, size, ttl })
+}
+
+/// Records that a request is allowed. A request that cannot be recorded fails.
+pub(crate) async fn record_grant<B: Backend>(backend: &B, entry: Entry) -> Result<(), ApiError> {
+    let recorded = backend.record(entry).await;
+    recorded.map_err(|cause| ApiError::unavailable("the audit ledger", cause))
+}
+
+/// Records that a request is denied. A failure is only logged, because the denial stands without its record.
+pub(crate) async fn record_denial<B: Backend>(backend: &B, entry: Entry) {
+    let request_id = entry.request_id.clone();
+    if let Err(cause) = backend.record(entry).await {
+        tracing::error!(request_id, cause, "cannot record a denial");
+    }
 }
 
 #[cfg(test)]

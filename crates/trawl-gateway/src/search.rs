@@ -7,7 +7,7 @@ use trawl_search::Request;
 use trawl_search_engine::EngineError;
 
 use crate::audit::{self, PROGRAM};
-use crate::authorize::Backend;
+use crate::authorize::{Backend, record_denial, record_grant};
 use crate::checks::{self, Identity};
 use crate::error::{ApiError, ErrorCode};
 use crate::request::Access;
@@ -32,19 +32,9 @@ pub async fn review<B: Backend>(backend: &B, namespace: &str, caller: &Identity)
 /// Checks the permission and records the decision. A search that cannot be recorded is not run.
 pub async fn authorize<B: Backend>(backend: &B, context: SearchContext<'_>) -> Result<(), ApiError> {
     match review(backend, context.namespace, context.caller).await {
-        Ok(()) => {
-            let recorded = backend
-                .record(context.entry(Decision::Allowed, backend.now()))
-                .await;
-            recorded.map_err(|cause| ApiError::unavailable("the audit ledger", cause))
-        }
+        Ok(()) => record_grant(backend, context.entry(Decision::Allowed, backend.now())).await,
         Err(error) if error.code == ErrorCode::Forbidden => {
-            if let Err(cause) = backend
-                .record(context.entry(Decision::Denied, backend.now()))
-                .await
-            {
-                tracing::error!(request_id = context.request_id, cause, "cannot record a denial");
-            }
+            record_denial(backend, context.entry(Decision::Denied, backend.now())).await;
             Err(error)
         }
         Err(error) => Err(error),
@@ -102,10 +92,7 @@ fn describe(request: &Request) -> String {
         true => String::new(),
         false => format!(" by {}", parameters.join(", ")),
     };
-    let hash: String = Sha256::digest(&query)
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let hash = trawl_text::hex(&Sha256::digest(&query));
     format!(
         "search of kind {}{by}{period} (SHA-256 of the query {hash})",
         request.kind()

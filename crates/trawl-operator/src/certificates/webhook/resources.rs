@@ -6,7 +6,7 @@ use k8s_openapi::api::admissionregistration::v1::{
     MutatingWebhookConfiguration, ValidatingWebhookConfiguration,
 };
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, PostParams};
 use kube::{Api, Client};
 use serde_json::json;
 use trawl_api::names::OPERATOR_FIELD_MANAGER;
@@ -16,6 +16,7 @@ use trawl_kube::watch::ObjectWatch;
 
 use crate::certificates::state::CertificateState;
 use crate::error::{Error, Step};
+use crate::patch::patch_at;
 
 /// Access to these objects.
 pub struct Resources {
@@ -111,26 +112,21 @@ impl Resources {
         let value = STANDARD.encode(bundle);
         for ((_, api), known) in self.configurations.iter().zip(configurations) {
             let other = known.bundles.iter().enumerate().filter(|(_, old)| *old != bundle);
-            let mut operations: Vec<_> = other
+            let operations: Vec<_> = other
                 .map(|(n, _)| json!({"op": "add", "path": format!("/webhooks/{n}/clientConfig/caBundle"), "value": value}))
                 .collect();
             if operations.is_empty() {
                 continue;
             }
-            operations.push(
-                json!({"op": "add", "path": "/metadata/resourceVersion", "value": known.resource_version}),
-            );
-            let patch = serde_json::from_value(operations.into()).map_err(|source| Error::Encode {
-                what: "a CA bundle",
-                source,
-            })?;
-            let params = PatchParams {
-                field_manager: Some(OPERATOR_FIELD_MANAGER.into()),
-                ..PatchParams::default()
-            };
-            api.patch(&self.configuration, &params, &Patch::<()>::Json(patch))
-                .await
-                .step("set the CA bundle of the webhook configurations")?;
+            let step = "set the CA bundle of the webhook configurations";
+            patch_at(
+                api,
+                &self.configuration,
+                &known.resource_version,
+                operations,
+                step,
+            )
+            .await?;
         }
         Ok(())
     }

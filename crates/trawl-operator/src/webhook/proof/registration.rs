@@ -10,12 +10,12 @@ use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
-use trawl_api::names::OPERATOR_FIELD_MANAGER;
 use trawl_kube::watch::ObjectWatch;
 use trawl_serve::health::Readiness;
 
 use super::{Proofs, tokens};
 use crate::error::{Error, Step as _};
+use crate::patch::patch_at;
 
 /// Readiness component of that webhook.
 pub const READY_PROOFS: &str = "webhook proofs";
@@ -123,20 +123,11 @@ impl Registration {
             return Ok(());
         }
         let (operation, place) = index.map_or(("add", "-".into()), |index| ("replace", index.to_string()));
-        let patch = json!([
-            {"op": operation, "path": format!("/webhooks/{place}"), "value": wanted},
-            {"op": "add", "path": "/metadata/resourceVersion", "value": object.metadata.resource_version},
-        ]);
-        let patch = serde_json::from_value(patch).map_err(|source| Error::Encode {
-            what: "a webhook",
-            source,
-        })?;
-        let params = PatchParams {
-            field_manager: Some(OPERATOR_FIELD_MANAGER.into()),
-            ..PatchParams::default()
-        };
-        let written = self.api.patch(name, &params, &Patch::<()>::Json(patch)).await;
-        written.step("change the webhook configuration")?;
+        let operations =
+            vec![json!({"op": operation, "path": format!("/webhooks/{place}"), "value": wanted})];
+        let version = object.metadata.resource_version.unwrap_or_default();
+        let step = "change the webhook configuration";
+        patch_at(&self.api, name, &version, operations, step).await?;
         known.send_modify(|known| known.set_current(&token, Instant::now()));
         self.has_rotated = true;
         Ok(())
