@@ -48,6 +48,14 @@ struct Probe {
     enforced_since: Option<Timestamp>,
 }
 
+/// The response to the dry run of a probe.
+struct DryRun {
+    /// By the clock of the API server.
+    now: Timestamp,
+    /// Whether the admission policy refused it.
+    is_refused: bool,
+}
+
 impl Tickets {
     pub fn new(client: Client, namespace: &str) -> Self {
         Self {
@@ -121,7 +129,7 @@ impl Tickets {
     }
 
     async fn probe(&self) -> Result<Probe, String> {
-        let (now, is_refused) =
+        let DryRun { now, is_refused } =
             with_timeout("probe of downloadtickets", self.create_for_another_user()).await?;
         let mut since = self.enforced_since.lock();
         // The minimum, because the clock may have been set back.
@@ -132,10 +140,8 @@ impl Tickets {
         })
     }
 
-    /// The time of the API server, and whether the policy refused the dry run.
-    async fn create_for_another_user(
-        &self,
-    ) -> Result<(Timestamp, bool), Box<dyn std::error::Error + Send + Sync>> {
+    /// Tries, as a dry run, what the admission policy must refuse.
+    async fn create_for_another_user(&self) -> Result<DryRun, Box<dyn std::error::Error + Send + Sync>> {
         let ticket = DownloadTicket::policy_probe();
         let dry_run = PostParams {
             dry_run: true,
@@ -151,17 +157,23 @@ impl Tickets {
         let (head, body) = response.into_parts();
         let body = body.collect_bytes().await?;
         let body = String::from_utf8_lossy(&body);
-        let is_refused = head.status == StatusCode::FORBIDDEN && body.contains(WRONG_USER_MESSAGE);
+        let is_refused = is_refused_by_policy(head.status, &body);
         // Admission comes before the conflict with a stored ticket of this name.
         if !is_refused && !head.status.is_success() && head.status != StatusCode::CONFLICT {
             return Err(format!("{}: {}", head.status, body.trim()).into());
         }
         let date = head.headers.get(header::DATE).ok_or("no Date in the answer")?;
-        Ok((
-            DateTimeParser::new().parse_timestamp(date.as_bytes())?,
+        Ok(DryRun {
+            now: DateTimeParser::new().parse_timestamp(date.as_bytes())?,
             is_refused,
-        ))
+        })
     }
+}
+
+/// Whether the admission policy of tickets refused a request. A denial by RBAC has the same code and reason, and the API
+/// server names the policy in no field of its own, so only the message tells them apart.
+fn is_refused_by_policy(status: StatusCode, body: &str) -> bool {
+    status == StatusCode::FORBIDDEN && body.contains(WRONG_USER_MESSAGE)
 }
 
 fn unknown() -> ApiError {
@@ -273,5 +285,16 @@ mod tests {
         let mut ticket = ticket();
         ticket.finalizers_mut().push("example.org/keep".into());
         assert_eq!(redeem(ticket, 1001, Some(0)), Err(ErrorCode::Unauthenticated));
+    }
+
+    #[test]
+    fn denial_by_rbac_does_not_prove_the_policy() {
+        let by_policy = format!(
+            "ValidatingAdmissionPolicy 'trawl-download-tickets' denied request: {WRONG_USER_MESSAGE}"
+        );
+        assert!(is_refused_by_policy(StatusCode::FORBIDDEN, &by_policy));
+        assert!(!is_refused_by_policy(StatusCode::CREATED, &by_policy));
+        let by_rbac = r#"User "a" cannot create resource "downloadtickets""#;
+        assert!(!is_refused_by_policy(StatusCode::FORBIDDEN, by_rbac));
     }
 }

@@ -2,6 +2,7 @@
 
 use kube::Client;
 use kube::api::{Api, Patch, PatchParams};
+use kube::core::Status;
 use trawl_api::CaptureJob;
 use trawl_api::names::REPORTER_FIELD_MANAGER;
 
@@ -39,8 +40,15 @@ impl ReportError {
     /// that a retry does not solve.
     pub(crate) fn is_outdated(&self) -> bool {
         matches!(self, Self::Api(error) if matches!(&**error, kube::Error::Api(answer)
-            if answer.code == 409 && !answer.message.starts_with("Apply failed")))
+            if answer.code == 409 && !is_field_conflict(answer)))
     }
+}
+
+/// Whether a server-side apply was refused because another manager owns a field. The code and the reason are the same as
+/// for an outdated resource version; only the causes differ.
+fn is_field_conflict(answer: &Status) -> bool {
+    let mut causes = answer.details.iter().flat_map(|details| &details.causes);
+    causes.any(|cause| cause.reason == "FieldManagerConflict")
 }
 
 /// The version of a job that a status is applied to.
@@ -108,5 +116,31 @@ impl JobClient {
             },
             error => ReportError::Api(Box::new(error)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn conflict(details: &Value) -> ReportError {
+        let status = json!({"status": "Failure", "code": 409, "reason": "Conflict", "details": details});
+        ReportError::Api(Box::new(kube::Error::Api(
+            serde_json::from_value(status).unwrap(),
+        )))
+    }
+
+    #[test]
+    fn field_of_another_manager_is_no_outdated_version() {
+        let modified = json!({"name": "a", "group": "trawl.cloud", "kind": "capturejobs"});
+        assert!(conflict(&modified).is_outdated());
+        let owned = json!({"causes": [{
+            "reason": "FieldManagerConflict",
+            "message": "conflict with \"kubectl\"",
+            "field": ".status.startedAt",
+        }]});
+        assert!(!conflict(&owned).is_outdated());
     }
 }

@@ -50,7 +50,7 @@ pub(crate) fn from(key: &Key, error: &object_store::Error) -> StoreError {
         Some(refusal) => return refusal.error(key.as_str()),
         None => {}
     }
-    let text = full_text(error);
+    let private = PrivateError::of(error);
     match error {
         E::NotFound { .. } => StoreError::NotFound { key: what() },
         E::AlreadyExists { .. } | E::Precondition { .. } => StoreError::AlreadyExists { key: what() },
@@ -60,15 +60,36 @@ pub(crate) fn from(key: &Key, error: &object_store::Error) -> StoreError {
             problem: "the store does not support this operation".into(),
         },
         _ if is_io(error, std::io::ErrorKind::PermissionDenied) => StoreError::Denied { what: what() },
-        _ if text.contains("Requested range") => StoreError::Invalid {
+        _ if private == Some(PrivateError::InvalidRange) => StoreError::Invalid {
             what: what(),
             problem: "the range begins beyond the end of the object".into(),
         },
         // Only the issuer of temporary credentials is asked by a client whose errors have no `Refusal`.
-        _ if text.contains("status code: ") => crate::credentials::unavailable(error),
+        _ if private == Some(PrivateError::HttpStatus) => crate::credentials::unavailable(error),
         _ => StoreError::Unreachable {
             problem: problem(error).into(),
         },
+    }
+}
+
+/// Errors that object_store wraps in `Error::Generic` and whose types it does not export, so that only their text
+/// identifies them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum PrivateError {
+    /// A range of a local file begins beyond its end.
+    InvalidRange,
+    /// A server responded with an error status.
+    HttpStatus,
+}
+
+impl PrivateError {
+    fn of(error: &object_store::Error) -> Option<Self> {
+        let mentions = |words| sources(error).any(|source| source.to_string().contains(words));
+        if mentions("Requested range") {
+            Some(Self::InvalidRange)
+        } else {
+            mentions("status code: ").then_some(Self::HttpStatus)
+        }
     }
 }
 
@@ -105,13 +126,6 @@ fn sources<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dy
     std::iter::successors(Some(error), |&e: &&'a (dyn Error + 'static)| e.source())
 }
 
-fn full_text(error: &(dyn Error + 'static)) -> String {
-    sources(error)
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(": ")
-}
-
 fn is_io(error: &(dyn Error + 'static), kind: std::io::ErrorKind) -> bool {
     sources(error)
         .filter_map(|e| e.downcast_ref::<std::io::Error>())
@@ -128,5 +142,36 @@ fn problem(error: &(dyn Error + 'static)) -> &'static str {
         Some(K::Timeout) => "timed out",
         Some(K::Request | K::Interrupted | K::Decode) => "the connection was lost",
         _ => "the server returned an error",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::ObjectStoreExt as _;
+    use object_store::local::LocalFileSystem;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn range_beyond_the_end_of_a_file_is_invalid() {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("a"), "four").unwrap();
+        let files = LocalFileSystem::new_with_prefix(directory.path()).unwrap();
+        let key = Key::parse("a").unwrap();
+        let error = files.get_range(&key.path(), 4..8).await.unwrap_err();
+        assert_eq!(PrivateError::of(&error), Some(PrivateError::InvalidRange));
+        assert!(matches!(from(&key, &error), StoreError::Invalid { .. }));
+    }
+
+    #[test]
+    fn error_status_without_a_refusal_is_blamed_on_the_issuer() {
+        let generic = |text: &str| object_store::Error::Generic {
+            store: "S3",
+            source: text.into(),
+        };
+        let refused = generic("Server returned non-2xx status code: 403 Forbidden: ");
+        let key = Key::parse("a").unwrap();
+        assert_eq!(from(&key, &refused), crate::credentials::unavailable(&refused));
+        assert_eq!(PrivateError::of(&generic("error sending request")), None);
     }
 }
