@@ -35,7 +35,7 @@ pub fn verdict(rules: &Rules, request: &Request) -> Verdict {
     if request.kind == Kind::CapturePolicy {
         capture_policy::drills(rules, request, &mut findings);
     }
-    let (problems, warnings) = findings.into_parts();
+    let Findings { problems, warnings } = findings;
     Verdict {
         problems,
         warnings,

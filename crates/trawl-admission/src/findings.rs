@@ -11,8 +11,9 @@ const MAX_WARNINGS: usize = 64;
 /// Problems and warnings, without duplicates.
 #[derive(Debug, Default)]
 pub struct Findings {
-    problems: Vec<FieldProblem>,
-    warnings: Vec<String>,
+    /// In the order in which they were found.
+    pub problems: Vec<FieldProblem>,
+    pub warnings: Vec<String>,
 }
 
 impl Findings {
@@ -58,10 +59,5 @@ impl Findings {
         if self.warnings.len() < MAX_WARNINGS && !self.warnings.contains(&text) {
             self.warnings.push(text);
         }
-    }
-
-    /// Problems and warnings, in the order in which they were found.
-    pub fn into_parts(self) -> (Vec<FieldProblem>, Vec<String>) {
-        (self.problems, self.warnings)
     }
 }

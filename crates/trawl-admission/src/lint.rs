@@ -79,7 +79,7 @@ pub fn document(rules: &Rules, document: &Value) -> Report {
         None => Report {
             kind,
             name,
-            problems: findings.into_parts().0,
+            problems: findings.problems,
             warnings: Vec::new(),
         },
     }
@@ -100,12 +100,18 @@ fn object(rules: &Rules, kind: Kind, mut object: Value, mut findings: Findings, 
     schema::complete(kind, &mut object["spec"]);
     let refused = schema::problems(kind, &object["spec"]);
     let mut request = request(rules, kind, object);
-    let (operations, mutation) = mutate::operations(rules, &request);
+    let changes = mutate::changes(rules, &request);
     if let Some(object) = &mut request.object {
-        operations.iter().for_each(|operation| operation.apply(object));
+        changes
+            .operations
+            .iter()
+            .for_each(|operation| operation.apply(object));
     }
     let verdict = validate(rules, &request);
-    let (mut problems, mut warnings) = findings.into_parts();
+    let Findings {
+        mut problems,
+        mut warnings,
+    } = findings;
     problems.extend(verdict.problems);
     for problem in refused {
         // The messages of the validators are more specific than those of the schema.
@@ -113,7 +119,7 @@ fn object(rules: &Rules, kind: Kind, mut object: Value, mut findings: Findings, 
             problems.push(problem);
         }
     }
-    warnings.extend(mutation);
+    warnings.extend(changes.warnings);
     warnings.extend(verdict.warnings);
     Report {
         kind: Some(kind),

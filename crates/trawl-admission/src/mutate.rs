@@ -14,15 +14,21 @@ use crate::{Kind, Mutation, Operation, Request, Rules, adoption, capture_policy,
 
 /// The mutation in the form of the API server.
 pub fn mutation(rules: &Rules, request: &Request) -> Mutation {
-    let (operations, warnings) = operations(rules, request);
+    let Changes { operations, warnings } = changes(rules, request);
     Mutation {
         patch: operations.iter().map(PatchOperation::to_json).collect(),
         warnings,
     }
 }
 
-/// The operations of the mutation, and its warnings.
-pub fn operations(rules: &Rules, request: &Request) -> (Vec<PatchOperation>, Vec<String>) {
+/// A mutation whose operations can still be applied to an object.
+pub struct Changes {
+    pub operations: Vec<PatchOperation>,
+    pub warnings: Vec<String>,
+}
+
+/// What the mutating webhook changes in the object of a request.
+pub fn changes(rules: &Rules, request: &Request) -> Changes {
     let mut findings = Findings::default();
     let operations = match (&request.object, request.operation) {
         (Some(object), Operation::Create | Operation::Update) => {
@@ -30,7 +36,10 @@ pub fn operations(rules: &Rules, request: &Request) -> (Vec<PatchOperation>, Vec
         }
         _ => Vec::new(),
     };
-    (operations, findings.into_parts().1)
+    Changes {
+        operations,
+        warnings: findings.warnings,
+    }
 }
 
 fn defaults(

@@ -19,55 +19,53 @@ pub struct DurationRange {
     pub max: Duration,
 }
 
-impl DurationRange {
-    const fn new(
-        (min_text, min): (&'static str, Duration),
-        (max_text, max): (&'static str, Duration),
-        examples: &'static str,
-    ) -> Self {
-        Self {
-            min_text,
-            max_text,
-            examples,
-            min,
-            max,
-        }
-    }
-}
-
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// Duration of a capture.
-pub const CAPTURE_DURATION: DurationRange = DurationRange::new(("1s", SECOND), ("1h", HOUR), "30s, 5m or 1h");
+pub const CAPTURE_DURATION: DurationRange = DurationRange {
+    min: SECOND,
+    min_text: "1s",
+    max: HOUR,
+    max_text: "1h",
+    examples: "30s, 5m or 1h",
+};
 /// Time between two captures of one flow.
 pub const COOLDOWN: DurationRange = CAPTURE_DURATION;
 /// Window of a threshold.
-pub const WINDOW: DurationRange = DurationRange::new(
-    ("1s", SECOND),
-    ("15m", MINUTE.saturating_mul(15)),
-    "30s, 1m or 15m",
-);
+pub const WINDOW: DurationRange = DurationRange {
+    min: SECOND,
+    min_text: "1s",
+    max: MINUTE.saturating_mul(15),
+    max_text: "15m",
+    examples: "30s, 1m or 15m",
+};
 /// How far a capture reaches back.
-pub const PRE_TRIGGER: DurationRange = DurationRange::new(
-    ("0s", Duration::ZERO),
-    ("24h", MINUTE.saturating_mul(24 * 60)),
-    "0s, 30s or 10m",
-);
+pub const PRE_TRIGGER: DurationRange = DurationRange {
+    min: Duration::ZERO,
+    min_text: "0s",
+    max: MINUTE.saturating_mul(24 * 60),
+    max_text: "24h",
+    examples: "0s, 30s or 10m",
+};
 /// How far the capture of a policy reaches back unless the policy says otherwise.
 pub const DEFAULT_PRE_TRIGGER: &str = "10s";
 /// Time between two scheduled drills.
-pub const DRILL_INTERVAL: DurationRange = DurationRange::new(
-    ("10m", MINUTE.saturating_mul(10)),
-    ("30d", HOUR.saturating_mul(30 * 24)),
-    "1h, 24h or 7d",
-);
+pub const DRILL_INTERVAL: DurationRange = DurationRange {
+    min: MINUTE.saturating_mul(10),
+    min_text: "10m",
+    max: HOUR.saturating_mul(30 * 24),
+    max_text: "30d",
+    examples: "1h, 24h or 7d",
+};
 /// How long artifacts are kept.
-pub const RETENTION: DurationRange = DurationRange::new(
-    ("1h", HOUR),
-    ("30d", HOUR.saturating_mul(30 * 24)),
-    "12h or whole days, 7d or 30d",
-);
+pub const RETENTION: DurationRange = DurationRange {
+    min: HOUR,
+    min_text: "1h",
+    max: HOUR.saturating_mul(30 * 24),
+    max_text: "30d",
+    examples: "12h or whole days, 7d or 30d",
+};
 
 /// Smallest `maxSize` in bytes.
 pub const MIN_SIZE: u64 = 1 << 20;

@@ -45,14 +45,24 @@ pub enum ProgressBody {
     Result(CaptureResult),
 }
 
+/// The place of a kind of record in the progress directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Slot {
+    /// Sequence number of the record.
+    pub sequence: u32,
+    /// Name of its file.
+    pub file: &'static str,
+}
+
 impl ProgressBody {
     /// Sequence number and file name of this kind of record.
-    pub fn slot(&self) -> (u32, &'static str) {
+    pub fn slot(&self) -> Slot {
+        let slot = |sequence, file| Slot { sequence, file };
         match self {
-            Self::Filter(_) => (1, "01-filter.json"),
-            Self::Started(_) => (2, "02-started.json"),
-            Self::Ended(_) => (3, "03-ended.json"),
-            Self::Result(_) => (9, "09-result.json"),
+            Self::Filter(_) => slot(1, "01-filter.json"),
+            Self::Started(_) => slot(2, "02-started.json"),
+            Self::Ended(_) => slot(3, "03-ended.json"),
+            Self::Result(_) => slot(9, "09-result.json"),
         }
     }
 }

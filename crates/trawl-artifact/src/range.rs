@@ -34,14 +34,23 @@ fn parse_range(header: &str, size: u64) -> Option<Selection> {
     Some(Selection::Part(range))
 }
 
-/// First byte and total size of the `Content-Range` header `bytes first-last/total`.
+/// Where a part lies in its object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ContentRange {
+    /// Offset of the first byte of the part.
+    pub first: u64,
+    /// Size of the whole object.
+    pub total: u64,
+}
+
+/// Reads the `Content-Range` header `bytes first-last/total`.
 ///
 /// `None` also for a header that contradicts itself: the RFC forbids to combine such a part with another.
-pub fn content_range(header: &str) -> Option<(u64, u64)> {
+pub fn content_range(header: &str) -> Option<ContentRange> {
     let (range, total) = header.strip_prefix("bytes ")?.split_once('/')?;
     let (first, last) = range.split_once('-')?;
     let (first, last, total) = (number(first)?, number(last)?, number(total)?);
-    (first <= last && last < total).then_some((first, total))
+    (first <= last && last < total).then_some(ContentRange { first, total })
 }
 
 /// Total size of the `Content-Range` header `bytes */total`, which answers a range behind the end.
@@ -94,8 +103,17 @@ mod tests {
 
     #[test]
     fn content_range_has_first_byte_and_total_size() {
-        assert_eq!(content_range("bytes 40-99/100"), Some((40, 100)));
-        assert_eq!(content_range("bytes 0-0/1"), Some((0, 1)));
+        assert_eq!(
+            content_range("bytes 40-99/100"),
+            Some(ContentRange {
+                first: 40,
+                total: 100
+            })
+        );
+        assert_eq!(
+            content_range("bytes 0-0/1"),
+            Some(ContentRange { first: 0, total: 1 })
+        );
         assert_eq!(unsatisfied_range("bytes */100"), Some(100));
     }
 

@@ -163,6 +163,13 @@ impl Ledger for ObjectLedger {
     }
 }
 
+/// The claim for a stable key.
+struct Claimed {
+    claim: Claim,
+    /// False when an earlier commit created it.
+    is_new: bool,
+}
+
 impl Inner {
     async fn exists(&self, key: &str) -> Result<bool, LedgerError> {
         match timeout(HEAD_TIMEOUT, self.bucket.store.head(key)).await {
@@ -174,7 +181,7 @@ impl Inner {
     }
 
     async fn commit(&self, entry: Entry) -> Result<Record, LedgerError> {
-        let (claim, is_new) = self.claim(entry).await?;
+        let Claimed { claim, is_new } = self.claim(entry).await?;
         if !is_new {
             match self.bucket.record(&claim.ledger_key).await {
                 Ok((record, _)) => return check_content(record, &claim),
@@ -195,19 +202,22 @@ impl Inner {
         Ok(())
     }
 
-    /// Creates the claim for the stable key of `entry`, or reads the existing one; returns whether it is new.
-    async fn claim(&self, entry: Entry) -> Result<(Claim, bool), LedgerError> {
+    /// Creates the claim for the stable key of `entry`, or reads the existing one.
+    async fn claim(&self, entry: Entry) -> Result<Claimed, LedgerError> {
         let key = keys::claim_key(&entry.stable_key);
         let claim = Claim::new(entry, (self.now)());
         let bytes = encode(&claim)?;
         match self.create(&key, bytes.into()).await {
-            Ok(_) => Ok((claim, true)),
+            Ok(_) => Ok(Claimed { claim, is_new: true }),
             Err(StoreError::AlreadyExists { .. }) => {
                 let existing = self.bucket.claim(&key).await.map_err(missing)?;
                 if existing.content != claim.content {
                     return Err(LedgerError::Conflict);
                 }
-                Ok((existing, false))
+                Ok(Claimed {
+                    claim: existing,
+                    is_new: false,
+                })
             }
             Err(error) => Err(unavailable(error)),
         }

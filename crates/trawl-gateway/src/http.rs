@@ -187,7 +187,7 @@ async fn answer<B: Delivery>(
         Err(error) => Err(error),
         Ok(grant) => {
             let response = respond(app, &id, &target, &grant, method, headers).await;
-            response.map(|(delivery, response)| (delivery, grant, response))
+            response.map(|reply| (grant, reply))
         }
     };
     let error = outcome.as_ref().err();
@@ -198,14 +198,21 @@ async fn answer<B: Delivery>(
             decision_log::failed(&id, caller.as_ref(), Some(&target), &error);
             finish(&id, Err(error))
         }
-        Ok((delivery, grant, response)) => {
+        Ok((grant, Reply { delivery, response })) => {
             decision_log::allowed(&id, caller.as_ref(), &target, &grant, delivery);
             finish(&id, Ok(response))
         }
     }
 }
 
-/// A redirect to the store, or the bytes. Also returns which of them, for the log.
+/// The response to an allowed request.
+struct Reply {
+    /// How the artifact is delivered, for the log.
+    delivery: &'static str,
+    response: Response,
+}
+
+/// A redirect to the store, or the bytes.
 async fn respond<B: Delivery>(
     app: &App<B>,
     request_id: &str,
@@ -213,7 +220,7 @@ async fn respond<B: Delivery>(
     grant: &Grant,
     method: &Method,
     headers: &HeaderMap,
-) -> Result<(&'static str, Response), ApiError> {
+) -> Result<Reply, ApiError> {
     let outage = |cause: String| ApiError::unavailable("the artifact store", cause);
     if !target.wants_stream()
         && let Some(url) = app
@@ -225,7 +232,10 @@ async fn respond<B: Delivery>(
         let location = HeaderValue::from_str(&url)
             .map_err(|_| outage("the presigned URL is not a valid header value".into()))?;
         let response = (StatusCode::SEE_OTHER, [(header::LOCATION, location)]).into_response();
-        return Ok(("redirect", with_artifact_headers(response, grant)?));
+        return Ok(Reply {
+            delivery: "redirect",
+            response: with_artifact_headers(response, grant)?,
+        });
     }
     let etag = grant.artifact.sha256.as_ref().map(|hash| format!("\"{hash}\""));
     let (status, range) = match requested(headers, grant.size, etag.as_deref()) {
@@ -234,7 +244,10 @@ async fn respond<B: Delivery>(
         // With the hash, so that a client that has all bytes can verify them.
         Selection::Unsatisfiable => {
             let response = with_artifact_headers(unsatisfiable(request_id, grant.size), grant)?;
-            return Ok(("range not satisfiable", response));
+            return Ok(Reply {
+                delivery: "range not satisfiable",
+                response,
+            });
         }
     };
     let body = if *method == Method::HEAD || range.is_empty() {
@@ -280,7 +293,10 @@ async fn respond<B: Delivery>(
     if let Some(etag) = etag {
         out.insert(header::ETAG, text(&etag)?);
     }
-    Ok(("stream", with_artifact_headers(response, grant)?))
+    Ok(Reply {
+        delivery: "stream",
+        response: with_artifact_headers(response, grant)?,
+    })
 }
 
 fn unsatisfiable(request_id: &str, size: u64) -> Response {

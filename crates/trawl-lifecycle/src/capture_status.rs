@@ -68,20 +68,21 @@ pub(crate) fn set_condition(
     status.conditions.sort_by_key(order);
 }
 
-/// Status and reason of the stored condition.
-pub(crate) fn condition(status: &CaptureJobStatus, type_: ConditionType) -> Option<(&str, &str)> {
-    let found = trawl_api::conditions::find(&status.conditions, type_)?;
-    Some((&found.status, &found.reason))
+/// The stored condition of this type.
+pub(crate) fn condition(status: &CaptureJobStatus, type_: ConditionType) -> Option<&Condition> {
+    trawl_api::conditions::find(&status.conditions, type_)
 }
 
 /// Whether the artifact was deleted after its retention. The phase alone does not show it: a failed capture stays Failed.
 pub(crate) fn is_deleted(status: &CaptureJobStatus) -> bool {
-    let deleted = Some((ConditionStatus::True.as_str(), Reason::Expired.as_str()));
-    status.phase == Some(JobPhase::Expired) || condition(status, ConditionType::RetentionEnforced) == deleted
+    let says_deleted =
+        |c: &Condition| c.status == ConditionStatus::True.as_str() && c.reason == Reason::Expired.as_str();
+    status.phase == Some(JobPhase::Expired)
+        || condition(status, ConditionType::RetentionEnforced).is_some_and(says_deleted)
 }
 
 /// Whether the status says that the retention of the artifact is over. No later change of the retention counts.
 pub(crate) fn is_expired(status: &CaptureJobStatus) -> bool {
     let downloadable = condition(status, ConditionType::Downloadable);
-    is_deleted(status) || downloadable.is_some_and(|(_, reason)| reason == Reason::Expired.as_str())
+    is_deleted(status) || downloadable.is_some_and(|c| c.reason == Reason::Expired.as_str())
 }

@@ -181,5 +181,5 @@ fn has_failed(status: &CaptureJobStatus) -> bool {
         Reason::RetentionFailed.as_str(),
         Reason::AuditUnavailable.as_str(),
     ];
-    condition(status, ConditionType::RetentionEnforced).is_some_and(|(_, reason)| failures.contains(&reason))
+    condition(status, ConditionType::RetentionEnforced).is_some_and(|c| failures.contains(&c.reason.as_str()))
 }

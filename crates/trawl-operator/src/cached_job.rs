@@ -46,9 +46,9 @@ struct CachedStatus {
     retention_deadline: Option<Time>,
     completed_at: Option<Time>,
     artifact: Option<IgnoredAny>,
-    /// Whether `RetentionEnforced` is True, and why.
-    #[serde(default, rename = "conditions", deserialize_with = "retention")]
-    retention: Option<(bool, Reason)>,
+    /// The reason of `RetentionEnforced`, if that condition is True.
+    #[serde(default, rename = "conditions", deserialize_with = "enforced_reason")]
+    enforced_reason: Option<Reason>,
 }
 
 /// Drops labels, managed fields, and all annotations but a legal hold and the UID of an adopted capture.
@@ -74,7 +74,7 @@ fn minimal_metadata<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMeta, D:
     })
 }
 
-fn retention<'de, D: Deserializer<'de>>(from: D) -> Result<Option<(bool, Reason)>, D::Error> {
+fn enforced_reason<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Reason>, D::Error> {
     #[derive(Deserialize)]
     struct Condition {
         #[serde(rename = "type")]
@@ -86,7 +86,9 @@ fn retention<'de, D: Deserializer<'de>>(from: D) -> Result<Option<(bool, Reason)
     let found = all
         .iter()
         .find(|c| c.type_ == ConditionType::RetentionEnforced.as_str());
-    Ok(found.and_then(|c| Some((c.status == "True", Reason::from_wire(&c.reason)?))))
+    Ok(found
+        .filter(|c| c.status == "True")
+        .and_then(|c| Reason::from_wire(&c.reason)))
 }
 
 impl CachedJob {
@@ -138,7 +140,7 @@ impl CachedJob {
     /// What to do at `now` about the retention of a settled CaptureJob.
     pub fn retention(&self, now: Timestamp, timing: &Timing) -> RetentionStep {
         let over = self.status.phase == Some(JobPhase::Expired)
-            || self.status.retention == Some((true, Reason::Expired));
+            || self.status.enforced_reason == Some(Reason::Expired);
         if self.status.artifact.is_none() || over {
             return RetentionStep::Done;
         }
@@ -146,8 +148,8 @@ impl CachedJob {
             let left = Duration::try_from(deadline.duration_since(now)).ok()?;
             (!left.is_zero()).then_some(left)
         });
-        match (left, self.status.retention) {
-            (Some(left), Some((true, Reason::RetentionEnforced))) => {
+        match (left, self.status.enforced_reason) {
+            (Some(left), Some(Reason::RetentionEnforced)) => {
                 RetentionStep::Wait(left.min(timing.clock_check))
             }
             _ => RetentionStep::Reconcile,

@@ -116,8 +116,15 @@ where
     }
 }
 
-/// The identity of a pod at the API server: ServiceAccount, Role and RoleBinding.
-pub fn identity(meta: &ObjectMeta, rules: Vec<PolicyRule>) -> (ServiceAccount, Role, RoleBinding) {
+/// The identity of a pod at the API server.
+pub struct PodIdentity {
+    account: ServiceAccount,
+    role: Role,
+    binding: RoleBinding,
+}
+
+/// An identity with the name in `meta` and the permissions `rules`.
+pub fn identity(meta: &ObjectMeta, rules: Vec<PolicyRule>) -> PodIdentity {
     let name = meta.name.clone().unwrap_or_default();
     let account = ServiceAccount {
         metadata: meta.clone(),
@@ -142,20 +149,20 @@ pub fn identity(meta: &ObjectMeta, rules: Vec<PolicyRule>) -> (ServiceAccount, R
             ..Subject::default()
         }]),
     };
-    (account, role, binding)
+    PodIdentity {
+        account,
+        role,
+        binding,
+    }
 }
 
 /// Creates the identity of a pod that runs once. The API server refuses a RoleBinding whose Role does not exist.
-pub async fn create_identity(
-    ctx: &Context,
-    uid: &str,
-    (account, role, binding): &(ServiceAccount, Role, RoleBinding),
-) -> Result<(), Error> {
+pub async fn create_identity(ctx: &Context, uid: &str, identity: &PodIdentity) -> Result<(), Error> {
     let rights = async {
-        create_dependent(ctx, uid, role).await?;
-        create_dependent(ctx, uid, binding).await
+        create_dependent(ctx, uid, &identity.role).await?;
+        create_dependent(ctx, uid, &identity.binding).await
     };
-    futures::try_join!(create_dependent(ctx, uid, account), rights)?;
+    futures::try_join!(create_dependent(ctx, uid, &identity.account), rights)?;
     Ok(())
 }
 
@@ -180,16 +187,12 @@ where
 }
 
 /// Applies an identity. The API server refuses a RoleBinding whose Role does not exist.
-pub async fn apply_identity(
-    ctx: &Context,
-    uid: &str,
-    (account, role, binding): &(ServiceAccount, Role, RoleBinding),
-) -> Result<(), Error> {
+pub async fn apply_identity(ctx: &Context, uid: &str, identity: &PodIdentity) -> Result<(), Error> {
     let rights = async {
-        apply_dependent(ctx, uid, role).await?;
-        apply_dependent(ctx, uid, binding).await
+        apply_dependent(ctx, uid, &identity.role).await?;
+        apply_dependent(ctx, uid, &identity.binding).await
     };
-    futures::try_join!(apply_dependent(ctx, uid, account), rights)?;
+    futures::try_join!(apply_dependent(ctx, uid, &identity.account), rights)?;
     Ok(())
 }
 

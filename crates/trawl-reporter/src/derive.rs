@@ -148,7 +148,7 @@ mod tests {
         let record = |(n, body): (usize, ProgressBody)| ProgressRecord {
             schema: trawl_artifact::progress::PROGRESS_SCHEMA.into(),
             job_uid: "uid".into(),
-            sequence: body.slot().0,
+            sequence: body.slot().sequence,
             recorded_at: at(n as i64),
             body,
         };

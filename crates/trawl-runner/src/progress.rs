@@ -19,7 +19,7 @@ impl ProgressRecords {
     }
 
     pub(crate) fn write(&self, body: ProgressBody) {
-        let file = body.slot().1;
+        let file = body.slot().file;
         let now = {
             let mut latest = self.latest.lock();
             *latest = Timestamp::now().max(*latest);

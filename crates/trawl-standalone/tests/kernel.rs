@@ -123,7 +123,7 @@ impl Machine {
         let mut verifier = trawl_artifact::Verifier::new();
         verifier.push(&fs::read(&file).unwrap());
         trawl_artifact::verify::compare(&manifest, verifier.measure()).unwrap();
-        assert_eq!(numbers(file.as_ref()).unwrap().0, Vec::from_iter(0..10));
+        assert_eq!(numbers(file.as_ref()).unwrap().numbers, Vec::from_iter(0..10));
     }
 }
 

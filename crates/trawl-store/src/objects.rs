@@ -21,8 +21,13 @@ pub struct ListedObject {
     pub last_modified: Timestamp,
 }
 
-/// Objects, and the token for the next page.
-type Page = (Vec<ListedObject>, Option<String>);
+/// One page of a listing.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Page {
+    pub objects: Vec<ListedObject>,
+    /// The continuation token; `None` on the last page.
+    pub next: Option<String>,
+}
 
 impl Store {
     /// All objects below the directory-like `prefix` (`captures/ns/uid`), in no particular order.
@@ -65,9 +70,12 @@ impl Store {
             let (store, prefix, after) = (store.clone(), prefix.clone(), after.clone());
             async move {
                 let Some(token) = token else { return Ok(None) };
-                let (mut objects, next) = match &*store.backend {
+                let Page { mut objects, next } = match &*store.backend {
                     Backend::S3(s3) => s3.page_of_objects(&prefix, &after, token.as_deref()).await?,
-                    Backend::Directory(directory) => (directory.list(&prefix, &after).await?, None),
+                    Backend::Directory(directory) => Page {
+                        objects: directory.list(&prefix, &after).await?,
+                        next: None,
+                    },
                 };
                 objects.retain(|object| object.key > after);
                 let objects = futures::stream::iter(objects).map(Ok::<_, StoreError>);
@@ -102,7 +110,7 @@ impl S3 {
         }
         let invalid = |problem| error::invalid_response(prefix.as_str(), "list of objects", problem);
         let page = parse(&response.body, &below).map_err(invalid)?;
-        if page.1.is_some() && page.1.as_deref() == token {
+        if page.next.is_some() && page.next.as_deref() == token {
             return Err(invalid("does not end"));
         }
         Ok(page)
@@ -137,8 +145,11 @@ pub(crate) fn parse(body: &[u8], below: &str) -> Result<Page, &'static str> {
         .filter(|token| !token.is_empty());
     match root.value("IsTruncated").map(str::trim) {
         Some("true") if next.is_none() => Err("continues without a token"),
-        Some("false") => Ok((objects, None)),
-        _ => Ok((objects, next.map(Into::into))),
+        Some("false") => Ok(Page { objects, next: None }),
+        _ => Ok(Page {
+            objects,
+            next: next.map(Into::into),
+        }),
     }
 }
 

@@ -201,7 +201,7 @@ impl S3 {
         if_absent: bool,
     ) -> Result<Response, StoreError> {
         let sent = Arc::new(AtomicU64::new(0));
-        let send = |delay| self.send(key, query, source, if_absent, (delay, Arc::clone(&sent)));
+        let send = |delay| self.send(key, query, source, if_absent, delay, Arc::clone(&sent));
         let mut response = send(Duration::ZERO).await?;
         let broke = response
             .as_ref()
@@ -222,7 +222,8 @@ impl S3 {
         query: &[(&str, &str)],
         source: &Source,
         if_absent: bool,
-        (delay, sent): (Duration, Arc<AtomicU64>),
+        delay: Duration,
+        sent: Arc<AtomicU64>,
     ) -> Result<reqwest::Result<reqwest::Response>, StoreError> {
         let url = self.url(Some(key), query)?;
         let stream = source.stream().await?;

@@ -24,12 +24,21 @@ pub fn packets(file: &Path) -> Result<Vec<Vec<u8>>> {
     Ok(out)
 }
 
-/// The numbers of all numbered frames in a file, and how many other packets it holds.
-pub fn numbers(file: &Path) -> Result<(Vec<u64>, usize)> {
+/// The packets of a file.
+#[derive(Debug)]
+pub struct Numbered {
+    /// The numbers of all numbered frames.
+    pub numbers: Vec<u64>,
+    /// How many packets have no number.
+    pub others: usize,
+}
+
+/// Reads the numbers of the frames in a file.
+pub fn numbers(file: &Path) -> Result<Numbered> {
     let all = packets(file)?;
     let numbers: Vec<u64> = all.iter().filter_map(|p| number_of(p)).collect();
     let others = all.len() - numbers.len();
-    Ok((numbers, others))
+    Ok(Numbered { numbers, others })
 }
 
 /// Fails unless capinfos and tshark read the file to its end without a complaint.

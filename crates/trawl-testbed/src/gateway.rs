@@ -94,7 +94,11 @@ impl Site {
         server: Option<&str>,
         engine: Option<&TestEngine>,
     ) -> Self {
-        let (kubeconfig, admin, namespace) = new_namespace().await;
+        let TestNamespace {
+            kubeconfig,
+            admin,
+            namespace,
+        } = new_namespace().await;
         let certificates = Certificates::create(dir.path());
         let identity = accounts::gateway_kubeconfig(&admin, &namespace, kubeconfig, server).await;
         let settings = Settings {
@@ -164,8 +168,15 @@ impl Site {
     }
 }
 
-/// Applies the CRDs and creates a namespace. Returns it with the kubeconfig and the client of an administrator.
-pub async fn new_namespace() -> (Kubeconfig, Client, String) {
+/// A new namespace, and an administrator's access to it.
+pub struct TestNamespace {
+    pub kubeconfig: Kubeconfig,
+    pub admin: Client,
+    pub namespace: String,
+}
+
+/// Applies the CRDs and creates a namespace.
+pub async fn new_namespace() -> TestNamespace {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let kubeconfig = Kubeconfig::read_from(kubeconfig_path()).expect("TRAWL_TEST_KUBECONFIG");
     let options = KubeConfigOptions::default();
@@ -178,5 +189,9 @@ pub async fn new_namespace() -> (Kubeconfig, Client, String) {
         .create(&PostParams::default(), &wanted)
         .await
         .expect("namespace");
-    (kubeconfig, admin, namespace)
+    TestNamespace {
+        kubeconfig,
+        admin,
+        namespace,
+    }
 }

@@ -8,6 +8,6 @@ mod rule;
 mod socket;
 
 pub use http::{Proxy, Upstream, caller_by_access_key, caller_by_token};
-pub use redirect::Redirect;
+pub use redirect::{Diversion, Redirect};
 pub use rule::{Action, Matcher, Rule, Rules, Side, Verdict};
 pub use socket::SocketProxy;

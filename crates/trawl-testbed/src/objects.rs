@@ -8,6 +8,7 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Pod, ServiceAccount};
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::{DeleteParams, ListParams, PostParams};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::json;
@@ -165,15 +166,9 @@ pub fn is_terminal(job: &CaptureJob) -> bool {
     phase(job).is_some_and(JobPhase::is_terminal)
 }
 
-/// Status and reason of a condition.
-pub fn condition(job: &CaptureJob, type_: &str) -> Option<(String, String)> {
-    let c = job
-        .status
-        .as_ref()?
-        .conditions
-        .iter()
-        .find(|c| c.type_ == type_)?;
-    Some((c.status.clone(), c.reason.clone()))
+/// The condition of this type.
+pub fn condition<'a>(job: &'a CaptureJob, type_: &str) -> Option<&'a Condition> {
+    job.status.as_ref()?.conditions.iter().find(|c| c.type_ == type_)
 }
 
 /// A runner may take 120 s to store what it has, and Kubernetes' own garbage collector, which removes the pods, pauses

@@ -183,20 +183,31 @@ pub fn completed_file(job: &CaptureJob) -> Result<PathBuf> {
     Ok(Path::new(&var("TRAWL_STORE_ROOT")?).join(key))
 }
 
-/// The position of the packet that Wireshark shows with a comment, and that comment.
-pub async fn trigger_packet(file: &Path) -> Result<(usize, String)> {
+/// The packet that Wireshark shows with a comment.
+pub struct TriggerPacket {
+    /// From 0.
+    pub position: usize,
+    pub comment: String,
+}
+
+/// Finds the packet with a comment.
+pub async fn trigger_packet(file: &Path) -> Result<TriggerPacket> {
     let shown = shell(&format!(
         "tshark -n -c 5000 -r {} -Y frame.comment -T fields -e frame.number -e frame.comment",
         file.display()
     ))
     .await?;
     let (number, comment) = shown.trim().split_once('\t').context("no packet has a comment")?;
-    Ok((number.parse::<usize>()? - 1, comment.into()))
+    Ok(TriggerPacket {
+        position: number.parse::<usize>()? - 1,
+        comment: comment.into(),
+    })
 }
 
 /// Fails unless the commented packet has the number `before.end`, and follows those of `before`. Returns all numbers.
 pub async fn begins_before(file: &Path, before: Range<u64>) -> Result<Vec<u64>> {
-    let ((numbers, _), (position, _)) = (capture_files::numbers(file)?, trigger_packet(file).await?);
+    let numbers = capture_files::numbers(file)?.numbers;
+    let position = trigger_packet(file).await?.position;
     let expected: Vec<_> = (before.start..=before.end).collect();
     ensure!(
         numbers[..=position].ends_with(&expected),

@@ -25,7 +25,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use trawl_api::MirrorProvider;
 
-pub use device::{BRIDGE_PORT, Device, PORT, RULE, SWITCH};
+pub use device::{BRIDGE_PORT, Device, PORT, RULE, Route, SWITCH};
 pub use fault::{Fault, Trigger};
 pub use keys::Keys;
 pub use options::{Options, Quirk};

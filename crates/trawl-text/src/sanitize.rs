@@ -2,6 +2,8 @@
 //!
 //! In doubt the text is hidden: a long opaque word after `bearer` is, even when it is not a token.
 
+use std::ops::Range;
+
 /// Replaces a secret.
 pub const REDACTED: &str = "[redacted]";
 
@@ -56,34 +58,34 @@ fn redact(text: &str) -> String {
         }
         let (piece, tail) = rest.split_at(end);
         out.push_str(if is_jwt(piece) { REDACTED } else { piece });
-        let (shown, hidden) = secret_after(piece, tail);
-        out.push_str(&tail[..shown]);
-        if hidden > 0 {
+        let secret = secret_after(piece, tail);
+        out.push_str(&tail[..secret.start]);
+        if !secret.is_empty() {
             out.push_str(REDACTED);
         }
-        rest = &tail[shown + hidden..];
+        rest = &tail[secret.end..];
     }
     out
 }
 
-/// Number of bytes of `tail`, the text after `piece`, that are shown, and of the secret after them.
-fn secret_after(piece: &str, tail: &str) -> (usize, usize) {
+/// Where the secret is in `tail`, the text after `piece`. Without a secret, an empty range at the place to continue from.
+fn secret_after(piece: &str, tail: &str) -> Range<usize> {
     if is_scheme(piece) {
         let shown = tail.len() - tail.trim_start_matches(' ').len();
         let hidden = credential(&tail[shown..]);
         let opaque = piece.eq_ignore_ascii_case("bearer") || looks_encoded(&tail[shown..shown + hidden]);
         return if shown > 0 && opaque {
-            (shown, hidden)
+            shown..shown + hidden
         } else {
-            (0, 0)
+            0..0
         };
     }
     if !names_a_secret(piece) {
-        return (0, 0);
+        return 0..0;
     }
     let after_name = tail.trim_start_matches(is_quote).trim_start_matches(' ');
     let Some(after_operator) = after_name.strip_prefix(['=', ':']) else {
-        return (0, 0);
+        return 0..0;
     };
     let value = after_operator.trim_start_matches(' ');
     let inner = value.trim_start_matches(is_quote);
@@ -96,9 +98,9 @@ fn secret_after(piece: &str, tail: &str) -> (usize, usize) {
     // An escaped closing quote leaves its escape outside.
     let hidden = hidden - (inner[..hidden].len() - inner[..hidden].trim_end_matches('\\').len());
     if quote.is_none() && is_scheme(&inner[..hidden]) {
-        (shown, 0)
+        shown..shown
     } else {
-        (shown, hidden)
+        shown..shown + hidden
     }
 }
 

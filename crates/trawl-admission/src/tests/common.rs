@@ -158,7 +158,7 @@ pub fn permitted(request: Request) -> Request {
 
 /// The request as the validating webhook gets it.
 pub fn mutated(mut request: Request) -> Request {
-    for operation in mutate::operations(&rules(), &request).0 {
+    for operation in mutate::changes(&rules(), &request).operations {
         operation.apply(request.object.as_mut().expect("an object"));
     }
     request

@@ -55,7 +55,7 @@ pub(crate) fn nanos(text: &str) -> Option<u128> {
     if empty || whole.len() > 18 || fraction.len() > 9 || fraction.contains('.') {
         return None;
     }
-    let (factor, power) = scale(suffix)?;
+    let Scale { factor, power } = scale(suffix)?;
     let scaled = format!("{whole}{fraction}")
         .parse::<u128>()
         .ok()?
@@ -81,32 +81,41 @@ fn parse_bytes(text: &str) -> Option<u64> {
 
 const NANOS: u128 = 1_000_000_000;
 
-/// A suffix as a binary factor and a power of ten.
-fn scale(suffix: &str) -> Option<(u128, i32)> {
+/// The meaning of a suffix.
+struct Scale {
+    /// A power of two.
+    factor: u128,
+    /// The exponent of ten.
+    power: i32,
+}
+
+fn scale(suffix: &str) -> Option<Scale> {
+    let decimal = |power| Scale { factor: 1, power };
+    let binary = |factor| Scale { factor, power: 0 };
     Some(match suffix {
-        "" => (1, 0),
-        "n" => (1, -9),
-        "u" => (1, -6),
-        "m" => (1, -3),
-        "k" => (1, 3),
-        "M" => (1, 6),
-        "G" => (1, 9),
-        "T" => (1, 12),
-        "P" => (1, 15),
-        "E" => (1, 18),
-        "Ki" => (1 << 10, 0),
-        "Mi" => (1 << 20, 0),
-        "Gi" => (1 << 30, 0),
-        "Ti" => (1 << 40, 0),
-        "Pi" => (1 << 50, 0),
-        "Ei" => (1 << 60, 0),
+        "" => decimal(0),
+        "n" => decimal(-9),
+        "u" => decimal(-6),
+        "m" => decimal(-3),
+        "k" => decimal(3),
+        "M" => decimal(6),
+        "G" => decimal(9),
+        "T" => decimal(12),
+        "P" => decimal(15),
+        "E" => decimal(18),
+        "Ki" => binary(1 << 10),
+        "Mi" => binary(1 << 20),
+        "Gi" => binary(1 << 30),
+        "Ti" => binary(1 << 40),
+        "Pi" => binary(1 << 50),
+        "Ei" => binary(1 << 60),
         exponent => {
             let digits = exponent.strip_prefix(['e', 'E'])?;
             let bare = digits.strip_prefix(['+', '-']).unwrap_or(digits);
             if bare.is_empty() || bare.len() > 2 || !bare.bytes().all(|b| b.is_ascii_digit()) {
                 return None;
             }
-            (1, digits.parse().ok()?)
+            decimal(digits.parse().ok()?)
         }
     })
 }

@@ -23,18 +23,18 @@ The commands below run on your machine, in the namespace of the installation:
 /// The whole page.
 pub fn render() -> String {
     let mut text = format!("{HEAD}\n## Types\n\n| Type | Means |\n|---|---|\n");
-    for (name, description) in values::<ConditionType>() {
+    for EnumValue { name, description } in values::<ConditionType>() {
         let _ = writeln!(text, "| `{name}` | {} |", cell(&description));
     }
     text += "\n## Reasons\n\n| Reason | Means | Look | Do |\n|---|---|---|---|\n";
-    for (name, description) in values::<Reason>() {
+    for EnumValue { name, description } in values::<Reason>() {
         let [means, look, action] = steps(&description);
         let _ = writeln!(text, "| `{name}` | {means} | {look} | {action} |");
     }
     text += "\n## Failure reasons\n\n\
         `status.failure.reason` and `status.runnerResult.reason` of a CaptureJob, with the exit code of the runner. \
         Exit code 0 is success.\n\n| Reason | Exit code | Means | Look | Do |\n|---|---|---|---|---|\n";
-    for (name, description) in values::<FailureReason>() {
+    for EnumValue { name, description } in values::<FailureReason>() {
         let [means, look, action] = steps(&description);
         let code = exit_code(&name).map_or(String::new(), |code| code.to_string());
         let _ = writeln!(text, "| `{name}` | {code} | {means} | {look} | {action} |");
@@ -42,14 +42,22 @@ pub fn render() -> String {
     text
 }
 
+struct EnumValue {
+    name: String,
+    description: String,
+}
+
 /// Name and documentation of every value of a closed enum, in the order of the enum.
-fn values<T: JsonSchema>() -> Vec<(String, String)> {
+fn values<T: JsonSchema>() -> Vec<EnumValue> {
     let schema = schema_for!(T);
     let values = schema.get("oneOf").and_then(Value::as_array);
     let text = |value: &Value, key: &str| value[key].as_str().unwrap_or_default().to_owned();
     let values = values.into_iter().flatten();
     values
-        .map(|v| (text(v, "const"), text(v, "description")))
+        .map(|v| EnumValue {
+            name: text(v, "const"),
+            description: text(v, "description"),
+        })
         .collect()
 }
 

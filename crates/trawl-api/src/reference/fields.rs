@@ -1,5 +1,6 @@
 //! One field: its type, its limits, what it says about itself.
 
+use serde::Serialize;
 use serde_json::Value;
 
 /// A description on one line, safe inside a table.
@@ -14,18 +15,26 @@ pub fn escape(text: &str) -> String {
     text.replace('|', "\\|").replace('<', "&lt;").replace('*', "\\*")
 }
 
-/// Every rule of a schema: the field that it names, relative to the schema, and its message.
-pub fn rules(schema: &Value) -> Vec<(String, String)> {
+/// A CEL rule, as the reference shows it.
+#[derive(Clone, Serialize)]
+pub struct Rule {
+    /// The field that the rule names, relative to its schema.
+    pub field: String,
+    pub message: String,
+}
+
+/// Every rule of a schema.
+pub fn rules(schema: &Value) -> Vec<Rule> {
     let rules = schema["x-kubernetes-validations"].as_array();
     rules
         .into_iter()
         .flatten()
         .map(|rule| {
             let text = |key: &str| rule[key].as_str().unwrap_or_default().to_owned();
-            (
-                text("fieldPath").trim_start_matches('.').to_owned(),
-                text("message"),
-            )
+            Rule {
+                field: text("fieldPath").trim_start_matches('.').to_owned(),
+                message: text("message"),
+            }
         })
         .collect()
 }
@@ -56,7 +65,7 @@ pub fn type_of(schema: &Value) -> String {
     let is_duration = || {
         rules(schema)
             .iter()
-            .any(|(_, m)| m.starts_with("must be a duration"))
+            .any(|rule| rule.message.starts_with("must be a duration"))
     };
     match schema["type"].as_str() {
         None => "quantity".into(),
@@ -111,7 +120,7 @@ pub fn limits(schema: &Value) -> Vec<String> {
         limits.push(words.join(", "));
     }
     let mut own: Vec<_> = rules(schema);
-    own.retain(|(field, _)| field.is_empty() && !is_object(schema));
+    own.retain(|rule| rule.field.is_empty() && !is_object(schema));
     // The words of a rule include the numbers.
     let ranges = [
         ("minimum", "maximum", "", own.is_empty()),
@@ -122,7 +131,7 @@ pub fn limits(schema: &Value) -> Vec<String> {
     for (min, max, unit, _) in ranges.iter().filter(|range| range.3) {
         limits.extend(range(schema, min, max, unit));
     }
-    limits.extend(own.iter().map(|(_, message)| escape(message)));
+    limits.extend(own.iter().map(|rule| escape(&rule.message)));
     if let Some((entries, _)) = entries(schema)
         && !is_object(entries)
     {

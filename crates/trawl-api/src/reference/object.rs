@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use serde_json::Value;
 
-use super::fields;
+use super::fields::{self, Rule};
 
 /// Where the tables of one kind are, and which of their fields are immutable.
 struct Page<'a> {
@@ -13,6 +13,14 @@ struct Page<'a> {
     text: &'a mut String,
     /// Objects that were shown, by what they look like: the same table is not shown twice.
     shown: BTreeMap<String, String>,
+}
+
+/// An object inside another one.
+struct Nested {
+    path: String,
+    schema: Value,
+    /// The rules of the outer objects that name its fields.
+    rules: Vec<Rule>,
 }
 
 /// The tables of `spec` and `status` and of every object inside them.
@@ -52,7 +60,7 @@ impl Page<'_> {
     }
 
     /// Shows `schema`, which is at `path`; `rules` are those that a schema above it names it in.
-    fn object(&mut self, path: &str, schema: &Value, rules: &[(String, String)]) {
+    fn object(&mut self, path: &str, schema: &Value, rules: &[Rule]) {
         let mut looks = schema.clone();
         if let Some(looks) = looks.as_object_mut() {
             looks.remove("description");
@@ -76,23 +84,13 @@ impl Page<'_> {
         }
         self.shown.insert(looks, path.to_owned());
         let inner = self.table(path, schema, rules);
-        for (path, schema, rules) in inner {
+        for Nested { path, schema, rules } in inner {
             self.object(&path, &schema, &rules);
         }
     }
 
-    /// The table of one object and the rules between its fields. Returns the objects inside it, each with the rules
-    /// that name it.
-    #[allow(
-        clippy::type_complexity,
-        reason = "path, schema and rules of each; used in one place"
-    )]
-    fn table(
-        &mut self,
-        path: &str,
-        schema: &Value,
-        above: &[(String, String)],
-    ) -> Vec<(String, Value, Vec<(String, String)>)> {
+    /// The table of one object and the rules between its fields. Returns the objects inside it.
+    fn table(&mut self, path: &str, schema: &Value, above: &[Rule]) -> Vec<Nested> {
         let mut rules = fields::rules(schema);
         rules.extend(above.iter().cloned());
         let required = schema["required"].as_array().cloned().unwrap_or_default();
@@ -112,9 +110,18 @@ impl Page<'_> {
                 let below = format!("{name}.");
                 let named = rules
                     .iter()
-                    .filter_map(|(f, m)| f.strip_prefix(&below).map(|f| (f.to_owned(), m.clone())))
+                    .filter_map(|rule| {
+                        Some(Rule {
+                            field: rule.field.strip_prefix(&below)?.to_owned(),
+                            message: rule.message.clone(),
+                        })
+                    })
                     .collect();
-                inner.push((at, nested.clone(), named));
+                inner.push(Nested {
+                    path: at,
+                    schema: nested.clone(),
+                    rules: named,
+                });
             }
             let mut presence = match fields::default_of(field) {
                 Some(default) => default,
@@ -123,7 +130,7 @@ impl Page<'_> {
             };
             let immutable = rules
                 .iter()
-                .any(|(f, message)| f == name && fields::is_immutable(message));
+                .any(|rule| rule.field == *name && fields::is_immutable(&rule.message));
             if immutable {
                 presence += if presence.is_empty() {
                     "immutable"
@@ -142,11 +149,11 @@ impl Page<'_> {
         inner
     }
 
-    fn rules(&mut self, schema: &Value, rules: &[(String, String)]) {
+    fn rules(&mut self, schema: &Value, rules: &[Rule]) {
         let here: Vec<_> = rules
             .iter()
-            .filter(|(_, message)| !fields::is_immutable(message))
-            .filter(|(field, _)| {
+            .filter(|rule| !fields::is_immutable(&rule.message))
+            .filter(|Rule { field, .. }| {
                 // Rules on fields further down stand there, too.
                 field.is_empty() || schema["properties"][field.as_str()].is_object()
             })
@@ -155,7 +162,7 @@ impl Page<'_> {
             return;
         }
         self.text.push_str("\nRules:\n\n");
-        for (field, message) in here {
+        for Rule { field, message } in here {
             let subject = if field.is_empty() {
                 "It".to_owned()
             } else {

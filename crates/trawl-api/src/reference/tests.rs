@@ -51,7 +51,7 @@ fn every_link_within_the_reference_leads_somewhere() {
 
 /// Names of all properties below `schema`, and the messages of all rules.
 fn collect(schema: &Value, names: &mut BTreeSet<String>, messages: &mut BTreeSet<String>) {
-    messages.extend(fields::rules(schema).into_iter().map(|(_, message)| message));
+    messages.extend(fields::rules(schema).into_iter().map(|rule| rule.message));
     for (name, child) in schema["properties"].as_object().into_iter().flatten() {
         names.insert(name.clone());
         collect(child, names, messages);

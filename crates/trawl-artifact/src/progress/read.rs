@@ -99,7 +99,8 @@ pub(super) fn check_record(
     if record.job_uid != job_uid {
         return Err(ProgressError::WrongJob { file });
     }
-    if record.sequence != expected || record.body.slot() != (expected, file) {
+    let slot = record.body.slot();
+    if record.sequence != expected || slot.sequence != expected || slot.file != file {
         return Err(ProgressError::WrongSequence {
             file,
             expected,
@@ -136,7 +137,7 @@ pub(super) fn check_record(
 fn check_order(records: &[ProgressRecord]) -> Result<(), ProgressError> {
     let mut previous: Option<&ProgressRecord> = None;
     for record in records {
-        let file = record.body.slot().1;
+        let file = record.body.slot().file;
         let refuse = |problem| Err(ProgressError::WrongOrder { file, problem });
         let follows = match (&record.body, previous.map(|p| &p.body)) {
             (ProgressBody::Filter(_), None) => true,

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use jiff::Timestamp;
 
-use super::{MAX_RECORD_BYTES, PROGRESS_SCHEMA, ProgressBody, ProgressError, ProgressRecord, read};
+use super::{MAX_RECORD_BYTES, PROGRESS_SCHEMA, ProgressBody, ProgressError, ProgressRecord, Slot, read};
 
 /// Writes the records of one job into one directory.
 #[derive(Clone, Debug)]
@@ -27,7 +27,7 @@ impl ProgressWriter {
 
     /// Writes a record to a temporary name, syncs it, and links it to its final name. Never replaces a record.
     pub fn write(&self, body: ProgressBody, now: Timestamp) -> Result<(), ProgressError> {
-        let (sequence, file) = body.slot();
+        let Slot { sequence, file } = body.slot();
         let record = ProgressRecord {
             schema: PROGRESS_SCHEMA.into(),
             job_uid: self.job_uid.clone(),

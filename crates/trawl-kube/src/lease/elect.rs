@@ -59,7 +59,14 @@ pub enum Step {
 pub struct Elector {
     identity: String,
     timing: LeaseTiming,
-    unchanged: Option<(String, Instant)>,
+    unchanged: Option<Unchanged>,
+}
+
+/// A resource version of the Lease, and when it was first read.
+#[derive(Clone, Debug)]
+struct Unchanged {
+    version: String,
+    since: Instant,
 }
 
 impl Elector {
@@ -83,9 +90,12 @@ impl Elector {
             Some(_) => {}
         }
         let since = match &self.unchanged {
-            Some((version, since)) if *version == found.version => *since,
+            Some(Unchanged { version, since }) if *version == found.version => *since,
             _ => {
-                self.unchanged = Some((found.version.clone(), now));
+                self.unchanged = Some(Unchanged {
+                    version: found.version.clone(),
+                    since: now,
+                });
                 now
             }
         };

@@ -6,6 +6,7 @@ use trawl_api::{CaptureJobStatus, FailureReason, JobPhase, Outcome};
 
 use super::decision::{After, Before, Decision, Transition};
 use super::facts::{ArtifactFact, CaptureFacts, JobFact, VerifiedArtifact};
+use super::failure::Failure;
 use super::status::{StatusBuilder, ever_created};
 use super::{adoption, cleanup, failure, start};
 use crate::capture_status::{is_expired, operator_part, retention_deadline};
@@ -132,7 +133,8 @@ fn invalid_spec(f: &CaptureFacts<'_>) -> Option<Decision> {
         "spec.filter" => FailureReason::InvalidFilter,
         _ => FailureReason::InvalidBounds,
     };
-    let (mut status, message) = (StatusBuilder::new(f), summary(&problems));
+    let mut status = StatusBuilder::new(f);
+    let message = summary(&problems);
     status.set_condition(
         ConditionType::Accepted,
         ConditionStatus::False,
@@ -157,20 +159,20 @@ pub(super) fn verified(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Dec
     } else if artifact.outcome == Outcome::Succeeded {
         status.complete();
     } else {
-        let (reason, message) = match failure::cause(f) {
-            (FailureReason::ArtifactMissing, _) => (
-                FailureReason::CaptureFailed,
-                "the capture ended early; a partial artifact is stored".to_owned(),
-            ),
-            cause => cause,
-        };
+        let mut cause = failure::cause(f);
+        if cause.reason == FailureReason::ArtifactMissing {
+            cause = Failure {
+                reason: FailureReason::CaptureFailed,
+                message: "the capture ended early; a partial artifact is stored".into(),
+            };
+        }
         status.set_condition(
             ConditionType::Downloadable,
             ConditionStatus::False,
             Reason::NotDownloadable,
             "the stored artifact is partial",
         );
-        status.fail(reason, &message);
+        status.fail(cause.reason, &cause.message);
     }
     status.set_retention_deadline();
     Decision::end(status.build())
@@ -243,7 +245,7 @@ fn last_storage_failure(status: &CaptureJobStatus) -> Option<&str> {
 }
 
 /// The capture is over and has no artifact; an incomplete one is deleted.
-fn without_artifact(f: &CaptureFacts<'_>, (reason, message): (FailureReason, String)) -> Decision {
+fn without_artifact(f: &CaptureFacts<'_>, failure: Failure) -> Decision {
     let mut status = StatusBuilder::with_target(f);
     let (found, after) = match &f.artifact {
         ArtifactFact::Incomplete(found) => (found.as_str(), Some(After::DeleteArtifact)),
@@ -255,7 +257,7 @@ fn without_artifact(f: &CaptureFacts<'_>, (reason, message): (FailureReason, Str
         Reason::ArtifactMissing,
         found,
     );
-    status.fail(reason, &message);
+    status.fail(failure.reason, &failure.message);
     Decision {
         after,
         ..Decision::end(status.build())

@@ -5,20 +5,24 @@ use trawl_api::{FailedPhase, FailureReason, JobPhase, Outcome};
 use super::facts::{CaptureFacts, JobFact, RunnerFact};
 use super::status::reported_phase;
 
+/// Why a capture failed, as `status.failure` shows it.
+pub(super) struct Failure {
+    pub reason: FailureReason,
+    pub message: String,
+}
+
 /// Reason and message for a capture whose Job ended without a whole artifact.
-pub(super) fn cause(f: &CaptureFacts<'_>) -> (FailureReason, String) {
+pub(super) fn cause(f: &CaptureFacts<'_>) -> Failure {
     from_reporter(f)
         .or_else(|| from_exit_code(f))
         .or_else(|| from_job(f))
-        .unwrap_or_else(|| {
-            (
-                FailureReason::ArtifactMissing,
-                "the capture ended but the store holds no artifact".into(),
-            )
+        .unwrap_or_else(|| Failure {
+            reason: FailureReason::ArtifactMissing,
+            message: "the capture ended but the store holds no artifact".into(),
         })
 }
 
-fn from_reporter(f: &CaptureFacts<'_>) -> Option<(FailureReason, String)> {
+fn from_reporter(f: &CaptureFacts<'_>) -> Option<Failure> {
     let result = f.status.runner_result.as_ref()?;
     if result.outcome == Outcome::Succeeded {
         return None;
@@ -30,18 +34,21 @@ fn from_reporter(f: &CaptureFacts<'_>) -> Option<(FailureReason, String)> {
         .message
         .clone()
         .unwrap_or_else(|| format!("the runner exited with code {}", result.exit_code));
-    Some((reason, message))
+    Some(Failure { reason, message })
 }
 
-fn from_exit_code(f: &CaptureFacts<'_>) -> Option<(FailureReason, String)> {
+fn from_exit_code(f: &CaptureFacts<'_>) -> Option<Failure> {
     let RunnerFact::Exited { code, .. } = &f.runner else {
         return None;
     };
     let reason = FailureReason::from_exit_code(*code)?;
-    Some((reason, format!("the runner exited with code {code}")))
+    Some(Failure {
+        reason,
+        message: format!("the runner exited with code {code}"),
+    })
 }
 
-fn from_job(f: &CaptureFacts<'_>) -> Option<(FailureReason, String)> {
+fn from_job(f: &CaptureFacts<'_>) -> Option<Failure> {
     let JobFact::Failed { reason, message } = &f.job else {
         return None;
     };
@@ -62,11 +69,14 @@ fn from_job(f: &CaptureFacts<'_>) -> Option<(FailureReason, String)> {
         RunnerFact::Waiting(Some(why)) => text = format!("{text}; the runner never started: {why}"),
         _ => {}
     }
-    Some((failure, text))
+    Some(Failure {
+        reason: failure,
+        message: text,
+    })
 }
 
 /// Reason and message for a capture whose end was never reported.
-pub(super) fn timed_out(f: &CaptureFacts<'_>) -> (FailureReason, String) {
+pub(super) fn timed_out(f: &CaptureFacts<'_>) -> Failure {
     from_exit_code(f).unwrap_or_else(|| {
         let reason = match reported_phase(f.status) {
             JobPhase::Pending => FailureReason::TargetUnavailable,
@@ -75,12 +85,12 @@ pub(super) fn timed_out(f: &CaptureFacts<'_>) -> (FailureReason, String) {
         };
         let node = f.spec.target_node.as_deref().unwrap_or("of this capture");
         let message = format!("timed out: node {node} did not report how the capture ended");
-        (reason, message)
+        Failure { reason, message }
     })
 }
 
 /// Reason and message for a capture whose Job was deleted. A result that was reported before still counts.
-pub(super) fn job_deleted(f: &CaptureFacts<'_>) -> (FailureReason, String) {
+pub(super) fn job_deleted(f: &CaptureFacts<'_>) -> Failure {
     if let Some(reported) = from_reporter(f) {
         return reported;
     }
@@ -88,7 +98,10 @@ pub(super) fn job_deleted(f: &CaptureFacts<'_>) -> (FailureReason, String) {
         return timed_out(f);
     }
     let message = "the Job of this capture was deleted; a capture is not run a second time";
-    (FailureReason::InternalError, message.to_owned())
+    Failure {
+        reason: FailureReason::InternalError,
+        message: message.to_owned(),
+    }
 }
 
 /// The phase that a capture had reached when it failed.

@@ -13,7 +13,7 @@ pub use trawl_fixtures::wait;
 use trawl_kube::apply::is_not_found;
 use trawl_testbed::command::shell;
 use trawl_testbed::gateway::audit_sink::Sink;
-use trawl_testbed::gateway::new_namespace;
+use trawl_testbed::gateway::{TestNamespace, new_namespace};
 pub use trawl_testbed::routeros::*;
 
 use crate::replica;
@@ -40,7 +40,11 @@ impl Site {
     }
 
     pub async fn with_timers(timers: Timers, quirks: &[Quirk], flags: &[&str]) -> Result<Self> {
-        let (mut kubeconfig, admin, namespace) = new_namespace().await;
+        let TestNamespace {
+            mut kubeconfig,
+            admin,
+            namespace,
+        } = new_namespace().await;
         let directory = TempDir::new()?;
         kubeconfig.contexts[0].context.get_or_insert_default().namespace = Some(namespace.clone());
         kubeconfig.auth_infos[0]

@@ -1,5 +1,6 @@
 //! A certificate with its key, and the authority (CA) that signed it.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -96,13 +97,14 @@ impl IssuedCertificate {
 
     /// Parses PEM texts that belong together.
     pub fn parse(ca: &str, certificate: &str, key: &str) -> Result<Self, CertificateError> {
-        let (root, own) = (validity(ca)?, validity(certificate)?);
+        let root = validity(ca)?;
+        let own = validity(certificate)?;
         let issued = Self {
             ca: ca.into(),
             certificate: certificate.into(),
             key: key.into(),
-            not_before: root.0.max(own.0),
-            not_after: root.1.min(own.1),
+            not_before: root.start.max(own.start),
+            not_after: root.end.min(own.end),
         };
         issued.server_config().map(|_| issued)
     }
@@ -141,15 +143,12 @@ fn common_name(name: &str) -> DistinguishedName {
 }
 
 /// Start and end of the validity of the first certificate in a PEM text.
-pub fn validity(pem: &str) -> Result<(Timestamp, Timestamp), CertificateError> {
+pub fn validity(pem: &str) -> Result<Range<Timestamp>, CertificateError> {
     let der =
         CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|e| CertificateError::Parse(e.to_string()))?;
     let (_, certificate) =
         x509_parser::parse_x509_certificate(&der).map_err(|e| CertificateError::Parse(e.to_string()))?;
     let validity = certificate.validity();
     let time = |seconds| Timestamp::from_second(seconds).map_err(|e| CertificateError::Parse(e.to_string()));
-    Ok((
-        time(validity.not_before.timestamp())?,
-        time(validity.not_after.timestamp())?,
-    ))
+    Ok(time(validity.not_before.timestamp())?..time(validity.not_after.timestamp())?)
 }

@@ -49,7 +49,7 @@ impl CertificateState {
             .split_inclusive(END)
             .filter_map(|pem| {
                 let ca = format!("{}\n", pem.trim());
-                let not_after = validity(&ca).ok()?.1;
+                let not_after = validity(&ca).ok()?.end;
                 Some(RetiredCa { ca, not_after })
             });
         Self {

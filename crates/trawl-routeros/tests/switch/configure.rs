@@ -101,7 +101,7 @@ async fn foreign_mirror_is_read_and_replaced_without_crossing(mut bench: Bench) 
                 .device()
                 .route_history
                 .iter()
-                .all(|(source, _, target)| (source == "ether3") == (target == "ether4"))
+                .all(|route| (route.source == "ether3") == (route.target == "ether4"))
         );
     }
 }

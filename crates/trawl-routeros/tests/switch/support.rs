@@ -126,9 +126,11 @@ impl Bench {
             Egress => &["egress"],
         };
         let routes = spec.sources.iter().flat_map(|source| {
-            directions
-                .iter()
-                .map(|&way| (source.clone(), way, spec.target.clone()))
+            directions.iter().map(|&way| Route {
+                source: source.clone(),
+                direction: way,
+                target: spec.target.clone(),
+            })
         });
         let mut device = self.switch.device();
         assert_eq!(device.routes(), routes.collect());

@@ -18,7 +18,7 @@ use trawl_control::{
     AttachmentStatus, CaptureMode, Counters, DaemonStatus, ErrorCode, ErrorReply, InterfaceSpec, Reply,
     RequestBody, Source, TapIdentity,
 };
-use trawl_testbed::gateway::new_namespace;
+use trawl_testbed::gateway::{TestNamespace, new_namespace};
 
 /// What the daemon answers.
 #[derive(Default)]
@@ -144,7 +144,11 @@ pub struct TestCluster {
 
 impl TestCluster {
     pub async fn new() -> Self {
-        let (_, client, namespace) = new_namespace().await;
+        let TestNamespace {
+            admin: client,
+            namespace,
+            ..
+        } = new_namespace().await;
         let tap = json!({"metadata": {"name": "mirror"}, "apiVersion": "trawl.cloud/v1alpha1", "kind": "NetworkTap",
             "spec": {"mode": "Passive", "type": "MirrorInterface", "mirrorInterface": {"interface": "mirror0",
                 "promiscuous": true, "nodeSelector": {"matchLabels": {"a": "b"}}},

@@ -88,7 +88,7 @@ fn capture_job(job: &CaptureJob, at: Timestamp, to: &Arrivals) {
     let (Some(uid), Some(status)) = (job.uid(), &job.status) else {
         return;
     };
-    let holds = |type_: &str| condition(job, type_).is_some_and(|(status, _)| status == "True");
+    let holds = |type_: &str| condition(job, type_).is_some_and(|c| c.status == "True");
     for (point, reached) in [
         (Point::StartReported, status.started_at.is_some()),
         (Point::ResultReported, status.runner_result.is_some()),

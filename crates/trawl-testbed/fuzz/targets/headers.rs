@@ -2,16 +2,20 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use trawl_artifact::range::{Selection, content_range, select, unsatisfied_range};
+use trawl_artifact::range::{ContentRange, Selection, content_range, select, unsatisfied_range};
 
 fuzz_target!(|input: (u64, &str)| {
     let (size, text) = input;
     if let Selection::Part(part) = select(text, size) {
         assert!(part.start < part.end && part.end <= size, "{part:?} of {size}");
         let answer = format!("bytes {}-{}/{size}", part.start, part.end - 1);
-        assert_eq!(content_range(&answer), Some((part.start, size)));
+        let expected = ContentRange {
+            first: part.start,
+            total: size,
+        };
+        assert_eq!(content_range(&answer), Some(expected));
     }
-    if let Some((first, total)) = content_range(text) {
+    if let Some(ContentRange { first, total }) = content_range(text) {
         assert!(first < total);
     }
     let _ = unsatisfied_range(text);

@@ -12,14 +12,20 @@ pub struct Redirect {
     table: String,
 }
 
+/// Connections to `from` go to `to`.
+pub struct Diversion {
+    pub from: SocketAddr,
+    pub to: SocketAddr,
+}
+
 impl Redirect {
-    /// Of each pair, what `pods` (a network in CIDR form) send to the first goes to the second.
-    pub fn install(table: &str, pods: &str, pairs: &[(SocketAddr, SocketAddr)]) -> Result<Self> {
+    /// Diverts the connections of `pods`, a network in CIDR form.
+    pub fn install(table: &str, pods: &str, diversions: &[Diversion]) -> Result<Self> {
         let this = Self { table: table.into() };
         this.remove();
         let mut text =
             format!("table ip {table} {{\n chain arriving {{\n  type nat hook prerouting priority dstnat\n");
-        for (from, to) in pairs {
+        for Diversion { from, to } in diversions {
             let (address, port) = (from.ip(), from.port());
             text += &format!("  ip saddr {pods} ip daddr {address} tcp dport {port} dnat to {to}\n");
         }

@@ -74,6 +74,13 @@ struct Console<'a> {
     output: Vec<String>,
 }
 
+/// A command, split into its parts.
+struct Resolved<'w> {
+    menu: &'static str,
+    verb: String,
+    arguments: &'w [Word],
+}
+
 impl Console<'_> {
     /// A command without a path works on `menu`.
     fn command(&mut self, menu: &str, words: &[Word]) -> Result<Value, Fault> {
@@ -88,7 +95,11 @@ impl Console<'_> {
                 self.serialize(arguments)
             }
             _ => {
-                let (menu, verb, arguments) = self.resolve(menu, words)?;
+                let Resolved {
+                    menu,
+                    verb,
+                    arguments,
+                } = self.resolve(menu, words)?;
                 self.verb(menu, &verb, arguments)
             }
         }
@@ -117,11 +128,7 @@ impl Console<'_> {
     }
 
     /// Splits into menu, verb and arguments. Spaces and slashes both separate the path.
-    fn resolve<'w>(
-        &self,
-        menu: &str,
-        words: &'w [Word],
-    ) -> Result<(&'static str, String, &'w [Word]), Fault> {
+    fn resolve<'w>(&self, menu: &str, words: &'w [Word]) -> Result<Resolved<'w>, Fault> {
         let segments = |text: &str| {
             Vec::from_iter(
                 text.split('/')
@@ -134,7 +141,13 @@ impl Console<'_> {
             path.extend(segments(&word.text));
             match self.device.menu(&path) {
                 Ok((_, [])) | Err("") => {}
-                Ok((menu, [verb, ..])) => return Ok((menu, verb.clone(), &words[index + 1..])),
+                Ok((menu, [verb, ..])) => {
+                    return Ok(Resolved {
+                        menu,
+                        verb: verb.clone(),
+                        arguments: &words[index + 1..],
+                    });
+                }
                 Err(unknown) => return Err(bad_name(unknown)),
             }
         }

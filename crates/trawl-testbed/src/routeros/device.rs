@@ -25,8 +25,14 @@ pub fn row(properties: &[(&str, &str)]) -> Row {
         .collect()
 }
 
-/// Source port, `ingress` or `egress`, and target port.
-pub type Route = (String, &'static str, String);
+/// The chip copies one direction of the port `source` to the port `target`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Route {
+    pub source: String,
+    /// `ingress` or `egress`.
+    pub direction: &'static str,
+    pub target: String,
+}
 
 pub struct Device {
     pub keys: Keys,
@@ -103,9 +109,11 @@ impl Device {
                 let target = port
                     .get(&format!("mirror-{direction}-target"))
                     .unwrap_or(&switch[of_switch[0].0]);
-                routes.extend(
-                    (is_on && target != "none").then(|| (port["name"].clone(), direction, target.clone())),
-                );
+                routes.extend((is_on && target != "none").then(|| Route {
+                    source: port["name"].clone(),
+                    direction,
+                    target: target.clone(),
+                }));
             }
         }
         routes

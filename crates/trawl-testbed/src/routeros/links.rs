@@ -29,12 +29,21 @@ impl Links {
 
     pub fn mirror(&mut self, mut routes: BTreeSet<Route>) -> Result<()> {
         let interfaces = &self.interfaces;
-        routes
-            .retain(|(source, _, target)| interfaces.contains_key(source) && interfaces.contains_key(target));
-        for (source, direction, _) in self.routes.difference(&routes) {
+        routes.retain(|Route { source, target, .. }| {
+            interfaces.contains_key(source) && interfaces.contains_key(target)
+        });
+        for Route {
+            source, direction, ..
+        } in self.routes.difference(&routes)
+        {
             output("tc", &["filter", "del", "dev", &interfaces[source], direction])?;
         }
-        for (source, direction, target) in routes.difference(&self.routes) {
+        for Route {
+            source,
+            direction,
+            target,
+        } in routes.difference(&self.routes)
+        {
             let (source, target) = (&interfaces[source], &interfaces[target]);
             let filter = format!(
                 "filter add dev {source} {direction} protocol all u32 match u32 0 0 action mirred egress mirror dev {target}"

@@ -65,9 +65,9 @@ fn authenticate_and_run(device: &mut Device, request: &Parts, body: &[u8]) -> Re
             b"<!DOCTYPE html><title>RouterOS router configuration page</title>".into(),
         ));
     };
-    if !basic_credentials(request)
-        .is_some_and(|(username, password)| device.login(&username) && password == device.keys.password)
-    {
+    if !basic_credentials(request).is_some_and(|Credentials { username, password }| {
+        device.login(&username) && password == device.keys.password
+    }) {
         return Ok(if device.has(Quirk::EmptyUnauthorized) {
             (401, Vec::new())
         } else {
@@ -180,7 +180,12 @@ fn patch(device: &mut Device, menu: &str, item: &str, values: &Row) -> Result<()
     }
 }
 
-fn basic_credentials(request: &Parts) -> Option<(String, String)> {
+struct Credentials {
+    username: String,
+    password: String,
+}
+
+fn basic_credentials(request: &Parts) -> Option<Credentials> {
     let encoded = request
         .headers
         .get(header::AUTHORIZATION)?
@@ -188,9 +193,10 @@ fn basic_credentials(request: &Parts) -> Option<(String, String)> {
         .ok()?
         .strip_prefix("Basic ")?;
     let decoded = String::from_utf8(BASE64_STANDARD.decode(encoded).ok()?).ok()?;
-    decoded
-        .split_once(':')
-        .map(|(username, password)| (username.into(), password.into()))
+    decoded.split_once(':').map(|(username, password)| Credentials {
+        username: username.into(),
+        password: password.into(),
+    })
 }
 
 /// Of the query string and the body.

@@ -29,7 +29,7 @@ async fn capture_fills_but_never_exceeds_its_size_limit() -> Result<()> {
         length + next_block > 1 << 20,
         "{length}: another packet would have fit"
     );
-    let (numbers, others) = capture_files::numbers(&file)?;
+    let capture_files::Numbered { numbers, others } = capture_files::numbers(&file)?;
     assert_eq!(numbers, (0..numbers.len() as u64).collect::<Vec<_>>());
     assert_eq!(others, 0);
     assert!(capture_files::packets(&file)?.iter().all(|p| p.len() == size));
@@ -55,7 +55,7 @@ async fn the_duration_bound_ends_the_capture_while_traffic_goes_on() -> Result<(
     );
     let dir = tempfile::tempdir()?;
     let file = fetch(&cluster, &job, dir.path()).await?;
-    let (numbers, _) = capture_files::numbers(&file)?;
+    let numbers = capture_files::numbers(&file)?.numbers;
     assert!(!numbers.is_empty() && numbers.len() < 6000, "{}", numbers.len());
     assert!(
         numbers.windows(2).all(|w| w[1] == w[0] + 1),

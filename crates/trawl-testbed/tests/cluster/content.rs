@@ -139,7 +139,7 @@ async fn refresh_reloads_suricata_restarts_zeek_and_costs_no_packet() -> Result<
     let gap = std::time::Duration::from_micros(100);
     trawl_testbed::traffic::Sender::open(&tap.peer())?.send_numbered(sent..sent + 9000, PORT, 1500, gap)?;
     let job = complete(&cluster, &job).await?;
-    let (numbers, _) = capture_files::numbers(&stored_file(&job)?)?;
+    let numbers = capture_files::numbers(&stored_file(&job)?)?.numbers;
     ensure!(
         numbers.into_iter().take(sent as usize).eq(0..sent),
         "the capture has a gap"

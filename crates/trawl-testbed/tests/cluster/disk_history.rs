@@ -36,7 +36,7 @@ async fn person_gets_the_packets_of_before_and_sees_how_far_back_that_works() ->
     shell(&format!("{TRAWLCTL} {create}")).await?;
     let job = objects::jobs(&cluster.client).get("past").await?;
     let file = completed_file(&job)?;
-    ensure!(capture_files::numbers(&file)?.0.into_iter().eq(0..100));
+    ensure!(capture_files::numbers(&file)?.numbers.into_iter().eq(0..100));
     let manifest = Manifest::from_json(&std::fs::read(file.with_file_name("manifest.json"))?)?;
     let disk = manifest.disk.context("nothing is from disk")?;
     ensure!(

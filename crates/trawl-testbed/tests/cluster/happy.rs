@@ -36,7 +36,7 @@ async fn downloaded_capture_holds_exactly_the_filtered_packets() -> Result<()> {
         "RetentionEnforced",
     ] {
         assert_eq!(
-            objects::condition(&job, type_).map(|c| c.0).as_deref(),
+            objects::condition(&job, type_).map(|c| c.status.as_str()),
             Some("True"),
             "{type_}"
         );
@@ -45,7 +45,7 @@ async fn downloaded_capture_holds_exactly_the_filtered_packets() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let file = fetch(&cluster, &job, dir.path()).await?;
     capture_files::wireshark_accepts(&file)?;
-    let (numbers, others) = capture_files::numbers(&file)?;
+    let capture_files::Numbered { numbers, others } = capture_files::numbers(&file)?;
     assert_eq!(numbers, (0..500).collect::<Vec<_>>());
     assert_eq!(others, 0);
     assert_eq!(
@@ -69,7 +69,7 @@ async fn pre_trigger_capture_holds_packets_sent_before_the_request() -> Result<(
     let dir = tempfile::tempdir()?;
     let file = fetch(&cluster, &job, dir.path()).await?;
     capture_files::wireshark_accepts(&file)?;
-    let (numbers, others) = capture_files::numbers(&file)?;
+    let capture_files::Numbered { numbers, others } = capture_files::numbers(&file)?;
     let first = numbers.iter().rposition(|n| *n == 0).context("number 0")?;
     assert_eq!(
         numbers[first..],

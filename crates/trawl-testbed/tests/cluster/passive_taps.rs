@@ -41,7 +41,7 @@ async fn both_directions_reach_analyzer_and_capture_and_a_lost_one_is_named() ->
         ..request(&cluster, Some(&filter), "1s", "1Mi")
     };
     let job = complete(&cluster, &objects::create_job(&cluster.client, &past).await?).await?;
-    let numbers = capture_files::numbers(&completed_file(&job)?)?.0;
+    let numbers = capture_files::numbers(&completed_file(&job)?)?.numbers;
     ensure!(numbers == Vec::from_iter(0..8), "{numbers:?}");
 
     shell(&format!("ip link set dev {} down", second.peer())).await?;

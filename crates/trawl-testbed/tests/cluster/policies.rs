@@ -80,7 +80,12 @@ async fn sample_policy_captures_ten_seconds_before_an_alert() -> Result<()> {
     let job = fill(&policy).await?;
     let file = fetch(&cluster, &job, directory.path()).await?;
     ensure!(begins_before(&file, 100..200).await?[0] == 100);
-    ensure!(trigger_packet(&file).await?.1.contains("matched by the headers"));
+    ensure!(
+        trigger_packet(&file)
+            .await?
+            .comment
+            .contains("matched by the headers")
+    );
     wait_metric(&tap, "holds_claimed_total", 1.0).await?;
     let expected = Decisions {
         matched: 1,
@@ -148,7 +153,8 @@ async fn denied_flow_is_captured_inside_an_overlay() -> Result<()> {
     TestHubble::from_env()?.deny(2, 1, DropPoint::Ingress).await?;
     let file = completed_file(&policy.wait_jobs(1).await?[0])?;
     ensure!(
-        capture_files::packets(&file)? == [0, 1, 2].map(tunnelled) && trigger_packet(&file).await?.0 == 2
+        capture_files::packets(&file)? == [0, 1, 2].map(tunnelled)
+            && trigger_packet(&file).await?.position == 2
     );
     Ok(())
 }

@@ -63,7 +63,7 @@ async fn late_and_overwritten_alerts_capture_their_flows() -> Result<()> {
         &[("src_ip", json!("203.0.113.9")), ("packet", json!(packet))],
     )?;
     for job in policy.wait_jobs(2).await? {
-        let (found, _) = numbers(&completed_file(&job)?)?;
+        let found = numbers(&completed_file(&job)?)?.numbers;
         ensure!(found == Vec::from_iter(0..8), "{found:?}");
     }
     policy.wait_condition("CapturesComplete", "").await?;

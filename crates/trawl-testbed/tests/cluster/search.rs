@@ -79,7 +79,7 @@ async fn alert_leads_to_its_decision_and_the_packets_of_its_flow() -> Result<()>
         &format!("capture create --for {id} --download {}", file.display()),
     )
     .await?;
-    ensure!(numbers(&file)?.0 == [0, 1, 2], "{:?}", numbers(&file)?);
+    ensure!(numbers(&file)?.numbers == [0, 1, 2], "{:?}", numbers(&file)?);
     Ok(())
 }
 

@@ -18,8 +18,8 @@ use trawl_testbed::{capture_files, encapsulations};
 use crate::support::{FILTER, PORT, complete, request};
 
 fn has_condition(job: &CaptureJob, type_: &str, status: &str, reason: &str) -> Result<()> {
-    let expected = Some((status.to_owned(), reason.to_owned()));
-    ensure!(objects::condition(job, type_) == expected, "{:?}", job.status);
+    let found = objects::condition(job, type_).map(|c| (c.status.as_str(), c.reason.as_str()));
+    ensure!(found == Some((status, reason)), "{:?}", job.status);
     Ok(())
 }
 
@@ -101,7 +101,7 @@ async fn manual_capture_is_reserved_while_its_pod_starts() -> Result<()> {
     tap.send(0..100, PORT).await?;
     let job = complete(&cluster, &job).await?;
     has_condition(&job, "WindowCovered", "True", "WindowCovered")?;
-    ensure!(capture_files::numbers(&completed_file(&job)?)?.0 == Vec::from_iter(0..100));
+    ensure!(capture_files::numbers(&completed_file(&job)?)?.numbers == Vec::from_iter(0..100));
     let claimed = async || tap.metric("holds_claimed_total").await;
     wait_until("a claimed reservation", TRUE_WITHIN, claimed, |count| {
         *count == 1.0

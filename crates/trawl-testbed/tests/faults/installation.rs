@@ -14,7 +14,8 @@ use trawl_control::Client as Captured;
 use trawl_testbed::cluster::{Cluster, var};
 use trawl_testbed::command::shell_outliving_step;
 use trawl_testbed::interpose::{
-    Action, Proxy, Redirect, Rule, SocketProxy, Upstream, Verdict, caller_by_access_key, caller_by_token,
+    Action, Diversion, Proxy, Redirect, Rule, SocketProxy, Upstream, Verdict, caller_by_access_key,
+    caller_by_token,
 };
 use trawl_testbed::node::{self, Process};
 use trawl_testbed::objects::{self, JobRequest, wait_until};
@@ -77,7 +78,16 @@ impl Installation {
         let redirect = Redirect::install(
             &format!("trawl-faults-{}", cluster.mirror_peer),
             &var("POD_CIDR")?,
-            &[(server, api.address), (s3, store.address)],
+            &[
+                Diversion {
+                    from: server,
+                    to: api.address,
+                },
+                Diversion {
+                    from: s3,
+                    to: store.address,
+                },
+            ],
         )?;
         let traffic = Traffic::start(&cluster.mirror_peer)?;
         let installation = Self {

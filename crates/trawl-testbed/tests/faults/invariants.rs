@@ -43,7 +43,7 @@ pub async fn check_ended(
         return Ok(violations);
     };
     let status = job.status.clone().context("no status")?;
-    let condition = |type_| objects::condition(job, type_).is_some_and(|(truth, _)| truth == "True");
+    let condition = |type_| objects::condition(job, type_).is_some_and(|c| c.status == "True");
     let file = folder(installation, &subject.uid).join("capture.pcapng");
     match status.phase {
         Some(JobPhase::Completed) => {
@@ -83,7 +83,7 @@ pub async fn check_ended(
             file.with_file_name("manifest.json").exists(),
             "an artifact without its manifest".into(),
         );
-        let (numbers, others) = capture_files::numbers(&file)?;
+        let capture_files::Numbered { numbers, others } = capture_files::numbers(&file)?;
         check(others == 0, format!("{others} packets of other traffic"));
         check(
             numbers.windows(2).all(|w| w[1] == w[0] + 1),

@@ -119,16 +119,15 @@ async fn deadline_moves(
 
 /// Waits for the condition RetentionFailed; the artifact must not be downloadable.
 async fn wait_for_retention_failure(installation: &Installation, target: &Subject) -> Result<()> {
-    let truth = |job: &CaptureJob, type_| objects::condition(job, type_);
     objects::wait_for_job(
         &installation.cluster.client,
         &target.name,
         "RetentionFailed",
         SOON,
         |job| {
-            truth(job, "RetentionEnforced")
-                .is_some_and(|(s, reason)| s == "False" && reason == "RetentionFailed")
-                && truth(job, "Downloadable").is_some_and(|(s, _)| s == "False")
+            objects::condition(job, "RetentionEnforced")
+                .is_some_and(|c| c.status == "False" && c.reason == "RetentionFailed")
+                && objects::condition(job, "Downloadable").is_some_and(|c| c.status == "False")
                 && objects::phase(job) == Some(JobPhase::Completed)
         },
     )

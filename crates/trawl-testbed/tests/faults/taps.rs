@@ -75,7 +75,7 @@ async fn run_steps(
             "captures/{NAMESPACE}/{}/capture.pcapng",
             job.uid().context("uid")?
         );
-        let (numbers, _) = capture_files::numbers(&installation.store_root.join(file))?;
+        let numbers = capture_files::numbers(&installation.store_root.join(file))?.numbers;
         ensure!(
             numbers.len() > 100 && numbers.is_sorted_by(|a, b| a + 1 == *b),
             "the capture has a gap"

@@ -85,7 +85,7 @@ async fn denied_packets_are_captured_where_the_interface_carries_them() -> Resul
             .manifest;
         ensure!(manifest.packet_count == packets, "{sender}: {manifest:?}");
         ensure!(
-            packets == 0 || trigger_packet(&path).await?.0 == 4,
+            packets == 0 || trigger_packet(&path).await?.position == 4,
             "the fifth drop reaches the threshold"
         );
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use reqwest::{Response, StatusCode, header};
 use trawl_artifact::manifest::{MAX_MANIFEST_BYTES, Manifest};
-use trawl_artifact::range::{content_range, unsatisfied_range};
+use trawl_artifact::range::{ContentRange, content_range, unsatisfied_range};
 
 use super::gateway::{Artifact, Gateway};
 use super::https::describe_error;
@@ -163,7 +163,7 @@ async fn receive(
         }
         StatusCode::PARTIAL_CONTENT => {
             let range = range_header(&response).and_then(content_range);
-            let (first, total) =
+            let ContentRange { first, total } =
                 range.ok_or_else(|| Failure::new("the server sent a part without a Content-Range"))?;
             if first != part.len() {
                 return Err(Failure::new("the server sent another part than requested").into());

@@ -18,7 +18,14 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct EarlierReplicas {
     pods: Api<Pod>,
-    cached: Mutex<Option<(bool, Instant)>>,
+    cached: Mutex<Option<Listing>>,
+}
+
+/// The result of the last list request.
+#[derive(Clone, Copy)]
+struct Listing {
+    exist: bool,
+    at: Instant,
 }
 
 impl EarlierReplicas {
@@ -32,15 +39,18 @@ impl EarlierReplicas {
     /// False also when the API server does not say.
     pub async fn exist(&self) -> bool {
         let mut cached = self.cached.lock().await;
-        if let Some((exist, _)) = cached.filter(|(_, at)| at.elapsed() < CACHE_TIME) {
-            return exist;
+        if let Some(listing) = cached.filter(|listing| listing.at.elapsed() < CACHE_TIME) {
+            return listing.exist;
         }
         let params = ListParams::default().labels(LABELS).fields(NOT_ENDED);
         let exist = match timeout(LIST_TIMEOUT, self.pods.list_metadata(&params)).await {
             Ok(Ok(pods)) => pods.iter().any(|pod| may_serve(&pod.metadata, Timestamp::now())),
             Ok(Err(_)) | Err(_) => false,
         };
-        *cached = Some((exist, Instant::now()));
+        *cached = Some(Listing {
+            exist,
+            at: Instant::now(),
+        });
         exist
     }
 }

@@ -21,7 +21,7 @@ use trawl_config::pods::tap_objects_name;
 use trawl_events::{Format, Normalized, Normalizer, Origin};
 use trawl_fixtures::wait;
 use trawl_policy::orders::Poll;
-use trawl_testbed::gateway::new_namespace;
+use trawl_testbed::gateway::{TestNamespace, new_namespace};
 use trawl_worker::Timing;
 
 use super::Replica;
@@ -79,7 +79,11 @@ pub struct Site {
 impl Site {
     /// With an Active tap and an armed policy that allows three captures an hour.
     pub async fn new() -> Result<(Self, Sensor)> {
-        let (kubeconfig, admin, namespace) = new_namespace().await;
+        let TestNamespace {
+            kubeconfig,
+            admin,
+            namespace,
+        } = new_namespace().await;
         let mut config = Config::from_custom_kubeconfig(kubeconfig, &Default::default()).await?;
         config.default_namespace.clone_from(&namespace);
         config.auth_info.impersonate = Some(format!("system:serviceaccount:{namespace}:trawl-worker"));
