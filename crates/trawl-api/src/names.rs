@@ -39,9 +39,9 @@ pub const DRILL_EVERY_ANNOTATION: &str = "trawl.cloud/drill-every";
 pub const DRILL_RESULT_ANNOTATION: &str = "trawl.cloud/drill-result";
 /// Label on the CaptureJob of a policy: the policy's UID.
 pub const POLICY_UID_LABEL: &str = "trawl.cloud/policy-uid";
-/// Holds a CaptureJob until its Job and its objects are gone.
+/// Keeps a CaptureJob until its Job and its objects are gone.
 pub const CAPTURE_JOB_FINALIZER: &str = "trawl.cloud/capturejob-cleanup";
-/// Holds a PortMirror until its device is reverted.
+/// Keeps a PortMirror until its device is reverted.
 pub const PORT_MIRROR_FINALIZER: &str = "trawl.cloud/portmirror-revert";
 /// On a NetworkTap: the name of the PortMirror whose target port it is connected to.
 pub const PORT_MIRROR_ANNOTATION: &str = "trawl.cloud/port-mirror";

@@ -17,5 +17,5 @@ mod tests;
 
 pub use change::{ChangeRecord, Stage};
 pub use decide::{Step, decide};
-pub use facts::{Attempt, MirrorFacts, Problem, holds_device};
+pub use facts::{Attempt, MirrorFacts, Problem, owns_device};
 pub use switch::{Identity, Port, Switch};

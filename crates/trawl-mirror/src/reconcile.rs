@@ -10,7 +10,7 @@ use trawl_api::{ConditionType, MirrorChange, MirrorPhase, PortMirror, PortMirror
 use trawl_kube::apply::{apply_status, apply_status_at};
 use trawl_kube::finalizer;
 use trawl_lifecycle::mirror::{
-    Attempt, ChangeRecord, MirrorFacts, Problem, Stage, Step, decide, holds_device,
+    Attempt, ChangeRecord, MirrorFacts, Problem, Stage, Step, decide, owns_device,
 };
 use trawl_routeros::{Credential, Driver};
 
@@ -134,7 +134,7 @@ impl Reconciliation<'_> {
             .expect("a device is identified before it is observed");
         self.facts.switch = Some(self.driver().observe(&identity).await);
         // Another PortMirror may have reached the same device at another address meanwhile.
-        if !holds_device(&self.facts.mirror) {
+        if !owns_device(&self.facts.mirror) {
             self.claim = Some(self.term.claim_lock.lock().await);
             self.facts.all_mirrors = list(self.term).await?;
         }

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use trawl_api::names::PORT_MIRROR_ANNOTATION;
 use trawl_api::{CaptureJob, MirrorPhase, PortMirror};
 use trawl_kube::watch::{cache, config, events};
-use trawl_lifecycle::mirror::holds_device;
+use trawl_lifecycle::mirror::owns_device;
 
 use crate::Term;
 use crate::task::{self, Signals};
@@ -70,7 +70,7 @@ fn update(
     }
     // The task of a deleted PortMirror ends, and another may get its device.
     if !before.is_empty() {
-        let waiting = running.values().filter(|(mirror, _)| !holds_device(mirror));
+        let waiting = running.values().filter(|(mirror, _)| !owns_device(mirror));
         before
             .values()
             .chain(waiting)

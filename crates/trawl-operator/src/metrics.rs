@@ -63,7 +63,7 @@ pub struct Metrics {
     start_seconds: Histogram,
     downloadable_seconds: Histogram,
     /// Phase changes that waited for the audit ledger.
-    pub held: Counter,
+    pub blocked: Counter,
     verified_bytes: Counter,
     verified_seconds: Counter<f64, std::sync::atomic::AtomicU64>,
     expired: Counter,
@@ -98,7 +98,7 @@ impl Metrics {
             verdicts: Family::default(),
             start_seconds: seconds(),
             downloadable_seconds: seconds(),
-            held: Counter::default(),
+            blocked: Counter::default(),
             verified_bytes: Counter::default(),
             verified_seconds: Counter::default(),
             expired: Counter::default(),
@@ -174,10 +174,11 @@ impl Metrics {
             "From the end of a capture to its download",
             self.downloadable_seconds.clone(),
         );
+        // The metric keeps its first name, which dashboards and alerts use.
         r.register(
             "capture_transitions_held",
             "Transitions that waited for the audit ledger",
-            self.held.clone(),
+            self.blocked.clone(),
         );
         r.register(
             "verification_bytes",

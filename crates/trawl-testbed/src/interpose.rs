@@ -1,4 +1,4 @@
-//! Proxies between two programs that hold, delay, refuse or falsify exchanges. The programs need no hook: connections
+//! Proxies between two programs that stall, delay, refuse or falsify exchanges. The programs need no hook: connections
 //! are redirected on the node, and the control socket is renamed.
 
 mod falsify;

@@ -82,10 +82,10 @@ fn unavailable_ledger_changes_only_the_condition_accepted() {
     let mut fixture = Fixture::running();
     fixture.status = fixture.decide().status.unwrap();
     fixture.status.started_at = Some(at(-5).into());
-    let held = fixture.audit_unavailable();
+    let blocked = fixture.audit_unavailable();
     let mut expected = fixture.status.clone();
     expected.started_at = None;
-    let accepted = held.conditions.iter().find(|c| c.type_ == "Accepted").unwrap();
+    let accepted = blocked.conditions.iter().find(|c| c.type_ == "Accepted").unwrap();
     assert_eq!(
         (accepted.status.as_str(), accepted.reason.as_str()),
         ("Unknown", "AuditUnavailable")
@@ -95,11 +95,11 @@ fn unavailable_ledger_changes_only_the_condition_accepted() {
         rest.conditions.retain(|c| c.type_ != "Accepted");
         rest
     };
-    assert_eq!(others(&held), others(&expected));
+    assert_eq!(others(&blocked), others(&expected));
     // A job that nothing was written of yet keeps having no phase.
     assert_eq!(Fixture::new().audit_unavailable().phase, None);
     // Once it can be recorded, the same decision says what it always said.
-    fixture.status.conditions = held.conditions;
+    fixture.status.conditions = blocked.conditions;
     let d = fixture.decide();
     assert_condition(&d, ConditionType::Accepted, "True", Reason::Accepted);
 }

@@ -7,7 +7,7 @@ use trawl_api::{ManagedMirror, MirrorChange, MirrorDirection, PortMirrorSpec, Re
 use trawl_text::short_digest;
 
 use super::plan::{self, Write};
-use super::{MirrorFacts, Problem, Step, Switch, holds_device, status};
+use super::{MirrorFacts, Problem, Step, Switch, owns_device, status};
 
 /// An audit record, which is published as an Event too.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,11 +39,11 @@ pub(super) fn is_managed(managed: &ManagedMirror, spec: &PortMirrorSpec) -> bool
 pub(super) fn intent(f: &MirrorFacts, change: MirrorChange, switch: &Switch, now: Timestamp) -> Step {
     let (spec, mut managed) = (&f.mirror.spec, f.managed());
     let writes = Vec::from_iter(writes(f, change, switch).iter().map(Write::to_string));
-    let replaces_foreign_mirror = match holds_device(&f.mirror) {
+    let replaces_foreign_mirror = match owns_device(&f.mirror) {
         true => status::was_applied(f),
         false => switch.sources().next().is_some() && !writes.is_empty(),
     };
-    if !holds_device(&f.mirror) {
+    if !owns_device(&f.mirror) {
         managed.previous = clean(&switch.to_string(), limits::MAX_PREVIOUS_MIRROR);
     }
     if change == MirrorChange::Configure {

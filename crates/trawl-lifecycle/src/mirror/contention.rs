@@ -2,12 +2,12 @@
 
 use trawl_api::{MirrorDevice, PortMirror, Reason, clean, limits};
 
-use super::{MirrorFacts, Problem, holds_device};
+use super::{MirrorFacts, Problem, owns_device};
 
 /// The device for the status. While a PortMirror holds one, a changed Secret cannot replace it by another.
 pub(super) fn device(f: &MirrorFacts) -> Option<MirrorDevice> {
     let is_confirmed = f.identified().is_some() && check_same_device(f).is_ok();
-    if holds_device(&f.mirror) && !is_confirmed {
+    if owns_device(&f.mirror) && !is_confirmed {
         stored(&f.mirror).cloned()
     } else {
         in_secret(f)
@@ -17,7 +17,7 @@ pub(super) fn device(f: &MirrorFacts) -> Option<MirrorDevice> {
 /// Checks that the Secret still leads to the device that was configured, which would otherwise keep mirroring.
 pub(super) fn check_same_device(f: &MirrorFacts) -> Result<(), Problem> {
     match (stored(&f.mirror), in_secret(f)) {
-        (Some(configured), Some(found)) if holds_device(&f.mirror) && !is_same(configured, &found) => {
+        (Some(configured), Some(found)) if owns_device(&f.mirror) && !is_same(configured, &found) => {
             let [configured, found] =
                 [configured, &found].map(|device| device.serial_number.as_deref().unwrap_or("none"));
             let message = format!(
@@ -35,7 +35,7 @@ pub(super) fn winner(f: &MirrorFacts) -> Option<&PortMirror> {
     let rank = |mirror: &PortMirror| {
         let meta = &mirror.metadata;
         (
-            !holds_device(mirror),
+            !owns_device(mirror),
             meta.creation_timestamp.clone(),
             meta.uid.clone(),
         )
@@ -44,7 +44,7 @@ pub(super) fn winner(f: &MirrorFacts) -> Option<&PortMirror> {
     f.all_mirrors
         .iter()
         .filter(|other| other.metadata.uid != f.mirror.metadata.uid)
-        .filter(|other| holds_device(other) || other.metadata.deletion_timestamp.is_none())
+        .filter(|other| owns_device(other) || other.metadata.deletion_timestamp.is_none())
         .filter(|other| {
             other.spec.device_ref == f.mirror.spec.device_ref
                 || own

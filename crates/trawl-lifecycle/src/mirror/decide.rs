@@ -4,7 +4,7 @@ use k8s_openapi::jiff::Timestamp;
 use trawl_api::names::PORT_MIRROR_FINALIZER;
 use trawl_api::{MirrorChange, PortMirrorStatus, Reason};
 
-use super::{ChangeRecord, MirrorFacts, Problem, Switch, change, contention, holds_device, plan, status};
+use super::{ChangeRecord, MirrorFacts, Problem, Switch, change, contention, owns_device, plan, status};
 
 /// What to do next. The last two end the reconciliation.
 #[derive(Clone, Debug, PartialEq)]
@@ -29,7 +29,7 @@ pub fn decide(f: &MirrorFacts, now: Timestamp) -> Step {
 
 fn next_step(f: &MirrorFacts, now: Timestamp) -> Result<Step, Problem> {
     let winner = contention::winner(f);
-    if f.is_deleting() && (!holds_device(&f.mirror) || winner.is_some()) {
+    if f.is_deleting() && (!owns_device(&f.mirror) || winner.is_some()) {
         return Ok(Step::RemoveFinalizer);
     }
     let Some(address) = &f.address_digest else {

@@ -81,6 +81,6 @@ fn managed(mirror: &PortMirror) -> Option<&ManagedMirror> {
 }
 
 /// Whether its device may have settings that a deletion must revert.
-pub fn holds_device(mirror: &PortMirror) -> bool {
+pub fn owns_device(mirror: &PortMirror) -> bool {
     managed(mirror).is_some_and(|managed| !managed.sources.is_empty())
 }

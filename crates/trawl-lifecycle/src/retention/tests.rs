@@ -161,10 +161,10 @@ fn refused_deletion_is_retried_hourly_and_overdue_after_a_day() {
 #[test]
 fn nothing_is_deleted_while_the_ledger_is_unavailable() {
     let fixture = completed(Outcome::Succeeded);
-    let held = decide_at(&fixture, HOUR, Deletion::NotRecorded("unavailable".into()));
-    assert!(!held.delete);
-    assert_eq!(held.requeue, Some(Timing::default().audit_retry));
-    let status = held.status.unwrap();
+    let blocked = decide_at(&fixture, HOUR, Deletion::NotRecorded("unavailable".into()));
+    assert!(!blocked.delete);
+    assert_eq!(blocked.requeue, Some(Timing::default().audit_retry));
+    let status = blocked.status.unwrap();
     assert_eq!(
         condition_status(&status, "RetentionEnforced"),
         pair("False", "AuditUnavailable")

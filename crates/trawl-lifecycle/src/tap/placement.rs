@@ -60,8 +60,8 @@ fn interface_conflict(f: &TapFacts<'_>, targets: &[String]) -> Option<ObservedCo
     }
     let older = |t: &&CompetingTap| t.nodes == targets && f.claim.yields_to(&t.claim);
     let (holder, interface) = f.spec.source()?.interfaces().find_map(|name| {
-        let holds = |t: &&CompetingTap| t.interfaces.iter().any(|held| held == name);
-        Some((f.competing.iter().filter(older).find(holds)?, name))
+        let uses_it = |t: &&CompetingTap| t.interfaces.iter().any(|used| used == name);
+        Some((f.competing.iter().filter(older).find(uses_it)?, name))
     })?;
     let (name, node) = (&holder.claim.name, targets.first()?);
     let message = format!("NetworkTap {name} is older and holds {interface} on {node}");

@@ -108,7 +108,7 @@ async fn show_audit_error(ctx: &Context, capture: &ObservedCapture, error: Error
     if !matches!(error, Error::Audit(_)) {
         return error;
     }
-    ctx.metrics.held.inc();
+    ctx.metrics.blocked.inc();
     let status = audit_unavailable(&capture.status, capture.generation(), (ctx.now)());
     match write(ctx, &capture.job, &status).await {
         Ok(_) => error,

@@ -20,36 +20,36 @@ async fn transitions_wait_for_the_ledger_and_resume() {
     cluster.live_tap("mirror").await;
 
     cluster.lose_ledger(true);
-    let job = cluster.make_capture("held", "mirror").await;
+    let job = cluster.make_capture("blocked", "mirror").await;
     let uid = job.uid().unwrap();
-    let held = cluster.until("held", "AuditUnavailable", waits).await;
-    assert_eq!(held.phase, None);
+    let blocked = cluster.until("blocked", "AuditUnavailable", waits).await;
+    assert_eq!(blocked.phase, None);
     cluster.wait_for_new_round(Rounds::Capture).await;
     assert!(cluster.jobs_of(&uid).await.is_empty(), "no Job without a record");
     cluster.lose_ledger(false);
     cluster
-        .until("held", "a Job", |s| s.runner_job_ref.is_some() && !waits(s))
+        .until("blocked", "a Job", |s| s.runner_job_ref.is_some() && !waits(s))
         .await;
 
     cluster.kubelet.capture_pod(&uid).await;
     cluster.lose_ledger(true);
-    cluster.report("held", started()).await;
-    let held = cluster.until("held", "AuditUnavailable", waits).await;
-    assert_eq!(held.phase, Some(JobPhase::Pending));
-    assert!(held.started_at.is_some(), "the reporter tells all the same");
+    cluster.report("blocked", started()).await;
+    let blocked = cluster.until("blocked", "AuditUnavailable", waits).await;
+    assert_eq!(blocked.phase, Some(JobPhase::Pending));
+    assert!(blocked.started_at.is_some(), "the reporter tells all the same");
     assert_eq!(cluster.jobs_of(&uid).await.len(), 1, "what runs goes on");
     cluster.lose_ledger(false);
-    cluster.until_phase("held", JobPhase::Capturing).await;
+    cluster.until_phase("blocked", JobPhase::Capturing).await;
 
     cluster.lose_ledger(true);
     let file = pcapng(2);
     let claims = manifest(&job, &file, Outcome::Succeeded);
     cluster.upload(&job, &file, &claims).await;
-    cluster.report("held", result(&claims)).await;
-    let held = cluster.until("held", "AuditUnavailable", waits).await;
-    assert_eq!(held.phase, Some(JobPhase::Capturing));
+    cluster.report("blocked", result(&claims)).await;
+    let blocked = cluster.until("blocked", "AuditUnavailable", waits).await;
+    assert_eq!(blocked.phase, Some(JobPhase::Capturing));
     cluster.lose_ledger(false);
-    let done = cluster.until_phase("held", JobPhase::Completed).await;
+    let done = cluster.until_phase("blocked", JobPhase::Completed).await;
     assert!(!waits(&done) && is_true(&done.conditions, ConditionType::Accepted, 1));
     let steps: Vec<_> = cluster.recorded(&uid).into_iter().map(|r| r.2).collect();
     assert!(
@@ -70,22 +70,29 @@ async fn stored_capture_reports_an_unavailable_ledger_once() {
     cluster.timing.audit_retry = Duration::from_secs(1);
     cluster.restart_operator().await;
     cluster.live_tap("mirror").await;
-    let job = cluster.make_capture("held", "mirror").await;
+    let job = cluster.make_capture("blocked", "mirror").await;
     cluster
-        .until("held", "a Job", |s| s.runner_job_ref.is_some())
+        .until("blocked", "a Job", |s| s.runner_job_ref.is_some())
         .await;
     let file = pcapng(2);
     let claims = manifest(&job, &file, Outcome::Succeeded);
     cluster.upload(&job, &file, &claims).await;
     cluster.lose_store(true);
-    cluster.report("held", result(&claims)).await;
-    cluster.until_phase("held", JobPhase::Storing).await;
+    cluster.report("blocked", result(&claims)).await;
+    cluster.until_phase("blocked", JobPhase::Storing).await;
     cluster.lose_ledger(true);
     // A local ledger is known to be away when it did not keep a record.
     cluster.make_capture("other", "mirror").await;
     cluster.until("other", "AuditUnavailable", waits).await;
-    cluster.until("held", "AuditUnavailable", waits).await;
-    let version = async || cluster.captures().get("held").await.unwrap().resource_version();
+    cluster.until("blocked", "AuditUnavailable", waits).await;
+    let version = async || {
+        cluster
+            .captures()
+            .get("blocked")
+            .await
+            .unwrap()
+            .resource_version()
+    };
     let first = version().await;
     // Three for each of the two captures.
     cluster
@@ -94,7 +101,7 @@ async fn stored_capture_reports_an_unavailable_ledger_once() {
     assert_eq!(version().await, first, "nothing new is said");
     cluster.lose_store(false);
     cluster.lose_ledger(false);
-    cluster.until_phase("held", JobPhase::Completed).await;
+    cluster.until_phase("blocked", JobPhase::Completed).await;
     cluster.end().await;
 }
 

@@ -124,29 +124,29 @@ async fn capture_waits_for_an_unreachable_store() {
     cluster.timing.job_requeue = Duration::from_secs(1);
     cluster.restart_operator().await;
     cluster.live_tap("mirror").await;
-    let job = cluster.make_capture("hold", "mirror").await;
+    let job = cluster.make_capture("unverified", "mirror").await;
     cluster
-        .until("hold", "a Job", |s| s.runner_job_ref.is_some())
+        .until("unverified", "a Job", |s| s.runner_job_ref.is_some())
         .await;
     let file = pcapng(2);
     let claims = manifest(&job, &file, Outcome::Succeeded);
     cluster.upload(&job, &file, &claims).await;
     cluster.lose_store(true);
-    cluster.report("hold", result(&claims)).await;
-    let held = cluster
-        .until("hold", "StorageFailure", |s| {
+    cluster.report("unverified", result(&claims)).await;
+    let blocked = cluster
+        .until("unverified", "StorageFailure", |s| {
             s.conditions
                 .iter()
                 .any(|c| c.type_ == "ArtifactVerified" && c.reason == "StorageFailure")
         })
         .await;
     assert_eq!(
-        held.phase,
+        blocked.phase,
         Some(JobPhase::Storing),
         "could not look is not nothing there"
     );
     cluster.lose_store(false);
-    cluster.until_phase("hold", JobPhase::Completed).await;
+    cluster.until_phase("unverified", JobPhase::Completed).await;
     cluster.end().await;
 }
 
@@ -156,9 +156,9 @@ async fn finalizer_stays_while_the_store_is_unreachable() {
     cluster.timing.job_requeue = Duration::from_secs(1);
     cluster.restart_operator().await;
     cluster.live_tap("mirror").await;
-    let job = cluster.make_capture("held", "mirror").await;
+    let job = cluster.make_capture("kept", "mirror").await;
     cluster
-        .until("held", "a Job", |s| s.runner_job_ref.is_some())
+        .until("kept", "a Job", |s| s.runner_job_ref.is_some())
         .await;
     let file = pcapng(1);
     cluster
@@ -168,7 +168,7 @@ async fn finalizer_stays_while_the_store_is_unreachable() {
     let failed = cluster.rounds(Rounds::FailedCapture);
     cluster
         .captures()
-        .delete("held", &DeleteParams::default())
+        .delete("kept", &DeleteParams::default())
         .await
         .unwrap();
     let uid = job.uid().unwrap();
@@ -178,14 +178,14 @@ async fn finalizer_stays_while_the_store_is_unreachable() {
     .await;
     cluster.wait_for_rounds(Rounds::FailedCapture, failed + 1).await;
     assert!(
-        cluster.captures().get_opt("held").await.unwrap().is_some(),
+        cluster.captures().get_opt("kept").await.unwrap().is_some(),
         "its objects may still be there"
     );
     cluster.lose_store(false);
     wait::until_some("the capture to be gone", async || {
         cluster
             .captures()
-            .get_opt("held")
+            .get_opt("kept")
             .await
             .ok()?
             .is_none()

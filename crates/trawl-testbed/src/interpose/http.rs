@@ -134,15 +134,15 @@ impl Proxy {
         path: &str,
     ) -> Result<Response<Body>, Error> {
         match rule.action {
-            Action::Hold(Side::Before) => match rule.hold().await {
+            Action::Stall(Side::Before) => match rule.stall().await {
                 Verdict::Go => self.forward(head, body).await,
-                Verdict::Drop => Err(Error::other("held and dropped")),
+                Verdict::Drop => Err(Error::other("stalled and dropped")),
             },
-            Action::Hold(Side::After) => {
+            Action::Stall(Side::After) => {
                 let response = self.forward(head, body).await?;
-                match rule.hold().await {
+                match rule.stall().await {
                     Verdict::Go => Ok(response),
-                    Verdict::Drop => Err(Error::other("held and dropped")),
+                    Verdict::Drop => Err(Error::other("stalled and dropped")),
                 }
             }
             Action::Delay(by) => {

@@ -40,7 +40,7 @@ impl Matcher {
 pub enum Side {
     /// The server has not received the request.
     Before,
-    /// The server has responded; the response is held.
+    /// The server has responded; the response is stalled.
     After,
 }
 
@@ -48,7 +48,7 @@ pub enum Side {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// It waits until the rule is released.
-    Hold(Side),
+    Stall(Side),
     /// Forwards the request after this time.
     Delay(Duration),
     /// Responds with this status without forwarding.
@@ -69,7 +69,7 @@ pub enum Action {
     Edit(&'static str, &'static str),
 }
 
-/// Whether a held exchange continues.
+/// Whether a stalled exchange continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Go,
@@ -92,7 +92,7 @@ pub struct Rule {
 #[derive(Debug, Default)]
 struct State {
     verdict: Option<Verdict>,
-    held: Vec<oneshot::Sender<Verdict>>,
+    stalled: Vec<oneshot::Sender<Verdict>>,
 }
 
 impl Rule {
@@ -111,17 +111,17 @@ impl Rule {
         }
     }
 
-    /// Releases all held exchanges, and those that follow.
+    /// Releases all stalled exchanges, and those that follow.
     pub fn release(&self, verdict: Verdict) {
         let mut state = self.state.lock();
         state.verdict = Some(verdict);
-        for held in state.held.drain(..) {
-            let _ = held.send(verdict);
+        for stalled in state.stalled.drain(..) {
+            let _ = stalled.send(verdict);
         }
     }
 
     /// Waits until the rule is released.
-    pub(super) async fn hold(&self) -> Verdict {
+    pub(super) async fn stall(&self) -> Verdict {
         self.reached.send_replace(true);
         let waiting = {
             let mut state = self.state.lock();
@@ -129,7 +129,7 @@ impl Rule {
                 return verdict;
             }
             let (tell, told) = oneshot::channel();
-            state.held.push(tell);
+            state.stalled.push(tell);
             told
         };
         waiting.await.unwrap_or(Verdict::Drop)
@@ -138,7 +138,7 @@ impl Rule {
     fn take(&self) -> bool {
         let more = |n: u64| (n < self.limit).then_some(n + 1);
         let taken = self.hits.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more);
-        if taken.is_ok() && self.action != Action::Hold(Side::After) {
+        if taken.is_ok() && self.action != Action::Stall(Side::After) {
             self.reached.send_replace(true);
         }
         taken.is_ok()
@@ -164,7 +164,7 @@ impl Rules {
         rule
     }
 
-    /// Removes a rule and releases what it holds.
+    /// Removes a rule and releases what it stalls.
     pub fn lift(&self, rule: &Arc<Rule>, verdict: Verdict) {
         self.all().retain(|r| !Arc::ptr_eq(r, rule));
         rule.release(verdict);
@@ -222,27 +222,27 @@ mod tests {
     #[tokio::test]
     async fn an_answer_is_withheld_only_when_there_is_one() {
         let rules = Rules::default();
-        let rule = rules.add(matcher(), Action::Hold(Side::After), 1);
+        let rule = rules.add(matcher(), Action::Stall(Side::After), 1);
         assert!(rules.find("runner", "PUT", "/uid/x", b"").is_some());
         let soon = Duration::from_millis(20);
         assert!(rule.reached(soon).await.is_err(), "the peer has not answered yet");
         rule.release(Verdict::Go);
-        rule.hold().await;
+        rule.stall().await;
         rule.reached(soon).await.unwrap();
     }
 
     #[tokio::test]
-    async fn held_requests_continue_with_the_verdict() {
+    async fn stalled_requests_continue_with_the_verdict() {
         let rules = Rules::default();
-        let rule = rules.add(matcher(), Action::Hold(Side::Before), 9);
-        let held = tokio::spawn({
+        let rule = rules.add(matcher(), Action::Stall(Side::Before), 9);
+        let stalled = tokio::spawn({
             let rule = Arc::clone(&rule);
-            async move { rule.hold().await }
+            async move { rule.stall().await }
         });
         tokio::task::yield_now().await;
         rules.lift(&rule, Verdict::Drop);
-        assert_eq!(held.await.unwrap(), Verdict::Drop);
-        assert_eq!(rule.hold().await, Verdict::Drop);
+        assert_eq!(stalled.await.unwrap(), Verdict::Drop);
+        assert_eq!(rule.stall().await, Verdict::Drop);
         assert!(rules.find("runner", "PUT", "/uid/x", b"").is_none());
     }
 }

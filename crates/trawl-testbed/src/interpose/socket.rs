@@ -71,7 +71,7 @@ async fn session(client: UnixStream, rules: &Rules, daemon: &Path) -> Result<()>
     let fds = client.take_fds();
     if let Some(rule) = rules.find("", name_of(&request.body), "", &told) {
         match rule.action {
-            Action::Hold(Side::Before) if rule.hold().await == Verdict::Drop => return Ok(()),
+            Action::Stall(Side::Before) if rule.stall().await == Verdict::Drop => return Ok(()),
             Action::Delay(by) => tokio::time::sleep(by).await,
             Action::Refuse(_) => return Ok(client.send(&refusal()).await?),
             Action::Reset => return Ok(()),
@@ -116,7 +116,7 @@ async fn interfere(rules: &Rules, mut reply: Reply, told: &[u8]) -> Option<Reply
         return Some(reply);
     };
     match rule.action {
-        Action::Hold(_) if rule.hold().await == Verdict::Drop => return None,
+        Action::Stall(_) if rule.stall().await == Verdict::Drop => return None,
         Action::Delay(by) => tokio::time::sleep(by).await,
         Action::Reset | Action::Cut => return None,
         Action::Refuse(_) => return Some(refusal()),

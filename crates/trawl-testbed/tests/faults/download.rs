@@ -12,7 +12,7 @@ use trawl_testbed::objects::wait_until;
 use crate::installation::Installation;
 use crate::invariants;
 use crate::points::Point;
-use crate::run::{Subject, ended, kill_held, stop};
+use crate::run::{Subject, ended, kill_stalled, stop};
 use crate::table::{Component, DownloadFault};
 
 /// Timeout for an exchange of the download, and for the restart of a killed gateway.
@@ -37,9 +37,9 @@ pub async fn inject(installation: &Installation, fault: DownloadFault, target: &
         }
         DownloadFault::KilledAt(Point(exchange, side)) => {
             let rule_in_force =
-                installation.add_rule(&exchange, &target.name, &target.uid, Action::Hold(side), 1)?;
+                installation.add_rule(&exchange, &target.name, &target.uid, Action::Stall(side), 1)?;
             tokio::join!(
-                kill_held(installation, Component::Gateway, target, &rule_in_force),
+                kill_stalled(installation, Component::Gateway, target, &rule_in_force),
                 asked
             )
         }

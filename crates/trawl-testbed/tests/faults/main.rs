@@ -70,9 +70,9 @@ async fn all(wanted: &[String]) -> Result<Vec<Outcome>> {
     let rows = || ROWS.iter().enumerate().filter(|(_, row)| chosen(row.name));
     let installation = Installation::open().await?;
     let mut outcomes = run_concurrently(&installation, rows().filter(|(_, row)| !row.alone).collect()).await;
-    let held = invariants::check_leaks(&installation).await;
+    let leaks = invariants::check_leaks(&installation).await;
     if let Some(last) = outcomes.last_mut() {
-        last.violations.extend(held);
+        last.violations.extend(leaks);
     }
     for (index, row) in rows().filter(|(_, row)| row.alone) {
         outcomes.push(report::print_row(run::run(&installation, index, row).await));

@@ -144,12 +144,12 @@ impl Scene<'_> {
     async fn inject(&self, fault: PolicyFault) -> Result<String> {
         match fault {
             PolicyFault::WorkerKilled(Point(exchange, side)) => {
-                let _held = self.trigger_into(&exchange, Action::Hold(side), 1).await?;
+                let _stalled = self.trigger_into(&exchange, Action::Stall(side), 1).await?;
                 node::signal(self.worker()?, "KILL")?;
-                Ok("killed while its request was held".into())
+                Ok("killed while its request was stalled".into())
             }
             PolicyFault::AnswerLost => {
-                self.trigger_into(&POLICY_JOB, Action::Hold(Side::After), 1)
+                self.trigger_into(&POLICY_JOB, Action::Stall(Side::After), 1)
                     .await?;
                 Ok("the connection was closed before the answer".into())
             }
@@ -232,18 +232,18 @@ impl Scene<'_> {
     async fn race(&self) -> Result<String> {
         let leader = self.worker()?;
         scale_worker(2).await?;
-        let held = self
-            .trigger_into(&POLICY_JOB, Action::Hold(Side::Before), 2)
+        let stalled = self
+            .trigger_into(&POLICY_JOB, Action::Stall(Side::Before), 2)
             .await?;
         node::signal(leader, "STOP")?;
         let both = wait_until(
             "the second request",
             TRUE_WITHIN,
-            async || Ok(held.rule.hits()),
+            async || Ok(stalled.rule.hits()),
             |hits| *hits == 2,
         )
         .await;
-        held.remove(Verdict::Go);
+        stalled.remove(Verdict::Go);
         node::signal(leader, "CONT").and(both)?;
         Ok("two workers requested the job".into())
     }

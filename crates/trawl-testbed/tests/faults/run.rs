@@ -135,7 +135,7 @@ pub fn brief(error: &anyhow::Error) -> String {
 fn early_rule(row: &Row) -> Option<(Exchange, Action, u64)> {
     let (exchange, action, limit) = match row.fault {
         Fault::KillAt(Point(exchange, side)) | Fault::DeleteAt(Point(exchange, side)) => {
-            (exchange, Action::Hold(side), 1)
+            (exchange, Action::Stall(side), 1)
         }
         Fault::Interfere(exchange, action, limit, _) => (exchange, action, limit),
         Fault::Special(special) => special::exchange(special)?,
@@ -186,9 +186,9 @@ async fn inject(
     };
     match row.fault {
         Fault::KillAt(Point(exchange, side)) => {
-            let rule_in_force = add_rule(&exchange, Action::Hold(side), 1)?;
-            let killed = kill_held(installation, row.component, target, &rule_in_force).await?;
-            Ok(format!("{killed}; {} held {side:?}", what(&exchange)))
+            let rule_in_force = add_rule(&exchange, Action::Stall(side), 1)?;
+            let killed = kill_stalled(installation, row.component, target, &rule_in_force).await?;
+            Ok(format!("{killed}; {} stalled {side:?}", what(&exchange)))
         }
         Fault::KillCapturing => {
             capturing(installation, target).await?;
@@ -218,7 +218,7 @@ async fn inject(
                 (Ok(()), Until::TheEnd) => drop(ended(installation, target).await),
                 (Err(_), _) => {}
             }
-            rule_in_force.remove(if matches!(action, Action::Hold(_)) {
+            rule_in_force.remove(if matches!(action, Action::Stall(_)) {
                 Verdict::Drop
             } else {
                 Verdict::Go
@@ -231,14 +231,14 @@ async fn inject(
             ))
         }
         Fault::DeleteAt(Point(exchange, side)) => {
-            let rule_in_force = add_rule(&exchange, Action::Hold(side), 1)?;
+            let rule_in_force = add_rule(&exchange, Action::Stall(side), 1)?;
             let reached = rule_in_force.rule.reached(REACHED).await;
             let deleted = delete(installation, target).await;
             rule_in_force.remove(Verdict::Go);
             reached?;
             deleted?;
             Ok(format!(
-                "deletion asked for while {} was held {side:?}",
+                "deletion asked for while {} was stalled {side:?}",
                 what(&exchange)
             ))
         }
@@ -292,8 +292,8 @@ pub async fn capturing(installation: &Installation, subject: &Subject) -> Result
     Ok(())
 }
 
-/// Kills the component at the exchange that `placed` holds.
-pub async fn kill_held(
+/// Kills the component at the exchange that `placed` stalls.
+pub async fn kill_stalled(
     installation: &Installation,
     component: Component,
     target: &Subject,

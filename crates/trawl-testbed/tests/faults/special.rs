@@ -21,8 +21,8 @@ use crate::table::{Component, Fault, Row, Special};
 /// The exchange at which the fault is injected, if any.
 pub fn exchange(special: Special) -> Option<(Exchange, Action, u64)> {
     match special {
-        Special::ForeignJob => Some((JOB_MADE, Action::Hold(Side::Before), 1)),
-        Special::Vanished | Special::Tampered => Some((MANIFEST_READ, Action::Hold(Side::Before), 1)),
+        Special::ForeignJob => Some((JOB_MADE, Action::Stall(Side::Before), 1)),
+        Special::Vanished | Special::Tampered => Some((MANIFEST_READ, Action::Stall(Side::Before), 1)),
         Special::FullDisk | Special::NodeGone => None,
     }
 }
@@ -40,7 +40,7 @@ pub async fn inject(
                 (None, Some((exchange, action, limit))) => {
                     installation.add_rule(&exchange, &target.name, &target.uid, action, limit)?
                 }
-                (None, None) => bail!("nothing to hold"),
+                (None, None) => bail!("nothing to stall"),
             };
             let done = match rule_in_force.rule.reached(Duration::from_secs(90)).await {
                 Ok(()) => meanwhile(installation, special, target).await,

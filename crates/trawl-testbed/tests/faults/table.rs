@@ -36,7 +36,7 @@ pub enum Until {
 /// A fault.
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
-    /// Killed while one of its exchanges is held, so at that very boundary.
+    /// Killed while one of its exchanges is stalled, so at that very boundary.
     KillAt(Point),
     /// Killed as soon as the status says that packets are captured.
     KillCapturing,
@@ -46,7 +46,7 @@ pub enum Fault {
     Stutter,
     /// A proxy interferes with exchanges, up to a number.
     Interfere(Exchange, Action, u64, Until),
-    /// The CaptureJob is deleted while an exchange is held.
+    /// The CaptureJob is deleted while an exchange is stalled.
     DeleteAt(Point),
     /// The retention ends, with a fault meanwhile.
     Expire(Expiry),
@@ -235,7 +235,7 @@ pub const ROWS: &[Row] = &[
     isolated("store denies the capture", Store, Interfere(CAPTURE_PUT, Action::Refuse(403), MANY, Until::TheEnd), Failed(&[Why::UploadFailed])),
     isolated("store denies the manifest", Store, Interfere(MANIFEST_PUT, Action::Refuse(403), MANY, Until::TheEnd), Failed(&[Why::UploadFailed])),
     isolated("store resets connections for 15 s", Store, Interfere(ALL_OF_STORE, Action::Reset, MANY, Until::After(15)), Completed),
-    isolated("store keeps the capture and its answer is lost", Store, Interfere(CAPTURE_PUT, Action::Hold(After), 1, Until::After(1)), Completed),
+    isolated("store keeps the capture and its answer is lost", Store, Interfere(CAPTURE_PUT, Action::Stall(After), 1, Until::After(1)), Completed),
     isolated("store acknowledges the capture and keeps nothing", Store, Interfere(CAPTURE_PUT, Action::Pretend, MANY, Until::TheEnd), Failed(&[Why::ArtifactMissing, Why::UploadFailed])),
     isolated("store acknowledges the manifest and keeps nothing", Store, Interfere(MANIFEST_PUT, Action::Pretend, MANY, Until::TheEnd), Failed(&[Why::ArtifactMissing, Why::UploadFailed])),
     isolated("store reads back other bytes", Store, Interfere(CAPTURE_READ, Action::WrongBytes, MANY, Until::TheEnd), Failed(&[Why::ArtifactMismatch])),
@@ -248,7 +248,7 @@ pub const ROWS: &[Row] = &[
     isolated("stored and changed before it is read back", Store, Special(Special::Tampered), Failed(&[Why::ArtifactMismatch])),
     parts("runner killed between two parts", Runner, KillAt(Point(SECOND_PART, Before)), Failed(&[Why::UploadFailed])),
     parts("store breaks off the second part three times", Store, Interfere(SECOND_PART, Action::Reset, 3, Until::TheEnd), Completed),
-    parts("store joins the parts and its answer is lost", Store, Interfere(PARTS_JOINED, Action::Hold(After), 1, Until::After(1)), Completed),
+    parts("store joins the parts and its answer is lost", Store, Interfere(PARTS_JOINED, Action::Stall(After), 1, Until::After(1)), Completed),
     // Things that are in the way, or go away.
     isolated("a foreign Job has the name", Job, Special(Special::ForeignJob), Failed(&[Why::InternalError])),
     isolated("the work volume is full", Node, Special(Special::FullDisk), Failed(&[Why::CaptureFailed])),
@@ -306,7 +306,7 @@ pub const ROWS: &[Row] = &[
     shared("ledger resets connections for 20 s", Ledger, Interfere(RECORDS, Action::Reset, MANY, Until::After(20)), Completed),
     shared("ledger slow: every transition is kept after 5 s", Ledger, Interfere(RECORDS, FIVE, MANY, Until::TheEnd), Completed),
     shared("ledger slow: every answer after 5 s, for 30 s", Ledger, Interfere(ALL_OF_LEDGER, FIVE, MANY, Until::After(30)), Completed),
-    shared("ledger keeps a record and its answer is lost", Ledger, Interfere(OWN_RECORD, Action::Hold(After), 1, Until::After(1)), Completed),
+    shared("ledger keeps a record and its answer is lost", Ledger, Interfere(OWN_RECORD, Action::Stall(After), 1, Until::After(1)), Completed),
     shared("ledger acknowledges a record and keeps nothing", Ledger, Interfere(OWN_RECORD, Action::Pretend, 1, Until::TheEnd), Completed),
     // Two operators.
     shared("leading operator killed", Operator, LeaderElection(LeaderFault::Killed), Completed),

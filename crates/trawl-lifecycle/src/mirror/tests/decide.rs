@@ -149,7 +149,7 @@ fn younger_mirror_of_a_secret_yields_in_either_order() {
 }
 
 #[test]
-fn mirror_at_another_address_identifies_once_and_yields_to_the_holder() {
+fn mirror_at_another_address_identifies_once_and_yields_to_the_owner() {
     let mut simulation = Simulation::new(2);
     assert_eq!(simulation.reason(1), Reason::MirrorConfigured);
     simulation.device_calls = 0;

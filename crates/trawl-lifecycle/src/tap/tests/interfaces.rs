@@ -61,7 +61,7 @@ fn interface_that_the_sensor_does_not_report_is_missing() {
 
 #[test]
 fn any_interface_in_common_with_an_older_tap_is_a_conflict() {
-    for (held, named) in [
+    for (used, named) in [
         ("mirror1", "mirror1"),
         ("other+mirror0", "mirror0"),
         ("other+mirror1", "mirror1"),
@@ -69,7 +69,7 @@ fn any_interface_in_common_with_an_older_tap_is_a_conflict() {
         let mut fixture = two_interfaces(None);
         fixture.compete("a", -200, "other+another", "n1");
         assert_eq!(phase(&fixture.decide()), TapPhase::Active);
-        fixture.compete("b", -200, held, "n1");
+        fixture.compete("b", -200, used, "n1");
         assert_condition(
             &fixture.decide(),
             Accepted,
