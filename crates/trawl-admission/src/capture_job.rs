@@ -104,7 +104,7 @@ fn change(
     old: &Value,
     findings: &mut Findings,
 ) {
-    const MESSAGE: &str = "is immutable: another capture is another CaptureJob; create one";
+    const MESSAGE: &str = "is immutable: create a new CaptureJob for a different capture";
     match spec::read_old::<CaptureJobSpec>(old) {
         Some(before) => {
             for field in changed(new, &before) {
@@ -164,8 +164,8 @@ fn retention(rules: &Rules, request: &Request, new: Duration, old: &Value, findi
         .any(|group| administrators.contains(group))
     {
         let message = if administrators.is_empty() {
-            "cannot be changed: the configuration of this installation names no group of retention administrators; have \
-             one named in retention.administrators"
+            "cannot be changed: the configuration of this installation names no group of retention administrators; \
+             add a group to retention.administrators in trawl.yaml"
                 .to_owned()
         } else {
             let groups = administrators.join(", ");

@@ -98,8 +98,8 @@ fn categories(alert: &SuricataAlertTrigger, findings: &mut Findings) {
             (Some(known), _) if !alert.severities.contains(&known.severity.into()) => findings.warn(
                 &field,
                 &format!(
-                    "its alerts have severity {} unless a rule says otherwise, and spec.trigger.suricataAlert.severities \
-                     leaves that out",
+                    "alerts of this classification have severity {} unless a rule overrides it, and \
+                     spec.trigger.suricataAlert.severities excludes that severity",
                     known.severity
                 ),
             ),
@@ -113,7 +113,7 @@ fn categories(alert: &SuricataAlertTrigger, findings: &mut Findings) {
             ),
             (None, None) => findings.warn(
                 &field,
-                "is no classification that Suricata ships with, neither short name nor description; it matches only \
+                "is not the short name or description of a classification that Suricata ships with; it matches only \
                  if the rules of the sensor define it",
             ),
         }
@@ -126,8 +126,8 @@ fn reasons(drop: &HubbleDropTrigger, findings: &mut Findings) {
         if !known_drop_reason(reason) {
             findings.warn(
                 &format!("spec.trigger.hubbleDrop.reasons[{index}]"),
-                "is no drop reason of Cilium 1.20, where they look like POLICY_DENIED; it matches only if another \
-                 version has it",
+                "is not a drop reason of Cilium 1.20, such as POLICY_DENIED; it matches only if your version of \
+                 Cilium defines it",
             );
         }
     }

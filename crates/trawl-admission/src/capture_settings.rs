@@ -50,8 +50,8 @@ pub fn pre_trigger(field: &str, before: Duration, findings: &mut Findings) {
     if before > Duration::ZERO {
         findings.warn(
             field,
-            "a capture reaches back only as far as the packet history of its node; where a node keeps none, it begins \
-             when it is asked for. The manifest says what was covered",
+            "a capture reaches back only as far as the packet history of its node; if the node keeps no history, \
+             the capture begins at the request. The manifest records the time that was covered",
         );
     }
 }

@@ -43,7 +43,7 @@ pub fn validate(request: &Request, job: &Value, findings: &mut Findings) {
     }
     if !request.has_required_permission {
         let message = format!(
-            "needs {}, which the Role trawl-legal-hold has",
+            "needs {}, which the Role trawl-legal-hold grants",
             Permission::LEGAL_HOLD
         );
         return findings.problem(FIELD, message);
@@ -51,7 +51,7 @@ pub fn validate(request: &Request, job: &Value, findings: &mut Findings) {
     let Some(text) = text(job) else {
         return findings.warn(
             FIELD,
-            "without it, a capture whose retention is over is deleted at once",
+            "without the legal hold, a capture whose retention is over is deleted at once",
         );
     };
     let old = request.old.as_ref().unwrap_or(&Value::Null);

@@ -161,7 +161,7 @@ fn unknown_fields(value: &Value, path: &str, known: &[&str], findings: &mut Find
             let name: String = name.chars().filter(char::is_ascii_graphic).take(63).collect();
             findings.problem(
                 format!("{path}{name}"),
-                format!("is no field here; known are: {}", known.join(", ")),
+                format!("is not a known field; the known fields are: {}", known.join(", ")),
             );
         }
     }
@@ -174,7 +174,7 @@ fn metadata(metadata: &Value, findings: &mut Findings) {
     unknown_fields(metadata, "metadata.", &METADATA, findings);
     for field in ["name", "generateName", "namespace"] {
         if !metadata[field].is_null() && !metadata[field].is_string() {
-            return findings.problem(format!("metadata.{field}"), "must be a text; put it in quotes");
+            return findings.problem(format!("metadata.{field}"), "must be a string; put it in quotes");
         }
     }
     let name = metadata["name"].as_str();
@@ -193,7 +193,7 @@ fn metadata(metadata: &Value, findings: &mut Findings) {
         if !metadata[field].is_null() && !sound(&metadata[field]) {
             findings.problem(
                 format!("metadata.{field}"),
-                "must be an object of texts; put numbers and true or false in quotes",
+                "must be a map of strings; put numbers and true or false in quotes",
             );
         }
     }

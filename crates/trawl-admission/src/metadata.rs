@@ -36,7 +36,7 @@ pub fn requester_of_new(object: &Value, username: &str, findings: &mut Findings)
     if requester(object).and_then(Value::as_str) != Some(username) {
         findings.problem(
             REQUESTER,
-            "must be the authenticated user who asks; the mutating webhook of Trawl sets it: check that its \
+            "must be the authenticated user who makes the request; the mutating webhook of Trawl sets it: check that its \
              configuration is installed and that no other webhook changes the annotation",
         );
     }

@@ -78,7 +78,7 @@ fn capture_job(
             if given_requester.is_some_and(|given| given != caller) {
                 findings.warn(
                     REQUESTER,
-                    "is always the authenticated user who asks; what was given is not used",
+                    "is always set to the authenticated user; the given value is ignored",
                 );
             }
             (Some(caller), None)

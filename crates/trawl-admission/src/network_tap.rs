@@ -38,7 +38,8 @@ pub fn validate(object: &Value, old: Option<&Value>, findings: &mut Findings) {
 
 /// Checks that the interface is unchanged: counters, conditions and evidence belong to it.
 fn immutable(new: &NetworkTapSpec, object: &Value, old: &Value, findings: &mut Findings) {
-    const MESSAGE: &str = "is immutable: another interface is another tap; delete this one and create that";
+    const MESSAGE: &str =
+        "is immutable: to observe another interface, delete this NetworkTap and create a new one";
     if object["spec"]["type"] != old["spec"]["type"] {
         findings.problem("spec.type", MESSAGE);
         return;

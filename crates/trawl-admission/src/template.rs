@@ -32,7 +32,7 @@ pub fn check(rules: &Rules, spec: &CapturePolicySpec, findings: &mut Findings) {
                 let events = trawl_policy::describe(&checked.failing);
                 findings.warn(
                     FIELD,
-                    &format!("gives no filter for some events, whose captures fail: {events}"),
+                    &format!("produces no valid filter for some events, so their captures fail: {events}"),
                 );
             }
             for warning in checked.warnings {
@@ -41,13 +41,14 @@ pub fn check(rules: &Rules, spec: &CapturePolicySpec, findings: &mut Findings) {
             if template.placeholders().next().is_none() {
                 findings.warn(
                     FIELD,
-                    "has no placeholder: every capture of this policy takes the same packets, whatever the event is about",
+                    "has no placeholder: every capture of this policy uses the same filter, regardless of the event",
                 );
             }
             if template.uses(Placeholder::RuleId) || template.uses(Placeholder::Severity) {
                 findings.warn(
                     FIELD,
-                    "the number of a rule or of a severity is no part of a packet; the filter tests something else for it",
+                    "a rule ID or a severity is not part of a packet, so the filter compares that number with an \
+                     unrelated packet field",
                 );
             }
         }

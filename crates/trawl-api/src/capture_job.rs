@@ -11,7 +11,7 @@ use crate::common::LocalRef;
 use crate::names::CAPTURE_UID_ANNOTATION;
 use crate::quantities::{ByteSize, GoDuration};
 
-/// One bounded capture. Every field but retention is immutable: another capture is another CaptureJob.
+/// One bounded capture. Every field except retention is immutable; create a new CaptureJob for a different capture.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "trawl.cloud",
@@ -71,13 +71,13 @@ pub struct CaptureJobSpec {
     /// Maximum size of the file as a quantity of whole bytes, 1Mi to 1Gi. The file never exceeds it, and its last
     /// packet is whole. Immutable.
     pub max_size: ByteSize,
-    /// How long before the event, or before now when requestType is Manual, the capture begins: 0s to 24h, as far as the
-    /// sensor's history reaches. Absent: 0s. Immutable.
+    /// How much earlier traffic the capture includes, 0s to 24h. The time counts back from the event, or from the
+    /// request when requestType is Manual. The packet history of the node limits it. Absent: 0s. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pre_trigger: Option<GoDuration>,
     /// How long the artifact is kept after the capture was completed: 1h to 30d, in Go form (12h) or whole days (7d).
-    /// Absent: 30d, or the ceiling of the installation where that is lower. The one field that may change: retention
-    /// administrators may do so until the deadline has passed.
+    /// Absent: 30d, or the retention ceiling of the installation if that is lower. This is the only mutable field:
+    /// retention administrators may change it until the retention deadline has passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<GoDuration>,
     /// The policy that requested the capture. Required when requestType is Policy, forbidden otherwise. Immutable.
@@ -86,8 +86,8 @@ pub struct CaptureJobSpec {
     /// The event that triggered the capture. Required when requestType is Policy, forbidden otherwise. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<TriggerSnapshot>,
-    /// Equal for requests for the same evidence, as sha256:<64 lower-case hex digits>. Required when requestType is
-    /// Policy, forbidden otherwise. Immutable.
+    /// Key that identifies duplicate requests for the same evidence, as sha256:<64 lower-case hex digits>. Required
+    /// when requestType is Policy, forbidden otherwise. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deduplication_key: Option<String>,
 }
@@ -160,7 +160,7 @@ pub struct TriggerSnapshot {
     /// Where the event came from. SuricataAlert: an alert of Suricata. HubbleDrop: a flow that Cilium dropped. Selects
     /// which one of suricata and hubble is set.
     pub source: TriggerSource,
-    /// Identity of the event as sha256:<64 hex digits>; stable when it is read again.
+    /// Identity of the event as sha256:<64 hex digits>; it stays the same when the event is read again.
     pub fingerprint: String,
     /// When the event happened, by the clock of its source; RFC 3339, from 1970 to 9998.
     #[serde(serialize_with = "with_fraction")]
@@ -168,7 +168,7 @@ pub struct TriggerSnapshot {
     /// When Trawl received it; RFC 3339, from 1970 to 9998.
     #[serde(serialize_with = "with_fraction")]
     pub observed_at: Time,
-    /// The conversation that the event is about. Absent: the event names none.
+    /// The network flow of the event. Absent: the event has no flow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flow: Option<FlowSnapshot>,
     /// The alert. Required when source is SuricataAlert, forbidden otherwise.
@@ -191,25 +191,25 @@ fn optional_with_fraction<S: serde::Serializer>(
     time.as_ref().map(|time| time.0.to_string()).serialize(serializer)
 }
 
-/// One conversation.
+/// One network flow.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FlowSnapshot {
-    /// Source address, IPv4 or IPv6. Absent: the event states none.
+    /// Source address, IPv4 or IPv6. Absent: the event does not contain one.
     #[serde(rename = "sourceIP", default, skip_serializing_if = "Option::is_none")]
     pub source_ip: Option<String>,
     /// Source port, 0 to 65535. Absent: the protocol has no ports.
     #[serde(rename = "sourcePort", default, skip_serializing_if = "Option::is_none")]
     pub source_port: Option<i32>,
-    /// Destination address, IPv4 or IPv6. Absent: the event states none.
+    /// Destination address, IPv4 or IPv6. Absent: the event does not contain one.
     #[serde(rename = "destinationIP", default, skip_serializing_if = "Option::is_none")]
     pub destination_ip: Option<String>,
     /// Destination port, 0 to 65535. Absent: the protocol has no ports.
     #[serde(rename = "destinationPort", default, skip_serializing_if = "Option::is_none")]
     pub destination_port: Option<i32>,
-    /// Name of the transport protocol as the source states it, for example TCP. Absent: not stated.
+    /// Name of the transport protocol as the event source reports it, for example TCP. Absent: not reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocol: Option<String>,
-    /// Community ID of the flow, as the analyzer states it. Absent: not stated.
+    /// Community ID of the flow, as the analyzer reports it. Absent: not reported.
     #[serde(rename = "communityID", default, skip_serializing_if = "Option::is_none")]
     pub community_id: Option<String>,
 }
@@ -220,7 +220,7 @@ pub struct SuricataSnapshot {
     /// Signature id, 0 to 4294967295.
     #[serde(rename = "ruleID")]
     pub rule_id: u32,
-    /// Revision of the signature, 0 to 4294967295. Absent: not stated.
+    /// Revision of the signature, 0 to 4294967295. Absent: not reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u32>,
     /// Severity, 1 (highest) to 4.
@@ -228,13 +228,13 @@ pub struct SuricataSnapshot {
     /// Classification of the signature, at most 128 characters. Absent: it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub category: Option<String>,
-    /// Message of the signature, at most 512 characters. Absent: not stated.
+    /// Message of the signature, at most 512 characters. Absent: not reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// Hash of the headers of the packet that raised the alert, at most 16 characters. Absent: not stated.
+    /// Hash of the headers of the packet that raised the alert, at most 16 characters. Absent: not reported.
     #[serde(rename = "packetDigest", default, skip_serializing_if = "Option::is_none")]
     pub packet_digest: Option<String>,
-    /// When the flow of the alert began; RFC 3339, from 1970 to 9998. Absent: not stated.
+    /// When the flow of the alert began; RFC 3339, from 1970 to 9998. Absent: not reported.
     #[serde(rename = "flowStart", default, skip_serializing_if = "Option::is_none")]
     #[serde(serialize_with = "optional_with_fraction")]
     pub flow_start: Option<Time>,
@@ -242,8 +242,8 @@ pub struct SuricataSnapshot {
     /// false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late: Option<bool>,
-    /// An address of the flow that Suricata may have taken from an X-Forwarded-For header, so that the packets have
-    /// another one. Absent: both addresses are those of the packets.
+    /// An address of the flow that Suricata may have taken from an X-Forwarded-For header, in which case the packets
+    /// carry a different address. Absent: the packets carry both addresses of the flow.
     #[serde(rename = "unverifiedIP", default, skip_serializing_if = "Option::is_none")]
     pub unverified_ip: Option<String>,
 }

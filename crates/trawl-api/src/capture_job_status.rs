@@ -37,13 +37,13 @@ impl JobPhase {
     }
 }
 
-/// Observed state of the capture. The reporter beside the runner writes resolvedInterface, startedAt, captureEndedAt,
-/// runnerResult and the conditions FilterValid and CaptureStarted; the operator writes the rest.
+/// Observed state of the capture. The reporter, a sidecar in the capture pod, writes resolvedInterface, startedAt,
+/// captureEndedAt, runnerResult and the conditions FilterValid and CaptureStarted; the operator writes the rest.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CaptureJobStatus {
-    /// Generation of the spec that the operator evaluated last. Lower than metadata.generation: what follows is about an
-    /// older spec.
+    /// Generation of the spec that the operator evaluated last. If it is lower than metadata.generation, the status
+    /// describes an older spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Progress of the capture.
@@ -61,10 +61,10 @@ pub struct CaptureJobStatus {
     /// When the capture was requested. The hourly limit of a policy counts from here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requested_at: Option<Time>,
-    /// When the capture began. Absent: it has not. Written by the reporter.
+    /// When the capture began. Absent: it has not begun. Written by the reporter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
-    /// When the capture ended. Absent: it has not. Written by the reporter.
+    /// When the capture ended. Absent: it has not ended. Written by the reporter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capture_ended_at: Option<Time>,
     /// When the artifact was verified; retention counts from here. Absent: not verified.
@@ -123,7 +123,7 @@ impl CaptureJobStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ArtifactReference {
-    /// Name of the store, controlled by the installation.
+    /// Name of the store, as set in the configuration of the installation.
     pub profile: String,
     /// Opaque key in the store, derived by the operator.
     pub key: String,
@@ -178,13 +178,13 @@ pub struct RunnerResult {
     /// an error ended it. Absent: it has not ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stop_reason: Option<StopReason>,
-    /// Packets that the runner wrote. Absent: not stated.
+    /// Packets that the runner wrote. Absent: not reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub packet_count: Option<i64>,
-    /// Bytes that the runner wrote. Absent: not stated.
+    /// Bytes that the runner wrote. Absent: not reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<i64>,
-    /// SHA-256 that the runner computed, as 64 lower-case hex digits. Absent: not stated.
+    /// SHA-256 that the runner computed, as 64 lower-case hex digits. Absent: not reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sha256: Option<String>,
     /// Exit code that the runner reported, 0 to 255; 0 is success.

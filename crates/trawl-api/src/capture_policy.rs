@@ -39,12 +39,13 @@ pub struct CapturePolicySpec {
     /// Whether the policy may start captures. Absent: false.
     #[serde(default)]
     pub armed: bool,
-    /// The events that start a capture: a type and the one branch of that type.
+    /// The events that start a capture: a type, and the settings for that type.
     pub trigger: Trigger,
     /// Bounds of each capture. A capture ends at the first bound that it reaches.
     pub capture: CaptureBounds,
     /// How long each artifact is kept after its capture was completed: 1h to 30d, in Go form (12h) or whole days (7d).
-    /// Absent: 30d, or the ceiling of the installation where that is lower. It applies to captures made from now on.
+    /// Absent: 30d, or the retention ceiling of the installation if that is lower. It applies to captures made from now
+    /// on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<GoDuration>,
     /// How often the policy may start captures.
@@ -69,7 +70,7 @@ pub enum TriggerType {
 
 trawl_text::wire_names!(TriggerType: SuricataAlert HubbleDrop);
 
-/// The events that start a capture: a type and the one branch of that type.
+/// The events that start a capture: a type, and the settings for that type.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Trigger {
@@ -85,7 +86,7 @@ pub struct Trigger {
     pub hubble_drop: Option<HubbleDropTrigger>,
 }
 
-/// Alerts that start a capture. Lists that are set are all required to match.
+/// Alerts that start a capture. An alert must match every list that is set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SuricataAlertTrigger {
     /// Severities that match, 1 (highest) to 4, each once. An alert must match this list and every other list that is
@@ -106,8 +107,8 @@ pub struct SuricataAlertTrigger {
 pub struct HubbleDropTrigger {
     /// Names of the drop reasons that match, for example POLICY_DENIED; 1 to 64, each once.
     pub reasons: Vec<String>,
-    /// Namespaces that the flow must come from, at most 64, each once. Absent or empty: every source, also one outside
-    /// the cluster.
+    /// Namespaces that the flow must come from, at most 64, each once. Absent or empty: every source, including sources
+    /// outside the cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub source_namespaces: Vec<String>,
     /// How many drops between the same two hosts, in either direction, start a capture. Absent: one.
@@ -144,13 +145,14 @@ pub struct CaptureBounds {
     /// Maximum size of the file as a quantity of whole bytes, 1Mi to 1Gi. The file never exceeds it, and its last
     /// packet is whole.
     pub max_size: ByteSize,
-    /// How long before the event the capture begins, 0s to 24h, as far as the sensor's history reaches. Absent: 10s.
-    /// An event is later than its packet, so a capture begins at least 0.5s before it.
+    /// How long before the event the capture begins, 0s to 24h. The packet history of the node limits it. Absent: 10s.
+    /// An event is raised after the packet that caused it, so a capture always begins at least 0.5s before the event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pre_trigger: Option<GoDuration>,
-    /// Whether the capture of an alert begins at the start of its flow when that is earlier than preTrigger, as far as
-    /// the sensor's history reaches and at most 24h before the alert. Dropped flows state no start. Absent: false; then
-    /// only an alert that is raised at the timeout of its flow reaches back to the start.
+    /// Whether the capture of an alert begins at the start of its flow when that is earlier than preTrigger, within the
+    /// packet history of the node and at most 24h before the alert. It has no effect on dropped flows, whose start
+    /// Hubble does not report. Absent: false; a capture then includes the start of the flow only if the alert was
+    /// raised at the flow's timeout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub whole_flow: Option<bool>,
 }
@@ -162,8 +164,8 @@ pub struct RateLimit {
     /// Maximum number of captures that the policy starts within any 60 minutes, 1 to 100. Further events count as
     /// rateLimited.
     pub max_captures_per_hour: i32,
-    /// Time around the event of a capture in which the same flow is not captured again, 1s to 1h.
-    /// Events within it count as duplicate.
+    /// After a capture, events of the same flow within this time before or after its event start no new capture, 1s to
+    /// 1h. They count as duplicate.
     pub cooldown: GoDuration,
 }
 
@@ -188,14 +190,14 @@ trawl_text::wire_names!(PolicyPhase: Disarmed Armed Degraded RateLimited);
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CapturePolicyStatus {
-    /// Generation of the spec that the event worker evaluated last. Lower than metadata.generation: what follows is
-    /// about an older spec.
+    /// Generation of the spec that the event worker evaluated last. If it is lower than metadata.generation, the status
+    /// describes an older spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// State of the policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<PolicyPhase>,
-    /// UID of the NetworkTap that tapRef means. Absent: there is no such tap.
+    /// UID of the NetworkTap that tapRef names. Absent: there is no such tap.
     #[serde(rename = "resolvedTapUID", default, skip_serializing_if = "Option::is_none")]
     pub resolved_tap_uid: Option<String>,
     /// Number of captures that the policy has started since it was created.

@@ -31,7 +31,8 @@ words! {
     ConditionType:
     /// The spec is valid and in the right namespace. All kinds.
     Accepted
-    /// The node selector matches what the type of source needs. NetworkTap.
+    /// The node selector matches suitable nodes: exactly one for a mirror interface, at least one for a node interface.
+    /// NetworkTap.
     TargetsResolved
     /// The pods of the tap are ready. NetworkTap.
     WorkloadReady
@@ -49,7 +50,7 @@ words! {
     Ready
     /// The history of the tap reaches as far back as `preTrigger` on every node. CapturePolicy.
     HistorySufficient
-    /// The recent captures of the policy hold the packets of their events. CapturePolicy.
+    /// The recent captures of the policy contain the packets of their events. CapturePolicy.
     CapturesComplete
     /// The node can capture. CaptureJob.
     TargetReady
@@ -63,17 +64,17 @@ words! {
     Downloadable
     /// The artifact is within its retention, or was deleted after it. CaptureJob.
     RetentionEnforced
-    /// By its own counters, the switch sent the sensor every frame that it had to copy during the capture. CaptureJob, if
-    /// its tap names a PortMirror.
+    /// The counters of the switch show that it sent every mirrored frame to the sensor during the capture. CaptureJob,
+    /// if its tap names a PortMirror.
     MirrorComplete
-    /// The file holds the packet that caused the event; if not, the reason is the likely cause. CaptureJob of a policy, once
-    /// it has ended.
+    /// The file contains the packet that caused the event; if not, the reason is the likely cause. CaptureJob of a
+    /// policy, once it has ended.
     EventCaptured
     /// The file covers the time from the request on without loss. Manual CaptureJob, once its file is verified.
     WindowCovered
-    /// The device answers with its credential. PortMirror.
+    /// The device responds and accepts the credential. PortMirror.
     DeviceReachable
-    /// A read-back showed the requested mirror. PortMirror.
+    /// The configuration read back from the device matches the requested mirror. PortMirror.
     MirrorConfigured
 }
 

@@ -107,18 +107,20 @@ impl InterfaceSource {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AnalyzerSelection {
-    /// Suricata: finds signatures, and is the source of SuricataAlert triggers. Absent: disabled.
+    /// Suricata: an IDS that matches traffic against signatures, and is the source of SuricataAlert triggers. Absent:
+    /// disabled.
     #[serde(default)]
     pub suricata: AnalyzerConfig,
-    /// Zeek: writes records of connections, protocols and files. Absent: disabled.
+    /// Zeek: logs connections, protocols and files. Absent: disabled.
     #[serde(default)]
     pub zeek: AnalyzerConfig,
     /// The networks that this site defends, as addresses or CIDR blocks: HOME_NET of Suricata, and Site::local_nets of
     /// Zeek. Most rules fire only on traffic to or from them. Absent: the private address ranges.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub home_networks: Option<Vec<String>>,
-    /// The networks that attacks come from: EXTERNAL_NET of Suricata. With 0.0.0.0/0 and ::/0, rules also fire on traffic
-    /// within the home networks. Absent: all but the home networks, or all addresses when those include 0.0.0.0/0 or ::/0.
+    /// The networks that attacks come from: EXTERNAL_NET of Suricata. With 0.0.0.0/0 and ::/0, rules also fire on
+    /// traffic within the home networks. Absent: all addresses outside the home networks, or all addresses if the home
+    /// networks include 0.0.0.0/0 or ::/0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_networks: Option<Vec<String>>,
 }
@@ -134,11 +136,11 @@ pub struct AnalyzerConfig {
     /// limit of each, no request above its limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
-    /// Site-specific rules or scripts, laid over the content that ships with the analyzer. Absent: none.
+    /// Site-specific rules or scripts, applied on top of the content that ships with the analyzer. Absent: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub custom_content: Option<CustomContentRef>,
-    /// A ConfigMap in the namespace of the tap whose keys are files of rules or scripts. They are laid over customContent,
-    /// and changes to them are loaded while the pod runs. Absent: none.
+    /// A ConfigMap in the namespace of the tap whose keys are files of rules or scripts. They are applied on top of
+    /// customContent, and changes to them are loaded while the pod runs. Absent: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config_map: Option<LocalRef>,
     /// Signature IDs of rules that are not loaded. Absent: none.
@@ -149,18 +151,18 @@ pub struct AnalyzerConfig {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub thresholds: Option<Vec<String>>,
     /// The analyzer gets only packets that match this BPF filter, such as "not port 2049". Captures and history are not
-    /// affected. Absent: it gets all.
+    /// affected. Absent: the analyzer gets all packets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<String>,
-    /// The analyzer gets only so much payload of each TCP or UDP flow, and the end of the flow: 1Ki to 1Gi. Captures and
-    /// history are not affected. Absent: it gets whole flows.
+    /// Payload limit for each TCP or UDP flow, 1Ki to 1Gi. The analyzer gets the flow up to this limit, and the packets
+    /// that end the flow. Captures and history are not affected. Absent: it gets whole flows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_off: Option<ByteSize>,
     /// Further logs of Zeek or EVE types of Suricata that become observations, such as ssh or intel; "*" means all, and an
     /// empty list none. Absent: the most useful logs of Zeek, and no further type of Suricata.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extra_logs: Option<Vec<String>>,
-    /// Whether observations of extraLogs keep fields that can hold credentials or payload. Absent: false.
+    /// Whether observations of extraLogs keep fields that can contain credentials or payload. Absent: false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub include_sensitive_fields: Option<bool>,
 }

@@ -23,12 +23,12 @@ pub enum TapPhase {
 
 trawl_text::wire_names!(TapPhase: Pending Active Degraded Error);
 
-/// What was observed. The operator writes the aggregate; each sensor writes its own entry of targets.
+/// Observed state of the tap. The operator writes the summary; each sensor writes its own entry of targets.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkTapStatus {
-    /// Generation of the spec that the operator evaluated last. Lower than metadata.generation: what follows is about an
-    /// older spec. Written by the operator.
+    /// Generation of the spec that the operator evaluated last. If it is lower than metadata.generation, the status
+    /// describes an older spec. Written by the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// State of the tap.
@@ -43,8 +43,8 @@ pub struct NetworkTapStatus {
     /// Time of the newest packet on any node. Absent: no packet was received. Written by the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_packet_time: Option<Time>,
-    /// One report for each node, each from the sensor on that node alone. On a tap with more than 16 nodes, the event
-    /// worker writes them for the sensors.
+    /// One report for each node, written by the sensor on that node. On a tap with more than 16 nodes, the event worker
+    /// writes them for the sensors.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub targets: Vec<TargetStatus>,
     /// Conditions: Accepted, TargetsResolved, WorkloadReady, AnalyzersHealthy, PacketsObserved. A condition that is
@@ -61,7 +61,8 @@ pub struct TargetStatus {
     pub node_name: String,
     /// Name of the observed interface on the node; the first one, if the tap has several.
     pub interface: String,
-    /// Each interface of a tap that has several. The other fields are about all of them together. Absent: the tap has one.
+    /// One entry for each interface, if the tap has several. The other fields describe all interfaces together. Absent:
+    /// the tap has one interface.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interfaces: Vec<TargetInterface>,
     /// Pod of the sensor that reports. Absent: the sensor does not know its pod.
@@ -112,50 +113,52 @@ pub struct TargetStatus {
 pub struct TargetInterface {
     /// Name of the interface; the key of the list.
     pub name: String,
-    /// Packets that arrived on it since captured attached it.
+    /// Packets that arrived on the interface since trawl-captured attached it.
     pub packets_observed: i64,
-    /// Why its packets are missing: its link is down, or it is silent while the others receive. At most 256 characters.
-    /// Absent: nothing is wrong.
+    /// Why its packets are missing: its link is down, or it receives nothing while the other interfaces do. At most 256
+    /// characters. Absent: nothing is wrong.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
 }
 
-/// The ring of one tap on the disk of a node.
+/// The packet history of one tap on the disk of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DiskHistory {
-    /// Disk space that it takes.
+    /// Disk space that the history uses, in bytes.
     pub bytes: i64,
-    /// Disk space that it may take.
+    /// Maximum disk space that the history may use, in bytes.
     pub limit_bytes: i64,
-    /// Packets that were received and not stored, because the disk or the CPU was too slow or writing failed, since
-    /// captured started.
+    /// Packets that were received but not stored since trawl-captured started, because the disk or the CPU was too slow
+    /// or a write failed.
     pub lost_packets: i64,
-    /// It keeps only so many bytes at the start of each flow. Absent: it keeps whole flows, or that is not known.
+    /// Number of bytes that the history keeps from the start of each flow. Absent: it keeps whole flows, or the limit
+    /// is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_off_bytes: Option<i64>,
-    /// What keeps it from recording or from reaching its size, at most 256 characters. Absent: nothing.
+    /// Why the history is not recording or cannot reach its configured size, at most 256 characters. Absent: there is
+    /// no problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
 }
 
-/// What became of the observations of one sensor on their way to the search engine.
+/// Delivery of the observations of one sensor to the search engine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SearchDelivery {
-    /// Observations that were found on the disk of the engine, since the sensor started.
+    /// Observations confirmed as stored by the search engine since the sensor started.
     pub stored_observations: i64,
-    /// Observations that no search will find, since the sensor started.
+    /// Observations lost since the sensor started. No search will find them.
     pub lost_observations: i64,
     /// Observations that wait in the spool of the sensor. No search finds them yet.
     pub waiting_observations: i64,
-    /// When the oldest of them was put into the spool. Absent: the engine has taken every batch.
+    /// When the oldest waiting observation was added to the spool. Absent: the search engine has accepted every batch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_since: Option<Time>,
-    /// When observations were lost last. Absent: none were.
+    /// When observations were last lost. Absent: none were lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_loss_time: Option<Time>,
-    /// Why they were lost, at most 256 characters. Absent: none were.
+    /// Why observations were last lost, at most 256 characters. Absent: none were lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_loss_reason: Option<String>,
     /// Why delivery fails now, at most 256 characters. Absent: it works.
@@ -207,57 +210,61 @@ pub struct AnalyzerStatus {
     /// Digest of the site-specific content in use, as sha256:<64 hex digits>. Absent: none is in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub custom_content_digest: Option<String>,
-    /// Why it is not healthy, or what needs attention although it is; at most 256 bytes and without secrets. Absent:
-    /// nothing is wrong.
+    /// Why the analyzer is unhealthy, or a warning about a healthy analyzer; at most 256 bytes and without secrets.
+    /// Absent: nothing is wrong.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Starting: it has not reported statistics yet. Running: it analyzes its feed. ContentStale: it runs, but not with the
-    /// newest or not with all of its content. Degraded: it runs, and packets or records are lost or wrong. Failed: it
-    /// analyzes nothing. Absent: not reported.
+    /// State of the analyzer. Starting: it has not reported statistics yet. Running: it analyzes packets. ContentStale:
+    /// it runs, but its rules or scripts are outdated or incomplete. Degraded: it runs, and packets or records are lost
+    /// or wrong. Failed: it analyzes nothing. Absent: not reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<AnalyzerState>,
-    /// Packets that the analyzer has received since the sensor started, by its own account. Absent: not measured.
+    /// Packets that the analyzer has received since the sensor started, according to its own statistics. Absent: not
+    /// measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub packets: Option<i64>,
     /// Packets lost since the sensor started in the socket of a veth feed, because the analyzer was too slow. Absent: not
     /// measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kernel_drops: Option<i64>,
-    /// Packets lost since the sensor started between captured and the analyzer: with shared memory, because the analyzer
-    /// was too slow. Absent: not measured.
+    /// Packets lost between trawl-captured and the analyzer since the sensor started. With a shared-memory feed, they
+    /// are lost because the analyzer was too slow. Absent: not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feed_drops: Option<i64>,
-    /// Packets that arrived on the tap since the sensor started while the analyzer was starting or down, estimated to a few seconds of
-    /// traffic for each start. Absent: not measured.
+    /// Packets that arrived on the tap while the analyzer was starting or down, since the sensor started. The estimate
+    /// is accurate to a few seconds of traffic for each start. Absent: not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub packets_missed: Option<i64>,
     /// Number of rules that Suricata reports as loaded. Absent: not reported; Zeek has no rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rules_loaded: Option<i64>,
-    /// How it gets its packets. SharedMemory: through rings, without privileges. Veth: through an interface, as root with
-    /// NET_RAW. Absent: not decided yet.
+    /// How the analyzer gets its packets. SharedMemory: through ring buffers, without privileges. Veth: through an
+    /// interface, as root with NET_RAW. Absent: not decided yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feed: Option<FeedKind>,
-    /// Why its feed is a veth; at most 256 bytes. Absent: it is none.
+    /// Why the analyzer uses a veth feed instead of shared memory; at most 256 bytes. Absent: it does not use a veth
+    /// feed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feed_reason: Option<String>,
     /// Threads of Suricata or processes of Zeek that analyze packets. Absent: not decided yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub threads: Option<i64>,
-    /// Age of the oldest packet that waits for it in shared memory. Absent: not measured.
+    /// Age of the oldest packet that waits for the analyzer in shared memory. Absent: not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feed_lag_milliseconds: Option<i64>,
-    /// Packets that its filter has kept from it since the sensor started; these are no loss. Absent: it has no filter.
+    /// Packets that the analyzer's filter has excluded since the sensor started. They do not count as lost. Absent: the
+    /// analyzer has no filter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub packets_filtered: Option<i64>,
-    /// Packets beyond its cut-off since the sensor started; these are no loss. Absent: it has no cut-off.
+    /// Packets that the analyzer's cutOff has excluded since the sensor started. They do not count as lost. Absent: the
+    /// analyzer has no cutOff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub packets_cut_off: Option<i64>,
     /// Sessions, segments, flows and fragments that Suricata has not inspected since the sensor started, because a memory
     /// cap was reached. Absent: not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memcap_drops: Option<i64>,
-    /// Gaps in TCP streams since the sensor started, by its own statistics. Absent: not measured.
+    /// Gaps in TCP streams since the sensor started, according to the analyzer's statistics. Absent: not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reassembly_gaps: Option<i64>,
 }
@@ -310,7 +317,7 @@ pub enum AnalyzerState {
     Starting,
     /// It analyzes its feed.
     Running,
-    /// It runs, but not with the newest or not with all of its content.
+    /// It runs, but its rules or scripts are outdated or incomplete.
     ContentStale,
     /// It runs, and packets or records are lost or wrong.
     Degraded,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::common::LocalRef;
 
-/// Which ports of which switch are mirrored, and to where.
+/// The switch, the ports whose traffic is mirrored (SPAN), and the port that receives the copies.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "trawl.cloud",
@@ -35,13 +35,14 @@ pub struct PortMirrorSpec {
     /// another.
     pub provider: MirrorProvider,
     /// Secret in the same namespace with the address and the credential of the device. Immutable, because deleting the
-    /// PortMirror reverts the device that this names.
+    /// PortMirror reverts the device that this Secret names.
     pub device_ref: LocalRef,
     /// Names of the ports whose traffic is copied, as the device calls them: 1 to 48, each once.
     pub sources: Vec<String>,
     /// Name of the port that receives the copies, as the device calls it; it must not be one of the sources.
     pub target: String,
-    /// Which traffic of the sources is copied. Ingress: what they receive. Egress: what they send. Both, the default.
+    /// Which traffic of the sources is copied. Ingress: what they receive. Egress: what they send. Both, the default:
+    /// both directions.
     #[serde(default)]
     pub direction: MirrorDirection,
 }
@@ -93,16 +94,16 @@ impl MirrorDirection {
     }
 }
 
-/// State of the port mirror. Pending: a change is being written. Active: a read-back, not only an accepted
-/// write, showed the requested mirror. Degraded: the device has another mirror than requested. Error: the device cannot
-/// be used or refused the change.
+/// State of the port mirror. Pending: a change is being written. Active: the configuration read back from the device
+/// matches the requested mirror. Degraded: the mirror configured on the device differs from the requested one. Error:
+/// the device cannot be used or refused the change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum MirrorPhase {
     /// A change is being written.
     Pending,
-    /// A read-back showed the requested mirror.
+    /// The configuration read back from the device matches the requested mirror.
     Active,
-    /// The device has another mirror than requested.
+    /// The mirror configured on the device differs from the requested one.
     Degraded,
     /// The device cannot be used or refused the change.
     Error,
@@ -114,8 +115,8 @@ trawl_text::wire_names!(MirrorPhase: Pending Active Degraded Error);
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PortMirrorStatus {
-    /// Generation of the spec that trawl-mirror evaluated last. Lower than metadata.generation: what follows is about an
-    /// older spec.
+    /// Generation of the spec that trawl-mirror evaluated last. If it is lower than metadata.generation, the status
+    /// describes an older spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// State of the port mirror. Absent: trawl-mirror has not reconciled it yet.
@@ -154,7 +155,7 @@ pub struct PortMirrorStatus {
 pub struct MirrorDevice {
     /// Digest of the host and port in the Secret.
     pub address_digest: String,
-    /// Serial number, as the device reports it. Absent: it has none, or was not asked yet.
+    /// Serial number, as the device reports it. Absent: the device has none, or it has not been read yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serial_number: Option<String>,
 }
@@ -163,12 +164,15 @@ pub struct MirrorDevice {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ManagedMirror {
-    /// What the device mirrored before the first write, in words. A deletion does not restore it.
+    /// Description of the mirror that the device had before Trawl first changed it. Deleting the PortMirror does not
+    /// restore it.
     pub previous: String,
-    /// Ports whose mirroring a deletion turns off. After an unfinished change, those of the earlier spec too.
+    /// Source ports whose mirroring is turned off when the PortMirror is deleted. After an unfinished change, the list
+    /// includes the sources of the earlier spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<String>,
-    /// Ports that a deletion unsets as target. After an unfinished change, that of the earlier spec too.
+    /// Ports that are unset as mirror target when the PortMirror is deleted. After an unfinished change, the list
+    /// includes the target of the earlier spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub targets: Vec<String>,
     /// Number of changes that were begun. The audit records of a change have the request ID UID/NUMBER.

@@ -61,7 +61,7 @@ Trawl accepts them only in the namespace of its installation, by default `trawl-
 const CONVENTIONS: &str = "
 ## How to read the tables
 
-- **Required** fields must be set. Without any other field, its default applies, or what its description says under *Absent*.
+- **Required** fields must be set. If an optional field is not set, its default applies, or the behaviour that its description gives after *Absent*.
 - **Immutable** fields cannot be changed after creation, not even from absent to present. The same value in another
   form (`60s` for `1m`, `1024Ki` for `1Mi`) is no change.
 - A **duration** is Go's form (`90s`, `5m`, `1h30m`) or whole days (`7d`); the two are not mixed.

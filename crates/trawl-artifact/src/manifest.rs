@@ -335,7 +335,8 @@ impl Manifest {
             .min(self.requested_until())
     }
 
-    /// Whether the window was over before the history began. The file then says nothing about the traffic.
+    /// Whether the capture window ended before the start of the packet history. The file then says nothing
+    /// about the traffic.
     pub fn covers_nothing(&self) -> bool {
         self.covered_from >= self.requested_until()
     }

@@ -28,19 +28,19 @@ trawl_text::wire_names!(Outcome: Succeeded Failed);
 /// Each text says what the reason means, where to look, and what to do: `docs/conditions.md` is generated from them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum FailureReason {
-    /// The duration, size or snaplen is outside the limits of captured. Look: the message names the field.
-    /// Do: create another CaptureJob within the limits.
+    /// The duration, size or snaplen is outside the limits of `trawl-captured`. Look: the message names the field. Do:
+    /// create another CaptureJob within the limits.
     InvalidBounds,
-    /// The interface or captured was unavailable. Look: the log of captured and `trawl-captured status` on the node.
-    /// Do: restore it, then create another CaptureJob.
+    /// The interface or `trawl-captured` was unavailable. Look: the log of `trawl-captured`, and `trawl-captured
+    /// status` on the node. Do: restore it, then create another CaptureJob.
     InterfaceUnavailable,
     /// The filter does not compile, is not allowed, or matches no packet. Look: `trawlctl filter explain`.
     /// Do: create another CaptureJob with a corrected filter.
     InvalidFilter,
-    /// The history did not reach the window at all, or the capture ended with an error: captured ended, the disk was
-    /// full, or the connection to captured broke. Complete
-    /// packets up to then are stored. Look: `status.artifact`; free space on the node; the log of captured.
-    /// Do: use the partial artifact; remove the cause; capture again.
+    /// The packet history covered no part of the capture window, or the capture ended with an error: `trawl-captured`
+    /// stopped, the disk was full, or the connection to `trawl-captured` broke. The complete packets up to the error
+    /// are stored. Look: `status.artifact`; free space on the node; the log of `trawl-captured`. Do: use the partial
+    /// artifact; remove the cause; capture again.
     CaptureFailed,
     /// The file is larger than `maxSize`. Look: the manifest. Do: report a bug, with the manifest.
     SizeExceeded,
@@ -54,11 +54,12 @@ pub enum FailureReason {
     /// The runner ended, but the store has no artifact. Look: who can delete in the store.
     /// Do: if the runner reported an upload, treat it as a security incident.
     ArtifactMissing,
-    /// Two reads showed that the object is not what its manifest says, or that no trusted key signed it. It was deleted.
-    /// Look: who else can write to the bucket; `signing.publicKeys`.
-    /// Do: treat it as a security incident, unless a key was just changed.
+    /// Two reads showed that the object does not match its manifest, or that no trusted key signed it. It was deleted.
+    /// Look: who else can write to the bucket; `signing.publicKeys`. Do: treat it as a security incident, unless a key
+    /// was just changed.
     ArtifactMismatch,
-    /// The tap did not become active within 180 s. Look: the conditions of the tap. Do: as for their reasons.
+    /// The tap did not become active within 180 s. Look: the conditions of the tap. Do: follow the steps for their
+    /// reasons.
     TapInactive,
     /// The node did not become available within 180 s. Look: `status.targets` of the tap; `kubectl describe node`.
     /// Do: restore the node, then create another CaptureJob.

@@ -115,7 +115,7 @@ impl Verdict {
         comments.iter().find(|text| text.starts_with(EVENT_PREFIX))?;
         if packets > 0 && !comments.iter().any(|text| text == NOT_FOUND) {
             let message =
-                "the release that wrote the file did not record whether it holds the packets of the event";
+                "the release that wrote the file did not record whether it contains the packets of the event";
             return Some(Self::new(Finding::NotChecked, message));
         }
         Some(match manifest {

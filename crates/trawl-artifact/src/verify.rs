@@ -85,9 +85,9 @@ pub enum Mismatch {
     Sha256 { manifest: String, file: String },
     #[error("sizeBytes: the manifest says {manifest}, the file has {file}")]
     Size { manifest: u64, file: u64 },
-    #[error("packetCount: the manifest says {manifest}, the file holds {file}")]
+    #[error("packetCount: the manifest says {manifest}, the file contains {file}")]
     Packets { manifest: u64, file: u64 },
-    #[error("truncatedPackets: the manifest says {manifest}, the file holds {file}")]
+    #[error("truncatedPackets: the manifest says {manifest}, the file contains {file}")]
     TruncatedPackets { manifest: u64, file: u64 },
     #[error("firstPacket: the manifest says {}, the file says {}", stamp(.manifest), stamp(.file))]
     FirstPacket {
@@ -103,14 +103,14 @@ pub enum Mismatch {
         "lossBalance: seen is not matched + filtered + lostHistory, or matched is not written + duplicates + lostWriter"
     )]
     Balance,
-    #[error("lossBalance: written says {balance}, the file holds {file}")]
+    #[error("lossBalance: written says {balance}, the file contains {file}")]
     Written { balance: u64, file: u64 },
-    #[error("coveredFrom: the manifest says {covered_from}, the earliest packet is of {earliest}")]
+    #[error("coveredFrom: the manifest says {covered_from}, the earliest packet is from {earliest}")]
     Early {
         covered_from: Timestamp,
         earliest: Timestamp,
     },
-    #[error("endedAt: the manifest has the window end at {end}, the latest packet is of {latest}")]
+    #[error("endedAt: the manifest says {end}, the latest packet is from {latest}")]
     Late { end: Timestamp, latest: Timestamp },
     #[error("the file cannot be read as pcapng: {0}")]
     Unreadable(CheckError),
@@ -289,7 +289,7 @@ mod tests {
             ),
             (
                 |m| m.packet_count = 9,
-                "packetCount: the manifest says 9, the file holds 1",
+                "packetCount: the manifest says 9, the file contains 1",
             ),
             (
                 |m| m.truncated_packets = 0,

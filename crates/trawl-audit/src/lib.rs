@@ -57,7 +57,7 @@ pub trait Ledger: Send + Sync {
 #[derive(Debug, thiserror::Error)]
 pub enum LedgerError {
     /// The stable key belongs to a record with other content.
-    #[error("the audit ledger holds another record for this request")]
+    #[error("the audit ledger already contains a different record for this request")]
     Conflict,
     /// The ledger cannot be written now.
     #[error("the audit ledger is unavailable: {0}")]

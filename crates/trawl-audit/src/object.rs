@@ -196,7 +196,7 @@ impl Inner {
     async fn confirm(&self, key: &str, size: usize) -> Result<(), LedgerError> {
         let stored = self.bucket.store.head(key).await.map_err(unavailable)?;
         if stored.size != size as u64 {
-            let why = format!("{key} has another size than what was written");
+            let why = format!("{key} has a different size than what was written");
             return Err(LedgerError::Unavailable(why));
         }
         Ok(())

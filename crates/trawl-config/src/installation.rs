@@ -192,7 +192,7 @@ impl Installation {
         {
             found.push(Problem {
                 field: "audit.s3.bucket".into(),
-                problem: "must not be the bucket that holds captures".into(),
+                problem: "must not be the bucket that contains the captures".into(),
             });
         }
         found.extend(self.audit.problems(&self.retention));

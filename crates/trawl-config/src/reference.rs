@@ -10,14 +10,14 @@ const HEAD: &str = "# Configuration
 <!-- Made by `trawl-operator config reference`; a test fails when it differs. -->
 
 One file per installation, `trawl.yaml` in the ConfigMap `trawl-config`, read by operator and gateway when they start, and by
-`trawlctl` for the public keys. It holds no secret. A file that is wrong is refused as a whole, with every problem by field:
+`trawlctl` for the public keys. It contains no secret. An invalid file is refused as a whole, and every problem is listed with its field:
 
 ```sh
 trawl-operator config check trawl.yaml   # every problem at once; exit 1 when there is one
 trawl-operator config show trawl.yaml    # the file with every default filled in
 ```
 
-*Required* fields have an example, the others their default; a dash means that nothing takes the place of an absent field.
+*Required* fields have an example, the others their default; a dash means that the field has no default.
 An unknown field is an error.
 
 | field | type | | default or example | meaning |

@@ -96,7 +96,7 @@ pub(crate) fn check(value: &mut Value, fields: &[Field], at: &str, found: &mut V
         let known = fields.iter().any(|f| f.name == name);
         if !known {
             let known: Vec<_> = fields.iter().map(|f| f.name).collect();
-            let problem = format!("is not a known field; known here: {}", known.join(", "));
+            let problem = format!("is not a known field; the known fields are: {}", known.join(", "));
             refuse(found, &join(at, name), &problem);
         }
         known
@@ -136,7 +136,7 @@ impl Field {
                 refuse(
                     found,
                     at,
-                    &format!("must hold exactly one of: {}", names.join(", ")),
+                    &format!("must contain exactly one of: {}", names.join(", ")),
                 );
                 *value = self.example();
                 return;

@@ -110,7 +110,7 @@ impl S3Config {
         if known && rest.contains('@') {
             refuse(
                 field,
-                "must not hold a credential: put it into the credentials Secret",
+                "must not contain a credential: put it into the credentials Secret",
             );
         } else if known && (host.is_empty() || host.contains(['/', '?', '#', ' '])) {
             refuse(field, "must be scheme://host[:port] without path or query");

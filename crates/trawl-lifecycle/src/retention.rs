@@ -130,7 +130,7 @@ fn expire(f: &RetentionFacts<'_>, mut status: CaptureJobStatus, late: Duration) 
         Deletion::NotTried => {
             // A failure stays visible until the next attempt has ended.
             if !has_failed(f.status) {
-                let message = "its retention is over; deleting it".to_owned();
+                let message = "the retention is over; deleting the artifact".to_owned();
                 set_enforced(f, &mut status, Unknown, Reason::Pending, message);
             }
             decision.delete = true;

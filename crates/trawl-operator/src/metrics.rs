@@ -161,23 +161,23 @@ impl Metrics {
         );
         r.register(
             "capture_verdicts",
-            "Captures for an event, by whether they hold its packets",
+            "Captures for an event, by whether they contain its packets",
             self.verdicts.clone(),
         );
         r.register(
             "capture_start_seconds",
-            "From the request to the start of the capture",
+            "Time from the request to the start of the capture",
             self.start_seconds.clone(),
         );
         r.register(
             "capture_downloadable_seconds",
-            "From the end of a capture to its download",
+            "Time from the end of a capture until it can be downloaded",
             self.downloadable_seconds.clone(),
         );
         // The metric keeps its first name, which dashboards and alerts use.
         r.register(
             "capture_transitions_held",
-            "Transitions that waited for the audit ledger",
+            "Phase changes that were blocked because the audit ledger was unavailable",
             self.blocked.clone(),
         );
         r.register(
@@ -202,7 +202,7 @@ impl Metrics {
         );
         r.register(
             "retention_lag_seconds",
-            "From the deadline to the verified deletion of an artifact",
+            "Time from the retention deadline to the verified deletion of an artifact",
             self.expiry_lag.clone(),
         );
         r.register(

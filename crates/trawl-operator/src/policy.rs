@@ -93,7 +93,9 @@ async fn witness(ctx: &Context, armed: &[Arc<CapturePolicy>]) {
                     )
                     .await;
             }
-            Err(error) => tracing::warn!(policy = name, %error, "cannot report the silent worker; retrying"),
+            Err(error) => {
+                tracing::warn!(policy = name, %error, "cannot set the status of a policy whose event worker has stopped reporting; retrying");
+            }
         }
     }
 }
@@ -131,6 +133,6 @@ async fn publish(ctx: &Context, config_map: &ConfigMap, armed: &[Arc<CapturePoli
         .patch(&config_map.name_any(), &params, &patch)
         .await
     {
-        tracing::warn!(tap = tap.name, %error, "cannot tell the sensors of their policies; retrying");
+        tracing::warn!(tap = tap.name, %error, "cannot publish the policies of a tap to its sensors; retrying");
     }
 }

@@ -123,7 +123,7 @@ async fn monitor(client: Client, config: Installation, mut keys: String, readine
         let pause = match &state {
             Ok(()) => CHECK_INTERVAL,
             Err(error) => {
-                tracing::warn!(error, "the signing key is not in order");
+                tracing::warn!(error, "the check of the signing key failed");
                 RETRY_INTERVAL * 15
             }
         };

@@ -25,7 +25,7 @@ use crate::error::{Error, Step};
 const PAGE: usize = 500;
 /// Late uploads are few. More orphans than this mean lost CaptureJobs, or another installation in the bucket.
 const MAX_DELETED: usize = 50;
-const TOO_MANY: &str = "the store holds too many captures without a CaptureJob, none is deleted: restore the CaptureJobs, \
+const TOO_MANY: &str = "the store contains too many captures without a CaptureJob, so none is deleted: restore the CaptureJobs, \
     give each installation a bucket of its own, or delete the captures by hand";
 /// Orphans that are remembered between two sweeps; more are found again by the next one.
 const MAX_REMEMBERED: usize = 10_000;

@@ -81,7 +81,7 @@ fn filter_valid(verdict: &FilterVerdict) -> ObservedCondition {
         (true, _) => (
             ConditionStatus::True,
             Reason::FilterValid,
-            "The filter was compiled by captured.".into(),
+            "The filter was compiled by trawl-captured.".into(),
         ),
         (false, true) => (ConditionStatus::False, Reason::FilterRejectsAll, message()),
         (false, false) => (ConditionStatus::False, Reason::FilterInvalid, message()),

@@ -123,7 +123,7 @@ impl Store {
                     .map_err(|_| invalid_listing(prefix, "is not UTF-8"))?;
                 listing::parse(List::Versions, text, None)
                     .map_err(|problem| invalid_listing(prefix, problem))?
-                    .ok_or_else(|| invalid_listing(prefix, "holds no versions"))
+                    .ok_or_else(|| invalid_listing(prefix, "contains no versions"))
             }
             _ => match s3.refusal(&response) {
                 refusal if refusal.is_unsupported() => Err(StoreError::Invalid {

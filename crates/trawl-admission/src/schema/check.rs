@@ -135,7 +135,7 @@ fn unknown(schema: &Value) -> String {
         .flatten()
         .map(|(name, _)| name.as_str())
         .collect();
-    format!("is no field here; known are: {}", known.join(", "))
+    format!("is not a known field; the known fields are: {}", known.join(", "))
 }
 
 fn of_type(schema: &Value, value: &Value) -> bool {
@@ -157,12 +157,12 @@ fn of_type(schema: &Value, value: &Value) -> bool {
 
 fn type_words(schema: &Value) -> &'static str {
     if schema["x-kubernetes-int-or-string"] == true {
-        return "a text or a whole number";
+        return "a string or a whole number";
     }
     match schema["type"].as_str() {
         Some("object") => "an object",
         Some("array") => "a list",
-        Some("string") => "a text",
+        Some("string") => "a string",
         Some("boolean") => "true or false",
         Some("integer") => "a whole number",
         _ => "a number",
@@ -174,7 +174,7 @@ fn found(value: &Value) -> &'static str {
         Value::Null => "null",
         Value::Bool(_) => "true or false",
         Value::Number(_) => "a number",
-        Value::String(_) => "a text",
+        Value::String(_) => "a string",
         Value::Array(_) => "a list",
         Value::Object(_) => "an object",
     }

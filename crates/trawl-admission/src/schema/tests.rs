@@ -29,7 +29,7 @@ fn errors_cut_and_clean_unknown_field_names() {
     let found = problems(Kind::CaptureJob, &json!({name: 1}));
     let unknown = found
         .iter()
-        .find(|p| p.message.contains("no field here"))
+        .find(|p| p.message.contains("not a known field"))
         .expect("found");
     assert!(
         unknown.field.len() <= 80 && unknown.field.is_ascii() && !unknown.field.contains('\u{1b}'),

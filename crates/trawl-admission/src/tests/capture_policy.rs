@@ -226,7 +226,7 @@ fn what_is_legal_but_surprising_about_a_template_is_said() {
         ("(pppoes and host {{source.ip}}) or host {{source.ip}}", "pppoes"),
         (
             "vlan {{suricata.severity}} and host {{source.ip}}",
-            "no part of a packet",
+            "not part of a packet",
         ),
     ] {
         let verdict = must_admit(&rules(), &template(text));
@@ -257,7 +257,10 @@ fn a_category_that_may_never_match_is_a_warning() {
             "Trojan-Activity",
             "\"trojan-activity\" (A Network Trojan was detected)",
         ),
-        ("my-own-class", "no classification"),
+        (
+            "my-own-class",
+            "not the short name or description of a classification",
+        ),
         ("network-scan", "severity 3"),
     ] {
         let object = policy(json!({"trigger": {"suricataAlert": {"categories": [category]}}}));
@@ -294,7 +297,11 @@ fn the_two_policy_reasons_of_cilium_are_told_apart() {
     );
     let verdict = must_admit(&rules(), &create(object));
     assert_eq!(verdict.warnings.len(), 1, "{:?}", verdict.warnings);
-    must_warn(&verdict, "spec.trigger.hubbleDrop.reasons[2]", "no drop reason");
+    must_warn(
+        &verdict,
+        "spec.trigger.hubbleDrop.reasons[2]",
+        "not a drop reason",
+    );
     let both = json!({"reasons": ["POLICY_DENIED", "POLICY_DENY"]});
     let object = with(
         stored(HUBBLE),
@@ -365,6 +372,6 @@ fn template_of_exactly_1024_bytes_is_admitted() {
     must_warn(
         &verdict,
         "spec.capture.filterTemplate",
-        "gives no filter for some events",
+        "produces no valid filter for some events",
     );
 }

@@ -59,7 +59,7 @@ fn unknown_fields_are_found_wherever_they_are() {
         let report = document(&rules(), &with(super::common::sample(sample), patch));
         assert_eq!(fields(&report), [field]);
         assert!(
-            report.problems[0].message.contains("known are: "),
+            report.problems[0].message.contains("the known fields are: "),
             "{:?}",
             report.problems
         );
@@ -101,7 +101,7 @@ fn a_field_has_one_problem_and_the_validators_word_it() {
         (
             json!({"maxSize": true}),
             "spec.maxSize",
-            "must be a text or a whole number, not true or false",
+            "must be a string or a whole number, not true or false",
         ),
         (
             json!({"requestType": "Cron"}),

@@ -11,17 +11,19 @@ words! {
     /// The stored spec breaks a rule of this version. Look: the message names the fields.
     /// Do: correct the object; where a field is immutable, delete the object and create it again.
     InvalidSpec
-    /// The object is outside the namespace of the installation and is ignored. An operator that watches only its own
-    /// namespace, as that of `deploy/` does, sets no status there at all. Look: `namespace` in `trawl.yaml`.
-    /// Do: create the object in that namespace.
+    /// The object is outside the namespace of the installation and is ignored. The operator as installed from `deploy/`
+    /// watches only its own namespace, and sets no status on such an object. Look: `namespace` in `trawl.yaml`. Do:
+    /// create the object in that namespace.
     WrongNamespace
-    /// The audit ledger is unavailable, so nothing that must be recorded is done. Running captures continue.
-    /// Look: `/readyz` of the operator; docs/audit.md. Do: restore the ledger; what is waiting then continues.
+    /// The audit ledger is unavailable, so every action that needs an audit record is blocked. Running captures
+    /// continue. Look: `/readyz` of the operator; docs/audit.md. Do: restore the ledger; the blocked actions then
+    /// continue.
     AuditUnavailable
-    /// The API server, the store or captured is unavailable; the operator retries. Look: the message says which one;
-    /// `/readyz` of the operator. Do: restore that service.
+    /// The API server, the store or `trawl-captured` is unavailable; the operator retries. Look: the message names
+    /// which one; `/readyz` of the operator. Do: restore that service.
     DependencyUnavailable
-    /// The node selector matches what the type of source needs. Do: nothing.
+    /// The node selector matches suitable nodes: exactly one for a mirror interface, at least one for a node interface.
+    /// Do: nothing.
     TargetsResolved
     /// No node with the label `trawl.cloud/sensor=true` matches the selector. Look: `kubectl get nodes --show-labels`.
     /// Do: label the node, or correct the selector.
@@ -34,22 +36,22 @@ words! {
     InterfaceConflict
     /// The pods of the tap are ready. Do: nothing.
     WorkloadReady
-    /// A pod of the tap cannot run. Look: the message quotes the kubelet; `kubectl describe pod`.
-    /// Do: correct the image, taint or resources, or what the policy `trawl-pods` refused.
+    /// A pod of the tap cannot run. Look: the message quotes the kubelet; `kubectl describe pod`. Do: correct the
+    /// image, taint or resources, or the setting that the admission policy `trawl-pods` refused.
     WorkloadUnavailable
-    /// The pods of the tap are being rolled out, or have not reported yet. Look: `kubectl get pods`.
-    /// Do: wait 90 s, then continue as for `WorkloadUnavailable`.
+    /// The pods of the tap are being rolled out, or have not reported yet. Look: `kubectl get pods`. Do: wait 90 s,
+    /// then follow the steps for `WorkloadUnavailable`.
     WorkloadProgressing
     /// Every enabled analyzer runs and produces records. Do: nothing.
     AnalyzersHealthy
-    /// An analyzer is starting, or loses packets or records. Captures do not depend on it.
-    /// Look: `status.targets[].analyzers`. Do: remove the cause that its `reason` names.
+    /// An analyzer is starting, or loses packets or records. Captures do not depend on it. Look:
+    /// `status.targets[].analyzers`. Do: fix the cause given in the analyzer's `reason`.
     AnalyzerDegraded
-    /// An analyzer does not run. Captures do not depend on it. Look: `status.targets[].analyzers`.
-    /// Do: remove the cause that its `reason` names.
+    /// An analyzer does not run. Captures do not depend on it. Look: `status.targets[].analyzers`. Do: fix the cause
+    /// given in the analyzer's `reason`.
     AnalyzerFailed
-    /// The state could not be observed, so it is unknown. Look: the log of the sensor; `trawl-captured status`.
-    /// Do: make sure that captured runs on the node and that the sensor mounts its socket.
+    /// The state could not be observed, so it is unknown. Look: the log of the sensor; `trawl-captured status`. Do:
+    /// make sure that `trawl-captured` runs on the node and that the sensor mounts its socket.
     ProbeUnavailable
     /// Packets arrive. Do: nothing.
     PacketsObserved
@@ -57,29 +59,32 @@ words! {
     /// node; the mirror session of the switch.
     /// Do: check the cable, the SPAN session and its VLANs.
     NoPacketsObserved
-    /// The node has no interface of this name, or captured cannot open it. Look: the message; `ip link` on the node.
-    /// Do: restore the NIC, which captured then attaches again, or create a tap with the right `interface`.
+    /// The node has no interface of this name, or `trawl-captured` cannot open it. Look: the message; `ip link` on the
+    /// node. Do: restore the NIC, which `trawl-captured` then attaches again, or create a tap with the right
+    /// `interface`.
     InterfaceMissing
-    /// Rules or scripts could not be fetched, or the analyzer refused them. With True it runs with the last good ones; with
-    /// False some are missing. Look: the message; docs/content.md. Do: correct the file or the source that it names.
+    /// Rules or scripts could not be fetched, or the analyzer refused them. If the condition is True, the analyzer runs
+    /// with the last good content. If it is False, some content is missing. Look: the message; docs/content.md. Do:
+    /// correct the file or the source that it names.
     ContentStale
-    /// A mirror is received in a slower mode than zero-copy. Look: the message says why each faster mode was refused;
-    /// docs/nic-check.md. Do: change the driver, queues or MTU that the message names.
+    /// The mirror interface receives packets in a slower mode than AF_XDP zero-copy. Look: the message says why each
+    /// faster mode was refused; docs/nic-check.md. Do: change the driver, queues or MTU that the message names.
     CaptureModeDegraded
     /// The NetworkTap exists. Do: nothing.
     TapResolved
     /// The NetworkTap does not exist. Look: `spec.tapRef`; `kubectl get networktaps`.
     /// Do: create the tap, or correct the name.
     TapNotFound
-    /// The NetworkTap is neither Active nor Degraded. Look: the conditions of the tap. Do: as for its reason.
+    /// The NetworkTap is neither Active nor Degraded. Look: the conditions of the tap. Do: follow the steps for the
+    /// reason of the tap's condition.
     TapNotActive
     /// The event source is connected. Do: nothing.
     SourceConnected
     /// Events of at least one node do not reach the event worker. Look: the message; the log of the worker.
     /// Do: restore the source; events that were missed are reported as `SourceGap`.
     SourceDisconnected
-    /// Events may have been missed for a time. Look: the message has time and cause.
-    /// Do: search that time by other means if it matters.
+    /// Events may have been missed for a time. Look: the message gives the period and the cause. Do: if the period
+    /// matters, search the logs of the event source for it.
     SourceGap
     /// The event worker has not reported, so the state of the event source is unknown.
     /// Look: the pods of the worker; the Lease `trawl-worker-status`.
@@ -92,25 +97,25 @@ words! {
     RateLimited
     /// Trawl never sets this reason. Look: `status.decisions` counts events within a cooldown. Do: nothing.
     CooldownActive
-    /// The policy is not armed. Do: `trawlctl policy arm` if it should start captures.
+    /// The policy is not armed. Do: run `trawlctl policy arm` if it should start captures.
     Disarmed
     /// The history of the tap reaches as far back as `preTrigger`. Do: nothing.
     HistorySufficient
     /// A node does not report its history, or the history is still filling. Look: the message;
     /// `trawlctl tap describe`. Do: wait for as long as `preTrigger`, then check the sensor of that node.
     HistoryUnknown
-    /// The recent captures hold the packets of their events. Do: nothing.
+    /// The recent captures contain the packets of their events. Do: nothing.
     CapturesComplete
     /// A recent capture failed, or lacks the packet or the flow of its event. Look: the message names the capture and
     /// the likely cause. Do: remove that cause; the condition recovers a day later, with the next complete capture.
     CapturesIncomplete
-    /// No capture of the policy has been checked for the packets of its event. Do: `trawlctl policy drill` tries one.
+    /// No capture of the policy has been checked for the packets of its event. Do: run `trawlctl policy drill` to test
+    /// the policy.
     NoCaptures
     /// The node can capture. Do: nothing.
     TargetReady
-    /// The node cannot capture, or its sensor has not reported.
-    /// Look: `status.targets[].heartbeatTime` of the tap; `kubectl describe node`.
-    /// Do: restore the node, captured or the sensor.
+    /// The node cannot capture, or its sensor has not reported. Look: `status.targets[].heartbeatTime` of the tap;
+    /// `kubectl describe node`. Do: restore the node, `trawl-captured` or the sensor.
     TargetUnavailable
     /// The filter compiles. Do: nothing.
     FilterValid
@@ -122,16 +127,16 @@ words! {
     FilterRejectsAll
     /// The capture has started. Do: nothing.
     CaptureStarted
-    /// The capture ended with an error. Packets that were written until then are kept.
-    /// Look: `status.failure`; the log of the runner. Do: as for its [failure reason](#failure-reasons).
+    /// The capture ended with an error. Packets that were written until then are kept. Look: `status.failure`; the log
+    /// of the runner. Do: follow the steps for its [failure reason](#failure-reasons).
     CaptureFailed
-    /// The stored artifact is what its manifest says. Do: nothing.
+    /// The stored artifact matches its manifest. Do: nothing.
     ArtifactVerified
-    /// The store has no artifact of this capture. Look: `status.failure`.
-    /// Do: as for its [failure reason](#failure-reasons).
+    /// The store has no artifact of this capture. Look: `status.failure`. Do: follow the steps for its [failure
+    /// reason](#failure-reasons).
     ArtifactMissing
-    /// The stored bytes are not those that were captured. The object was deleted, and the ledger has the record.
-    /// Look: the log of the operator; who else can write to the bucket. Do: treat it as a security incident.
+    /// The stored file differs from the captured file. The operator deleted it, and recorded the deletion in the audit
+    /// ledger. Look: the log of the operator; who else can write to the bucket. Do: treat it as a security incident.
     ChecksumMismatch
     /// The store refused a request or is unavailable; the operator retries.
     /// Look: `/readyz` of the operator; the log of the store.
@@ -139,8 +144,8 @@ words! {
     StorageFailure
     /// The artifact can be downloaded. Do: nothing.
     Downloadable
-    /// There is no verified artifact to download. Look: `status.phase` and `status.failure`.
-    /// Do: as for the failure reason.
+    /// There is no verified artifact to download. Look: `status.phase` and `status.failure`. Do: follow the steps for
+    /// the failure reason.
     NotDownloadable
     /// The artifact is within its retention, or was deleted after it. Do: nothing.
     RetentionEnforced
@@ -150,18 +155,19 @@ words! {
     RetentionFailed
     /// The retention is over. Do: nothing.
     Expired
-    /// The state has not been observed yet. Look: whether an operator leads: `kubectl get lease trawl-operator`.
-    /// Do: if it lasts, continue as for the alert `TrawlNoLeader`.
+    /// The state has not been observed yet. Look: whether an operator is the leader: `kubectl get lease
+    /// trawl-operator`. Do: if the state persists, follow the steps for the alert `TrawlNoLeader`.
     Pending
     /// The target port sent as many frames as the source ports counted. Do: nothing.
     MirrorComplete
-    /// The target port sent fewer frames than the source ports counted, so the capture may lack packets.
-    /// Look: the message has the share. Do: mirror fewer ports or one direction, or use a faster target port.
+    /// The target port sent fewer frames than the source ports counted, so the capture may lack packets. Look: the
+    /// message gives the percentage of lost frames. Do: mirror fewer ports or one direction, or use a faster target
+    /// port.
     MirrorOversubscribed
     /// The counters of the switch do not show whether it lost frames. Look: the message says why; docs/port-mirror.md.
-    /// Do: do not take the capture for complete.
+    /// Do: do not assume that the capture is complete.
     NotMeasured
-    /// The packet that caused the event is in the file, and has a comment. Do: nothing.
+    /// The packet that caused the event is in the file, marked with a pcapng comment. Do: nothing.
     TriggerPacketFound
     /// The alert was raised at the timeout of its flow and has no packet of its own; the flow is in the file. Do: nothing.
     FlowFound
@@ -171,8 +177,8 @@ words! {
     /// The history did not reach back to the event or the window of a capture, or is shorter than the `preTrigger` of a
     /// policy. Look: the message; `trawlctl tap describe`. Do: raise `--history`, or keep the history on disk: docs/history.md.
     HistoryTooShort
-    /// The file reached `maxSize` before the event, or before the pod of a manual capture had started.
-    /// Look: the message has the time. Do: raise `maxSize`, narrow the filter, or shorten `preTrigger`.
+    /// The file reached `maxSize` before the event, or before the pod of a manual capture had started. Look: the
+    /// message gives the time. Do: raise `maxSize`, narrow the filter, or shorten `preTrigger`.
     SizeLimitReached
     /// Packets were lost in the window of the capture. Look: the losses by stage in `trawlctl capture view`.
     /// Do: for losses in the history, raise `--history` or narrow the filter; for the others, see docs/nic-check.md.
@@ -196,19 +202,20 @@ words! {
     /// The device is unreachable. Its mirror stays as it was. Look: address, port and firewall; `/ip/service` on it.
     /// Do: restore the connection.
     DeviceUnreachable
-    /// The device cannot mirror what is declared; nothing was written. Look: the message has chip, version or ports.
-    /// Do: correct the ports, upgrade RouterOS, or configure the mirror on the device by hand.
+    /// The device does not support the requested mirror; nothing was written. Look: the message names the chip, version
+    /// or ports. Do: correct the ports, upgrade RouterOS, or configure the mirror on the device by hand.
     DeviceUnsupported
-    /// The certificate or host key of the device is not the pinned one, or another device answers than was configured.
-    /// Look: the message; whether the device was replaced. Do: if it was, see docs/port-mirror.md; otherwise treat it as a security incident.
+    /// The certificate or host key of the device is not the pinned one, or the device that responds is not the one that
+    /// was configured. Look: the message; whether the device was replaced. Do: if it was replaced, see
+    /// docs/port-mirror.md; otherwise treat it as a security incident.
     DeviceUntrusted
     /// The device refused the login or a command. Look: the message quotes the device.
     /// Do: check the rights of the account and the limits of the switch chip.
     DeviceRefused
-    /// A read-back showed the requested mirror. Do: nothing.
+    /// The configuration read back from the device matches the requested mirror. Do: nothing.
     MirrorConfigured
-    /// The device has another mirror than requested. Look: `status.observedSources`, `status.observedTarget`.
-    /// Do: find out what else configures the device.
+    /// The mirror configured on the device differs from the requested one. Look: `status.observedSources`,
+    /// `status.observedTarget`. Do: find out what else configures the device.
     MirrorDrifted
     /// Another PortMirror uses this device. Look: `kubectl get portmirrors`. Do: delete one of the two.
     DeviceConflict

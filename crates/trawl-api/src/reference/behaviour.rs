@@ -14,7 +14,7 @@ pub fn of(kind: Kind) -> &'static str {
 
 const NETWORK_TAP: &str = "\
 - Admission sets `mode: Passive`, and `promiscuous: true` for a mirror interface.
-- The annotation `trawl.cloud/port-mirror` names the PortMirror that feeds the tap. Its captures then say
+- The annotation `trawl.cloud/port-mirror` names the PortMirror that feeds the tap. Captures of the tap then report
   [what the switch lost](port-mirror.md#loss-at-the-switch).
 - A tap with a mirror interface becomes active when exactly one node with the label `trawl.cloud/sensor=true` matches its
   selector. Where two such taps name the same interface of a node, the older one keeps it; the other one reports
@@ -64,7 +64,7 @@ The optional component `port-mirror` configures the device: [port-mirror.md](por
 
 - SSH host keys are always verified. Commands are part of the driver; neither the resource nor the Secret can supply any.
 - Its network policy allows HTTPS to devices. SSH needs an egress rule for the address of each device.
-- The object declares all that the switch mirrors: ports that it does not list are turned off.
+- The object declares the whole mirror of the switch: mirroring is turned off on ports that it does not list.
 - A provider without a driver in the installation is refused by admission.
 - `sources`, `target` and `direction` can be changed; the same device is then reconfigured.
 - `Active` follows a successful read-back, never an accepted write: a mirror of several ports is several writes without a

@@ -149,7 +149,7 @@ fn check_order(records: &[ProgressRecord]) -> Result<(), ProgressError> {
             _ => false,
         };
         if !follows {
-            return refuse("a record that must precede it is missing or refuses it");
+            return refuse("a record that must precede it is missing or contradicts it");
         }
         if previous.is_some_and(|p| p.recorded_at > record.recorded_at) {
             return refuse("recorded before its predecessor");

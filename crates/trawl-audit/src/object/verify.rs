@@ -267,8 +267,10 @@ impl Verification {
             None => {
                 let claimed = keys::time_of(&claim.ledger_key);
                 if claimed.is_some_and(|time| now.duration_since(time) > MAX_UNFINISHED_AGE) {
-                    self.report
-                        .add(claim.ledger_key.clone(), "was removed: its claim is there");
+                    self.report.add(
+                        claim.ledger_key.clone(),
+                        "was removed: its claim exists, but the record does not",
+                    );
                 } else {
                     self.report.unfinished += 1;
                 }
@@ -324,7 +326,10 @@ impl Verification {
             } else if (node.previous.is_none() || before.flatten().is_some())
                 && let Some(other) = first_of.insert(node.writer, n)
             {
-                let problem = format!("is the first of its writer, as {} is", self.nodes[other].key);
+                let problem = format!(
+                    "begins the chain of its writer, but so does {}",
+                    self.nodes[other].key
+                );
                 report.add(node.key.clone(), problem);
             }
         }

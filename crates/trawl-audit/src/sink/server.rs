@@ -140,7 +140,7 @@ async fn read(body: Body) -> Result<Entry, (StatusCode, &'static str)> {
                 "the entry cannot be read, or is larger than 64 KiB",
             )
         })?;
-    serde_json::from_slice(&body).map_err(|_| (StatusCode::BAD_REQUEST, "the body is no entry"))
+    serde_json::from_slice(&body).map_err(|_| (StatusCode::BAD_REQUEST, "the body is not an audit entry"))
 }
 
 /// The program that the certificate names. The TLS handshake has verified the certificate.

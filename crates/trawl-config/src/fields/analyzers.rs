@@ -29,13 +29,13 @@ const ARCHIVE: Field = optional(
             "sha256",
             String,
             r#""0123""#,
-            "Its hash, for an archive that never changes. It is fetched once.",
+            "SHA-256 of an archive that never changes. Such an archive is fetched once.",
         ),
         optional(
             "publicKey",
             String,
             r#""RW""#,
-            "Otherwise the minisign key whose signature lies at the same URL with `.minisig`.",
+            "The minisign public key, for an archive that changes. The signature must be at the URL of the archive plus `.minisig`.",
         ),
     ]),
     "",
@@ -48,10 +48,10 @@ const SURICATA_UPDATE: Field = optional(
         "arguments",
         StringList,
         "[]",
-        "Further arguments, such as `--url`. Without any it fetches ET Open.",
+        "Further arguments, such as `--url`. Without arguments, `suricata-update` fetches the ET Open rules.",
     )]),
     "",
-    "What `suricata-update` of the image fetches.",
+    "Fetches rules with the `suricata-update` program in the image.",
 );
 
 const fn analyzer([command, config, logs]: [&'static str; 3], sources: &'static [Field]) -> [Field; 7] {
@@ -66,7 +66,7 @@ const fn analyzer([command, config, logs]: [&'static str; 3], sources: &'static 
             "command",
             StringList,
             command,
-            "The program in the image, and arguments before those of Trawl.",
+            "The program to run in the image, and its first arguments. Trawl appends its own arguments.",
         ),
         with_default(
             "configDirectory",
@@ -85,7 +85,7 @@ const fn analyzer([command, config, logs]: [&'static str; 3], sources: &'static 
             "feed",
             String,
             "\"auto\"",
-            "`auto`: shared memory, or a [veth](feeds.md#the-veth-feed) where the analyzer cannot use that. `sharedMemory` never gives it root and NET_RAW; `veth` always does.",
+            "`auto`: shared memory, or a [veth](feeds.md#the-veth-feed) if the analyzer cannot use shared memory. `sharedMemory` never gives the analyzer root and NET_RAW; `veth` always does.",
         ),
         optional(
             "ringMiB",
@@ -134,7 +134,7 @@ pub const CONTENT: Field = with_default(
             "maxMiB",
             Integer,
             "256",
-            "Largest upstream content and largest overlay, packed or unpacked.",
+            "Size limit for upstream content and for each overlay, both compressed and unpacked.",
         ),
         optional(
             "layout",
@@ -152,13 +152,13 @@ pub const CONTENT: Field = with_default(
             "caPem",
             String,
             r#""-----BEGIN CERTIFICATE-----""#,
-            "Authorities that are trusted for archives, registries and `suricata-update`, beside the public ones.",
+            "CAs that are trusted for archives, registries and `suricata-update`, in addition to the public CAs.",
         ),
         optional(
             "proxy",
             String,
             r#""http://proxy.example:3128""#,
-            "The HTTP proxy for archives, registries and `suricata-update`. It takes no password.",
+            "The HTTP proxy for archives, registries and `suricata-update`. Proxy authentication is not supported.",
         ),
         optional(
             "noProxy",
@@ -178,7 +178,7 @@ pub const SENSOR: Field = with_default(
             "cpuRequestMillis",
             Integer,
             "50",
-            "Its CPU request, in thousandths of a CPU. It has no CPU limit.",
+            "CPU request of the sensor, in millicores. The sensor has no CPU limit.",
         ),
         with_default("memoryRequestMiB", Integer, "32", "Its memory request."),
         with_default("memoryLimitMiB", Integer, "256", "Its memory limit."),
@@ -186,7 +186,7 @@ pub const SENSOR: Field = with_default(
             "logVolumeMiB",
             Integer,
             "64",
-            "Log volume of each analyzer. It is memory: records that are not read yet count against the analyzer's limit.",
+            "Size of the log volume of each analyzer. The volume is in memory, so unread records count against the analyzer's memory limit.",
         ),
         with_default(
             "spoolMiB",
@@ -204,7 +204,7 @@ pub const SENSOR: Field = with_default(
             "stateDirectory",
             String,
             r#""/var/lib/trawl/sensors""#,
-            "A directory of each sensor node, owned by user 65532, where both spools and the last good content outlive a pod.",
+            "A directory of each sensor node, owned by user 65532, that keeps both spools and the last good content when a pod is replaced.",
         ),
     ]),
     "",

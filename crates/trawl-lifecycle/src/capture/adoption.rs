@@ -16,11 +16,12 @@ pub(super) fn decide(f: &CaptureFacts<'_>) -> Decision {
         ArtifactFact::Inconclusive(message) => wait_for_store(f, message),
         // The backup may be older than a legal hold or a longer retention, so a restore must not delete.
         ArtifactFact::Verified(artifact) if is_past_deadline(f, artifact) => {
-            let found = "its retention is over; it stays in the store until it is restored with a legal hold, or deleted there";
+            let found = "the retention of its capture is over; the file stays in the store until you restore the \
+                CaptureJob with a legal hold, or delete the file there";
             refuse(f, FailureReason::ArtifactMissing, Reason::Expired, found)
         }
         ArtifactFact::Verified(artifact) => verified(f, artifact),
-        ArtifactFact::Absent => missing("the store holds no capture of it"),
+        ArtifactFact::Absent => missing("the store contains no capture for it"),
         ArtifactFact::Incomplete(found) => missing(found),
         ArtifactFact::Mismatch(found) => refuse(
             f,

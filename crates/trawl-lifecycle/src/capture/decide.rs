@@ -78,7 +78,7 @@ fn after_end(f: &CaptureFacts<'_>) -> Decision {
 fn wrong_namespace(f: &CaptureFacts<'_>) -> Decision {
     use ConditionStatus::False;
     let mut status = StatusBuilder::new(f);
-    let message = "outside the installation's namespace; create it there";
+    let message = "this object is outside the installation's namespace; create it there";
     status.set_condition(ConditionType::Accepted, False, Reason::WrongNamespace, message);
     status.set_condition(
         ConditionType::TargetReady,
@@ -153,7 +153,7 @@ pub(super) fn verified(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Dec
             ConditionType::Downloadable,
             ConditionStatus::False,
             Reason::NotDownloadable,
-            "the stored artifact holds no packet",
+            "the stored artifact contains no packets",
         );
         status.fail(reason, &format!("no packet was captured: {why}"));
     } else if artifact.outcome == Outcome::Succeeded {
@@ -188,7 +188,7 @@ fn why_empty(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Option<(Failu
     if artifact.late_start >= trigger.event_time.0.checked_add(f.spec.duration.get()).ok() {
         return Some((
             FailureReason::CaptureFailed,
-            "the window was over before the history began",
+            "the capture window ended before the start of the packet history",
         ));
     }
     Some((
@@ -249,7 +249,7 @@ fn without_artifact(f: &CaptureFacts<'_>, failure: Failure) -> Decision {
     let mut status = StatusBuilder::with_target(f);
     let (found, after) = match &f.artifact {
         ArtifactFact::Incomplete(found) => (found.as_str(), Some(After::DeleteArtifact)),
-        _ => ("the store holds no artifact of this capture", None),
+        _ => ("the store contains no artifact of this capture", None),
     };
     status.set_condition(
         ConditionType::ArtifactVerified,

@@ -18,7 +18,7 @@ pub(super) fn cause(f: &CaptureFacts<'_>) -> Failure {
         .or_else(|| from_job(f))
         .unwrap_or_else(|| Failure {
             reason: FailureReason::ArtifactMissing,
-            message: "the capture ended but the store holds no artifact".into(),
+            message: "the capture ended but the store contains no artifact".into(),
         })
 }
 

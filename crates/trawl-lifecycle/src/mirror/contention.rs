@@ -21,8 +21,8 @@ pub(super) fn check_same_device(f: &MirrorFacts) -> Result<(), Problem> {
             let [configured, found] =
                 [configured, &found].map(|device| device.serial_number.as_deref().unwrap_or("none"));
             let message = format!(
-                "the Secret leads to another device (serial number {found}) than was configured ({configured}), which \
-                 may still mirror; restore the address, or see \"A switch that is gone\" in docs/port-mirror.md"
+                "the Secret points to a different device (serial number {found}) than the one that was configured \
+                 ({configured}), which may still be mirroring; restore the address, or see \"A switch that is gone\" in docs/port-mirror.md"
             );
             Err(Problem::new(Reason::DeviceUntrusted, message))
         }

@@ -37,7 +37,8 @@ fn next_step(f: &MirrorFacts, now: Timestamp) -> Result<Step, Problem> {
     };
     if let Some(name) = winner.and_then(|winner| winner.metadata.name.as_ref()) {
         let message = format!(
-            "the PortMirror {name} uses this device, which has one mirror only; add the ports there, or delete it"
+            "the PortMirror {name} uses this device, which supports only one mirror; add the ports to that \
+             PortMirror, or delete it"
         );
         return Err(Problem::new(Reason::DeviceConflict, message));
     }

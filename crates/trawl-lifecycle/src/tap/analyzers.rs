@@ -74,7 +74,9 @@ fn no_report(f: &TapFacts<'_>, node: &str) -> String {
                 last.heartbeat_time.0
             )
         }
-        _ if !f.is_ready(node) => format!("{node}: not known while its sensor is not ready"),
+        _ if !f.is_ready(node) => {
+            format!("{node}: the state of the analyzers is not known while its sensor is not ready")
+        }
         _ => format!("{node}: waiting for a report of its sensor"),
     }
 }

@@ -27,7 +27,8 @@ pub(super) fn targets_resolved(f: &TapFacts<'_>, targets: &[String]) -> Observed
     let message = match unlabelled.is_empty() {
         true => targets,
         false => format!(
-            "not observed without the label trawl.cloud/sensor=true: {unlabelled}; observed: {targets}"
+            "nodes that are not observed because they lack the label trawl.cloud/sensor=true: {unlabelled}; \
+             observed: {targets}"
         ),
     };
     let (status, reason) = match unlabelled.is_empty() || f.spec.type_ == TapType::MirrorInterface {
@@ -63,7 +64,7 @@ fn workload_missing(f: &TapFacts<'_>) -> Option<(Reason, String)> {
         WorkloadFact::Absent => (Reason::WorkloadProgressing, "creating the workload"),
         WorkloadFact::Foreign => (
             Reason::WorkloadUnavailable,
-            "an object of the workload's name exists that this tap does not own; delete it",
+            "an object with the name of this tap's workload exists that this tap does not own; delete that object",
         ),
         WorkloadFact::Exists { .. } => return None,
     };

@@ -11,7 +11,7 @@ use super::status::error;
 /// The decision for a tap that gets no workload; `None` when it can be placed.
 pub(super) fn refuse(f: &TapFacts<'_>) -> Option<TapDecision> {
     if !f.namespace_ok {
-        let message = "outside the installation's namespace; create it there";
+        let message = "this object is outside the installation's namespace; create it there";
         let refused = not_accepted(Reason::WrongNamespace, message);
         return Some(error(f, vec![refused], WorkloadAction::Leave));
     }
@@ -64,6 +64,6 @@ fn interface_conflict(f: &TapFacts<'_>, targets: &[String]) -> Option<ObservedCo
         Some((f.competing.iter().filter(older).find(uses_it)?, name))
     })?;
     let (name, node) = (&holder.claim.name, targets.first()?);
-    let message = format!("NetworkTap {name} is older and holds {interface} on {node}");
+    let message = format!("NetworkTap {name} is older and already uses {interface} on {node}");
     Some(not_accepted(Reason::InterfaceConflict, message))
 }

@@ -117,7 +117,7 @@ async fn secret_that_leads_to_another_device_changes_neither() -> Result<()> {
     )
     .await?;
     site.put_secret(other.secret("lab-switch", REST)).await?;
-    site.wait("span", Error, "leads to another device").await?;
+    site.wait("span", Error, "points to a different device").await?;
     site.kubectl("delete portmirror span --wait=false").await?;
     site.wait("span", Error, "the deletion waits").await?;
     assert_eq!(other.device().writes, [""; 0]);

@@ -47,7 +47,7 @@ impl Confirmations {
 fn unconfirmed(found: &ArtifactFact) -> ArtifactFact {
     let what = match found {
         ArtifactFact::Mismatch(what) | ArtifactFact::Incomplete(what) => what,
-        _ => "the store holds no artifact of this capture",
+        _ => "the store contains no artifact of this capture",
     };
     ArtifactFact::Inconclusive(format!("{what}; reading it once more to confirm"))
 }

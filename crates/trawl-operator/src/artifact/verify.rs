@@ -113,7 +113,7 @@ async fn read_manifest(
         Ok(object) => with_timeout(READ_TIMEOUT, object.into_bytes(MAX_MANIFEST_BYTES)).await?,
         Err(StoreError::NotFound { .. }) => {
             return Err(match store.head(&capture_key(namespace, uid)).await {
-                Ok(_) => Unverified::Incomplete("the store holds a capture without its manifest"),
+                Ok(_) => Unverified::Incomplete("the store contains a capture without its manifest"),
                 Err(StoreError::NotFound { .. }) => Unverified::Absent,
                 Err(error) => error.into(),
             });
@@ -142,7 +142,7 @@ async fn read_capture(
     let mut object = match store.get(key).await {
         Ok(object) => object,
         Err(StoreError::NotFound { .. }) => {
-            let found = "the store holds a manifest without its capture";
+            let found = "the store contains a manifest without its capture";
             return Err(Unverified::Incomplete(found));
         }
         Err(error) => return Err(error.into()),
@@ -190,7 +190,7 @@ async fn with_timeout<T>(
 
 fn wrong_length(how: &str) -> StoreError {
     StoreError::Unreachable {
-        problem: format!("it delivered {how} bytes than it announced"),
+        problem: format!("it sent {how} bytes than the size that it reported"),
     }
 }
 

@@ -37,7 +37,7 @@ impl AuditMetrics {
         let mut r = registry.registry();
         r.register(
             "audit_commits",
-            "Records that were to be kept",
+            "Audit records submitted to the ledger",
             new.commits.clone(),
         );
         r.register(

@@ -54,7 +54,7 @@ impl fmt::Display for Step {
             Self::Issue => "issued a certificate",
             Self::IssueNext => "issued the next certificate",
             Self::UpdateBundles => "updated the CA bundles",
-            Self::SetTrustedSince(_) => "stored since when the next CA is trusted",
+            Self::SetTrustedSince(_) => "recorded the time at which the next CA became trusted",
             Self::Promote => "promoted the next certificate",
             Self::RemoveExpired => "removed expired CAs",
             Self::Wait => "nothing to do",

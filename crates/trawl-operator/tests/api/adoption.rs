@@ -83,7 +83,7 @@ async fn job_that_cannot_adopt_fails_and_deletes_nothing() {
 
     for (name, job, words) in [
         ("thief", restored(&saved, "thief"), "job.name"),
-        ("absent", absent, "holds no capture"),
+        ("absent", absent, "contains no capture"),
     ] {
         hooks.admin().create(&job).await.unwrap();
         let status = cluster.until_phase(name, JobPhase::Failed).await;

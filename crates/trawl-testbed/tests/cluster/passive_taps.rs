@@ -25,7 +25,7 @@ async fn both_directions_reach_analyzer_and_capture_and_a_lost_one_is_named() ->
     tokio::time::sleep(std::time::Duration::from_millis(1100)).await;
     let second = TestTap::create(&cluster, "south-alone", |_| {}).await?;
     second
-        .wait_condition(TapPhase::Error, "InterfaceConflict", "holds south")
+        .wait_condition(TapPhase::Error, "InterfaceConflict", "already uses south")
         .await?;
     tap.wait_active().await?;
 

@@ -78,7 +78,7 @@ async fn problems_are_lines_that_name_file_document_object_and_field() {
     assert!(
         lines
             .iter()
-            .any(|l| l.starts_with("-:4 CaptureJob/x: spec.durration: is no field here")),
+            .any(|l| l.starts_with("-:4 CaptureJob/x: spec.durration: is not a known field")),
         "{lines:?}"
     );
     assert!(
@@ -115,7 +115,7 @@ async fn lint_explains_words_that_yaml_reads_as_other_types() {
     let done = lint(&JOB.replace("node-1", "n"), &[]).await;
     assert!(
         done.out
-            .contains("spec.targetNode: must be a text, not true or false; put it in quotes"),
+            .contains("spec.targetNode: must be a string, not true or false; put it in quotes"),
         "{done:?}"
     );
 }

@@ -75,7 +75,7 @@ fn any_interface_in_common_with_an_older_tap_is_a_conflict() {
             Accepted,
             "False",
             Reason::InterfaceConflict,
-            &format!("holds {named}"),
+            &format!("already uses {named}"),
         );
     }
 }
