@@ -3,7 +3,7 @@
 //! A [`Writer`] packs packets into blocks, and appends them to the newest segment of a [`DiskRing`]. Each block says which
 //! period it covers, what was lost, and in a Bloom filter which addresses, ports and protocols it has. A [`Reader`]
 //! reads a [`Snapshot`] of the ring, and skips the segments and blocks that its filter cannot match.
-//! `docs/history.md` describes the files. Times are nanoseconds since the epoch.
+//! `docs/contributing/history.md` describes the files. Times are nanoseconds since the epoch.
 #![forbid(unsafe_code)]
 
 mod block;
