@@ -93,12 +93,15 @@ spec:
         description: One bounded capture of packets, and its result.
         properties:
           spec:
-            description: "One bounded capture. Every field but retention is immutable: another capture is another CaptureJob."
+            description: >-
+              One bounded capture. Every field except retention is immutable; create a new
+              CaptureJob for a different capture.
             properties:
               deduplicationKey:
                 description: >-
-                  Equal for requests for the same evidence, as sha256:<64 lower-case hex digits>.
-                  Required when requestType is Policy, forbidden otherwise. Immutable.
+                  Key that identifies duplicate requests for the same evidence, as sha256:<64
+                  lower-case hex digits>. Required when requestType is Policy, forbidden otherwise.
+                  Immutable.
                 maxLength: 71
                 type: string
                 x-kubernetes-validations:
@@ -167,7 +170,7 @@ spec:
                 type: object
               preTrigger:
                 default: 0s
-                description: "How long before the event, or before now when requestType is Manual, the capture begins: 0s to 24h, as far as the sensor's history reaches. Absent: 0s. Immutable."
+                description: "How much earlier traffic the capture includes, 0s to 24h. The time counts back from the event, or from the request when requestType is Manual. The packet history of the node limits it. Absent: 0s. Immutable."
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
@@ -182,7 +185,7 @@ spec:
                 type: string
               retention:
                 default: 30d
-                description: "How long the artifact is kept after the capture was completed: 1h to 30d, in Go form (12h) or whole days (7d). Absent: 30d, or the ceiling of the installation where that is lower. The one field that may change: retention administrators may do so until the deadline has passed."
+                description: "How long the artifact is kept after the capture was completed: 1h to 30d, in Go form (12h) or whole days (7d). Absent: 30d, or the retention ceiling of the installation if that is lower. This is the only mutable field: retention administrators may change it until the retention deadline has passed."
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
@@ -238,24 +241,26 @@ spec:
                         self >= timestamp('1970-01-01T00:00:00Z') && self <
                         timestamp('9999-01-01T00:00:00Z')
                   fingerprint:
-                    description: Identity of the event as sha256:<64 hex digits>; stable when it is read again.
+                    description: >-
+                      Identity of the event as sha256:<64 hex digits>; it stays the same when the
+                      event is read again.
                     maxLength: 71
                     type: string
                     x-kubernetes-validations:
                     - message: "must be sha256: and 64 lower-case hex digits"
                       rule: self.matches(r'^sha256:[a-f0-9]{64}$')
                   flow:
-                    description: "The conversation that the event is about. Absent: the event names none."
+                    description: "The network flow of the event. Absent: the event has no flow."
                     properties:
                       communityID:
-                        description: "Community ID of the flow, as the analyzer states it. Absent: not stated."
+                        description: "Community ID of the flow, as the analyzer reports it. Absent: not reported."
                         maxLength: 64
                         type: string
                         x-kubernetes-validations:
                         - message: "must be a Community ID: a version number, a colon and base64 text, at most 64 characters"
                           rule: self.matches(r'^[0-9]+:[A-Za-z0-9+/=]+$')
                       destinationIP:
-                        description: "Destination address, IPv4 or IPv6. Absent: the event states none."
+                        description: "Destination address, IPv4 or IPv6. Absent: the event does not contain one."
                         maxLength: 45
                         type: string
                         x-kubernetes-validations:
@@ -270,14 +275,14 @@ spec:
                         minimum: 0
                         type: integer
                       protocol:
-                        description: "Name of the transport protocol as the source states it, for example TCP. Absent: not stated."
+                        description: "Name of the transport protocol as the event source reports it, for example TCP. Absent: not reported."
                         maxLength: 16
                         type: string
                         x-kubernetes-validations:
                         - message: "must be the name of a protocol, such as TCP: at most 16 letters, digits and -"
                           rule: self.matches(r'^[A-Za-z0-9-]+$')
                       sourceIP:
-                        description: "Source address, IPv4 or IPv6. Absent: the event states none."
+                        description: "Source address, IPv4 or IPv6. Absent: the event does not contain one."
                         maxLength: 45
                         type: string
                         x-kubernetes-validations:
@@ -350,7 +355,7 @@ spec:
                         maxLength: 128
                         type: string
                       flowStart:
-                        description: "When the flow of the alert began; RFC 3339, from 1970 to 9998. Absent: not stated."
+                        description: "When the flow of the alert began; RFC 3339, from 1970 to 9998. Absent: not reported."
                         format: date-time
                         type: string
                         x-kubernetes-validations:
@@ -362,15 +367,15 @@ spec:
                         description: "Whether Suricata raised the alert at the timeout of its flow, so that eventTime is later than its packets. Absent: false."
                         type: boolean
                       message:
-                        description: "Message of the signature, at most 512 characters. Absent: not stated."
+                        description: "Message of the signature, at most 512 characters. Absent: not reported."
                         maxLength: 512
                         type: string
                       packetDigest:
-                        description: "Hash of the headers of the packet that raised the alert, at most 16 characters. Absent: not stated."
+                        description: "Hash of the headers of the packet that raised the alert, at most 16 characters. Absent: not reported."
                         maxLength: 16
                         type: string
                       revision:
-                        description: "Revision of the signature, 0 to 4294967295. Absent: not stated."
+                        description: "Revision of the signature, 0 to 4294967295. Absent: not reported."
                         format: int64
                         maximum: 4294967295
                         minimum: 0
@@ -388,7 +393,7 @@ spec:
                         minimum: 1
                         type: integer
                       unverifiedIP:
-                        description: "An address of the flow that Suricata may have taken from an X-Forwarded-For header, so that the packets have another one. Absent: both addresses are those of the packets."
+                        description: "An address of the flow that Suricata may have taken from an X-Forwarded-For header, in which case the packets carry a different address. Absent: the packets carry both addresses of the flow."
                         maxLength: 45
                         type: string
                         x-kubernetes-validations:
@@ -525,9 +530,9 @@ spec:
                 quantity(string(self.maxSize)).compareTo(quantity(string(oldSelf.maxSize))) == 0
           status:
             description: >-
-              Observed state of the capture. The reporter beside the runner writes
-              resolvedInterface, startedAt, captureEndedAt, runnerResult and the conditions FilterValid
-              and CaptureStarted; the operator writes the rest.
+              Observed state of the capture. The reporter, a sidecar in the capture pod,
+              writes resolvedInterface, startedAt, captureEndedAt, runnerResult and the conditions
+              FilterValid and CaptureStarted; the operator writes the rest.
             properties:
               artifact:
                 description: "Where the verified artifact is. Absent: there is none."
@@ -542,7 +547,7 @@ spec:
                     minLength: 1
                     type: string
                   profile:
-                    description: Name of the store, controlled by the installation.
+                    description: Name of the store, as set in the configuration of the installation.
                     maxLength: 63
                     minLength: 1
                     type: string
@@ -560,7 +565,7 @@ spec:
                 - verifiedAt
                 type: object
               captureEndedAt:
-                description: "When the capture ended. Absent: it has not. Written by the reporter."
+                description: "When the capture ended. Absent: it has not ended. Written by the reporter."
                 format: date-time
                 type: string
               completedAt:
@@ -666,7 +671,9 @@ spec:
                 - reason
                 type: object
               observedGeneration:
-                description: "Generation of the spec that the operator evaluated last. Lower than metadata.generation: what follows is about an older spec."
+                description: >-
+                  Generation of the spec that the operator evaluated last. If it is lower than
+                  metadata.generation, the status describes an older spec.
                 format: int64
                 minimum: 0
                 type: integer
@@ -742,7 +749,7 @@ spec:
                     - Failed
                     type: string
                   packetCount:
-                    description: "Packets that the runner wrote. Absent: not stated."
+                    description: "Packets that the runner wrote. Absent: not reported."
                     format: int64
                     minimum: 0
                     type: integer
@@ -763,13 +770,13 @@ spec:
                     - FlowNotOnInterface
                     type: string
                   sha256:
-                    description: "SHA-256 that the runner computed, as 64 lower-case hex digits. Absent: not stated."
+                    description: "SHA-256 that the runner computed, as 64 lower-case hex digits. Absent: not reported."
                     maxLength: 64
                     minLength: 64
                     pattern: ^[a-f0-9]{64}$
                     type: string
                   sizeBytes:
-                    description: "Bytes that the runner wrote. Absent: not stated."
+                    description: "Bytes that the runner wrote. Absent: not reported."
                     format: int64
                     minimum: 0
                     type: integer
@@ -797,7 +804,7 @@ spec:
                 minimum: 0
                 type: integer
               startedAt:
-                description: "When the capture began. Absent: it has not. Written by the reporter."
+                description: "When the capture began. Absent: it has not begun. Written by the reporter."
                 format: date-time
                 type: string
             type: object

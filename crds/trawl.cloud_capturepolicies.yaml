@@ -93,7 +93,7 @@ spec:
                         0.5)).compareTo(quantity('0')) == 0
                   preTrigger:
                     default: 10s
-                    description: "How long before the event the capture begins, 0s to 24h, as far as the sensor's history reaches. Absent: 10s. An event is later than its packet, so a capture begins at least 0.5s before it."
+                    description: "How long before the event the capture begins, 0s to 24h. The packet history of the node limits it. Absent: 10s. An event is raised after the packet that caused it, so a capture always begins at least 0.5s before the event."
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -110,7 +110,7 @@ spec:
                     - message: must be 0, which keeps whole packets, or a number of bytes from 64 to 262144
                       rule: self == 0 || self >= 64
                   wholeFlow:
-                    description: "Whether the capture of an alert begins at the start of its flow when that is earlier than preTrigger, as far as the sensor's history reaches and at most 24h before the alert. Dropped flows state no start. Absent: false; then only an alert that is raised at the timeout of its flow reaches back to the start."
+                    description: "Whether the capture of an alert begins at the start of its flow when that is earlier than preTrigger, within the packet history of the node and at most 24h before the alert. It has no effect on dropped flows, whose start Hubble does not report. Absent: false; a capture then includes the start of the flow only if the alert was raised at the flow's timeout."
                     type: boolean
                 required:
                 - duration
@@ -134,8 +134,8 @@ spec:
                 properties:
                   cooldown:
                     description: >-
-                      Time around the event of a capture in which the same flow is not captured
-                      again, 1s to 1h. Events within it count as duplicate.
+                      After a capture, events of the same flow within this time before or after its
+                      event start no new capture, 1s to 1h. They count as duplicate.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -155,7 +155,7 @@ spec:
                 type: object
               retention:
                 default: 30d
-                description: "How long each artifact is kept after its capture was completed: 1h to 30d, in Go form (12h) or whole days (7d). Absent: 30d, or the ceiling of the installation where that is lower. It applies to captures made from now on."
+                description: "How long each artifact is kept after its capture was completed: 1h to 30d, in Go form (12h) or whole days (7d). Absent: 30d, or the retention ceiling of the installation if that is lower. It applies to captures made from now on."
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
@@ -179,7 +179,7 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
               trigger:
-                description: "The events that start a capture: a type and the one branch of that type."
+                description: "The events that start a capture: a type, and the settings for that type."
                 properties:
                   hubbleDrop:
                     description: >-
@@ -201,7 +201,7 @@ spec:
                         type: array
                         x-kubernetes-list-type: set
                       sourceNamespaces:
-                        description: "Namespaces that the flow must come from, at most 64, each once. Absent or empty: every source, also one outside the cluster."
+                        description: "Namespaces that the flow must come from, at most 64, each once. Absent or empty: every source, including sources outside the cluster."
                         items:
                           maxLength: 63
                           type: string
@@ -437,7 +437,9 @@ spec:
                 format: date-time
                 type: string
               observedGeneration:
-                description: "Generation of the spec that the event worker evaluated last. Lower than metadata.generation: what follows is about an older spec."
+                description: >-
+                  Generation of the spec that the event worker evaluated last. If it is lower
+                  than metadata.generation, the status describes an older spec.
                 format: int64
                 minimum: 0
                 type: integer
@@ -450,7 +452,7 @@ spec:
                 - RateLimited
                 type: string
               resolvedTapUID:
-                description: "UID of the NetworkTap that tapRef means. Absent: there is no such tap."
+                description: "UID of the NetworkTap that tapRef names. Absent: there is no such tap."
                 maxLength: 128
                 minLength: 1
                 type: string

@@ -59,7 +59,7 @@ spec:
                   only homeNetworks, externalNetworks, disabledRules, thresholds or configMap.
                 properties:
                   externalNetworks:
-                    description: "The networks that attacks come from: EXTERNAL_NET of Suricata. With 0.0.0.0/0 and ::/0, rules also fire on traffic within the home networks. Absent: all but the home networks, or all addresses when those include 0.0.0.0/0 or ::/0."
+                    description: "The networks that attacks come from: EXTERNAL_NET of Suricata. With 0.0.0.0/0 and ::/0, rules also fire on traffic within the home networks. Absent: all addresses outside the home networks, or all addresses if the home networks include 0.0.0.0/0 or ::/0."
                     items:
                       maxLength: 49
                       type: string
@@ -85,10 +85,10 @@ spec:
                   suricata:
                     default:
                       enabled: false
-                    description: "Suricata: finds signatures, and is the source of SuricataAlert triggers. Absent: disabled."
+                    description: "Suricata: an IDS that matches traffic against signatures, and is the source of SuricataAlert triggers. Absent: disabled."
                     properties:
                       configMap:
-                        description: "A ConfigMap in the namespace of the tap whose keys are files of rules or scripts. They are laid over customContent, and changes to them are loaded while the pod runs. Absent: none."
+                        description: "A ConfigMap in the namespace of the tap whose keys are files of rules or scripts. They are applied on top of customContent, and changes to them are loaded while the pod runs. Absent: none."
                         properties:
                           name:
                             description: "Name of the object: a DNS subdomain of 1 to 253 characters."
@@ -103,7 +103,7 @@ spec:
                         type: object
                         x-kubernetes-map-type: atomic
                       customContent:
-                        description: "Site-specific rules or scripts, laid over the content that ships with the analyzer. Absent: none."
+                        description: "Site-specific rules or scripts, applied on top of the content that ships with the analyzer. Absent: none."
                         properties:
                           reference:
                             description: >-
@@ -122,7 +122,7 @@ spec:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: "The analyzer gets only so much payload of each TCP or UDP flow, and the end of the flow: 1Ki to 1Gi. Captures and history are not affected. Absent: it gets whole flows."
+                        description: "Payload limit for each TCP or UDP flow, 1Ki to 1Gi. The analyzer gets the flow up to this limit, and the packets that end the flow. Captures and history are not affected. Absent: it gets whole flows."
                         pattern: >-
                           ^\+?([0-9]{1,16}(\.[0-9]{0,6})?|\.[0-9]{1,6})([KMGTPE]i|[mkMGTPE]|[eE]\+?[0-9]{1,2})?$
                         x-kubernetes-int-or-string: true
@@ -160,11 +160,11 @@ spec:
                         type: array
                         x-kubernetes-list-type: set
                       filter:
-                        description: "The analyzer gets only packets that match this BPF filter, such as \"not port 2049\". Captures and history are not affected. Absent: it gets all."
+                        description: "The analyzer gets only packets that match this BPF filter, such as \"not port 2049\". Captures and history are not affected. Absent: the analyzer gets all packets."
                         maxLength: 1024
                         type: string
                       includeSensitiveFields:
-                        description: "Whether observations of extraLogs keep fields that can hold credentials or payload. Absent: false."
+                        description: "Whether observations of extraLogs keep fields that can contain credentials or payload. Absent: false."
                         type: boolean
                       resources:
                         description: "CPU and memory of the analyzer on each node, as Kubernetes quantities. Required when enabled: a request and a limit of each, no request above its limit."
@@ -348,10 +348,10 @@ spec:
                   zeek:
                     default:
                       enabled: false
-                    description: "Zeek: writes records of connections, protocols and files. Absent: disabled."
+                    description: "Zeek: logs connections, protocols and files. Absent: disabled."
                     properties:
                       configMap:
-                        description: "A ConfigMap in the namespace of the tap whose keys are files of rules or scripts. They are laid over customContent, and changes to them are loaded while the pod runs. Absent: none."
+                        description: "A ConfigMap in the namespace of the tap whose keys are files of rules or scripts. They are applied on top of customContent, and changes to them are loaded while the pod runs. Absent: none."
                         properties:
                           name:
                             description: "Name of the object: a DNS subdomain of 1 to 253 characters."
@@ -366,7 +366,7 @@ spec:
                         type: object
                         x-kubernetes-map-type: atomic
                       customContent:
-                        description: "Site-specific rules or scripts, laid over the content that ships with the analyzer. Absent: none."
+                        description: "Site-specific rules or scripts, applied on top of the content that ships with the analyzer. Absent: none."
                         properties:
                           reference:
                             description: >-
@@ -385,7 +385,7 @@ spec:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: "The analyzer gets only so much payload of each TCP or UDP flow, and the end of the flow: 1Ki to 1Gi. Captures and history are not affected. Absent: it gets whole flows."
+                        description: "Payload limit for each TCP or UDP flow, 1Ki to 1Gi. The analyzer gets the flow up to this limit, and the packets that end the flow. Captures and history are not affected. Absent: it gets whole flows."
                         pattern: >-
                           ^\+?([0-9]{1,16}(\.[0-9]{0,6})?|\.[0-9]{1,6})([KMGTPE]i|[mkMGTPE]|[eE]\+?[0-9]{1,2})?$
                         x-kubernetes-int-or-string: true
@@ -412,11 +412,11 @@ spec:
                         type: array
                         x-kubernetes-list-type: set
                       filter:
-                        description: "The analyzer gets only packets that match this BPF filter, such as \"not port 2049\". Captures and history are not affected. Absent: it gets all."
+                        description: "The analyzer gets only packets that match this BPF filter, such as \"not port 2049\". Captures and history are not affected. Absent: the analyzer gets all packets."
                         maxLength: 1024
                         type: string
                       includeSensitiveFields:
-                        description: "Whether observations of extraLogs keep fields that can hold credentials or payload. Absent: false."
+                        description: "Whether observations of extraLogs keep fields that can contain credentials or payload. Absent: false."
                         type: boolean
                       resources:
                         description: "CPU and memory of the analyzer on each node, as Kubernetes quantities. Required when enabled: a request and a limit of each, no request above its limit."
@@ -880,8 +880,8 @@ spec:
                 (!has(self.nodeInterface) || self.nodeInterface.interface == oldSelf.nodeInterface.interface)
           status:
             description: >-
-              What was observed. The operator writes the aggregate; each sensor writes its
-              own entry of targets.
+              Observed state of the tap. The operator writes the summary; each sensor writes
+              its own entry of targets.
             properties:
               conditions:
                 description: "Conditions: Accepted, TargetsResolved, WorkloadReady, AnalyzersHealthy, PacketsObserved. A condition that is missing or of an older generation is stale."
@@ -947,7 +947,9 @@ spec:
                 minimum: 0
                 type: integer
               observedGeneration:
-                description: "Generation of the spec that the operator evaluated last. Lower than metadata.generation: what follows is about an older spec. Written by the operator."
+                description: >-
+                  Generation of the spec that the operator evaluated last. If it is lower than
+                  metadata.generation, the status describes an older spec. Written by the operator.
                 format: int64
                 minimum: 0
                 type: integer
@@ -966,8 +968,8 @@ spec:
                 type: integer
               targets:
                 description: >-
-                  One report for each node, each from the sensor on that node alone. On a tap
-                  with more than 16 nodes, the event worker writes them for the sensors.
+                  One report for each node, written by the sensor on that node. On a tap with
+                  more than 16 nodes, the event worker writes them for the sensors.
                 items:
                   description: One node's report, owned by the sensor there.
                   properties:
@@ -989,17 +991,17 @@ spec:
                             - Veth
                             type: string
                           feedDrops:
-                            description: "Packets lost since the sensor started between captured and the analyzer: with shared memory, because the analyzer was too slow. Absent: not measured."
+                            description: "Packets lost between trawl-captured and the analyzer since the sensor started. With a shared-memory feed, they are lost because the analyzer was too slow. Absent: not measured."
                             format: int64
                             minimum: 0
                             type: integer
                           feedLagMilliseconds:
-                            description: "Age of the oldest packet that waits for it in shared memory. Absent: not measured."
+                            description: "Age of the oldest packet that waits for the analyzer in shared memory. Absent: not measured."
                             format: int64
                             minimum: 0
                             type: integer
                           feedReason:
-                            description: "Why its feed is a veth; at most 256 bytes. Absent: it is none."
+                            description: "Why the analyzer uses a veth feed instead of shared memory; at most 256 bytes. Absent: it does not use a veth feed."
                             maxLength: 256
                             type: string
                           healthy:
@@ -1026,34 +1028,34 @@ spec:
                             - Zeek
                             type: string
                           packets:
-                            description: "Packets that the analyzer has received since the sensor started, by its own account. Absent: not measured."
+                            description: "Packets that the analyzer has received since the sensor started, according to its own statistics. Absent: not measured."
                             format: int64
                             minimum: 0
                             type: integer
                           packetsCutOff:
-                            description: "Packets beyond its cut-off since the sensor started; these are no loss. Absent: it has no cut-off."
+                            description: "Packets that the analyzer's cutOff has excluded since the sensor started. They do not count as lost. Absent: the analyzer has no cutOff."
                             format: int64
                             minimum: 0
                             type: integer
                           packetsFiltered:
-                            description: "Packets that its filter has kept from it since the sensor started; these are no loss. Absent: it has no filter."
+                            description: "Packets that the analyzer's filter has excluded since the sensor started. They do not count as lost. Absent: the analyzer has no filter."
                             format: int64
                             minimum: 0
                             type: integer
                           packetsMissed:
-                            description: "Packets that arrived on the tap since the sensor started while the analyzer was starting or down, estimated to a few seconds of traffic for each start. Absent: not measured."
+                            description: "Packets that arrived on the tap while the analyzer was starting or down, since the sensor started. The estimate is accurate to a few seconds of traffic for each start. Absent: not measured."
                             format: int64
                             minimum: 0
                             type: integer
                           reason:
-                            description: "Why it is not healthy, or what needs attention although it is; at most 256 bytes and without secrets. Absent: nothing is wrong."
+                            description: "Why the analyzer is unhealthy, or a warning about a healthy analyzer; at most 256 bytes and without secrets. Absent: nothing is wrong."
                             maxLength: 256
                             type: string
                             x-kubernetes-validations:
                             - message: must be at most 256 bytes
                               rule: size(bytes(self)) <= 256
                           reassemblyGaps:
-                            description: "Gaps in TCP streams since the sensor started, by its own statistics. Absent: not measured."
+                            description: "Gaps in TCP streams since the sensor started, according to the analyzer's statistics. Absent: not measured."
                             format: int64
                             minimum: 0
                             type: integer
@@ -1102,29 +1104,29 @@ spec:
                       description: "The packet history on the node's disk. Absent: the node keeps none, or that is not known."
                       properties:
                         bytes:
-                          description: Disk space that it takes.
+                          description: Disk space that the history uses, in bytes.
                           format: int64
                           minimum: 0
                           type: integer
                         cutOffBytes:
-                          description: "It keeps only so many bytes at the start of each flow. Absent: it keeps whole flows, or that is not known."
+                          description: "Number of bytes that the history keeps from the start of each flow. Absent: it keeps whole flows, or the limit is not known."
                           format: int64
                           minimum: 0
                           type: integer
                         limitBytes:
-                          description: Disk space that it may take.
+                          description: Maximum disk space that the history may use, in bytes.
                           format: int64
                           minimum: 0
                           type: integer
                         lostPackets:
                           description: >-
-                            Packets that were received and not stored, because the disk or the CPU was too
-                            slow or writing failed, since captured started.
+                            Packets that were received but not stored since trawl-captured started, because
+                            the disk or the CPU was too slow or a write failed.
                           format: int64
                           minimum: 0
                           type: integer
                         problem:
-                          description: "What keeps it from recording or from reaching its size, at most 256 characters. Absent: nothing."
+                          description: "Why the history is not recording or cannot reach its configured size, at most 256 characters. Absent: there is no problem."
                           maxLength: 256
                           type: string
                       required:
@@ -1161,7 +1163,7 @@ spec:
                       pattern: ^[A-Za-z0-9_][A-Za-z0-9_.-]*$
                       type: string
                     interfaces:
-                      description: "Each interface of a tap that has several. The other fields are about all of them together. Absent: the tap has one."
+                      description: "One entry for each interface, if the tap has several. The other fields describe all interfaces together. Absent: the tap has one interface."
                       items:
                         description: One of several interfaces of a tap on a node.
                         properties:
@@ -1172,12 +1174,12 @@ spec:
                             pattern: ^[A-Za-z0-9_][A-Za-z0-9_.-]*$
                             type: string
                           packetsObserved:
-                            description: Packets that arrived on it since captured attached it.
+                            description: Packets that arrived on the interface since trawl-captured attached it.
                             format: int64
                             minimum: 0
                             type: integer
                           problem:
-                            description: "Why its packets are missing: its link is down, or it is silent while the others receive. At most 256 characters. Absent: nothing is wrong."
+                            description: "Why its packets are missing: its link is down, or it receives nothing while the other interfaces do. At most 256 characters. Absent: nothing is wrong."
                             maxLength: 256
                             type: string
                         required:
@@ -1236,15 +1238,15 @@ spec:
                       description: "The delivery of observations to the search engine. Absent: the installation has no search engine, or the sensor has not reached the worker yet."
                       properties:
                         lastLossReason:
-                          description: "Why they were lost, at most 256 characters. Absent: none were."
+                          description: "Why observations were last lost, at most 256 characters. Absent: none were lost."
                           maxLength: 256
                           type: string
                         lastLossTime:
-                          description: "When observations were lost last. Absent: none were."
+                          description: "When observations were last lost. Absent: none were lost."
                           format: date-time
                           type: string
                         lostObservations:
-                          description: Observations that no search will find, since the sensor started.
+                          description: Observations lost since the sensor started. No search will find them.
                           format: int64
                           minimum: 0
                           type: integer
@@ -1253,9 +1255,7 @@ spec:
                           maxLength: 256
                           type: string
                         storedObservations:
-                          description: >-
-                            Observations that were found on the disk of the engine, since the sensor
-                            started.
+                          description: Observations confirmed as stored by the search engine since the sensor started.
                           format: int64
                           minimum: 0
                           type: integer
@@ -1265,7 +1265,7 @@ spec:
                           minimum: 0
                           type: integer
                         waitingSince:
-                          description: "When the oldest of them was put into the spool. Absent: the engine has taken every batch."
+                          description: "When the oldest waiting observation was added to the spool. Absent: the search engine has accepted every batch."
                           format: date-time
                           type: string
                       required:

@@ -48,12 +48,15 @@ spec:
           back. The only kind that writes to hardware outside the cluster.
         properties:
           spec:
-            description: Which ports of which switch are mirrored, and to where.
+            description: >-
+              The switch, the ports whose traffic is mirrored (SPAN), and the port that
+              receives the copies.
             properties:
               deviceRef:
                 description: >-
                   Secret in the same namespace with the address and the credential of the device.
-                  Immutable, because deleting the PortMirror reverts the device that this names.
+                  Immutable, because deleting the PortMirror reverts the device that this Secret
+                  names.
                 properties:
                   name:
                     description: "Name of the object: a DNS subdomain of 1 to 253 characters."
@@ -69,7 +72,7 @@ spec:
                 x-kubernetes-map-type: atomic
               direction:
                 default: Both
-                description: "Which traffic of the sources is copied. Ingress: what they receive. Egress: what they send. Both, the default."
+                description: "Which traffic of the sources is copied. Ingress: what they receive. Egress: what they send. Both, the default: both directions."
                 enum:
                 - Both
                 - Ingress
@@ -186,7 +189,7 @@ spec:
                     minLength: 1
                     type: string
                   serialNumber:
-                    description: "Serial number, as the device reports it. Absent: it has none, or was not asked yet."
+                    description: "Serial number, as the device reports it. Absent: the device has none, or it has not been read yet."
                     maxLength: 256
                     minLength: 1
                     type: string
@@ -226,15 +229,15 @@ spec:
                     type: string
                   previous:
                     description: >-
-                      What the device mirrored before the first write, in words. A deletion does not
-                      restore it.
+                      Description of the mirror that the device had before Trawl first changed it.
+                      Deleting the PortMirror does not restore it.
                     maxLength: 16384
                     minLength: 1
                     type: string
                   sources:
                     description: >-
-                      Ports whose mirroring a deletion turns off. After an unfinished change, those
-                      of the earlier spec too.
+                      Source ports whose mirroring is turned off when the PortMirror is deleted.
+                      After an unfinished change, the list includes the sources of the earlier spec.
                     items:
                       maxLength: 64
                       minLength: 1
@@ -244,8 +247,8 @@ spec:
                     x-kubernetes-list-type: set
                   targets:
                     description: >-
-                      Ports that a deletion unsets as target. After an unfinished change, that of the
-                      earlier spec too.
+                      Ports that are unset as mirror target when the PortMirror is deleted. After an
+                      unfinished change, the list includes the target of the earlier spec.
                     items:
                       maxLength: 64
                       minLength: 1
@@ -269,7 +272,9 @@ spec:
                 maxProperties: 256
                 type: object
               observedGeneration:
-                description: "Generation of the spec that trawl-mirror evaluated last. Lower than metadata.generation: what follows is about an older spec."
+                description: >-
+                  Generation of the spec that trawl-mirror evaluated last. If it is lower than
+                  metadata.generation, the status describes an older spec.
                 format: int64
                 minimum: 0
                 type: integer
@@ -287,7 +292,7 @@ spec:
                 maxLength: 64
                 type: string
               phase:
-                description: "State of the port mirror. Pending: a change is being written. Active: a read-back, not only an accepted write, showed the requested mirror. Degraded: the device has another mirror than requested. Error: the device cannot be used or refused the change."
+                description: "State of the port mirror. Pending: a change is being written. Active: the configuration read back from the device matches the requested mirror. Degraded: the mirror configured on the device differs from the requested one. Error: the device cannot be used or refused the change."
                 enum:
                 - Pending
                 - Active
