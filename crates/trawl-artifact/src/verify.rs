@@ -110,7 +110,7 @@ pub enum Mismatch {
         covered_from: Timestamp,
         earliest: Timestamp,
     },
-    #[error("endedAt: the manifest says {end}, the latest packet is from {latest}")]
+    #[error("endedAt: the capture window ends at {end}, the latest packet is from {latest}")]
     Late { end: Timestamp, latest: Timestamp },
     #[error("the file cannot be read as pcapng: {0}")]
     Unreadable(CheckError),

@@ -92,6 +92,14 @@ mod tests {
     use crate::Address;
 
     #[test]
+    fn order_to_reserve_keeps_its_released_name_in_json() {
+        let sent = serde_json::json!({"Hold": trawl_fixtures::cases::sample("capturejob-manual")});
+        let order: Order = serde_json::from_value(sent).unwrap();
+        assert!(matches!(order, Order::Reserve(_)), "{order:?}");
+        assert_eq!(serde_json::to_value(order).unwrap()["Hold"]["kind"], "CaptureJob");
+    }
+
+    #[test]
     fn flow_sample_is_an_array_in_json() {
         let end = Endpoint::new(Address::parse("192.0.2.1").unwrap(), None);
         let sample = FlowSample {

@@ -40,8 +40,8 @@ pub struct Args {
     /// Directory for the captures
     #[arg(short, long, value_name = "DIR")]
     pub output: PathBuf,
-    /// Memory for the packets before an alert, such as 512Mi. If trawl-captured has no --history either, a share of the
-    /// machine's memory is used [default: the --history of trawl-captured]
+    /// Memory for the packets before an alert, such as 512Mi. Without it, the --history of trawl-captured applies, or else
+    /// a share of the machine's memory [default: that of trawl-captured]
     #[arg(long, value_name = "SIZE", value_parser = history_bytes)]
     pub history: Option<u64>,
     /// Keeps packets in memory for this long, such as 30s, as far as --history allows

@@ -186,7 +186,7 @@ fn summarize(
     }: &Recording,
 ) -> String {
     if manifest.covers_nothing() {
-        return "failed, the window was over before the history began".into();
+        return "failed, the capture window ended before the start of the packet history".into();
     }
     let alert = job
         .spec

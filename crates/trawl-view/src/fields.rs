@@ -146,7 +146,7 @@ fn with_manifest(fields: &mut Vec<Field>, view: &View, manifest: &Manifest) {
         return field(
             fields,
             "",
-            "nothing is covered: the window was over before the history began",
+            "nothing is covered: the capture window ended before the start of the packet history",
         );
     }
     field(

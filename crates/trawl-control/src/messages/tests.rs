@@ -57,6 +57,19 @@ fn json(text: &str) -> serde_json::Value {
 }
 
 #[test]
+fn reservations_keep_their_released_names_on_the_wire() {
+    let capture = &json(OLD_REQUEST)["body"]["value"];
+    let sent = serde_json::json!({"type": "Hold", "value": {"capture": capture, "lifetimeMs": 1000}});
+    let request: RequestBody = serde_json::from_value(sent).unwrap();
+    assert!(matches!(request, RequestBody::Reserve(_)), "{request:?}");
+    assert_eq!(serde_json::to_value(request).unwrap()["type"], "Hold");
+    assert_eq!(
+        serde_json::to_value(Reply::Reserved).unwrap(),
+        json(r#"{"type":"Held"}"#)
+    );
+}
+
+#[test]
 fn request_without_checksum_field_gets_the_reply_of_the_first_release() {
     let request: Request = serde_json::from_str(OLD_REQUEST).unwrap();
     let RequestBody::Capture(capture) = request.body else {
