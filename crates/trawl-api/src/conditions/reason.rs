@@ -80,7 +80,8 @@ words! {
     TapNotActive
     /// The event source is connected. Do: nothing.
     SourceConnected
-    /// Events of at least one node do not reach the event worker. Look: the message; the log of the worker.
+    /// The event source of at least one node is disconnected or unhealthy, so events may be missed. Events that do
+    /// arrive still start captures. Look: the message; the log of the worker.
     /// Do: restore the source; events that were missed are reported as `SourceGap`.
     SourceDisconnected
     /// Events may have been missed for a time. Look: the message gives the period and the cause. Do: if the period

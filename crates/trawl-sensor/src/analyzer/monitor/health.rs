@@ -253,10 +253,13 @@ fn recent<'a>(f: &Facts, event: &'a Option<Incident>) -> Option<&'a str> {
 fn content_missing(f: &Facts) -> Option<Problem> {
     let (rules, current) = (f.logs.statistics.latest, f.content.current.as_ref()?);
     let reason = if !f.content.is_complete {
-        let layers = match (&current.upstream, &current.overlay) {
-            (Some(_), _) => "upstream content only",
-            (_, Some(_)) => "the overlay only",
-            _ => "no content",
+        let layers = match (&current.upstream, &current.overlay, &current.site) {
+            (Some(_), _, None) => "upstream content only",
+            (Some(_), _, Some(_)) => "only upstream content and the tap's own settings and files",
+            (_, Some(_), None) => "the overlay only",
+            (_, Some(_), Some(_)) => "only the overlay and the tap's own settings and files",
+            (None, None, Some(_)) => "only the tap's own settings and files",
+            (None, None, None) => "no content",
         };
         match &f.content.problem {
             Some(problem) => format!("running with {layers}: {problem}"),

@@ -206,6 +206,20 @@ fn missing_content_is_unhealthy_and_old_content_a_warning() {
 }
 
 #[test]
+fn rules_of_a_config_map_count_as_content_while_upstream_is_missing() {
+    let mut f = Fixture::new();
+    let site = serde_json::json!({"source": "", "fetched_at": "2026-01-01T00:00:00Z", "fingerprint": "f"});
+    f.facts.content.current.as_mut().unwrap().site = Some(serde_json::from_value(site).unwrap());
+    f.facts.content.is_complete = false;
+    f.facts.content.problem = Some("not found".into());
+    f.expect(
+        false,
+        ContentStale,
+        "running with only the tap's own settings and files: not found",
+    );
+}
+
+#[test]
 fn analyzer_that_counts_only_a_part_of_its_feed_is_degraded() {
     let three_threads_of_four = |f: &mut Facts| {
         feed(f);
