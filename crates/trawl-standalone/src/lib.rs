@@ -24,7 +24,7 @@ use trawl_api::CaptureJob;
 use trawl_config::installation::CaptureDefaults;
 use trawl_config::pods::ObjectIdentity;
 use trawl_events::Origin;
-use trawl_events::event::Event;
+use trawl_events::event::{Event, EventKind};
 use trawl_lifecycle::capture::recording;
 use trawl_policy::{Engine, Failure, Outcome, ResolvedTap, file};
 use trawl_recorder::{Recorder, SigtermTime};
@@ -197,6 +197,11 @@ impl Captures {
         let outcomes = self.engine.evaluate_all(event, now).unwrap_or_default();
         self.other_interfaces
             .count(outcomes.iter().map(|(_, outcome)| outcome));
+        let rule_id = match &event.kind {
+            EventKind::Alert { signature, .. } => Some(signature.rule_id),
+            EventKind::Drop(_) => None,
+        };
+        let event_time = tracing::field::display(event.time);
         for (policy, mut outcome) in outcomes {
             if let Outcome::Created(job) = &outcome {
                 match self.directory.create_job(CaptureJob::clone(job), now) {
@@ -209,9 +214,9 @@ impl Captures {
             }
             let (event, policy) = (format!("{:032x}", event.id), &policy.reference.name);
             if let Outcome::Failed(failure) = &outcome {
-                tracing::warn!(event, policy, %failure, "an alert was not captured");
+                tracing::warn!(event, event_time, rule_id, policy, %failure, "an alert was not captured");
             }
-            tracing::info!(event, policy, outcome = outcome.name(), reason = %outcome, "decision");
+            tracing::info!(event, event_time, rule_id, policy, outcome = outcome.name(), reason = %outcome, "decision");
         }
     }
 

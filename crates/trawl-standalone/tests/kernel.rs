@@ -139,6 +139,7 @@ fn one_command_captures_through_rotation_and_enforces_retention() {
     machine.raise_alert(1);
     machine.wait_printed("completed");
     machine.check_only_capture();
+    machine.wait_printed(r#""rule_id":1,"#);
     let daemons =
         || trawl_testbed::node::processes("trawl-captured", machine.root.path().to_str().unwrap()).len();
     assert_eq!(daemons(), 1);
