@@ -192,6 +192,7 @@ Examples:
 Prints one line for each event and policy, with the line number of the event. All policies are
 treated as armed and as belonging to the same tap. Thresholds and rate limits use the timestamps
 of the events. The events may be compressed with gzip or zstd, be UTF-16, or have syslog prefixes.
+The captures are only simulated, so their names differ from the names of real captures.
 
 Examples:
   trawlctl policy test -f policy.yaml --events /var/log/suricata/eve.json

@@ -232,7 +232,10 @@ impl Totals {
         if Outcome::NAMES.iter().any(|name| self.counts.contains_key(name)) {
             return Ok(());
         }
-        Err(Failure::new("no line is an event for these policies").hint("SuricataAlert needs Suricata's eve.json, and HubbleDrop the output of: hubble observe --type drop -o jsonpb"))
+        Err(Failure::new("no line is an event for these policies").hint(
+            "the file may contain no alert or drop yet. A SuricataAlert policy needs alerts in Suricata's eve.json or in the log \
+             of a tap. A HubbleDrop policy needs the output of: hubble observe --type drop -o jsonpb",
+        ))
     }
 }
 
