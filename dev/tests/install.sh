@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the last commit with the manual's 'cargo install --git', and follows docs/one-machine.md with those programs in a
-# container with systemd. Cargo compiles in release mode, and keeps its work in CARGO_TARGET_DIR or target/.
+# container with systemd. Cargo compiles in release mode, and keeps its work in install/ of CARGO_TARGET_DIR or target/.
 #   usage: dev/tests/install.sh [--binaries DIR]   (takes the programs from DIR instead)
 set -euo pipefail
 PROGRAM=dev/tests/install.sh
@@ -26,7 +26,10 @@ equal "the manual names the build dependencies" "$(manual_block 'With cargo' | s
 if [ $# = 2 ]; then
   cp "$2"/{trawl-captured,trawl-standalone,trawlctl} "$S/home/.cargo/bin/"
 else
-  CARGO_TARGET_DIR=$(target_directory) CARGO_INSTALL_ROOT=$S/home/.cargo run_here cargo 'With cargo' 1
+  # Cargo takes the files of a git checkout for unchanged, so it would reuse Trawl's crates from an earlier commit.
+  target=$(target_directory)/install
+  rm -rf "$target"/release/.fingerprint/trawl*
+  CARGO_TARGET_DIR=$target CARGO_INSTALL_ROOT=$S/home/.cargo run_here cargo 'With cargo' 1
 fi
 run_here git 'With cargo' 2
 
