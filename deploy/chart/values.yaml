@@ -54,8 +54,8 @@ gateway:
   certificate: "" # trawl-gateway-tls
   privateKey: ""
 
-# Pin the images by digest for production. Suricata gets the rules of ET Open. `config.analyzers` has the other settings, and an image
-# that is named there turns both defaults off. With an empty image, a tap that enables the analyzer is Degraded.
+# Pin the images by digest for production. Suricata gets the rules of ET Open. `config.analyzers` has the other settings. If you name
+# an image there, neither image below is used, and neither is ET Open. With an empty image, a tap that enables the analyzer is Degraded.
 analyzers:
   suricata: {image: "jasonish/suricata:8.0"}
   zeek: {image: "zeek/zeek:8.0"}
