@@ -70,6 +70,15 @@ test_history() {
   succeeds "it writes the history to disk" eventually 30 machine_shell 'trawl-captured history find -i eth0 --from -1h | grep 5555'
 }
 
+# Six failures in a row are more than systemd allows by default.
+test_corrected_flags() {
+  machine_shell 'mv /etc/trawl/captured flags; echo OPTIONS=--no-such-flag >/etc/trawl/captured; systemctl restart trawl-captured || true'
+  succeeds "the daemon is restarted after many failures" eventually 30 has_restarted 6
+  on_machine mv flags /etc/trawl/captured
+  succeeds "and runs once its flags are corrected" eventually 30 on_machine trawl-captured status
+}
+has_restarted() { [ "$(on_machine systemctl show --value -p NRestarts trawl-captured)" -ge "$1" ]; }
+
 test_upgrade() {
   local unit before=()
   for unit in "${UNITS[@]}"; do before+=("$(main_pid "$unit")"); done
@@ -86,6 +95,8 @@ test_removal() {
   empty "its services have stopped" "$(running_units)"
   empty "the interfaces are released" "$(on_machine ip -details link | grep -E 'xdp|promiscuity [1-9]')"
   check "the policy stays" 'preTrigger: 5s' on_machine cat /etc/trawl/policy.yaml
+  succeeds "the package is installed again" machine_shell 'dpkg --install trawl_*.deb'
+  succeeds "the enabled service runs again" await_journal "$SERVICE" '^watching'
   succeeds "the package is purged" on_machine dpkg --purge trawl
   refuses "the policy is gone" on_machine test -e /etc/trawl/policy.yaml
   empty "no service stays enabled" "$(on_machine find /etc/systemd/system -name 'trawl*')"
@@ -105,6 +116,7 @@ check "the service has a private key" '/\.state/' echo "$kept"
 test_log_of_a_group
 test_history
 test_upgrade
+test_corrected_flags
 on_machine systemctl stop suricata
 test_removal
 equal "captures and keys outlive upgrade, removal and purge" "$(evidence)" "$kept"
