@@ -24,7 +24,7 @@ boot_machine() {
   adopt_child machine
   wait_for 60 "systemd in the container" machine test -S "/proc/$(pid_of machine)/root/run/systemd/private"
   wait_for 60 "its boot" machine on_machine systemctl is-active multi-user.target
-  # Nobody answers on these links, so each has a fixed neighbour.
+  # Nothing answers ARP on these links, so each has a static neighbour entry.
   # shellcheck disable=SC2016 # for the inner shell
   machine_shell 'ip netns add far
     for link in enp5s0=192.0.2 eth0=198.51.100; do
