@@ -8,5 +8,5 @@ libfuzzer_sys::fuzz_target!(|frame: &[u8]| {
     Fragment::visit(frame, |fragment| firsts.push(fragment.is_first));
     assert_eq!(conversation.is_fragment, !firsts.is_empty());
     assert!(firsts.iter().rev().skip(1).all(|is_first| *is_first));
-    assert!(conversation.hash([1, 2]).1 <= 1);
+    assert!(conversation.hash([1, 2]).direction <= 1);
 });
