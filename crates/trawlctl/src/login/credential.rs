@@ -24,7 +24,7 @@ pub struct Credential {
 /// Quotes nothing of the answer, which holds a private key.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadAnswer {
-    #[error("is no kubeconfig")]
+    #[error("is not a kubeconfig")]
     NoKubeconfig,
     #[error("has no current context")]
     NoContext,
