@@ -138,7 +138,7 @@ in
     };
     # Unit tests only: packets, clusters and stores need privileges that a build sandbox does not give.
     nextest = craneLib.cargoNextest (check {
-      cargoNextestExtraArgs = "--lib --bins";
+      cargoNextestExtraArgs = "--lib --example bench --example soak";
       # The HTTPS client refuses to start without any authority.
       env.SSL_CERT_FILE = "${pkgs.cacert}/etc/ssl/certs/ca-bundle.crt";
     });
