@@ -15,6 +15,10 @@ test *AREAS:
 ci:
     bash .ci/run
 
+# The areas that it has left due (root)
+due:
+    dev/test due
+
 # Compile everything, tests too
 check:
     cargo check --workspace --all-targets
@@ -27,7 +31,7 @@ lint:
 
 # The tests inside one crate: just unit trawl-filter
 unit CRATE:
-    cargo test -p {{CRATE}} --lib --bins
+    cargo test -p {{CRATE}} --lib
 
 # Write CRDs and generated documentation anew, and record additions to the public surface
 generate:

@@ -57,11 +57,14 @@ jobs:
         with:
           path: |
             ~/.cache/trawl
-            !~/.cache/trawl/cargo-*
+            !~/.cache/trawl/ci
           key: tools-${{ env.TIER }}-${{ hashFiles('dev/toolchain/**', 'dev/lib/tools.sh', 'dev/lib/prebuilt.sh') }}
       - run: bash .ci/run "$TIER"
+      # A hosted runner compiles everything, which leaves 'ci' no time for the areas that are due.
+      - if: env.TIER == 'ci'
+        run: bash .ci/run due
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
           name: results
-          path: ~/.cache/trawl/cargo-*/dev-test
+          path: ~/.cache/trawl/ci/target/dev-test

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What each area of dev/test runs. With SHORT set, as in the default tier and in 'ci', an area leaves its slow parts to 'full'.
+# What each area of dev/test runs. With SHORT set, as in the default tier, 'ci' and 'due', an area leaves its slow parts to 'full'.
 
 # Rows of the fault table that run with the area 'cluster': the first list also in 'ci'.
 SHORT_FAULTS=('runner killed while it captures' 'stored and changed before' 'operator killed before Storing' 'tap: sensor killed'
@@ -100,19 +100,26 @@ lint_steps() {
 build_steps() { "$1" build build_tests; }
 
 unit_steps() {
-  "$1" unit nextest --lib --bins
+  "$1" unit nextest --lib --example bench --example soak
   "$1" "unit: docs, dependencies, signals" nextest --test docs --test dependencies --test signals
   "$1" "unit: compatibility" compatibility_tests
+  "$1" "unit: every test runs" "$DEV_DIR/tests/targets.sh"
+  "$1" "unit: schedule" "$DEV_DIR/tests/schedule.sh"
   [ -n "$SHORT" ] || "$1" "unit: examples in comments" cargo test --workspace --locked --doc
 }
 
 build_tests() { cargo build --workspace --locked --bins --tests; }
 compatibility_tests() { test_programs >/dev/null && nextest --test surface --test stored; }
 
+gate_area() {
+  local start=$SECONDS
+  "$1_steps" gate_step
+  report_time "$1" $((SECONDS - start))
+}
+
 run_gate() {
-  lint_steps gate_step
-  build_steps gate_step
-  unit_steps gate_step
+  local area
+  for area in "${GATE[@]}"; do gate_area "$area"; done
 }
 
 area_lint() { lint_steps run_step; }
@@ -169,6 +176,8 @@ area_cilium() {
   set_up "cilium: programs" cargo build --workspace --test hubble --bin trawl-captured
   run_step cilium "$DEV_DIR/tests/cilium.sh" cargo nextest run --offline --workspace --color never --test-threads 1 --test hubble agent::
 }
+
+area_smoke() { run_step smoke demo cluster; }
 
 area_cluster() {
   set_up "cluster: installation with S3" start_installation s3 --port-mirror
@@ -248,6 +257,7 @@ area_dev() {
   run_step "dev: demo" demo
   run_step "dev: alerts" "$DEV_DIR/tests/rules.sh"
   run_step "dev: test runner" "$DEV_DIR/tests/runner.sh"
+  run_step "dev: shared work tree" "$DEV_DIR/tests/shared-tree.sh"
   [ -z "$SHORT" ] || return 0
   run_step "dev: demo cluster" demo cluster
   run_step "dev: linters" "$DEV_DIR/tests/linters.sh"

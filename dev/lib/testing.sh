@@ -21,7 +21,7 @@ run_step() {
   # Not a pipeline, which would wait for a process that the step has left behind.
   exec 6> >(trap '' HUP INT TERM; tee "$STEP_OUTPUT")
   STEP_TEE=$!
-  (cd "$TRAWL_REPO" && export "$STEP_MARK=1" && "$@") >&6 2>&6 5>&- 6>&- || result=FAILED
+  (cd "$TRAWL_REPO" && export "$STEP_MARK=1" && "$@") >&6 2>&6 4>&- 5>&- 6>&- || result=FAILED
   end_step $result
 }
 
@@ -112,22 +112,25 @@ down_all() {
 
 # run_areas AREA...: each by its function area_NAME, in a shell of its own, so that a failed set-up ends that area only.
 # With RESUME set, it skips the areas that the file $PASSED_AREAS lists. It adds those that pass, and counts the
-# others in FAILED_AREAS.
+# others in FAILED_AREAS. Callers have loaded dev/schedule.
 run_areas() {
-  local area earlier rc
+  local area earlier rc start
   for area; do
     if [ -n "$RESUME" ] && earlier=$(sed -nE "s/^$area (.+, [0-9]{4}-[0-9]{2}-[0-9]{2})$/\1/p" "$PASSED_AREAS" | tail -n 1 | grep .); then
       report_step "$area" earlier "$earlier"
       continue
     fi
+    start=$SECONDS
+    open_record "$area"
     # A command in a condition would run without 'set -e'.
     set +e
-    (run_area "$area") 5>&-
+    (run_area "$area") 4>&- 5>&-
     rc=$?
     set -e
-    [ $rc = 0 ] || FAILED_AREAS=$((FAILED_AREAS + 1))
+    if [ $rc = 0 ]; then record_pass "$area"; else FAILED_AREAS=$((FAILED_AREAS + 1)); fi
     # After SIGKILL the area could neither report nor clean up.
     [ $rc != 137 ] || (AREA=$area FINISHED=''; end_area $rc) || true
+    report_time "$area" $((SECONDS - start))
   done
 }
 

@@ -13,8 +13,8 @@ export DEV_DIR WORK RESULTS=$WORK/results PASSED_AREAS=$WORK/passed
 run() {
   rm -rf "$RESULTS"; mkdir "$RESULTS"
   # A signal that the caller ignores, as nohup does with SIGHUP, would stay ignored.
-  env --default-signal bash -euo pipefail -c 'for lib in common testing faults; do . "$DEV_DIR/lib/$lib.sh"; done
-    TRAWL_REPO=$WORK TRAWL_DEV_STATE=$WORK/state REVISION=abc RESUME="" LEFTOVER_GRACE=1
+  env --default-signal bash -euo pipefail -c 'for lib in common testing faults ../schedule/{plan,inputs,due}; do . "$DEV_DIR/lib/$lib.sh"; done
+    TRAWL_REPO=$WORK TRAWL_DEV_STATE=$WORK/state REVISION=abc RESUME="" SHORT=1 LEFTOVER_GRACE=1
     area_good() { run_step good true; }
     area_bad() { run_step bad false; run_step after true; }
     area_broken() { set_up servers start_servers; run_step never true; }

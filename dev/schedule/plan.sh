@@ -1,0 +1,48 @@
+# shellcheck shell=bash
+# Which areas of dev/test run when, and how long each may take. dev/tests/schedule.sh checks these tables.
+
+# Seconds for the gate and the core together, and for a whole run of the tier 'ci'.
+CORE_LIMIT=1200 RUN_LIMIT=1800
+
+GATE=(lint build unit)
+# 'ci' always runs these after the gate.
+CORE=(hostile kernel api smoke)
+# 'ci' runs these when they are due.
+SCHEDULED=(cluster helm vm nix search siem debian store switch hubble dev)
+
+# Seconds that an area may take in 'ci', on two cores, with nothing to compile or download.
+declare -A BUDGET=(
+  [lint]=90 [build]=20 [unit]=150
+  [hostile]=120 [kernel]=300 [api]=300 [smoke]=200
+  [cluster]=600 [helm]=600 [vm]=300 [nix]=200 [search]=100 [siem]=100 [debian]=150 [store]=200 [switch]=60 [hubble]=60 [dev]=100
+)
+# The same for the areas that have slow parts, when they run whole, and for those that only 'full' runs.
+declare -A WHOLE_BUDGET=(
+  [build]=60 [unit]=300 [kernel]=600 [api]=600 [cluster]=2400 [helm]=900 [vm]=2400 [nix]=900 [debian]=400 [store]=600 [dev]=1200
+  [sources]=600 [logging]=60 [fuzz]=900 [cilium]=300 [upgrade]=600 [helm-upgrade]=600 [operations]=1500 [slow]=2400 [faults]=4200
+  [embedded]=2400 [appliance]=5400 [install]=1800 [same-hash]=5400 [ui-load]=4200 [browser]=600
+)
+
+# The inputs of a scheduled area are Git pathspecs, and these selectors:
+#   bin:NAME       the crate of this program and the crates that it depends on; bin:* stands for all programs
+#   test:NAME      the integration tests of this name in every crate, and the crates that they depend on
+#   example:NAME   the same for an example
+COMMON_INPUTS='Cargo.lock Cargo.toml rust-toolchain.toml .config dev/lib dev/tool dev/toolchain dev/tests/checks.sh'
+# What the crates include or read from outside their own directories.
+INCLUDED='crds deploy/base deploy/samples crates/trawl-sensor/config'
+INSTALLATION="bin:* $INCLUDED deploy images dev/analyzers dev/cluster"
+declare -A INPUTS=(
+  [cluster]="$INSTALLATION :!deploy/chart test:cluster test:faults dev/manifests dev/s3 dev/hubble docs/metrics.md"
+  [helm]="$INSTALLATION dev/release dev/sbom dev/tests/chart*.sh dev/tests/helm.sh docs/install.md docs/troubleshooting.md"
+  [vm]='bin:trawl-captured bin:trawl-traffic vm-tests/attach vm-tests/lib vm-tests/nics vm-tests/run vm-tests/zero-copy'
+  [nix]="$INSTALLATION :!deploy/chart flake.* nixos-modules vm-tests/*.nix dev/nix dev/nix-check dev/sbom deny.toml docs/nixos-options.md"
+  [search]="test:search $INCLUDED deploy/components/search images/oci.sh dev/tests/search-engine.sh"
+  [siem]='deploy/logging crates/trawl-fixtures/stored docs/observation.schema.json dev/tests/siem*'
+  [debian]="bin:trawl-captured bin:trawl-standalone bin:trawl-traffic bin:trawlctl $INCLUDED deploy/debian deploy/systemd dev/analyzers
+    dev/release dev/sbom dev/tests/debian.sh dev/tests/one-machine.sh docs/one-machine.md CHANGELOG.md"
+  [store]="bin:* test:store $INCLUDED deploy/overlays/s3 dev/control-plane dev/s3 dev/tests/stores.sh docs/stores.md"
+  [switch]="test:switch $INCLUDED dev/tests/routeros-*"
+  [hubble]="test:hubble $INCLUDED dev/hubble"
+  [dev]="bin:trawl-captured bin:trawl-standalone example:view $INCLUDED deploy/components/monitoring dev/analyzers dev/demo dev/test
+    .ci dev/schedule/due.sh dev/tests/rules.sh dev/tests/runner.sh dev/tests/shared-tree.sh"
+)

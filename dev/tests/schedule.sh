@@ -1,0 +1,116 @@
+#!/usr/bin/env bash
+# The plan of dev/schedule against this repository, and its decisions with areas made up here.
+# shellcheck disable=SC2016 # the scripts in single quotes are for the inner shell
+set -euo pipefail
+PROGRAM=dev/tests/schedule.sh
+for lib in ../lib/common ../schedule/{plan,inputs} checks; do
+  # shellcheck disable=SC1090 # our own libraries
+  . "$(dirname "${BASH_SOURCE[0]}")/$lib.sh"
+done
+TRAWL_REPO=$(cd "$DEV_DIR/.." && pwd)
+WORK=$(mktemp -d); trap 'rm -rf "$WORK"' EXIT
+cd "$TRAWL_REPO"
+
+# areas_with FILE: those that a change to this file makes due.
+areas_with() { (cd "$WORK/inputs" && grep -lxF "$1" -- * | xargs) || true; }
+
+# undeclared_files AREA: the pages and manifests that its tests name, and the files that its crates include, unless they are inputs.
+undeclared_files() {
+  local match file
+  {
+    grep -E '^(dev/tests/|crates/[^/]+/tests/.*\.rs$)' "$WORK/inputs/$1" | xargs grep -ohE '\.\./(crds|deploy|docs)/[a-zA-Z0-9_/.@-]+' | cut -c 4- || true
+    grep '\.rs$' "$WORK/inputs/$1" | grep -vE '/src/(.*/)?tests(/|\.rs$)' | xargs -r grep -oHE 'include_(str|bytes)!\("[^"]+' |
+      while read -r match; do file=${match%%:*}; echo "${file%/*}/${match#*\"}"; done | xargs -r realpath -m --relative-to=. || true
+  } | sort -u | while read -r file; do [ ! -f "$file" ] || grep -qxF "$file" "$WORK/inputs/$1" || echo "$1: $file"; done
+}
+
+unmatched_pathspecs() {
+  local word
+  (set -f; echo "$COMMON_INPUTS ${INPUTS[*]}" | xargs -n 1 | grep -vE '^(bin|test|example):' | sort -u) |
+    while read -r word; do [ -n "$(git ls-files --cached --others --exclude-standard -- "${word#:!}")" ] || echo "$word"; done
+}
+
+budgets() {
+  local area core=0 areas
+  for area in "${GATE[@]}" "${CORE[@]}"; do core=$((core + ${BUDGET[$area]})); done
+  succeeds "the gate and the core have a budget of at most 20 minutes" test "$core" -le "$CORE_LIMIT" -a "$CORE_LIMIT" -le 1200
+  equal "a run has 30 minutes" "$RUN_LIMIT" 1800
+  empty "every scheduled area fits beside the core" \
+    "$(for area in "${SCHEDULED[@]}"; do [ "${BUDGET[$area]:-$RUN_LIMIT}" -le $((RUN_LIMIT - core)) ] || echo "$area"; done)"
+  areas=$(sed -nE 's/^area_([a-z_]+)\(\).*/\1/p' dev/lib/areas.sh | tr _ - | sort)
+  equal "every area has a budget" "$(printf '%s\n' "${!BUDGET[@]}" "${!WHOLE_BUDGET[@]}" | sort -u)" "$areas"
+}
+
+inputs() {
+  local area
+  mkdir "$WORK/inputs"
+  for area in "${SCHEDULED[@]}"; do input_files "$area" | tr '\0' '\n' >"$WORK/inputs/$area"; done
+  empty "every declared input exists" "$(unmatched_pathspecs)"
+  empty "what an area reads is among its inputs" "$(for area in "${SCHEDULED[@]}"; do undeclared_files "$area"; done)"
+  equal "a change to the chart makes the Helm area due" "$(areas_with deploy/chart/values.yaml)" helm
+  equal "a page of the manual makes only the area due that runs its commands" "$(areas_with docs/install.md)" helm
+  empty "most pages make no area due" "$(areas_with docs/policies.md)"
+  empty "no page makes the virtual machines due" "$(grep '^docs/' "$WORK/inputs/vm" || true)"
+  check "a crate makes the areas of its dependents due" '\bvm\b' areas_with crates/trawl-pcapng/src/lib.rs
+  refuses "but not the others" grep -q '^crates/trawl-operator/' "$WORK/inputs/vm"
+  equal "a test makes only its own area due" "$(areas_with crates/trawl-testbed/tests/cluster/main.rs)" cluster
+  check "a selector without a target is an error" 'no crate has test:none' crate_pathspecs test:none
+}
+
+# run SCRIPT: a new run in the checkout $REPO, which has the areas a, b and c, each with the file of its name as input.
+# Prints the results of its steps, and the areas that are still due. An area fails when its file says so.
+run() {
+  rm -rf "$WORK/results"; mkdir "$WORK/results"; touch "$WORK/results/steps"
+  env DEV_DIR="$DEV_DIR" WORK="$WORK" TRAWL_REPO="$REPO" XDG_CACHE_HOME="$WORK/cache" TRAWL_PROGRAMS='' bash -euo pipefail -c '
+    for lib in lib/{common,testing,faults} schedule/{plan,inputs,due}; do . "$DEV_DIR/$lib.sh"; done
+    RESULTS=$WORK/results PASSED_AREAS=$WORK/passed TRAWL_DEV_STATE=$WORK/state REVISION=abc RESUME="" SHORT=1
+    SCHEDULED=(a b c) COMMON_INPUTS="" INPUTS=([a]=a [b]="b b.d" [c]=c) BUDGET=([a]=100 [b]=500 [c]=100)
+    rustc() { echo "${COMPILER:-1}"; }
+    for area in a b c; do eval "area_$area() { \${HOOK:-:}; grep -qv fails \$TRAWL_REPO/$area; report_step $area passed -; }"; done
+    '"${1:-}"'
+    find_due_areas; run_areas_that_fit "${DUE[@]}"
+    due=$(due_areas); report_areas_not_run "$due"; print_budgets; print_due "$due"' >"$WORK/output" 2>&1 || true
+  echo "$(awk '{ print $1, $2 }' "$WORK/results/steps" | paste -sd,); $(tail -n 1 "$WORK/output" | cut -d . -f 1)"
+}
+
+decisions() {
+  local area no_time='RUN_LIMIT=0' time_for_small='RUN_LIMIT=400'
+  REPO=$WORK/repo
+  git init --quiet "$REPO"
+  for area in a b c; do echo 1 >"$REPO/$area"; done
+  equal "an area that never passed is due, and runs if it fits" "$(run "$time_for_small")" 'a passed,c passed,b due; still due: b'
+  equal "an area that did not run is not reported as passed" "$(run)" 'b passed,a skipped,c skipped; no area is due'
+
+  cp -r "$REPO" "$WORK/clone"; REPO=$WORK/clone
+  equal "another path and new times make nothing due" "$(run)" 'a skipped,b skipped,c skipped; no area is due'
+  echo 2 >"$REPO/c"
+  equal "a changed input makes its area due" "$(run "$no_time")" 'a skipped,b skipped,c due; still due: c'
+  check "the report names the input" 'not run: c has changed' cat "$WORK/results/steps"
+  echo 1 >"$WORK/cache/trawl/areas/c.due"; echo 2 >"$REPO/a"
+  equal "the longest overdue runs first" "$(run)" 'c passed,a passed,b skipped; no area is due'
+
+  touch "$REPO/b.d"
+  check "a new file is a change" '^b passed' run
+  chmod +x "$REPO/b.d"
+  check "so is a new mode" '^b passed' run
+  git -C "$REPO" add b.d; rm "$REPO/b.d"
+  check "and a deleted file" '^b passed' run
+  check "another compiler makes every area due" 'still due: . . .$' run "$no_time COMPILER=2"
+
+  echo fails >"$REPO/a"
+  equal "an area that fails stays due" "$(run)" 'a FAILED,b skipped,c skipped; still due: a'
+  echo 2 >"$REPO/a"; run >/dev/null
+  check "a failure cancels a pass with the same inputs" 'still due: a$' run 'HOOK=false; run_areas a; RUN_LIMIT=0'
+  check "an area stays due if its inputs change while it runs" '^a passed.*still due: a$' run 'edit() { echo 3 >"$TRAWL_REPO/a"; }; HOOK=edit'
+  check "a pass with programs from elsewhere is not recorded" '^a passed.*still due: a$' run 'TRAWL_PROGRAMS=/elsewhere'
+  check "an area whose inputs cannot be read is due" 'still due: . . .$' run "$no_time; git() { false; }"
+
+  run "$no_time; report_time a 130; report_time b 500" >/dev/null
+  equal "only an overrun is marked" "$(grep OVER "$WORK/output" | xargs)" 'a 130 s 100 s OVER BUDGET by 30 s'
+}
+
+budgets
+inputs
+decisions
+echo "$PASSED passed, $FAILED failed"
+[ "$FAILED" = 0 ]
