@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# File systems of the analyzers' images for tests and demos without Nix. Callers have loaded oci.sh.
+# The file system of the image that stands in for Zeek's, for tests and demos without Nix. Callers have loaded oci.sh.
 
 # add_python ROOT: Debian's interpreter with its standard library.
 add_python() {
@@ -8,16 +8,6 @@ add_python() {
   copy_with_libraries "$1" /usr/bin/python3
   tar -c -C / --exclude={__pycache__,'config-*',test,lib2to3,pydoc_data} "${library#/}" | tar -x -C "$1"
   for module in "$library"/lib-dynload/_ssl.*; do copy_libraries "$1" "$module"; done
-}
-
-# make_suricata_root ROOT: Debian's Suricata and suricata-update.
-make_suricata_root() {
-  [ -x /usr/bin/suricata ] || die "missing suricata: run 'dev/packages test-cluster'"
-  make_root "$1" /usr/bin/suricata
-  # Suricata loads the database of libmagic for the EVE type fileinfo.
-  install -D -m 0644 /usr/share/misc/magic.mgc "$1/usr/share/misc/magic.mgc"
-  add_python "$1"
-  tar -c -C / --exclude=__pycache__ usr/bin/suricata-update usr/lib/python3/dist-packages/{suricata,yaml} | tar -x -C "$1"
 }
 
 # make_zeek_root ROOT: the stand-in, under the name of Zeek's program, with the libpcap that it loads.

@@ -2,7 +2,7 @@
 # An embedded appliance in a container, on the mirror port of the office, and what its owner does on a laptop.
 # Callers have loaded installation.sh, and set S and PROGRAMS.
 
-for lib in process packages prebuilt vm stand-in images ../../images/oci host links node container office steps; do
+for lib in process packages prebuilt vm stand-in images ../../images/{oci,suricata} host links node container office steps; do
   # shellcheck disable=SC1090 # our own libraries
   . "$DEV_DIR/lib/$lib.sh"
 done

@@ -17,8 +17,8 @@ PACKAGES_peers=(netsniff-ng time)
 # A machine of its own kernel, and what puts files into it.
 PACKAGES_vm=(busybox-static cpio debian-archive-keyring ethtool qemu-system-x86)
 PACKAGES_node=(busybox-static conntrack containerd containernetworking-plugins ethtool ipset iptables nftables runc umoci)
-# What the images of the analyzers are made of, and a clock for one process.
-PACKAGES_analyzers=(libfaketime python3 suricata suricata-update)
+# What the image of Suricata 8 is downloaded with, what the stand-in for Zeek runs on, and a clock for one process.
+PACKAGES_analyzers=(debian-archive-keyring libfaketime python3)
 # Where their content comes from, and what it passes on its way.
 PACKAGES_content=(docker-registry minisign suricata-update tinyproxy-bin umoci)
 # Real clients for the RouterOS stand-in, which makes its keys with ssh-keygen.
@@ -53,7 +53,7 @@ packages_of() {
       # Filters are compared with tcpdump and captures with tshark and capinfos.
       hostile) printf '%s\n' "${PACKAGES_content[@]}" bsdutils openssh-client openssh-server ;;&
       cilium) echo clang-19 ;;&
-      kernel) echo suricata ;;&
+      kernel | all) echo suricata ;;&
       kernel | hostile | cilium) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" ;;
       bench) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_peers[@]}" python3 suricata ;;
       vm) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_vm[@]}" kmod ;;

@@ -21,7 +21,7 @@ need_userland() {
   PATH=$work/tools/usr/bin:$PATH mmdebstrap --quiet --variant=essential --format=directory --include="${USERLAND_PACKAGES[*]}" \
     --aptopt="Acquire::Check-Valid-Until \"$(apt-config dump --format %v Acquire::Check-Valid-Until)\"" \
     --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/'{doc,locale,man}'/*' \
-    sid "$work/root" - <"$VM_CACHE/apt/sid/sources.list" >&2 || { rm -rf --one-file-system "$work"; die "mmdebstrap failed; its message is above"; }
+    sid "$work/root" - <"$SUITE_LISTS/sid/sources.list" >&2 || { rm -rf --one-file-system "$work"; die "mmdebstrap failed; its message is above"; }
   # Builds do not run as root.
   chmod -R a+rX "$work/root"/{etc,usr}
   mv -T "$work/root" "$USERLAND"
@@ -48,10 +48,13 @@ start_stand_in() {
 # stand_in_build ARGUMENT...: of nix-build; prints the results as paths of this machine.
 stand_in_build() { XDG_CACHE_HOME=$S/nix TMPDIR=$S nix-build --no-out-link --no-build-output "$@" | sed "s|^|$S/nix|"; }
 
-# add_suricata: Debian's program with its libraries, for the bootable stand-in. Callers have loaded images/oci.sh.
+# add_suricata: Suricata 8 with its libraries, for the bootable stand-in. Callers have loaded oci.sh and suricata.sh of images/.
 add_suricata() {
-  copy_with_libraries "$S/suricata" /usr/bin/suricata
-  find "$S/suricata" /bin/busybox -type f -exec install -D -t "$S/programs/suricata" {} +
+  local program libraries
+  need_suricata
+  program=$SURICATA_ROOT/usr/bin/suricata
+  libraries=$(libraries_of "$SURICATA_ROOT" "$program")
+  xargs -d '\n' install -D -t "$S/programs/suricata" "$program" /bin/busybox <<<"$libraries"
 }
 
 # add_k3s: the program, and the images and manifests that a release has and its Go module lacks. Callers have loaded

@@ -1,34 +1,15 @@
 # shellcheck shell=bash
 # A virtual machine with a kernel of its own. Kernel and QEMU are downloaded and unpacked, never installed.
 
+# shellcheck source=suites.sh
+. "$DEV_DIR/lib/suites.sh"
+
 VM_CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/trawl/vm
 # What is known to work; the newest of its suite takes over when the archive has it no more.
 VM_KERNEL=7.3.4+deb13-amd64
 VM_KERNEL_LEAST=7.3
 # The long-term kernels, and the release of Debian that has each.
 declare -A VM_LONG_TERM=([6.1]=bookworm [6.12]=trixie)
-
-# use_suite SUITE: sets APT to options that read this Debian suite alone, from lists of our own.
-use_suite() {
-  local d=$VM_CACHE/apt/$1 mirror
-  mirror=$(debian_mirror) || exit
-  mkdir -p "$d/lists/partial" "$d/archives/partial"
-  : >"$d/status"
-  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $1 main" >"$d/sources.list"
-  APT=(-o Dir::Etc::SourceList="$d/sources.list" -o Dir::Etc::SourceParts=/dev/null -o Dir::State::Lists="$d/lists"
-    -o Dir::State::status="$d/status" -o Dir::Cache="$d" -o Acquire::Languages=none -o APT::Sandbox::User=root
-    -o Acquire::Retries=3 -o APT::Update::Post-Invoke-Success::= -o Debug::NoLocking=true)
-  apt-get -qq "${APT[@]}" update >&2 || die "cannot read the packages of $1; apt's message is above"
-}
-
-# unpack DIR PACKAGE...: downloads the packages of the suite in use and unpacks them below DIR.
-unpack() {
-  local to=$1 deb; shift
-  mkdir -p "$to.debs" "$to"
-  (cd "$to.debs" && apt-get -qq "${APT[@]}" download "$@" >&2) || die "cannot download $*; apt's message is above"
-  for deb in "$to.debs"/*.deb; do dpkg-deb -x "$deb" "$to" || die "cannot unpack $deb"; done
-  rm -rf "$to.debs"
-}
 
 # kernel_version: the pinned one if the suite has it, else its newest.
 kernel_version() {

@@ -84,7 +84,7 @@ async fn alerts_are_described_and_none_is_lost_in_a_flood() -> Result<()> {
     );
 
     let described = shell("$TRAWLCTL -n trawl-system tap describe alert | tr -s ' '").await?;
-    for words in ["Healthy: yes", "Version: 7.", "Rules loaded: 3", "Feed drops: 0"] {
+    for words in ["Healthy: yes", "Version: 8.", "Rules loaded: 3", "Feed drops: 0"] {
         ensure!(described.contains(words), "{described}");
     }
     let events = shell(&format!(
