@@ -48,9 +48,18 @@ show_conditions() {
     jq -r '.status.conditions[]? | "  \(.type)=\(.status) \(.reason): \(.message)"' | fold -s -w 160
 }
 
-# first_alert: fails while there is none.
+# check_tap: fails unless the tap is Active, has rejected no record, and runs Suricata 8 with its several hundred event rules.
+check_tap() {
+  kube get "networktap/$TAP" -o json | jq -er '.status | select(.phase == "Active") | .targets[0] | select(.rejectedRecords == 0)
+    | .analyzers[0] | select(.healthy and (.version | startswith("8.")) and .rulesLoaded > 300)
+    | "  The tap is Active. Suricata \(.version) is healthy, with \(.rulesLoaded) rules."' && return 0
+  "$TRAWLCTL" -n "$NAMESPACE" tap describe "$TAP" >&2
+  die "the tap is not Active with Suricata 8 and its event rules, or has rejected records"
+}
+
+# first_alert: of severity 1, unlike those of the noise; fails while there is none.
 first_alert() {
-  kube logs -l app.kubernetes.io/name=trawl-tap --tail=-1 | jq -es 'map(select(.observation_type == "signature"))[0]'
+  kube logs -l app.kubernetes.io/name=trawl-tap --tail=-1 | jq -es 'map(select(.details.signature.severity == 1))[0]'
 }
 
 as_analyst() { "$TRAWLCTL" --kubeconfig "$S/analyst.kubeconfig" -n "$NAMESPACE" "$@"; }

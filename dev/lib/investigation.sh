@@ -7,8 +7,8 @@ show_command() {
   as_analyst "$@" 2>&1 | sed 's/^/  | /'
 }
 
-# alerting_host: prints the source of the newest alert; fails while there is none.
-alerting_host() { as_analyst alerts -o json | jq -ers 'last.flow.source.ip'; }
+# alerting_host: prints the source of the newest severe alert; fails while there is none.
+alerting_host() { as_analyst alerts --severity 1 -o json | jq -ers 'last.flow.source.ip'; }
 
 # record_browsing: tcpdump records the desk's requests to the web server, for the proof.
 record_browsing() {

@@ -1,12 +1,16 @@
 # shellcheck shell=bash
 # A small office: one switch, one desk, two servers, each in a network namespace of its own, with real programs
-# talking. The switch can mirror the desk's port into the cable that leads to the sensor's NIC.
+# talking. The desk's port also carries the noise of noise.sh. The switch can mirror that port into the cable that leads
+# to the sensor's NIC.
 #
 #   desk 192.0.2.11 ──┐
 #   web  192.0.2.21 ──┤ switch ──(mirror of the desk's port)──► MIRROR_PEER ══ sensor's NIC
 #   files 192.0.2.22 ─┘
 #
 # Callers have set S (a directory for pids and logs) and sourced process.sh.
+
+# shellcheck source=noise.sh
+. "$DEV_DIR/lib/noise.sh"
 
 DESK=192.0.2.11 WEB=192.0.2.21 FILES=192.0.2.22
 SWITCH=198.51.100.2 SWITCH_GATEWAY=198.51.100.1
@@ -63,13 +67,13 @@ office_routeros() {
   wait_for 20 "the switch of the office" office-routeros test -s "$S/switch/secrets.json"
 }
 
-# office_up MIRROR_PEER: builds it and starts the everyday conversations. Nothing is mirrored yet.
+# office_up MIRROR_PEER: builds it and starts the everyday conversations and the noise. Nothing is mirrored yet.
 office_up() {
   local switch
   switch=$(office_ns switch)
   office_down "$1"
   ip netns add "$switch"
-  # The ports of a switch send nothing of their own.
+  # The ports of a switch have no IP stack.
   in_office switch sysctl -qew net.ipv6.conf.default.disable_ipv6=1
   ip -n "$switch" link add bridge type bridge stp_state 0
   ip -n "$switch" link set bridge up
@@ -89,6 +93,7 @@ office_up() {
     "while sleep 0.2; do curl -fsS -m 2 -o /dev/null http://$WEB/; done"
   office_program resolver desk bash -c \
     "while sleep 0.2; do busybox nslookup -type=a intranet.example $WEB >/dev/null; done"
+  office_program noise switch bash -c ". ${DEV_DIR@Q}/lib/noise.sh; keep_sending_noise port-desk"
 }
 
 # office_transfer FILE PORT: sends a file from the desk to the file server, and checks that it arrived whole.
@@ -120,7 +125,7 @@ listening() { [ -n "$(in_office "$1" ss -Hltn "sport = :$2")" ]; }
 # office_down MIRROR_PEER: pulls the cable first, so that it outlives the switch.
 office_down() {
   local host program
-  for program in resolver browser files dns web routeros; do stop_process "office-$program"; done
+  for program in noise resolver browser files dns web routeros; do stop_process "office-$program"; done
   if [ -e "/run/netns/$(office_ns switch)" ] && ip -n "$(office_ns switch)" link show "$1" >/dev/null 2>&1; then
     ip -n "$(office_ns switch)" link set "$1" netns $$
     ip link set "$1" up

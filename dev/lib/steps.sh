@@ -18,6 +18,29 @@ print_times() {
   printf '     %-70s %8s\n' total "$(seconds_since "$DEMO_START")"
 }
 
+# quietly NAME NOTICE COMMAND...: runs it in a subshell, with its standard error in the log NAME. Only the lines of our own
+# scripts are shown, unless it fails.
+quietly() {
+  local - log=${XDG_CACHE_HOME:-$HOME/.cache}/trawl/logs/$1.log rc
+  mkdir -p "${log%/*}"
+  echo "  $2 The log is $log." >&2
+  # Not in a condition, where a failing command would not end a function.
+  set +e
+  {
+    (set -e; "${@:3}") 2>&1 >&3 3>&- | tee "$log" | grep --line-buffered -E '^(dev|images)(/[a-z -]+)?: ' >&2
+    rc=${PIPESTATUS[0]}
+  } 3>&1
+  [ "$rc" = 0 ] || { say "that failed; all that it said follows"; cat "$log" >&2; }
+  return "$rc"
+}
+
+# demo_packages AREA...
+demo_packages() { quietly packages "Installing missing packages can take a few minutes." install_packages "$@"; }
+# demo_programs: prints their directory.
+demo_programs() { quietly cargo "Compiling Trawl takes about 10 minutes the first time." build_programs; }
+# demo_tools NAME...: of dev/tool.
+demo_tools() { quietly tools "Building the servers takes many minutes the first time." "$DEV_DIR/tool" "$@" >/dev/null; }
+
 # free_port FIRST: the first port from there on without a listener.
 free_port() {
   local port=$1
@@ -56,7 +79,7 @@ Everything keeps running. In another shell:
   $TRAWLCTL policy describe around-severe-alerts
   $TRAWLCTL capture create --tap $TAP --filter 'udp port 53' --duration 10s --download dns.pcapng
   $TRAWLCTL ui
-Suricata's rules, reloaded when they change: $DATA_DIR/rules
+Suricata's rules, reloaded when they change: $DATA_DIR/rules/local.rules
 The captures of this run: $S/*.pcapng
 Stop it all with: ${TRAWL_DEV_STATE:+TRAWL_DEV_STATE=$TRAWL_DEV_STATE }dev/demo cluster --down
 

@@ -5,7 +5,7 @@ set -euo pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 . "$HERE/checks.sh"
 PROGRAM=dev/tests
-for lib in common process packages office conversation; do
+for lib in common process packages steps office conversation; do
   # shellcheck disable=SC1090 # our own libraries
   . "${HERE%/tests}/lib/$lib.sh"
 done
@@ -42,6 +42,7 @@ one_conversation() {
   sleep 1
   succeeds "a file crosses the office whole" office_transfer "$S/file" $PORT
   sleep 1
+  succeeds "all kinds of noise reach the sensor's NIC" wait_for $((2 * NOISE_ROUND)) "the noise" wire holds_noise "$S/wire.pcap"
   stop_process wire; stop_process sender
   equal "neither end lost a packet" "$(lost wire) $(lost sender)" "0 0"
 }
@@ -67,6 +68,19 @@ the_proof() {
   refuses "a capture of shortened packets is refused" proof_of short.pcap
   tcpdump -r "$S/right.pcap" -w "$S/none.pcap" 'udp' 2>/dev/null
   refuses "an empty capture is refused" proof_of none.pcap
+  tcpdump -r "$S/wire.pcap" -w "$S/quiet.pcap" 'not ether proto 0x88cc' 2>/dev/null
+  refuses "noise that lacks one kind of frame is refused" holds_noise "$S/quiet.pcap"
+}
+
+fails_halfway() { echo 'compiler: no' >&2; false; echo 'went on' >&2; }
+prints_and_chatters() { echo result; echo chatter >&2; say progress; }
+
+quiet_steps() {
+  local XDG_CACHE_HOME=$S shown
+  equal "a quiet step passes on its result" "$(quietly step Wait. prints_and_chatters 2>"$S/shown")" result
+  equal "and shows only our own lines" "$(sed 1d "$S/shown")" "$PROGRAM: progress"
+  shown=$(set +e; quietly step Wait. fails_halfway 2>&1; echo "status $?")
+  equal "a quiet step ends at a failure, and shows its log" "$(tail -n 2 <<<"$shown" | xargs)" "compiler: no status 1"
 }
 
 after_work() {
@@ -91,6 +105,7 @@ images() {
 one_conversation
 the_proof
 after_work
+quiet_steps
 images
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]
