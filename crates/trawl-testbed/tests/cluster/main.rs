@@ -12,6 +12,7 @@ mod happy;
 mod isolation;
 mod metrics;
 mod network;
+mod noise;
 mod passive_taps;
 mod policies;
 mod policy_alerts;
