@@ -21,14 +21,18 @@ type Buffer = HugePages<2>;
 const MAX_WRITERS: usize = 4;
 static WRITERS: AtomicUsize = AtomicUsize::new(0);
 
-/// Whether a file may and can be written directly. The client shares the flags of the descriptor, and could not read through it
-/// as it is used to, so the descriptor must be for writing only.
+/// The client shares the flags of the descriptor, and could not read through it as it is used to, so the descriptor must be for
+/// writing only.
+fn is_ours(file: &File) -> bool {
+    fcntl_getfl(file)
+        .is_ok_and(|flags| flags & OFlags::ACCMODE == OFlags::WRONLY && !flags.contains(OFlags::APPEND))
+}
+
+/// Whether a file may and can be written directly.
 pub(super) fn is_possible(file: &File) -> bool {
-    let is_ours = fcntl_getfl(file)
-        .is_ok_and(|flags| flags & OFlags::ACCMODE == OFlags::WRONLY && !flags.contains(OFlags::APPEND));
     // The file system reports an alignment of 0 when it has no direct I/O, or only pretends to.
     let fits = |alignment: u32| (1..=PAGE).contains(&(alignment as usize));
-    is_ours
+    is_ours(file)
         && statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN)
             .is_ok_and(|found| fits(found.stx_dio_offset_align) && fits(found.stx_dio_mem_align))
 }
@@ -60,6 +64,11 @@ pub(crate) struct DirectWriter {
 impl DirectWriter {
     /// Switches a file to direct I/O. `None` when too many files have it, or the system refuses.
     pub(super) fn begin(file: &File, last_page: &LastPage) -> Option<Self> {
+        Self::new(last_page).filter(|_| set_direct(file, true).is_ok())
+    }
+
+    /// A writer for a file with this last page. `None` when there are too many.
+    pub(super) fn new(last_page: &LastPage) -> Option<Self> {
         if WRITERS.load(Ordering::Relaxed) >= MAX_WRITERS {
             return None;
         }
@@ -72,7 +81,6 @@ impl DirectWriter {
             return None;
         }
         writer.restart(last_page);
-        set_direct(file, true).ok()?;
         Some(writer)
     }
 
@@ -133,8 +141,19 @@ fn set_direct(file: &File, is_on: bool) -> io::Result<()> {
     Ok(fcntl_setfl(file, flags)?)
 }
 
+/// The directory that is most likely on a disk. A build sandbox has no /var/tmp.
+#[cfg(test)]
+pub(super) fn test_disk() -> std::path::PathBuf {
+    match tempfile::tempfile_in("/var/tmp") {
+        Ok(_) => "/var/tmp".into(),
+        Err(_) => std::env::temp_dir(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -154,14 +173,17 @@ mod tests {
 
     #[test]
     fn only_a_descriptor_that_nobody_reads_and_a_disk_are_written_directly() {
-        let possible = |directory, is_read, is_appended| {
+        let open = |directory: &Path, is_read, is_appended| {
             let file = tempfile::NamedTempFile::new_in(directory).unwrap();
             let mut options = File::options();
             let options = options.write(true).read(is_read).append(is_appended);
-            is_possible(&options.open(file.path()).unwrap())
+            options.open(file.path()).unwrap()
         };
-        assert!(!possible("/var/tmp", true, false));
-        assert!(!possible("/var/tmp", false, true));
-        assert!(!possible("/dev/shm", false, false));
+        for (is_read, is_appended) in [(true, false), (false, true)] {
+            let file = open(&test_disk(), is_read, is_appended);
+            assert!(!is_ours(&file) && !is_possible(&file));
+        }
+        let in_memory = open(Path::new("/dev/shm"), false, false);
+        assert!(is_ours(&in_memory) && !is_possible(&in_memory));
     }
 }

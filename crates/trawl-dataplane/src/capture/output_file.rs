@@ -211,7 +211,9 @@ impl OutputFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use rustix::fs::{OFlags, fcntl_getfl};
     use std::os::unix::fs::FileExt;
+    use std::path::{Path, PathBuf};
     use trawl_pcapng::check::Checker;
     use trawl_pcapng::write;
 
@@ -231,19 +233,28 @@ mod tests {
         assert_eq!(output.finish(), Checksum::of(&bytes, ChecksumAlgorithm::Crc32));
     }
 
-    /// A file on a disk that is written directly as soon as that is asked for. `None` where the disk has no direct I/O.
-    fn on_disk(max_size: u64) -> Option<(OutputFile, tempfile::NamedTempFile)> {
-        let named = tempfile::NamedTempFile::new_in("/var/tmp").unwrap();
+    fn create(directory: &Path, max_size: u64) -> (OutputFile, tempfile::NamedTempFile) {
+        let named = tempfile::NamedTempFile::new_in(directory).unwrap();
         let file = File::options().write(true).open(named.path()).unwrap();
-        let is_possible = direct_writer::is_possible(&file);
-        is_possible.then(|| (OutputFile::new(file, ChecksumAlgorithm::Crc32, max_size), named))
+        (OutputFile::new(file, ChecksumAlgorithm::Crc32, max_size), named)
     }
 
+    /// A disk, which as a rule has direct I/O, and memory, which has none.
+    fn directories() -> [PathBuf; 2] {
+        [direct_writer::test_disk(), "/dev/shm".into()]
+    }
+
+    /// Where the file system has no direct I/O, the same pages and fillers go through the page cache.
     fn write_directly(output: &mut OutputFile, blocks: &[u8]) -> bool {
-        if output.direct.is_none() {
+        let is_possible = direct_writer::is_possible(&output.file);
+        if output.direct.is_none() && is_possible {
             output.begin_direct();
+        } else if output.direct.is_none() {
+            output.direct = DirectWriter::new(&output.last_page);
         }
         assert!(output.direct.is_some());
+        let flags = fcntl_getfl(&output.file).unwrap();
+        assert_eq!(flags.contains(OFlags::DIRECT), is_possible);
         output.gather(blocks);
         output.flush()
     }
@@ -258,42 +269,58 @@ mod tests {
 
     #[test]
     fn the_file_is_whole_after_every_write_and_has_no_filler_in_the_end() {
-        let Some((mut output, named)) = on_disk(u64::MAX) else {
-            return eprintln!("skipped: /var/tmp has no direct I/O");
-        };
-        let mut wanted = write::header(&write::FileHeader::default());
-        assert!(output.append(&wanted));
-        // Ends at every distance from the end of a page, also those that are too short for a filler.
-        let lengths = (0..140).map(|_| 4).chain([9000, 60, 4064, 1500, 20_000, 0, 3]);
-        for (number, length) in (1..).zip(lengths) {
-            let block = packet(length);
-            if number % 11 == 0 {
-                assert!(output.append(&block));
-            } else {
-                assert!(write_directly(&mut output, &block));
+        for directory in directories() {
+            let (mut output, named) = create(&directory, u64::MAX);
+            let mut wanted = write::header(&write::FileHeader::default());
+            assert!(output.append(&wanted));
+            // Ends at every distance from the end of a page, also those that are too short for a filler.
+            let lengths = (0..140).map(|_| 4).chain([9000, 60, 4064, 1500, 20_000, 0, 3]);
+            for (number, length) in (1..).zip(lengths) {
+                let (block, is_direct) = (packet(length), number % 11 != 0);
+                if is_direct {
+                    assert!(write_directly(&mut output, &block));
+                } else {
+                    assert!(output.append(&block));
+                }
+                wanted.extend(block);
+                let (mut checker, bytes) = (Checker::new(), std::fs::read(named.path()).unwrap());
+                checker.push(&bytes).unwrap();
+                assert_eq!(checker.finish().unwrap().packets, number);
+                assert_eq!(output.length(), wanted.len() as u64);
+                assert_eq!(bytes.len() > wanted.len(), is_direct, "a filler");
             }
-            wanted.extend(block);
-            let mut checker = Checker::new();
-            checker.push(&std::fs::read(named.path()).unwrap()).unwrap();
-            assert_eq!(checker.finish().unwrap().packets, number);
-            assert_eq!(output.length(), wanted.len() as u64);
+            assert_eq!(output.finish(), Checksum::of(&wanted, ChecksumAlgorithm::Crc32));
+            assert_eq!(std::fs::read(named.path()).unwrap(), wanted);
         }
-        assert_eq!(output.finish(), Checksum::of(&wanted, ChecksumAlgorithm::Crc32));
-        assert_eq!(std::fs::read(named.path()).unwrap(), wanted);
     }
 
     #[test]
     fn a_filler_never_exceeds_the_size_limit() {
         let block = packet(1000);
         let max_size = 20 * block.len() as u64;
-        let Some((mut output, named)) = on_disk(max_size) else {
-            return eprintln!("skipped: /var/tmp has no direct I/O");
-        };
-        for _ in 0..20 {
-            assert!(write_directly(&mut output, &block));
-            assert!(named.path().metadata().unwrap().len() <= max_size);
+        for directory in directories() {
+            let (mut output, named) = create(&directory, max_size);
+            let mut fillers = 0;
+            for _ in 0..20 {
+                assert!(write_directly(&mut output, &block));
+                let size = named.path().metadata().unwrap().len();
+                assert!(size <= max_size);
+                fillers += usize::from(size > output.length());
+            }
+            assert!(fillers > 10, "{fillers}");
+            assert_eq!(std::fs::read(named.path()).unwrap(), block.repeat(20));
         }
-        assert_eq!(std::fs::read(named.path()).unwrap(), block.repeat(20));
+    }
+
+    #[test]
+    fn a_file_without_direct_io_stays_with_the_page_cache() {
+        let (mut output, named) = create(Path::new("/dev/shm"), u64::MAX);
+        let block = packet(1000);
+        output.begin_direct();
+        assert!(output.choice.is_none());
+        assert!(!output.choose_direct(block.len()) && !output.may_join(block.len()));
+        assert!(output.append(&block));
+        assert_eq!(std::fs::read(named.path()).unwrap(), block);
     }
 
     #[test]

@@ -78,6 +78,7 @@ fn captures_loopback_frames_once_and_sent_frames_too() {
 fn full_history_loses_no_frames_from_two_cpus() {
     // Both senders together fill less than a quarter of the ring.
     const BURST: u64 = 2000;
+    const ROUNDS: u64 = 100;
     let _network = enter_network();
     let mut opened = node(&history(8 << 20));
     let (queue, one) = (&mut opened.queues[0], frame(0, 1500));
@@ -90,15 +91,22 @@ fn full_history_loses_no_frames_from_two_cpus() {
     let allowed = sched_getaffinity(None).unwrap();
     let cpus = (0..CpuSet::MAX_CPU).filter(|cpu| allowed.is_set(*cpu));
     let senders = Vec::from_iter(cpus.take(2).map(|cpu| (cpu, far_sender())));
-    for _ in 0..100 {
+    let mut arrived = 0;
+    for _ in 0..ROUNDS {
         std::thread::scope(|scope| {
             for (cpu, far) in &senders {
                 scope.spawn(|| send_on(*cpu, far));
             }
         });
-        while queue.receive().unwrap().frames > 0 {}
+        while let frames @ 1.. = queue.receive().unwrap().frames {
+            arrived += frames;
+        }
     }
     assert_eq!(queue.losses().unwrap().ring, Some(0));
+    let sent = ROUNDS * BURST * senders.len() as u64;
+    arrived += drain(queue);
+    receive(queue, sent - arrived);
+    assert_eq!(queue.losses().unwrap().offered, Some(sent));
 }
 
 #[test]

@@ -80,11 +80,18 @@ proptest! {
     fn truncated_file_yields_its_whole_packets_and_then_an_error(samples in samples(), cut in any::<prop::sample::Index>()) {
         let whole = pcapng(&samples, Endianness::Little, 9);
         let cut = &whole[..cut.index(whole.len())];
-        let Ok(mut packets) = PacketReader::new(cut) else { return Ok(()) };
-        let mut expected = samples.iter();
-        while let Ok(Some(packet)) = packets.next_packet() {
-            prop_assert_eq!(packet.bytes, expected.next().unwrap().1.as_slice());
+        let end_of = |packets| pcapng(&samples[..packets], Endianness::Little, 9).len();
+        let count = (1..=samples.len()).filter(|packets| end_of(*packets) <= cut.len()).count();
+        let mut found = vec![];
+        if let Ok(mut packets) = PacketReader::new(cut) {
+            while let Ok(Some(packet)) = packets.next_packet() {
+                found.push((packet.stamp_ns.unwrap(), packet.bytes.to_vec()));
+            }
         }
+        prop_assert_eq!(&found[..], &samples[..count]);
+        // A file that is cut between two blocks is a whole, shorter file.
+        let section_end = usize::from(whole[4]);
+        prop_assert_eq!(read(cut).is_ok(), [section_end, end_of(count)].contains(&cut.len()));
     }
 
     #[test]
@@ -133,7 +140,10 @@ fn every_resolution_that_a_header_can_name_is_taken() {
         file.extend([6, 0, 0, 0, 32, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0]);
         file.extend([0; 12]);
         file.extend([32, 0, 0, 0]);
-        let _ = read(&file);
+        // The whole nanoseconds in that many ticks, by one division for each power.
+        let base = if resolution & 0x80 == 0 { 10 } else { 2 };
+        let stamp = (0..resolution & 0x7f).fold(1_000_000_000u64 << 32, |stamp, _| stamp / base);
+        assert_eq!(read(&file).unwrap(), [(stamp, vec![])], "{resolution:#x}");
     }
 }
 
