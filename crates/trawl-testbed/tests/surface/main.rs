@@ -1,9 +1,10 @@
-//! Compares the public surface of Trawl with the lists in `recorded/`: docs/compatibility.md.
+//! Compares the public surface of Trawl with the lists in `recorded/`, and those with `released/`: docs/compatibility.md.
 
 mod commands;
 mod json_output;
 mod list;
 mod manifests;
+mod released;
 mod schemas;
 mod serde_types;
 mod servers;
