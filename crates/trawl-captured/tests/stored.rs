@@ -14,7 +14,11 @@ use trawl_history::{
 };
 
 /// Each ring, and the number of its frames.
-const RINGS: [(&str, u32); 2] = [("b9d0b08/history", 20), ("b9d0b08/history-encrypted", 10)];
+const RINGS: [(&str, u32); 3] = [
+    ("b9d0b08/history", 20),
+    ("b9d0b08/history-encrypted", 10),
+    ("801334b0/history", 20),
+];
 const SECOND_NS: u64 = 1_000_000_000;
 
 /// A copy of a stored history, with what the program that wrote it listed and exported.

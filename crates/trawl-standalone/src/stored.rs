@@ -1,4 +1,4 @@
-//! The directory that an earlier version has left opens whole. The files are in `trawl-fixtures/stored`.
+//! The directories that earlier versions have left open whole. The files are in `trawl-fixtures/stored`.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -13,10 +13,12 @@ use trawl_fixtures::stored::{self, assert_whole};
 
 use super::*;
 
+const VERSIONS: [&str; 2] = ["b9d0b08", "801334b0"];
+
 /// A copy of the directory, its finished job, and the job that `kill -9` has interrupted.
-fn open() -> (TempDir, Directory, [CaptureJob; 2]) {
+fn open(version: &str) -> (TempDir, Directory, [CaptureJob; 2]) {
     let root = tempfile::tempdir().unwrap();
-    stored::copy("b9d0b08/standalone", root.path());
+    stored::copy(&format!("{version}/standalone"), root.path());
     let directory = Directory::open(root.path()).unwrap();
     let mut jobs: Vec<_> = directory.jobs().unwrap().collect();
     jobs.sort_by_key(|job| job.status.is_none());
@@ -44,94 +46,102 @@ fn read_json(root: &TempDir, name: &str) -> Value {
 
 #[test]
 fn key_jobs_and_capture_are_read_whole() {
-    let (root, _directory, jobs) = open();
-    assert_eq!(
-        fs::read_to_string(root.path().join("public-key")).unwrap().trim(),
-        PUBLIC_KEY
-    );
-    for job in &jobs {
-        assert_whole(
-            &json!(job),
-            &read_json(&root, &format!(".state/jobs/{}.json", directory::name(job))),
+    for version in VERSIONS {
+        let (root, _directory, jobs) = open(version);
+        assert_eq!(
+            fs::read_to_string(root.path().join("public-key")).unwrap().trim(),
+            PUBLIC_KEY
+        );
+        for job in &jobs {
+            assert_whole(
+                &json!(job),
+                &read_json(&root, &format!(".state/jobs/{}.json", directory::name(job))),
+            );
+        }
+        let file = root.path().join(format!("{}.pcapng", directory::name(&jobs[0])));
+        let manifest =
+            Manifest::from_json(&fs::read(file.with_extension("pcapng.manifest.json")).unwrap()).unwrap();
+        TrustedKeys::parse(&[PUBLIC_KEY])
+            .unwrap()
+            .check(&manifest)
+            .unwrap();
+        let mut verifier = trawl_artifact::Verifier::new();
+        verifier.push(&fs::read(&file).unwrap());
+        trawl_artifact::verify::compare(&manifest, verifier.measure()).unwrap();
+        assert_eq!(
+            trawl_testbed::capture_files::packets(&file).unwrap(),
+            Vec::from_iter((0..10).map(stored::frame))
         );
     }
-    let file = root.path().join(format!("{}.pcapng", directory::name(&jobs[0])));
-    let manifest =
-        Manifest::from_json(&fs::read(file.with_extension("pcapng.manifest.json")).unwrap()).unwrap();
-    TrustedKeys::parse(&[PUBLIC_KEY])
-        .unwrap()
-        .check(&manifest)
-        .unwrap();
-    let mut verifier = trawl_artifact::Verifier::new();
-    verifier.push(&fs::read(&file).unwrap());
-    trawl_artifact::verify::compare(&manifest, verifier.measure()).unwrap();
-    assert_eq!(
-        trawl_testbed::capture_files::packets(&file).unwrap(),
-        Vec::from_iter((0..10).map(stored::frame))
-    );
 }
 
 #[test]
 fn log_is_continued_at_the_stored_cursor() {
-    let (root, directory, _) = open();
-    let log = root.path().join("eve.json");
-    // A copy has another inode.
-    let mut cursors = read_json(&root, ".state/cursor.json");
-    cursors[0]["inode"] = json!(log.metadata().unwrap().ino());
-    fs::write(directory.cursor_file(), cursors.to_string()).unwrap();
-    let text = fs::read_to_string(&log).unwrap();
-    let new = text
-        .lines()
-        .next()
-        .unwrap()
-        .replace("\"src_port\": 4000", "\"src_port\": 4002");
-    fs::write(&log, format!("{text}{new}\n")).unwrap();
-    let flows = unread_alerts(&root, &directory)
-        .into_iter()
-        .map(|alert| alert.flow.unwrap().to_string());
-    assert_eq!(Vec::from_iter(flows), ["udp 10.9.0.1:4002 -> 10.9.0.2:53"]);
+    for version in VERSIONS {
+        let (root, directory, _) = open(version);
+        let log = root.path().join("eve.json");
+        // A copy has another inode.
+        let mut cursors = read_json(&root, ".state/cursor.json");
+        cursors[0]["inode"] = json!(log.metadata().unwrap().ino());
+        fs::write(directory.cursor_file(), cursors.to_string()).unwrap();
+        let text = fs::read_to_string(&log).unwrap();
+        let new = text
+            .lines()
+            .next()
+            .unwrap()
+            .replace("\"src_port\": 4000", "\"src_port\": 4002");
+        fs::write(&log, format!("{text}{new}\n")).unwrap();
+        let flows = unread_alerts(&root, &directory)
+            .into_iter()
+            .map(|alert| alert.flow.unwrap().to_string());
+        assert_eq!(Vec::from_iter(flows), ["udp 10.9.0.1:4002 -> 10.9.0.2:53"]);
+    }
 }
 
 #[test]
 fn stored_jobs_keep_their_cooldown() {
-    let (root, directory, jobs) = open();
-    let policy = root.path().join("policy.yaml");
-    let args = Args::parse_from(["", "-i", "mirror0", "-o", ".", "-f", policy.to_str().unwrap()]);
-    let (mut engine, _) = load_policies(&args, &args.interfaces[0], "sensor-1").unwrap();
-    let now = jobs[1].metadata.creation_timestamp.as_ref().unwrap().0;
-    jobs.iter().for_each(|job| engine.add_job(job, now));
-    fs::write(directory.cursor_file(), "[]").unwrap();
-    let alerts = unread_alerts(&root, &directory);
-    assert_eq!(alerts.len(), jobs.len());
-    for (alert, job) in alerts.iter().zip(&jobs) {
-        let (_, outcome) = engine.evaluate_all(alert, now).unwrap().remove(0);
-        assert!(
-            matches!(&outcome, Outcome::Duplicate(name) if name == directory::name(job)),
-            "{outcome}"
-        );
+    for version in VERSIONS {
+        let (root, directory, jobs) = open(version);
+        let policy = root.path().join("policy.yaml");
+        let args = Args::parse_from(["", "-i", "mirror0", "-o", ".", "-f", policy.to_str().unwrap()]);
+        let (mut engine, _) = load_policies(&args, &args.interfaces[0], "sensor-1").unwrap();
+        let now = jobs[1].metadata.creation_timestamp.as_ref().unwrap().0;
+        jobs.iter().for_each(|job| engine.add_job(job, now));
+        fs::write(directory.cursor_file(), "[]").unwrap();
+        let alerts = unread_alerts(&root, &directory);
+        assert_eq!(alerts.len(), jobs.len());
+        for (alert, job) in alerts.iter().zip(&jobs) {
+            let (_, outcome) = engine.evaluate_all(alert, now).unwrap().remove(0);
+            assert!(
+                matches!(&outcome, Outcome::Duplicate(name) if name == directory::name(job)),
+                "{outcome}"
+            );
+        }
     }
 }
 
 #[test]
 fn captures_are_deleted_after_their_retention_and_not_before() {
-    let (root, directory, jobs) = open();
-    let (before, created) = (
-        stored::files(root.path()),
-        jobs[0].metadata.creation_timestamp.as_ref().unwrap().0,
-    );
-    let after_days = |days: u64| {
-        directory
-            .delete_expired(created + Duration::from_secs(days * 86_400))
-            .unwrap();
-        stored::files(root.path())
-    };
-    assert_eq!(after_days(29), before);
-    let kept = [
-        ".state/cursor.json",
-        ".state/private-key.pem",
-        "eve.json",
-        "policy.yaml",
-        "public-key",
-    ];
-    assert_eq!(after_days(31), kept.map(std::path::PathBuf::from));
+    for version in VERSIONS {
+        let (root, directory, jobs) = open(version);
+        let (before, created) = (
+            stored::files(root.path()),
+            jobs[0].metadata.creation_timestamp.as_ref().unwrap().0,
+        );
+        let after_days = |days: u64| {
+            directory
+                .delete_expired(created + Duration::from_secs(days * 86_400))
+                .unwrap();
+            stored::files(root.path())
+        };
+        assert_eq!(after_days(29), before);
+        let kept = [
+            ".state/cursor.json",
+            ".state/private-key.pem",
+            "eve.json",
+            "policy.yaml",
+            "public-key",
+        ];
+        assert_eq!(after_days(31), kept.map(std::path::PathBuf::from));
+    }
 }

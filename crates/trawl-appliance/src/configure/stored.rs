@@ -4,38 +4,88 @@ use trawl_fixtures::stored;
 
 use super::*;
 
+const VERSIONS: [&str; 2] = ["b9d0b08", "801334b0"];
+
 fn parse(name: &str, mode: Mode) -> Configuration {
     Configuration::parse(stored::text(name).as_bytes(), Some(mode)).unwrap()
 }
 
 #[test]
 fn file_of_a_joining_sensor_has_the_same_effect() {
-    let configuration = parse("b9d0b08/trawl-join.json", Mode::Join);
-    assert_eq!(
-        network(&configuration.management),
-        "[Match]\nName=enp1s0\n[Network]\nDHCP=yes\n[DHCPv4]\nClientIdentifier=mac\nUseHostname=no\n"
-    );
-    assert_eq!(
-        k3s(&configuration, &configuration.name, Some(Mode::Join)),
-        r#"{"node-name":"sensor-1","server":"https://k3s.example:6443","token":"test00.0000000000000000"}"#
-    );
+    for version in VERSIONS {
+        let configuration = parse(&format!("{version}/trawl-join.json"), Mode::Join);
+        assert_eq!(
+            network(&configuration.management),
+            "[Match]\nName=enp1s0\n[Network]\nDHCP=yes\n[DHCPv4]\nClientIdentifier=mac\nUseHostname=no\n"
+        );
+        assert_eq!(
+            k3s(&configuration, &configuration.name, Some(Mode::Join)),
+            r#"{"node-name":"sensor-1","server":"https://k3s.example:6443","token":"test00.0000000000000000"}"#
+        );
+    }
 }
 
 #[test]
 fn file_of_an_embedded_sensor_has_the_same_effect() {
-    let configuration = parse("b9d0b08/trawl-embedded.json", Mode::Embedded);
+    for version in VERSIONS {
+        let configuration = parse(&format!("{version}/trawl-embedded.json"), Mode::Embedded);
+        assert_eq!(
+            network(&configuration.management),
+            "[Match]\nPermanentMACAddress=02:00:00:00:00:ab\n[Network]\nDNS=192.0.2.2\nNTP=time.example\nAddress=192.0.2.5/24\nGateway=192.0.2.1\n"
+        );
+        assert_eq!(
+            k3s(&configuration, &configuration.name, Some(Mode::Embedded)),
+            r#"{"node-name":"sensor-1","tls-san":["sensor-1.example"]}"#
+        );
+        assert_eq!(
+            configuration.ssh_keys,
+            ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA test"]
+        );
+    }
+}
+
+#[test]
+fn settings_of_the_machine_have_the_same_effect() {
+    let file = parse("801334b0/trawl-join.json", Mode::Join);
     assert_eq!(
-        network(&configuration.management),
-        "[Match]\nPermanentMACAddress=02:00:00:00:00:ab\n[Network]\nDNS=192.0.2.2\nNTP=time.example\nAddress=192.0.2.5/24\nGateway=192.0.2.1\n"
+        captured_environment(&file.history),
+        "TRAWL_DISK_HISTORY=500Gi\nTRAWL_DISK_HISTORY_AGE=72h\nTRAWL_DISK_HISTORY_KEY=/run/trawl/history.key\n"
     );
-    assert_eq!(
-        k3s(&configuration, &configuration.name, Some(Mode::Embedded)),
-        r#"{"node-name":"sensor-1","tls-san":["sensor-1.example"]}"#
-    );
-    assert_eq!(
-        configuration.ssh_keys,
-        ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA test"]
-    );
+    assert!(proxy_environment(file.proxy.as_deref()).contains("HTTPS_PROXY=http://proxy.example:3128\n"));
+    assert_eq!(file.memory_history.size_mib(), Some(512));
+    assert_eq!(file.memory_history.seconds, Some(30));
+    assert_eq!(file.data_disk.as_deref(), Some("/dev/sdb"));
+    assert_eq!(file.update.url.as_deref(), Some("https://updates.example/trawl"));
+    assert!(file.update.keyring().is_some());
+    let install = file.install.unwrap();
+    assert_eq!((&*install.disk, install.overwrite), ("/dev/nvme0n1", true));
+}
+
+#[test]
+fn settings_of_an_embedded_installation_keep_their_values() {
+    let name = "801334b0/trawl-embedded.json";
+    let file = parse(name, Mode::Embedded);
+    let (tap, policy) = (file.tap.unwrap(), file.policy.unwrap());
+    let (search, store) = (file.search.unwrap(), file.store.unwrap());
+    let archive = file.rules.unwrap().archive().unwrap();
+    let read = json!({
+        "tap": {
+            "interface": tap.interface, "additionalInterfaces": tap.additional_interfaces,
+            "homeNetworks": tap.home_networks, "zeek": tap.zeek,
+        },
+        "policy": {
+            "severities": policy.severities, "duration": policy.duration,
+            "maxCapturesPerHour": policy.max_captures_per_hour,
+        },
+        "rules": {"source": "url", "url": archive.url, "publicKey": archive.public_key},
+        "retention": file.retention,
+        "search": {"enabled": search.enabled, "retentionDays": search.retention_days, "size": search.size},
+        "store": {"s3": store.s3, "accessKeyId": store.access_key_id, "secretAccessKey": store.secret_access_key},
+    });
+    let written = stored::documents(&stored::text(name)).remove(0);
+    for (field, value) in read.as_object().unwrap() {
+        stored::assert_whole(value, &written[field]);
+    }
 }
 
 /// An update does not partition the disk again, so it must find the partitions by the same labels and types, and fit.

@@ -5,6 +5,8 @@ use tempfile::TempDir;
 use super::*;
 use crate::backup;
 
+mod stored;
+
 /// A state whose files all hold `text`, with a capture of that name.
 fn sensor(text: &str) -> TempDir {
     let root = tempfile::tempdir().unwrap();

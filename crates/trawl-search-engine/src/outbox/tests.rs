@@ -9,6 +9,8 @@ use trawl_search::row;
 
 use super::*;
 
+mod stored;
+
 /// Takes every batch, and keeps its rows.
 #[derive(Clone, Default)]
 struct Recorder(Arc<Mutex<Vec<Value>>>);

@@ -4,6 +4,7 @@ mod engines;
 mod faults;
 mod filters;
 mod pages;
+mod stored;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use trawl_artifact::annex::Annex;
 use trawl_artifact::keys::{annex_key, capture_key, manifest_key};
 use trawl_artifact::manifest::Manifest;
+use trawl_artifact::verdict::{Finding, Verdict};
 use trawl_fixtures::capture::PUBLIC_KEY;
 use trawl_fixtures::stored::{self, assert_whole};
 use trawl_pcapng::PacketReader;
@@ -28,7 +29,11 @@ fn verify_command() -> String {
 #[test]
 fn captures_verify_and_have_every_packet() {
     // The cut-off of the history has taken frames 18 and 19 of the second.
-    let frames = [Vec::from_iter(0..10), (0..18).chain(20..25).collect()];
+    let frames: [Vec<u32>; VERSIONS.len()] = [
+        (0..10).collect(),
+        (0..18).chain(20..25).collect(),
+        (0..10).collect(),
+    ];
     for (version, numbers) in VERSIONS.into_iter().zip(frames) {
         let file = object(version, capture_key);
         let report = &trawlctl(file.parent().unwrap(), &verify_command())[0];
@@ -78,6 +83,28 @@ fn changed_manifests_do_not_verify() {
             );
         }
     }
+}
+
+#[test]
+fn capture_of_an_event_has_its_verdict() {
+    let mut verifier = trawl_artifact::Verifier::new();
+    verifier.push(&fs::read(object("801334b0", capture_key)).unwrap());
+    let verdict = Verdict::of_file(&verifier.measure().salvageable.comments, 10, None);
+    assert_eq!(verdict.unwrap().finding, Finding::TriggerPacketFound);
+}
+
+#[test]
+fn every_verdict_keeps_its_reason_message_and_meaning() {
+    let mut meanings = Vec::new();
+    for comment in stored::text("801334b0/verdicts.txt").lines() {
+        let verdict = Verdict::of_file(&[comment.into()], 10, None).unwrap();
+        assert_eq!(verdict.message, "a stored message: with a colon");
+        assert_eq!(comment.split([' ', ':']).nth(2), Some(verdict.finding.as_str()));
+        assert_eq!(verdict.to_comment().len(), comment.len());
+        meanings.push(verdict.finding.is_captured());
+    }
+    assert_eq!(meanings[..3], [Some(true), Some(true), None]);
+    assert_eq!(meanings[3..], [Some(false); 8]);
 }
 
 #[test]

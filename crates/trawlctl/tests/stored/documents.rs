@@ -13,6 +13,9 @@ use trawl_spool::Spool;
 
 use crate::{VERSIONS, trawlctl};
 
+/// The versions that have left observations and a spool, and the number of their observations.
+const SENSORS: [(&str, usize); 2] = [("b9d0b08", 12), ("801334b0", 15)];
+
 fn read_whole<T: Serialize + DeserializeOwned>(document: &Value) -> T {
     let read = T::deserialize(document).unwrap_or_else(|error| panic!("{error}: {document}"));
     assert_whole(&json!(read), document);
@@ -47,7 +50,8 @@ fn assert_spec_is_valid(object: &Value) {
 }
 
 fn check_objects<T: Serialize + DeserializeOwned + CustomResourceExt>(kind: Kind, count: usize) {
-    let mut objects = stored::documents(&stored::text("105d3af/objects.jsonl"));
+    let texts = ["105d3af", "801334b0"].map(|version| stored::text(&format!("{version}/objects.jsonl")));
+    let mut objects = stored::documents(&texts.concat());
     objects.retain(|object| object["kind"] == kind.as_str());
     assert_eq!(objects.len(), count);
     let file = format!(
@@ -76,10 +80,10 @@ fn check_objects<T: Serialize + DeserializeOwned + CustomResourceExt>(kind: Kind
 
 #[test]
 fn api_objects_keep_every_field_of_spec_and_status() {
-    check_objects::<NetworkTap>(Kind::NetworkTap, 2);
-    check_objects::<CapturePolicy>(Kind::CapturePolicy, 2);
-    check_objects::<CaptureJob>(Kind::CaptureJob, 3);
-    check_objects::<PortMirror>(Kind::PortMirror, 2);
+    check_objects::<NetworkTap>(Kind::NetworkTap, 9);
+    check_objects::<CapturePolicy>(Kind::CapturePolicy, 3);
+    check_objects::<CaptureJob>(Kind::CaptureJob, 7);
+    check_objects::<PortMirror>(Kind::PortMirror, 3);
 }
 
 #[test]
@@ -96,31 +100,35 @@ fn configuration_files_keep_every_value() {
 
 #[test]
 fn observations_keep_every_field() {
-    let observations = stored::documents(&stored::text("b9d0b08/observations.jsonl"));
-    assert_eq!(observations.len(), 12);
-    for observation in observations {
-        read_whole::<Observation>(&observation).validate().unwrap();
+    for (version, count) in SENSORS {
+        let observations = stored::documents(&stored::text(&format!("{version}/observations.jsonl")));
+        assert_eq!(observations.len(), count);
+        for observation in observations {
+            read_whole::<Observation>(&observation).validate().unwrap();
+        }
     }
 }
 
 #[test]
 fn spool_delivers_its_alerts_before_new_ones() {
-    let directory = tempfile::tempdir().unwrap();
-    stored::copy("b9d0b08/spool", directory.path());
-    let mut spool = Spool::open(directory.path(), 1 << 20).unwrap();
-    spool.push(b"new\n").unwrap();
-    let front = spool.front(1 << 20).unwrap().unwrap();
-    let spooled = str::from_utf8(&front.bytes)
-        .unwrap()
-        .strip_suffix("new\n")
-        .unwrap();
+    for (version, _) in SENSORS {
+        let directory = tempfile::tempdir().unwrap();
+        stored::copy(&format!("{version}/spool"), directory.path());
+        let mut spool = Spool::open(directory.path(), 1 << 20).unwrap();
+        spool.push(b"new\n").unwrap();
+        let front = spool.front(1 << 20).unwrap().unwrap();
+        let spooled = str::from_utf8(&front.bytes)
+            .unwrap()
+            .strip_suffix("new\n")
+            .unwrap();
 
-    let mut alerts = stored::documents(&stored::text("b9d0b08/observations.jsonl"));
-    alerts.retain(|observation| observation["observation_type"] == "signature");
-    assert_eq!((stored::documents(spooled), alerts.len()), (alerts.clone(), 4));
-    for alert in alerts {
-        assert!(Event::from_observation(read_whole(&alert)).is_some(), "{alert}");
+        let mut alerts = stored::documents(&stored::text(&format!("{version}/observations.jsonl")));
+        alerts.retain(|observation| observation["observation_type"] == "signature");
+        assert_eq!((stored::documents(spooled), alerts.len()), (alerts.clone(), 4));
+        for alert in alerts {
+            assert!(Event::from_observation(read_whole(&alert)).is_some(), "{alert}");
+        }
+        spool.remove(&front).unwrap();
+        assert!(stored::files(directory.path()).is_empty());
     }
-    spool.remove(&front).unwrap();
-    assert!(stored::files(directory.path()).is_empty());
 }

@@ -10,7 +10,10 @@ use trawl_fixtures::stored::{self, assert_whole};
 use trawl_text::hex;
 
 use crate::bucket::TestBucket;
-use crate::{VERSIONS, run, trawlctl};
+use crate::{run, trawlctl};
+
+/// The versions that have changed what a ledger stores.
+const VERSIONS: [&str; 2] = ["105d3af", "b9d0b08"];
 
 /// Later than every stored record.
 fn later() -> Timestamp {

@@ -11,8 +11,8 @@ use std::process::{Command, Output};
 use serde_json::Value;
 use trawl_fixtures::stored;
 
-/// The versions that have left captures, ledgers and configuration files.
-const VERSIONS: [&str; 2] = ["105d3af", "b9d0b08"];
+/// The versions that have left captures and configuration files.
+const VERSIONS: [&str; 3] = ["105d3af", "b9d0b08", "801334b0"];
 
 /// Runs trawlctl without a cluster. No argument has a space.
 fn run(directory: &Path, arguments: &str) -> Output {
