@@ -44,6 +44,11 @@ impl Volumes {
         self.0.join("state")
     }
 
+    /// Takes the place of [`Volumes::state`] when that is a directory of the node that the sensor cannot write to.
+    pub fn temporary_state(&self) -> PathBuf {
+        self.0.join("temporary-state")
+    }
+
     /// Configuration and content.
     pub fn config(&self, analyzer: Analyzer) -> PathBuf {
         self.0.join(format!("{analyzer}-config"))

@@ -10,7 +10,8 @@ use rustix::fs::{CWD, RenameFlags};
 use trawl_config::analyzers::{ContentSettings, Upstream};
 
 use crate::layer::LayerWriter;
-use crate::store::{Applied, Store, StoredLayer};
+use crate::rules::{self, SkippedRule};
+use crate::store::{Applied, Checked, Store, StoredLayer};
 use crate::{ContentError, archive, overlay, tree};
 
 /// The subdirectory that the analyzer runs with.
@@ -19,6 +20,8 @@ pub const CURRENT: &str = "current";
 pub const STAGED: &str = "staged";
 /// When refused content is checked again: the cause need not have been the content.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
+/// When a refused upstream is fetched again, at the latest: its publisher may soon correct it.
+const REFETCH_INTERVAL: Duration = Duration::from_secs(600);
 /// Time to fetch one layer.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -26,6 +29,8 @@ const SITE_SOURCE: &str = "site";
 
 /// The uppermost layer, by the names of its files.
 pub type SiteFiles = BTreeMap<String, Vec<u8>>;
+/// For each file of merged content, the name of its layer in messages.
+pub type Origins = HashMap<PathBuf, &'static str>;
 /// Upstream, overlay and site.
 type Layers = [Option<StoredLayer>; 3];
 
@@ -37,8 +42,9 @@ pub trait Analyzer {
     /// Adds the generated configuration to merged content.
     fn configure(&self, directory: &Path) -> Result<(), ContentError>;
 
-    /// Checks the directory [`STAGED`], and says why it cannot be used.
-    fn check(&self) -> impl Future<Output = Result<(), String>>;
+    /// Checks the directory [`STAGED`], and says why it cannot be used. Returns the rules that are not loaded, after
+    /// [`rules::comment_out_refused`] with them.
+    fn check(&self, origins: &Origins) -> impl Future<Output = Result<Vec<SkippedRule>, String>>;
 
     /// Runs `suricata-update`, and stores its rules.
     fn update(
@@ -90,6 +96,7 @@ pub struct Content<A> {
     store: Store,
     directory: PathBuf,
     last_good: Applied,
+    checked: Checked,
     /// Whether [`CURRENT`] holds `last_good`.
     is_laid_out: bool,
     /// The newest layers, good or not.
@@ -110,7 +117,7 @@ impl<A: Analyzer> Content<A> {
     /// Keeps layers in `state`, and the merged content in `directory`.
     pub fn open(analyzer: A, sources: Sources, state: PathBuf, directory: PathBuf) -> Self {
         let store = Store(state);
-        let mut last_good = store.load().unwrap_or_default();
+        let (mut last_good, checked) = store.load().unwrap_or_default();
         let is_usable = |layer: &StoredLayer, source: Option<String>| {
             Some(&layer.source) == source.as_ref() && store.is_intact(layer)
         };
@@ -122,8 +129,12 @@ impl<A: Analyzer> Content<A> {
             .take_if(|layer| !is_usable(layer, sources.overlay.clone()));
         last_good.site.take_if(|layer| !store.is_intact(layer));
         let current = tree::fingerprint(&directory.join(CURRENT), analyzer.image(), |_| true);
+        let expected = checked
+            .edited_fingerprint
+            .as_ref()
+            .unwrap_or(&last_good.fingerprint);
         Self {
-            is_laid_out: current.is_ok_and(|current| current == last_good.fingerprint),
+            is_laid_out: current.is_ok_and(|current| current == *expected),
             upstream: last_good.upstream.clone(),
             overlay: last_good.overlay.clone(),
             site: last_good.site.clone(),
@@ -137,12 +148,18 @@ impl<A: Analyzer> Content<A> {
             store,
             directory,
             last_good,
+            checked,
         }
     }
 
     /// What [`CURRENT`] holds.
     pub fn current(&self) -> Option<&Applied> {
         self.is_laid_out.then_some(&self.last_good)
+    }
+
+    /// The rules of the current content that are not loaded.
+    pub fn skipped(&self) -> &[SkippedRule] {
+        self.current().map_or(&[], |_| &self.checked.skipped)
     }
 
     /// Whether the current content has a layer of every source.
@@ -180,6 +197,7 @@ impl<A: Analyzer> Content<A> {
     /// It cannot be written.
     pub fn restore(&mut self) -> Result<(), ContentError> {
         if self.stage(&self.last_good_layers())? == self.last_good.fingerprint {
+            rules::comment_out_refused(&self.directory.join(STAGED), &self.checked.skipped)?;
             self.swap()?;
         }
         Ok(())
@@ -236,6 +254,7 @@ impl<A: Analyzer> Content<A> {
                 }
             }
         }
+        refresh.should_retry |= self.is_upstream_refused();
         self.store.retain(&[
             &self.upstream,
             &self.overlay,
@@ -244,6 +263,10 @@ impl<A: Analyzer> Content<A> {
             &self.last_good.site,
         ]);
         refresh
+    }
+
+    fn is_upstream_refused(&self) -> bool {
+        self.upstream.is_some() && self.upstream != self.last_good.upstream
     }
 
     /// Combinations of layers, the best first.
@@ -279,13 +302,20 @@ impl<A: Analyzer> Content<A> {
         {
             let checked = match known.get(&fingerprint).or(self.refused.get(&fingerprint)) {
                 Some(problem) => Err(ApplyError::Refused(problem.clone())),
-                None => self.analyzer.check().await.map_err(ApplyError::Refused),
+                None => (self.analyzer.check(&self.origins(&layers)?).await).map_err(ApplyError::Refused),
             };
             if let Err(ApplyError::Refused(problem)) = &checked {
                 self.refused.insert(fingerprint.clone(), problem.clone());
             }
-            checked?;
+            let skipped = checked?;
+            let edited = || tree::fingerprint(&self.directory.join(STAGED), self.analyzer.image(), |_| true);
+            let is_edited = skipped.iter().any(|rule| rule.is_refused);
+            let edited_fingerprint = is_edited.then(edited).transpose()?;
             self.swap()?;
+            self.checked = Checked {
+                skipped,
+                edited_fingerprint,
+            };
         }
         let [upstream, overlay, site] = layers;
         self.last_good = Applied {
@@ -294,7 +324,18 @@ impl<A: Analyzer> Content<A> {
             overlay,
             site,
         };
-        Ok(self.store.save(&self.last_good)?)
+        Ok(self.store.save(&self.last_good, &self.checked)?)
+    }
+
+    fn origins(&self, layers: &Layers) -> io::Result<Origins> {
+        let mut origins = Origins::new();
+        for (layer, name) in layers.iter().zip(["upstream", "the overlay", "the ConfigMap"]) {
+            if let Some(layer) = layer {
+                let files = tree::files(&self.store.path(layer))?;
+                origins.extend(files.into_iter().map(|file| (file, name)));
+            }
+        }
+        Ok(origins)
     }
 
     /// Merges layers into [`STAGED`], and returns the fingerprint.
@@ -355,11 +396,13 @@ impl<A: Analyzer> Content<A> {
         else {
             return Ok(());
         };
+        let mut interval = Duration::from_secs(settings.refresh_seconds.into());
+        if self.is_upstream_refused() {
+            interval = interval.min(REFETCH_INTERVAL);
+        }
         let is_due = match upstream {
             Upstream::Archive(archive) if archive.sha256.is_some() => self.upstream.is_none(),
-            _ => self
-                .upstream_fetched
-                .is_none_or(|at| (now - at).as_secs() >= settings.refresh_seconds.into()),
+            _ => self.upstream_fetched.is_none_or(|at| now - at >= interval),
         };
         if is_due {
             let fetch = async |layer: &mut LayerWriter| match upstream {

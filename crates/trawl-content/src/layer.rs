@@ -37,6 +37,11 @@ impl LayerWriter {
         }
     }
 
+    /// The directory.
+    pub fn root(&self) -> &Path {
+        &self.root
+    }
+
     /// Creates a file for `length` bytes.
     ///
     /// # Errors

@@ -12,9 +12,10 @@ mod error;
 pub mod layer;
 pub mod network;
 mod overlay;
+pub mod rules;
 mod store;
 pub mod tree;
 
-pub use content::{Analyzer, CURRENT, Content, Refresh, STAGED, SiteFiles, Sources};
+pub use content::{Analyzer, CURRENT, Content, Origins, Refresh, STAGED, SiteFiles, Sources};
 pub use error::ContentError;
 pub use store::{Applied, StoredLayer};

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::layer::LayerWriter;
+use crate::rules::SkippedRule;
 use crate::{ContentError, tree};
 
 const APPLIED: &str = "applied.json";
@@ -32,6 +33,26 @@ pub struct Applied {
     pub site: Option<StoredLayer>,
 }
 
+/// What the check has found in the [`Applied`] content.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Checked {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub skipped: Vec<SkippedRule>,
+    /// The fingerprint after refused rules were turned into comments, if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub edited_fingerprint: Option<String>,
+}
+
+/// One file holds both, so that they always belong together.
+#[derive(Serialize)]
+struct Record<'a> {
+    #[serde(flatten)]
+    applied: &'a Applied,
+    #[serde(flatten)]
+    checked: &'a Checked,
+}
+
 pub struct Store(pub PathBuf);
 
 impl Store {
@@ -44,14 +65,15 @@ impl Store {
         tree::fingerprint(&self.path(layer), "", |_| true).is_ok_and(|found| found == layer.fingerprint)
     }
 
-    pub fn load(&self) -> Option<Applied> {
-        serde_json::from_slice(&fs::read(self.0.join(APPLIED)).ok()?).ok()
+    pub fn load(&self) -> Option<(Applied, Checked)> {
+        let bytes = fs::read(self.0.join(APPLIED)).ok()?;
+        (serde_json::from_slice(&bytes).ok()).zip(serde_json::from_slice(&bytes).ok())
     }
 
-    pub fn save(&self, applied: &Applied) -> io::Result<()> {
+    pub fn save(&self, applied: &Applied, checked: &Checked) -> io::Result<()> {
         fs::create_dir_all(&self.0)?;
         let partial = self.0.join("applied.partial");
-        fs::write(&partial, serde_json::to_vec(applied)?)?;
+        fs::write(&partial, serde_json::to_vec(&Record { applied, checked })?)?;
         fs::rename(partial, self.0.join(APPLIED))
     }
 

@@ -9,6 +9,7 @@ pub mod image_check;
 mod input_note;
 mod monitor;
 mod program;
+mod rule_check;
 pub mod site;
 mod suricata;
 mod zeek;

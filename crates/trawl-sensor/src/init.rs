@@ -16,7 +16,32 @@ const ABANDONED_AFTER: Duration = Duration::from_secs(7 * 86_400);
 
 /// Where the sensor of this tap keeps cursors, alerts and content.
 pub fn state_directory(spec: &SensorSpec, volumes: &Volumes) -> PathBuf {
-    volumes.state().join(tap_objects_name(&spec.tap.uid))
+    let volume = match is_state_temporary(spec, volumes) {
+        true => volumes.temporary_state(),
+        false => volumes.state(),
+    };
+    volume.join(tap_objects_name(&spec.tap.uid))
+}
+
+/// Whether the init container could not write to the directory of the node.
+pub fn is_state_temporary(spec: &SensorSpec, volumes: &Volumes) -> bool {
+    let name = tap_objects_name(&spec.tap.uid);
+    volumes.temporary_state().join(name).exists()
+}
+
+/// The directory of the node is a default of the chart, and must not stop a tap. It belongs to root if the kubelet has
+/// created it, as on a node whose capture daemon is upgraded later or runs outside the cluster.
+fn create_state_directory(spec: &SensorSpec, volumes: &Volumes) -> anyhow::Result<PathBuf> {
+    const ADVICE: &str = "sensor.stateDirectory must belong to user 65532 on the node";
+    let state = state_directory(spec, volumes);
+    let Err(error) = DirBuilder::new().recursive(true).mode(0o700).create(&state) else {
+        return Ok(state);
+    };
+    tracing::warn!(%error, "keeping the state in the pod: {ADVICE}");
+    let temporary = volumes.temporary_state().join(tap_objects_name(&spec.tap.uid));
+    let created = DirBuilder::new().mode(0o700).create(&temporary);
+    created.map_err(|_| error).context(ADVICE)?;
+    Ok(temporary)
 }
 
 /// Prepares all volumes.
@@ -24,10 +49,7 @@ pub fn prepare(spec: &SensorSpec, volumes: &Volumes) -> anyhow::Result<()> {
     trawl_supervisor::install::install(&volumes.programs()).context("cannot copy the supervisor")?;
     trawl_feed::install_library(&volumes.programs()).context("cannot write the library for feeds")?;
     fs::copy("/etc/hosts", volumes.programs().join(HOSTS_SUBPATH))?;
-    let state = state_directory(spec, volumes);
-    let created = DirBuilder::new().recursive(true).mode(0o700).create(&state);
-    created.context("sensor.stateDirectory must belong to user 65532 on the node")?;
-    remove_abandoned_siblings(&state);
+    remove_abandoned_siblings(&create_state_directory(spec, volumes)?);
     for analyzer in &spec.analyzers {
         let workers = analyzer
             .further_workers()
@@ -71,6 +93,29 @@ fn remove_abandoned_siblings(own: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn state_stays_in_the_pod_when_the_directory_of_the_node_is_unusable() {
+        let spec = serde_json::json!({
+            "tap": {"namespace": "a", "name": "b", "uid": "c"}, "source": trawl_config::pods::SensorSource::MirrorInterface,
+            "interface": "d", "promiscuous": true, "analyzers": [], "content": {}, "spoolBytes": 1,
+        });
+        let spec: SensorSpec = serde_json::from_value(spec).unwrap();
+        for is_usable in [true, false] {
+            let root = tempfile::tempdir().unwrap();
+            let volumes = Volumes(root.path().into());
+            if !is_usable {
+                // Permissions would not stop a test that runs as root.
+                fs::write(volumes.state(), "").unwrap();
+                assert!(create_state_directory(&spec, &volumes).is_err());
+            }
+            fs::create_dir(volumes.temporary_state()).unwrap();
+            let created = create_state_directory(&spec, &volumes).unwrap();
+            assert!(created.is_dir() && created == state_directory(&spec, &volumes));
+            assert_eq!(created.starts_with(volumes.state()), is_usable);
+            assert_eq!(is_state_temporary(&spec, &volumes), !is_usable);
+        }
+    }
 
     #[test]
     fn only_old_and_unused_state_of_other_taps_is_removed() {

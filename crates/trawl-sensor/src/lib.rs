@@ -39,4 +39,5 @@ mod totals;
 mod traffic;
 mod worker;
 
+pub use analyzer::content::open as open_content;
 pub use timing::Timing;

@@ -1,4 +1,7 @@
-//! The alert push against a worker that fails and lies.
+//! The alert push against a worker that fails and lies, and rules that Suricata does not load.
+
+#[path = "hostile/rules.rs"]
+mod rules;
 
 use std::fs;
 use std::sync::Arc;

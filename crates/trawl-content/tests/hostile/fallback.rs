@@ -1,5 +1,7 @@
 //! Which content is current.
 
+use std::time::{Duration, Instant};
+
 use trawl_config::analyzers::Upstream;
 use trawl_content::CURRENT;
 use trawl_fixtures::oci;
@@ -94,4 +96,21 @@ async fn refused_content_is_checked_again_after_an_hour() {
         f.expect(&mut content, "a=1 b=1", "broken").await;
     }
     assert_eq!(f.checks.get(), 3);
+}
+
+#[tokio::test]
+async fn refused_upstream_is_fetched_again_after_ten_minutes() {
+    let mut f = Fixture::new();
+    f.sources.settings.refresh_seconds = 6 * 3600;
+    f.shell("printf broken >upstream/a");
+    let (mut content, start) = (f.open(), Instant::now());
+    assert!(content.refresh(start).await.should_retry);
+    for (text, minutes, files) in [(2, 9, ""), (2, 10, "a=2 b=1"), (3, 30, "a=2 b=1")] {
+        f.shell(&format!("printf {text} >upstream/a"));
+        let refresh = content.refresh(start + Duration::from_secs(60 * minutes)).await;
+        assert_eq!(
+            (f.listing(CURRENT).as_str(), refresh.should_retry),
+            (files, files.is_empty())
+        );
+    }
 }

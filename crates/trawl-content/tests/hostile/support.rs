@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use trawl_config::analyzers::{ContentSettings, Upstream};
 use trawl_content::layer::LayerWriter;
-use trawl_content::{Analyzer, CURRENT, Content, ContentError, STAGED, Sources, tree};
+use trawl_content::rules::SkippedRule;
+use trawl_content::{Analyzer, CURRENT, Content, ContentError, Origins, STAGED, Sources, tree};
 
 /// Directories, and an analyzer that refuses files with the text `broken`.
 pub struct Fixture {
@@ -26,11 +27,11 @@ impl Analyzer for &Fixture {
         Ok(())
     }
 
-    async fn check(&self) -> Result<(), String> {
+    async fn check(&self, _: &Origins) -> Result<Vec<SkippedRule>, String> {
         self.checks.update(|checks| checks + 1);
         match self.listing(STAGED) {
             files if files.contains("broken") => Err("a file is broken".into()),
-            _ => Ok(()),
+            _ => Ok(Vec::new()),
         }
     }
 

@@ -114,6 +114,10 @@ fn prepared_volumes(config: &Installation, spec: &SensorSpec, paths: &Volumes) -
         .state_directory
         .as_ref()
         .map(|path| node_directory("state", path));
+    if state.is_some() {
+        let fallback = empty_dir("temporary-state", None, None);
+        mounted.add(fallback, paths.temporary_state(), false);
+    }
     mounted.add(
         state.unwrap_or_else(|| empty_dir("state", None, None)),
         paths.state(),
@@ -438,6 +442,25 @@ mod tests {
                 panic!("a mirror tap has a Deployment")
             };
             pod::assert_platform_settings(&deployment.spec.unwrap().template, se_linux_type);
+        }
+    }
+
+    #[test]
+    fn state_directory_of_the_node_has_a_fallback_in_the_pod() {
+        let mut config = Installation::from_yaml(&stored::text("b9d0b08/trawl-directory.yaml")).unwrap();
+        let sensor = json!({
+            "tap": {"namespace": "a", "name": "b", "uid": "c"}, "source": SensorSource::MirrorInterface, "interface": "d",
+            "promiscuous": true, "analyzers": [], "content": {}, "spoolBytes": 1,
+        });
+        let sensor = serde_json::from_value(sensor).unwrap();
+        for directory in [Some("/var/lib/trawl/sensor"), None] {
+            config.sensor.state_directory = directory.map(String::from);
+            let pod = spec(&config, &sensor, &[]).unwrap();
+            for container in pod.init_containers.iter().flatten().chain(&pod.containers) {
+                let mut mounts = container.volume_mounts.iter().flatten();
+                let has_fallback = mounts.any(|mount| mount.mount_path == "/trawl/temporary-state");
+                assert_eq!(has_fallback, directory.is_some());
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! Refreshes the content of an analyzer on the schedule of the installation.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
@@ -7,16 +8,19 @@ use tokio::time::{sleep, timeout};
 use trawl_api::Network;
 use trawl_config::pods::{AnalyzerSpec, SensorSpec};
 use trawl_config::volumes::Volumes;
-use trawl_content::{Applied, Content, Sources};
+use trawl_content::rules::SkippedRule;
+use trawl_content::{Analyzer, Applied, Content, Sources};
 use trawl_supervisor::ClientError;
 
 use super::program::Program;
 use super::site::SiteLayer;
 use crate::Timing;
-use crate::init::state_directory;
+use crate::init::{is_state_temporary, state_directory};
 
 /// How long the first content waits for the site settings. Without the API server it keeps the last good ones.
 const SITE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Most skipped rules that are logged for one content.
+const MAX_LOGGED_RULES: usize = 1000;
 
 #[derive(Clone, Debug, Default)]
 pub struct ContentState {
@@ -36,10 +40,15 @@ pub struct ContentState {
     pub ring_obstacle: Option<String>,
     /// Suricata's `HOME_NET`, where it is known.
     pub home_networks: Option<Vec<Network>>,
+    /// The rules of the current content that are not loaded.
+    pub skipped: Arc<[SkippedRule]>,
+    /// Whether the last good content is lost with the pod, although `sensor.stateDirectory` is set.
+    pub is_state_temporary: bool,
     pub problem: Option<String>,
 }
 
-pub fn open(sensor: &SensorSpec, spec: &AnalyzerSpec, volumes: &Volumes) -> Content<Program> {
+/// The content of an analyzer, which is checked through the supervisor in its container.
+pub fn open(sensor: &SensorSpec, spec: &AnalyzerSpec, volumes: &Volumes) -> Content<impl Analyzer + use<>> {
     let sources = Sources {
         upstream: spec.settings.upstream.clone(),
         overlay: spec.overlay.clone(),
@@ -69,7 +78,10 @@ pub async fn run(
     let program_obstacle = (!can_preload)
         .then(|| "its program does not load a shared libpcap, or ignores LD_PRELOAD".to_owned());
     let mut content = open(sensor, spec, volumes);
-    let publish = |content: &Content<Program>, problem| {
+    let publish = |content: &Content<_>, problem| {
+        if *state.borrow().skipped != *content.skipped() {
+            log_skipped(content.skipped());
+        }
         state.send_replace(ContentState {
             version: version.clone(),
             current: content.current().cloned(),
@@ -81,6 +93,8 @@ pub async fn run(
                 .clone()
                 .or_else(|| content.current().and_then(|_| program.content_obstacle())),
             home_networks: program.home_networks(),
+            skipped: content.skipped().into(),
+            is_state_temporary: is_state_temporary(sensor, volumes),
             problem,
         })
     };
@@ -108,6 +122,15 @@ pub async fn run(
             () = sleep(pause) => {}
             Ok(()) = site.changed() => state.send_modify(|state| state.is_checking_site = true),
         }
+    }
+}
+
+fn log_skipped(rules: &[SkippedRule]) {
+    for rule in rules.iter().take(MAX_LOGGED_RULES) {
+        tracing::warn!(%rule, "skipped a rule; correct it, or list its sid in disabledRules");
+    }
+    if rules.len() > MAX_LOGGED_RULES {
+        tracing::warn!(rules = rules.len() - MAX_LOGGED_RULES, "skipped more rules");
     }
 }
 

@@ -4,18 +4,21 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncBufRead, AsyncReadExt, AsyncWriteExt};
 use trawl_api::{FeedKind, Network};
 use trawl_config::analyzers::ContentSettings;
 use trawl_config::pods::{Analyzer, AnalyzerSpec};
 use trawl_config::volumes::{self, FEED_SOCKET, SUPERVISOR_SOCKET, Volumes};
 use trawl_content::layer::LayerWriter;
-use trawl_content::{CURRENT, ContentError, STAGED, network, tree};
+use trawl_content::rules::SkippedRule;
+use trawl_content::{CURRENT, ContentError, Origins, STAGED, network, tree};
 use trawl_supervisor::{Client, ClientError, Exit, Invocation, ProcessState, ProcessStatus, STDOUT};
 
-use super::{feed, site, suricata, zeek};
+use super::{feed, rule_check, site, suricata, zeek};
 
 const SUCCESS: ProcessState = ProcessState::Exited(Exit::Code(0));
+pub(super) const CHECK_KILLED: &str =
+    "the check of new content was killed or timed out; raise the analyzer's memory or CPU limit";
 
 pub struct Program {
     pub spec: AnalyzerSpec,
@@ -160,15 +163,50 @@ impl Program {
     }
 
     /// The staged configuration, as Suricata has merged it.
-    async fn staged_settings(&self) -> Option<String> {
-        let command = self.command(suricata::dump_arguments(&self.mounted(STAGED)));
-        let (status, output) = self.supervisor.run(command, Some(STDOUT)).await.ok()?;
+    async fn staged_settings(&self) -> Result<String, String> {
+        let arguments = suricata::dump_arguments(&self.mounted(STAGED));
+        let (status, output) = self.run_check(arguments, Some(STDOUT)).await?;
+        self.verdict(&status)?;
         let (mut output, mut settings) = (output.take(1 << 20), String::new());
-        tokio::time::timeout(Duration::from_secs(30), output.read_to_string(&mut settings))
-            .await
-            .ok()?
-            .ok()?;
-        (status.state == SUCCESS).then_some(settings)
+        match tokio::time::timeout(Duration::from_secs(30), output.read_to_string(&mut settings)).await {
+            Ok(Ok(_)) => Ok(settings),
+            _ => Err(CHECK_KILLED.into()),
+        }
+    }
+
+    /// Runs the program on staged content. Also returns the file `collect` of its working directory.
+    pub(super) async fn run_check(
+        &self,
+        arguments: Vec<String>,
+        collect: Option<&str>,
+    ) -> Result<(ProcessStatus, impl AsyncBufRead + Unpin + use<>), String> {
+        // A check that exceeds the memory limit can take the running analyzer with it, so it is repeated only once.
+        for _ in 0..2 {
+            while self.supervisor.status().await.is_err() {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+            let ran = self
+                .supervisor
+                .run(self.command(arguments.clone()), collect)
+                .await;
+            if let Ok((status, file)) = ran
+                && !matches!(status.state, ProcessState::Exited(Exit::Signal(9 | 15)))
+            {
+                return Ok((status, file));
+            }
+        }
+        Err(CHECK_KILLED.into())
+    }
+
+    /// Why a check has failed.
+    pub(super) fn verdict(&self, status: &ProcessStatus) -> Result<(), String> {
+        let errors = &status.output.errors;
+        match (status.state, first_error(errors)) {
+            (SUCCESS, _) => Ok(()),
+            (_, Some(error)) => Err(suricata::missing_eve_type(errors)
+                .unwrap_or_else(|| format!("{}; correct the file", self.shorten(&error)))),
+            (_, None) => Err(format!("the check of new content {}", self.describe_exit(status))),
+        }
     }
 
     /// Shortens the paths in an error to those of the content.
@@ -180,7 +218,7 @@ impl Program {
         trawl_api::clean(&error.replace(" ./", " "), 200)
     }
 
-    fn mounted(&self, subdirectory: &str) -> String {
+    pub(super) fn mounted(&self, subdirectory: &str) -> String {
         format!("{}/{subdirectory}", self.spec.settings.config_directory)
     }
 
@@ -220,7 +258,9 @@ pub(super) fn configure(spec: &AnalyzerSpec, directory: &Path) -> Result<(), Con
     }
     let settings = site::settings_in(directory)?;
     match spec.name {
-        Analyzer::Suricata => suricata::site::apply(directory, &files, &settings),
+        Analyzer::Suricata => {
+            suricata::site::apply(directory, &trawl_content::rules::files(directory)?, &settings)
+        }
         Analyzer::Zeek => Ok(fs::write(
             directory.join(zeek::LAST_SCRIPT),
             zeek::last_script(&settings)?,
@@ -237,49 +277,16 @@ impl trawl_content::Analyzer for Program {
         configure(&self.spec, directory)
     }
 
-    async fn check(&self) -> Result<(), String> {
-        let arguments = match self.spec.name {
-            Analyzer::Suricata => suricata::check_arguments(&self.mounted(STAGED)),
-            Analyzer::Zeek => zeek::check_arguments(&self.mounted(STAGED)),
-        };
-        // A check that exceeds the memory limit can take the running analyzer with it, so it is repeated only once.
-        for _ in 0..2 {
-            while self.supervisor.status().await.is_err() {
-                tokio::time::sleep(Duration::from_secs(1)).await;
-            }
-            let Ok((status, _)) = self.supervisor.run(self.command(arguments.clone()), None).await else {
-                continue;
-            };
-            match (
-                status.state,
-                first_error(&status.output.errors).map(|error| self.shorten(&error)),
-            ) {
-                (SUCCESS, _) if self.spec.name == Analyzer::Zeek => return Ok(()),
-                (SUCCESS, _) => {
-                    if let Some(settings) = self.staged_settings().await {
-                        return suricata::check_outputs(
-                            &settings,
-                            self.spec.extra_logs.as_deref().unwrap_or_default(),
-                        );
-                    }
-                }
-                (ProcessState::Exited(Exit::Signal(9 | 15)), _) => {}
-                (_, Some(error)) => {
-                    let advice = suricata::missing_eve_type(&status.output.errors);
-                    return Err(advice.unwrap_or_else(|| format!("{error}; correct the file")));
-                }
-                (_, None) => {
-                    return Err(format!(
-                        "the check of new content {}",
-                        self.describe_exit(&status)
-                    ));
-                }
-            }
+    async fn check(&self, origins: &Origins) -> Result<Vec<SkippedRule>, String> {
+        if self.spec.name == Analyzer::Zeek {
+            let arguments = zeek::check_arguments(&self.mounted(STAGED));
+            let (status, _) = self.run_check(arguments, None).await?;
+            return self.verdict(&status).map(|()| Vec::new());
         }
-        Err(
-            "the check of new content was killed or timed out; raise the analyzer's memory or CPU limit"
-                .into(),
-        )
+        let skipped = rule_check::run(self, &self.config.join(STAGED), origins).await?;
+        let extra_logs = self.spec.extra_logs.as_deref().unwrap_or_default();
+        suricata::check_outputs(&self.staged_settings().await?, extra_logs)?;
+        Ok(skipped)
     }
 
     async fn update(
@@ -313,7 +320,10 @@ impl trawl_content::Analyzer for Program {
         let mut file =
             tokio::fs::File::from_std(layer.create(Path::new(suricata::UPDATED_RULES), rules.limit())?);
         match (tokio::io::copy(&mut rules, &mut file).await?, rules.limit()) {
-            (1.., 0) => Ok(()),
+            (1.., 0) => {
+                file.flush().await?;
+                suricata::updated::complete(layer, &status.output)
+            }
             _ => Err(ContentError::Invalid(
                 "suricata-update delivered no rules, or an incomplete file".into(),
             )),

@@ -2,6 +2,7 @@
 
 mod memory;
 pub mod site;
+pub mod updated;
 
 use std::io;
 use std::path::Path;
@@ -10,6 +11,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use trawl_config::pods::AnalyzerSpec;
 use trawl_content::ContentError;
+use trawl_content::rules::CheckLog;
 use trawl_events::{category, references};
 use trawl_supervisor::{Output, connect_untrusted, receive, send};
 
@@ -21,6 +23,11 @@ const RULE_FILES: &str = "rule-files.yaml";
 /// The networks of the tap. Suricata reads it after all other files, and again when it reloads its rules.
 const NETWORKS: &str = "trawl-networks.yaml";
 const THRESHOLDS: &str = "threshold.config";
+/// The rules that are disabled unless the content replaces this file.
+const DISABLED_SIDS: &str = "disabled-sids.txt";
+/// What [`logged_check_arguments`] and [`analysis_arguments`] make Suricata write.
+pub const CHECK_LOG: &str = "check.log";
+pub const ANALYSIS_REPORT: &str = "rules_fast_pattern.txt";
 /// As in `suricata.yaml`.
 pub const DEFAULT_HOME_NETWORKS: [&str; 4] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"];
 /// The EVE types that Suricata 7 and 8 both have, for `extraLogs: ["*"]`. `files` writes the type `fileinfo`.
@@ -89,6 +96,10 @@ pub fn configuration(files: &[String], spec: &AnalyzerSpec) -> Result<Vec<Genera
         GeneratedFile::new("classification.config", category::configuration()),
         GeneratedFile::new("reference.config", references::configuration()),
         GeneratedFile::new(THRESHOLDS, String::new()),
+        GeneratedFile::new(
+            DISABLED_SIDS,
+            include_str!("../../config/disabled-sids.txt").into(),
+        ),
     ])
 }
 
@@ -124,6 +135,33 @@ pub fn run_arguments(config: &str, logs: &str, veth: Option<&str>, threads: u32)
 
 pub fn check_arguments(config: &str) -> Vec<String> {
     [vec!["-T".into()], paths(config, ".")].concat()
+}
+
+/// Also writes a log for [`CheckLog`], whatever the content says about logging.
+pub fn logged_check_arguments(config: &str) -> Vec<String> {
+    let settings = [
+        "=file".to_owned(),
+        format!(".file.filename={CHECK_LOG}"),
+        ".file.level=config".into(),
+        format!(".file.format={}", CheckLog::FORMAT),
+    ];
+    let settings = settings.map(|setting| format!("--set=logging.outputs.99{setting}"));
+    [check_arguments(config), settings.into()].concat()
+}
+
+/// Only parses the rules, and reports the place of each that is not loaded, also where the log does not.
+pub fn analysis_arguments(config: &str) -> Vec<String> {
+    let own = [
+        "--engine-analysis",
+        // Suricata 7 crashes unless both are on.
+        "--set=engine-analysis.rules=yes",
+        "--set=engine-analysis.rules-fast-pattern=yes",
+        // This file is loaded last, and its absence ends Suricata before it compiles the rules.
+        "--init-errors-fatal",
+        "-s",
+        "end-of-analysis",
+    ];
+    [own.map(String::from).into(), paths(config, ".")].concat()
 }
 
 pub fn dump_arguments(config: &str) -> Vec<String> {
@@ -191,6 +229,9 @@ pub fn update_command(arguments: &[String]) -> Vec<String> {
         "--fail",
         "--no-test",
         "--no-reload",
+        // With a configuration it silently disables rules for unknown variables and protocols, until the next download.
+        // The check skips the same rules, names them, and loads them as soon as the settings allow it.
+        "--suricata-conf=none",
         "--data-dir=data",
         "--output=.",
     ];

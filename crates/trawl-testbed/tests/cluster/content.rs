@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::{Value, json};
-use trawl_api::TapPhase::Degraded;
+use trawl_api::TapPhase::{Active, Degraded};
 use trawl_fixtures::oci;
 use trawl_testbed::capture_files;
 use trawl_testbed::cluster::{Cluster, var};
@@ -16,6 +16,7 @@ use trawl_testbed::tap::{ALERT_PORT, Program, TestTap};
 use crate::support::*;
 
 const RULE: &str = "alert udp $HOME_NET any -> any 7777 (msg:\"site\"; dsize:>0; sid:7;)\n";
+const INVALID_RULE: &str = "alert udp any any -> any any (msg:\"secret\" sid:8;)\n";
 
 fn on_node(path: &str) -> Result<PathBuf> {
     Ok(PathBuf::from(var("DATA_DIR")?).join(path))
@@ -48,11 +49,29 @@ async fn overlay_adds_rules_and_changes_the_configuration() -> Result<()> {
 }
 
 #[tokio::test]
+async fn skipped_rules_of_an_overlay_are_named_and_the_others_alert() -> Result<()> {
+    let cluster = Cluster::from_env().await?;
+    let indented = " pass udp any any -> any 7777 (msg:\"secret\"; sid:9;)\n";
+    let rules = format!("{INVALID_RULE}{indented}{RULE}");
+    let digest = oci::add_files(&on_node("overlays")?, &[("site.rules", &rules)]);
+    let tap = TestTap::create(&cluster, "skip", |spec| {
+        spec["analyzers"]["suricata"]["customContent"] = overlay(&digest);
+    })
+    .await?;
+    let words =
+        "skipped 2 rules: sid 8 in site.rules line 1 (invalid), sid 9 in site.rules line 2 (indented)";
+    let status = json!(tap.wait_condition(Active, "AnalyzersHealthy", words).await?).to_string();
+    ensure!(status.contains(&digest) && !status.contains("secret"), "{status}");
+    tap.send(0..1, 7777).await?;
+    tap.wait_observations("signature", 7777, 1).await
+}
+
+#[tokio::test]
 async fn bad_overlay_is_named_and_upstream_keeps_alerting() -> Result<()> {
     let (cluster, layout) = (Cluster::from_env().await?, on_node("overlays")?);
     let mut huge = oci::add_blob(&layout, b"");
     huge["size"] = json!(10_000_000_000u64);
-    let rules = format!("# comment\n{RULE}alert udp any any -> any any (msg:\"secret\" sid:8;)\n");
+    let rules = format!("# comment\n{RULE}{}", INVALID_RULE.repeat(20));
     let no_alerts =
         "%YAML 1.1\n---\noutputs: [{eve-log: {enabled: yes, filename: eve.json, types: [stats]}}]";
     let cases = [
@@ -158,8 +177,9 @@ async fn suricata_update_counts_as_fetched_only_when_its_source_answers() -> Res
         .and_then(|mut pod| pod.containers.remove(0).args)
         .context("arguments")?;
     let mut spec: Value = serde_json::from_str(&args[2])?;
-    spec["analyzers"][0]["settings"]["upstream"] =
-        json!({"suricataUpdate": {"arguments": ["--url=file:///tmp/vendor.rules"]}});
+    // The image can have Suricata's own event rules, which would be counted.
+    let arguments = ["--url=file:///tmp/vendor.rules", "--ignore=*-events.rules"];
+    spec["analyzers"][0]["settings"]["upstream"] = json!({"suricataUpdate": {"arguments": arguments}});
     args[2] = spec.to_string();
     tap.patch_container(json!({"name": "sensor", "args": args}))
         .await?;

@@ -92,6 +92,13 @@ async fn settings_take_effect_without_a_new_pod_or_a_lost_packet() -> Result<()>
     wait_for_rules(&tap, 4).await?;
 
     content.set(json!({"b.rules": "alert nonsense\n"})).await?;
+    tap.wait_condition(Active, "AnalyzersHealthy", "skipped 1 rule: b.rules line 1")
+        .await?;
+    wait_for_rules(&tap, 4).await?;
+
+    content
+        .set(json!({"b.rules": "alert nonsense\n".repeat(20)}))
+        .await?;
     tap.wait_condition(Degraded, "ContentStale", "invalid rule in b.rules, line 1")
         .await?;
     for port in [ALERT_PORT, 7772, 7771] {

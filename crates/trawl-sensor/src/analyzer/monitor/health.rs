@@ -1,5 +1,7 @@
 //! Judges the health of an analyzer: the gravest problem is reported.
 
+mod notes;
+
 use std::time::{Duration, Instant};
 
 use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, Starting};
@@ -45,7 +47,7 @@ impl Monitor {
         Health {
             healthy,
             state: state.unwrap_or(Running),
-            reason,
+            reason: notes::add(reason, &f.content),
         }
     }
 

@@ -2,17 +2,17 @@
 
 use std::collections::HashSet;
 use std::fs;
-use std::io::Write;
+use std::io::{self, BufRead, Write};
 use std::path::Path;
 
 use trawl_config::site::SiteSettings;
-use trawl_content::ContentError;
+use trawl_content::{ContentError, rules};
 
-use super::{NETWORKS, THRESHOLDS, YAML_HEADER};
+use super::{DISABLED_SIDS, NETWORKS, THRESHOLDS, YAML_HEADER};
 use crate::analyzer::site::networks;
 
-/// Runs after the generated files were added to `files`.
-pub fn apply(directory: &Path, files: &[String], site: &SiteSettings) -> Result<(), ContentError> {
+/// Runs after the generated files were added.
+pub fn apply(directory: &Path, rule_files: &[String], site: &SiteSettings) -> Result<(), ContentError> {
     let mut variables = String::new();
     for (name, texts) in [
         ("HOME_NET", &site.home_networks),
@@ -38,54 +38,41 @@ pub fn apply(directory: &Path, files: &[String], site: &SiteSettings) -> Result<
         writeln!(thresholds, "\n{line}")?;
     }
 
-    let disabled: HashSet<i64> = site.disabled_rules.iter().copied().collect();
-    for file in files
-        .iter()
-        .filter(|file| file.ends_with(".rules") && !disabled.is_empty())
-    {
-        let path = directory.join(file);
-        fs::write(&path, without_rules(&fs::read(&path)?, &disabled))?;
+    let mut disabled = disabled_by_content(directory)?;
+    disabled.extend(&site.disabled_rules);
+    for file in rule_files {
+        rules::rewrite(&directory.join(file), |input, output| {
+            without_rules(input, output, &disabled)
+        })?;
     }
     Ok(())
 }
 
-/// Turns rules into comments, so that errors keep their line numbers.
-fn without_rules(text: &[u8], disabled: &HashSet<i64>) -> Vec<u8> {
-    let (mut output, mut lines) = (Vec::with_capacity(text.len()), Vec::new());
-    let mut all = text.split_inclusive(|byte| *byte == b'\n').peekable();
-    while let Some(line) = all.next() {
-        lines.push(line);
-        let is_comment = line.trim_ascii().starts_with(b"#");
-        if !is_comment && line.trim_ascii().ends_with(b"\\") && all.peek().is_some() {
-            continue;
-        }
-        let pieces = lines
-            .iter()
-            .map(|line| line.trim_ascii())
-            .filter(|line| !line.starts_with(b"#"));
-        let rule: Vec<_> = pieces
-            .map(|line| line.strip_suffix(b"\\").unwrap_or(line))
-            .collect();
-        let is_disabled =
-            signature_id(&String::from_utf8_lossy(&rule.concat())).is_some_and(|id| disabled.contains(&id));
-        for line in lines.drain(..) {
-            output.extend(is_disabled.then_some(b'#'));
-            output.extend_from_slice(line);
-        }
-    }
-    output
+fn disabled_by_content(directory: &Path) -> Result<HashSet<i64>, ContentError> {
+    let bytes = match fs::read(directory.join(DISABLED_SIDS)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        read => read?,
+    };
+    let text = String::from_utf8_lossy(&bytes);
+    let lines = text
+        .lines()
+        .map(|line| line.split('#').next().unwrap_or_default().trim());
+    let sid = |(line, number): (&str, u32)| {
+        let invalid = |_| format!("{DISABLED_SIDS}, line {number} is not a sid; correct the file");
+        line.parse().map_err(invalid).map_err(ContentError::Invalid)
+    };
+    lines
+        .zip(1..)
+        .filter(|(line, _)| !line.is_empty())
+        .map(sid)
+        .collect()
 }
 
-/// A semicolon within a value must be escaped, so every other one ends an option.
-fn signature_id(rule: &str) -> Option<i64> {
-    let options = rule.split_once('(')?.1.replace("\\;", "");
-    let value = |option: &str| {
-        let (name, value) = option.split_once(':')?;
-        name.trim()
-            .eq_ignore_ascii_case("sid")
-            .then(|| value.trim().trim_matches('"').parse().ok())?
-    };
-    options.split(';').find_map(value)
+/// Turns rules into comments, so that errors keep their line numbers.
+fn without_rules(input: impl BufRead, output: impl Write, disabled: &HashSet<i64>) -> io::Result<()> {
+    rules::filter(input, output, |rule| {
+        rule.sid().is_none_or(|sid| !disabled.contains(&sid.into()))
+    })
 }
 
 #[cfg(test)]
@@ -121,7 +108,8 @@ mod tests {
         let expected = format!(
             "{kept}#alert ip any any -> any any ( sid : 7 ;)\r\n#alert ip any any -> any any \\\n# (sid:8;)"
         );
-        let output = without_rules(rules.as_bytes(), &[7, 8].into());
+        let mut output = Vec::new();
+        without_rules(rules.as_bytes(), &mut output, &[7, 8].into()).unwrap();
         assert_eq!(String::from_utf8(output).unwrap(), expected);
     }
 }

@@ -158,7 +158,8 @@ pub async fn with_fault(
         TapFault::RulesBroken => {
             let shown = async { shown.await.and(raise_alerts().await) };
             between(
-                r"printf '\n\nalert nonsense\n' >$DATA_DIR/rules/broken.rules".into(),
+                // So many that upstream is refused as a whole. A few would only be skipped.
+                r#"printf '\n\n%s\n' "$(seq -f 'alert nonsense %g' 20)" >$DATA_DIR/rules/broken.rules"#.into(),
                 shown,
                 "rm $DATA_DIR/rules/broken.rules",
             )
