@@ -9,8 +9,8 @@ images:
   registry: localhost/trawl
   pullSecrets: []
 
-# On each sensor node: the disk history, and without store.s3 the captures, the ledger and the search engine's data. The chart creates
-# it. It must begin with /var/lib/trawl or /var/mnt/trawl.
+# On each sensor node: the last good rules and the spools of taps, the disk history, and without store.s3 the captures, the ledger and
+# the search engine's data. The chart creates it. It must begin with /var/lib/trawl or /var/mnt/trawl.
 dataDirectory: /var/lib/trawl
 
 store:
@@ -159,7 +159,8 @@ portMirror:
   # Names of the Secrets of your switches. With at least one, trawl-mirror is installed: docs/port-mirror.md.
   secrets: []
 
-# More of trawl.yaml, such as `sensor` or `content`: docs/configuration.md.
+# More of trawl.yaml, such as `sensor` or `content`: docs/configuration.md. sensor.stateDirectory is `sensor` in dataDirectory unless
+# you set it. With "", the last good rules and the spools are lost with the pod of a tap.
 config: {}
 
 # Merged into objects, by kind and name. Lists are replaced. For example:

@@ -29,6 +29,14 @@ render
 equal "the chart renders the same each time, so it holds no secret of its own" "$(template | sha256sum)" "$(template | sha256sum)"
 equal "the operator fills key and certificate" "$(generated_secrets)" '["trawl-generated-key","trawl-gateway-issued-tls"]'
 check "the analyzers have images and rules" 'suricata:image:jasonish.*suricataUpdate.*zeek:image:zeek' analyzers
+state() { echo "$(sed -n 's/^  stateDirectory: //p' "$WORK/trawl.yaml") $(pod DaemonSet captured '[.initContainers[]?.args[] | select(test("sensor|own"))]')"; }
+equal "a new pod has the last good rules" "$(state)" '/var/lib/trawl/sensor ["/var/lib/trawl/sensor"]'
+render --set dataDirectory=/var/mnt/trawl,config.sensor.spoolMiB=8
+equal "also beside other settings of the sensor, and in another dataDirectory" "$(state)" '/var/mnt/trawl/sensor ["/var/mnt/trawl/sensor"]'
+render --set config.sensor.stateDirectory=/var/lib/trawl/own
+equal "a state directory of the user's is kept" "$(state)" '/var/lib/trawl/own ["/var/lib/trawl/own"]'
+render --set config.sensor.stateDirectory=
+equal "an empty one turns it off" "$(state)" ' []'
 
 render --set "signing.publicKeys={$KEY},gateway.url=https://gateway.example,config.analyzers.suricata.image=$PINNED"
 equal "a key and a certificate that the user creates are left alone" "$(generated_secrets)" '[]'

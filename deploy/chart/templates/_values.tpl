@@ -18,7 +18,14 @@
 {{- end }}
 {{- if $v.store.webIdentity }}{{ $_ := set $config.secrets "webIdentityAudience" "sts.amazonaws.com" }}{{ end }}
 {{- $_ := set $config "store" (dict "profile" $v.store.profile "backend" $backend) }}
-{{- mergeOverwrite (deepCopy $config) $v.config | toYaml }}
+{{- $config = mergeOverwrite (deepCopy $config) (deepCopy $v.config) }}
+{{- $sensor := $config.sensor | default dict }}
+{{- if not (hasKey $sensor "stateDirectory") }}
+  {{- $_ := set $sensor "stateDirectory" (print (include "trawl.dataDirectory" .) "/sensor") }}
+{{- else if not $sensor.stateDirectory }}
+  {{- $_ := unset $sensor "stateDirectory" }}
+{{- end }}
+{{- set $config "sensor" $sensor | toYaml }}
 {{- end }}
 
 {{/* The file in manifests/ that has the chosen overlay and components. */}}

@@ -1,8 +1,8 @@
 # One sensor node that keeps its captures in a directory of its own, with no S3 server, and its audit ledger in a volume.
 # With one replica of each there is no PodDisruptionBudget: it could only keep the node from ever being drained. Everything that touches
-# the directory runs on that node. It must exist and belong to user and group 65532:
+# the directory runs on that node. It must exist and belong to user and group 65532, as must sensor.stateDirectory:
 #
-#   install -d -o 65532 -g 65532 -m 0750 /var/lib/trawl/captures
+#   install -d -o 65532 -g 65532 -m 0750 /var/lib/trawl/captures /var/lib/trawl/sensor
 #
 # Copy `deploy/` and `crds/` and put beside this file what overlays/s3/kustomization.yaml lists, except for the
 # credentials.

@@ -10,7 +10,9 @@
 #   tls.crt tls.key                                the gateway's certificate
 #   url ca.crt                                     where trawlctl finds the gateway, and the authorities to trust
 #
-# The four credentials should differ; policies/ has what each of them may do.
+# The four credentials should differ; policies/ has what each of them may do. On each sensor node, create sensor.stateDirectory:
+#
+#   install -d -o 65532 -g 65532 -m 0750 /var/lib/trawl/sensor
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: trawl-system # the one place for its name

@@ -5,6 +5,8 @@ images: # of the pods that the operator makes, by digest
   sensor: registry.example/trawl/sensor@sha256:...
 captured:
   socketDir: /run/trawl # as in base/captured.yaml
+sensor:
+  stateDirectory: /var/lib/trawl/sensor # keeps the last good rules; create it as kustomization.yaml says
 store:
   profile: evidence # a name for status.artifact.profile
   backend:
