@@ -33,13 +33,18 @@ pub fn without_prefix(line: &[u8]) -> &[u8] {
     rests.find(begins_object).unwrap_or(line)
 }
 
+/// Whether a line begins as every record of EVE does.
+pub fn begins_record(line: &[u8]) -> bool {
+    without_prefix(line).starts_with(br#"{"timestamp":""#)
+}
+
 pub fn parse(line: &str, retained: &Retained) -> Result<Record, Rejection> {
     let record = Fields::from_json(&line[line.len() - without_prefix(line.as_bytes()).len()..])?;
     let time =
         time::from_iso(&record.required::<Cow<str>>("timestamp")?).ok_or(Rejection::Field("timestamp"))?;
     let details = match record.required::<Cow<str>>("event_type")?.as_ref() {
         "alert" => return alert::parse(&record, time),
-        "anomaly" => Details::Weird(anomaly(&record.required("anomaly")?)?),
+        "anomaly" => Details::Weird(anomaly(&record.required("anomaly")?)),
         "stats" => return statistics(&record.required("stats")?).map(Record::Statistics),
         name if retained.includes(name, &[]) => return Ok(extra_log(name, time, &record, retained)),
         _ => return Err(Rejection::Unsupported),
@@ -107,12 +112,12 @@ fn flow(record: &Fields) -> Result<Option<Flow>, Rejection> {
     }))
 }
 
-fn anomaly(anomaly: &Fields) -> Result<Weird, Rejection> {
-    Ok(Weird {
-        name: anomaly.optional("event")?.unwrap_or_else(|| "unknown".into()),
-        layer: anomaly.optional("app_proto")?.or(anomaly.optional("type")?),
+fn anomaly(anomaly: &Fields) -> Weird {
+    Weird {
+        name: anomaly.if_valid("event").unwrap_or_else(|| "unknown".into()),
+        layer: anomaly.if_valid("app_proto").or(anomaly.if_valid("type")),
         detail: None,
-    })
+    }
 }
 
 fn statistics(stats: &Fields) -> Result<Statistics, Rejection> {

@@ -176,6 +176,8 @@ impl<'a, T: Decode<'a>> Decode<'a> for Vec<T> {
                 let items: Vec<&RawValue> = serde_json::from_str(text).ok()?;
                 items
                     .into_iter()
+                    // Zeek writes the holes of a vector as null.
+                    .filter(|item| item.get() != "null")
                     .take(MAX_ITEMS)
                     .map(|item| T::decode(Raw::Json(item.get())))
                     .collect()

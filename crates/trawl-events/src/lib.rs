@@ -4,6 +4,7 @@
 //! Schema of observations, `docs/observation.schema.json`, is generated from their types, which hold no invalid value.
 #![forbid(unsafe_code)]
 
+mod addressless;
 pub mod category;
 pub mod details;
 pub mod drop_reason;
@@ -27,8 +28,10 @@ mod time;
 pub mod values;
 mod zeek;
 
+pub use addressless::AddresslessAlert;
 pub use eve::{Blindness, without_prefix};
 pub use extra_logs::{DEFAULT_ZEEK_LOGS, Retained};
 pub use normalizer::{Counters, Format, Normalized, Normalizer, Origin};
 pub use observation::Observation;
 pub use record::{Rejection, Statistics};
+pub use zeek::reporter::{Diagnostic, Location, Subject};

@@ -12,7 +12,7 @@ use crate::observation::{
     Duplication, ID_DIGITS, Observation, SchemaVersion, Source, SourceKind, Tap, Target,
 };
 use crate::record::{Record, Rejection, Statistics};
-use crate::{eve, zeek};
+use crate::{Diagnostic, eve, zeek};
 
 /// The format of one log file.
 #[derive(Clone, Debug)]
@@ -90,6 +90,8 @@ pub struct Counters {
     pub accepted: u64,
     pub unsupported: u64,
     pub malformed: u64,
+    /// The malformed lines that are no sign of a changed log format, because traffic or a crash can cause them.
+    pub damaged: u64,
     /// Observations that are marked as suspected duplicates.
     pub duplicates: u64,
     /// Observations, in the order of [`ObservationType::ALL`].
@@ -112,11 +114,7 @@ pub enum Normalized {
         gaps: u64,
         acks: u64,
     },
-    /// A warning or an error of Zeek: location and kind, at most 512 bytes, without the values that Zeek appends.
-    Diagnostic {
-        is_error: bool,
-        message: String,
-    },
+    Diagnostic(Diagnostic),
     /// A line of a header or footer, or a message of Zeek that only informs.
     Header,
 }
@@ -161,7 +159,17 @@ impl Normalizer {
             .parse(&text, &self.retained)
             .and_then(|record| self.wrap(record, line, now));
         self.count(&result);
+        // Suricata has written invalid JSON for odd values in traffic, such as NaN. Zeek's JSON is always valid.
+        let is_damaged =
+            matches!((&result, format), (Err(Rejection::Syntax), Format::Eve)) && eve::begins_record(line);
+        self.counters.damaged += u64::from(is_damaged);
         result
+    }
+
+    /// Counts a line that is too long to be read, or that has no end.
+    pub fn count_incomplete(&mut self) {
+        self.counters.malformed += 1;
+        self.counters.damaged += 1;
     }
 
     /// The id of a line's observation; also all that is logged of a rejected line.
@@ -190,9 +198,7 @@ impl Normalizer {
             Record::Event { time, flow, details } => (time.unwrap_or(now), flow, details),
             Record::Statistics(statistics) => return Ok(Normalized::Statistics(statistics)),
             Record::CaptureLoss { gaps, acks } => return Ok(Normalized::CaptureLoss { gaps, acks }),
-            Record::Diagnostic { is_error, message } => {
-                return Ok(Normalized::Diagnostic { is_error, message });
-            }
+            Record::Diagnostic(diagnostic) => return Ok(Normalized::Diagnostic(diagnostic)),
             Record::Header => return Ok(Normalized::Header),
         };
         let Origin { source, tap, target } = self.origin.clone();
@@ -229,9 +235,9 @@ impl Normalizer {
                     counters.by_severity[usize::from(alert.severity.get().min(5) - 1)] += 1;
                 }
             }
-            Ok(
-                Normalized::Statistics(_) | Normalized::CaptureLoss { .. } | Normalized::Diagnostic { .. },
-            ) => counters.accepted += 1,
+            Ok(Normalized::Statistics(_) | Normalized::CaptureLoss { .. } | Normalized::Diagnostic(_)) => {
+                counters.accepted += 1
+            }
             Ok(Normalized::Header) => {}
             Err(Rejection::Unsupported) => counters.unsupported += 1,
             Err(_) => counters.malformed += 1,

@@ -5,6 +5,7 @@ use jiff::Timestamp;
 use crate::details::Details;
 use crate::eve::Blindness;
 use crate::observation::Flow;
+use crate::zeek::reporter::Diagnostic;
 
 #[expect(
     clippy::large_enum_variant,
@@ -22,10 +23,7 @@ pub(crate) enum Record {
         gaps: u64,
         acks: u64,
     },
-    Diagnostic {
-        is_error: bool,
-        message: String,
-    },
+    Diagnostic(Diagnostic),
     /// A line of the header or footer of a file, or one that only informs.
     Header,
 }
@@ -56,6 +54,6 @@ pub enum Rejection {
     Field(&'static str),
     #[error("rule {0} needs a priority of 1 or more")]
     Priority(u32),
-    #[error("the record has no IP addresses, so no filter can select its packets")]
+    #[error("the record has no IP addresses")]
     NoAddresses,
 }

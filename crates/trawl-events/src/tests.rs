@@ -92,7 +92,7 @@ fn normalize_with(
         }
         Normalized::Statistics(statistics) => json!([statistics.packets, statistics.drops]),
         Normalized::CaptureLoss { gaps, acks } => json!({"gaps": gaps, "acks": acks}),
-        Normalized::Diagnostic { message, .. } => json!(message),
+        Normalized::Diagnostic(diagnostic) => json!(diagnostic.phrase),
         Normalized::Header => Value::Null,
     })
 }
@@ -184,7 +184,13 @@ fn every_recorded_eve_line_has_its_documented_outcome() {
         Ok(("", json!([918_273, 42]))),
         Ok(("", json!([918_300, null]))),
         Err(Field("timestamp")),
-        Err(Rejection::NoAddresses),
+        Ok((
+            "/details/log",
+            json!({"name": "alert", "fields": {"alert": {
+                "signature_id": 2_100_527, "signature": "same source and destination",
+                "category": "Potentially Bad Traffic", "severity": 2,
+            }}}),
+        )),
     ];
     let mut counting = normalizer();
     for (line, expected) in lines("eve/eve.json").iter().zip(expected) {
@@ -198,7 +204,7 @@ fn every_recorded_eve_line_has_its_documented_outcome() {
     let c = counting.counters;
     assert_eq!(
         (c.accepted, c.unsupported, c.malformed, c.duplicates),
-        (12, 1, 7, 7)
+        (13, 1, 6, 7)
     );
     assert_eq!(c.by_severity, [1, 8, 0, 0, 1]);
 }
@@ -259,6 +265,19 @@ fn anomaly_without_addresses_is_a_weird() {
         details,
         &json!({"weird": {"name": "decoder.ipv4.trunc_pkt", "layer": "decode"}})
     );
+}
+
+#[test]
+fn records_of_frames_without_addresses_conform_and_are_no_events() {
+    let mut alerts = 0;
+    for line in [lines("eve/suricata8-stp.json"), lines("eve/damaged-frames.json")].concat() {
+        let found: Observation = serde_json::from_value(normalize(&mut Format::Eve, &line).unwrap()).unwrap();
+        if AddresslessAlert::of(&found).is_some() {
+            alerts += 1;
+            assert_eq!(event::Event::from_observation(found), None);
+        }
+    }
+    assert_eq!(alerts, 18);
 }
 
 #[test]
@@ -363,6 +382,9 @@ fn tsv_row_needs_its_header_and_a_valid_time() {
         "1970-01-01T00:00:01.5Z"
     );
     assert_eq!(normalize(&mut format, "1.5\tx\ty"), Err(Rejection::Syntax));
+    let mut name_first = Format::zeek("weird");
+    name_first.read_header(b"#fields\tname\tts\n");
+    assert!(normalize(&mut name_first, "{x\t1.5").is_ok());
     for time in ["-1.5", "NaN", "inf", "1e300", "-", ""] {
         assert_eq!(
             normalize(&mut format, format!("{time}\tx")),

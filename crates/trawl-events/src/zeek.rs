@@ -1,6 +1,8 @@
 //! Parses the logs of Zeek, in JSON or in TSV with the default separators.
+//!
+//! An invalid value of an optional field is left out and costs no record, because a host may have chosen it.
 
-mod reporter;
+pub mod reporter;
 
 use std::borrow::Cow;
 
@@ -41,14 +43,15 @@ pub fn parse(
         return Ok(Record::Header);
     }
     let fields = || match line.starts_with('{') {
-        true => Fields::from_json(line),
+        // The first cell of a row can begin like that too.
+        true => Fields::from_json(line).or_else(|_| Fields::from_tsv(columns, line)),
         false => Fields::from_tsv(columns, line),
     };
-    let details = match log {
-        "conn" => connection,
-        "dns" => dns,
-        "http" => http,
-        "ssl" => tls,
+    let details: fn(&Fields) -> Result<Details, Rejection> = match log {
+        "conn" => |record| Ok(connection(record)),
+        "dns" => |record| Ok(dns(record)),
+        "http" => |record| Ok(http(record)),
+        "ssl" => |record| Ok(tls(record)),
         "x509" => certificate,
         "files" => file,
         "notice" => notice,
@@ -134,7 +137,7 @@ fn flow(record: &Fields) -> Result<Option<Flow>, Rejection> {
     let Some((source, destination)) = addresses else {
         return Ok(None);
     };
-    let name = record.optional::<Cow<str>>("proto")?;
+    let name = record.if_valid::<Cow<str>>("proto");
     let protocol: Option<Text<32>> = match name.as_deref() {
         Some("icmp") if source.get().is_ipv6() => Some("icmp6".into()),
         Some("unknown_transport") => record.if_valid::<u8>("ip_proto").map(|number| match number {
@@ -150,90 +153,90 @@ fn flow(record: &Fields) -> Result<Option<Flow>, Rejection> {
             .if_valid::<Cow<str>>("source")
             .is_some_and(|analyzer| analyzer == "ICMP"),
     };
-    let port = |name| Ok(record.optional(name)?.filter(|_| !is_icmp));
+    let port = |name| record.if_valid(name).filter(|_| !is_icmp);
     Ok(Some(Flow {
-        source: Endpoint::new(source, port("id.orig_p")?),
-        destination: Endpoint::new(destination, port("id.resp_p")?),
+        source: Endpoint::new(source, port("id.orig_p")),
+        destination: Endpoint::new(destination, port("id.resp_p")),
         protocol,
-        community_id: record.optional("community_id")?,
-        zeek_uid: record.optional("uid")?,
-        vlan: record.optional("vlan")?,
+        community_id: record.if_valid("community_id"),
+        zeek_uid: record.if_valid("uid"),
+        vlan: record.if_valid("vlan"),
     }))
 }
 
-fn connection(record: &Fields) -> Result<Details, Rejection> {
-    Ok(Details::Connection(Connection {
-        service: record.optional("service")?,
-        duration_seconds: record.optional("duration")?,
-        state: record.optional("conn_state")?,
-        history: record.optional("history")?,
-        source_bytes: record.optional("orig_bytes")?,
-        destination_bytes: record.optional("resp_bytes")?,
-        source_packets: record.optional("orig_pkts")?,
-        destination_packets: record.optional("resp_pkts")?,
-        missed_bytes: record.optional("missed_bytes")?,
+fn connection(record: &Fields) -> Details {
+    Details::Connection(Connection {
+        service: record.if_valid("service"),
+        duration_seconds: record.if_valid("duration"),
+        state: record.if_valid("conn_state"),
+        history: record.if_valid("history"),
+        source_bytes: record.if_valid("orig_bytes"),
+        destination_bytes: record.if_valid("resp_bytes"),
+        source_packets: record.if_valid("orig_pkts"),
+        destination_packets: record.if_valid("resp_pkts"),
+        missed_bytes: record.if_valid("missed_bytes"),
         tunnel_parents: items(record, "tunnel_parents"),
-    }))
+    })
 }
 
-fn dns(record: &Fields) -> Result<Details, Rejection> {
-    Ok(Details::Dns(Dns {
-        query: record.optional("query")?,
-        query_type: record.optional("qtype_name")?,
-        response_code: record.optional("rcode_name")?,
-        answers: record.optional("answers")?,
-    }))
+fn dns(record: &Fields) -> Details {
+    Details::Dns(Dns {
+        query: record.if_valid("query"),
+        query_type: record.if_valid("qtype_name"),
+        response_code: record.if_valid("rcode_name"),
+        answers: record.if_valid("answers"),
+    })
 }
 
-fn http(record: &Fields) -> Result<Details, Rejection> {
-    let method: Option<Text<32>> = record.optional("method")?;
-    let target: Option<Cow<str>> = record.optional("uri")?;
+fn http(record: &Fields) -> Details {
+    let method: Option<Text<32>> = record.if_valid("method");
+    let target: Option<Cow<str>> = record.if_valid("uri");
     let is_connect = method.as_ref().is_some_and(|method| method.as_str() == "CONNECT");
-    Ok(Details::Http(Http {
+    Details::Http(Http {
         method,
-        host: record.optional("host")?,
+        host: record.if_valid("host"),
         path: target.as_deref().and_then(http_path),
-        user_agent: record.optional("user_agent")?,
-        status_code: record.optional("status_code")?,
-        request_bytes: record.optional("request_body_len")?,
-        response_bytes: record.optional("response_body_len")?,
+        user_agent: record.if_valid("user_agent"),
+        status_code: record.if_valid("status_code"),
+        request_bytes: record.if_valid("request_body_len"),
+        response_bytes: record.if_valid("response_body_len"),
         connect_target: target
             .filter(|_| is_connect)
             .map(|target| authority(&target).into()),
         request_file_ids: items(record, "orig_fuids"),
         response_file_ids: items(record, "resp_fuids"),
-    }))
+    })
 }
 
-fn tls(record: &Fields) -> Result<Details, Rejection> {
-    Ok(Details::Tls(Tls {
-        version: record.optional("version")?,
-        cipher: record.optional("cipher")?,
-        server_name: record.optional("server_name")?,
-        established: record.optional("established")?,
-        resumed: record.optional("resumed")?,
-        validation_status: record.optional("validation_status")?,
-        certificate_fingerprints: record.optional("cert_chain_fps")?,
+fn tls(record: &Fields) -> Details {
+    Details::Tls(Tls {
+        version: record.if_valid("version"),
+        cipher: record.if_valid("cipher"),
+        server_name: record.if_valid("server_name"),
+        established: record.if_valid("established"),
+        resumed: record.if_valid("resumed"),
+        validation_status: record.if_valid("validation_status"),
+        certificate_fingerprints: record.if_valid("cert_chain_fps"),
         client_certificate_fingerprints: items(record, "client_cert_chain_fps"),
         last_alert: record.if_valid("last_alert"),
-    }))
+    })
 }
 
 fn certificate(record: &Fields) -> Result<Details, Rejection> {
     Ok(Details::Certificate(Certificate {
         fingerprint: record.required("fingerprint")?,
-        serial: record.optional("certificate.serial")?,
-        subject: record.optional("certificate.subject")?,
-        issuer: record.optional("certificate.issuer")?,
+        serial: record.if_valid("certificate.serial"),
+        subject: record.if_valid("certificate.subject"),
+        issuer: record.if_valid("certificate.issuer"),
         // The issuer of a certificate chooses these freely.
         not_before: record.if_valid("certificate.not_valid_before"),
         not_after: record.if_valid("certificate.not_valid_after"),
-        dns_names: record.optional("san.dns")?,
+        dns_names: record.if_valid("san.dns"),
     }))
 }
 
 fn file(record: &Fields) -> Result<Details, Rejection> {
-    let (seen_bytes, total_bytes) = (record.optional("seen_bytes")?, record.optional("total_bytes")?);
+    let (seen_bytes, total_bytes) = (record.if_valid("seen_bytes"), record.if_valid("total_bytes"));
     let (missing_bytes, timed_out) = (record.if_valid("missing_bytes"), record.if_valid("timedout"));
     // When the end of a file was lost, Zeek reports no missing bytes and the hashes of the part.
     let is_whole = (total_bytes.is_none() || total_bytes == seen_bytes)
@@ -241,17 +244,17 @@ fn file(record: &Fields) -> Result<Details, Rejection> {
         && timed_out != Some(true);
     Ok(Details::File(File {
         file_id: record.required("fuid")?,
-        protocol: record.optional("source")?,
-        name: record.optional("filename")?,
-        mime_type: record.optional("mime_type")?,
+        protocol: record.if_valid("source"),
+        name: record.if_valid("filename"),
+        mime_type: record.if_valid("mime_type"),
         seen_bytes,
         total_bytes,
         missing_bytes,
         timed_out,
         from_source: record.if_valid("is_orig"),
-        md5: record.optional("md5")?.filter(|_| is_whole),
-        sha1: record.optional("sha1")?.filter(|_| is_whole),
-        sha256: record.optional("sha256")?.filter(|_| is_whole),
+        md5: record.if_valid("md5").filter(|_| is_whole),
+        sha1: record.if_valid("sha1").filter(|_| is_whole),
+        sha256: record.if_valid("sha256").filter(|_| is_whole),
     }))
 }
 
@@ -259,16 +262,16 @@ fn notice(record: &Fields) -> Result<Details, Rejection> {
     Ok(Details::Notice(Notice {
         name: record.required("note")?,
         // Scripts quote URLs.
-        message: record.optional("msg")?.as_ref().map(sanitized),
+        message: record.if_valid("msg").as_ref().map(sanitized),
         detail: record.if_valid("sub").as_ref().map(sanitized),
-        source_ip: record.optional("src")?,
+        source_ip: record.if_valid("src"),
     }))
 }
 
 fn weird(record: &Fields) -> Result<Details, Rejection> {
     Ok(Details::Weird(Weird {
         name: record.required("name")?,
-        layer: record.optional("source")?,
+        layer: record.if_valid("source"),
         detail: record.if_valid("addl").as_ref().map(sanitized),
     }))
 }

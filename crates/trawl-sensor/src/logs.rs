@@ -27,7 +27,8 @@ use trawl_tail::Line;
 use crate::alerts::AlertQueue;
 use crate::incident::Incident;
 use crate::reservations::Reservations;
-use diagnostic::DiagnosticKind;
+use diagnostic::Report;
+pub(crate) use diagnostic::content_file;
 use directory::LogDirectory;
 use output::Output;
 pub use statistics::{Sign, StatisticsTotals};
@@ -45,10 +46,12 @@ pub struct LogState {
     pub last_record: Option<Timestamp>,
     /// When a malformed record was read last, and what was wrong with it.
     pub last_malformed: Option<Incident>,
-    /// When Zeek has last reported an input file that it cannot read, another error, and another warning.
+    /// When Zeek has last reported an input file that it cannot read, an error in the content, and anything else.
     pub last_unreadable_input: Option<Incident>,
     pub last_error: Option<Incident>,
     pub last_warning: Option<Incident>,
+    /// The name of that input file. A script may have taken it from traffic.
+    pub unreadable_file: Option<String>,
     pub statistics: StatisticsTotals,
     /// When the newest statistics were read.
     pub statistics_at: Option<Instant>,
@@ -211,7 +214,7 @@ impl<W: Write> LogReader<W> {
 impl<W: Write> Records<W> {
     fn process(&mut self, format: &mut Format, line: Line<'_>, now: Timestamp) {
         let Line::Complete(bytes) = line else {
-            self.normalizer.counters.malformed += 1;
+            self.normalizer.count_incomplete();
             return self.report_malformed(
                 if line == Line::Partial {
                     "incomplete"
@@ -238,11 +241,14 @@ impl<W: Write> Records<W> {
                 self.state.statistics_at = Some(Instant::now());
             }
             Ok(Normalized::CaptureLoss { gaps, acks }) => self.state.statistics.add_capture_loss(gaps, acks),
-            Ok(Normalized::Diagnostic { is_error, message }) => {
-                let last = match DiagnosticKind::of(is_error, &message) {
-                    DiagnosticKind::UnreadableInput => &mut self.state.last_unreadable_input,
-                    DiagnosticKind::ScriptError => &mut self.state.last_error,
-                    DiagnosticKind::Warning => &mut self.state.last_warning,
+            Ok(Normalized::Diagnostic(diagnostic)) => {
+                let (last, message) = match Report::of(&diagnostic) {
+                    Report::UnreadableInput { message, file } => {
+                        self.state.unreadable_file = Some(file);
+                        (&mut self.state.last_unreadable_input, message)
+                    }
+                    Report::ScriptError(message) => (&mut self.state.last_error, message),
+                    Report::Warning(message) => (&mut self.state.last_warning, message),
                 };
                 *last = Some(Incident::new(Instant::now(), message));
             }

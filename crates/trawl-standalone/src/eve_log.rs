@@ -197,7 +197,7 @@ fn horizon() -> SystemTime {
 
 fn parse(normalizer: &mut Normalizer, line: Line<'_>) -> Result<Option<Event>, String> {
     let Line::Complete(bytes) = line else {
-        normalizer.counters.malformed += 1;
+        normalizer.count_incomplete();
         return Err("incomplete, or longer than 1 MiB".into());
     };
     match normalizer.normalize(&mut Format::Eve, bytes, Timestamp::now()) {

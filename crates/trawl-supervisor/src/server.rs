@@ -119,7 +119,8 @@ fn remove(path: &Path) {
         .or_else(|_| std::fs::remove_dir_all(path))
         .is_ok()
     {
-        eprintln!("trawl-sensor: deleted {}", path.display());
+        // An extracted file can have a name from traffic.
+        eprintln!("trawl-sensor: deleted a file or directory that is no readable log from the log volume");
     }
 }
 

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 
 use super::addresses;
 use super::packet::LoggedPacket;
+use crate::AddresslessAlert;
 use crate::details::{Details, Signature};
 use crate::fields::Fields;
 use crate::record::{Record, Rejection};
@@ -15,26 +16,30 @@ use crate::values::Severity;
 
 pub(super) fn parse(record: &Fields, time: Timestamp) -> Result<Record, Rejection> {
     let mut signature = signature(record, time)?;
-    let mut flow = super::flow(record)?;
-    if let Some(flow) = &mut flow {
-        let packet = LoggedPacket::of(record, flow);
-        let source = record.if_valid::<Cow<str>>("pkt_src").unwrap_or_default();
-        // "stream (flow timeout)", "capture timeout flush", "detect reload flush" and "shutdown flush".
-        let is_late = source.contains("timeout") || source.contains("flush");
-        // Suricata made such a packet up or reassembled it, so no capture has it.
-        let is_synthetic = is_late || source.starts_with("stream") || source == "defrag";
-        signature.late = is_late.then_some(true);
-        addresses::correct(
-            record,
-            packet.as_ref().and_then(|packet| packet.addresses),
-            flow,
-            &mut signature,
-        );
-        signature.packet_digest = packet.filter(|_| !is_synthetic).map(|packet| packet.digest);
-    }
+    let Some(mut flow) = super::flow(record)? else {
+        return Ok(Record::Event {
+            time: Some(time),
+            flow: None,
+            details: Details::Log(AddresslessAlert::log(signature, record.if_valid("vlan"))),
+        });
+    };
+    let packet = LoggedPacket::of(record, &flow);
+    let source = record.if_valid::<Cow<str>>("pkt_src").unwrap_or_default();
+    // "stream (flow timeout)", "capture timeout flush", "detect reload flush" and "shutdown flush".
+    let is_late = source.contains("timeout") || source.contains("flush");
+    // Suricata made such a packet up or reassembled it, so no capture has it.
+    let is_synthetic = is_late || source.starts_with("stream") || source == "defrag";
+    signature.late = is_late.then_some(true);
+    addresses::correct(
+        record,
+        packet.as_ref().and_then(|packet| packet.addresses),
+        &mut flow,
+        &mut signature,
+    );
+    signature.packet_digest = packet.filter(|_| !is_synthetic).map(|packet| packet.digest);
     Ok(Record::Event {
         time: Some(time),
-        flow,
+        flow: Some(flow),
         details: Details::Signature(signature),
     })
 }

@@ -7,8 +7,14 @@ use crate::fields::Fields;
 pub struct Blindness {
     /// Packets that got no TCP session, at `stream.memcap`.
     pub session_memcap: Option<u64>,
-    /// Segments that were not stored, at `stream.reassembly.memcap` or, rarely, at a stream's `max-regions`.
+    /// Segments that were not stored, at `stream.reassembly.memcap` or at a stream's `max-regions`.
     pub segment_memcap: Option<u64>,
+    /// The part of `segment_memcap` that does not say which of the two limits was reached.
+    pub failed_inserts: Option<u64>,
+    /// Percentage of the fullest memory cap that was in use at the last measurement.
+    pub pressure: Option<u64>,
+    /// The highest `pressure` so far.
+    pub peak_pressure: Option<u64>,
     /// Packets that got no flow, at `flow.memcap`.
     pub flow_memcap: Option<u64>,
     /// Live flows that were reused for new ones, at `flow.memcap`.
@@ -31,6 +37,10 @@ impl Blindness {
     pub(super) fn from_stats(stats: &Fields, detect: Option<&Fields>) -> Self {
         let [tcp, flow, defrag] = ["tcp", "flow", "defrag"].map(|name| stats.if_valid::<Fields>(name));
         let (tcp, flow, defrag) = (tcp.as_ref(), flow.as_ref(), defrag.as_ref());
+        let failed_inserts = sum(tcp, &["insert_data_normal_fail", "insert_data_overlap_fail"]);
+        // Suricata 8 moved the pressure into a section.
+        let memcap = stats.if_valid::<Fields>("memcap");
+        let pressure = |old, new| stats.if_valid(old).or_else(|| sum(memcap.as_ref(), &[new]));
         Self {
             session_memcap: sum(tcp, &["ssn_memcap_drop"]),
             // A stream's buffer that cannot grow at the cap counts as a failed insert, and not as a memcap drop.
@@ -42,6 +52,9 @@ impl Blindness {
                     "insert_data_overlap_fail",
                 ],
             ),
+            failed_inserts,
+            pressure: pressure("memcap_pressure", "pressure"),
+            peak_pressure: pressure("memcap_pressure_max", "pressure_max"),
             // When no flow can be reused, Suricata 7 counts only `get_used_failed`, and Suricata 8 counts both.
             flow_memcap: sum(flow, &["memcap"]).max(sum(flow, &["get_used_failed"])),
             flow_evicted: sum(flow, &["get_used"]),

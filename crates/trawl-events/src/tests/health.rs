@@ -46,25 +46,27 @@ fn diagnostic_keeps_location_and_kind_and_no_values() {
         let line = json!({"ts": 0.0, "level": format!("Reporter::{level}"), "message": message, "location": "a.zeek, line 9"});
         read(Format::zeek("reporter"), &line.to_string())
     };
-    let unreadable = "intel.dat/Input::READER_ASCII: Init: cannot open intel.dat";
-    for (message, kind) in [
-        (unreadable, unreadable),
-        ("field value missing (c$ftp)", "field value missing (c$ftp)"),
-        ("no such index (t[s3cr3t])", "no such index"),
-        ("bad record [id=[orig_h=10.0.0.1]]", "bad record"),
-        ("bad name: s3cr3t", "bad name"),
+    let subject = Subject::Script(Location {
+        path: "a.zeek".into(),
+        line: 9,
+    });
+    for (message, phrase) in [
+        ("field value missing (c$ftp)", Some("field value missing")),
+        ("no such index (t[s3cr3t])", Some("no such index")),
+        ("bad record [id=[orig_h=10.0.0.1]]", None),
+        ("bad name: s3cr3t", None),
+        ("s3cr3t/Input::READER_ASCII: Init: cannot open s3cr3t", None),
+        (&"x".repeat(9000), None),
     ] {
-        let message_with_place = format!("a.zeek, line 9: {kind}");
-        assert_eq!(
-            report("ERROR", message),
-            Normalized::Diagnostic {
-                is_error: true,
-                message: message_with_place
-            }
-        );
+        for (level, is_error) in [("ERROR", true), ("WARNING", false)] {
+            let expected = Diagnostic {
+                is_error,
+                phrase,
+                subject: subject.clone(),
+            };
+            assert_eq!(report(level, message), Normalized::Diagnostic(expected));
+        }
     }
-    let long = report("WARNING", &"x".repeat(9000));
-    assert!(matches!(long, Normalized::Diagnostic { is_error: false, message } if message.len() == 512));
     let info = br#"{"ts":0.0,"level":"Reporter::INFO","message":"x"}"#;
     let mut normalizer = Normalizer::new(Origin::local("t", "n"));
     let result = normalizer.normalize(&mut Format::zeek("reporter"), info, Timestamp::now());

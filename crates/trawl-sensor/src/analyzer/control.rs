@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use trawl_api::{AnalyzerStatus, FeedKind, clean, sanitize};
 use trawl_config::pods::Analyzer;
-use trawl_content::Applied;
+use trawl_content::{Applied, CURRENT};
 use trawl_control::Feature;
 use trawl_supervisor::{ProcessState, ProcessStatus};
 
@@ -18,7 +18,7 @@ use super::content::ContentState;
 use super::feed::{self, FeedState, Feeder};
 use super::feed_choice::{FeedChoice, ReportedFeed};
 use super::input_note::InputNote;
-use super::monitor::{Action, Facts, KILLED, Monitor, Process};
+use super::monitor::{Action, Facts, KILLED, Monitor, Process, exit};
 use super::program::Program;
 use super::{AnalyzerReport, home_networks, suricata};
 use crate::init::state_directory;
@@ -120,7 +120,7 @@ impl<'a> Control<'a> {
         was_killed
     }
 
-    async fn gather(&self, feeder: &Feeder<'_>) -> Facts {
+    async fn gather(&mut self, feeder: &Feeder<'_>) -> Facts {
         let status = self.program.supervisor.status().await;
         let (mut content, feed) = (self.content.borrow().clone(), feeder.state.borrow().clone());
         let tap = self.states.interface.borrow();
@@ -136,6 +136,7 @@ impl<'a> Control<'a> {
         // A layer that was missing counts only when the analyzer has loaded it.
         let layers = |content: &Applied| (content.upstream.is_some(), content.overlay.is_some());
         content.is_complete &= self.loaded.as_ref().map(layers) == content.current.as_ref().map(layers);
+        let files = self.sensor.volumes.config(self.program.spec.name).join(CURRENT);
         let process = match status {
             Err(error) => Process::Unknown(error.to_string()),
             Ok(None) => Process::Absent,
@@ -150,11 +151,15 @@ impl<'a> Control<'a> {
                 state: ProcessState::Stopped,
                 ..
             })) => Process::Failed("was stopped by a signal".into()),
-            Ok(Some(exited)) => Process::Failed(self.program.describe_exit(&exited)),
+            Ok(Some(ProcessStatus {
+                state: ProcessState::Exited(exit),
+                output,
+                ..
+            })) => Process::Failed(exit::cause(exit, &output, |file| files.join(file).is_file())),
         };
         let mut feeds = tap.attachment.iter().flat_map(|own| &own.feeds);
         let mut logs = self.logs.borrow().clone();
-        logs.last_unreadable_input = logs.last_unreadable_input.or_else(|| self.input_note.report());
+        logs.last_unreadable_input = self.input_note.report(&logs, &files);
         Facts {
             now: Instant::now(),
             process,

@@ -1,6 +1,7 @@
 //! Decides when an analyzer is started and restarted. Pure: facts in, action out.
 
 mod blindness;
+pub mod exit;
 mod health;
 mod losses;
 mod rings;

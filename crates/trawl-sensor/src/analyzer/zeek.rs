@@ -34,6 +34,9 @@ pub fn configuration(files: &[String]) -> Result<Vec<GeneratedFile>, ContentErro
 pub fn last_script(site: &SiteSettings) -> Result<String, ContentError> {
     let mut script =
         String::from("# The sensor reads fields by these names.\nredef Log::default_scope_sep = \".\";\n");
+    // Zeek applies these after zeek_init, so the errors of a failed start are still printed.
+    script += "# Messages quote traffic, so they stay out of the container's log.\n";
+    script += "redef Reporter::warnings_to_stderr = F;\nredef Reporter::errors_to_stderr = F;\n";
     let subnets = networks(&site.home_networks)?
         .into_iter()
         .map(|network| match network.address {
@@ -88,6 +91,14 @@ mod tests {
         assert!(text.contains("redef Site::private_address_space_is_local = F;\n"));
         assert!(!script(&[]).unwrap().contains("Site::"));
         assert!(script(&["10.0.0.0/8 }; event"]).is_err());
+    }
+
+    #[test]
+    fn messages_of_zeek_stay_out_of_its_standard_error() {
+        let text = last_script(&SiteSettings::default()).unwrap();
+        for level in ["warnings", "errors"] {
+            assert!(text.contains(&format!("redef Reporter::{level}_to_stderr = F;\n")));
+        }
     }
 
     #[test]

@@ -1,9 +1,12 @@
 //! Adds up the statistics of an analyzer over its restarts.
 
-use trawl_events::Statistics;
+use trawl_events::{Blindness, Statistics};
 
 /// More than any link carries between two records. A forged one must not leave the totals no room to grow.
 const MAX_INCREASE: u64 = 1 << 34;
+
+/// The percentage of a memory cap from which a failed insert is attributed to the cap.
+const HIGH_PRESSURE: u64 = 80;
 
 /// A counter that shows what an analyzer could not inspect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,6 +69,8 @@ pub struct StatisticsTotals {
     pub latest: Statistics,
     /// Whether the next totals of Suricata reach back before the start of the sensor.
     needs_baseline: bool,
+    /// The failed inserts of the latest record that no memory cap explains.
+    unexplained_inserts: u64,
 }
 
 impl StatisticsTotals {
@@ -78,16 +83,35 @@ impl StatisticsTotals {
 
     pub fn add(&mut self, new: Statistics) {
         let old = std::mem::replace(&mut self.latest, new);
-        let counted = match new.uptime {
+        let mut counted = match new.uptime {
             Some(_) if std::mem::take(&mut self.needs_baseline) => new,
             Some(_) if new.uptime >= old.uptime && new.packets >= old.packets => old,
             _ => Statistics::default(),
         };
+        let deferred = self.defer_unexplained_inserts(&new.blindness, &mut counted.blindness);
+        add(&mut self.signs[Sign::SegmentMemcap as usize], deferred, None);
         add(&mut self.packets, new.packets, counted.packets);
         add(&mut self.drops, new.drops, counted.drops);
         for (total, sign) in self.signs.iter_mut().zip(Sign::ALL) {
             add(total, sign.of(&new), sign.of(&counted));
         }
+    }
+
+    /// Adds the failed inserts that no memory cap explains to `counted`, so that they are left out: a host can cause them
+    /// with a few segments far apart. Suricata measures the pressure only once a second, so the next record can still
+    /// explain them. Returns those of the previous record if `new` does.
+    fn defer_unexplained_inserts(&mut self, new: &Blindness, counted: &mut Blindness) -> Option<u64> {
+        let new_peak = new
+            .peak_pressure
+            .filter(|_| new.peak_pressure > counted.peak_pressure);
+        if new.pressure.is_none() || new.pressure.max(counted.pressure).max(new_peak) >= Some(HIGH_PRESSURE) {
+            return Some(std::mem::take(&mut self.unexplained_inserts)).filter(|inserts| *inserts > 0);
+        }
+        let inserts = |blindness: &Blindness| blindness.failed_inserts.unwrap_or(0);
+        self.unexplained_inserts = inserts(new).saturating_sub(inserts(counted));
+        let segments = counted.segment_memcap.get_or_insert(0);
+        *segments = segments.saturating_add(self.unexplained_inserts);
+        None
     }
 
     /// Adds a record of Zeek's capture_loss.log.

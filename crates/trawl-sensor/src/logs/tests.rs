@@ -110,7 +110,7 @@ fn records_that_could_not_be_written_are_read_again() {
     fs::copy(recorded("eve/eve.json"), f.log("eve.json")).unwrap();
     assert!(f.read_into(&mut [0; 100][..]).is_err());
     let (observations, state) = f.read();
-    assert_eq!((observations, state.records.malformed), (10, 7));
+    assert_eq!((observations, state.records.malformed), (11, 6));
     let spool = trawl_spool::Spool::open(&f.1.path().join("alerts"), 0).unwrap();
     assert_eq!(count_lines(&spool.front(0).unwrap().unwrap().bytes), 10);
 }
@@ -144,22 +144,31 @@ fn files_that_pose_as_logs_are_listed_for_removal() {
 #[test]
 fn reports_of_zeek_reach_the_state_by_their_kind() {
     let f = Fixture::new(Analyzer::Zeek);
-    let report = |level: &str, message: &str| {
-        json!({"ts": 0.0, "level": format!("Reporter::{level}"), "message": message, "location": ""})
+    let report = |level: &str, message: &str, location: &str| {
+        json!({"ts": 0.0, "level": format!("Reporter::{level}"), "message": message, "location": location})
             .to_string()
             + "\n"
     };
     let lines = report(
         "WARNING",
         "intel.dat/Input::READER_ASCII: Init: cannot open intel.dat",
-    ) + &report("ERROR", "field value missing (c$http$host)");
+        "",
+    ) + &report(
+        "ERROR",
+        "field value missing (c$http$host)",
+        "/etc/zeek/current/./a.zeek, line 9",
+    );
     fs::write(f.log("reporter.log"), lines).unwrap();
     let loss =
         json!({"ts": 1.0, "ts_delta": 60.0, "peer": "zeek", "gaps": 3, "acks": 40, "percent_lost": 7.5});
     fs::write(f.log("capture_loss.log"), format!("{loss}\n")).unwrap();
     let (observations, state) = f.read();
-    assert!(state.last_unreadable_input.unwrap().message.contains("intel.dat"));
-    assert!(state.last_error.unwrap().message.contains("field value missing"));
+    assert!(state.last_unreadable_input.is_some());
+    assert_eq!(state.unreadable_file.unwrap(), "intel.dat");
+    assert_eq!(
+        state.last_error.unwrap().message,
+        "a.zeek, line 9: field value missing"
+    );
     assert_eq!(
         (observations, state.last_warning, state.statistics.sign(Sign::Gap)),
         (0, None, Some(3))

@@ -272,3 +272,15 @@ fn refusal_to_start_names_its_cause() {
         assert!(error.contains(words), "{eve}: {error}");
     }
 }
+
+#[test]
+fn alerts_without_addresses_are_neither_events_nor_malformed() {
+    let mut normalizer = Normalizer::new(Origin::local("mirror0", "sensor-1"));
+    for line in include_str!("../../../trawl-events/tests/data/eve/suricata8-stp.json").lines() {
+        assert_eq!(parse(&mut normalizer, Line::Complete(line.as_bytes())), Ok(None));
+    }
+    assert_eq!(
+        (normalizer.counters.accepted, normalizer.counters.malformed),
+        (16, 0)
+    );
+}

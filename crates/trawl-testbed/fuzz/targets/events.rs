@@ -7,7 +7,7 @@ use serde_json::json;
 use trawl_events::details::Details;
 use trawl_events::event::Event;
 use trawl_events::hubble::{Message, parse_line};
-use trawl_events::{Format, Normalized, Normalizer, Origin, Retained};
+use trawl_events::{Diagnostic, Format, Normalized, Normalizer, Origin, Retained, Subject};
 use trawl_policy::orders::{NumberedOrder, Poll};
 use trawl_policy::{Engine, Outcome, Policy, ResolvedTap, file};
 
@@ -28,13 +28,17 @@ fn check_extra_logs(bytes: &[u8], sensitive: bool) {
         for line in bytes.split(|byte| *byte == b'\n') {
             match normalizer.normalize(&mut format, line, jiff::Timestamp::MAX) {
                 Ok(Normalized::Observation(found)) => assert!(json!(found).to_string().len() < 12 << 10),
-                Ok(Normalized::Diagnostic { message, .. }) => {
-                    assert!(message.len() <= 512 && !message.contains(char::is_control));
+                Ok(Normalized::Diagnostic(Diagnostic {
+                    subject: Subject::Script(place) | Subject::InputLine(place),
+                    ..
+                })) => {
+                    assert!(!place.path.as_str().contains(char::is_control));
                 }
                 _ => {}
             }
         }
     }
+    assert!(normalizer.counters.damaged <= normalizer.counters.malformed);
 }
 
 fn check_references(rule: &str) {

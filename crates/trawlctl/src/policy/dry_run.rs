@@ -14,7 +14,9 @@ use trawl_events::category::known_category;
 use trawl_events::event::{Event, EventKind};
 use trawl_events::hubble::{self, Message};
 use trawl_events::observation::Flow;
-use trawl_events::{Format, Normalized, Normalizer, Observation, Origin, Rejection, without_prefix};
+use trawl_events::{
+    AddresslessAlert, Format, Normalized, Normalizer, Observation, Origin, Rejection, without_prefix,
+};
 use trawl_policy::{Engine, Outcome, Policy, ResolvedTap, file};
 
 use super::log_text;
@@ -251,8 +253,7 @@ impl fmt::Display for Totals {
 impl DryRun<'_> {
     fn read(&mut self, line: &[u8]) -> Result<(), Failure> {
         if let Ok(observation) = serde_json::from_slice::<Observation>(line) {
-            let tap = self.normalizer.origin.tap.clone();
-            return self.process(Ok(Event::from_observation(Observation { tap, ..observation })));
+            return self.observe(observation);
         }
         let event = match hubble::parse_line(line) {
             Some(Ok(Message::Drop(event))) => Ok(Some(*event)),
@@ -260,15 +261,26 @@ impl DryRun<'_> {
                 return self.note("Gap", &format!("Hubble lost {count} events"));
             }
             Some(Err(rejection)) => Err(rejection),
-            None => self
+            None => match self
                 .normalizer
                 .normalize(&mut Format::Eve, line, Timestamp::now())
-                .map(|record| match record {
-                    Normalized::Observation(observation) => Event::from_observation(observation),
-                    _ => None,
-                }),
+            {
+                Ok(Normalized::Observation(observation)) => return self.observe(observation),
+                other => other.map(|_| None),
+            },
         };
         self.process(event)
+    }
+
+    fn observe(&mut self, observation: Observation) -> Result<(), Failure> {
+        if let Some(AddresslessAlert { signature_id, .. }) = AddresslessAlert::of(&observation) {
+            let reason = format!(
+                "the alert of rule {signature_id} has no IP addresses, so no filter can select its packets"
+            );
+            return self.note("Skipped", &reason);
+        }
+        let tap = self.normalizer.origin.tap.clone();
+        self.process(Ok(Event::from_observation(Observation { tap, ..observation })))
     }
 
     fn process(&mut self, event: Result<Option<Event>, Rejection>) -> Result<(), Failure> {

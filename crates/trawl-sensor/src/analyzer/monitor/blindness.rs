@@ -21,6 +21,7 @@ const REJECTED_PERCENT: u64 = 25;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Counts {
     signs: [u64; Sign::ALL.len()],
+    /// Only the records that show a changed log format.
     rejected: u64,
     observed: u64,
 }
@@ -29,7 +30,7 @@ impl Counts {
     fn of(logs: &LogState) -> Self {
         Self {
             signs: Sign::ALL.map(|sign| logs.statistics.sign(sign).unwrap_or(0)),
-            rejected: logs.records.malformed,
+            rejected: logs.records.malformed - logs.records.damaged,
             observed: logs.records.by_type.iter().sum(),
         }
     }

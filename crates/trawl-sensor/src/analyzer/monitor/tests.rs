@@ -2,6 +2,7 @@
 
 mod blindness;
 mod rings;
+mod traffic;
 
 use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, Starting};
 

@@ -7,7 +7,7 @@ use std::io::{BufRead, BufReader};
 use jiff::Timestamp;
 use serde_json::Value;
 use trawl_events::details::Details;
-use trawl_events::{Format, Normalized, Normalizer, Observation, Origin, Rejection, Statistics};
+use trawl_events::{AddresslessAlert, Format, Normalized, Normalizer, Observation, Origin, Statistics};
 use trawl_view::table::{self, or_dash};
 
 use crate::search::describe::visible;
@@ -24,7 +24,7 @@ pub struct AlertTotals {
     pub alerts: u64,
     /// Alerts beyond the rows of the table.
     pub omitted: u64,
-    /// Alerts that are no valid observations, such as those about ARP, by rule and cause.
+    /// Alerts that are no valid observations, such as those of priority 0, by rule and cause.
     pub unlisted: BTreeMap<String, u64>,
     pub statistics: Statistics,
     /// The object `stats` of the last record, for the counters that a sensor does not use.
@@ -67,7 +67,7 @@ pub fn list(eve: File, origin: Origin, is_json: bool) -> Result<AlertTotals, Fai
                     totals.alerts += 1;
                     *totals
                         .unlisted
-                        .entry(format!("rule {rule} ({message}): {}", cause(rejection)))
+                        .entry(format!("rule {rule} ({message}): {rejection}"))
                         .or_default() += 1;
                 }
             }
@@ -79,22 +79,17 @@ pub fn list(eve: File, origin: Origin, is_json: bool) -> Result<AlertTotals, Fai
     Ok(totals)
 }
 
-fn cause(rejection: Rejection) -> String {
-    match rejection {
-        Rejection::NoAddresses => "the packet has no IP addresses".into(),
-        other => other.to_string(),
-    }
-}
-
 fn row(observation: &Observation) -> Option<Vec<String>> {
-    let Details::Signature(alert) = &observation.details else {
-        return None;
+    let (severity, rule_id, message) = match &observation.details {
+        Details::Signature(alert) => (alert.severity, alert.rule_id, alert.message.clone()),
+        _ => AddresslessAlert::of(observation)
+            .map(|alert| (alert.severity, alert.signature_id, alert.signature))?,
     };
     Some(vec![
         format!("{:.3}", observation.event_time),
-        alert.severity.get().to_string(),
-        alert.rule_id.to_string(),
+        severity.get().to_string(),
+        rule_id.to_string(),
         visible(&or_dash(observation.flow.as_ref())),
-        visible(alert.message.as_str()),
+        visible(message.as_str()),
     ])
 }

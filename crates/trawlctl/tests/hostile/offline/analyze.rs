@@ -362,19 +362,25 @@ async fn names_stay_data_and_messages_stay_text() {
 }
 
 #[tokio::test]
-async fn alerts_without_addresses_are_counted() {
+async fn alerts_without_addresses_are_listed() {
     let mut frame = ethernet(&conversation()[0].1);
     frame[14] = 0x41;
     let rule =
         r#"alert pkthdr any any -> any any (msg:"short header"; decode-event:ipv4.hlen_too_small; sid:9;)"#;
-    let done = Desk::new(&capture_of([frame], usize::MAX), rule)
-        .analyze(&[])
-        .await;
+    let desk = Desk::new(&capture_of([frame], usize::MAX), rule);
+    expect(&desk.analyze(&[]).await, 0, &[FOUND, "short header"]);
     expect(
-        &done,
-        1,
-        &[FOUND, "1 alert cannot be listed, of rule 9 (short header)"],
+        &desk.analyze(&["-o", "json"]).await,
+        0,
+        &[FOUND, r#""signature_id":9"#],
     );
+}
+
+#[tokio::test]
+async fn invalid_alerts_are_counted() {
+    let rule = r#"alert tcp any any -> any any (msg:"zero"; flags:S; priority:0; sid:9;)"#;
+    let done = Desk::new(&capture(&conversation()), rule).analyze(&[]).await;
+    expect(&done, 1, &[FOUND, "1 alert cannot be listed, of rule 9 (zero)"]);
 }
 
 #[tokio::test]

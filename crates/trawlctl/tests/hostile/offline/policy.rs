@@ -31,6 +31,7 @@ async fn shows_the_filter_of_each_capture_and_the_reason_of_each_no() {
         "filter: host ",
         "not in categories",
         "13  Malformed",
+        "20  Skipped      the alert of rule 2100527 has no IP addresses",
         "21  Malformed    longer than 1 MiB",
     ] {
         assert!(done.out.contains(words), "{words}: {}", done.out);

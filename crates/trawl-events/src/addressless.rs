@@ -1,0 +1,50 @@
+//! Alerts about frames without IP addresses, such as STP, ARP or a truncated IPv4 header.
+//!
+//! The schema promises a flow in every `signature`, and no policy could build a filter without one. Such an alert is
+//! therefore a `log` record with the name `alert`, which is not sent to the worker.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, json};
+
+use crate::Observation;
+use crate::details::{Details, Log, Signature};
+use crate::text::Text;
+use crate::values::Severity;
+
+const NAME: &str = "alert";
+
+/// The field `alert` of the record, with the names of EVE.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddresslessAlert {
+    pub signature_id: u32,
+    pub signature: Text<512>,
+    pub category: Text<128>,
+    pub severity: Severity,
+}
+
+impl AddresslessAlert {
+    /// `None` for every other observation.
+    pub fn of(observation: &Observation) -> Option<Self> {
+        match &observation.details {
+            Details::Log(log) if log.name.as_str() == NAME => Self::deserialize(log.fields.get(NAME)?).ok(),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn log(alert: Signature, vlan: Option<Vec<u16>>) -> Log {
+        let alert = Self {
+            signature_id: alert.rule_id,
+            signature: alert.message,
+            category: alert.category,
+            severity: alert.severity,
+        };
+        let mut fields = Map::from_iter([(NAME.into(), json!(alert))]);
+        fields.extend(vlan.map(|tags| ("vlan".into(), json!(tags))));
+        Log {
+            name: NAME.into(),
+            fields,
+            truncated: None,
+            redacted: None,
+        }
+    }
+}
