@@ -51,7 +51,7 @@ packages_of() {
       switch | api | test-cluster | all) printf '%s\n' "${PACKAGES_switch[@]}" ;;&
       switch | api | store | hubble | nix | logging) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" ;;
       # Filters are compared with tcpdump and captures with tshark and capinfos.
-      hostile) printf '%s\n' "${PACKAGES_content[@]}" bsdutils openssh-client openssh-server ;;&
+      hostile) printf '%s\n' "${PACKAGES_content[@]}" bsdutils openssh-client openssh-server suricata ;;&
       cilium) echo clang-19 ;;&
       kernel | all) echo suricata ;;&
       kernel | hostile | cilium) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" ;;
