@@ -236,7 +236,7 @@ impl Normalizer {
                 }
             }
             Ok(Normalized::Statistics(_) | Normalized::CaptureLoss { .. } | Normalized::Diagnostic(_)) => {
-                counters.accepted += 1
+                counters.accepted += 1;
             }
             Ok(Normalized::Header) => {}
             Err(Rejection::Unsupported) => counters.unsupported += 1,

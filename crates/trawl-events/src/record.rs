@@ -7,10 +7,6 @@ use crate::eve::Blindness;
 use crate::observation::Flow;
 use crate::zeek::reporter::Diagnostic;
 
-#[expect(
-    clippy::large_enum_variant,
-    reason = "nearly every line is an event, and none is kept"
-)]
 pub(crate) enum Record {
     Event {
         /// `None` stands for the time of reading.

@@ -50,7 +50,9 @@ pub struct LogState {
     pub last_unreadable_input: Option<Incident>,
     pub last_error: Option<Incident>,
     pub last_warning: Option<Incident>,
-    /// The name of that input file. A script may have taken it from traffic.
+    /// When Zeek has last reported that the writer of a log has ended.
+    pub last_stopped_log: Option<Incident>,
+    /// The name of the unreadable input file. A script may have taken it from traffic.
     pub unreadable_file: Option<String>,
     pub statistics: StatisticsTotals,
     /// When the newest statistics were read.
@@ -247,6 +249,7 @@ impl<W: Write> Records<W> {
                         self.state.unreadable_file = Some(file);
                         (&mut self.state.last_unreadable_input, message)
                     }
+                    Report::StoppedLog(message) => (&mut self.state.last_stopped_log, message),
                     Report::ScriptError(message) => (&mut self.state.last_error, message),
                     Report::Warning(message) => (&mut self.state.last_warning, message),
                 };

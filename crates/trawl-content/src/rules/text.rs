@@ -188,7 +188,8 @@ pub fn signature_id(rule: &str) -> Option<u32> {
         let is_quoted = before.replace("\\\"", "").matches('"').count() % 2 == 1;
         let digits = value.split([';', ')']).next()?.split_whitespace().next()?;
         // Within quotes it is text, unless the closing quote was forgotten.
-        let is_option = !before.ends_with(char::is_alphanumeric) && !(is_quoted && value.contains('"'));
+        let is_in_string = is_quoted && value.contains('"');
+        let is_option = !before.ends_with(char::is_alphanumeric) && !is_in_string;
         digits.parse().ok().filter(|_| is_option)
     })
 }

@@ -48,6 +48,8 @@ pub enum Subject {
     InputLine(Location),
     /// The path of an input file that Zeek goes on without. A script may have taken it from traffic.
     UnreadableInput(Text<1024>),
+    /// The writer of a log, which has ended. Zeek discards the records of that log until it restarts.
+    StoppedLog,
 }
 
 /// A line of a file that Zeek has read.
@@ -104,7 +106,7 @@ fn of_thread(message: &str) -> Option<(&'static str, Subject)> {
     }
     let has_ended = text.ends_with("terminating thread");
     if kind.starts_with("Log::WRITER_") {
-        return has_ended.then_some(("a log is no longer written", Subject::Core));
+        return has_ended.then_some(("a log is no longer written", Subject::StoppedLog));
     }
     // The raw reader also runs commands, which fail for reasons of their own.
     let reads_file = kind.strip_prefix("Input::READER_")? != "RAW";

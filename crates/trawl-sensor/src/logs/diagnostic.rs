@@ -12,6 +12,8 @@ const ZEEK_DIRECTORIES: [&str; 2] = ["share/zeek/", "lib/zeek/"];
 pub enum Report {
     /// `file` may come from traffic, and is not in `message`.
     UnreadableInput { message: String, file: String },
+    /// Zeek no longer writes one of its logs.
+    StoppedLog(String),
     /// An error in a script of the content.
     ScriptError(String),
     /// Includes the errors of Zeek itself. Odd traffic causes them, and no content can mend them.
@@ -30,6 +32,7 @@ impl Report {
                     file: path.as_str().rsplit('/').next().unwrap_or_default().into(),
                 };
             }
+            Subject::StoppedLog => return Self::StoppedLog(phrase.into()),
             Subject::Core => return Self::Warning(format!("in Zeek's core: {phrase}")),
             Subject::Script(location) | Subject::InputLine(location) => location,
         };

@@ -39,6 +39,7 @@ impl Monitor {
             .or_else(|| {
                 let reason = (self.recent_loss(f))
                     .or_else(|| self.blindness.problem(f))
+                    .or_else(|| self.stopped_log(f))
                     .or_else(|| self.failed_script(f));
                 reason.map(|reason| (Degraded, reason))
             });
@@ -132,6 +133,12 @@ impl Monitor {
             ContentStale,
             format!("running without an input file; {advice}: {message}"),
         ))
+    }
+
+    fn stopped_log(&self, f: &Facts) -> Option<String> {
+        let Incident { at, message } = f.logs.last_stopped_log.as_ref()?;
+        self.is_of_newest_process(*at)
+            .then(|| format!("{message}; check the paths of the content's logs, and delete the pod"))
     }
 
     fn failed_script(&self, f: &Facts) -> Option<String> {

@@ -159,7 +159,8 @@ pub async fn with_fault(
             let shown = async { shown.await.and(raise_alerts().await) };
             between(
                 // So many that upstream is refused as a whole. A few would only be skipped.
-                r#"printf '\n\n%s\n' "$(seq -f 'alert nonsense %g' 20)" >$DATA_DIR/rules/broken.rules"#.into(),
+                r#"printf '\n\n%s\n' "$(seq -f 'alert nonsense %g' 20)" >$DATA_DIR/rules/broken.rules"#
+                    .into(),
                 shown,
                 "rm $DATA_DIR/rules/broken.rules",
             )

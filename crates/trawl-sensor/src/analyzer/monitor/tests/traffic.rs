@@ -89,7 +89,11 @@ fn outcome(file: &str, text: impl AsRef<[u8]>) -> Outcome {
     // The fixture's clock is ahead of the reader's, and the test's own disk may be full.
     let logs = &mut f.facts.logs;
     logs.volume_full_at = None;
-    for incident in [&mut logs.last_error, &mut logs.last_unreadable_input] {
+    for incident in [
+        &mut logs.last_error,
+        &mut logs.last_unreadable_input,
+        &mut logs.last_stopped_log,
+    ] {
         incident.iter_mut().for_each(|incident| incident.at = f.facts.now);
     }
     f.run(1, analyze);
@@ -213,7 +217,7 @@ fn no_message_of_zeek_is_quoted_and_only_the_content_degrades() {
         "error in decoding string alice/Input::READER_ASCII: Init: cannot open alice".into(),
         "error in decoding string /etc/zeek/current/alice/Input::READER_ASCII: /etc/zeek/current/alice, line 1: x".into(),
         "/etc/zeek/current/alice/Input::READER_RAW: Child process exited with non-zero return code 1".into(),
-        "alice/Log::WRITER_ASCII: terminating thread".into(),
+        "error in decoding string alice/Log::WRITER_ASCII: terminating thread".into(),
     ];
     let elsewhere = "/opt/zeek/current/share/zeek/base/init-bare.zeek, line 1";
     let both = format!("{OWN_SCRIPT} and {CONTENT_SCRIPT}");
@@ -250,6 +254,16 @@ fn input_file_that_zeek_cannot_read_is_reported_without_its_name() {
         assert_eq!((found.healthy, found.state), (false, ContentStale), "{problem}");
         found.assert_no_secret();
     }
+}
+
+#[test]
+fn log_that_zeek_no_longer_writes_degrades_it() {
+    let found = reported("ERROR", "alice/Log::WRITER_ASCII: terminating thread", "");
+    assert!(
+        !found.healthy && found.reason.starts_with("a log is no longer written"),
+        "{found:?}"
+    );
+    found.assert_no_secret();
 }
 
 #[test]
