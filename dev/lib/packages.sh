@@ -24,7 +24,7 @@ PACKAGES_content=(docker-registry minisign suricata-update tinyproxy-bin umoci)
 # Real clients for the RouterOS stand-in, which makes its keys with ssh-keygen.
 PACKAGES_switch=(openssh-client python3-paramiko python3-pip)
 # Nix itself, and what its stand-in for nixpkgs is downloaded with.
-PACKAGES_nix=(debian-archive-keyring git nix-bin perl)
+PACKAGES_nix=(busybox-static debian-archive-keyring git nix-bin perl umoci)
 # UEFI firmware, and what signs an image and copies files to it.
 PACKAGES_appliance=(fdisk kmod mtools ovmf python3 sbsigntool)
 PACKAGES_browser=(chromium fonts-dejavu-core fonts-liberation)

@@ -48,13 +48,11 @@ start_stand_in() {
 # stand_in_build ARGUMENT...: of nix-build; prints the results as paths of this machine.
 stand_in_build() { XDG_CACHE_HOME=$S/nix TMPDIR=$S nix-build --no-out-link --no-build-output "$@" | sed "s|^|$S/nix|"; }
 
-# add_suricata: Suricata 8 with its libraries, for the bootable stand-in. Callers have loaded oci.sh and suricata.sh of images/.
+# add_suricata: the root of Suricata 8, and a shell, for the bootable stand-in. Callers have loaded oci.sh and suricata.sh of images/.
 add_suricata() {
-  local program libraries
   need_suricata
-  program=$SURICATA_ROOT/usr/bin/suricata
-  libraries=$(libraries_of "$SURICATA_ROOT" "$program")
-  xargs -d '\n' install -D -t "$S/programs/suricata" "$program" /bin/busybox <<<"$libraries"
+  cp -aT "$SURICATA_ROOT" "$S/programs/suricata"
+  cp /bin/busybox "$S/programs/suricata/"
 }
 
 # add_k3s: the program, and the images and manifests that a release has and its Go module lacks. Callers have loaded

@@ -38,6 +38,15 @@ let
   # No build or service here runs it.
   placeholder = name: withAllPrograms name { } "install -D /usr/bin/true $out/bin/${name}";
 
+  # Shell commands that write $out/bin/NAME, which runs this program of Suricata's root with the libraries of that root.
+  launcher = root: name: ''
+    mkdir -p $out/bin
+    libraries=${root}/usr/lib/x86_64-linux-gnu
+    printf '%s\n' "#!${root}/busybox sh" \
+      "PYTHONHOME=${root}/usr exec $libraries/ld-linux-x86-64.so.2 --library-path $libraries ${root}/usr/bin/${name} \"\$@\"" >$out/bin/${name}
+    chmod +x $out/bin/${name}
+  '';
+
   pkgs =
     builtins.mapAttrs fromDebian {
       bash = "bash";
@@ -101,7 +110,12 @@ let
       zeek = placeholder "zeek" // {
         version = "8";
       };
-      python3.withPackages = _: placeholder "python3";
+      python3.withPackages =
+        _:
+        if isBootable then
+          withAllPrograms "python3" { } (launcher pkgs.suricata "python3")
+        else
+          placeholder "python3";
       glibc.bin = fromDebian "glibc-bin" "libc-bin";
       llvmPackages.clang-unwrapped = placeholder "clang";
       rustPlatform.bindgenHook = placeholder "bindgen-hook";
@@ -119,9 +133,11 @@ let
         else
           withAllPrograms "suricata" { } ''
             cp -r /programs/suricata $out
-            mkdir $out/bin
-            printf '%s\n' "#!$out/busybox sh" "exec $out/ld-linux-x86-64.so.2 --library-path $out $out/suricata \"\$@\"" >$out/bin/suricata
-            chmod +x $out/bin/suricata
+            chmod -R u+w $out
+            ${launcher "$out" "suricata"}
+            cp $out/usr/bin/suricata-update $out/bin/
+            # Where suricata-update finds Suricata's own event rules.
+            sed -i "s|/etc/suricata/rules|$out/usr/share/suricata/rules|" $out/usr/lib/python3/dist-packages/suricata/update/config.py
           '';
 
       victorialogs = withAllPrograms "victorialogs" { passthru.version = "1.52.0"; } ''
@@ -171,9 +187,12 @@ let
       writeShellScript =
         name: text:
         withAllPrograms name { inherit text; } ''printf '#!/bin/bash\n%s\n' "$text" >$out; chmod +x $out'';
+      # Only the image of Suricata has such a script, and it has no /bin/bash.
       writeShellScriptBin =
         name: text:
-        withAllPrograms name { } "install -D ${pkgs.writeShellScript name text} $out/bin/${name}";
+        withAllPrograms name { inherit text; } ''
+          printf '#!${pkgs.suricata}/busybox sh\n%s\n' "$text" | install -D /dev/stdin $out/bin/${name}
+        '';
       closureInfo =
         { rootPaths }:
         withAllPrograms "closure-info"
