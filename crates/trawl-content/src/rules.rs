@@ -27,6 +27,8 @@ pub use text::{Rule, filter, signature_id};
 /// Stands for the rules that `suricata-update` could not parse, with an indented line for each.
 pub const DROPPED_FILE: &str = "suricata-update-dropped.rules";
 
+const NO_SID: &str = "no sid";
+
 /// A rule of the content that Suricata does not load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SkippedRule {

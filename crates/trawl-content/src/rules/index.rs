@@ -5,10 +5,10 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
-use super::{Cause, CheckLog, DROPPED_FILE, SkippedRule, filter};
+use super::{Cause, CheckLog, DROPPED_FILE, NO_SID, SkippedRule, filter};
 use crate::Origins;
 
-/// So many invalid rules of a layer are always skipped, unless it has no other.
+/// So many invalid rules of a layer are always skipped, unless none of its rules is loaded.
 const FEW: usize = 10;
 /// These two bound the memory that a file of garbage takes.
 const MAX_RULES: usize = 2_000_000;
@@ -133,7 +133,12 @@ impl Index {
     /// layers or the networks of the tap do not count against their layer.
     pub fn broken_layer(&self, origins: &Origins) -> Option<String> {
         let layer = |(file, _): Position| origins.get(Path::new(&self.files[file as usize]));
-        let is_invalid = |position: &Position| matches!(self.skipped.get(position), Some(Cause::Invalid(_)));
+        let is_invalid = |position: &Position| {
+            matches!(
+                self.skipped.get(position),
+                Some(Cause::Invalid(_) | Cause::Refused)
+            )
+        };
         let mut layers: Vec<_> = origins.values().collect();
         layers.sort();
         layers.dedup();
@@ -143,7 +148,8 @@ impl Index {
             let (all, invalid) = (positions.clone().count(), positions.clone().filter(is_invalid).count());
             let first = self.describe(positions.clone().find(is_invalid)?)?;
             let sid = first.sid.map(|sid| format!("sid {sid}, ")).unwrap_or_default();
-            (invalid == all || invalid > FEW && invalid > all / 2).then(|| {
+            let is_all_skipped = positions.clone().all(|position| self.skipped.contains_key(&position));
+            (is_all_skipped || invalid > FEW && invalid > all / 2).then(|| {
                 let (file, line, cause) = (trawl_text::clean(&first.file, 80), first.line, first.cause);
                 format!(
                     "invalid rule in {file}, line {line}; correct the file: {invalid} of {all} rules of {name} are invalid ({sid}{cause})"
@@ -177,12 +183,14 @@ impl Index {
     }
 
     fn describe(&self, position: Position) -> Option<SkippedRule> {
-        let cause = self.skipped.get(&position)?;
+        let (cause, sid) = (self.skipped.get(&position)?, self.entry(position)?.sid);
+        // A typo before the sid hides it from Suricata.
+        let is_typo = sid.is_some() && cause.text() == NO_SID;
         Some(SkippedRule {
             file: self.files[position.0 as usize].clone(),
             line: position.1,
-            sid: self.entry(position)?.sid,
-            cause: cause.text().into(),
+            sid,
+            cause: if is_typo { &Cause::Refused } else { cause }.text().into(),
             is_refused: cause.is_refusal(),
         })
     }

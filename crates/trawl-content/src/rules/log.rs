@@ -77,7 +77,7 @@ fn cause(error: &str) -> Option<Cause> {
     };
     let phrases = [
         ("pcre", "invalid pcre"),
-        ("Signature missing required value \"sid\"", "no sid"),
+        ("Signature missing required value \"sid\"", super::NO_SID),
         ("rule is not valid UTF-8", "not UTF-8"),
         ("failed to set up dataset", "unusable dataset"),
         ("protocol \"", "unknown or disabled protocol"),

@@ -120,6 +120,28 @@ fn layer_is_broken_when_all_or_many_and_most_rules_are_invalid() {
 }
 
 #[test]
+fn error_page_with_indented_lines_is_a_broken_layer() {
+    let origins = Origins::from([("a.rules".into(), "upstream")]);
+    let mut index = index(&[("a.rules", b"<html>\n  <body>x</body>\n</html>\n")]);
+    let mut log = CheckLog::default();
+    log.failures
+        .extend([1, 3].map(|line| ("/staged/a.rules".into(), line)));
+    index.add_log(&log, "/staged", false);
+    let problem = index.broken_layer(&origins).unwrap();
+    assert!(problem.contains("2 of 3 rules of upstream"), "{problem}");
+}
+
+#[test]
+fn rule_whose_typo_hides_its_sid_is_called_invalid() {
+    let mut index = index(&[("a.rules", format!("{RULE} (msg:\"a\" sid:8;)\n").as_bytes())]);
+    let mut log = CheckLog::default();
+    log.skipped
+        .extend([(("/staged/a.rules".into(), 1), Cause::Invalid(NO_SID.into()))]);
+    index.add_log(&log, "/staged", false);
+    assert_eq!(names(&index), ["sid 8 in a.rules line 1 (invalid)"]);
+}
+
+#[test]
 fn summary_drops_details_before_it_drops_sids() {
     let text = format!(" {RULE} (sid:2000001;)\n {RULE}\n {RULE} (sid:2000003;)\n");
     let skipped = index(&[("a.rules", text.as_bytes())]).skipped();
