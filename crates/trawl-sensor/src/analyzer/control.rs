@@ -17,8 +17,9 @@ use trawl_supervisor::{ProcessState, ProcessStatus};
 use super::content::ContentState;
 use super::feed::{self, FeedState, Feeder};
 use super::feed_choice::{FeedChoice, ReportedFeed};
-use super::input_note::InputNote;
+use super::input_names::InputNames;
 use super::monitor::{Action, Facts, KILLED, Monitor, Process, exit};
+use super::note::Note;
 use super::program::Program;
 use super::{AnalyzerReport, home_networks, suricata};
 use crate::init::state_directory;
@@ -36,7 +37,9 @@ pub struct Control<'a> {
     content: watch::Receiver<ContentState>,
     logs: watch::Receiver<LogState>,
     monitor: Monitor,
-    input_note: InputNote,
+    input_names: InputNames,
+    unreadable_input: Note,
+    stopped_log: Note,
     is_home_missed: watch::Sender<bool>,
     /// The content that the analyzer is known to run with.
     loaded: Option<Applied>,
@@ -58,9 +61,12 @@ impl<'a> Control<'a> {
             sensor.timing,
             Instant::now(),
         );
-        let note = format!("{}-unreadable-input.txt", program.spec.name);
+        let state = state_directory(&sensor.spec, &sensor.volumes);
+        let note = |name| Note::open(state.join(format!("{}-{name}.txt", program.spec.name)));
         Self {
-            input_note: InputNote::open(state_directory(&sensor.spec, &sensor.volumes).join(note)),
+            input_names: InputNames::default(),
+            unreadable_input: note("unreadable-input"),
+            stopped_log: note("stopped-log"),
             sensor,
             program,
             states,
@@ -92,7 +98,8 @@ impl<'a> Control<'a> {
                 feed.kind
                     .send_if_modified(|old| std::mem::replace(old, kind) != kind);
                 let action = self.monitor.decide(&facts);
-                self.input_note.save(self.monitor.unreadable_input(&facts));
+                self.unreadable_input.save(self.monitor.unreadable_input(&facts));
+                self.stopped_log.save(self.monitor.stopped_log(&facts));
                 report.send_modify(|report| self.update(report, &facts));
                 self.apply(action, &facts).await;
                 tokio::time::sleep(self.sensor.timing.analyzer_check).await;
@@ -159,7 +166,9 @@ impl<'a> Control<'a> {
         };
         let mut feeds = tap.attachment.iter().flat_map(|own| &own.feeds);
         let mut logs = self.logs.borrow().clone();
-        logs.last_unreadable_input = self.input_note.report(&logs, &files);
+        logs.last_unreadable_input =
+            (self.input_names.report(&logs, &files)).or_else(|| self.unreadable_input.report());
+        logs.last_stopped_log = logs.last_stopped_log.or_else(|| self.stopped_log.report());
         Facts {
             now: Instant::now(),
             process,

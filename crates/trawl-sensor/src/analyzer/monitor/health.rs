@@ -39,7 +39,7 @@ impl Monitor {
             .or_else(|| {
                 let reason = (self.recent_loss(f))
                     .or_else(|| self.blindness.problem(f))
-                    .or_else(|| self.stopped_log(f))
+                    .or_else(|| self.lost_records(f))
                     .or_else(|| self.failed_script(f));
                 reason.map(|reason| (Degraded, reason))
             });
@@ -135,10 +135,17 @@ impl Monitor {
         ))
     }
 
-    fn stopped_log(&self, f: &Facts) -> Option<String> {
+    /// What the running process has said about a log whose writer has ended. Zeek says that only once too.
+    pub fn stopped_log<'a>(&self, f: &'a Facts) -> Option<&'a str> {
         let Incident { at, message } = f.logs.last_stopped_log.as_ref()?;
-        self.is_of_newest_process(*at)
-            .then(|| format!("{message}; check the paths of the content's logs, and delete the pod"))
+        self.is_of_newest_process(*at).then_some(message)
+    }
+
+    fn lost_records(&self, f: &Facts) -> Option<String> {
+        let message = self.stopped_log(f)?;
+        Some(format!(
+            "{message}; check the paths of the content's logs, and delete the pod"
+        ))
     }
 
     fn failed_script(&self, f: &Facts) -> Option<String> {
