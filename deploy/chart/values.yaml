@@ -160,7 +160,7 @@ portMirror:
   secrets: []
 
 # More of trawl.yaml, such as `sensor` or `content`: docs/configuration.md. sensor.stateDirectory is `sensor` in dataDirectory unless
-# you set it. With "", the last good rules and the spools are lost with the pod of a tap.
+# you set it, or use store.s3 with a dataDirectory in /var/mnt. With "", the last good rules and the spools are lost with the pod of a tap.
 config: {}
 
 # Merged into objects, by kind and name. Lists are replaced. For example:

@@ -37,6 +37,11 @@ render --set config.sensor.stateDirectory=/var/lib/trawl/own
 equal "a state directory of the user's is kept" "$(state)" '/var/lib/trawl/own ["/var/lib/trawl/own"]'
 render --set config.sensor.stateDirectory=
 equal "an empty one turns it off" "$(state)" ' []'
+S3=$(printf '%s.s3={"endpoint": "https://s3.example", "bucket": "%s", "region": "r"},' store captures audit ledger)
+render --set-json "${S3%,}"
+equal "an installation with S3 has one too" "$(state)" '/var/lib/trawl/sensor ["/var/lib/trawl/sensor"]'
+render --set-json "${S3%,}" --set dataDirectory=/var/mnt/trawl
+equal "except on Talos, whose nodes then need no volume" "$(state)" ' []'
 
 render --set "signing.publicKeys={$KEY},gateway.url=https://gateway.example,config.analyzers.suricata.image=$PINNED"
 equal "a key and a certificate that the user creates are left alone" "$(generated_secrets)" '[]'
