@@ -56,7 +56,7 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: |
-            ~/.cache/trawl
+            ~/.cache/trawl/*
             !~/.cache/trawl/ci
           key: tools-${{ env.TIER }}-${{ hashFiles('dev/toolchain/**', 'dev/lib/tools.sh', 'dev/lib/prebuilt.sh') }}
       - run: bash .ci/run "$TIER"

@@ -27,7 +27,8 @@ declare -A WHOLE_BUDGET=(
 #   bin:NAME       the crate of this program and the crates that it depends on; bin:* stands for all programs
 #   test:NAME      the integration tests of this name in every crate, and the crates that they depend on
 #   example:NAME   the same for an example
-COMMON_INPUTS='Cargo.lock Cargo.toml rust-toolchain.toml .config dev/lib dev/tool dev/toolchain dev/tests/checks.sh'
+# The manifest of any crate can turn on a feature for all.
+COMMON_INPUTS='Cargo.lock *Cargo.toml rust-toolchain.toml .config dev/lib dev/test dev/tool dev/toolchain dev/tests/checks.sh'
 # What the crates include or read from outside their own directories.
 INCLUDED='crds deploy/base deploy/samples crates/trawl-sensor/config'
 INSTALLATION="bin:* $INCLUDED deploy images dev/analyzers dev/cluster"
@@ -35,7 +36,7 @@ declare -A INPUTS=(
   [cluster]="$INSTALLATION :!deploy/chart test:cluster test:faults dev/manifests dev/s3 dev/hubble docs/metrics.md"
   [helm]="$INSTALLATION dev/release dev/sbom dev/tests/chart*.sh dev/tests/helm.sh docs/install.md docs/troubleshooting.md"
   [vm]='bin:trawl-captured bin:trawl-traffic vm-tests/attach vm-tests/lib vm-tests/nics vm-tests/run vm-tests/zero-copy'
-  [nix]="$INSTALLATION :!deploy/chart flake.* nixos-modules vm-tests/*.nix dev/nix dev/nix-check dev/sbom deny.toml docs/nixos-options.md"
+  [nix]="$INSTALLATION :!deploy/chart *.nix flake.lock nixos-modules dev/nix dev/nix-check dev/sbom deny.toml docs/nixos-options.md"
   [search]="test:search $INCLUDED deploy/components/search images/oci.sh dev/tests/search-engine.sh"
   [siem]='deploy/logging crates/trawl-fixtures/stored docs/observation.schema.json dev/tests/siem*'
   [debian]="bin:trawl-captured bin:trawl-standalone bin:trawl-traffic bin:trawlctl $INCLUDED deploy/debian deploy/systemd dev/analyzers
@@ -43,6 +44,6 @@ declare -A INPUTS=(
   [store]="bin:* test:store $INCLUDED deploy/overlays/s3 dev/control-plane dev/s3 dev/tests/stores.sh docs/stores.md"
   [switch]="test:switch $INCLUDED dev/tests/routeros-*"
   [hubble]="test:hubble $INCLUDED dev/hubble"
-  [dev]="bin:trawl-captured bin:trawl-standalone example:view $INCLUDED deploy/components/monitoring dev/analyzers dev/demo dev/test
+  [dev]="bin:trawl-captured bin:trawl-standalone example:view $INCLUDED deploy/components/monitoring dev/analyzers dev/demo
     .ci dev/schedule/due.sh dev/tests/rules.sh dev/tests/runner.sh dev/tests/shared-tree.sh"
 )

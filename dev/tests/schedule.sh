@@ -18,7 +18,8 @@ areas_with() { (cd "$WORK/inputs" && grep -lxF "$1" -- * | xargs) || true; }
 undeclared_files() {
   local match file
   {
-    grep -E '^(dev/tests/|crates/[^/]+/tests/.*\.rs$)' "$WORK/inputs/$1" | xargs grep -ohE '\.\./(crds|deploy|docs)/[a-zA-Z0-9_/.@-]+' | cut -c 4- || true
+    grep -E '^(dev/tests/|crates/[^/]+/tests/.*\.rs$)' "$WORK/inputs/$1" | xargs grep -hvE '^ *(#|//)' |
+      grep -oE '(crds|deploy|docs)/[a-zA-Z0-9_/.@-]+' || true
     grep '\.rs$' "$WORK/inputs/$1" | grep -vE '/src/(.*/)?tests(/|\.rs$)' | xargs -r grep -oHE 'include_(str|bytes)!\("[^"]+' |
       while read -r match; do file=${match%%:*}; echo "${file%/*}/${match#*\"}"; done | xargs -r realpath -m --relative-to=. || true
   } | sort -u | while read -r file; do [ ! -f "$file" ] || grep -qxF "$file" "$WORK/inputs/$1" || echo "$1: $file"; done
@@ -52,7 +53,7 @@ inputs() {
   empty "most pages make no area due" "$(areas_with docs/policies.md)"
   empty "no page makes the virtual machines due" "$(grep '^docs/' "$WORK/inputs/vm" || true)"
   check "a crate makes the areas of its dependents due" '\bvm\b' areas_with crates/trawl-pcapng/src/lib.rs
-  refuses "but not the others" grep -q '^crates/trawl-operator/' "$WORK/inputs/vm"
+  refuses "but not the others" grep -q '^crates/trawl-operator/src/' "$WORK/inputs/vm"
   equal "a test makes only its own area due" "$(areas_with crates/trawl-testbed/tests/cluster/main.rs)" cluster
   check "a selector without a target is an error" 'no crate has test:none' crate_pathspecs test:none
 }

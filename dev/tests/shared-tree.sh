@@ -48,10 +48,10 @@ git clone --quiet --depth 1 "file://$WORK/origin" shallow
 equal "a new commit compiles only the crate that it changes" "$(run shallow)" 'trawl-word two'
 equal "so does a return to the older commit" "$(run 'second clone')" 'trawl-word one'
 
-write_word origin new; touch origin/{untracked,ignored}
+write_word origin new; touch origin/{untracked,ignored,excluded}; echo excluded >>origin/.git/info/exclude
 equal "a change that is not committed counts, whatever its time" "$(run origin)" 'trawl-word new'
 check "the tests see that it is not committed" '-dirty$' tail -n 1 output
-succeeds "a new file is copied, unless Git ignores it" test -e "$SHARED/tree/untracked" -a ! -e "$SHARED/tree/ignored"
+succeeds "a new file is copied, unless Git ignores it" test -e "$SHARED/tree/untracked" -a ! -e "$SHARED/tree/ignored" -a ! -e "$SHARED/tree/excluded"
 equal "the checkout is left as it was" "$(git -C origin status --porcelain | xargs)" 'M trawl-word/word ?? untracked'
 
 echo changed >"$SHARED/tree/trawl-word/word"; touch "$SHARED"/{tree/ignored,target/debug/trawl-removed}
