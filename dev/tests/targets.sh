@@ -7,7 +7,7 @@ PROGRAM=dev/tests/targets.sh
 cd "$DEV_DIR/.."
 
 METADATA=$(cargo metadata --format-version 1 --no-deps --locked)
-SUITES=$(cargo nextest list --workspace --locked --cargo-quiet --run-ignored all --message-format json | jq '[.["rust-suites"][]]')
+SUITES=$(cargo nextest list --workspace --tests --locked --cargo-quiet --run-ignored all --message-format json | jq '[.["rust-suites"][]]')
 
 # The files of the targets that have 'test = false'. A program's modules belong to its library.
 untested_sources() {
@@ -19,7 +19,7 @@ untested_sources() {
 unselected_targets() {
   local option
   jq -r '.packages[].targets[] | select(.test and .kind[0] != "lib") | "--\(.kind[0]) \(.name)"' <<<"$METADATA" | sort -u |
-    while read -r option; do grep -qE -- "(nextest|cargo test) .*$option( |$)" dev/lib/areas.sh || echo "$option"; done
+    while read -r option; do grep -qE -- "(nextest|cargo test) .*$option( |;|$)" dev/lib/areas.sh || echo "$option"; done
 }
 
 succeeds "nextest lists the tests" jq -e 'map(.testcases | length) | add > 0' <<<"$SUITES"
