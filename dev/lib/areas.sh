@@ -21,15 +21,22 @@ SLOW_TESTS=(
   '^two_nodes::' '^feeds::open_connections' '^policies::(storm_of|flow_within_one_node|pre_trigger_of_zero)' '^content::(bad_overlay|suricata_update)'
 )
 
+# The core of 'ci' has no time for these parts of 'kernel' and 'api'. With SHORT set, only the areas of their names run them.
+KERNEL_LOAD='package(trawl-captured) & test(/^(balance|cpu|direct_io|disk_history|modes|selftest)::/)'
+API_TOOLS='package(trawlctl) | package(trawl-mirror)'
+
 # The tests of the area 'store' that hold for every S3 server. The others need the files of versitygw, or its policies.
 S3_CONFORMANCE=(on_s3:: parts:: permissions:: versions:: commits:: locks::
   --skip without_permission_to_delete --skip narrower_policies --skip deletes_more_versions)
 
 # nextest ARGUMENT...: over the workspace. A filter that selects no test fails.
-nextest() {
-  local filter=()
-  [ -z "$SHORT" ] || filter=(--filterset "not (binary(/^(store|api|kernel|cluster)$/) & test(/$(IFS='|'; echo "${SLOW_TESTS[*]}")/))")
-  cargo nextest run --workspace --locked --color never "${filter[@]}" "$@"
+nextest() { nextest_of 'all()' "$@"; }
+
+# nextest_of FILTERSET ARGUMENT...
+nextest_of() {
+  local filter="($1)"
+  [ -z "$SHORT" ] || filter+=" - (binary(/^(store|api|kernel|cluster)$/) & test(/$(IFS='|'; echo "${SLOW_TESTS[*]}")/))"
+  cargo nextest run --workspace --locked --color never --filterset "$filter" "${@:2}"
 }
 
 start_control_plane() {
@@ -134,9 +141,15 @@ area_api() {
   set_up "api: servers" start_control_plane api
   # The estimator is compiled from the Go modules of Kubernetes.
   [ -n "$SHORT" ] || run_step "api: cost of the validation rules" "$DEV_DIR/bench" crd
-  run_step api nextest --profile servers --test api
+  run_step api nextest_of "all()${SHORT:+ - ($API_TOOLS)}" --profile servers --test api
   down_all
   run_step "api: platforms" "$DEV_DIR/tests/platform-api.sh"
+}
+
+area_api_tools() {
+  set_up "api-tools: search engine" need_tools victoria-logs
+  set_up "api-tools: servers" start_control_plane api
+  run_step api-tools nextest_of "$API_TOOLS" --profile servers --test api
 }
 
 area_store() {
@@ -271,7 +284,8 @@ area_debian() {
 }
 
 area_install() { run_step install "$DEV_DIR/tests/install.sh"; }
-area_kernel() { run_step kernel nextest --profile kernel --test kernel; }
+area_kernel() { run_step kernel nextest_of "all()${SHORT:+ - ($KERNEL_LOAD)}" --profile kernel --test kernel; }
+area_kernel_load() { run_step kernel-load nextest_of "$KERNEL_LOAD" --profile kernel --test kernel; }
 area_hostile() { run_step hostile nextest --profile servers --test hostile; }
 area_vm() {
   run_step vm vm-tests/zero-copy

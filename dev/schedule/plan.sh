@@ -6,19 +6,20 @@ CORE_LIMIT=1200 RUN_LIMIT=1800
 
 GATE=(lint build unit)
 # 'ci' always runs these after the gate.
-CORE=(hostile kernel api smoke)
+CORE=(kernel api smoke)
 # 'ci' runs these when they are due.
-SCHEDULED=(cluster helm vm nix search siem debian store switch hubble dev)
+SCHEDULED=(cluster helm hostile kernel-load api-tools vm nix search siem debian store switch hubble dev)
 
 # Seconds that an area may take in 'ci', on two cores, with nothing to compile or download.
 declare -A BUDGET=(
-  [lint]=90 [build]=20 [unit]=150
-  [hostile]=120 [kernel]=300 [api]=300 [smoke]=200
+  [lint]=40 [build]=10 [unit]=240
+  [kernel]=320 [api]=390 [smoke]=200
+  [hostile]=90 [kernel-load]=220 [api-tools]=150
   [cluster]=600 [helm]=600 [vm]=300 [nix]=200 [search]=100 [siem]=100 [debian]=150 [store]=200 [switch]=60 [hubble]=60 [dev]=100
 )
 # The same for the areas that have slow parts, when they run whole, and for those that only 'full' runs.
 declare -A WHOLE_BUDGET=(
-  [build]=60 [unit]=300 [kernel]=600 [api]=600 [cluster]=2400 [helm]=900 [vm]=2400 [nix]=900 [debian]=400 [store]=600 [dev]=1200
+  [build]=60 [unit]=300 [kernel]=900 [api]=900 [cluster]=2400 [helm]=900 [vm]=2400 [nix]=900 [debian]=400 [store]=600 [dev]=1200
   [sources]=600 [logging]=60 [fuzz]=900 [cilium]=300 [upgrade]=600 [helm-upgrade]=600 [operations]=1500 [slow]=2400 [faults]=4200
   [embedded]=2400 [appliance]=5400 [install]=1800 [same-hash]=5400 [ui-load]=4200 [browser]=600
 )
@@ -35,6 +36,9 @@ INSTALLATION="bin:* $INCLUDED deploy images dev/analyzers dev/cluster"
 declare -A INPUTS=(
   [cluster]="$INSTALLATION :!deploy/chart test:cluster test:faults dev/manifests dev/s3 dev/hubble docs/metrics.md"
   [helm]="$INSTALLATION dev/release dev/sbom dev/tests/chart*.sh dev/tests/helm.sh docs/install.md docs/troubleshooting.md"
+  [hostile]="test:hostile $INCLUDED dev/analyzers"
+  [kernel-load]="test:kernel $INCLUDED deploy/systemd deploy/captured-seccomp.json dev/analyzers"
+  [api-tools]="test:api $INCLUDED deploy :!deploy/chart dev/control-plane docs/audit.md"
   [vm]='bin:trawl-captured bin:trawl-traffic vm-tests/attach vm-tests/lib vm-tests/nics vm-tests/run vm-tests/zero-copy'
   [nix]="$INSTALLATION :!deploy/chart *.nix flake.lock nixos-modules dev/nix dev/nix-check dev/sbom deny.toml docs/nixos-options.md"
   [search]="test:search $INCLUDED deploy/components/search images/oci.sh dev/tests/search-engine.sh"
