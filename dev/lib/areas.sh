@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # What each area of dev/test runs. With SHORT set, as in the default tier, 'ci' and 'due', an area leaves its slow parts to 'full'.
 
-# Rows of the fault table that run with the area 'cluster': the first list also in 'ci'.
+# Rows of the fault table that run with the area 'cluster': the first list also with 'cluster-faults'.
 SHORT_FAULTS=('runner killed while it captures' 'stored and changed before' 'operator killed before Storing' 'tap: sensor killed'
   'policy: worker killed after the job of a drop' 'store killed before the upload' 'ledger acknowledges a record')
 FAULTS=("${SHORT_FAULTS[@]}" 'runner killed between two parts' 'stored and gone before' 'job deleted while Capturing'
@@ -21,9 +21,10 @@ SLOW_TESTS=(
   '^two_nodes::' '^feeds::open_connections' '^policies::(storm_of|flow_within_one_node|pre_trigger_of_zero)' '^content::(bad_overlay|suricata_update)'
 )
 
-# The core of 'ci' has no time for these parts of 'kernel' and 'api'. With SHORT set, only the areas of their names run them.
+# Parts of the areas that are too long for 'ci' in one piece. With SHORT set, only the area of the part's name runs it.
 KERNEL_LOAD='package(trawl-captured) & test(/^(balance|cpu|direct_io|disk_history|modes|selftest)::/)'
 API_TOOLS='package(trawlctl) | package(trawl-mirror)'
+CLUSTER_FAULTS='test(/^network::|^search::outage|::refresh_reloads_|::alert_in_every_encapsulation|_in_a_flood$/)'
 
 # The tests of the area 'store' that hold for every S3 server. The others need the files of versitygw, or its policies.
 S3_CONFORMANCE=(on_s3:: parts:: permissions:: versions:: commits:: locks::
@@ -194,11 +195,8 @@ area_smoke() { run_step smoke demo cluster; }
 
 area_cluster() {
   set_up "cluster: installation with S3" start_installation s3 --port-mirror
-  run_step "cluster: S3" nextest --profile cluster --test cluster -- --skip disk_history::
-  if [ -n "$SHORT" ]; then
-    run_faults "cluster: faults" "${SHORT_FAULTS[@]}"
-    return
-  fi
+  run_step "cluster: S3" nextest_of "all()${SHORT:+ - $CLUSTER_FAULTS}" --profile cluster --test cluster -- --skip disk_history::
+  [ -z "$SHORT" ] || return 0
   run_step "cluster: browser" "$DEV_DIR/tests/browser.sh"
   run_faults "cluster: faults" "${FAULTS[@]}"
   down_all
@@ -206,6 +204,12 @@ area_cluster() {
   set_up "cluster: installation with a directory" start_installation directory --disk-history
   run_step "cluster: directory" nextest --profile cluster --test cluster happy:: bounds:: disk_history:: port_mirror::admission
   [ "$FAILED" != 0 ] || record_tested_versions
+}
+
+area_cluster_faults() {
+  set_up "cluster-faults: installation" start_installation s3 --port-mirror
+  run_step "cluster-faults: tests" nextest_of "$CLUSTER_FAULTS" --profile cluster --test cluster -- --skip disk_history::
+  run_faults "cluster-faults: table" "${SHORT_FAULTS[@]}"
 }
 
 area_faults() {
@@ -236,11 +240,16 @@ area_helm() {
   run_step "helm: search values" "$DEV_DIR/tests/chart-search.sh" "$TRAWL_CHART"
   run_step "helm: platform values" "$DEV_DIR/tests/chart-platform.sh" "$TRAWL_CHART"
   run_step "helm: installation" "$DEV_DIR/tests/helm.sh" upgrades policy_and_troubleshooting key_and_address reinstallation
+  [ -z "$SHORT" ] || return 0
   down_all
+  area_helm_tunnel
+  down_all
+  run_step "helm: network policies" "$DEV_DIR/tests/cluster-network.sh" "$TRAWL_CHART"
+}
+
+area_helm_tunnel() {
   set_up "helm: cluster with IPv6 and a tunnel" start_empty_cluster helm6 directory --dns --ipv6 --tunnel
   run_step "helm: IPv6 and a tunnel" "$DEV_DIR/tests/helm.sh" blocked_paths
-  down_all
-  [ -n "$SHORT" ] || run_step "helm: network policies" "$DEV_DIR/tests/cluster-network.sh" "$TRAWL_CHART"
 }
 
 area_operations() {

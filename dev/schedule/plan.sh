@@ -8,14 +8,15 @@ GATE=(lint build unit)
 # 'ci' always runs these after the gate.
 CORE=(kernel api smoke)
 # 'ci' runs these when they are due.
-SCHEDULED=(cluster helm hostile kernel-load api-tools vm nix search siem debian store switch hubble dev)
+SCHEDULED=(cluster cluster-faults helm helm-tunnel hostile kernel-load api-tools vm nix search siem debian store switch hubble dev)
 
 # Seconds that an area may take in 'ci', on two cores, with nothing to compile or download.
 declare -A BUDGET=(
   [lint]=40 [build]=10 [unit]=240
   [kernel]=320 [api]=390 [smoke]=200
   [hostile]=90 [kernel-load]=220 [api-tools]=150
-  [cluster]=600 [helm]=600 [vm]=300 [nix]=200 [search]=100 [siem]=100 [debian]=150 [store]=200 [switch]=60 [hubble]=60 [dev]=100
+  [cluster]=560 [cluster-faults]=600 [helm]=500 [helm-tunnel]=300
+  [vm]=280 [nix]=200 [search]=100 [siem]=100 [debian]=150 [store]=200 [switch]=130 [hubble]=60 [dev]=100
 )
 # The same for the areas that have slow parts, when they run whole, and for those that only 'full' runs.
 declare -A WHOLE_BUDGET=(
@@ -33,9 +34,13 @@ COMMON_INPUTS='Cargo.lock *Cargo.toml rust-toolchain.toml .config dev/lib dev/te
 # What the crates include or read from outside their own directories.
 INCLUDED='crds deploy/base deploy/samples crates/trawl-sensor/config'
 INSTALLATION="bin:* $INCLUDED deploy images dev/analyzers dev/cluster"
+CLUSTER_INPUTS="$INSTALLATION :!deploy/chart test:cluster dev/manifests dev/s3 dev/hubble docs/metrics.md"
+HELM_INPUTS="$INSTALLATION dev/release dev/sbom dev/tests/helm.sh docs/install.md docs/troubleshooting.md"
 declare -A INPUTS=(
-  [cluster]="$INSTALLATION :!deploy/chart test:cluster test:faults dev/manifests dev/s3 dev/hubble docs/metrics.md"
-  [helm]="$INSTALLATION dev/release dev/sbom dev/tests/chart*.sh dev/tests/helm.sh docs/install.md docs/troubleshooting.md"
+  [cluster]=$CLUSTER_INPUTS
+  [cluster-faults]="$CLUSTER_INPUTS test:faults"
+  [helm]="$HELM_INPUTS dev/tests/chart*.sh"
+  [helm-tunnel]=$HELM_INPUTS
   [hostile]="test:hostile $INCLUDED dev/analyzers"
   [kernel-load]="test:kernel $INCLUDED deploy/systemd deploy/captured-seccomp.json dev/analyzers"
   [api-tools]="test:api $INCLUDED deploy :!deploy/chart dev/control-plane docs/audit.md"

@@ -48,13 +48,13 @@ inputs() {
   for area in "${SCHEDULED[@]}"; do input_files "$area" | tr '\0' '\n' >"$WORK/inputs/$area"; done
   empty "every declared input exists" "$(unmatched_pathspecs)"
   empty "what an area reads is among its inputs" "$(for area in "${SCHEDULED[@]}"; do undeclared_files "$area"; done)"
-  equal "a change to the chart makes the Helm area due" "$(areas_with deploy/chart/values.yaml)" helm
-  equal "a page of the manual makes only the area due that runs its commands" "$(areas_with docs/install.md)" helm
+  equal "a change to the chart makes the Helm areas due" "$(areas_with deploy/chart/values.yaml)" 'helm helm-tunnel'
+  equal "a page of the manual makes only the areas due that run its commands" "$(areas_with docs/install.md)" 'helm helm-tunnel'
   empty "most pages make no area due" "$(areas_with docs/policies.md)"
   empty "no page makes the virtual machines due" "$(grep '^docs/' "$WORK/inputs/vm" || true)"
   check "a crate makes the areas of its dependents due" '\bvm\b' areas_with crates/trawl-pcapng/src/lib.rs
   refuses "but not the others" grep -q '^crates/trawl-operator/src/' "$WORK/inputs/vm"
-  equal "a test makes only its own area due" "$(areas_with crates/trawl-testbed/tests/cluster/main.rs)" cluster
+  equal "a test makes only its own area due" "$(areas_with crates/trawl-testbed/tests/faults/main.rs)" cluster-faults
   check "a selector without a target is an error" 'no crate has test:none' crate_pathspecs test:none
 }
 
