@@ -75,7 +75,7 @@ equal "the values reach the engine" "$(pod search '[.imagePullSecrets[].name, (.
 equal "and its claim" "$(query '."PersistentVolumeClaim/trawl-search".spec | [.storageClassName, .resources.requests.storage]')" '["fast","2Ti"]'
 render "${S3[@]}" --set search.node=sensor-2,dataDirectory=/var/mnt/trawl
 equal "with S3 a directory is on the named node" "$(pod search '[.nodeSelector[], .volumes[0].hostPath.path]')" '["sensor-2","true","/var/mnt/trawl/search"]'
-equal "and is created" "$(directories)" '["directories","/var/mnt/trawl/sensor","/var/mnt/trawl/search"]'
+equal "and is created" "$(directories)" '["directories","/var/mnt/trawl/search"]'
 render --set-json 'patches={"Deployment/trawl-worker": {"spec": {"template": {"spec": {"volumes": [{"name": "own"}]}}}}}'
 equal "patches that replace lists keep the connection" "$(pod worker '[.volumes[].name]')" '["own","search","search-spool"]'
 
