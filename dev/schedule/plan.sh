@@ -14,9 +14,9 @@ SCHEDULED=(cluster cluster-faults helm helm-tunnel hostile kernel-load api-tools
 declare -A BUDGET=(
   [lint]=40 [build]=10 [unit]=240
   [kernel]=320 [api]=390 [smoke]=200
-  [hostile]=90 [kernel-load]=220 [api-tools]=150
-  [cluster]=560 [cluster-faults]=600 [helm]=500 [helm-tunnel]=300
-  [vm]=280 [nix]=200 [search]=100 [siem]=100 [debian]=150 [store]=200 [switch]=130 [hubble]=60 [dev]=100
+  [hostile]=90 [kernel-load]=200 [api-tools]=180
+  [cluster]=530 [cluster-faults]=510 [helm]=430 [helm-tunnel]=260
+  [vm]=280 [nix]=140 [search]=120 [siem]=50 [debian]=100 [store]=200 [switch]=130 [hubble]=90 [dev]=50
 )
 # The same for the areas that have slow parts, when they run whole, and for those that only 'full' runs.
 declare -A WHOLE_BUDGET=(
