@@ -12,9 +12,10 @@ use trawl_artifact::progress::{CaptureStarted, FilterVerdict, ProgressBody};
 use trawl_artifact::verify::timestamp;
 use trawl_config::pods::RecordingSpec;
 
+use trawl_control::codec::CodecError;
 use trawl_control::{
-    CancelHandle, CaptureNotes, Client, ClientError, DaemonStatus, Ended, ErrorCode, Feature,
-    InterfaceStatus, Replies, Reply, Started,
+    CancelHandle, CaptureNotes, Client, ClientError, ConnectionError, DaemonStatus, Ended, ErrorCode,
+    Feature, InterfaceStatus, Replies, Reply, Started,
 };
 use trawl_text::{MAX_MESSAGE_BYTES, clean};
 
@@ -94,14 +95,7 @@ async fn attempt(
     progress: Progress<'_>,
     sigterm: &mut watch::Receiver<SigtermTime>,
 ) -> Result<CaptureRun, StartError> {
-    let status = match client.status().await {
-        Ok(status) => status,
-        Err(error @ ClientError::Unreachable { .. }) => return Err(start_error(&error)),
-        Err(_) => DaemonStatus {
-            daemon_version: "unknown".into(),
-            ..DaemonStatus::default()
-        },
-    };
+    let status = client.status().await.or_else(|error| assumed_status(&error))?;
     // An earlier attempt may have written before it failed.
     file.set_len(0)
         .and_then(|()| file.seek(SeekFrom::Start(0)))
@@ -155,6 +149,24 @@ async fn attempt(
         record,
         last_reply,
     })
+}
+
+/// Takes a daemon whose reply is no usable status for the first release. A lost reply says nothing about the daemon, so
+/// the request is retried.
+fn assumed_status(error: &ClientError) -> Result<DaemonStatus, StartError> {
+    match error {
+        ClientError::Refused(_)
+        | ClientError::Connection(ConnectionError::Codec(
+            CodecError::Json { .. } | CodecError::TooLarge { .. },
+        )) => {
+            tracing::warn!(%error, "cannot read the features of trawl-captured; capturing without them");
+            Ok(DaemonStatus {
+                daemon_version: "unknown".into(),
+                ..DaemonStatus::default()
+            })
+        }
+        _ => Err(StartError::Retryable(error.into(), Duration::MAX)),
+    }
 }
 
 /// The interfaces of the capture's tap whose outages the daemon does not report. A tap with one interface lists none.
@@ -296,5 +308,16 @@ async fn wait_for_end(
                 return LastReply::Missing("trawl-captured did not end the capture in time".into());
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn status_request_that_times_out_is_retried() {
+        let result = assumed_status(&ClientError::TimedOut(Duration::from_secs(30)));
+        assert!(matches!(result, Err(StartError::Retryable(_, Duration::MAX))));
     }
 }

@@ -137,7 +137,8 @@ async fn judge_event(
     let mut joined = run.record.notes.joined.clone();
     joined.retain(|comment| !before.salvageable.comments.contains(comment));
     let judge = move |file: &mut File| {
-        // The verdict comes last, so that what a crash leaves is judged again.
+        // The verdict comes last, so that what a crash leaves is judged again. Both steps move packets within the file,
+        // because the runner's volume has no room for a copy. A crash during a move costs the packets behind that place.
         join::name_in_file(file, &joined)?;
         trigger_packet::judge(file, &spec, event_ns, &manifest, interface_problem.as_deref())?;
         Ok(capture_file::measure(file)?.measured)

@@ -14,7 +14,7 @@ use trawl_artifact::verdict::{FlowContents, Search, TriggerMatch, Verdict};
 use trawl_artifact::verify::timestamp;
 use trawl_config::pods::{FlowDetails, RecordingSpec, TriggerPacket};
 use trawl_filter::decode::{self, Packets, Problem};
-use trawl_filter::{Conversation, Filter, Options, mirrored_frame};
+use trawl_filter::{Filter, Options, Segment, mirrored_frame};
 use trawl_pcapng::{Packet, PacketReader, comment};
 
 const BY_DIGEST: &str = "matched by the headers in the alert";
@@ -128,25 +128,33 @@ impl Candidates {
             .as_deref()
             .map(compile)
             .transpose()?;
+        let test_flow = |packet: &Packet| {
+            let matches = |filter: &Filter| filter.matches(&packet.data, packet.wire_length);
+            let is_forward = matches(&forward);
+            (is_forward || reverse.as_ref().is_some_and(matches), is_forward)
+        };
         let mut packets = PacketReader::open(BufReader::new(file)).map_err(|_| UNREADABLE)?;
         let mut found = Self::default();
-        while let Some(packet) = packets.next_packet().map_err(|_| UNREADABLE)? {
+        while let Some(mut packet) = packets.next_packet().map_err(|_| UNREADABLE)? {
             let stamp_ns = packet.time_ns.ok_or(UNREADABLE)?;
             if found.by_digest.is_some() && stamp_ns > event_ns.saturating_add(SAME_STAMP_NS) {
                 break;
             }
-            if is_in_other_vlan(&packet.data, &wanted.details) {
+            let (mut is_of_flow, mut is_forward) = test_flow(&packet);
+            let has_alert_vlan = decode::vlans(&packet.data).any(|id| wanted.details.vlans.contains(&id));
+            if !is_of_flow && let Some(inner) = inside_unknown_tunnel(&packet) {
+                (is_of_flow, is_forward) = test_flow(&inner);
+                packet = inner;
+            }
+            if !has_alert_vlan && is_in_other_vlan(&packet.data, &wanted.details) {
                 continue;
             }
-            let matches = |filter: &Filter| filter.matches(&packet.data, packet.wire_length);
-            let is_forward = matches(&forward);
-            let is_of_flow = is_forward || reverse.as_ref().is_some_and(matches);
             let is_near = stamp_ns.abs_diff(event_ns) <= SEARCH_NS;
             let end = Some(packets.position());
             found.has_flow |= is_of_flow;
             found.has_reverse |= is_of_flow && !is_forward;
             if is_of_flow && stamp_ns <= event_ns.saturating_add(SAME_STAMP_NS) {
-                found.add_before_event(&packet, is_forward);
+                found.add_before_event(&packet, is_forward, wanted.details.tunnel_port);
             }
             found.has_cut_headers |= is_near && !is_of_flow && has_cut_headers(&packet);
             if (is_of_flow || is_near) && has_digest(&packet.data, wanted) {
@@ -170,10 +178,12 @@ impl Candidates {
         Ok(found)
     }
 
-    fn add_before_event(&mut self, packet: &Packet, is_forward: bool) {
+    fn add_before_event(&mut self, packet: &Packet, is_forward: bool, tunnel_port: Option<u16>) {
         const SYN: u8 = 2;
-        let segment = Conversation::of(&packet.data).segment;
-        let empty = segment
+        let empty = Packets::of(&packet.data)
+            .with_tunnel_port(tunnel_port)
+            .innermost_ip()
+            .and_then(|inner| Segment::of(&inner))
             .filter(|segment| segment.payload_bytes == 0)
             .and_then(|segment| segment.tcp);
         self.has_payload |= empty.is_none();
@@ -207,6 +217,25 @@ impl Candidates {
             _ => (TriggerMatch::Missing, None),
         }
     }
+}
+
+/// The packet in a tunnel on a port that this process does not know, as an Ethernet frame. The daemon may have that port
+/// from `--tunnel-port`. The alert does not name it if a feed has unwrapped the frame for the analyzer.
+fn inside_unknown_tunnel(packet: &Packet) -> Option<Packet> {
+    let port = decode::unknown_tunnel_port(&packet.data)?;
+    let known = Packets::of(&packet.data);
+    let inner = known.clone().with_tunnel_port(Some(port)).nth(known.count())?;
+    let data = match inner.ethernet() {
+        Some(frame) => frame.to_vec(),
+        None => [&[0; 12][..], &inner.ethertype().to_be_bytes(), inner.network()].concat(),
+    };
+    let cut_bytes = packet.wire_length.saturating_sub(packet.data.len() as u32);
+    Some(Packet {
+        wire_length: cut_bytes + data.len() as u32,
+        data,
+        comment: None,
+        ..*packet
+    })
 }
 
 /// A mirror may tag only one direction, so a frame without tags fits every alert. So does a tunnel, whose tags may be inside.

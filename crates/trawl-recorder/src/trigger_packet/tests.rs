@@ -13,6 +13,8 @@ use crate::capture_file::measure;
 const MS: u64 = 1_000_000;
 /// The packet of the conversation that has the text.
 const REQUEST: usize = 3;
+/// The default port of no tunnel.
+const OTHER_PORT: u16 = 10_800;
 
 /// A capture with one frame a millisecond, and an alert about the conversation.
 struct Case {
@@ -63,6 +65,14 @@ impl Case {
     /// The alert logs the request from its IP header on, as for a tunnel.
     fn with_digest(mut self) -> Self {
         self.alert().digest = Some(digest(&Conversation::IP4.frames(&[])[REQUEST][14..]));
+        self
+    }
+
+    /// Changes the UDP destination port of the outermost tunnel.
+    fn on_other_port(mut self) -> Self {
+        for frame in &mut self.frames {
+            frame[36..38].copy_from_slice(&OTHER_PORT.to_be_bytes());
+        }
         self
     }
 
@@ -197,4 +207,49 @@ fn file_that_cannot_be_searched_is_not_checked() {
     assert_eq!(case.judge(), (NotChecked, None));
     case.spec.trigger_packet = None;
     assert_eq!(case.judge(), (NotChecked, None));
+}
+
+#[test]
+fn finds_the_flow_on_a_tunnel_port_that_the_alert_lacks() {
+    for tunnel in [Encapsulation::Tzsp, Encapsulation::Vxlan, Encapsulation::Geneve] {
+        let mut case = Case::new(&[tunnel]).on_other_port();
+        case.event_ns = 9 * MS / 2;
+        assert_eq!(
+            case.judge(),
+            marked(TriggerPacketFound, REQUEST, BY_TIME),
+            "{tunnel:?}"
+        );
+        assert_eq!(
+            case.with_digest().judge(),
+            marked(TriggerPacketFound, REQUEST, BY_DIGEST),
+            "{tunnel:?}"
+        );
+    }
+}
+
+#[test]
+fn alert_on_the_outer_flow_of_such_a_tunnel_finds_it() {
+    let mut case = Case::new(&[Encapsulation::Vxlan]).on_other_port();
+    (case.alert().filter, case.event_ns) = (format!("udp dst port {OTHER_PORT}"), 3 * MS);
+    assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, BY_TIME));
+}
+
+#[test]
+fn closing_packets_are_judged_alike_on_every_tunnel_port() {
+    let finding = |mut case: Case, tunnel_port| {
+        case.frames.drain(..=REQUEST + 1);
+        let details = &mut case.alert().details;
+        (details.severity, details.tunnel_port) = (Some(1), tunnel_port);
+        details.flow_start_ns = Some(FIRST_PACKET_NS - 60_000 * MS);
+        case.judge().0
+    };
+    let vxlan = || Case::new(&[Encapsulation::Vxlan]);
+    assert_eq!(finding(vxlan(), None), HistoryTooShort);
+    for named in [Some(OTHER_PORT), None] {
+        assert_eq!(
+            finding(vxlan().on_other_port(), named),
+            HistoryTooShort,
+            "{named:?}"
+        );
+    }
 }

@@ -38,6 +38,12 @@ pub enum Scenario {
     Paced { packets: u64, pause_ms: u64 },
     /// The connection of the first capture closes before it starts; the second succeeds.
     RestartedOnce,
+    /// The connection of the first status request closes without a reply.
+    DropsStatusOnce,
+    /// Refuses status requests, and captures as the first release does.
+    RefusesStatus,
+    /// As `RefusesStatus`, but answers with a message that the client cannot parse.
+    UnreadableStatus,
 }
 
 pub const FIRST_NS: u64 = 1_790_000_000_123_456_789;
@@ -47,10 +53,19 @@ pub fn serve(socket: &Path, scenario: Scenario) {
     let listener = UnixListener::bind(socket).unwrap();
     tokio::spawn(async move {
         let mut captures = 0;
+        let mut drops_status = matches!(scenario, Scenario::DropsStatusOnce);
         while let Ok((stream, _)) = listener.accept().await {
             let mut connection = Connection::new(stream);
             let request: Request = connection.receive().await.unwrap().unwrap();
             match request.body {
+                RequestBody::Status if drops_status => drops_status = false,
+                RequestBody::Status if matches!(scenario, Scenario::RefusesStatus) => {
+                    let refusal = ErrorReply::new(ErrorCode::MalformedRequest, "unknown request");
+                    connection.send(&Reply::Error(refusal)).await.unwrap();
+                }
+                RequestBody::Status if matches!(scenario, Scenario::UnreadableStatus) => {
+                    connection.send(&request).await.unwrap();
+                }
                 RequestBody::Status => {
                     let status = DaemonStatus {
                         daemon_version: "fake-1".into(),
@@ -96,7 +111,9 @@ async fn play(
     }
     // The first release refuses requests with a field that it does not know.
     let wanted = match scenario {
-        Scenario::FirstRelease { .. } => (ChecksumAlgorithm::Sha256, false),
+        Scenario::FirstRelease { .. } | Scenario::RefusesStatus | Scenario::UnreadableStatus => {
+            (ChecksumAlgorithm::Sha256, false)
+        }
         _ => (ChecksumAlgorithm::Crc32, true),
     };
     assert_eq!((request.checksum, request.drop_duplicates), wanted);

@@ -345,6 +345,23 @@ async fn waits_for_captured_that_starts_late_or_restarts() {
 }
 
 #[tokio::test]
+async fn lost_status_reply_costs_no_feature() {
+    let job = TestJob::new();
+    job.serve(Scenario::DropsStatusOnce);
+    assert_eq!(job.run().await, 0);
+    assert_eq!(job.artifact().0.loss_balance.unwrap().duplicates, Some(1));
+}
+
+#[tokio::test]
+async fn refused_or_unreadable_status_costs_no_capture() {
+    for scenario in [Scenario::RefusesStatus, Scenario::UnreadableStatus] {
+        let job = TestJob::new();
+        job.serve(scenario);
+        assert_eq!(job.run().await, 0);
+    }
+}
+
+#[tokio::test]
 async fn missing_captured_is_an_unavailable_interface() {
     let job = TestJob {
         start_budget: Duration::from_secs(1),
