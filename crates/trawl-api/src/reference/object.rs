@@ -83,7 +83,9 @@ impl Page<'_> {
             return;
         }
         self.shown.insert(looks, path.to_owned());
-        let inner = self.table(path, schema, rules);
+        let mut inner = self.table(path, schema, rules);
+        // Of equal objects the first gets the table, and `spec.forEvent` only borrows the type of `spec.trigger`.
+        inner.sort_by_key(|nested| nested.path == "spec.forEvent");
         for Nested { path, schema, rules } in inner {
             self.object(&path, &schema, &rules);
         }

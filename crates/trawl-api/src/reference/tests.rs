@@ -49,6 +49,11 @@ fn every_link_within_the_reference_leads_somewhere() {
     }
 }
 
+#[test]
+fn fields_of_an_event_stand_under_the_trigger() {
+    assert!(text().contains("### CaptureJob `spec.trigger.flow`"));
+}
+
 /// Names of all properties below `schema`, and the messages of all rules.
 fn collect(schema: &Value, names: &mut BTreeSet<String>, messages: &mut BTreeSet<String>) {
     messages.extend(fields::rules(schema).into_iter().map(|rule| rule.message));
