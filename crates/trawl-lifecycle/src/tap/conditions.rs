@@ -185,7 +185,7 @@ fn note<'f>(f: &'f TapFacts<'_>, node: &str) -> Option<&'f SensorNote> {
     (f.pods.get(node)?.name == note.pod).then_some(note)
 }
 
-/// Names the nodes that receive ERSPAN, where a user would expect GRE and no mirrored packets.
+/// Names the nodes that receive ERSPAN or TZSP, where a user would expect GRE or UDP and no mirrored packets.
 fn erspan(f: &TapFacts<'_>, nodes: &[&str]) -> String {
     let in_erspan = |n: &&&str| note(f, n).is_some_and(|note| note.erspan);
     let remote: Vec<&str> = nodes.iter().filter(in_erspan).copied().collect();
@@ -193,7 +193,7 @@ fn erspan(f: &TapFacts<'_>, nodes: &[&str]) -> String {
         return String::new();
     }
     let nodes = remote.join(", ");
-    format!("; in ERSPAN on {nodes}: filters match the mirrored packets inside")
+    format!("; in ERSPAN or TZSP on {nodes}: filters match the mirrored packets inside")
 }
 
 /// Why a node gets the packets of only some interfaces of the tap. It can still capture those.

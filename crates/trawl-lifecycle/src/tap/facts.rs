@@ -88,7 +88,7 @@ pub struct SensorNote {
     pub refusals: Vec<String>,
     /// Problems of the NIC or its settings.
     pub nic: Vec<String>,
-    /// Whether frames arrive in ERSPAN.
+    /// Whether frames arrive in ERSPAN or TZSP.
     pub erspan: bool,
     pub problem: Option<Problem>,
 }

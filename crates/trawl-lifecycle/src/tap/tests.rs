@@ -466,7 +466,7 @@ fn observed_packets_in_erspan_are_named() {
     fixture.notes.get_mut("n1").unwrap().erspan = true;
     assert_eq!(
         message(&fixture),
-        "packets arrive on n1; in ERSPAN on n1: filters match the mirrored packets inside"
+        "packets arrive on n1; in ERSPAN or TZSP on n1: filters match the mirrored packets inside"
     );
 }
 
