@@ -113,17 +113,21 @@ fn scan_gets_one_file_that_names_all_its_alerts() {
 
 #[test]
 fn severe_alert_waits_for_a_slot_during_a_sweep() {
-    let sensor = replayed(&case("policy-sweep.yaml"), "sweep.pcap");
-    let captures = sensor.captures(71);
-    assert_eq!(sensor.count("waits for one of the 64 slots"), 7);
-    assert!(captures.iter().all(|capture| capture.manifest.packet_count == 1));
-    sensor.assert_evidence(
-        captures
-            .iter()
-            .find(|capture| capture.names_rule(IMPLANT))
-            .unwrap(),
-        IMPLANT,
-    );
+    // The 70 captures of the sweep outlast the test, so a slot becomes free only when a bulk transfer fills a file.
+    let sensor = replayed(&case("policy-sweep.yaml").replace("15s", "10m"), "sweep.pcap");
+    sensor.wait_for("waits for one of the 64 slots", 7);
+    sensor.wait_until_written_by(64, "SWEEP-MARK");
+
+    // The severe alert came last, and gets the first free slot.
+    sensor.send_bulk();
+    let severe = &sensor.captures(2)[1];
+    assert_eq!(severe.manifest.packet_count, 1);
+    sensor.assert_evidence(severe, IMPLANT);
+
+    // The other six get its slot and five more, and still have their packet.
+    (2..=6).for_each(|host| sensor.send_bulk_to(host));
+    sensor.captures(7);
+    sensor.wait_until_written_by(64, "SWEEP-MARK");
 }
 
 #[test]

@@ -187,10 +187,15 @@ impl Sensor {
 
     /// Sends 1.4 MB between the hosts of the cases, on a flow that raises no alert.
     pub fn send_bulk(&self) {
-        let (sender, frame) = (
-            self.namespace.sender(FAR),
-            evidence::frames("bulk.pcap").remove(0),
-        );
+        self.send_bulk_to(1);
+    }
+
+    /// Sends the same to 198.51.100.`host`.
+    pub fn send_bulk_to(&self, host: u8) {
+        const LAST_BYTE_OF_DESTINATION: usize = 33;
+        let sender = self.namespace.sender(FAR);
+        let mut frame = evidence::frames("bulk.pcap").remove(0);
+        frame[LAST_BYTE_OF_DESTINATION] = host;
         for _ in 0..1000 {
             sender.send(&frame).unwrap();
             std::thread::sleep(Duration::from_micros(500));
@@ -208,11 +213,20 @@ impl Sensor {
 
     /// Waits until a running capture has this text, and its state is saved.
     pub fn wait_until_written(&self, text: &str) {
+        self.wait_until_written_by(1, text);
+    }
+
+    /// Waits for the same in so many captures.
+    pub fn wait_until_written_by(&self, captures: usize, text: &str) {
         let has_text = |part: &PathBuf| {
             String::from_utf8_lossy(&fs::read(part).unwrap_or_default()).contains(text)
                 && trawl_recorder::run_record_path(part).exists()
         };
-        blocking::until_true(text, || self.files(".part").iter().any(has_text));
+        blocking::until(
+            text,
+            || self.files(".part").into_iter().filter(has_text).count(),
+            |count| *count >= captures,
+        );
     }
 
     /// Cancels the captures of a long policy once one has the packet of `one-alert.pcap`.
