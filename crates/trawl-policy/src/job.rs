@@ -64,7 +64,9 @@ pub(super) fn build(wanted: &WantedCapture<'_>) -> Result<CaptureJob, Failure> {
         deduplication_key: Some(format!("sha256:{hash}")),
     };
     let mut problems = spec.validate();
-    problems.retain(|problem| omit(&mut spec, &problem.field).is_none());
+    let mut omit =
+        |field: &str| omit_description(spec.trigger.as_mut()?, field.strip_prefix("spec.trigger.")?);
+    problems.retain(|problem| omit(&problem.field).is_none());
     if !problems.is_empty() {
         return Err(Failure::NotCreated(summary(&problems)));
     }
@@ -104,13 +106,15 @@ pub fn trigger_snapshot(event: &Event) -> TriggerSnapshot {
     }
 }
 
-/// Takes out an invalid field that only describes the event: it must not cost the capture.
-fn omit(spec: &mut CaptureJobSpec, field: &str) -> Option<String> {
-    let trigger = spec.trigger.as_mut()?;
-    match field.strip_prefix("spec.trigger.")? {
+/// Takes out and returns a field if it only describes the event, so that an invalid value does not cost the capture.
+/// `field` is a path within the snapshot, such as `flow.protocol`.
+pub fn omit_description(trigger: &mut TriggerSnapshot, field: &str) -> Option<String> {
+    match field {
         "flow.protocol" => trigger.flow.as_mut()?.protocol.take(),
         "flow.communityID" => trigger.flow.as_mut()?.community_id.take(),
         "suricata.category" => trigger.suricata.as_mut()?.category.take(),
+        "suricata.message" => trigger.suricata.as_mut()?.message.take(),
+        "suricata.packetDigest" => trigger.suricata.as_mut()?.packet_digest.take(),
         "hubble.sourceNamespace" => trigger.hubble.as_mut()?.source_namespace.take(),
         "hubble.destinationNamespace" => trigger.hubble.as_mut()?.destination_namespace.take(),
         _ => None,

@@ -38,7 +38,7 @@ pub use decide::decide;
 pub use engine::{Counts, Engine, FailedDecision};
 pub use filter::{RenderedFilter, flow_filter, selects_by_ports};
 pub use history::DecisionHistory;
-pub use job::{fingerprint, trigger_snapshot};
+pub use job::{fingerprint, omit_description, trigger_snapshot};
 pub use limits::{Limit, Rule};
 pub use outcome::{Failure, Mismatch, Outcome};
 pub use resolved::{Policy, Problem, ResolvedTap};

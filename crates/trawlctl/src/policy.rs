@@ -277,11 +277,11 @@ pub mod tests {
     /// A policy at its hourly limit, and one with a spent share. The message of each is `<limit> is reached`.
     pub fn limited_policies() -> [CapturePolicy; 2] {
         [("RateLimited", "False", "RateLimited"), ("Armed", "True", "ShareLimited")].map(|(phase, status, reason)| {
-let mut policy = trawl_fixtures::cases::sample("capturepolicy-suricata");
+            let mut policy = trawl_fixtures::cases::sample("capturepolicy-suricata");
             policy["status"] = json!({"phase": phase, "conditions": [{"type": "WithinRateLimit", "status": status,
                 "reason": reason, "message": "<limit> is reached", "lastTransitionTime": "2026-03-01T12:00:00Z"}]});
-serde_json::from_value(policy).unwrap()
-})
+            serde_json::from_value(policy).unwrap()
+        })
     }
 
     #[test]

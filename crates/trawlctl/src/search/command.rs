@@ -1,7 +1,8 @@
 //! `trawlctl alerts` and `trawlctl search`.
 
 use jiff::{SignedDuration, Timestamp};
-use trawl_api::NetworkTap;
+use kube::ResourceExt;
+use trawl_api::{CapturePolicy, ConditionType, NetworkTap};
 use trawl_events::details::ObservationType;
 use trawl_search::Filter;
 use trawl_search::answer::{Coverage, Records};
@@ -10,16 +11,18 @@ use trawl_search::join::shift;
 use trawl_search::request::MAX_LIMIT;
 
 use super::completeness::{self, SearchOutcome};
+use super::describe::visible;
 use super::print::{self, Printer};
 use super::{Client, follow, unknown_id};
 use crate::cli::{AlertsArgs, ClusterArgs, GatewayArgs, QueryArgs, ReportFormat, SearchArgs};
 use crate::connect::Cluster;
 use crate::download::{Installation, TokenSource};
 use crate::output::{self, note};
-use crate::{Failure, resource};
+use crate::resource::{self, Printable};
+use crate::{Failure, policy};
 
-/// Time for the list of taps. A search with a token does not need the API server.
-const TAPS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
+/// Time for a list of taps or policies. A search with a token does not need the API server.
+const LIST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// `trawlctl alerts`.
 pub async fn alerts(cluster_args: &ClusterArgs, args: &AlertsArgs) -> Result<(), Failure> {
@@ -65,32 +68,42 @@ async fn run(
     Ok(())
 }
 
-/// The gateway, and the API server that knows the taps.
+/// The gateway, and the API server that knows the taps and the policies.
 pub struct Session<'a> {
     pub client: Client<'a>,
     cluster: Option<&'a Cluster>,
 }
 
 impl Session<'_> {
-    async fn taps(&self) -> Option<Vec<NetworkTap>> {
+    async fn list<K: Printable>(&self) -> Option<Vec<K>> {
         let cluster = self.cluster?;
         let list = async {
             resource::all(&cluster.client().await.ok()?, &cluster.namespace)
                 .await
                 .ok()
         };
-        tokio::time::timeout(TAPS_TIMEOUT, list).await.ok()?
+        tokio::time::timeout(LIST_TIMEOUT, list).await.ok()?
     }
 
-    /// What an answer with this coverage may lack, by the present status of the taps.
+    /// What an answer with this coverage may lack, by the present status of the taps. A search for alerts also names the
+    /// policies that are at a limit.
     pub async fn warnings(&self, filter: &Filter, coverage: &Coverage, is_empty: bool) -> Vec<String> {
-        completeness::warnings(&SearchOutcome {
+        let policies = async {
+            match filter.types.contains(&ObservationType::Signature) {
+                true => self.list().await.unwrap_or_default(),
+                false => Vec::new(),
+            }
+        };
+        let (taps, policies) = tokio::join!(self.list::<NetworkTap>(), policies);
+        let mut warnings = completeness::warnings(&SearchOutcome {
             filter,
             coverage,
-            taps: self.taps().await.as_deref(),
+            taps: taps.as_deref(),
             is_empty,
             now: Timestamp::now(),
-        })
+        });
+        warnings.extend(policies.iter().filter_map(limit_warning));
+        warnings
     }
 
     /// Says on standard error that a list is empty, cut or incomplete. Returns the warnings of the last kind.
@@ -111,7 +124,7 @@ impl Session<'_> {
 
     async fn show(&self, id: Id, format: Option<ReportFormat>) -> Result<(), Failure> {
         let context = self.client.context(id).await?.ok_or_else(|| unknown_id(id))?;
-        let (taps, now) = (self.taps().await, Timestamp::now());
+        let (taps, now) = (self.list::<NetworkTap>().await, Timestamp::now());
         output::line(&match format {
             Some(ReportFormat::Json) => print::json_line(&context),
             None => print::context(&context, taps.as_deref(), now),
@@ -138,6 +151,17 @@ pub fn warn(warnings: &[String]) {
     }
 }
 
+fn limit_warning(policy: &CapturePolicy) -> Option<String> {
+    policy.spec.trigger.suricata_alert.as_ref()?;
+    let limit =
+        policy::warnings(policy).find(|warning| warning.type_ == ConditionType::WithinRateLimit.as_str())?;
+    Some(visible(&format!(
+        "the policy {} does not capture every matching alert: {}",
+        policy.name_any(),
+        limit.message
+    )))
+}
+
 fn cut_warning(records: &Records) -> Option<String> {
     // Other records can have the time of the oldest one, so the next search includes that time.
     let oldest = records.observations.last().map(|record| record.event_time);
@@ -154,4 +178,22 @@ fn cut_warning(records: &Records) -> Option<String> {
             until.unwrap_or_default()
         )
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn armed_policy_at_a_limit_is_a_warning() {
+        for mut policy in policy::tests::limited_policies() {
+            assert!(
+                limit_warning(&policy)
+                    .unwrap()
+                    .ends_with("alert: <limit> is reached")
+            );
+            policy.spec.armed = false;
+            assert_eq!(limit_warning(&policy), None);
+        }
+    }
 }

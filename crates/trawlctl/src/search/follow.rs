@@ -21,7 +21,7 @@ use crate::output::note;
 
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
-/// How often the status of the taps is read again.
+/// How often the status of the taps and policies is read again.
 const TAPS_INTERVAL: Duration = Duration::from_secs(60);
 /// Ids that are remembered. The gateway repeats the last 30 s after each reconnect, at most 2000 records for each poll.
 const REMEMBERED_IDS: usize = 200_000;
@@ -60,7 +60,7 @@ pub async fn run(
         if Instant::now() >= next_check {
             let present = check_taps(session, filter, &warnings).await;
             if present.is_empty() && !warnings.is_empty() {
-                note("The warnings about taps and sensors no longer apply.");
+                note("The warnings about taps, sensors and policies no longer apply.");
             }
             warnings = present;
             next_check = Instant::now() + TAPS_INTERVAL;
@@ -82,7 +82,7 @@ fn print(update: &Update, seen: &mut RecentIds, printer: &mut Printer) -> Result
     printer.print(update.observations.iter().filter(|record| seen.insert(record)))
 }
 
-/// Reports the problems of sensors that are not in `known`, and returns all.
+/// Reports the problems of sensors and policies that are not in `known`, and returns all.
 async fn check_taps(session: &Session<'_>, filter: &Filter, known: &[String]) -> Vec<String> {
     let complete = Coverage {
         stored_since: Some(Timestamp::MIN),

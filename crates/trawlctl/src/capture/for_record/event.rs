@@ -4,14 +4,16 @@ use trawl_api::{CaptureJobSpec, TriggerSnapshot};
 use trawl_events::Observation;
 use trawl_events::details::Details;
 use trawl_events::event::{DroppedPacket, Event, EventKind, Peer};
-use trawl_policy::trigger_snapshot;
+use trawl_policy::{omit_description, trigger_snapshot};
 
 /// Sets the field without what the API server would refuse. Returns a warning if that is the whole event.
 pub fn name_in(spec: &mut CaptureJobSpec, record: &Observation) -> Result<(), String> {
     spec.for_event = snapshot(record).map(Box::new);
     for problem in spec.validate() {
-        if let Some(event) = &mut spec.for_event {
-            omit(event, &problem.field);
+        if let Some(event) = &mut spec.for_event
+            && let Some(field) = problem.field.strip_prefix("spec.forEvent.")
+        {
+            omit_description(event, field);
         }
     }
     let mut fields = spec.validate().into_iter().map(|problem| problem.field);
@@ -64,18 +66,4 @@ fn snapshot(record: &Observation) -> Option<TriggerSnapshot> {
         drop.drop_point = None;
     }
     Some(snapshot)
-}
-
-/// Takes out a field if it only describes the event.
-fn omit(event: &mut TriggerSnapshot, field: &str) -> Option<String> {
-    match field.strip_prefix("spec.forEvent.")? {
-        "flow.protocol" => event.flow.as_mut()?.protocol.take(),
-        "flow.communityID" => event.flow.as_mut()?.community_id.take(),
-        "suricata.category" => event.suricata.as_mut()?.category.take(),
-        "suricata.message" => event.suricata.as_mut()?.message.take(),
-        "suricata.packetDigest" => event.suricata.as_mut()?.packet_digest.take(),
-        "hubble.sourceNamespace" => event.hubble.as_mut()?.source_namespace.take(),
-        "hubble.destinationNamespace" => event.hubble.as_mut()?.destination_namespace.take(),
-        _ => None,
-    }
 }
