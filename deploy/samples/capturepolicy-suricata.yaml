@@ -2,7 +2,7 @@
 apiVersion: trawl.cloud/v1alpha1
 kind: CapturePolicy
 metadata:
-  name: on-high-severity-alert
+  name: on-severe-alert
   namespace: trawl-system
 spec:
   tapRef:

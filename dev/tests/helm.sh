@@ -11,7 +11,7 @@ done
 need_helm
 
 NAMESPACE=trawl-system TAP=north-south-mirror REGISTRY=registry.invalid/sensors WORK=$(mktemp -d)
-POLICY=on-high-severity-alert HOME_RULE=1000099
+POLICY=on-severe-alert HOME_RULE=1000099
 trap 'rm -rf "$WORK"' EXIT
 # shellcheck source=/dev/null
 . "$TRAWL_IMAGES/images.env"

@@ -45,7 +45,7 @@ installation() {
 }
 
 change_by_trawlctl() {
-  for _ in 1 2 3 4 5; do trawlctl policy disarm on-high-severity-alert && trawlctl policy arm on-high-severity-alert || return; done
+  for _ in 1 2 3 4 5; do trawlctl policy disarm on-severe-alert && trawlctl policy arm on-severe-alert || return; done
 }
 
 # lose_operator LAW SECONDS COMMAND...: after so many seconds at most, no change is refused any more.
@@ -170,7 +170,7 @@ certificates_expire() {
 }
 
 # The status may be that of the former worker for a moment.
-is_connected_since_restart() { sleep 20 && kube wait capturepolicy/on-high-severity-alert --for=condition=SourceConnected --timeout=60s; }
+is_connected_since_restart() { sleep 20 && kube wait capturepolicy/on-severe-alert --for=condition=SourceConnected --timeout=60s; }
 
 # same_as_before SUFFIX NAME...
 same_as_before() {

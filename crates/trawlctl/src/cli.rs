@@ -172,10 +172,10 @@ pub enum PolicyCommand {
     #[command(visible_alias = "get")]
     Describe(NameArgs),
     /// Allow a policy to start captures
-    #[command(after_help = "Example:\n  trawlctl policy arm on-high-severity-alert")]
+    #[command(after_help = "Example:\n  trawlctl policy arm on-severe-alert")]
     Arm(PolicyArgs),
     /// Stop a policy from starting captures; running captures continue
-    #[command(after_help = "Example:\n  trawlctl policy disarm on-high-severity-alert")]
+    #[command(after_help = "Example:\n  trawlctl policy disarm on-severe-alert")]
     Disarm(PolicyArgs),
     /// Test an armed policy end to end: send it a test event, and wait for the verified capture
     #[command(after_help = "\
@@ -184,8 +184,8 @@ does not count towards the policy's counters or limits. Its capture lasts one se
 retained for 1h. You need the RBAC verb update on the policy.
 
 Examples:
-  trawlctl policy drill on-high-severity-alert
-  trawlctl policy drill on-high-severity-alert --every 24h")]
+  trawlctl policy drill on-severe-alert
+  trawlctl policy drill on-severe-alert --every 24h")]
     Drill(DrillArgs),
     /// Show which recorded events would start a capture, and why the others would not. Needs no cluster
     #[command(after_help = "\

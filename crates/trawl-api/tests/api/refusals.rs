@@ -39,11 +39,7 @@ async fn every_sample_applies_as_it_stands() {
         let names = cases::samples();
         assert!(names.len() >= 7, "{names:?}");
         for name in names {
-            let mut object = cases::sample(&name);
-            // It is an alternative to capturepolicy-suricata, and has the same name.
-            if name == "capturepolicy-categories" {
-                object["metadata"]["name"] = "categories".into();
-            }
+            let object = cases::sample(&name);
             api.create(&object)
                 .await
                 .unwrap_or_else(|e| panic!("{name}: {}", e.message));

@@ -37,11 +37,7 @@ async fn every_sample_is_admitted_and_recorded_once() {
     let names = cases::samples();
     assert!(names.len() >= 7, "{names:?}");
     for name in &names {
-        let mut object = cases::sample(name);
-        // It is an alternative to capturepolicy-suricata, and has the same name.
-        if name == "capturepolicy-categories" {
-            object["metadata"]["name"] = "categories".into();
-        }
+        let object = cases::sample(name);
         let stored = creator(&hooks, &object).create(&object).await;
         let stored = stored.unwrap_or_else(|e| panic!("{name}: {}", e.message));
         let records = hooks.records_of(object["metadata"]["name"].as_str().unwrap());

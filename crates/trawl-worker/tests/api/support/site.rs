@@ -28,7 +28,7 @@ use super::Replica;
 
 const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy");
 /// The sample policy, and the sample tap that it names.
-pub const POLICY: &str = "on-high-severity-alert";
+pub const POLICY: &str = "on-severe-alert";
 const TAP: &str = "north-south-mirror";
 
 pub trait Object: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned {}
