@@ -61,7 +61,6 @@ pub(crate) async fn capture(
     progress: Progress<'_>,
     mut sigterm: watch::Receiver<SigtermTime>,
 ) -> Result<CaptureRun, Failure> {
-    let client = Client::new(&recorder.socket);
     let file = capture_file::create(path)?;
     let begun = Instant::now();
     loop {
@@ -71,7 +70,7 @@ pub(crate) async fn capture(
                 "cancelled before the capture began",
             ));
         }
-        let (failure, budget) = match attempt(&client, job, &file, path, progress, &mut sigterm).await {
+        let (failure, budget) = match attempt(recorder, job, &file, path, progress, &mut sigterm).await {
             Ok(run) => return Ok(run),
             Err(StartError::Final(failure)) => return Err(failure),
             Err(StartError::Retryable(failure, budget)) => (failure, budget.min(recorder.start_budget)),
@@ -79,6 +78,7 @@ pub(crate) async fn capture(
         if begun.elapsed() + RETRY_DELAY >= budget {
             return Err(failure);
         }
+        recorder.has_first_answer.send_replace(true);
         tracing::warn!(%failure, "cannot start the capture; retrying");
         tokio::select! {
             () = sleep(RETRY_DELAY) => {}
@@ -88,13 +88,14 @@ pub(crate) async fn capture(
 }
 
 async fn attempt(
-    client: &Client,
+    recorder: &Recorder,
     job: &RecordingSpec,
     mut file: &File,
     path: &Path,
     progress: Progress<'_>,
     sigterm: &mut watch::Receiver<SigtermTime>,
 ) -> Result<CaptureRun, StartError> {
+    let client = Client::new(&recorder.socket);
     let status = client.status().await.or_else(|error| assumed_status(&error))?;
     // An earlier attempt may have written before it failed.
     file.set_len(0)
@@ -110,7 +111,8 @@ async fn attempt(
         .as_ref()
         .and_then(|event| event.others_pre_trigger_ms);
     let (mut replies, cancel) = client.capture(request, file).await.map_err(|e| start_error(&e))?;
-    let mut started = wait_for_start(&mut replies, &cancel, progress, sigterm).await?;
+    let mut started = wait_for_start(&mut replies, &cancel, recorder, progress, sigterm).await?;
+    recorder.has_first_answer.send_replace(true);
     // The manifest shows the window of the job, so that a shortened one is seen as not covered.
     let trimmed_ns = job.pre_trigger_ms.saturating_sub(asked_ms) * 1_000_000;
     started.requested_from_ns = started.requested_from_ns.saturating_sub(trimmed_ns);
@@ -183,6 +185,7 @@ fn interfaces<'a>(status: &'a DaemonStatus, job: &RecordingSpec) -> &'a [Interfa
 async fn wait_for_start(
     replies: &mut Replies,
     cancel: &CancelHandle,
+    recorder: &Recorder,
     progress: Progress<'_>,
     sigterm: &mut watch::Receiver<SigtermTime>,
 ) -> Result<Started, StartError> {
@@ -198,6 +201,7 @@ async fn wait_for_start(
         };
         match reply {
             Ok(Some(Reply::Waiting)) => {
+                recorder.has_first_answer.send_replace(true);
                 if !std::mem::replace(&mut is_waiting, true) {
                     tracing::warn!(
                         "the capture waits, because trawl-captured runs as many captures as it can"

@@ -40,6 +40,8 @@ pub struct Recorder {
     pub socket: PathBuf,
     /// How long the start is retried while the daemon is unavailable.
     pub start_budget: Duration,
+    /// Set when the capture has started, or has to wait for a slot or for the daemon.
+    pub has_first_answer: watch::Sender<bool>,
 }
 
 /// A checked file.

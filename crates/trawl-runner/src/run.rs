@@ -121,6 +121,7 @@ async fn capture_and_store(
     let recorder = Recorder {
         socket: settings.socket.clone(),
         start_budget: settings.start_budget,
+        has_first_answer: watch::Sender::default(),
     };
     let progress = |body| records.write(body);
     let Recording {

@@ -1,7 +1,7 @@
 //! Decides on the alerts of the log, and runs their captures.
 
 use std::collections::HashMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +10,6 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 use trawl_api::CaptureJob;
-use trawl_artifact::progress::ProgressBody;
 use trawl_config::installation::CaptureDefaults;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
@@ -27,19 +26,19 @@ use crate::print;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const RETENTION_INTERVAL: Duration = Duration::from_secs(60);
 const START_BUDGET: Duration = Duration::from_secs(60);
-/// For so long after a capture was created, an alert that may join it waits for its start.
+/// For so long after a capture was created, an alert that may join it waits for the daemon's first answer.
 const START_WAIT: Duration = Duration::from_secs(2);
 
 pub struct Captures {
     engine: Engine,
     other_interfaces: OtherInterfaces,
     directory: Arc<Directory>,
-    recorder: Recorder,
+    socket: PathBuf,
     tap: ObjectIdentity,
     defaults: CaptureDefaults,
     /// A capture returns its ended job.
     running: JoinSet<Option<CaptureJob>>,
-    /// By name: the end of the wait for its start, and whether it has started.
+    /// By name: the end of that wait, and whether the daemon has answered.
     starting: HashMap<String, (Instant, watch::Receiver<bool>)>,
     /// By policy and limit: the alerts that were refused in this minute.
     refused: HashMap<(String, String), u64>,
@@ -59,10 +58,7 @@ impl Captures {
             engine,
             other_interfaces: OtherInterfaces::new(interfaces.to_vec()),
             directory: Arc::new(directory),
-            recorder: Recorder {
-                socket: socket.into(),
-                start_budget: START_BUDGET,
-            },
+            socket: socket.into(),
             tap,
             defaults,
             running: JoinSet::new(),
@@ -146,10 +142,10 @@ impl Captures {
 
     async fn decide(&mut self, event: &Event, policy: &Policy) -> Option<Outcome> {
         while let Some(request) = self.engine.join_request(event, policy, Timestamp::now()) {
-            if let Some((deadline, mut has_started)) = self.starting.remove(&request.capture) {
-                let _ = timeout_at(deadline, has_started.wait_for(|has| *has)).await;
+            if let Some((deadline, mut has_answer)) = self.starting.remove(&request.capture) {
+                let _ = timeout_at(deadline, has_answer.wait_for(|has| *has)).await;
             }
-            let answer = trawl_recorder::join(&Client::new(&self.recorder.socket), &self.tap, &request).await;
+            let answer = trawl_recorder::join(&Client::new(&self.socket), &self.tap, &request).await;
             self.engine
                 .add_answer(event, policy, &request, answer, Timestamp::now());
         }
@@ -177,20 +173,19 @@ impl Captures {
             EventKind::Drop(_) => None,
         };
         let (event_time, event) = (tracing::field::display(event.time), format!("{:032x}", event.id));
-        let warns = match outcome {
-            Outcome::Failed(_) => true,
+        let refused_in_minute = match outcome {
             Outcome::RateLimited(limit) => {
                 let count = self
                     .refused
                     .entry((policy.into(), limit.to_string()))
                     .or_default();
                 *count += 1;
-                count.is_power_of_two()
+                Some(*count)
             }
-            _ => false,
+            _ => None,
         };
-        if warns {
-            tracing::warn!(event, event_time, rule_id, policy, failure = %outcome, "an alert was not captured");
+        if matches!(outcome, Outcome::Failed(_)) || refused_in_minute.is_some_and(u64::is_power_of_two) {
+            tracing::warn!(event, event_time, rule_id, policy, failure = %outcome, refused_in_minute, "an alert was not captured");
         }
         tracing::info!(event, event_time, rule_id, policy, outcome = outcome.name(), reason = %outcome, "decision");
     }
@@ -208,23 +203,22 @@ impl Captures {
             job.spec.duration,
             alert.unwrap_or_default()
         ));
-        let (started, has_started) = watch::channel(false);
+        let (has_first_answer, has_answer) = watch::channel(false);
         self.starting
-            .insert(spec.job.name.clone(), (Instant::now() + START_WAIT, has_started));
+            .insert(spec.job.name.clone(), (Instant::now() + START_WAIT, has_answer));
         let (directory, recorder, sigterm) = (
             self.directory.clone(),
-            self.recorder.clone(),
+            Recorder {
+                socket: self.socket.clone(),
+                start_budget: START_BUDGET,
+                has_first_answer,
+            },
             self.sigterm.subscribe(),
         );
         self.running.spawn(async move {
-            let progress = |step| {
-                if matches!(step, ProgressBody::Started(_)) {
-                    started.send_replace(true);
-                }
-            };
             let result = directory
                 .record(&mut job, &spec, async |path| {
-                    recorder.record(&spec, &path, &progress, sigterm).await
+                    recorder.record(&spec, &path, &drop, sigterm).await
                 })
                 .await;
             print(&format!(

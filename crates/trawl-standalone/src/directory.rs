@@ -82,7 +82,7 @@ impl Directory {
             .map(|entry| entry.path());
         Ok(files.filter(|path| path.extension().is_some_and(|extension| extension == "json")).filter_map(|path| {
             let job = fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
-            job.inspect_err(|error| tracing::warn!(file = %path.display(), %error, "cannot read a job; its capture will not expire")).ok()
+            job.inspect_err(|error| tracing::warn!(file = %path.display(), %error, "cannot read a job; its capture will not expire or count towards a limit")).ok()
         }))
     }
 

@@ -108,3 +108,27 @@ fn impossible_flow_start_gives_a_bounded_window() {
     seconds.sort_unstable();
     assert_eq!(seconds, [10, 10, 86_400]);
 }
+
+#[test]
+fn captures_that_wait_for_a_slot_do_not_hold_up_later_alerts() {
+    let sensor = Sensor::new(&case("policy-sweep.yaml").replace("15s", "10m")).start();
+    let raise = |host: u8, port: u16, severity: u8| {
+        let alert = json!({
+            "timestamp": Timestamp::now(), "event_type": "alert", "proto": "UDP",
+            "src_ip": format!("192.0.2.{host}"), "src_port": port, "dest_ip": "198.51.100.1", "dest_port": 2,
+            "alert": {"signature_id": severity, "severity": severity},
+        });
+        sensor.append("eve.json", &format!("{alert}\n"));
+    };
+    (0..64).for_each(|host| raise(host, 1, 2));
+    sensor.wait_until_written_by(64, "trawl");
+    // Each second alert may join a capture that cannot start. Waiting for those starts would take 30 s.
+    let began = Timestamp::now();
+    for host in 64..79 {
+        raise(host, 1, 2);
+        raise(host, 2, 2);
+    }
+    raise(200, 1, 1);
+    sensor.wait_for(r#""policy":"severe","outcome":"Created""#, 1);
+    assert!(Timestamp::now() < began + Duration::from_secs(25));
+}

@@ -29,6 +29,7 @@ async fn denied_packets_are_captured_where_the_interface_carries_them() -> Resul
         .map_err(anyhow::Error::msg)?,
     );
     let recorder = Recorder {
+        has_first_answer: tokio::sync::watch::Sender::default(),
         socket: var("TRAWL_SOCKET")?.into(),
         start_budget: Duration::ZERO,
     };
