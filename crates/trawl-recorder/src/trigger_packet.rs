@@ -1,5 +1,6 @@
 //! Finds the packet that caused the event in a capture file.
 
+mod fragments;
 mod probe;
 #[cfg(test)]
 mod tests;
@@ -17,12 +18,16 @@ use trawl_filter::decode::{self, Packets, Problem};
 use trawl_filter::{Filter, Options, Segment, mirrored_frame};
 use trawl_pcapng::{Packet, PacketReader, comment};
 
+use fragments::Fragments;
+
 const BY_DIGEST: &str = "matched by the headers in the alert";
 const BY_TIME: &str = "the last of its flow before the event";
 /// How far from its event a packet is searched for, unless the alert is late.
 const SEARCH_NS: u64 = 2_000_000_000;
 /// Two stamps of one packet, by captured and by an analyzer with a socket of its own, differ by less than this.
 const SAME_STAMP_NS: u64 = 100_000;
+/// The fragments of a packet arrive within this time.
+const FRAGMENT_DELAY_NS: u64 = 10_000_000;
 
 /// Comments the trigger packet, and writes the verdict into the section header. The file keeps its size.
 pub(crate) fn judge(
@@ -58,9 +63,11 @@ pub(crate) fn judge(
         has_flow: Some(found.has_flow),
         is_excluded: is_excluded && (is_reverse_excluded || !details.is_late),
         contents: FlowContents {
-            lacks_payload: details.severity.is_some() && found.has_flow && !found.has_payload,
+            lacks_payload: details.severity.is_some() && found.has_flow && found.last_payload_ns.is_none(),
             ends_without_payload: details.severity.is_some() && found.ends_without_payload,
             has_syn: found.has_syn,
+            last_payload: found.last_payload_ns.and_then(timestamp),
+            wire_bytes: found.wire_bytes,
             is_cut: found.has_cut_packet,
             is_reverse_excluded: is_reverse_excluded && !found.has_reverse,
         },
@@ -107,13 +114,15 @@ struct Candidates {
     is_cut: bool,
     has_flow: bool,
     has_reverse: bool,
-    /// These four are about the packets of the flow up to the event. Only a TCP segment can lack payload.
-    has_payload: bool,
+    /// These five are about the packets of the flow up to the event. Only a TCP segment can lack payload.
+    last_payload_ns: Option<u64>,
+    wire_bytes: u64,
     ends_without_payload: bool,
     has_syn: bool,
     has_cut_packet: bool,
     /// Whether snaplen has cut a packet inside its headers, so that its flow is not known.
     has_cut_headers: bool,
+    fragments: Fragments,
 }
 
 impl Candidates {
@@ -137,11 +146,12 @@ impl Candidates {
         let mut found = Self::default();
         while let Some(mut packet) = packets.next_packet().map_err(|_| UNREADABLE)? {
             let stamp_ns = packet.time_ns.ok_or(UNREADABLE)?;
-            if found.by_digest.is_some() && stamp_ns > event_ns.saturating_add(SAME_STAMP_NS) {
+            let is_after_event = stamp_ns > event_ns.saturating_add(SAME_STAMP_NS);
+            if found.by_digest.is_some() && stamp_ns > event_ns.saturating_add(FRAGMENT_DELAY_NS) {
                 break;
             }
             let (mut is_of_flow, mut is_forward) = test_flow(&packet);
-            let has_alert_vlan = decode::vlans(&packet.data).any(|id| wanted.details.vlans.contains(&id));
+            let has_alert_vlan = has_vlans(&packet.data, &wanted.details);
             if !is_of_flow && let Some(inner) = inside_unknown_tunnel(&packet) {
                 (is_of_flow, is_forward) = test_flow(&inner);
                 packet = inner;
@@ -149,11 +159,17 @@ impl Candidates {
             if !has_alert_vlan && is_in_other_vlan(&packet.data, &wanted.details) {
                 continue;
             }
+            let belongs = found.fragments.add(&packet.data, is_of_flow && !is_after_event);
+            if !is_after_event {
+                (is_of_flow, is_forward) = (belongs, is_forward && belongs);
+            } else if found.by_digest.is_some() {
+                continue;
+            }
             let is_near = stamp_ns.abs_diff(event_ns) <= SEARCH_NS;
             let end = Some(packets.position());
             found.has_flow |= is_of_flow;
             found.has_reverse |= is_of_flow && !is_forward;
-            if is_of_flow && stamp_ns <= event_ns.saturating_add(SAME_STAMP_NS) {
+            if is_of_flow && !is_after_event {
                 found.add_before_event(&packet, is_forward, wanted.details.tunnel_port);
             }
             found.has_cut_headers |= is_near && !is_of_flow && has_cut_headers(&packet);
@@ -186,7 +202,11 @@ impl Candidates {
             .and_then(|inner| Segment::of(&inner))
             .filter(|segment| segment.payload_bytes == 0)
             .and_then(|segment| segment.tcp);
-        self.has_payload |= empty.is_none();
+        self.last_payload_ns = packet
+            .time_ns
+            .filter(|_| empty.is_none())
+            .or(self.last_payload_ns);
+        self.wire_bytes += u64::from(packet.wire_length);
         if is_forward {
             self.ends_without_payload = empty.is_some();
         }
@@ -201,6 +221,12 @@ impl Candidates {
         drops_duplicates: bool,
         has_losses: bool,
     ) -> (TriggerMatch, Option<Mark>) {
+        if self.fragments.has_lone_first() {
+            return (
+                TriggerMatch::NotSearched("a packet of the flow lacks its later fragments"),
+                None,
+            );
+        }
         // Otherwise the file would have a packet with the digest. A dropped duplicate can differ from its original.
         let digest_decides =
             wanted.digest.is_some() && !wanted.details.is_late && !self.is_cut && !drops_duplicates;
@@ -240,11 +266,17 @@ fn inside_unknown_tunnel(packet: &Packet) -> Option<Packet> {
 
 /// A mirror may tag only one direction, so a frame without tags fits every alert. So does a tunnel, whose tags may be inside.
 fn is_in_other_vlan(frame: &[u8], details: &FlowDetails) -> bool {
-    let (of_alert, mut tags) = (&details.vlans, decode::vlans(frame).peekable());
-    !of_alert.is_empty()
-        && tags.peek().is_some()
-        && !tags.any(|id| of_alert.contains(&id))
+    !details.vlans.is_empty()
+        && decode::vlans(frame).next().is_some()
+        && !has_vlans(frame, details)
         && Packets::of(frame).with_tunnel_port(details.tunnel_port).count() == 1
+}
+
+/// Whether a frame has the tags of the alert. A NIC may have removed a tag for only one of the two programs.
+fn has_vlans(frame: &[u8], details: &FlowDetails) -> bool {
+    let tags = || decode::vlans(frame).filter(|id| *id != 0);
+    let shared = tags().filter(|id| details.vlans.contains(id)).count();
+    shared > 0 && shared >= tags().count().min(details.vlans.len())
 }
 
 fn is_cut(packet: &Packet) -> bool {

@@ -33,6 +33,9 @@ pub struct FlowContents {
     /// The same for the last packet in the direction of the event.
     pub ends_without_payload: bool,
     pub has_syn: bool,
+    pub last_payload: Option<Timestamp>,
+    /// The length of its packets on the wire.
+    pub wire_bytes: u64,
     /// Whether a packet is shorter than it was on the wire.
     pub is_cut: bool,
     /// Whether the filter of the capture rejects the other direction.

@@ -3,6 +3,8 @@
 //! An analyzer often raises an alert on a later packet than the one whose bytes matched. The trigger packet alone is
 //! therefore no evidence, and the verdict names everything that may keep the rule from firing on the file.
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 
 use super::judge::{Cause, Search, seconds};
@@ -11,13 +13,21 @@ use crate::manifest::Manifest;
 use crate::omission::{self, Omission, OmissionCause};
 use crate::trigger_packet::EVENT_DELAY;
 
+/// The link is polled, so an outage may have ended this much earlier than it says.
+const OUTAGE_PRECISION: Duration = Duration::from_secs(2);
+
 impl Search {
     /// The verdict on a file that has the trigger packet.
     pub(super) fn found(&self, how: &str, manifest: &Manifest) -> Verdict {
         let (contents, remarks) = (self.contents, self.remarks(manifest));
         let beginning = self.missing_beginning(manifest);
         // The rule has matched earlier packets then, and nothing says which.
-        let is_unknown = beginning.is_some() && contents.ends_without_payload;
+        let hole_end = self
+            .first_hole(manifest)
+            .map(|hole| hole.until)
+            .max(self.hole_on_disk(manifest).map(|(_, until)| until));
+        let is_unknown =
+            (beginning.is_some() || contents.last_payload < hole_end) && contents.ends_without_payload;
         let only_headers = "the trigger packet is in the file, but no payload of its flow precedes it";
         let may_have_had_payload = self.flow_start.is_some_and(|start| start < self.event)
             && (manifest.lost() > Some(0) || contents.is_reverse_excluded);
@@ -93,8 +103,13 @@ impl Search {
             OmissionCause::NoRoomForEventFlow | OmissionCause::ReadTimedOut => {
                 omission.until > self.flow_from()
             }
-            // The end of an outage is known only to the second, but a flow that began after it shows that it was over.
-            OmissionCause::LinkDown => (self.flow_from()..self.event).contains(&omission.from),
+            OmissionCause::LinkDown => {
+                let surely_until = omission
+                    .until
+                    .checked_sub(OUTAGE_PRECISION)
+                    .unwrap_or(omission.from);
+                omission.from < self.event && self.flow_from() <= surely_until.max(omission.from)
+            }
             _ => false,
         })
     }
@@ -109,14 +124,30 @@ impl Search {
             };
             return Some((finding, omission::describe([hole]).concat()));
         }
-        let mut gaps = manifest.disk.iter().flat_map(|disk| &disk.gaps);
-        gaps.any(|gap| gap.from <= self.event && self.flow_from() < gap.until)
-            .then(|| {
-                (
-                    Finding::HistoryTooShort,
-                    "the history on disk has a gap within the flow".into(),
-                )
-            })
+        self.hole_on_disk(manifest)
+            .map(|(cause, _)| (Finding::HistoryTooShort, cause.into()))
+    }
+
+    /// Why the history on disk lacks packets of the flow, and until when.
+    fn hole_on_disk(&self, manifest: &Manifest) -> Option<(&'static str, Timestamp)> {
+        let disk = manifest
+            .disk
+            .as_ref()
+            .filter(|disk| self.flow_from() < disk.until)?;
+        if disk
+            .cut_off
+            .is_some_and(|cut| cut.packets > 0 && self.contents.wire_bytes >= cut.flow_bytes)
+        {
+            return Some((
+                "the flow may have passed the cut-off of the history on disk",
+                disk.until,
+            ));
+        }
+        let gap = disk
+            .gaps
+            .iter()
+            .rfind(|gap| gap.from <= self.event && self.flow_from() < gap.until)?;
+        Some(("the history on disk has a gap within the flow", gap.until))
     }
 
     /// The outage of the link at the time of the event.

@@ -2,7 +2,7 @@ use jiff::Timestamp;
 
 use super::Finding::*;
 use super::*;
-use crate::manifest::{DiskPart, Gap, LossBalance};
+use crate::manifest::{CutOff, DiskPart, Gap, LossBalance};
 use crate::omission::{
     Omission,
     OmissionCause::{self, *},
@@ -399,5 +399,54 @@ fn verdict_is_unknown_where_the_matching_bytes_may_be_missing() {
     check(
         TriggerMatch::ByTime,
         &[(|_, m| m.loss_balance = None, NotChecked, "losses are not known")],
+    );
+}
+
+#[test]
+fn empty_trigger_after_a_hole_is_no_evidence() {
+    fn idle(search: &mut Search, wire_bytes: u64) {
+        search.flow_start = Some(at(91));
+        search.contents = FlowContents {
+            ends_without_payload: true,
+            last_payload: Some(at(95)),
+            wire_bytes,
+            ..search.contents
+        };
+    }
+    fn cut_off(search: &mut Search, manifest: &mut Manifest, wire_bytes: u64) {
+        idle(search, wire_bytes);
+        let cut_off = Some(CutOff {
+            flow_bytes: 4096,
+            packets: 9,
+        });
+        manifest.disk = Some(DiskPart {
+            until: at(99),
+            packets: 8,
+            lost: 0,
+            cut_off,
+            gaps: vec![],
+        });
+    }
+    fn omit_until(search: &mut Search, manifest: &mut Manifest, cause: OmissionCause, until: i64) {
+        idle(search, 100);
+        omit(manifest, cause, 90, until);
+    }
+    check(
+        TriggerMatch::Exact,
+        &[
+            (|s, m| cut_off(s, m, 5000), NotChecked, "cut-off"),
+            (|s, m| cut_off(s, m, 4000), TriggerPacketFound, "in the file"),
+            (
+                |s, m| omit_until(s, m, NoRoomForEventFlow, 96),
+                NotChecked,
+                "may not fire",
+            ),
+            (
+                |s, m| omit_until(s, m, NoRoomForEventFlow, 94),
+                TriggerPacketFound,
+                "may not fire",
+            ),
+            (|s, m| omit_until(s, m, LinkDown, 96), NotChecked, "was down"),
+        ],
     );
 }

@@ -4,7 +4,7 @@ use serde_json::json;
 use trawl_artifact::verdict::Finding::{self, *};
 use trawl_config::pods::{FlowDetails, TriggerFlow};
 use trawl_fixtures::capture::{FIRST_PACKET_NS, manifest};
-use trawl_fixtures::encapsulations::{Conversation, Encapsulation};
+use trawl_fixtures::encapsulations::{Conversation, Encapsulation, fragments};
 use trawl_pcapng::write::{self, FileHeader};
 
 use super::*;
@@ -251,5 +251,29 @@ fn closing_packets_are_judged_alike_on_every_tunnel_port() {
             HistoryTooShort,
             "{named:?}"
         );
+    }
+}
+
+#[test]
+fn fragments_count_only_together_with_their_first() {
+    let mut case = Case::new(&[Encapsulation::Tzsp]);
+    let [first, later] = fragments(&case.frames[REQUEST]);
+    case.frames = vec![first.clone(), later];
+    assert_eq!(case.judge().0, TriggerPacketFound);
+    case.frames = vec![first];
+    assert_eq!(case.judge().0, NotChecked);
+    case.frames = fragments(&Conversation::IP4.frames(&[])[REQUEST])[1..].into();
+    assert_eq!(case.judge().0.is_captured(), Some(false));
+}
+
+#[test]
+fn shared_outer_tag_is_not_the_same_vlan() {
+    let mut case = Case::new(&[]);
+    for frame in &mut case.frames {
+        frame.splice(12..12, [0x81, 0, 0, 100, 0x81, 0, 0, 20]);
+    }
+    for (vlans, is_captured) in [(vec![100, 20], true), (vec![20], true), (vec![100, 30], false)] {
+        case.alert().details.vlans = vlans;
+        assert_eq!(case.judge().0.is_captured(), Some(is_captured));
     }
 }
