@@ -17,7 +17,7 @@ use super::{Policy, ResolvedTap, Rule, filter, job, window};
 /// The stamp of a packet can follow the time of its event by this much.
 const STAMP_TOLERANCE: Duration = Duration::from_micros(100);
 /// A filter that matches a flow with these payloads is taken to match all of its packets.
-const PAYLOADS: [&[u8]; 2] = [&[], &[0xa5; 1400]];
+const PAYLOADS: [&[u8]; 3] = [&[], &[0xa5; 500], &[0xa5; 9216]];
 
 pub(super) struct WantedCapture<'a> {
     pub event: &'a Event,

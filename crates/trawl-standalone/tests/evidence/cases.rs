@@ -81,6 +81,15 @@ fn cancelled_capture_suppresses_no_alert() {
 }
 
 #[test]
+fn capture_that_filters_by_length_suppresses_no_alert() {
+    let policy = case("policy-long.yaml").replace("{{destination.ip}}", "{{destination.ip}} and less 1500");
+    let sensor = replayed(&policy, "c2.pcap");
+    sensor.wait_until_written("BEACON-MARK");
+    sensor.replay("one-alert.pcap");
+    sensor.wait_for(r#""outcome":"Created""#, 2);
+}
+
+#[test]
 fn capture_of_headers_suppresses_no_full_capture() {
     let sensor = replayed(&case("policy-two.yaml"), "one-alert.pcap");
     let mut captures = sensor.captures(2);
