@@ -188,12 +188,23 @@ impl Attachment {
     /// The notes of a capture, with the parts of its window in which an interface could not receive.
     pub fn notes(&self, capture: &RunningCapture) -> CaptureNotes {
         let (mut notes, window) = (capture.notes(), capture.covered_from_ns..capture.end_ns());
-        let outages = self
-            .links
-            .iter()
-            .flat_map(|link| link.omissions(&window, self.links.len() == 1));
-        notes.omissions.extend(outages);
+        notes.omissions.extend(self.outages(&window));
         notes
+    }
+
+    /// The outages within a window. The history on disk learns of them, and adds those from before a restart.
+    fn outages(&self, window: &std::ops::Range<u64>) -> Vec<trawl_control::Omission> {
+        let past = window.start..window.end.min(clock::realtime_ns());
+        let own = |window| {
+            self.links
+                .iter()
+                .flat_map(move |link| link.omissions(window, self.links.len() == 1))
+        };
+        let Some(ring) = &self.disk_history else {
+            return own(window).collect();
+        };
+        ring.add_outages(own(&past));
+        ring.outages(window)
     }
 
     /// Brings the outages up to date, which otherwise lag by up to a second.

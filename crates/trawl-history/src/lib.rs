@@ -14,6 +14,7 @@ mod envelope;
 mod file_system;
 mod huge_pages;
 mod loss;
+mod outages;
 mod pages;
 mod reader;
 mod ring;

@@ -12,6 +12,7 @@ use trawl_control::DiskHistoryStatus;
 use crate::SECOND_NS;
 use crate::directory::{RingOwner, check_version};
 use crate::encryption::EncryptionKey;
+use crate::outages::Outages;
 use crate::segment::{Segment, SegmentName};
 use crate::snapshot::Snapshot;
 
@@ -82,6 +83,7 @@ pub(crate) struct State {
     pub cut_off: u64,
     pub write_problem: Option<String>,
     pub space_problem: Option<String>,
+    pub outages: Outages,
 }
 
 impl State {
@@ -207,6 +209,7 @@ impl DiskRing {
             return Ok(());
         }
         self.create_directory()?;
+        self.load_outages();
         let key = self.settings.key.as_ref();
         let (names, mut segments) = (SegmentName::list(&self.directory)?, VecDeque::new());
         for name in &names {

@@ -127,6 +127,8 @@ impl<'a> Writer<'a> {
         self.block.is_final = true;
         self.end_block(until_ns.max(self.block.until_ns));
         self.appender.seal();
+        // The next writer tries again, and reports the error.
+        let _ = self.ring.save_outages();
     }
 
     fn handle_clock_step(&mut self, ns: u64) {

@@ -112,6 +112,7 @@ impl Attachment {
         let Some(ring) = &self.disk_history else {
             return;
         };
+        self.outages(&(0..u64::MAX));
         if let Err(error) = self.engine.ensure_disk_writer(ring, link_up) {
             tracing::warn!(interface = %self.interfaces, %error, "cannot start the history on disk; retrying");
         }

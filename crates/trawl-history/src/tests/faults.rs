@@ -276,3 +276,22 @@ fn ring_below_keep_free_keeps_its_size_when_segments_end_early() {
     );
     assert!(ring.status(0).bytes <= 24 << 20);
 }
+
+#[test]
+fn outages_outlive_the_process() {
+    let down = |from, until| trawl_control::Omission {
+        cause: trawl_control::OmissionCause::LinkDown,
+        from_ns: stamp(from),
+        until_ns: stamp(until),
+        interface: Some("mirror0".into()),
+        packets: None,
+    };
+    let mut host = Host::new();
+    let ring = host.start(settings());
+    ring.add_outages([down(10, 20), down(10, 30), down(50, 90)]);
+    record(&ring, 0..100);
+    let ring = host.start(settings());
+    assert_eq!(ring.outages(&(0..stamp(60))), [down(10, 30), down(50, 60)]);
+    ring.add_outages((100..1000).step_by(2).map(|at| down(at, at + 1)));
+    assert_eq!(ring.outages(&ALL).len(), 32);
+}

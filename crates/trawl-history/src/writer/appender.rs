@@ -144,6 +144,10 @@ impl<'a> Appender<'a> {
             let directory = self.ring.directory.display();
             self.ring.state.lock().write_problem = Some(format!("cannot flush {directory}: {error}"));
         }
+        if let Err(error) = self.ring.save_outages() {
+            let problem = format!("cannot save when the link was down: {error}");
+            self.ring.state.lock().write_problem.get_or_insert(problem);
+        }
         let is_intact = |open: &OpenSegment| {
             let found = open.file.file.metadata().ok();
             found.is_none_or(|found| found.nlink() > 0 && found.len() == self.ring.settings.segment_bytes())
