@@ -196,6 +196,11 @@ impl Analysis<'_> {
                 "with a damaged header or a missing fragment",
             ),
             (
+                Some(self.packets.in_unknown_tunnel),
+                "packet",
+                "in a tunnel on another UDP port; 'capture view' names the --tunnel-port to pass",
+            ),
+            (
                 counter("/decoder/invalid"),
                 "packet",
                 "with headers that Suricata cannot decode",

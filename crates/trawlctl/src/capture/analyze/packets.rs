@@ -8,7 +8,8 @@ use std::fs::File;
 use std::io::{self, BufWriter, Read, Seek, Write};
 
 use trawl_decompress::Decompressor;
-use trawl_filter::TzspUnwrapper;
+use trawl_filter::decode::{Packets, configured_ports, unknown_tunnel_port};
+use trawl_filter::{Conversation, TzspUnwrapper, mirrored_frame};
 use trawl_pcapng::{PacketReader, ReadError};
 use trawl_view::flow::{self, FlowKey};
 use trawl_view::link::{self, LinkCounts};
@@ -33,6 +34,8 @@ pub struct PacketSummary {
     pub untranslated: LinkCounts,
     pub truncated: u64,
     pub tzsp_errors: u64,
+    /// Packets that seem to be in a tunnel on a port that was not given.
+    pub in_unknown_tunnel: u64,
     pub unicast_ip: u64,
     /// Of those, to or from a home network.
     pub home: u64,
@@ -51,6 +54,7 @@ impl PacketSummary {
 
     fn add(&mut self, frame: &[u8], wire_length: u32, networks: &Networks) {
         self.packets += 1;
+        self.in_unknown_tunnel += u64::from(unknown_tunnel_port(frame).is_some());
         self.truncated += u64::from(frame.len() < wire_length as usize);
         let Some((key, sender)) = flow::decode(frame).flow else {
             return;
@@ -133,14 +137,37 @@ fn write_pcap(
             .into_iter()
             .chain(mirrored)
         {
-            summary.add(frame, wire_length, networks);
-            write_record(&mut pcap, frame, wire_length, micros)?;
+            let inner = inside_undecoded_tunnel(frame).unwrap_or(frame);
+            let wire_length = wire_length.saturating_sub((frame.len() - inner.len()) as u32);
+            summary.add(inner, wire_length, networks);
+            write_record(&mut pcap, inner, wire_length, micros)?;
         }
     };
     summary.tzsp_errors = tzsp.take_errors(u64::MAX);
     let mut file = pcap.into_inner()?;
     file.rewind()?;
     Ok((file, summary))
+}
+
+/// The frame in a tunnel that Suricata does not open: ERSPAN type III, or one on a port of `--tunnel-port`.
+fn inside_undecoded_tunnel(frame: &[u8]) -> Option<&[u8]> {
+    const ERSPAN_3: &[u8] = &[0x22, 0xeb];
+    let mut packets = Packets::of(frame);
+    let (outer, inner) = (packets.next()?, packets.next()?);
+    let is_undecoded = match (outer.ports(), outer.network()) {
+        (Some([_, port]), _) => configured_ports().contains(&port),
+        (None, ip) => {
+            let gre_at = if ip.first()? >> 4 == 6 {
+                40
+            } else {
+                4 * usize::from(ip[0] & 0xf)
+            };
+            mirrored_frame(frame).is_some() && ip.get(gre_at + 2..gre_at + 4)? == ERSPAN_3
+        }
+    };
+    inner
+        .ethernet()
+        .filter(|_| is_undecoded && !Conversation::of(frame).is_fragment)
 }
 
 fn write_record(pcap: &mut impl Write, frame: &[u8], wire_length: u32, micros: u64) -> io::Result<()> {

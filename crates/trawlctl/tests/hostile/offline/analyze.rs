@@ -576,3 +576,20 @@ async fn rule_fires_on_the_frames_inside_tzsp() {
         expect(&desk.analyze(flags).await, 0, &[FOUND, "198.51.100.1:80"]);
     }
 }
+
+#[tokio::test]
+async fn rule_fires_inside_tunnels_that_suricata_does_not_open() {
+    let rules = fs::read_to_string(evidence::path("field.rules")).unwrap();
+    let mut frames = evidence::frames("vxlan-10800.pcap");
+    let desk = Desk::new(&capture_of(frames.clone(), usize::MAX), &rules);
+    expect(&desk.analyze(&[]).await, 0, &["--tunnel-port"]);
+    expect(&desk.analyze(&["--tunnel-port=10800"]).await, 0, &[FOUND]);
+    // GRE and ERSPAN type III are as long as UDP and VXLAN.
+    for frame in &mut frames {
+        frame[23] = 47;
+        frame[34..50].fill(0);
+        frame[36..39].copy_from_slice(&[0x22, 0xeb, 0x20]);
+    }
+    let desk = Desk::new(&capture_of(frames, usize::MAX), &rules);
+    expect(&desk.analyze(&[]).await, 0, &[FOUND]);
+}
