@@ -325,7 +325,16 @@ fn reasons(fields: &mut Vec<Field>, view: &View) {
     }
     let comments = view.measured.salvageable.comments.iter();
     let joined = comments.filter_map(|text| Some(clean(text.strip_prefix(join::COMMENT_PREFIX)?, MAX_TEXT)));
-    list(fields, "Joined", joined, "the comments of the file");
+    // Each rule comes once before any repeats, so that a scan does not hide a later alert.
+    let mut rules = std::collections::HashSet::new();
+    let (first, repeats): (Vec<_>, Vec<_>) =
+        joined.partition(|text| rules.insert(text.split(" at ").next().map(String::from)));
+    list(
+        fields,
+        "Joined",
+        first.into_iter().chain(repeats),
+        "the comments of the file",
+    );
 }
 
 /// Value of `word` in the comments of Trawl.
@@ -487,6 +496,13 @@ mod tests {
         let text = with_comments(&["trawl joined rule 7\x1b"; 30]).text(1, true);
         assert_eq!(text.matches("rule 7").count(), MAX_LISTED);
         assert!(text.contains("\nJoined") && text.contains("and more") && !text.contains('\x1b'));
+    }
+
+    #[test]
+    fn joined_scan_hides_no_other_rule() {
+        let mut comments = ["trawl joined rule 7 at noon"; 30];
+        comments[29] = "trawl joined rule 8 at noon";
+        assert!(with_comments(&comments).text(1, true).contains("rule 8"));
     }
 
     #[test]
