@@ -147,7 +147,7 @@ async fn refresh_reloads_suricata_restarts_zeek_and_costs_no_packet() -> Result<
         ))
     };
     let refreshed = wait_until("refreshed", SOON, send_and_look, |(rules, pid)| {
-        *rules == 3.0 && *pid != zeek
+        *rules == 4.0 && *pid != zeek
     })
     .await;
     files.iter().try_for_each(fs::remove_file)?;
