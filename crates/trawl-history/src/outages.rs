@@ -64,7 +64,7 @@ impl DiskRing {
             Ok(outages) => self.add_outages(outages),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
-                tracing::warn!(file = %path.display(), %error, "cannot read when the link was down")
+                tracing::warn!(file = %path.display(), %error, "cannot read when the link was down");
             }
         }
     }
