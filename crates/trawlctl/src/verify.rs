@@ -2,12 +2,12 @@
 
 use std::fs::File;
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use trawl_api::CaptureJob;
 use trawl_artifact::manifest::Manifest;
-use trawl_artifact::verdict::Verdict;
+use trawl_artifact::verdict::{COMMENT_PREFIX, Verdict};
 use trawl_artifact::verify::{compare, timestamp};
 use trawl_artifact::{Measured, Verifier};
 use trawl_text::clean;
@@ -15,7 +15,7 @@ use trawl_text::clean;
 use crate::cli::{ClusterArgs, VerifyArgs};
 use crate::connect::{Cluster, Connected, connect};
 use crate::progress::Progress;
-use crate::{Failure, output, resource, trust};
+use crate::{Failure, output, resource, trust, view};
 use trawl_view::table::{bytes, or_dash};
 
 /// What a file is compared with.
@@ -29,7 +29,8 @@ enum Reference {
 }
 
 /// Measures the file, compares, reports; fails when anything disagrees.
-pub async fn run(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Failure> {
+pub async fn run(cluster_args: &ClusterArgs, mut args: VerifyArgs) -> Result<(), Failure> {
+    args.manifest = manifest_to_check(&args)?;
     let reference = reference(cluster_args, &args).await?;
     let file = args.file.clone();
     let measured = tokio::task::spawn_blocking(move || measure(&file))
@@ -85,6 +86,15 @@ pub async fn run(cluster_args: &ClusterArgs, args: VerifyArgs) -> Result<(), Fai
     }))
 }
 
+/// A key asks for a signature to be checked, so it selects the manifest beside the file.
+fn manifest_to_check(args: &VerifyArgs) -> Result<Option<PathBuf>, Failure> {
+    if args.trust.manifest_key.is_empty() || args.job.is_some() {
+        return Ok(args.manifest.clone());
+    }
+    let found = view::find_manifest(&args.file, args.manifest.as_deref());
+    found.map(Some).ok_or_else(view::no_manifest_for_key)
+}
+
 async fn reference(cluster_args: &ClusterArgs, args: &VerifyArgs) -> Result<Reference, Failure> {
     if let Some(path) = &args.manifest {
         let cluster = Cluster::load(cluster_args).ok();
@@ -123,12 +133,17 @@ pub fn warn_of_missing_packets(path: &Path, manifest: &Manifest) {
         return;
     }
     verifier.push(&head);
-    let comments = verifier.measure().salvageable.comments;
-    let verdict = Verdict::of_file(&comments, manifest.packet_count, Some(manifest));
-    let verdict = verdict.filter(|verdict| verdict.finding.is_captured().is_some());
-    for warning in trawl_view::content_warnings(verdict.as_ref(), Some(manifest)) {
+    for warning in warnings(&verifier.measure().salvageable.comments, manifest) {
         eprintln!("warning: {warning}");
     }
+}
+
+fn warnings(comments: &[String], manifest: &Manifest) -> Vec<String> {
+    let verdict = Verdict::of_file(comments, manifest.packet_count, Some(manifest));
+    // A file of the first releases states none, which is no reason to warn.
+    let is_stated = comments.iter().any(|comment| comment.starts_with(COMMENT_PREFIX));
+    let verdict = verdict.filter(|verdict| is_stated || verdict.finding.is_captured().is_some());
+    trawl_view::content_warnings(verdict.as_ref(), Some(manifest))
 }
 
 /// Reads a capture file to its end.
@@ -261,4 +276,40 @@ fn report(path: &Path, measured: &Measured, reference: &Reference, problems: &[S
         "signatureChecked": matches!(reference, Reference::Manifest { is_signature_checked: true, .. }),
         "problems": problems,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_without_a_manifest_is_never_ignored() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut args = VerifyArgs {
+            file: directory.path().join("x.pcapng"),
+            manifest: None,
+            job: None,
+            trust: crate::cli::TrustArgs::default(),
+            output: None,
+        };
+        assert_eq!(manifest_to_check(&args).ok(), Some(None));
+        args.trust.manifest_key.push("key".into());
+        assert!(manifest_to_check(&args).is_err());
+        let beside = crate::download::manifest_path(&args.file);
+        std::fs::write(&beside, "").unwrap();
+        assert_eq!(manifest_to_check(&args).ok(), Some(Some(beside)));
+    }
+
+    #[test]
+    fn warns_of_an_unchecked_file_unless_its_release_stated_no_verdict() {
+        let mut manifest =
+            trawl_fixtures::capture::manifest("n", "x", "u", &trawl_fixtures::capture::pcapng(2));
+        manifest.packet_count = 2;
+        let comments = [
+            "trawl trigger flow TCP".into(),
+            Verdict::placeholder().to_comment(),
+        ];
+        assert_eq!(warnings(&comments[..1], &manifest), [""; 0]);
+        assert!(warnings(&comments, &manifest)[0].starts_with("NotChecked: "));
+    }
 }

@@ -77,10 +77,7 @@ pub fn read(
     progress: &Progress,
 ) -> Result<View, Failure> {
     if manifest.is_none() && keys.is_some() {
-        return Err(
-            Failure::usage("--manifest-key: there is no manifest whose signature could be checked")
-                .hint("give --manifest FILE"),
-        );
+        return Err(no_manifest_for_key());
     }
     let manifest = manifest.map(|path| load_manifest(path, keys)).transpose()?;
     let mut view = read_capture(file, manifest, progress)?;
@@ -88,6 +85,11 @@ pub fn read(
         add_annex(&mut view, &annex);
     }
     Ok(view)
+}
+
+pub fn no_manifest_for_key() -> Failure {
+    Failure::usage("--manifest-key: there is no manifest whose signature could be checked")
+        .hint("give --manifest FILE")
 }
 
 fn load_manifest(path: PathBuf, keys: Option<&TrustedKeys>) -> Result<LoadedManifest, Failure> {

@@ -318,7 +318,8 @@ pub struct VerifyArgs {
     /// Uncompressed pcapng file
     #[arg(value_hint = ValueHint::FilePath)]
     pub file: PathBuf,
-    /// Compare the file with this manifest, and verify the manifest's signature
+    /// Compare the file with this manifest, and verify the manifest's signature. Default with --manifest-key:
+    /// FILE.manifest.json
     #[arg(long, value_name = "FILE", conflicts_with = "job", value_hint = ValueHint::FilePath)]
     pub manifest: Option<PathBuf>,
     /// Compare the file with the status of this CaptureJob
