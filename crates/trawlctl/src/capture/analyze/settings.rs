@@ -75,7 +75,10 @@ impl Settings<'_> {
             .fold(SENSOR.to_owned(), |text, (name, value)| text.replace(name, value));
         for (name, text) in [
             ("suricata.yaml", main),
-            ("rule-files.yaml", format!("{YAML_HEADER}{DEFAULTS}")),
+            (
+                "rule-files.yaml",
+                format!("{YAML_HEADER}{DEFAULTS}{}", vxlan_ports()),
+            ),
             (
                 "site.yaml",
                 self.site
@@ -118,6 +121,16 @@ impl Settings<'_> {
         }
         text
     }
+}
+
+/// Suricata must reassemble fragmented VXLAN itself, and takes up to four ports for it.
+fn vxlan_ports() -> String {
+    let given = trawl_filter::decode::configured_ports().iter().take(2);
+    let ports = Vec::from_iter([4789, 8472].iter().chain(given).map(u16::to_string));
+    format!(
+        "decoder.vxlan: {{enabled: yes, ports: \"[{}]\"}}\n",
+        ports.join(",")
+    )
 }
 
 pub fn read_site(path: &Path) -> Result<String, Failure> {

@@ -593,3 +593,18 @@ async fn rule_fires_inside_tunnels_that_suricata_does_not_open() {
     let desk = Desk::new(&capture_of(frames, usize::MAX), &rules);
     expect(&desk.analyze(&[]).await, 0, &[FOUND]);
 }
+
+#[tokio::test]
+async fn rule_fires_inside_fragmented_vxlan_on_further_ports() {
+    let rules = fs::read_to_string(evidence::path("field.rules")).unwrap();
+    for (port, flags) in [(8472u16, &[][..]), (10_800, &["--tunnel-port=10800"])] {
+        let frames = evidence::frames("vxlan-10800.pcap")
+            .into_iter()
+            .flat_map(|mut frame| {
+                frame[36..38].copy_from_slice(&port.to_be_bytes());
+                trawl_fixtures::encapsulations::fragments(&frame)
+            });
+        let desk = Desk::new(&capture_of(frames.collect::<Vec<_>>(), usize::MAX), &rules);
+        expect(&desk.analyze(flags).await, 0, &[FOUND]);
+    }
+}
