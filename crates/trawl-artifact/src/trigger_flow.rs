@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 const MAC_ADDRESSES: usize = 12;
+/// A filter that matches a flow with these payloads is taken to match all of its packets.
+const PAYLOADS: [&[u8]; 3] = [&[], &[0xa5; 500], &[0xa5; 9216]];
 
 /// The flow of an event, each pair with the source first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,8 +33,15 @@ impl TriggerFlow {
         }
     }
 
-    /// A frame of the flow with this payload and these VLAN tags. `None` when the event does not say enough to make one.
-    pub fn frame(self, payload: &[u8], vlans: &[u16]) -> Option<Vec<u8>> {
+    /// An empty, a medium and a jumbo frame of the flow, with these VLAN tags. `None` when the event does not say enough.
+    pub fn frames(self, vlans: &[u16]) -> Option<Vec<Vec<u8>>> {
+        PAYLOADS
+            .iter()
+            .map(|payload| self.frame(payload, vlans))
+            .collect()
+    }
+
+    fn frame(self, payload: &[u8], vlans: &[u16]) -> Option<Vec<u8>> {
         let link = PacketBuilder::ethernet2([2; 6], [4; 6]);
         let network = match self.addresses {
             [IpAddr::V4(from), IpAddr::V4(to)] => link.ipv4(from.octets(), to.octets(), 64),

@@ -218,6 +218,9 @@ pub struct Capture {
     /// Only for daemons with [`Feature::EventFlow`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub event: Option<Box<EventFlow>>,
+    /// A further UDP port on which the filters open tunnels. Only for daemons with [`Feature::EventFlow`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tunnel_port: Option<u16>,
     /// Makes the capture wait for a free slot instead of being refused. 1 is served first. Only for daemons with
     /// [`Feature::Priority`].
     #[serde(default, skip_serializing_if = "Option::is_none")]

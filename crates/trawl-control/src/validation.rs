@@ -221,6 +221,7 @@ mod tests {
             comments: vec![],
             checksum: crate::ChecksumAlgorithm::default(),
             event: None,
+            tunnel_port: None,
             priority: None,
         }
     }

@@ -175,6 +175,24 @@ pub fn vlans(frame: &[u8]) -> impl Iterator<Item = u16> {
         .map_while(|tag| is_tag(be16(tag, 0)?).then_some(be16(tag, 2)? & 0xfff))
 }
 
+/// Whether a frame has the VLAN tags of an alert. A NIC may have removed a tag for only one of the two programs.
+#[must_use]
+pub fn has_vlans(frame: &[u8], ids: &[u16]) -> bool {
+    let tags = || vlans(frame).filter(|id| *id != 0);
+    let shared = tags().filter(|id| ids.contains(id)).count();
+    shared > 0 && shared >= tags().count().min(ids.len())
+}
+
+/// Whether a frame cannot belong to an alert with these tags. A mirror may tag only one direction, so a frame without tags
+/// fits every alert. So does a tunnel, whose tags may be inside.
+#[must_use]
+pub fn is_in_other_vlan(frame: &[u8], ids: &[u16], tunnel_port: Option<u16>) -> bool {
+    !ids.is_empty()
+        && vlans(frame).next().is_some()
+        && !has_vlans(frame, ids)
+        && Packets::of(frame).with_tunnel_port(tunnel_port).count() == 1
+}
+
 /// The UDP destination port of a tunnel that [`Packets`] decodes only when it is given that port. The header of a tunnel
 /// has few fixed bits, so an IP packet must follow that ends with the datagram.
 #[must_use]

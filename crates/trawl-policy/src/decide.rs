@@ -93,7 +93,10 @@ pub(super) fn wanted_capture<'a>(
 fn by_earlier_job(wanted: &WantedCapture<'_>, history: &DecisionHistory) -> Option<Outcome> {
     if let Some((name, job)) = job_of_event(wanted, history) {
         return Some(if job.is_sound() && wanted.is_selected_by(job) {
-            Outcome::Duplicate(name.into())
+            Outcome::Duplicate {
+                job: name.into(),
+                may_lack_start: false,
+            }
         } else {
             Outcome::Cooldown(name.into())
         });
@@ -101,8 +104,13 @@ fn by_earlier_job(wanted: &WantedCapture<'_>, history: &DecisionHistory) -> Opti
     let covering = history
         .joinable(wanted)
         .find(|(_, job, period)| job.joins.covers(job.key.flow == wanted.key.flow, period));
-    if let Some((name, ..)) = covering {
-        return Some(Outcome::Duplicate(name.into()));
+    if let Some((name, job, period)) = covering {
+        let with_start = wanted.needed_from()..period.end;
+        return Some(Outcome::Duplicate {
+            job: name.into(),
+            may_lack_start: wanted.has_unknown_start()
+                || !job.joins.covers(job.key.flow == wanted.key.flow, &with_start),
+        });
     }
     let mut repeats = history.repeats(wanted, wanted.policy.spec.rate_limit.cooldown.get());
     let (name, _) = repeats.find(|(_, job)| wanted.is_satisfied_by(job))?;

@@ -213,7 +213,7 @@ impl Engine {
             match outcome {
                 Outcome::NotMatched(_) => continue,
                 Outcome::Disarmed | Outcome::Created(_) => {}
-                Outcome::Duplicate(_) => counts.decisions.duplicate += 1,
+                Outcome::Duplicate { .. } => counts.decisions.duplicate += 1,
                 Outcome::Cooldown(_) => counts.decisions.cooldown += 1,
                 Outcome::RateLimited(_) => counts.decisions.rate_limited += 1,
                 Outcome::Failed(failure) => {

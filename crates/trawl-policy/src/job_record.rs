@@ -135,7 +135,9 @@ impl JobRecord {
 
     /// Whether nothing is known against the claim that its file has, or will have, the packets of its event.
     pub fn is_sound(&self) -> bool {
-        !self.is_void && !matches!(self.completeness, Some(Completeness::Incomplete(_)))
+        !self.is_void
+            && self.node.is_some()
+            && !matches!(self.completeness, Some(Completeness::Incomplete(_)))
     }
 
     pub fn matches(&self, frame: &[u8]) -> bool {

@@ -12,8 +12,12 @@ pub enum Outcome {
     Disarmed,
     /// The job to create. Its name is the lock against a second one.
     Created(Box<CaptureJob>),
-    /// The name of the job that has the packets of the event.
-    Duplicate(String),
+    /// The job with this name has the packets of the event.
+    Duplicate {
+        job: String,
+        /// The job is not known to have the start of the event's flow. A new capture would have no more of it.
+        may_lack_start: bool,
+    },
     /// A repeat that no job is known to have. The name is of the job that started the cooldown.
     Cooldown(String),
     RateLimited(Limit),
@@ -69,7 +73,7 @@ impl Outcome {
             Self::NotMatched(_) => "NotMatched",
             Self::Disarmed => "Disarmed",
             Self::Created(_) => "Created",
-            Self::Duplicate(_) => "Duplicate",
+            Self::Duplicate { .. } => "Duplicate",
             Self::Cooldown(_) => "Cooldown",
             Self::RateLimited(_) => "RateLimited",
             Self::Failed(_) => "Failed",
@@ -96,7 +100,11 @@ impl fmt::Display for Outcome {
             }
             Self::Disarmed => f.write_str("the policy is not armed"),
             Self::Created(job) => f.write_str(job.metadata.name.as_deref().unwrap_or_default()),
-            Self::Duplicate(job) => write!(f, "covered by {job}"),
+            Self::Duplicate {
+                job,
+                may_lack_start: false,
+            } => write!(f, "covered by {job}"),
+            Self::Duplicate { job, .. } => write!(f, "in {job}, which may lack earlier packets of the flow"),
             Self::Cooldown(job) => write!(
                 f,
                 "within the cooldown of {job}, which is not known to have its packets"

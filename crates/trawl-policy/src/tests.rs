@@ -102,7 +102,7 @@ fn result(engine: &mut Engine, event: &Event) -> String {
     };
     match selected.into_iter().next().map(|(_, outcome)| outcome) {
         Some(Outcome::Created(job)) => job.spec.filter.unwrap(),
-        Some(Outcome::Duplicate(_)) => "duplicate".into(),
+        Some(Outcome::Duplicate { .. }) => "duplicate".into(),
         Some(other) => other.to_string(),
         None => "ignored".into(),
     }

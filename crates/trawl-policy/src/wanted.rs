@@ -16,8 +16,7 @@ use super::{Policy, ResolvedTap, Rule, filter, job, window};
 
 /// The stamp of a packet can follow the time of its event by this much.
 const STAMP_TOLERANCE: Duration = Duration::from_micros(100);
-/// A filter that matches a flow with these payloads is taken to match all of its packets.
-const PAYLOADS: [&[u8]; 3] = [&[], &[0xa5; 500], &[0xa5; 9216]];
+const TCP: u8 = 6;
 
 pub(super) struct WantedCapture<'a> {
     pub event: &'a Event,
@@ -74,14 +73,16 @@ impl<'a> WantedCapture<'a> {
                 && self.filters().any(|filter| filter == has.filter)
                 && (job.key.flow != self.key.flow || self.is_within_reach(job))
         };
+        let is_on_a_target = || self.tap.nodes.iter().any(|node| node == self.event.node.as_str());
         !job.is_void
+            && (job.node.is_some() || !is_on_a_target())
             && job.tap_uid.as_ref().is_none_or(|uid| *uid == self.tap.uid)
             && (has.snaplen == 0 || (1..=has.snaplen).contains(&asked.snaplen))
             && (self.is_own(job) || is_as_generous())
     }
 
     /// The time of the first packet that the event needs.
-    fn needed_from(&self) -> Timestamp {
+    pub fn needed_from(&self) -> Timestamp {
         let bounds = &self.policy.spec.capture;
         let own_start = before(self.event.time, window::pre_trigger(self.event, bounds).get());
         match self.alert.and_then(|alert| alert.flow_start) {
@@ -89,6 +90,15 @@ impl<'a> WantedCapture<'a> {
             None if self.is_late() => own_start,
             None => self.event.time,
         }
+    }
+
+    /// Whether the event is an alert on a TCP connection, and does not say when that began.
+    pub fn has_unknown_start(&self) -> bool {
+        self.alert.is_some_and(|alert| alert.flow_start.is_none())
+            && self
+                .flow
+                .known_protocol()
+                .is_some_and(|protocol| protocol.number() == TCP)
     }
 
     fn is_late(&self) -> bool {
@@ -155,10 +165,8 @@ impl<'a> WantedCapture<'a> {
                 .map(|(from, to)| [from.get(), to.get()]),
         };
         let selects = |flow: TriggerFlow| {
-            PAYLOADS.iter().all(|payload| {
-                flow.frame(payload, &self.key.flow.vlans)
-                    .is_some_and(|frame| job.matches(&frame))
-            })
+            flow.frames(&self.key.flow.vlans)
+                .is_some_and(|frames| frames.iter().all(|frame| job.matches(frame)))
         };
         selects(forward)
             && (self.filters[0].as_ref() == Some(&job.bounds.filter) || selects(forward.reversed()))

@@ -72,6 +72,10 @@ pub fn request(spec: &RecordingSpec, now_ns: u64) -> Capture {
             .collect(),
         checksum: ChecksumAlgorithm::default(),
         event: event_flow(spec).map(Box::new),
+        tunnel_port: spec
+            .trigger_packet
+            .as_ref()
+            .and_then(|packet| packet.details.tunnel_port),
         priority: Some(priority(spec)),
     }
 }
@@ -112,8 +116,12 @@ fn event_flow(spec: &RecordingSpec) -> Option<EventFlow> {
     Some(EventFlow {
         capture: spec.job.name.clone(),
         filter,
+        // The tags of a flow in a tunnel may be inside it.
+        vlans: match packet.details.tunnel_port {
+            Some(_) => Vec::new(),
+            None => packet.details.vlans.clone(),
+        },
         others_pre_trigger_ms: others_pre_trigger_ms(spec),
-        tunnel_port: packet.details.tunnel_port,
     })
 }
 
@@ -161,6 +169,23 @@ mod tests {
             spec.trigger_ns = Some(event);
             assert_eq!(request(&spec, 1_000).trigger_ns, Some(wanted));
         }
+    }
+
+    #[test]
+    fn manual_capture_for_an_alert_opens_its_tunnel() {
+        let mut spec = spec();
+        let mut packet = trawl_config::pods::TriggerPacket {
+            filter: "port 80".into(),
+            digest: None,
+            details: trawl_config::pods::FlowDetails::default(),
+        };
+        packet.details.tunnel_port = Some(10_800);
+        spec.trigger_packet = Some(packet);
+        assert_eq!(request(&spec, 1_000).tunnel_port, Some(10_800));
+        assert_eq!(
+            request_for(&DaemonStatus::default(), &spec, 1_000).tunnel_port,
+            None
+        );
     }
 
     #[test]

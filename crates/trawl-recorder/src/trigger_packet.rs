@@ -19,6 +19,7 @@ use trawl_filter::{Filter, Options, Segment, mirrored_frame};
 use trawl_pcapng::{Packet, PacketReader, comment};
 
 use fragments::Fragments;
+use probe::Rejected;
 
 const BY_DIGEST: &str = "matched by the headers in the alert";
 const BY_TIME: &str = "the last of its flow before the event";
@@ -54,22 +55,24 @@ pub(crate) fn judge(
     };
     let found = candidates.map(|(_, candidates)| candidates).unwrap_or_default();
     let details = wanted.map(|wanted| wanted.details.clone()).unwrap_or_default();
-    let [is_excluded, is_reverse_excluded] = probe::excluded_directions(spec);
+    let [forward, reverse] = probe::rejected(spec);
+    let is_reverse_excluded = reverse == Rejected::All;
     let search = Search {
         event,
         is_late: details.is_late,
         flow_start: details.flow_start_ns.and_then(timestamp),
         trigger,
         has_flow: Some(found.has_flow),
-        is_excluded: is_excluded && (is_reverse_excluded || !details.is_late),
+        is_excluded: forward == Rejected::All && (is_reverse_excluded || !details.is_late),
         contents: FlowContents {
             lacks_payload: details.severity.is_some() && found.has_flow && found.last_payload_ns.is_none(),
             ends_without_payload: details.severity.is_some() && found.ends_without_payload,
-            has_syn: found.has_syn,
+            lacks_handshake: details.severity.is_some() && found.is_tcp && !found.has_syn,
             last_payload: found.last_payload_ns.and_then(timestamp),
             wire_bytes: found.wire_bytes,
             is_cut: found.has_cut_packet,
             is_reverse_excluded: is_reverse_excluded && !found.has_reverse,
+            is_partly_excluded: forward != Rejected::None || reverse == Rejected::Some,
         },
     };
     let verdict = search.judge(manifest);
@@ -114,10 +117,11 @@ struct Candidates {
     is_cut: bool,
     has_flow: bool,
     has_reverse: bool,
-    /// These five are about the packets of the flow up to the event. Only a TCP segment can lack payload.
+    /// These six are about the packets of the flow up to the event. Only a TCP segment can lack payload.
     last_payload_ns: Option<u64>,
     wire_bytes: u64,
     ends_without_payload: bool,
+    is_tcp: bool,
     has_syn: bool,
     has_cut_packet: bool,
     /// Whether snaplen has cut a packet inside its headers, so that its flow is not known.
@@ -151,12 +155,15 @@ impl Candidates {
                 break;
             }
             let (mut is_of_flow, mut is_forward) = test_flow(&packet);
-            let has_alert_vlan = has_vlans(&packet.data, &wanted.details);
+            let FlowDetails {
+                vlans, tunnel_port, ..
+            } = &wanted.details;
+            let has_alert_vlan = decode::has_vlans(&packet.data, vlans);
             if !is_of_flow && let Some(inner) = inside_unknown_tunnel(&packet) {
                 (is_of_flow, is_forward) = test_flow(&inner);
                 packet = inner;
             }
-            if !has_alert_vlan && is_in_other_vlan(&packet.data, &wanted.details) {
+            if !has_alert_vlan && decode::is_in_other_vlan(&packet.data, vlans, *tunnel_port) {
                 continue;
             }
             let belongs = found.fragments.add(&packet.data, is_of_flow && !is_after_event);
@@ -170,7 +177,7 @@ impl Candidates {
             found.has_flow |= is_of_flow;
             found.has_reverse |= is_of_flow && !is_forward;
             if is_of_flow && !is_after_event {
-                found.add_before_event(&packet, is_forward, wanted.details.tunnel_port);
+                found.add_before_event(&packet, is_forward, *tunnel_port);
             }
             found.has_cut_headers |= is_near && !is_of_flow && has_cut_headers(&packet);
             if (is_of_flow || is_near) && has_digest(&packet.data, wanted) {
@@ -196,10 +203,12 @@ impl Candidates {
 
     fn add_before_event(&mut self, packet: &Packet, is_forward: bool, tunnel_port: Option<u16>) {
         const SYN: u8 = 2;
-        let empty = Packets::of(&packet.data)
+        let segment = Packets::of(&packet.data)
             .with_tunnel_port(tunnel_port)
             .innermost_ip()
-            .and_then(|inner| Segment::of(&inner))
+            .and_then(|inner| Segment::of(&inner));
+        let tcp = segment.and_then(|segment| segment.tcp);
+        let empty = segment
             .filter(|segment| segment.payload_bytes == 0)
             .and_then(|segment| segment.tcp);
         self.last_payload_ns = packet
@@ -210,7 +219,8 @@ impl Candidates {
         if is_forward {
             self.ends_without_payload = empty.is_some();
         }
-        self.has_syn |= empty.is_some_and(|tcp| tcp.flags & SYN != 0);
+        self.is_tcp |= tcp.is_some();
+        self.has_syn |= tcp.is_some_and(|tcp| tcp.flags & SYN != 0);
         self.has_cut_packet |= is_cut(packet);
     }
 
@@ -262,21 +272,6 @@ fn inside_unknown_tunnel(packet: &Packet) -> Option<Packet> {
         comment: None,
         ..*packet
     })
-}
-
-/// A mirror may tag only one direction, so a frame without tags fits every alert. So does a tunnel, whose tags may be inside.
-fn is_in_other_vlan(frame: &[u8], details: &FlowDetails) -> bool {
-    !details.vlans.is_empty()
-        && decode::vlans(frame).next().is_some()
-        && !has_vlans(frame, details)
-        && Packets::of(frame).with_tunnel_port(details.tunnel_port).count() == 1
-}
-
-/// Whether a frame has the tags of the alert. A NIC may have removed a tag for only one of the two programs.
-fn has_vlans(frame: &[u8], details: &FlowDetails) -> bool {
-    let tags = || decode::vlans(frame).filter(|id| *id != 0);
-    let shared = tags().filter(|id| details.vlans.contains(id)).count();
-    shared > 0 && shared >= tags().count().min(details.vlans.len())
 }
 
 fn is_cut(packet: &Packet) -> bool {

@@ -86,6 +86,7 @@ async fn sample(sensor: &Sensor) -> anyhow::Result<Vec<Packet>> {
         comments: Vec::new(),
         checksum: ChecksumAlgorithm::default(),
         event: None,
+        tunnel_port: None,
         priority: None,
     };
     let (mut replies, _) = sensor.captured.capture(request, &file).await?;

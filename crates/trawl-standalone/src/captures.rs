@@ -40,8 +40,8 @@ pub struct Captures {
     running: JoinSet<Option<CaptureJob>>,
     /// By name: the end of that wait, and whether the daemon has answered.
     starting: HashMap<String, (Instant, watch::Receiver<bool>)>,
-    /// By policy and limit: the alerts that were refused in this minute.
-    refused: HashMap<(String, String), u64>,
+    /// By policy and rule: the alerts that a limit has refused in this minute.
+    refused: HashMap<(String, Option<u32>), u64>,
     sigterm: watch::Sender<SigtermTime>,
 }
 
@@ -174,11 +174,8 @@ impl Captures {
         };
         let (event_time, event) = (tracing::field::display(event.time), format!("{:032x}", event.id));
         let refused_in_minute = match outcome {
-            Outcome::RateLimited(limit) => {
-                let count = self
-                    .refused
-                    .entry((policy.into(), limit.to_string()))
-                    .or_default();
+            Outcome::RateLimited(_) => {
+                let count = self.refused.entry((policy.into(), rule_id)).or_default();
                 *count += 1;
                 Some(*count)
             }

@@ -148,6 +148,10 @@ impl Directory {
                     self.file(job, INTERRUPTED).display()
                 );
             }
+            if salvaged {
+                let file = self.file(job, INTERRUPTED);
+                tracing::warn!(capture = name(job), file = %file.display(), "the capture was repeated after a crash; this file has its earlier packets");
+            }
             self.sign(&mut recording, &part, &manifest_of(&self.file(job, CAPTURE)))
                 .await?;
             finished = Some(recording);

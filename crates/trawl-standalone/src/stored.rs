@@ -116,7 +116,7 @@ fn stored_jobs_keep_their_cooldown() {
         for (alert, job) in alerts.iter().zip(&jobs) {
             let (_, outcome) = engine.evaluate_all(alert, now).unwrap().remove(0);
             assert!(
-                matches!(&outcome, Outcome::Duplicate(name) if name == directory::name(job)),
+                matches!(&outcome, Outcome::Duplicate { job: name, .. } if name == directory::name(job)),
                 "{outcome}"
             );
         }

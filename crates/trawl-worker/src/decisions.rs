@@ -147,7 +147,9 @@ impl Decider<'_> {
             let outcome = state.lock().engine.decide(event, &policy, Timestamp::now())?;
             let job = match (outcome, attempted) {
                 // The last attempt succeeded although its answer was lost.
-                (Outcome::Duplicate(name) | Outcome::Cooldown(name), Some(job)) if name == job.name_any() => {
+                (Outcome::Duplicate { job: name, .. } | Outcome::Cooldown(name), Some(job))
+                    if name == job.name_any() =>
+                {
                     return Some(Outcome::Created(job));
                 }
                 (Outcome::Created(job), _) => job,

@@ -50,7 +50,7 @@ impl Worker {
 
     pub(crate) fn report_drill_outcome(&self, id: &str, outcome: Option<&Outcome>) {
         let problem = match outcome {
-            Some(Outcome::Created(_) | Outcome::Duplicate(_)) => return,
+            Some(Outcome::Created(_) | Outcome::Duplicate { .. }) => return,
             Some(outcome) => format!("its event started no capture: {outcome}"),
             None => "the policy was changed, or another drill was requested".into(),
         };

@@ -77,7 +77,7 @@ fn policy_outcome((policy, outcome): &(Arc<Policy>, Outcome)) -> PolicyOutcome {
         message: trawl_api::sanitize(&outcome.to_string()).into(),
         capture: match outcome {
             Outcome::Created(job) => Some(job.name_any().into()),
-            Outcome::Duplicate(job) => Some(job.as_str().into()),
+            Outcome::Duplicate { job, .. } => Some(job.as_str().into()),
             _ => None,
         },
     }

@@ -32,7 +32,8 @@ pub struct FlowContents {
     pub lacks_payload: bool,
     /// The same for the last packet in the direction of the event.
     pub ends_without_payload: bool,
-    pub has_syn: bool,
+    /// Whether the event is an alert on a TCP connection, and no packet has SYN.
+    pub lacks_handshake: bool,
     pub last_payload: Option<Timestamp>,
     /// The length of its packets on the wire.
     pub wire_bytes: u64,
@@ -40,6 +41,8 @@ pub struct FlowContents {
     pub is_cut: bool,
     /// Whether the filter of the capture rejects the other direction.
     pub is_reverse_excluded: bool,
+    /// Whether it rejects other packets of the flow, as a test of lengths or flags does.
+    pub is_partly_excluded: bool,
 }
 
 /// An event, and what a capture file holds of it.
@@ -176,6 +179,13 @@ impl Search {
     }
 
     fn begins_late(&self, manifest: &Manifest) -> Option<Cause> {
+        if self.event < manifest.requested_from {
+            let late = seconds(self.event, manifest.requested_from);
+            let cause = format!(
+                "the capture started late, so its window begins {late:.1} s after the event; request it again"
+            );
+            return Some((Finding::HistoryTooShort, cause));
+        }
         let covered_from = manifest.covered_from;
         let needed_from = match self.flow_start {
             Some(start) if self.is_late => start,

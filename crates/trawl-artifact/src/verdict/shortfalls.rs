@@ -30,7 +30,7 @@ impl Search {
             (beginning.is_some() || contents.last_payload < hole_end) && contents.ends_without_payload;
         let only_headers = "the trigger packet is in the file, but no payload of its flow precedes it";
         let may_have_had_payload = self.flow_start.is_some_and(|start| start < self.event)
-            && (manifest.lost() > Some(0) || contents.is_reverse_excluded);
+            && (has_losses(manifest) || contents.is_reverse_excluded || contents.is_partly_excluded);
         let (finding, message) = match beginning.or_else(|| self.hole(manifest)) {
             Some((finding, cause)) if contents.lacks_payload => (finding, format!("{only_headers}; {cause}")),
             Some((_, cause)) => (
@@ -41,13 +41,21 @@ impl Search {
                 },
                 format!("{how}; the rule may not fire on the file, because {cause}"),
             ),
-            None if contents.lacks_payload && self.flow_start.is_none() && !contents.has_syn => (
+            None if contents.lacks_payload && self.flow_start.is_none() && contents.lacks_handshake => (
                 Finding::NotChecked,
                 format!("{only_headers}, and the alert does not say when the flow began"),
             ),
             None if contents.lacks_payload && may_have_had_payload => {
                 (Finding::NotChecked, only_headers.into())
             }
+            None if contents.ends_without_payload && may_have_had_payload => (
+                Finding::NotChecked,
+                format!("{how}, but it has no payload, and the packets that matched may be missing"),
+            ),
+            None if self.flow_start.is_none() && contents.lacks_handshake => (
+                Finding::TriggerPacketFound,
+                format!("{how}; the connection began before the file"),
+            ),
             None => (Finding::TriggerPacketFound, how.into()),
         };
         Verdict::new(finding, message + &remarks)
@@ -65,7 +73,11 @@ impl Search {
                 self.contents.is_reverse_excluded,
                 "the filter leaves out the flow's other direction",
             ),
-            (manifest.lost() > Some(0), "the sensor lost packets in the window"),
+            (
+                self.contents.is_partly_excluded,
+                "the filter leaves out some packets of the flow",
+            ),
+            (has_losses(manifest), "the sensor lost packets in the window"),
         ];
         let facts = facts
             .into_iter()
@@ -165,4 +177,10 @@ impl Search {
             .filter(|omission| omission.is_of_one_direction() && omission.until > self.flow_from());
         omission::describe(outages).pop()
     }
+}
+
+/// Whether packets were lost, apart from those beyond the cut-off, of which the flow's size says more.
+fn has_losses(manifest: &Manifest) -> bool {
+    let cut_off = manifest.disk.as_ref().and_then(|disk| disk.cut_off);
+    manifest.lost() > Some(cut_off.map_or(0, |cut| cut.packets))
 }

@@ -310,9 +310,13 @@ fn closing_packets_alone_are_no_evidence() {
                 HistoryTooShort,
                 "no payload",
             ),
-            (|s, _| s.contents.lacks_payload = true, NotChecked, "no payload"),
             (
-                |s, _| (s.contents.has_syn, s.contents.lacks_payload) = (true, true),
+                |s, _| (s.contents.lacks_handshake, s.contents.lacks_payload) = (true, true),
+                NotChecked,
+                "no payload",
+            ),
+            (
+                |s, _| s.contents.lacks_payload = true,
                 TriggerPacketFound,
                 "in the file",
             ),
@@ -448,5 +452,42 @@ fn empty_trigger_after_a_hole_is_no_evidence() {
             ),
             (|s, m| omit_until(s, m, LinkDown, 96), NotChecked, "was down"),
         ],
+    );
+}
+
+#[test]
+fn empty_trigger_is_no_evidence_when_packets_were_lost() {
+    fn idle(search: &mut Search, manifest: &mut Manifest) {
+        search.flow_start = Some(at(91));
+        (search.contents.last_payload, search.contents.ends_without_payload) = (Some(at(92)), true);
+        lose(search, manifest);
+    }
+    let other_flows_cut_off: Change = |search, manifest| {
+        idle(search, manifest);
+        let balance = manifest.loss_balance.as_mut().unwrap();
+        (balance.lost_ring, balance.lost_history) = (Some(0), 9);
+        leave_gap(search, manifest);
+        let disk = manifest.disk.as_mut().unwrap();
+        disk.gaps.clear();
+        disk.cut_off = Some(CutOff {
+            flow_bytes: 4096,
+            packets: 9,
+        });
+    };
+    check(
+        TriggerMatch::Exact,
+        &[
+            (idle, NotChecked, "lost packets"),
+            (other_flows_cut_off, TriggerPacketFound, "in the file"),
+        ],
+    );
+}
+
+#[test]
+fn window_that_begins_after_the_event_does_not_blame_the_link() {
+    let started_late: Change = |_, m| (m.requested_from, m.covered_from) = (at(103), at(103));
+    check(
+        TriggerMatch::Missing,
+        &[(started_late, HistoryTooShort, "3.0 s after the event")],
     );
 }

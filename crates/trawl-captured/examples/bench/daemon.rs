@@ -133,6 +133,7 @@ impl Daemon {
             comments: vec![],
             checksum: ChecksumAlgorithm::Crc32,
             event: None,
+            tunnel_port: None,
             priority: None,
         };
         let running = self.runtime.block_on(async {

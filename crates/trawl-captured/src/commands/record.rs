@@ -182,6 +182,7 @@ fn request(args: &RecordArgs, tap: TapIdentity) -> Capture {
         comments: vec![],
         checksum: ChecksumAlgorithm::default(),
         event: None,
+        tunnel_port: None,
         priority: None,
     }
 }

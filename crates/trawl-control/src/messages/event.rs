@@ -12,12 +12,12 @@ pub struct EventFlow {
     pub capture: String,
     /// Matches both directions of the flow.
     pub filter: String,
+    /// The VLAN ids of the flow. Frames with other tags belong to another flow.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub vlans: Vec<u16>,
     /// The pre-trigger time of other flows in milliseconds, if it is shorter than the capture's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub others_pre_trigger_ms: Option<u64>,
-    /// The UDP port of the tunnel that carries the flow.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tunnel_port: Option<u16>,
 }
 
 /// Asks whether the capture of one event has the packets of another, and names that event in the capture if so.

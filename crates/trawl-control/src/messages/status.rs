@@ -65,6 +65,9 @@ impl DaemonStatus {
             event: request
                 .event
                 .filter(|_| self.features.contains(&Feature::EventFlow)),
+            tunnel_port: request
+                .tunnel_port
+                .filter(|_| self.features.contains(&Feature::EventFlow)),
             priority: request
                 .priority
                 .filter(|_| self.features.contains(&Feature::Priority)),

@@ -29,6 +29,7 @@ fn capture() -> Capture {
         comments: vec![],
         checksum: ChecksumAlgorithm::default(),
         event: None,
+        tunnel_port: None,
         priority: None,
     }
 }

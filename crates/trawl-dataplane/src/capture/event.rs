@@ -21,6 +21,8 @@ pub struct EventSpec {
     pub capture: String,
     /// Matches both directions of the event's flow.
     pub flow: Filter,
+    /// Frames with other tags than these belong to another flow.
+    pub vlans: Vec<u16>,
     /// How far before the trigger other flows begin, in nanoseconds.
     pub others_pre_trigger_ns: u64,
     /// Such events have reservations of their own, which noise cannot use up.

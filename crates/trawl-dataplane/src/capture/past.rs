@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use trawl_control::{Omission, OmissionCause};
-use trawl_filter::{Filter, Selection};
+use trawl_filter::{Filter, Selection, decode};
 
 use crate::ring::queue::Frame;
 
@@ -26,9 +26,31 @@ const START_SHARE: u64 = 8;
 pub(crate) struct Past {
     /// Matches the event's flow.
     pub flow: Filter,
+    pub vlans: Vec<u16>,
     /// Other flows belong to the capture from this time on.
     pub others_from_ns: u64,
     pub until_ns: u64,
+}
+
+/// Tells the frames of the event's flow from others.
+#[derive(Debug)]
+struct EventFlow {
+    selection: Selection,
+    vlans: Vec<u16>,
+}
+
+impl EventFlow {
+    fn of(past: &Past) -> Self {
+        Self {
+            selection: past.flow.clone().into(),
+            vlans: past.vlans.clone(),
+        }
+    }
+
+    fn has(&mut self, frame: &Frame<'_>) -> bool {
+        self.selection.keeps(frame.bytes, frame.wire_length)
+            && !decode::is_in_other_vlan(frame.bytes, &self.vlans, None)
+    }
 }
 
 /// The bytes of a file that the past may take.
@@ -126,7 +148,7 @@ impl Sizes {
 /// Measures the packets of the past that the capture's filter matches.
 #[derive(Debug)]
 pub(crate) struct Survey {
-    selection: Selection,
+    event_flow: EventFlow,
     others_from_ns: u64,
     budget: Budget,
     flow: Sizes,
@@ -136,7 +158,7 @@ pub(crate) struct Survey {
 impl Survey {
     pub fn new(past: &Past, budget: Budget) -> Self {
         Self {
-            selection: past.flow.clone().into(),
+            event_flow: EventFlow::of(past),
             others_from_ns: past.others_from_ns,
             budget,
             flow: Sizes::default(),
@@ -146,7 +168,7 @@ impl Survey {
 
     /// Counts the next frame, which takes `bytes` in the file.
     pub fn add(&mut self, frame: &Frame<'_>, bytes: u64) {
-        if self.selection.keeps(frame.bytes, frame.wire_length) {
+        if self.event_flow.has(frame) {
             self.flow.add(frame.stamp_ns, bytes, self.budget.flow);
         } else if frame.stamp_ns >= self.others_from_ns {
             self.others.add(frame.stamp_ns, bytes, self.budget.shared);
@@ -307,7 +329,7 @@ impl Allowance {
 /// Applies a plan in one reader of the history.
 #[derive(Debug)]
 pub(crate) struct PastFilter {
-    selection: Selection,
+    event_flow: EventFlow,
     others_from_ns: u64,
     /// From this time on it keeps every frame.
     open_from_ns: u64,
@@ -325,7 +347,7 @@ impl PastFilter {
             is_spent: false,
         });
         Self {
-            selection: past.flow.clone().into(),
+            event_flow: EventFlow::of(past),
             others_from_ns: past.others_from_ns,
             open_from_ns: past
                 .others_from_ns
@@ -345,7 +367,7 @@ impl PastFilter {
     }
 
     fn keeps_early(&mut self, frame: &Frame<'_>, bytes: u64) -> bool {
-        let is_kept = if self.selection.keeps(frame.bytes, frame.wire_length) {
+        let is_kept = if self.event_flow.has(frame) {
             self.flow.take(frame.stamp_ns, bytes, &self.omitted.flow)
         } else {
             frame.stamp_ns >= self.others_from_ns

@@ -41,6 +41,7 @@ impl Engine {
         let from_ns = trigger_ns.saturating_sub(spec.pre_trigger_ns);
         let past = Past {
             flow: event.flow.clone(),
+            vlans: event.vlans.clone(),
             others_from_ns: trigger_ns.saturating_sub(event.others_pre_trigger_ns),
             until_ns: trigger_ns + EVENT_PRECISION_NS,
         };

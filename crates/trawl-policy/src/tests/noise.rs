@@ -70,6 +70,8 @@ struct Settings {
 enum Fault {
     /// The job's status does not show it.
     Full,
+    /// The newest file has nothing from before its own alert.
+    ShortHistory,
     Failed,
     DaemonSilent,
     Restart,
@@ -80,8 +82,10 @@ struct File {
     policy: usize,
     settings: Settings,
     alert: Alert,
+    from: u64,
     until: u64,
     has_failed: bool,
+    was_asked: bool,
     named: Vec<String>,
 }
 
@@ -105,7 +109,7 @@ impl File {
             && own.on_second_node == other.on_second_node
             && [0, snaplen].contains(&self.settings.snaplen)
             && own.at - reach <= other.at - other.flow_age
-            && other.at < self.until
+            && (self.from..self.until).contains(&other.at)
     }
 }
 
@@ -206,6 +210,7 @@ fn run(policies: &[Settings], steps: Vec<(Alert, Option<Fault>)>) {
     for (mut alert, fault) in steps {
         match (fault, files.last_mut()) {
             (Some(Fault::Full), Some(file)) => file.until = file.until.min(millis + 1),
+            (Some(Fault::ShortHistory), Some(file)) if !file.was_asked => file.from = file.alert.at,
             (Some(Fault::Failed), Some(file)) => {
                 (file.has_failed, file.job.status) =
                     (true, serde_json::from_value(json!({"phase": "Failed"})).unwrap());
@@ -221,10 +226,11 @@ fn run(policies: &[Settings], steps: Vec<(Alert, Option<Fault>)>) {
             while let Some(request) = engine.join_request(&event, &policy, now) {
                 let file = named(&mut files, &request.capture);
                 let coverage = Coverage {
-                    from: at(0),
+                    from: at(file.from),
                     until: at(file.until.min(millis + 1)),
                     is_final: file.until <= millis,
                 };
+                file.was_asked = true;
                 file.named.extend(request.description.clone());
                 let answer = Some(coverage).filter(|_| !matches!(fault, Some(Fault::DaemonSilent)));
                 engine.add_answer(&event, &policy, &request, answer, now);
@@ -241,13 +247,19 @@ fn run(policies: &[Settings], steps: Vec<(Alert, Option<Fault>)>) {
                         policy: number,
                         settings,
                         alert,
+                        from: 0,
                         until: millis + settings.duration_ms,
                         has_failed: false,
+                        was_asked: false,
                         named: vec![format!("{:032x}", event.id)],
                     });
                 }
-                Outcome::Duplicate(name) => {
+                Outcome::Duplicate {
+                    job: name,
+                    may_lack_start,
+                } => {
                     let file = named(&mut files, &name);
+                    assert_eq!(may_lack_start, file.from > alert.at - alert.flow_age);
                     assert!(
                         file.contains(&alert, settings.snaplen),
                         "{alert:?} is not in the file of {:?}",
@@ -284,7 +296,7 @@ proptest! {
     #[test]
     fn limits_hold_and_no_duplicate_lacks_its_alert(
         policies in vec(settings(), 1..3),
-        steps in vec((alerts(), option::weighted(0.2, prop::sample::select(&[Fault::Full, Fault::Failed, Fault::DaemonSilent, Fault::Restart][..]))), 1..50),
+        steps in vec((alerts(), option::weighted(0.2, prop::sample::select(&[Fault::Full, Fault::ShortHistory, Fault::Failed, Fault::DaemonSilent, Fault::Restart][..]))), 1..50),
     ) {
         run(&policies, steps);
     }
@@ -319,4 +331,41 @@ fn node_that_answers_slowly_does_not_hold_up_every_alert() {
         [2000, 7000].map(|now| engine.join_request(&to(2, 1), &policy, at(now)).is_some()),
         [false, true]
     );
+}
+
+#[test]
+fn job_without_a_node_covers_nothing_and_ends_its_cooldown_with_the_node() {
+    let mut engine = Engine::default();
+    let set_node = |engine: &mut Engine, node| {
+        let policy = |name| {
+            Policy::new(
+                &object(ON_ALERTS, name, json!({})),
+                Ok(ResolvedTap::on_node(TAP, node)),
+            )
+        };
+        engine.set_policies(["a", "b"].map(|name| policy(name).unwrap()));
+    };
+    let outcomes = |engine: &mut Engine, millis| {
+        let decided = engine
+            .evaluate_all(&alert(millis, json!({})), at(millis))
+            .unwrap();
+        Vec::from_iter(decided.iter().map(|(_, outcome)| outcome.name()))
+    };
+    set_node(&mut engine, "elsewhere");
+    assert_eq!(outcomes(&mut engine, 0), ["Created", "Cooldown"]);
+    assert_eq!(outcomes(&mut engine, 1000), ["Cooldown", "Cooldown"]);
+    set_node(&mut engine, NODE);
+    assert_eq!(outcomes(&mut engine, 2000), ["Created", "Duplicate"]);
+}
+
+#[test]
+fn connection_with_an_unknown_start_is_not_called_covered() {
+    let mut engine = engine(ON_ALERTS, json!({}));
+    let mut outcome = |port: u16, flow| {
+        let event = alert(20_000 + u64::from(port), json!({"src_port": port, "flow": flow}));
+        engine.evaluate_all(&event, event.time).unwrap()[0].1.to_string()
+    };
+    outcome(1, json!({}));
+    assert!(outcome(2, json!({"start": at(20_000)})).starts_with("covered by"));
+    assert!(outcome(3, json!({})).ends_with("may lack earlier packets of the flow"));
 }

@@ -2,17 +2,33 @@
 
 use trawl_config::pods::{RecordingSpec, TriggerFlow};
 
-/// Whether the filter rejects the packets in the direction of the event, and those in the other direction.
-pub(super) fn excluded_directions(spec: &RecordingSpec) -> [bool; 2] {
-    let excludes = || {
+/// Which packets of one direction a filter rejects.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Rejected {
+    #[default]
+    None,
+    Some,
+    All,
+}
+
+/// What the filter rejects in the direction of the event, and in the other direction.
+pub(super) fn rejected(spec: &RecordingSpec) -> [Rejected; 2] {
+    let probe = || {
         let wanted = spec.trigger_packet.as_ref()?;
         let filter = super::compile(spec.filter.as_deref()?, spec.filter_tunnels, wanted)?;
-        let rejects = |flow: TriggerFlow| {
-            flow.frame(&[], &wanted.details.vlans)
-                .is_some_and(|frame| !filter.matches(&frame, frame.len() as u32))
+        let rejected = |flow: TriggerFlow| {
+            let frames = flow.frames(&wanted.details.vlans).unwrap_or_default();
+            let rejected = frames
+                .iter()
+                .filter(|frame| !filter.matches(frame, frame.len() as u32));
+            match rejected.count() {
+                0 => Rejected::None,
+                count if count < frames.len() => Rejected::Some,
+                _ => Rejected::All,
+            }
         };
         let flow = wanted.details.flow?;
-        Some([flow, flow.reversed()].map(rejects))
+        Some([flow, flow.reversed()].map(rejected))
     };
-    excludes().unwrap_or_default()
+    probe().unwrap_or_default()
 }

@@ -78,6 +78,11 @@ impl Case {
 
     /// The finding in the file, and the number and the comment of the marked packet.
     fn judge(&self) -> (Finding, Option<(usize, String)>) {
+        let (verdict, mark) = self.verdict();
+        (verdict.finding, mark)
+    }
+
+    fn verdict(&self) -> (Verdict, Option<(usize, String)>) {
         let comments = &[NOT_FOUND.into(), Verdict::placeholder().to_comment()];
         let mut bytes = write::header(&FileHeader {
             comments,
@@ -115,7 +120,7 @@ impl Case {
         }
         assert_eq!(contents.comments.len() + marks.len(), 2, "{marks:?}");
         let verdict = Verdict::of_file(&contents.comments, contents.packets, None).unwrap();
-        (verdict.finding, marks.pop())
+        (verdict, marks.pop())
     }
 }
 
@@ -275,5 +280,37 @@ fn shared_outer_tag_is_not_the_same_vlan() {
     for (vlans, is_captured) in [(vec![100, 20], true), (vec![20], true), (vec![100, 30], false)] {
         case.alert().details.vlans = vlans;
         assert_eq!(case.judge().0.is_captured(), Some(is_captured));
+    }
+}
+
+#[test]
+fn filter_on_length_or_flags_leaves_an_empty_trigger_unchecked() {
+    for (filter, finding) in [
+        ("host 192.0.2.1", TriggerPacketFound),
+        ("less 100", NotChecked),
+        ("less 1500", NotChecked),
+        ("src host 192.0.2.1 or less 100", NotChecked),
+        ("tcp[tcpflags] & (tcp-syn|tcp-fin) != 0", NotChecked),
+    ] {
+        let mut case = Case::new(&[]);
+        case.frames.truncate(REQUEST);
+        case.spec.filter = Some(filter.into());
+        let details = &mut case.alert().details;
+        (details.severity, details.flow_start_ns) = (Some(1), Some(FIRST_PACKET_NS));
+        assert_eq!(case.judge().0, finding, "{filter}");
+    }
+}
+
+#[test]
+fn missing_handshake_is_named_when_the_alert_has_no_flow_start() {
+    for (first, is_named) in [(0, false), (REQUEST, true)] {
+        let mut case = Case::new(&[]).with_digest();
+        case.frames.drain(..first);
+        case.alert().details.severity = Some(1);
+        let (verdict, _) = case.verdict();
+        assert_eq!(
+            (verdict.finding, verdict.message.contains("began before the file")),
+            (TriggerPacketFound, is_named)
+        );
     }
 }

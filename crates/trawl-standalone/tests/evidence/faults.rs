@@ -110,6 +110,21 @@ fn impossible_flow_start_gives_a_bounded_window() {
 }
 
 #[test]
+fn first_refusal_of_each_rule_is_a_warning() {
+    let sensor = Sensor::new(crate::sensor::SHIPPED_POLICY).start();
+    for (host, rule) in [1, 1, 1, 2, 2, 3, 3, 4].into_iter().enumerate() {
+        let alert = json!({
+            "timestamp": Timestamp::now(), "event_type": "alert", "proto": "UDP",
+            "src_ip": "192.0.2.1", "src_port": 1, "dest_ip": format!("198.51.100.{host}"), "dest_port": 2,
+            "alert": {"signature_id": rule, "severity": 1},
+        });
+        sensor.append("eve.json", &format!("{alert}\n"));
+    }
+    sensor.wait_for(r#""outcome":"RateLimited""#, 3);
+    assert_eq!(sensor.log().matches("an alert was not captured").count(), 3);
+}
+
+#[test]
 fn captures_that_wait_for_a_slot_do_not_hold_up_later_alerts() {
     let sensor = Sensor::new(&case("policy-sweep.yaml").replace("15s", "10m")).start();
     let raise = |host: u8, port: u16, severity: u8| {

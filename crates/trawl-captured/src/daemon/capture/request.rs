@@ -21,7 +21,7 @@ impl CompiledRequest {
         request.trigger_ns = request.trigger_ns.map(|ns| ns.min(clock::realtime_ns()));
         let options = Options {
             tunnels: request.filter_tunnels,
-            tunnel_port: request.event.as_ref().and_then(|event| event.tunnel_port),
+            tunnel_port: request.tunnel_port,
             ..Options::default()
         };
         let filter = filter::compile_off_thread(request.filter.clone().unwrap_or_default(), options).await?;
@@ -31,6 +31,7 @@ impl CompiledRequest {
                 flow: filter::compile_off_thread(event.filter.clone(), options)
                     .await?
                     .filter,
+                vlans: event.vlans.clone(),
                 others_pre_trigger_ns: event.others_pre_trigger_ms.unwrap_or(request.pre_trigger_ms)
                     * 1_000_000,
                 has_top_priority: request.priority == Some(TOP_PRIORITY),

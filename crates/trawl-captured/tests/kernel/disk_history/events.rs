@@ -31,8 +31,8 @@ fn for_event(duration_ms: u64) -> Capture {
     let event = EventFlow {
         capture: "event".into(),
         filter: format!("udp port {EVENT_PORT}"),
+        vlans: Vec::new(),
         others_pre_trigger_ms: None,
-        tunnel_port: None,
     };
     Capture {
         trigger_ns: Some(realtime_ns()),

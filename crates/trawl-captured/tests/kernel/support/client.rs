@@ -54,6 +54,7 @@ pub fn capture(tap_name: &str, filter: &str, duration_ms: u64) -> Capture {
         comments: vec!["job one".into()],
         checksum: ChecksumAlgorithm::Crc32,
         event: None,
+        tunnel_port: None,
         priority: None,
     }
 }

@@ -21,6 +21,7 @@ fn kept(packets: &[Packet], others_from_ns: u64, surveyed_from: usize) -> (Vec<b
     let flow = trawl_filter::compile("ether[0] = 1").unwrap();
     let past = Past {
         flow,
+        vlans: Vec::new(),
         others_from_ns,
         until_ns: u64::MAX,
     };
@@ -59,6 +60,7 @@ fn oversized_flow_keeps_its_start_and_its_end() {
 fn reader_that_is_out_of_time_skips_to_the_surveyed_part() {
     let past = Past {
         flow: Filter::Everything,
+        vlans: Vec::new(),
         others_from_ns: 90,
         until_ns: 100,
     };
@@ -79,6 +81,27 @@ fn reader_that_is_out_of_time_skips_to_the_surveyed_part() {
         .into_iter()
         .map(|omission| (omission.cause, omission.from_ns, omission.until_ns));
     assert_eq!(Vec::from_iter(stated), [(OmissionCause::ReadTimedOut, 10, 80)]);
+}
+
+#[test]
+fn same_addresses_in_another_vlan_give_way_to_the_flow() {
+    let past = Past {
+        flow: Filter::Everything,
+        vlans: vec![10],
+        others_from_ns: 0,
+        until_ns: u64::MAX,
+    };
+    let tagged = |id| [&[0; 12][..], &[0x81, 0, 0, id, 8, 0, 0x45], &[0; 45]].concat();
+    let (own, other) = (tagged(10), tagged(20));
+    let frames = Vec::from_iter((0..300).map(|index| Frame {
+        bytes: if index == 100 { &own } else { &other },
+        ..frame(index, true)
+    }));
+    let mut survey = Survey::new(&past, Budget::of(ROOM));
+    frames.iter().for_each(|frame| survey.add(frame, 1000));
+    let mut filter = PastFilter::new(&past, &survey.plan(1, 0), Arc::default());
+    let kept = Vec::from_iter(frames.iter().map(|frame| filter.keeps(frame, 1000)));
+    assert_eq!([0, 100, 299].map(|index| kept[index]), [false, true, true]);
 }
 
 proptest! {
