@@ -19,6 +19,8 @@ pub const MAX_BUFFERED_BLOCK: u32 = 64 * 1024;
 pub const MAX_INTERFACES: usize = 256;
 /// Most section comments that a summary keeps. Further comments are not an error.
 pub const MAX_COMMENTS: usize = 160;
+/// It keeps no further comments once it has so many bytes of them.
+const MAX_COMMENT_BYTES: usize = 1 << 20;
 
 /// Contents of a file as far as it was checked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -304,7 +306,10 @@ impl Checker {
             let (code, value) = option.map_err(|code| CheckError::BadOption { at, code })?;
             match code {
                 option::COMMENT if summary.comments.len() < MAX_COMMENTS => {
-                    summary.comments.push(text(value));
+                    let kept: usize = summary.comments.iter().map(String::len).sum();
+                    summary
+                        .comments
+                        .extend((kept < MAX_COMMENT_BYTES).then(|| text(value)));
                 }
                 option::SHB_USERAPPL => {
                     summary.application.get_or_insert_with(|| text(value));
