@@ -1,7 +1,7 @@
 //! TCP conversations, and the tags, tunnels and fragments in which they travel. For analyzers, which need more than
 //! numbered datagrams. Only the checksums of IP headers are set.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 const FIN: u8 = 0x01;
 const SYN: u8 = 0x02;
@@ -21,23 +21,30 @@ pub enum Side {
 /// An IPv4 packet and its sender.
 pub type Packet = (Side, Vec<u8>);
 
-/// A connection to port 80.
+/// A conversation between a client and a server.
 #[derive(Clone, Debug)]
 pub struct Connection {
-    client: Ipv4Addr,
-    port: u16,
+    /// Of client and server.
+    hosts: [Ipv4Addr; 2],
+    ports: [u16; 2],
     /// The next sequence number of client and server.
     next: [u32; 2],
     id: u16,
 }
 
 impl Connection {
-    /// Connections differ in their client's port, and after 50,000 in its address.
+    /// A connection to port 80. Connections differ in their client's port, and after 50,000 in its address.
     #[must_use]
     pub fn new(number: u32) -> Self {
+        Self::to(SocketAddrV4::new(SERVER, 80), number)
+    }
+
+    /// The same with another server.
+    #[must_use]
+    pub fn to(server: SocketAddrV4, number: u32) -> Self {
         Self {
-            client: Ipv4Addr::from_bits(0x0a00_0001 + number / 50_000),
-            port: (10_000 + number % 50_000) as u16,
+            hosts: [Ipv4Addr::from_bits(0x0a00_0001 + number / 50_000), *server.ip()],
+            ports: [(10_000 + number % 50_000) as u16, server.port()],
             next: [1000, 5000],
             id: (number as u16).wrapping_mul(16),
         }
@@ -69,8 +76,21 @@ impl Connection {
         .map(|(side, flags)| self.segment(side, flags, &[]))
     }
 
+    /// A UDP datagram between the same addresses and ports.
+    pub fn datagram(&mut self, side: Side, payload: &[u8]) -> Packet {
+        let ends = [side as usize, 1 - side as usize];
+        let [source, destination] = ends.map(|end| self.ports[end]);
+        let udp = [source, destination, 8 + payload.len() as u16, 0].map(u16::to_be_bytes);
+        self.id = self.id.wrapping_add(1);
+        let hosts = ends.map(|end| self.hosts[end]);
+        (
+            side,
+            ip4(hosts, 17, [self.id, 0], &[udp.as_flattened(), payload].concat()),
+        )
+    }
+
     fn segment(&mut self, side: Side, flags: u8, payload: &[u8]) -> Packet {
-        let (mut hosts, mut ports, mut numbers) = ([self.client, SERVER], [self.port, 80], self.next);
+        let (mut hosts, mut ports, mut numbers) = (self.hosts, self.ports, self.next);
         if side == Side::Server {
             hosts.reverse();
             ports.reverse();
@@ -79,7 +99,8 @@ impl Connection {
         if flags & ACK == 0 {
             numbers[1] = 0;
         }
-        self.next[side as usize] += payload.len() as u32 + u32::from(flags & (SYN | FIN) != 0);
+        let length = payload.len() as u32 + u32::from(flags & (SYN | FIN) != 0);
+        self.next[side as usize] = self.next[side as usize].wrapping_add(length);
         self.id = self.id.wrapping_add(1);
         let (ports, numbers) = (ports.map(u16::to_be_bytes), numbers.map(u32::to_be_bytes));
         let tcp = [

@@ -10,6 +10,7 @@ mod cli;
 pub mod conversation;
 mod datagram;
 pub mod frame;
+pub mod mix;
 pub mod numbered;
 pub mod pace;
 mod replay;
