@@ -149,6 +149,12 @@ impl<'a> Conversation<'a> {
         }
     }
 
+    /// Whether it has ports. Otherwise all such flows of two hosts are one conversation.
+    #[inline]
+    pub(crate) fn has_ports(&self) -> bool {
+        self.protocol != 0
+    }
+
     /// Source and destination. `None` for a frame without IP.
     #[must_use]
     pub fn ip_addresses(&self) -> Option<[IpAddr; 2]> {

@@ -20,6 +20,7 @@ mod expansion;
 mod fast_path;
 mod filter_set;
 mod flow;
+pub mod flow_table;
 mod index;
 mod interpreter;
 pub mod lexer;

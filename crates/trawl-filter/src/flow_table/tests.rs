@@ -1,0 +1,143 @@
+use super::Allowance::*;
+use super::*;
+
+const MS: u64 = 1_000_000;
+const START_NS: u64 = 1_800_000_000_000 * MS;
+
+/// A frame between a client and a server. Without flags it is UDP.
+fn frame(client: u32, is_reply: bool, flags: u8, payload: u16) -> Vec<u8> {
+    let (mut hosts, mut ports) = (
+        [client, u32::MAX].map(u32::to_be_bytes),
+        [4000, 80].map(u16::to_be_bytes),
+    );
+    if is_reply {
+        hosts.reverse();
+        ports.reverse();
+    }
+    let (protocol, header) = if flags == 0 { (17, 8) } else { (6, 20) };
+    let [high, low] = (20 + header + payload).to_be_bytes();
+    let ip = [8, 0, 0x45, 0, high, low, 0, 0, 0, 0, 64, protocol, 0, 0];
+    [
+        &[0; 12][..],
+        &ip,
+        hosts.as_flattened(),
+        ports.as_flattened(),
+        &[0; 8],
+        &[0x50, flags],
+    ]
+    .concat()
+}
+
+fn send(table: &mut FlowTable, ms: u64, client: u32, is_reply: bool, flags: u8, payload: u16) -> Tracked {
+    let bytes = frame(client, is_reply, flags, payload);
+    table.track(&table.decode(&bytes, 54 + u32::from(payload), START_NS + ms * MS))
+}
+
+fn is_open(table: &FlowTable, client: u32, flags: u8, ms: u64) -> bool {
+    let hash = table.decode(&frame(client, false, flags, 0), 54, 0).hash;
+    table.is_open(hash, START_NS + ms * MS)
+}
+
+#[test]
+fn download_keeps_its_start_its_end_and_every_later_request() {
+    let table = &mut FlowTable::new(1 << 16);
+    let mut within = 0;
+    for ms in 0..5000 {
+        if ms % 100 == 0 {
+            assert_eq!(send(table, ms, 1, false, ACK, 400).allowance, Within, "{ms}");
+        }
+        within += u32::from(send(table, ms, 1, true, ACK, 1460).allowance == Within);
+        send(table, ms, 1, false, ACK, 0);
+    }
+    assert_eq!(within, 21);
+    for is_reply in [true, false] {
+        assert_eq!(send(table, 5000, 1, is_reply, FIN | ACK, 0).allowance, Within);
+    }
+    assert_ne!(send(table, 5000, 1, false, FIN | ACK, 0).allowance, Within);
+}
+
+#[test]
+fn slow_flow_is_always_within_and_a_pause_refills() {
+    let table = &mut FlowTable::new(1 << 16);
+    assert!((0..1000).all(|step| send(table, step * 400, 1, false, 0, 1400).allowance == Within));
+    let mut burst = |ms| {
+        (0..100)
+            .filter(|_| send(table, ms, 2, false, 0, 970).allowance == Within)
+            .count()
+    };
+    assert_eq!([0, 10, 10_010].map(&mut burst), [32, 0, 32]);
+}
+
+#[test]
+fn each_second_of_bulk_has_one_first_frame_beyond() {
+    let table = &mut FlowTable::new(1 << 16);
+    let first = (0..3000).filter(|ms| send(table, *ms, 1, false, 0, 1400).allowance == FirstBeyond);
+    assert_eq!(Vec::from_iter(first), [22, 1000, 2000]);
+}
+
+#[test]
+fn count_has_both_directions_and_restarts_with_a_syn_or_after_a_minute() {
+    let table = &mut FlowTable::new(1 << 16);
+    let steps = [
+        (0, false, SYN),
+        (1, true, SYN | ACK),
+        (59_000, false, ACK),
+        (120_000, true, ACK),
+        (120_001, true, ACK),
+        (120_002, false, SYN),
+    ];
+    let offsets = steps.map(|(ms, is_reply, flags)| send(table, ms, 1, is_reply, flags, 46).offset);
+    assert_eq!(offsets, [0, 100, 200, 0, 100, 0]);
+}
+
+#[test]
+fn frames_without_ip_and_later_fragments_have_no_offset() {
+    let table = &mut FlowTable::new(1 << 16);
+    let mut later_fragment = frame(1, false, 0, 1000);
+    later_fragment[21] = 100;
+    for bytes in [vec![0; 60], later_fragment] {
+        assert!((0..9).all(|_| table.track(&table.decode(&bytes, 1000, START_NS)).offset == 0));
+    }
+}
+
+#[test]
+fn protocols_without_ports_are_separate_flows() {
+    let table = &mut FlowTable::new(1 << 16);
+    let offsets = [50, 50, 1].map(|protocol| {
+        let mut bytes = frame(1, false, 0, 100);
+        bytes[23] = protocol;
+        table.track(&table.decode(&bytes, 100, START_NS)).offset
+    });
+    assert_eq!(offsets, [0, 100, 0]);
+}
+
+#[test]
+fn idle_connection_stays_open_for_ten_minutes_and_others_do_not() {
+    let table = &mut FlowTable::new(1 << 16);
+    for (client, flags) in [(1, [ACK; 3]), (2, [ACK, ACK, RST]), (3, [SYN; 3]), (4, [0; 3])] {
+        for flags in flags {
+            send(table, 0, client, false, flags, 10);
+        }
+    }
+    let open =
+        |ms| [(1, ACK), (2, ACK), (3, ACK), (4, 0)].map(|(client, flags)| is_open(table, client, flags, ms));
+    assert_eq!(open(5000), [true, false, false, true]);
+    assert_eq!(open(610_000), [true, false, false, false]);
+    assert_eq!(open(700_000), [false; 4]);
+}
+
+#[test]
+fn flood_of_ten_million_flows_is_kept_and_displaces_no_open_one() {
+    let table = &mut FlowTable::new(1 << 16);
+    for _ in 0..3 {
+        send(table, 0, 0, false, ACK, 46);
+    }
+    let mut bytes = frame(0, false, SYN, 0);
+    for client in 1..=10_000_000u32 {
+        bytes[26..30].copy_from_slice(&client.to_be_bytes());
+        let tracked = table.track(&table.decode(&bytes, 60, START_NS + u64::from(client) * 1000));
+        assert!(tracked.offset == 0 && tracked.allowance == Within);
+    }
+    assert!(is_open(table, 0, ACK, 10_000));
+    assert_eq!(send(table, 10_000, 0, true, ACK, 46).offset, 300);
+}
