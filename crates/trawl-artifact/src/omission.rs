@@ -31,6 +31,10 @@ pub enum OmissionCause {
     NoRoomForEventFlow,
     /// The start of the window was skipped, so that the disk was read up to the event in time.
     ReadTimedOut,
+    /// The complete history did not reach that far, so the file has at most the starts of flows and slow flows.
+    OnlyFlowStarts,
+    /// The same, but the event's flow lacks nothing.
+    OnlyOtherFlowStarts,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,
@@ -40,6 +44,14 @@ impl Omission {
     /// Whether the sensor was blind, or half blind.
     pub fn is_outage(&self) -> bool {
         self.cause == OmissionCause::LinkDown || self.is_of_one_direction()
+    }
+
+    /// Whether the complete history did not reach back to this period.
+    pub fn is_before_history(&self) -> bool {
+        matches!(
+            self.cause,
+            OmissionCause::OnlyFlowStarts | OmissionCause::OnlyOtherFlowStarts
+        )
     }
 
     /// Whether the other interfaces of the tap may have gone on receiving.
@@ -75,7 +87,12 @@ fn describe_kind(periods: &[&Omission]) -> String {
         .filter_map(|period| period.packets)
         .fold(0, u64::saturating_add);
     let left_out = |flows: &str| {
-        format!("at least {packets} older packets of {flows} were left out to fit maxSize or the reservation")
+        let count = if packets > 0 {
+            format!("at least {packets} ")
+        } else {
+            String::new()
+        };
+        format!("{count}older packets of {flows} were left out to fit maxSize or the reservation")
     };
     match first.cause {
         OmissionCause::LinkDown | OmissionCause::InterfaceDown => {
@@ -85,6 +102,12 @@ fn describe_kind(periods: &[&Omission]) -> String {
         OmissionCause::NoRoomForOtherFlows => left_out("other flows"),
         OmissionCause::NoRoomForEventFlow => left_out("the event's flow"),
         OmissionCause::ReadTimedOut => format!("the history on disk was too slow to read {time}"),
+        OmissionCause::OnlyFlowStarts => {
+            format!("the history had at most the starts of flows and slow flows for {time}")
+        }
+        OmissionCause::OnlyOtherFlowStarts => {
+            format!("the history lacked the bulk of other flows for {time}")
+        }
         OmissionCause::Unknown => format!("packets are missing for {time}"),
     }
 }

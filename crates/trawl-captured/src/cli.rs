@@ -259,6 +259,10 @@ pub(crate) struct RingArgs {
     /// is room.
     #[arg(long, env = "TRAWL_HISTORY_TIME", value_name = "TIME", value_parser = memory::parse_time)]
     pub history_time: Option<Duration>,
+    /// The most memory in which each tap keeps the starts of flows and slow flows, which reach much further back than
+    /// --history: 0 to 4Gi. The default is the size of that history.
+    #[arg(long, env = "TRAWL_FLOW_HISTORY", value_name = "SIZE", value_parser = quantity::parse_history_size)]
+    pub flow_history: Option<u64>,
     /// Receive threads for a node's own interface, 1 to 64; a mirror interface has one for each of its queues. A tap
     /// never has more receive threads than there are cores.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
@@ -281,6 +285,7 @@ impl RingArgs {
     /// The ring options, without the limits of the history.
     pub fn ring_options(&self) -> RingOptions {
         RingOptions {
+            flow_history_bytes: self.flow_history,
             node_threads: self.node_threads,
             busy_poll_us: self.busy_poll,
             backend: self.backend,
@@ -300,6 +305,7 @@ impl RingArgs {
         let options = [
             ("--history", !matches!(self.history, HistorySize::Unstated(_))),
             ("--history-time", self.history_time.is_some()),
+            ("--flow-history", self.flow_history.is_some()),
             ("--node-threads", self.node_threads != 1),
             ("--backend", self.backend.is_some()),
             ("--busy-poll", self.busy_poll.is_some()),

@@ -221,6 +221,10 @@ pub struct Capture {
     /// A further UDP port on which the filters open tunnels. Only for daemons with [`Feature::EventFlow`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tunnel_port: Option<u16>,
+    /// Whether the file may begin with packets from the flow history, which its omissions then state. Only for daemons with
+    /// [`Feature::FlowHistory`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub flow_starts: bool,
     /// Makes the capture wait for a free slot instead of being refused. 1 is served first. Only for daemons with
     /// [`Feature::Priority`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -294,6 +298,9 @@ pub struct Started {
     pub requested_from_ns: u64,
     /// Actual start of the window: later than requested when the history does not reach that far.
     pub covered_from_ns: u64,
+    /// What the file is known to lack already, so that a salvaged file does not claim to cover that time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub omissions: Vec<Omission>,
     /// The filter in effect; absent when everything is captured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<EffectiveFilter>,

@@ -222,6 +222,7 @@ mod tests {
             checksum: crate::ChecksumAlgorithm::default(),
             event: None,
             tunnel_port: None,
+            flow_starts: false,
             priority: None,
         }
     }

@@ -6,6 +6,7 @@ mod cpu_wait;
 pub(crate) mod destination;
 mod direct_writer;
 pub(crate) mod event;
+pub(crate) mod flow_starts;
 pub(crate) mod loss_samples;
 pub(crate) mod output;
 pub(crate) mod output_file;
@@ -63,6 +64,8 @@ pub struct CaptureSpec {
     pub checksum: ChecksumAlgorithm,
     /// The event whose packets never give way to older ones.
     pub event: Option<EventSpec>,
+    /// Whether the file may begin with packets from the flow history.
+    pub flow_starts: bool,
 }
 
 impl CaptureSpec {

@@ -2,6 +2,7 @@
 //! ([`writer`]), and the thread that reads the past of a capture ([`backfill`]).
 
 pub(crate) mod backfill;
+mod cut_off;
 mod encoder;
 mod export;
 pub(crate) mod sink;

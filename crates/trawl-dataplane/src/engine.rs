@@ -4,6 +4,8 @@ mod capture_set;
 mod disk_history;
 mod events;
 mod feeds;
+mod flow_starts;
+mod flow_tracker;
 mod history_cursor;
 mod history_survey;
 mod joined;
@@ -44,6 +46,7 @@ use crate::capture::writer::{self, WriterConfig};
 use crate::capture::{CaptureSpec, OnEnd, RunningCapture};
 use crate::clock;
 use crate::feed::sender::Feed;
+use crate::ring::flow_history::FlowHistory;
 use crate::ring::history::History;
 use crate::ring::{Guard, OpenRings};
 
@@ -105,6 +108,7 @@ pub struct Engine {
     /// Running and recent captures of events, the oldest first.
     event_captures: Mutex<Vec<Arc<Window>>>,
     reservations: Arc<Reservations>,
+    flows: Arc<FlowHistory>,
     feeds: Mutex<Vec<Arc<Feed>>>,
     disk_writer: Mutex<Option<JoinHandle<()>>>,
     /// When the link was last seen down, until the next writer has started.
@@ -146,6 +150,7 @@ impl Engine {
             captures: Captures::default(),
             event_captures: Mutex::default(),
             reservations: Arc::default(),
+            flows: Arc::clone(&history.flows),
             feeds: Mutex::default(),
             disk_writer: Mutex::default(),
             link_down_ns: AtomicU64::new(0),
@@ -193,10 +198,12 @@ impl Engine {
         }
         let id = self.new_id();
         let begins_earlier = spec.pre_trigger_ns > 0 || spec.trigger_ns.is_some();
-        if !begins_earlier || self.reservations.disk_history.get().is_none() {
+        let may_have_earlier_part =
+            self.reservations.disk_history.get().is_some() || self.may_need_flow_starts(&spec);
+        if !begins_earlier || !may_have_earlier_part {
             return self.start_capture(id, &spec, header_bytes, Output::File(Box::new(destination)));
         }
-        // Whether it needs the disk shows only when it has started.
+        // Whether it needs an earlier part shows only when it has started.
         let limits = ReservationLimits::new(
             Duration::ZERO,
             self.history().map_or(0, |history| history.budget_bytes),
@@ -250,7 +257,11 @@ impl Engine {
             .ok_or(EngineError::NoRoom { needed })?;
         let end_ns = trigger_ns.saturating_add(spec.duration_ns);
         let mut window = Window::new(id, now, end_ns, room, spec.snaplen);
+        if matches!(output, Output::Reservation(_)) && self.may_need_flow_starts(spec) {
+            window.flow_starts_room = crate::capture::flow_starts::room_within(room);
+        }
         if let Some(event) = &spec.event {
+            let room = room - window.flow_starts_room;
             window.event = Some(self.plan_event(spec, event, trigger_ns, room, &mut output)?);
         }
         let window = Arc::new(window);
@@ -298,7 +309,7 @@ impl Engine {
             .reservations
             .disk_history
             .get()
-            .is_some_and(|ring| ring.is_healthy(clock::realtime_ns()) && !ring.has_cut_off());
+            .is_some_and(|ring| ring.is_healthy(clock::realtime_ns()) && ring.cut_off_bytes().is_none());
         let (reply, replies) = sync_channel(self.receivers.len());
         for receiver in self.receivers.iter() {
             let start = CaptureStart {

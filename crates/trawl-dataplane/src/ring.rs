@@ -1,5 +1,6 @@
 //! Receive rings: AF_XDP and AF_PACKET behind one trait, [`Ring`], and the history that they fill.
 
+pub(crate) mod flow_history;
 pub mod history;
 mod memory_budget;
 pub mod mirror;
@@ -29,6 +30,8 @@ pub struct RingOptions {
     /// How far back the history must reach, as far as its bytes allow. It takes only the memory that this needs. `None`:
     /// as far as possible.
     pub history_age: Option<Duration>,
+    /// The most memory for the starts of flows, in bytes. `None`: as much as the history has.
+    pub flow_history_bytes: Option<u64>,
     /// AF_PACKET: number of sockets, each with a receive thread, over which flows are distributed (`PACKET_FANOUT`).
     /// 0 means 1.
     pub node_threads: u32,

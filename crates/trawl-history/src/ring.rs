@@ -155,10 +155,10 @@ impl DiskRing {
         is_fresh && state.write_problem.is_none()
     }
 
-    /// Whether it stores only the start of each flow.
+    /// The bytes of each flow that its writer is to get, if not all.
     #[must_use]
-    pub fn has_cut_off(&self) -> bool {
-        self.settings.cut_off_bytes.is_some()
+    pub fn cut_off_bytes(&self) -> Option<u64> {
+        self.settings.cut_off_bytes
     }
 
     /// Whether the writer is at work, and has not reached this time yet.

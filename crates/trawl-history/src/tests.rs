@@ -254,13 +254,20 @@ fn packets_with_equal_stamps_stay_together_or_are_counted() {
 }
 
 #[test]
-fn cut_off_keeps_the_start_of_each_flow_and_counts_the_rest() {
+fn packets_beyond_the_cut_off_are_counted() {
     let mut host = Host::new();
     let ring = host.start(Settings {
         cut_off_bytes: Some(4500),
         ..settings()
     });
-    record(&ring, 0..10_000);
+    let mut writer = write(&ring, 0..0);
+    for number in 0..10_000 {
+        match number % 100 {
+            0..5 => push_at(&mut writer, number, stamp(number)),
+            _ => writer.count_cut_off(stamp(number)),
+        }
+    }
+    writer.finish(stamp(10_000));
     let (numbers, totals) = read(&ring, "", ALL);
     assert!(
         numbers

@@ -2,7 +2,6 @@
 
 mod allocation;
 mod appender;
-mod cut_off;
 mod throttle;
 
 use std::time::Instant;
@@ -17,7 +16,6 @@ use crate::loss::{Loss, Stage};
 use crate::pages::Pages;
 use crate::ring::DiskRing;
 use appender::Appender;
-use cut_off::CutOff;
 use throttle::Throttle;
 
 /// Packets with equal stamps stay in one block, so that each time belongs to one block. Beyond this they are lost.
@@ -39,7 +37,6 @@ pub struct Writer<'a> {
     /// Where its packets begin: later than the block, if that has taken over the period of one that was not written.
     packets_from_ns: u64,
     packets: Pages,
-    cut_off: Option<CutOff>,
     throttle: Throttle,
 }
 
@@ -64,7 +61,6 @@ impl<'a> Writer<'a> {
             },
             packets_from_ns: 0,
             packets,
-            cut_off: settings.cut_off_bytes.map(CutOff::new),
             throttle: Throttle::new(settings),
         }
     }
@@ -77,9 +73,25 @@ impl<'a> Writer<'a> {
 
     /// Adds the next packet.
     pub fn push(&mut self, packet: &Packet<'_>) {
-        let (stamp_ns, length) = (packet.stamp_ns, packet.record_length());
+        if self.make_room(packet.stamp_ns, packet.record_length()) {
+            self.block.packets += 1;
+            IndexKey::visit(packet.bytes, |key| self.block.keys.insert(key));
+            packet.write(&mut self.packets);
+        }
+    }
+
+    /// Counts the next packet, which is beyond the cut-off of its flow.
+    pub fn count_cut_off(&mut self, stamp_ns: u64) {
+        if self.make_room(stamp_ns, 0) {
+            self.block.cut_off += 1;
+        }
+    }
+
+    /// Extends the block to a packet, or begins the next one. Returns false when the packet belongs to none.
+    #[inline]
+    fn make_room(&mut self, stamp_ns: u64, length: usize) -> bool {
         if stamp_ns < self.start_ns {
-            return;
+            return false;
         }
         self.handle_clock_step(stamp_ns);
         let is_due = self.packets.len() + length > self.ring.settings.block_bytes()
@@ -88,20 +100,11 @@ impl<'a> Writer<'a> {
             self.end_block(stamp_ns);
         }
         if stamp_ns < self.packets_from_ns || self.packets.len() + length > MAX_BLOCK_BYTES {
-            return self.record_loss(lost_on_disk(stamp_ns, stamp_ns, 1));
+            self.record_loss(lost_on_disk(stamp_ns, stamp_ns, 1));
+            return false;
         }
         self.block.until_ns = self.block.until_ns.max(stamp_ns + 1);
-        if self
-            .cut_off
-            .as_mut()
-            .is_some_and(|cut_off| !cut_off.keeps(packet))
-        {
-            self.block.cut_off += 1;
-            return;
-        }
-        self.block.packets += 1;
-        IndexKey::visit(packet.bytes, |key| self.block.keys.insert(key));
-        packet.write(&mut self.packets);
+        true
     }
 
     /// Notes frames that will not come.

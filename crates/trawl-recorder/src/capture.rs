@@ -124,12 +124,16 @@ async fn attempt(
             .div_ceil(1_000_000),
         None => asked_ms,
     };
+    let notes = CaptureNotes {
+        omissions: std::mem::take(&mut started.omissions),
+        ..CaptureNotes::default()
+    };
     let mut record = RunRecord {
         started,
         captured_version: status.daemon_version.clone(),
         lead_ms: before_ms.saturating_sub(job.pre_trigger_ms),
         others_pre_trigger_ms,
-        notes: CaptureNotes::default(),
+        notes,
     };
     record.save(path).await;
     let last_reply = wait_for_end(

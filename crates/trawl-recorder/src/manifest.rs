@@ -124,6 +124,8 @@ fn omission(noted: &trawl_control::Omission, time: impl Fn(u64) -> Timestamp) ->
             Noted::NoRoomForOtherFlows => OmissionCause::NoRoomForOtherFlows,
             Noted::NoRoomForEventFlow => OmissionCause::NoRoomForEventFlow,
             Noted::ReadTimedOut => OmissionCause::ReadTimedOut,
+            Noted::OnlyFlowStarts => OmissionCause::OnlyFlowStarts,
+            Noted::OnlyOtherFlowStarts => OmissionCause::OnlyOtherFlowStarts,
             Noted::Unknown => OmissionCause::Unknown,
         },
         from: time(noted.from_ns),

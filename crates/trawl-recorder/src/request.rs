@@ -76,6 +76,7 @@ pub fn request(spec: &RecordingSpec, now_ns: u64) -> Capture {
             .trigger_packet
             .as_ref()
             .and_then(|packet| packet.details.tunnel_port),
+        flow_starts: true,
         priority: Some(priority(spec)),
     }
 }

@@ -47,7 +47,10 @@ pub(crate) fn judge(
     // An analyzer on a veth feed stamps late, so the trigger of a very fast flow can be among the packets without room.
     let has_losses = manifest.lost() != Some(0)
         || manifest.omissions.iter().any(|omission| {
-            omission.cause == OmissionCause::NoRoomForEventFlow && omission.until > event - EVENT_DELAY
+            matches!(
+                omission.cause,
+                OmissionCause::NoRoomForEventFlow | OmissionCause::OnlyFlowStarts
+            ) && omission.until > event - EVENT_DELAY
         });
     let (trigger, mark) = match &candidates {
         Ok((wanted, candidates)) => candidates.best(wanted, spec.drop_duplicates, has_losses),

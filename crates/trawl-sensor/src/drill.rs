@@ -87,6 +87,7 @@ async fn sample(sensor: &Sensor) -> anyhow::Result<Vec<Packet>> {
         checksum: ChecksumAlgorithm::default(),
         event: None,
         tunnel_port: None,
+        flow_starts: false,
         priority: None,
     };
     let (mut replies, _) = sensor.captured.capture(request, &file).await?;

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 
 use super::{Finding, Verdict};
 use crate::manifest::Manifest;
+use crate::omission::{self, OmissionCause};
 use crate::outcome::Outcome;
 use crate::trigger_packet::EVENT_DELAY;
 
@@ -217,6 +218,13 @@ impl Search {
         if gaps.any(|gap| gap.from <= self.event && from < gap.until) {
             let cause = "the history on disk has a gap at the time of the event's packets";
             return Some((Finding::HistoryTooShort, cause.into()));
+        }
+        let thin = manifest.omissions.iter().find(|thin| {
+            thin.cause == OmissionCause::OnlyFlowStarts && thin.from <= self.event && from < thin.until
+        });
+        if let Some(thin) = thin.filter(|_| self.trigger != TriggerMatch::ByStamp) {
+            let cause = format!("{}; raise --history", omission::describe([thin]).concat());
+            return Some((Finding::HistoryTooShort, cause));
         }
         if let Some(full_at) = manifest.full_at().filter(|at| *at < self.event) {
             let cause = format!(

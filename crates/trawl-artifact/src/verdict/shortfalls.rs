@@ -112,9 +112,9 @@ impl Search {
 
     fn first_hole<'a>(&self, manifest: &'a Manifest) -> Option<&'a Omission> {
         manifest.omissions.iter().find(|omission| match omission.cause {
-            OmissionCause::NoRoomForEventFlow | OmissionCause::ReadTimedOut => {
-                omission.until > self.flow_from()
-            }
+            OmissionCause::NoRoomForEventFlow
+            | OmissionCause::ReadTimedOut
+            | OmissionCause::OnlyFlowStarts => omission.until > self.flow_from(),
             OmissionCause::LinkDown => {
                 let surely_until = omission
                     .until

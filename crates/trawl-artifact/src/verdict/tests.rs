@@ -491,3 +491,35 @@ fn window_that_begins_after_the_event_does_not_blame_the_link() {
         &[(started_late, HistoryTooShort, "3.0 s after the event")],
     );
 }
+
+#[test]
+fn flow_history_is_evidence_only_where_it_has_the_whole_flow() {
+    fn idle(search: &mut Search, manifest: &mut Manifest, cause: OmissionCause, until: i64) {
+        search.flow_start = Some(at(91));
+        (search.contents.last_payload, search.contents.ends_without_payload) = (Some(at(92)), true);
+        omit(manifest, cause, 90, until);
+    }
+    check(
+        TriggerMatch::Exact,
+        &[
+            (
+                |s, m| idle(s, m, OnlyOtherFlowStarts, 99),
+                TriggerPacketFound,
+                "bulk of other flows",
+            ),
+            (
+                |s, m| idle(s, m, OnlyFlowStarts, 99),
+                NotChecked,
+                "the starts of flows",
+            ),
+        ],
+    );
+    let at_the_event: Change = |s, m| idle(s, m, OnlyFlowStarts, 101);
+    check(
+        TriggerMatch::ByStamp,
+        &[(at_the_event, NotChecked, "is in the file")],
+    );
+    for trigger in [TriggerMatch::ByTime, TriggerMatch::Missing] {
+        check(trigger, &[(at_the_event, HistoryTooShort, "raise --history")]);
+    }
+}

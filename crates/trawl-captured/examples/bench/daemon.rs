@@ -134,6 +134,7 @@ impl Daemon {
             checksum: ChecksumAlgorithm::Crc32,
             event: None,
             tunnel_port: None,
+            flow_starts: false,
             priority: None,
         };
         let running = self.runtime.block_on(async {

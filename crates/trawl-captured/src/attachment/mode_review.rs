@@ -20,6 +20,7 @@ pub(crate) struct ModeReview {
     compared: Option<Comparison>,
     /// The counters at the last check.
     counters: Counters,
+    pauses: u64,
     losing_checks: u32,
 }
 
@@ -32,12 +33,14 @@ struct Comparison {
 }
 
 impl ModeReview {
-    /// Whether to compare the modes now. Call it once a second.
-    pub fn is_due(&mut self, counters: Counters, now: Instant) -> bool {
+    /// Whether to compare the modes now. Call it once a second. `pauses` counts the times that the ring was left to overflow
+    /// on purpose, which says nothing about the mode.
+    pub fn is_due(&mut self, counters: Counters, pauses: u64, now: Instant) -> bool {
         let before = std::mem::replace(&mut self.counters, counters);
         let arrived = counters.packets.saturating_sub(before.packets);
         let lost = lost(&counters).saturating_sub(lost(&before));
-        let is_losing = arrived >= MIN_RATE && lost * 1000 > arrived;
+        let was_paused = std::mem::replace(&mut self.pauses, pauses) != pauses;
+        let is_losing = !was_paused && arrived >= MIN_RATE && lost * 1000 > arrived;
         self.losing_checks = if is_losing { self.losing_checks + 1 } else { 0 };
         self.losing_checks >= LOSING_CHECKS && self.compared.is_none_or(|last| now >= last.began + last.pause)
     }
@@ -63,6 +66,11 @@ mod tests {
 
     /// The seconds in which the modes are compared, when 100,000 packets arrive in each and so many are lost.
     fn comparisons(lost_in: impl Fn(u64) -> u64) -> Vec<u64> {
+        comparisons_with_pauses(lost_in, 0)
+    }
+
+    /// The same when the ring is paused in each of the first so many seconds.
+    fn comparisons_with_pauses(lost_in: impl Fn(u64) -> u64, paused_seconds: u64) -> Vec<u64> {
         let (began, mut review, mut lost) = (Instant::now(), ModeReview::default(), 0);
         let mut seconds = vec![];
         for second in 1..400 {
@@ -73,7 +81,7 @@ mod tests {
                 ..Counters::default()
             };
             let now = began + Duration::from_secs(second);
-            if review.is_due(counters, now) {
+            if review.is_due(counters, second.min(paused_seconds), now) {
                 review.begin(now);
                 seconds.push(second);
             }
@@ -86,6 +94,13 @@ mod tests {
         assert!(comparisons(|_| 0).is_empty());
         assert!(comparisons(|_| 100).is_empty());
         assert!(comparisons(|second| if second % 10 < 4 { 50_000 } else { 0 }).is_empty());
+    }
+
+    #[test]
+    fn drops_during_a_pause_for_writers_cause_no_comparison() {
+        // The counters show the last drops a check later.
+        assert!(comparisons_with_pauses(|second| if second <= 21 { 50_000 } else { 0 }, 20).is_empty());
+        assert_eq!(comparisons_with_pauses(|_| 50_000, 20)[0], 25);
     }
 
     #[test]

@@ -79,6 +79,7 @@ impl Attachment {
     fn check_open(&self, may_reopen: bool) -> io::Result<Checked> {
         let links = self.links.iter().map(|link| link.check_open(&self.engine));
         let links = links.collect::<io::Result<Vec<_>>>()?;
+        self.engine.fit_flow_history();
         // One direction on disk is better than none.
         self.check_disk_history(links.iter().any(|link| link.is_up));
         let actions = links
@@ -147,10 +148,10 @@ impl Attachment {
 
     /// Whether to compare the receive modes.
     fn check_mode(&self) -> Action {
-        let is_due = self
-            .mode_review
-            .lock()
-            .is_due(self.engine.counters(), Instant::now());
+        let is_due =
+            self.mode_review
+                .lock()
+                .is_due(self.engine.counters(), self.engine.pauses(), Instant::now());
         if is_due && self.links.iter().any(|link| link.has_alternative) && !self.is_used() {
             Action::CompareModes
         } else {

@@ -183,6 +183,7 @@ fn request(args: &RecordArgs, tap: TapIdentity) -> Capture {
         checksum: ChecksumAlgorithm::default(),
         event: None,
         tunnel_port: None,
+        flow_starts: false,
         priority: None,
     }
 }

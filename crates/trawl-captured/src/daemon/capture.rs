@@ -110,6 +110,7 @@ pub(crate) async fn serve(
         started_at_ns: running.started_at_ns,
         requested_from_ns: running.requested_from_ns,
         covered_from_ns: running.covered_from_ns,
+        omissions: attachment.notes(&running).omissions,
         filter: filter::effective(compiled.filter),
     });
     let connected = send_reply(connection, &started).await;

@@ -158,6 +158,7 @@ impl Registry {
                 Feature::HistorySizing,
                 Feature::EventFlow,
                 Feature::Priority,
+                Feature::FlowHistory,
             ],
         }
     }

@@ -90,6 +90,10 @@ pub enum OmissionCause {
     NoRoomForEventFlow,
     /// The start of the window was skipped, so that the disk was read up to the event in time.
     ReadTimedOut,
+    /// The complete history did not reach that far, so the file has at most the starts of flows and slow flows.
+    OnlyFlowStarts,
+    /// The same, but the event's flow lacks nothing.
+    OnlyOtherFlowStarts,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,

@@ -46,6 +46,8 @@ pub enum Feature {
     EventFlow,
     /// `priority` in captures.
     Priority,
+    /// `flowStarts` in captures.
+    FlowHistory,
     /// A feature of a later version.
     #[serde(other)]
     Unknown,
@@ -68,6 +70,7 @@ impl DaemonStatus {
             tunnel_port: request
                 .tunnel_port
                 .filter(|_| self.features.contains(&Feature::EventFlow)),
+            flow_starts: request.flow_starts && self.features.contains(&Feature::FlowHistory),
             priority: request
                 .priority
                 .filter(|_| self.features.contains(&Feature::Priority)),
@@ -274,6 +277,22 @@ pub struct HistoryStatus {
     /// Memory of the rings of feeds. It is not part of `budget_bytes`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feed_ring_bytes: Option<u64>,
+    /// Absent when the flow history is turned off. Its memory is not part of `budget_bytes`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flows: Option<FlowHistoryStatus>,
+}
+
+/// The starts of flows and the slow flows that an attachment holds in memory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FlowHistoryStatus {
+    /// Since this time it holds them for all flows.
+    pub from_ns: u64,
+    /// Since this time it holds them for the flows that were still open at `from_ns`.
+    pub open_flows_from_ns: u64,
+    pub used_bytes: u64,
+    /// Its size, or less while the daemon is short of memory.
+    pub budget_bytes: u64,
 }
 
 /// Counts in samples of the received frames, some hundred a second. Older ones weigh less.

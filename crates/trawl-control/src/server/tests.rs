@@ -30,6 +30,7 @@ fn capture() -> Capture {
         checksum: ChecksumAlgorithm::default(),
         event: None,
         tunnel_port: None,
+        flow_starts: false,
         priority: None,
     }
 }

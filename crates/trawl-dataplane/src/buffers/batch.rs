@@ -61,6 +61,12 @@ impl Batch {
         self.copied.extend_from_slice(frame.bytes);
     }
 
+    /// The memory that its packets take, in bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.copied.len() + size_of_val(&self.packets[..])
+    }
+
     /// Some of the packets.
     pub fn slice(&self, packets: Range<usize>) -> impl Iterator<Item = BatchedPacket<'_>> {
         let packets = self.packets[packets].iter();

@@ -4,6 +4,7 @@ use trawl_control::LossBalance;
 use trawl_history::RingAndNic;
 
 use super::destination::DiskTotals;
+use super::flow_starts::FlowStarts;
 
 /// What one part of a capture has counted.
 #[derive(Clone, Copy, Debug, Default)]
@@ -54,6 +55,20 @@ impl Counts {
             lost_nic: lost.nic,
             lost_at_start: RingAndNic::default(),
             is_full: self.is_full,
+        }
+    }
+
+    /// Adds the packets from the flow history. It does not know the other frames of their time.
+    pub fn with_flow_starts(self, part: &FlowStarts) -> Self {
+        let matched = part.packets.packets + part.duplicates;
+        Self {
+            frames: self.frames + matched,
+            matched: self.matched + matched,
+            duplicates: self
+                .duplicates
+                .map(|later| later + part.duplicates)
+                .or(Some(part.duplicates).filter(|count| *count > 0)),
+            ..self
         }
     }
 

@@ -9,6 +9,7 @@ use trawl_history::Totals;
 use trawl_pcapng::write::WrittenPacket;
 
 use super::balance::Counts;
+use super::flow_starts::FlowStarts;
 use super::output_file::OutputFile;
 use super::statistics::{self, MeasuredLosses};
 use super::window::Ending;
@@ -51,6 +52,8 @@ pub(crate) struct Destination {
     gathered: PacketSummary,
     flush_at: Option<Instant>,
     pub disk: Option<DiskTotals>,
+    /// Its blocks are written with the header.
+    flow_starts: Option<FlowStarts>,
     on_end: OnEnd,
 }
 
@@ -69,6 +72,7 @@ impl Destination {
             gathered: PacketSummary::default(),
             flush_at: None,
             disk: None,
+            flow_starts: None,
             on_end,
         }
     }
@@ -79,9 +83,21 @@ impl Destination {
         self.room
     }
 
+    /// Makes these the first packets of the file.
+    pub fn begin_with(&mut self, part: FlowStarts) {
+        self.room = self.room.saturating_sub(part.blocks.len() as u64);
+        self.flow_starts = Some(part);
+    }
+
     pub fn write_header(&mut self) {
-        if let Some(header) = self.header.take() {
-            self.file.append(&header);
+        let Some(header) = self.header.take() else {
+            return;
+        };
+        self.file.append(&header);
+        if let Some(part) = &mut self.flow_starts
+            && self.file.append(&take(&mut part.blocks))
+        {
+            self.packets.add(part.packets);
         }
     }
 
@@ -180,11 +196,17 @@ impl Destination {
             };
         }
         if let Some(disk) = &mut self.disk {
-            let has_memory_part = ending.at_ns > from_ns || self.packets.packets > disk.totals.part.packets;
+            let earlier = self.flow_starts.as_ref().map_or(0, |part| part.packets.packets);
+            let has_memory_part =
+                ending.at_ns > from_ns || self.packets.packets > earlier + disk.totals.part.packets;
             let later = if has_memory_part { counts } else { Counts::none() };
             disk.totals.part.has_uncounted_losses = disk.totals.is_lower_bound(later.lost_before_receiving());
             counts = later.with_disk(disk);
             from_ns = disk.totals.from_ns;
+        }
+        if let Some(part) = &self.flow_starts {
+            counts = counts.with_flow_starts(part);
+            from_ns = part.from_ns;
         }
         counts.is_full = (counts.is_full || self.full_at_ns.is_some()) && self.file.failure().is_none();
         let balance = counts.balance(self.packets.packets);

@@ -132,7 +132,8 @@ impl EventCapture {
         let bytes = state.queues.iter().map(|queue| queue.bytes);
         if state.has_failed || matches!(ending.reason, StopReason::Error | StopReason::Cancelled) {
             state.confirmed_ns = 0;
-        } else if bytes.fold(state.disk_bytes, u64::saturating_add) <= window.room() {
+        } else if bytes.fold(state.disk_bytes, u64::saturating_add) <= window.room() - window.flow_starts_room
+        {
             state.confirmed_ns = state.confirmed_ns.max(reached_ns.min(ending.at_ns));
         }
         let planned_ns = match request.is_same_flow {

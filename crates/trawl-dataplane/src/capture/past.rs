@@ -34,20 +34,20 @@ pub(crate) struct Past {
 
 /// Tells the frames of the event's flow from others.
 #[derive(Debug)]
-struct EventFlow {
+pub(super) struct EventFlow {
     selection: Selection,
     vlans: Vec<u16>,
 }
 
 impl EventFlow {
-    fn of(past: &Past) -> Self {
+    pub fn of(past: &Past) -> Self {
         Self {
             selection: past.flow.clone().into(),
             vlans: past.vlans.clone(),
         }
     }
 
-    fn has(&mut self, frame: &Frame<'_>) -> bool {
+    pub fn has(&mut self, frame: &Frame<'_>) -> bool {
         self.selection.keeps(frame.bytes, frame.wire_length)
             && !decode::is_in_other_vlan(frame.bytes, &self.vlans, None)
     }

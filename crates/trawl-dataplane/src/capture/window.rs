@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use trawl_control::{CaptureNotes, StopReason};
+use trawl_control::{CaptureNotes, Omission, StopReason};
 
 use super::destination::Destination;
 use super::event::EventCapture;
@@ -67,6 +67,9 @@ pub(crate) struct Window {
     ending: Mutex<Option<Ending>>,
     pub progress: Progress,
     pub event: Option<EventCapture>,
+    /// What packets from the flow history may take of the room, and what the file lacks in their time.
+    pub flow_starts_room: u64,
+    pub flow_starts_omissions: OnceLock<Vec<Omission>>,
 }
 
 impl Window {
@@ -88,6 +91,8 @@ impl Window {
             ending: Mutex::new(None),
             progress: Progress::default(),
             event: None,
+            flow_starts_room: 0,
+            flow_starts_omissions: OnceLock::new(),
         }
     }
 
@@ -137,7 +142,10 @@ impl Window {
     }
 
     pub fn notes(&self) -> CaptureNotes {
-        self.event.as_ref().map(EventCapture::notes).unwrap_or_default()
+        let mut notes = self.event.as_ref().map(EventCapture::notes).unwrap_or_default();
+        let earlier = self.flow_starts_omissions.get().into_iter().flatten();
+        notes.omissions.splice(..0, earlier.cloned());
+        notes
     }
 
     /// Raises the size limit for packets.

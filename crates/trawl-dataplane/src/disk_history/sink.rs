@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use trawl_history::{Loss, Stage};
 
+use super::cut_off::CutOff;
 use super::writer::{FromQueue, ToWriter};
 use crate::buffers::batch::Batch;
 use crate::buffers::merged_queues::QueueMessage;
@@ -12,7 +13,7 @@ use crate::buffers::packet_blocks::FULL_BYTES;
 use crate::buffers::pool::BufferPool;
 use crate::capture::loss_samples::LossSample;
 use crate::ring::history::{Position, QueueHistory};
-use crate::ring::queue::Losses;
+use crate::ring::queue::{Frame, Losses};
 
 /// Frames that are copied before the receive ring is polled again, and before the room is checked again.
 const FRAMES_PER_POLL: u64 = 512;
@@ -30,11 +31,19 @@ pub(crate) struct DiskSink {
     out: ToWriter,
     /// The loss counters when they were read last.
     sample: LossSample,
+    cut_off: Option<CutOff>,
 }
 
 impl DiskSink {
     /// Starts at this position. `sample` is the time since when no frame is missing, with the loss counters then.
-    pub fn new(id: u64, out: ToWriter, at: Position, sample: LossSample, pool: &mut BufferPool) -> Self {
+    pub fn new(
+        id: u64,
+        out: ToWriter,
+        at: Position,
+        sample: LossSample,
+        cut_off_bytes: Option<u64>,
+        pool: &mut BufferPool,
+    ) -> Self {
         let from_ns = sample.at_ns;
         let sink = Self {
             id,
@@ -44,9 +53,29 @@ impl DiskSink {
             pending_bytes: 0,
             out,
             sample,
+            cut_off: cut_off_bytes.map(CutOff::new),
         };
         sink.send(FromQueue::Start(from_ns), pool);
         sink
+    }
+
+    pub fn has_cut_off(&self) -> bool {
+        self.cut_off.is_some()
+    }
+
+    /// Notes how many bytes of its flow precede the frame with this number.
+    #[inline]
+    pub fn note_offset(&mut self, number: u64, offset: u32) {
+        if let Some(cut_off) = &mut self.cut_off {
+            cut_off.add(number, offset);
+        }
+    }
+
+    /// Bounds what it remembers of frames while the disk hangs.
+    pub fn forget_recycled(&mut self, history: &QueueHistory) {
+        if let Some(cut_off) = &mut self.cut_off {
+            cut_off.forget_before(history.end().number - history.state().packets);
+        }
     }
 
     /// Whether it has frames to copy and its writer has room.
@@ -65,7 +94,7 @@ impl DiskSink {
                 return;
             }
             self.visit(history, pool);
-            if self.batch.copied.len() >= FULL_BYTES.min(pool.full_share / 4) {
+            if self.batch.size() >= FULL_BYTES.min(pool.full_share / 4) {
                 self.flush(pool);
             }
         }
@@ -73,7 +102,16 @@ impl DiskSink {
 
     fn visit(&mut self, history: &mut QueueHistory, pool: &BufferPool) {
         let (first, batch) = (self.batch.packets.len(), &mut self.batch);
-        let visited = history.visit(&mut self.at, FRAMES_PER_VISIT, &mut |frame| batch.push(frame));
+        let cut_off = self.cut_off.as_ref();
+        let visited = history.visit_numbered(&mut self.at, FRAMES_PER_VISIT, &mut |number, frame| {
+            // A frame beyond the cut-off is passed on without its bytes, so that its block counts it.
+            let is_beyond = cut_off.is_some_and(|cut_off| cut_off.is_beyond(number));
+            let bytes = if is_beyond { &[] } else { frame.bytes };
+            batch.push(&Frame { bytes, ..*frame });
+        });
+        if let Some(cut_off) = &mut self.cut_off {
+            cut_off.forget_before(self.at.number);
+        }
         let copied = &self.batch.packets[first..];
         if visited.overrun > 0 {
             let next_ns = copied.first().map(|packet| packet.stamp_ns);
@@ -93,7 +131,7 @@ impl DiskSink {
             return;
         }
         let full = std::mem::replace(&mut self.batch, pool.batch());
-        self.pending_bytes += full.copied.len();
+        self.pending_bytes += full.size();
         let packets = QueueMessage::Packets {
             packets: pool.lend(self.id, full),
             lacks_room: self.pending_bytes > pool.full_share / 4,
@@ -129,7 +167,7 @@ impl DiskSink {
 
     /// Subtracts a batch that the writer returned.
     pub fn returned(&mut self, batch: &Batch) {
-        self.pending_bytes -= batch.copied.len();
+        self.pending_bytes -= batch.size();
     }
 
     /// Tells the writer that this queue sends no more, and that the last losses of a NIC with a lag are not known.

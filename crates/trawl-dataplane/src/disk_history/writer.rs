@@ -127,6 +127,10 @@ impl DiskWriter<'_> {
         while let Some(slice) = self.queues.next() {
             let queue = self.has_several_queues.then_some(slice.run.queue as u16);
             for batched in slice.run.slice(slice.packets.clone()) {
+                if batched.packet.kept == 0 {
+                    self.writer.count_cut_off(batched.packet.stamp_ns);
+                    continue;
+                }
                 self.writer.push(&Packet {
                     stamp_ns: batched.packet.stamp_ns,
                     wire_length: batched.packet.wire_length,

@@ -48,27 +48,28 @@ impl Engine {
             receiver.send(Command::DiskHistory {
                 id,
                 from_ns,
+                cut_off_bytes: ring.cut_off_bytes(),
                 out: out.clone(),
             })
         })
     }
 
-    /// Gives a reservation its file, after writing into it what the disk has of the time before the reservation.
+    /// Gives a reservation its file, after writing into it what the flow history and the disk have of the time before it.
     pub(super) fn claim(
         &self,
         Claim { mut running, file }: Claim,
         spec: &CaptureSpec,
-        destination: Destination,
+        mut destination: Destination,
     ) -> Result<RunningCapture, EngineError> {
         let missing = running.requested_from_ns..running.covered_from_ns;
-        match self
-            .reservations
-            .disk_history
-            .get()
-            .and_then(|ring| Backfill::plan(ring, missing))
-        {
+        let disk = self.reservations.disk_history.get();
+        let backfill = disk.and_then(|ring| Backfill::plan(ring, missing));
+        if let Some(backfill) = &backfill {
+            running.covered_from_ns = backfill.period.start;
+        }
+        self.add_flow_starts(&mut running, spec, &mut destination);
+        match backfill {
             Some(backfill) => {
-                running.covered_from_ns = backfill.period.start;
                 backfill.start(spec, destination, Arc::clone(&running.window), file)?;
             }
             None => {

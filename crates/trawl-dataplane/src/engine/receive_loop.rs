@@ -14,6 +14,7 @@ use std::sync::mpsc::{Receiver, Sender, SyncSender, TryRecvError};
 use trawl_filter::Filter;
 
 use super::capture_set::{BlockedCapture, CaptureSet};
+use super::flow_tracker::FlowTracker;
 use super::history_cursor::{CompleteFrom, HistoryCursor, readable_from_ns, seek_complete};
 use super::history_survey::HistorySurvey;
 use super::totals::QueueTotals;
@@ -30,6 +31,7 @@ use crate::disk_history::writer::ToWriter;
 use crate::feed::direct::DirectFeed;
 use crate::feed::sender::{Feed, ToSender};
 use crate::feed::sink::FeedSink;
+use crate::ring::flow_history::FlowHistory;
 use crate::ring::history::{Position, QueueHistory};
 use crate::ring::queue::{ReceivedTotals, Ring};
 
@@ -59,6 +61,7 @@ pub(crate) enum Command {
     DiskHistory {
         id: u64,
         from_ns: u64,
+        cut_off_bytes: Option<u64>,
         out: ToWriter,
     },
     EndDiskHistory,
@@ -94,6 +97,7 @@ pub(crate) enum StepOutcome {
 pub(crate) struct ReceiveLoop {
     ring: Box<dyn Ring>,
     history: QueueHistory,
+    flows: FlowTracker,
     commands: Receiver<Command>,
     returned: Receiver<ReturnedBuffers>,
     wake: Arc<OwnedFd>,
@@ -125,6 +129,7 @@ impl ReceiveLoop {
     pub fn new(
         ring: Box<dyn Ring>,
         history: QueueHistory,
+        flows: Arc<FlowHistory>,
         commands: Receiver<Command>,
         wake: Arc<OwnedFd>,
         totals: Arc<QueueTotals>,
@@ -135,6 +140,7 @@ impl ReceiveLoop {
         Self {
             pool: BufferPool::new(position, returns),
             live: history.end(),
+            flows: FlowTracker::new(flows, &history, position.count),
             samples: LossSamples::new(0, losses),
             traffic: TrafficSampler::default(),
             ring,
@@ -206,6 +212,7 @@ impl ReceiveLoop {
         self.ring.follow_clock();
         self.history.reset(now);
         self.live = self.history.end();
+        self.flows.reset(self.live, now);
         self.samples = LossSamples::new(now, self.samples.now());
         self.totals.last_packet_ns.store(0, Ordering::Relaxed);
         self.latest_clock_ns = now;
@@ -218,6 +225,7 @@ impl ReceiveLoop {
         // The kernel drops frames at a full ring for much less than it costs to receive them.
         let is_throttled = self.outruns_writers();
         let arrived = if is_throttled {
+            self.totals.pauses.fetch_add(1, Ordering::Relaxed);
             ReceivedTotals::default()
         } else {
             self.receive()
@@ -262,8 +270,9 @@ impl ReceiveLoop {
         }
     }
 
-    /// Passes new frames to live captures and feeds.
+    /// Passes new frames to the flow table, and to live captures and feeds.
     fn deliver_arrived(&mut self) {
+        self.flows.advance(&mut self.history, self.disk.as_mut());
         if self.captures.is_empty() && self.feeds.is_empty() && self.direct_feeds.is_empty() {
             self.live = self.history.end();
         }
@@ -401,14 +410,19 @@ impl ReceiveLoop {
             }
             Command::DirectFeed(feed) => self.direct_feeds.push(*feed),
             Command::EndDiskHistory => self.end_disk_history(self.latest_clock_ns),
-            Command::DiskHistory { id, from_ns, out } => {
+            Command::DiskHistory {
+                id,
+                from_ns,
+                cut_off_bytes,
+                out,
+            } => {
                 let readable_ns = readable_from_ns(&self.history, self.latest_clock_ns, false);
                 let CompleteFrom { at, from_ns } = seek_complete(&mut self.history, from_ns.max(readable_ns));
                 let sample = LossSample {
                     at_ns: from_ns,
                     losses: self.samples.before(from_ns),
                 };
-                self.disk = Some(DiskSink::new(id, out, at, sample, &mut self.pool));
+                self.disk = Some(DiskSink::new(id, out, at, sample, cut_off_bytes, &mut self.pool));
             }
             Command::Pause(resumed) => resumed.recv().unwrap_or_default(),
             Command::ReportProgress(reader) => self.requests.push(reader),

@@ -34,6 +34,7 @@ impl ReceiverHandle {
         let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
         let wake = Arc::new(eventfd(0, flags).map_err(io::Error::from)?);
         let totals = Arc::new(QueueTotals::default());
+        let flows = Arc::clone(&history.flows);
         let history = history.add_queue(ring.opened_ns())?;
         // So that the first status has the history already.
         *totals.report() = Report {
@@ -47,6 +48,7 @@ impl ReceiverHandle {
         let receive_loop = ReceiveLoop::new(
             ring,
             history,
+            flows,
             inbox,
             Arc::clone(&wake),
             Arc::clone(&totals),

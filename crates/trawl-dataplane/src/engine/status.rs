@@ -36,6 +36,15 @@ impl Engine {
         totals::counters(&self.totals())
     }
 
+    /// How often a receive thread has let its ring overflow on purpose, so that writers get the CPU.
+    #[must_use]
+    pub fn pauses(&self) -> u64 {
+        self.totals()
+            .iter()
+            .map(|t| t.pauses.load(Ordering::Relaxed))
+            .sum()
+    }
+
     /// Frames that arrived with a VLAN tag since the ring was opened. `None` when that is not counted.
     #[must_use]
     pub fn tagged_frames(&self) -> Option<u64> {
@@ -56,6 +65,7 @@ impl Engine {
         let feed_ring_bytes = self.feeds.lock().iter().map(|feed| feed.ring_bytes()).sum();
         Some(HistoryStatus {
             feed_ring_bytes: Some(feed_ring_bytes),
+            flows: self.flows.status(),
             ..totals::history(&self.totals())?
         })
     }

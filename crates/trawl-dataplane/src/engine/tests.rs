@@ -1,6 +1,7 @@
 //! Laws of the engine, on a queue in memory.
 
 mod captures;
+mod flow_history;
 mod nic_losses;
 mod seam;
 mod wire;
@@ -46,6 +47,7 @@ fn spec(text: &str) -> CaptureSpec {
         speed: None,
         checksum: ChecksumAlgorithm::Crc32,
         event: None,
+        flow_starts: false,
     }
 }
 

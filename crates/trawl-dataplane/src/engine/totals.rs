@@ -18,6 +18,8 @@ pub(crate) struct QueueTotals {
     pub packets: AtomicU64,
     pub bytes: AtomicU64,
     pub last_packet_ns: AtomicU64,
+    /// How often the thread has left its ring alone, so that writers get the CPU.
+    pub pauses: AtomicU64,
     report: Mutex<Report>,
 }
 

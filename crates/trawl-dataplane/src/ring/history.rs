@@ -21,6 +21,7 @@ use std::sync::Arc;
 use self::block::{Block, Pages};
 use self::pool::Pool;
 pub use self::queue_history::{Position, QueueHistory, VisitTotals};
+use super::flow_history::FlowHistory;
 use super::memory_budget::{self, Allocation, ChargedTo};
 use super::{OpenError, RingOptions};
 use crate::interface::InterfaceName;
@@ -36,7 +37,10 @@ const MIN_BYTES: u64 = 8 << 20;
 
 /// The memory for the history of one tap. It is freed when this and all of its queues are dropped.
 #[derive(Debug)]
-pub struct History(Arc<Pool>);
+pub struct History {
+    pool: Arc<Pool>,
+    pub(crate) flows: Arc<FlowHistory>,
+}
 
 /// The extent of the history of one queue, and the memory of the whole history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -74,20 +78,23 @@ impl History {
         let (name, bytes) = (interface.as_str(), Self::bytes(options));
         let block_bytes = block_bytes(bytes);
         let allocate = |pages| Block::allocate((bytes / block_bytes) as usize, block_bytes as usize, pages);
+        let of = |blocks, pages| Self {
+            pool: Arc::new(Pool::new(blocks, pages, options.history_age)),
+            flows: Arc::new(FlowHistory::new(
+                options.flow_history_bytes.unwrap_or(bytes),
+                options.history_age,
+            )),
+        };
         // A pod may use only the huge pages that it has requested, however many are free.
         if available_memory::in_huge_pages() >= bytes
             && let Ok(blocks) = allocate(Pages::Huge)
         {
-            return Ok(Self(Arc::new(Pool::new(
-                blocks,
-                Pages::Huge,
-                options.history_age,
-            ))));
+            return Ok(of(blocks, Pages::Huge));
         }
         memory_budget::check(name, &[Allocation::new(bytes, ChargedTo::Cgroup)])?;
         let pages = options.history_age.map_or(Pages::Resident, |_| Pages::OnDemand);
         let blocks = allocate(pages).map_err(|e| OpenError::at(name, "map the memory of the history", e))?;
-        Ok(Self(Arc::new(Pool::new(blocks, pages, options.history_age))))
+        Ok(of(blocks, pages))
     }
 
     /// The memory of a history with these options, in bytes.
@@ -104,7 +111,10 @@ impl History {
     /// A history of so many blocks of this size, without a check of the memory.
     pub(crate) fn of_blocks(count: usize, bytes: usize) -> io::Result<Self> {
         let blocks = Block::allocate(count, bytes, Pages::Resident)?;
-        Ok(Self(Arc::new(Pool::new(blocks, Pages::Resident, None))))
+        Ok(Self {
+            pool: Arc::new(Pool::new(blocks, Pages::Resident, None)),
+            flows: Arc::default(),
+        })
     }
 
     /// Adds a queue that receives since this time.
@@ -113,7 +123,7 @@ impl History {
     /// There are more queues than blocks.
     pub fn add_queue(&self, opened_ns: u64) -> io::Result<QueueHistory> {
         let too_small = || io::Error::other("the history is too small for so many queues; raise `--history`");
-        QueueHistory::new(Arc::clone(&self.0), opened_ns).ok_or_else(too_small)
+        QueueHistory::new(Arc::clone(&self.pool), opened_ns).ok_or_else(too_small)
     }
 }
 

@@ -99,7 +99,8 @@ fn window_covered(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Observed
     let since_request = artifact.requested_from.duration_since(f.created_at).as_secs_f64();
     let skipped = since_request + pre_trigger.as_secs_f64();
     let is_late = skipped > MAX_REQUEST_DELAY.as_secs_f64();
-    let has_gaps = artifact.disk.as_ref().is_some_and(|disk| !disk.gaps.is_empty());
+    let has_gaps = artifact.disk.as_ref().is_some_and(|disk| !disk.gaps.is_empty())
+        || artifact.omissions.iter().any(Omission::is_before_history);
     let has_failed = artifact.outcome == Outcome::Failed;
     let causes = [
         (
@@ -196,6 +197,25 @@ mod tests {
         let status = fixture.decide().status.unwrap();
         let warning = status.content_warning().unwrap();
         assert_eq!((&*warning.status, &*warning.reason), ("False", "CaptureFailed"));
+    }
+
+    #[test]
+    fn starts_of_flows_do_not_cover_a_window() {
+        let artifact = VerifiedArtifact {
+            omissions: vec![Omission {
+                cause: omission::OmissionCause::OnlyFlowStarts,
+                from: at(0),
+                until: at(9),
+                interface: None,
+                packets: None,
+            }],
+            ..verified(Outcome::Succeeded)
+        };
+        let (_, text) = decide(Fixture::new(), artifact, ConditionType::WindowCovered);
+        assert!(
+            text.starts_with("False HistoryTooShort") && text.contains("the starts of flows"),
+            "{text}"
+        );
     }
 
     #[test]

@@ -137,6 +137,7 @@ async fn play(
         started_at_ns: FIRST_NS,
         requested_from_ns: FIRST_NS,
         covered_from_ns: FIRST_NS,
+        omissions: Vec::new(),
         filter: request.filter.map(|normalized| EffectiveFilter {
             normalized,
             vlan_tags: 2,

@@ -34,6 +34,23 @@ fn idle_connection_is_captured_from_its_start_without_other_flows() {
 }
 
 #[test]
+fn idle_connection_is_captured_after_bulk_has_overwritten_the_history() {
+    let mut sensor = Sensor::new(&case("policy.yaml"));
+    sensor.history = "8Mi";
+    let sensor = sensor.start();
+    std::thread::scope(|scope| {
+        for host in [2, 3, 4] {
+            let sensor = &sensor;
+            scope.spawn(move || (0..5).for_each(|_| sensor.send_bulk_to(host)));
+        }
+        sensor.replay("idle-connection.pcap");
+    });
+    let capture = &sensor.captures(1)[0];
+    sensor.assert_evidence(capture, BODY);
+    assert_eq!(capture.manifest.packet_count, 9);
+}
+
+#[test]
 fn policy_that_forbids_the_whole_flow_gets_a_warning() {
     let policy = case("policy.yaml").replace("duration:", "wholeFlow: false, duration:");
     let sensor = replayed(&policy, "idle-connection.pcap");

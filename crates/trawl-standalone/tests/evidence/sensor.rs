@@ -52,6 +52,7 @@ pub struct Sensor {
     root: tempfile::TempDir,
     /// The program and its first arguments.
     pub suricata: Vec<String>,
+    pub history: &'static str,
 }
 
 impl Drop for Sensor {
@@ -72,6 +73,7 @@ impl Sensor {
             namespace: NetworkNamespace::new(),
             root: tempfile::tempdir().unwrap(),
             suricata: vec!["suricata".into()],
+            history: "128Mi",
         };
         new.namespace.add_veth(&[NEAR], &[FAR]);
         let mut configuration = include_str!("../../../trawl-sensor/config/suricata.yaml")
@@ -118,7 +120,8 @@ impl Sensor {
             "-o",
             "captures",
             "--socket=captured.sock",
-            "--history=128Mi",
+            "--history",
+            self.history,
         ]);
         self.spawn("standalone", command, "watching");
     }

@@ -69,6 +69,7 @@ fn export(args: &ExportArgs, query: &Query, file: File, is_stopped: &AtomicBool)
         speed: None,
         checksum: ChecksumAlgorithm::Sha256,
         event: None,
+        flow_starts: false,
     };
     let mut line = ProgressLine::new(query.window.clone());
     trawl_dataplane::export(&query.snapshot, query.window.clone(), &spec, file, |reached_ns| {

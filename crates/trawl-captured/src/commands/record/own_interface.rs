@@ -112,6 +112,7 @@ fn capture_spec(
         trigger_ns: Some(trigger_ns),
         pre_trigger_ns: args.pre.as_nanos() as u64,
         event: None,
+        flow_starts: false,
     }
 }
 

@@ -110,6 +110,7 @@ impl StepRunner<'_> {
             speed: interfaces.speed(),
             checksum: ChecksumAlgorithm::Crc32,
             event: None,
+            flow_starts: false,
         }
     }
 

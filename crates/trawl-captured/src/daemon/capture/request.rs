@@ -62,6 +62,7 @@ impl CompiledRequest {
             pre_trigger_ns: request.pre_trigger_ms * 1_000_000,
             checksum: request.checksum,
             event: self.event.clone(),
+            flow_starts: request.flow_starts,
         }
     }
 }

@@ -55,6 +55,7 @@ pub fn capture(tap_name: &str, filter: &str, duration_ms: u64) -> Capture {
         checksum: ChecksumAlgorithm::Crc32,
         event: None,
         tunnel_port: None,
+        flow_starts: false,
         priority: None,
     }
 }

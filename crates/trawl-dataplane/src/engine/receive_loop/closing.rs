@@ -37,7 +37,10 @@ impl ReceiveLoop {
         }
         if tick {
             self.last_tick_ns = now;
+            let live_ns = self.live_until_ns(now, drained);
             self.tick(now);
+            // After the tick, which has read the losses of that time.
+            self.flows.complete_until(live_ns);
         }
         self.finish_closed(now);
     }
@@ -52,6 +55,9 @@ impl ReceiveLoop {
             .chain(self.disk.as_ref().map(|disk| disk.at))
             .min_by_key(|at| at.number);
         self.history.expire(now, slowest.unwrap_or(self.live));
+        if let Some(disk) = &mut self.disk {
+            disk.forget_recycled(&self.history);
+        }
         self.sample(now);
         self.samples.send_final(now);
         // On a quiet link nothing else tells its writer that time passes.
@@ -84,7 +90,10 @@ impl ReceiveLoop {
         match losses {
             Ok(losses) => {
                 self.samples.add(now, losses);
-                report.losses = losses;
+                let before = std::mem::replace(&mut report.losses, losses);
+                if (before.ring, before.nic) != (losses.ring, losses.nic) {
+                    self.flows.note_loss(now);
+                }
                 if let Some(disk) = &mut self.disk {
                     disk.count_losses(now..clock::realtime_ns(), losses, &self.pool);
                 }

@@ -80,6 +80,7 @@ impl Harness {
         let mut receive_loop = ReceiveLoop::new(
             ring,
             history,
+            Arc::default(),
             inbox,
             wake,
             Arc::default(),
@@ -277,6 +278,7 @@ fn a_paused_capture_is_flushed_before_another_queue_recycles_its_frames() {
         ReceiveLoop::new(
             ring,
             history,
+            Arc::default(),
             channel().1,
             wake,
             Arc::default(),

@@ -135,7 +135,7 @@ impl QueueHistory {
         let block = self.pool.find_stamp(self.queue, stamp_ns).unwrap_or(self.index);
         let (mut at, mut is_found) = (Position::of(block.first_frame), false);
         while !is_found && at.number < self.index.end_frame {
-            self.read(&mut at, u64::MAX, &mut |frame| {
+            self.read(&mut at, u64::MAX, &mut |_, frame| {
                 is_found = frame.stamp_ns >= stamp_ns;
                 !is_found
             });
@@ -148,8 +148,19 @@ impl QueueHistory {
     /// recycles its next frame; the next visit counts that.
     #[inline]
     pub fn visit(&mut self, at: &mut Position, limit: u64, each: &mut impl FnMut(&Frame<'_>)) -> VisitTotals {
-        self.read(at, limit, &mut |frame| {
-            each(frame);
+        self.visit_numbered(at, limit, &mut |_, frame| each(frame))
+    }
+
+    /// Like [`Self::visit`], with the number of each frame.
+    #[inline]
+    pub fn visit_numbered(
+        &mut self,
+        at: &mut Position,
+        limit: u64,
+        each: &mut impl FnMut(u64, &Frame<'_>),
+    ) -> VisitTotals {
+        self.read(at, limit, &mut |number, frame| {
+            each(number, frame);
             true
         })
     }
@@ -159,7 +170,7 @@ impl QueueHistory {
         &mut self,
         at: &mut Position,
         limit: u64,
-        accept: &mut impl FnMut(&Frame<'_>) -> bool,
+        accept: &mut impl FnMut(u64, &Frame<'_>) -> bool,
     ) -> VisitTotals {
         let (mut totals, mut joined) = (VisitTotals::default(), take(&mut self.joined));
         'blocks: while totals.frames < limit && at.number < self.index.end_frame {
@@ -197,7 +208,7 @@ impl QueueHistory {
                 } else {
                     continue 'blocks;
                 };
-                if !accept(&header.frame(bytes)) {
+                if !accept(at.number, &header.frame(bytes)) {
                     break 'blocks;
                 }
                 (at.number, at.place) = (at.number + 1, Some(next));

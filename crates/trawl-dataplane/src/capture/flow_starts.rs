@@ -1,0 +1,256 @@
+//! The part of a capture that comes from the flow history, and what the file lacks in that time.
+
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::ops::Range;
+
+use trawl_control::{Omission, OmissionCause};
+use trawl_filter::Selection;
+use trawl_pcapng::write;
+
+use super::CaptureSpec;
+use super::past::{EventFlow, Past};
+use super::recent_frames::RecentFrames;
+use crate::buffers::packet_blocks::PacketSummary;
+use crate::ring::flow_history::{Snapshot, whole_second};
+use crate::ring::queue::Frame;
+
+/// The part waits in memory for its file.
+const MAX_BYTES: u64 = 4 << 20;
+/// Memory for finding duplicates.
+const RECENT_BYTES: usize = 256 << 10;
+
+/// What the part may take of the room of a file.
+pub(crate) fn room_within(room: u64) -> u64 {
+    (room / 8).min(MAX_BYTES)
+}
+
+/// The first packets of a file.
+#[derive(Debug, Default)]
+pub(crate) struct FlowStarts {
+    pub from_ns: u64,
+    pub blocks: Vec<u8>,
+    pub packets: PacketSummary,
+    pub duplicates: u64,
+    pub omissions: Vec<Omission>,
+}
+
+/// A matching frame. They are ordered as in the file.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Kept {
+    stamp_ns: u64,
+    /// Keeps frames with equal stamps in the order of their queue.
+    number: u64,
+    queue: Option<u32>,
+    wire_length: u32,
+    bytes: Vec<u8>,
+}
+
+impl Kept {
+    fn size(&self) -> u64 {
+        write::packet_length(self.bytes.len(), self.queue) as u64
+    }
+}
+
+/// Collects matching frames within a size. The event's flow keeps its oldest frames, and other flows their newest.
+pub(crate) struct Collector<'a> {
+    spec: &'a CaptureSpec,
+    past: Option<&'a Past>,
+    period: Range<u64>,
+    room: u64,
+    own: BinaryHeap<Kept>,
+    others: BinaryHeap<Reverse<Kept>>,
+    bytes: u64,
+    count: u64,
+    /// Frames of other flows are kept from this time on.
+    others_from_ns: u64,
+    /// When the event's flow lacks frames.
+    hole: Option<Range<u64>>,
+}
+
+impl<'a> Collector<'a> {
+    pub fn new(spec: &'a CaptureSpec, past: Option<&'a Past>, period: Range<u64>, room: u64) -> Self {
+        Self {
+            spec,
+            past,
+            others_from_ns: past.map_or(0, |past| past.others_from_ns).max(period.start),
+            period,
+            room,
+            own: BinaryHeap::new(),
+            others: BinaryHeap::new(),
+            bytes: 0,
+            count: 0,
+            hole: None,
+        }
+    }
+
+    /// `None` when no frame matches.
+    pub fn read(mut self, snapshot: &Snapshot) -> Option<FlowStarts> {
+        self.period.start = self.period.start.max(snapshot.from_ns);
+        if self.period.is_empty() {
+            return None;
+        }
+        let mut sure_from_ns = snapshot.sure_from_ns;
+        for (queue, chunks) in (0..).zip(&snapshot.queues) {
+            let queue = (snapshot.queues.len() > 1).then_some(queue);
+            let mut selection = Selection::from(self.spec.filter.clone());
+            let (mut flow, mut has_lost_chunk) = (self.past.map(EventFlow::of), false);
+            for chunk in chunks {
+                let Some(chunk) = chunk.upgrade() else {
+                    has_lost_chunk = true;
+                    continue;
+                };
+                if std::mem::take(&mut has_lost_chunk) {
+                    sure_from_ns = sure_from_ns.max(whole_second(chunk.first_ns).end);
+                }
+                for record in chunk.records() {
+                    let Frame {
+                        bytes,
+                        wire_length,
+                        stamp_ns,
+                        ..
+                    } = record.frame;
+                    if record.marks_bulk {
+                        // Other VLANs and the later fragments of other flows share the mark of the event's flow.
+                        if self
+                            .past
+                            .is_some_and(|past| past.flow.matches(bytes, wire_length))
+                        {
+                            self.add_hole(stamp_ns..whole_second(stamp_ns).end);
+                        }
+                    } else if selection.keeps(bytes, wire_length) {
+                        let is_own = flow.as_mut().is_some_and(|flow| flow.has(&record.frame));
+                        self.add(&record.frame, is_own, queue);
+                    }
+                }
+            }
+            if has_lost_chunk {
+                sure_from_ns = u64::MAX;
+            }
+        }
+        self.finish(sure_from_ns)
+    }
+
+    fn add(&mut self, frame: &Frame<'_>, is_own: bool, queue: Option<u32>) {
+        let stamp_ns = frame.stamp_ns;
+        if !self.period.contains(&stamp_ns) || (!is_own && stamp_ns < self.others_from_ns) {
+            return;
+        }
+        self.count += 1;
+        let kept = Kept {
+            stamp_ns,
+            number: self.count,
+            queue,
+            wire_length: frame.wire_length,
+            bytes: frame.bytes[..frame.bytes.len().min(self.spec.max_kept())].into(),
+        };
+        self.bytes += kept.size();
+        if is_own {
+            self.own.push(kept);
+        } else {
+            self.others.push(Reverse(kept));
+        }
+        self.shrink();
+    }
+
+    fn shrink(&mut self) {
+        while let Some(Reverse(oldest)) = self.others.peek()
+            && (self.bytes > self.room || oldest.stamp_ns < self.others_from_ns)
+        {
+            self.bytes -= oldest.size();
+            self.others_from_ns = self.others_from_ns.max(oldest.stamp_ns + 1);
+            self.others.pop();
+        }
+        while self.bytes > self.room
+            && let Some(newest) = self.own.pop()
+        {
+            self.bytes -= newest.size();
+            self.add_hole(newest.stamp_ns..self.period.end);
+        }
+    }
+
+    fn add_hole(&mut self, more: Range<u64>) {
+        let more = more.start.max(self.period.start)..more.end.min(self.period.end);
+        if !more.is_empty() {
+            let hole = self.hole.get_or_insert(more.clone());
+            *hole = hole.start.min(more.start)..hole.end.max(more.end);
+        }
+    }
+
+    fn omissions(&self, period: &Range<u64>, sure_from_ns: u64) -> Vec<Omission> {
+        let mut periods = vec![(OmissionCause::OnlyFlowStarts, period.clone())];
+        if let Some(past) = self.past {
+            let sure_from_ns = sure_from_ns.clamp(period.start, period.end);
+            let hole = self.hole.clone().unwrap_or_default();
+            let asked_from_ns = past.others_from_ns.max(period.start);
+            let others_from_ns = self.others_from_ns.clamp(period.start, period.end);
+            let thin_from_ns = others_from_ns.max(sure_from_ns);
+            periods = vec![
+                (OmissionCause::OnlyFlowStarts, period.start..sure_from_ns),
+                (
+                    OmissionCause::OnlyFlowStarts,
+                    hole.start.max(sure_from_ns)..hole.end,
+                ),
+                (OmissionCause::NoRoomForOtherFlows, asked_from_ns..others_from_ns),
+                (OmissionCause::OnlyOtherFlowStarts, thin_from_ns..hole.start),
+                (
+                    OmissionCause::OnlyOtherFlowStarts,
+                    thin_from_ns.max(hole.end)..period.end,
+                ),
+            ];
+        }
+        let stated = periods.into_iter().filter(|(_, period)| !period.is_empty());
+        let omission = |(cause, period): (OmissionCause, Range<u64>)| Omission {
+            cause,
+            from_ns: period.start,
+            until_ns: period.end,
+            interface: None,
+            packets: None,
+        };
+        stated.map(omission).collect()
+    }
+
+    fn finish(self, sure_from_ns: u64) -> Option<FlowStarts> {
+        let from_ns = match self.past {
+            Some(_) => self.period.start,
+            None => self.period.start.max(self.others_from_ns),
+        };
+        let mut part = FlowStarts {
+            from_ns,
+            omissions: self.omissions(&(from_ns..self.period.end), sure_from_ns),
+            ..FlowStarts::default()
+        };
+        let mut frames = self.own.into_vec();
+        frames.extend(self.others.into_iter().map(|Reverse(kept)| kept));
+        frames.sort_unstable();
+        let mut recent = self.spec.drop_duplicates.then(|| RecentFrames::new(RECENT_BYTES));
+        for kept in frames {
+            let frame = Frame {
+                bytes: &kept.bytes,
+                wire_length: kept.wire_length,
+                stamp_ns: kept.stamp_ns,
+                unfinished_checksum: false,
+            };
+            let (length, is_cut) = (kept.bytes.len(), kept.bytes.len() < kept.wire_length as usize);
+            // Frames that snaplen has cut may differ further on.
+            if !is_cut && recent.as_mut().is_some_and(|recent| recent.is_duplicate(&frame)) {
+                part.duplicates += 1;
+                continue;
+            }
+            write::packet_head(
+                &mut part.blocks,
+                kept.stamp_ns,
+                length,
+                kept.wire_length,
+                kept.queue,
+            );
+            part.blocks.extend_from_slice(&kept.bytes);
+            write::packet_tail(&mut part.blocks, length, kept.queue);
+            part.packets.count(kept.stamp_ns, is_cut);
+        }
+        (part.packets.packets > 0).then_some(part)
+    }
+}

@@ -1,0 +1,117 @@
+use super::*;
+use crate::ring::queue::Frame;
+
+const BUDGET: u64 = 1 << 20;
+const OPEN_FLOW: u64 = 7;
+
+/// Adds a chunk of ten frames for each of these stamps. Its first frame belongs to the open flow.
+fn fill(history: &FlowHistory, queue: usize, stamps: std::ops::Range<u64>) {
+    for stamp_ns in stamps {
+        let mut chunk = Chunk::default();
+        for hash in OPEN_FLOW..OPEN_FLOW + 10 {
+            chunk.push(&Record {
+                hash,
+                frame: Frame {
+                    bytes: &[hash as u8; 1000],
+                    wire_length: 1000,
+                    stamp_ns,
+                    unfinished_checksum: false,
+                },
+                marks_bulk: false,
+            });
+        }
+        history.add(queue, chunk);
+        history.complete_until(queue, stamp_ns + 1);
+        history.keep_open_flows(queue, |hash| hash == OPEN_FLOW);
+    }
+}
+
+fn stamps(history: &FlowHistory, hash: u64) -> Vec<u64> {
+    let mut stamps = Vec::new();
+    for chunk in history.snapshot(0, u64::MAX, Duration::ZERO).queues.concat() {
+        for record in chunk
+            .upgrade()
+            .unwrap()
+            .records()
+            .filter(|record| record.hash == hash)
+        {
+            assert_eq!(record.frame.bytes, [hash as u8; 1000]);
+            stamps.push(record.frame.stamp_ns);
+        }
+    }
+    stamps
+}
+
+#[test]
+fn open_flows_stay_longest_and_the_status_says_how_long() {
+    let history = FlowHistory::new(BUDGET, None);
+    fill(&history, history.add_queue(1), 1..1000);
+    let status = history.status().unwrap();
+    assert!(
+        (BUDGET / 10 * 9..=BUDGET).contains(&status.used_bytes),
+        "{status:?}"
+    );
+    assert!(
+        stamps(&history, OPEN_FLOW + 1)
+            .into_iter()
+            .eq(status.from_ns..1000)
+    );
+    assert!(
+        stamps(&history, OPEN_FLOW)
+            .into_iter()
+            .eq(status.open_flows_from_ns..1000)
+    );
+    assert!(
+        1000 - status.open_flows_from_ns > 3 * (1000 - status.from_ns),
+        "{status:?}"
+    );
+}
+
+#[test]
+fn busy_queue_takes_the_memory_of_a_silent_one() {
+    let history = FlowHistory::new(BUDGET, None);
+    let [silent, busy] = [1, 1].map(|opened_ns| history.add_queue(opened_ns));
+    fill(&history, silent, 1..100);
+    fill(&history, busy, 100..1000);
+    assert!(stamps(&history, OPEN_FLOW)[0] > 100);
+    assert!(history.status().unwrap().used_bytes <= BUDGET);
+}
+
+#[test]
+fn gives_memory_back_when_the_process_needs_it() {
+    let history = FlowHistory::new(BUDGET, None);
+    fill(&history, history.add_queue(1), 1..1000);
+    assert!(!history.fit(500 << 20, 300 << 20));
+    assert!(history.fit(300 << 20, (300 << 20) + BUDGET / 2));
+    assert!(history.status().unwrap().used_bytes <= BUDGET / 2);
+    assert!(history.fit(100 << 20, 300 << 20));
+    let status = history.status().unwrap();
+    assert_eq!(
+        (status.used_bytes, status.budget_bytes, status.open_flows_from_ns),
+        (0, 0, 1000)
+    );
+}
+
+#[test]
+fn age_limit_and_a_clock_step_discard_open_flows_too() {
+    let history = FlowHistory::new(BUDGET, Some(Duration::from_nanos(10)));
+    let queue = history.add_queue(1);
+    fill(&history, queue, 1..50);
+    assert!(stamps(&history, OPEN_FLOW).into_iter().eq(40..50));
+    history.reset(queue, 5);
+    let status = history.status().unwrap();
+    assert_eq!((status.used_bytes, status.from_ns), (0, 5));
+}
+
+#[test]
+fn period_is_not_sure_before_a_loss_or_while_a_queue_lags() {
+    let history = FlowHistory::new(BUDGET, None);
+    let [first, second] = [1, 1].map(|opened_ns| history.add_queue(opened_ns));
+    let sure_from_ns = || history.snapshot(0, 20, Duration::ZERO).sure_from_ns;
+    fill(&history, first, 1..30);
+    assert_eq!(sure_from_ns(), 20);
+    fill(&history, second, 29..30);
+    assert_eq!(sure_from_ns(), 1);
+    history.note_loss(9);
+    assert_eq!(sure_from_ns(), 9);
+}
