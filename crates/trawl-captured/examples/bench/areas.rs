@@ -23,6 +23,7 @@ pub enum Area {
     Resources,
     Feed,
     Reach,
+    Link,
 }
 
 impl Area {
@@ -36,6 +37,7 @@ impl Area {
             Self::Resources => "resources",
             Self::Feed => "feed",
             Self::Reach => "reach",
+            Self::Link => "link",
         }
     }
 }
@@ -140,7 +142,7 @@ pub fn comparisons(arguments: &Arguments) -> Vec<Comparison> {
                 })
                 .collect(),
             // The other areas have no comparisons of this kind.
-            Area::Packets | Area::Ladder | Area::Resources | Area::Feed | Area::Reach => vec![],
+            Area::Packets | Area::Ladder | Area::Resources | Area::Feed | Area::Reach | Area::Link => vec![],
         }
     };
     match arguments.area {

@@ -1,5 +1,6 @@
 //! `dev/bench packets|capture|needle|queues|ladder`: compares captured with tcpdump, dumpcap and netsniff-ng, in interleaved
 //! rounds of one run. `dev/bench resources`: what captured alone needs. `dev/bench reach`: how far back its history reaches.
+//! `dev/bench link`: what recording costs on traffic that resembles a link.
 //!
 //! Frames go through a veth pair whose receiving end has NAPI threads of its own. These threads and the receiver share
 //! one core, the generator has another. Counted are the packets in the files that were written, and without a capture what
@@ -9,6 +10,7 @@ mod areas;
 mod daemon;
 mod feed;
 mod ladder;
+mod link;
 mod measure;
 mod network;
 mod peers;
@@ -35,7 +37,7 @@ struct Arguments {
     /// The program to measure.
     #[arg(long)]
     captured: PathBuf,
-    /// reach: an earlier build of the program, which is measured too.
+    /// reach and link: an earlier build of the program, which is measured too.
     #[arg(long)]
     before: Option<PathBuf>,
     /// reach: sizes of the history in MiB.
@@ -86,6 +88,9 @@ fn main() -> Outcome<()> {
     }
     if arguments.area == areas::Area::Reach {
         return report::write(&reach::run(&arguments)?, &conditions, &arguments);
+    }
+    if arguments.area == areas::Area::Link {
+        return report::write(&link::run(&arguments)?, &conditions, &arguments);
     }
     let (mut rows, mut failed) = (vec![], 0);
     for comparison in areas::comparisons(&arguments) {

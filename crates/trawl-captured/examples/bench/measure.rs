@@ -272,7 +272,7 @@ fn received<'a>(files: impl Iterator<Item = &'a Path>, case: &Case) -> Outcome<u
     Ok(counts.iter().sum::<u64>() * u64::from(case.needle_every.max(1)) / counts.len().max(1) as u64)
 }
 
-fn count(path: &Path) -> Outcome<u64> {
+pub fn count(path: &Path) -> Outcome<u64> {
     let mut packets = PacketReader::new(BufReader::with_capacity(1 << 20, File::open(path)?))?;
     let mut count = 0;
     loop {

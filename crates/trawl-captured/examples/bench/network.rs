@@ -185,23 +185,31 @@ impl BenchNetwork {
 
     /// Sends these frames from the sending core. They arrive as from a NIC; XDP would have to copy those of a socket.
     pub fn send_frames(&self, frames: &[Vec<u8>], rate: u64) -> Outcome<Sent> {
+        let plan = Plan {
+            count: Some(frames.len() as u64),
+            rate: Some(rate),
+            duration: None,
+        };
+        self.send_from(&mut frames.iter(), &plan)
+    }
+
+    /// The same for the next frames of a sequence.
+    pub fn send_from(
+        &self,
+        frames: &mut (impl Iterator<Item: AsRef<[u8]>> + Send),
+        plan: &Plan,
+    ) -> Outcome<Sent> {
         let (far, [source, copier]) = (self.far.clone(), self.source.clone());
         let near = self.near.clone();
         let opened = self
             .namespace
             .spawn(move || ForwardingSender::open([&far, &near], [&source, &copier]));
         let mut sender = opened.join().map_err(|_| "the sender failed")??;
-        let frames: Vec<&[u8]> = frames.iter().map(Vec::as_slice).collect();
-        let plan = Plan {
-            count: Some(frames.len() as u64),
-            rate: Some(rate),
-            duration: None,
-        };
         let send = || {
             move_to_core(SENDING_CORE)?;
-            let mut rest = &frames[..];
-            send_paced(&plan, BATCH as u32, |count| {
-                sender.send_batch(rest.split_off(..count as usize).unwrap_or_default())
+            send_paced(plan, BATCH as u32, |count| {
+                let batch = Vec::from_iter(frames.take(count as usize));
+                sender.send_batch(&Vec::from_iter(batch.iter().map(AsRef::as_ref)))
             })
         };
         Ok(std::thread::scope(|scope| scope.spawn(send).join()).map_err(|_| "the sender failed")??)
