@@ -19,6 +19,10 @@ let
       (lib.importJSON ../deploy/captured-seccomp.json).syscalls;
   flags =
     lib.optional (cfg.cpus != [ ]) "--cpus=${lib.concatMapStringsSep "," toString cfg.cpus}"
+    ++ lib.optional (
+      cfg.busyPollMicroseconds != null
+    ) "--busy-poll=${toString cfg.busyPollMicroseconds}"
+    ++ lib.optional (cfg.flowHistoryMiB != null) "--flow-history=${toString cfg.flowHistoryMiB}Mi"
     ++ diskFlags;
   disk = cfg.diskHistory;
   # systemd reads % as the start of a specifier.

@@ -9,6 +9,10 @@ let
   cfg = config.services.trawl.cluster;
   k3s = config.services.k3s.package;
   reservedMiB = config.services.trawl.captured.memoryMaxMiB;
+  inherit (config.services.trawl.captured) reservedMillicores;
+  reservedCpu = lib.optionalString (
+    reservedMillicores != null
+  ) ",cpu=${toString reservedMillicores}m";
   inherit (config.services.k3s) environmentFile nodeIP;
   nodeAddress = "10.44.0.1";
   podDirectories = [
@@ -30,7 +34,7 @@ let
       ];
       extraFlags = [
         # systemd fills in the variable. reserved.env overrides it when the limit of captured has grown with the machine.
-        "--kubelet-arg=system-reserved=memory=\${TRAWL_RESERVED_MIB}Mi"
+        "--kubelet-arg=system-reserved=memory=\${TRAWL_RESERVED_MIB}Mi${reservedCpu}"
         # Turns off eviction on disk pressure, which would evict the operator that deletes captures.
         "--kubelet-arg=eviction-hard=memory.available<100Mi"
       ];

@@ -49,6 +49,24 @@ in
         example = 30;
         description = "Maximum age of the packets in the memory history. A full history drops them earlier. With `null` they stay as long as there is room.";
       };
+      flowHistoryMiB = mkOption {
+        type = types.nullOr (types.ints.between 0 4096);
+        default = null;
+        example = 1024;
+        description = "Maximum size of each tap's flow history, which keeps the starts of flows in memory. 0 turns it off. With `null` it is as large as the packet history.";
+      };
+      busyPollMicroseconds = mkOption {
+        type = types.nullOr (types.ints.between 1 1000);
+        default = null;
+        example = 50;
+        description = "Polls mirror interfaces for this many microseconds at a time, instead of waiting for interrupts. Each receive thread then takes a whole CPU.";
+      };
+      reservedMillicores = mkOption {
+        type = types.nullOr (types.ints.between 1 1024000);
+        default = null;
+        example = 2000;
+        description = "CPU that the kubelet keeps from pods for the capture daemon, as the CPU request of its DaemonSet does elsewhere.";
+      };
       diskHistory = {
         size = mkOption {
           type = types.nullOr diskSpace;

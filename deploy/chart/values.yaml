@@ -87,10 +87,19 @@ history:
   # Memory for each tap, up to 4Gi, or auto for a share of memoryLimit. Empty: 64Mi, or auto with a time. The capture
   # daemon requests memory for one such tap.
   size: ""
+  # The most memory for the starts of each tap's flows, as far as memoryLimit leaves room. "0" turns it off. Empty: the size.
+  flowsSize: ""
   # How long packets stay, such as 30s, as far as the size allows. Empty: as long as there is room.
   time: ""
   # The memory limit of the capture daemon. docs/requirements.md has the sum, which exceeds twice the size for each tap. Empty: 768Mi.
   memoryLimit: ""
+
+# The capture daemon: docs/requirements.md.
+captured:
+  # The CPU that its pod requests, such as 2 or 500m. Empty: 1.
+  cpuRequest: ""
+  # With 1 to 1000, it polls mirror interfaces for so many microseconds at a time, and takes a whole CPU for each receive thread.
+  busyPollMicroseconds: 0
 
 # Further UDP ports on which the capture daemon decodes VXLAN, Geneve and TZSP, such as [10800]: docs/remote-mirrors.md.
 tunnelPorts: []

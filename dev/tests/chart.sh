@@ -66,6 +66,10 @@ check "a registry may end in a slash" '^registry.example/trawl/operator@' pod De
 render --set-json 'tunnelPorts=[10800,10801]'
 equal "tunnel ports reach the capture daemon" "$(pod DaemonSet captured '.containers[0].args[-2:]')" '["--tunnel-port=10800","--tunnel-port=10801"]'
 
+render --set captured.cpuRequest=2,captured.busyPollMicroseconds=50,history.flowsSize=0
+equal "the flow history and busy polling are set" "$(pod DaemonSet captured '.containers[0].args[-2:]')" '["--flow-history=0","--busy-poll=50"]'
+equal "the CPU request is set" "$(pod DaemonSet captured '.containers[0].resources.requests.cpu == "2"')" true
+
 render --set audit.volume=true
 equal "a ledger on a volume stays there" "$(pod Deployment operator '.volumes[] | select(.name == "audit") | keys')" '["name","persistentVolumeClaim"]'
 

@@ -45,6 +45,11 @@
         {{- with $history.time }}{{ $args = append $args (printf "--history-time=%v" .) }}{{ end }}
         {{- $_ := set $captured "args" $args }}
       {{- end }}
+      {{- $flowsSize := dig "flowsSize" "" $history | toString }}
+      {{- if $flowsSize }}{{ $_ := set $captured "args" (append $captured.args (printf "--flow-history=%s" $flowsSize)) }}{{ end }}
+      {{- $daemon := $v.captured | default dict }}
+      {{- with $daemon.busyPollMicroseconds }}{{ $_ := set $captured "args" (append $captured.args (printf "--busy-poll=%v" .)) }}{{ end }}
+      {{- with $daemon.cpuRequest }}{{ $_ := set $captured.resources.requests "cpu" (toString .) }}{{ end }}
       {{- range $v.tunnelPorts }}{{ $_ := set $captured "args" (append $captured.args (printf "--tunnel-port=%v" .)) }}{{ end }}
       {{- with $history.memoryLimit }}{{ $_ := set $captured.resources.limits "memory" . }}{{ end }}
       {{- /* A patch that has the containers replaces all of this. */}}
