@@ -143,6 +143,10 @@ impl Ring for WireQueue {
 
     /// Stamps of this wire are those of its frames, not of a clock.
     fn complete_until_ns(&mut self, _now: u64) -> u64 {
-        self.wire.stamp(self.received)
+        // Asking must not decide when the first frame is stamped.
+        self.wire
+            .first_ns
+            .get()
+            .map_or(0, |_| self.wire.stamp(self.received))
     }
 }
