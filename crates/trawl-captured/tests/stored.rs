@@ -83,6 +83,7 @@ impl History {
             max_rate: None,
             max_cpu_percent: 100,
             cut_off_bytes: None,
+            cut_encrypted: false,
             key: self.key(),
         };
         let last = self.segments.as_array().unwrap().last().unwrap();

@@ -34,6 +34,8 @@ pub struct Settings {
     pub max_cpu_percent: u32,
     /// Bytes that are stored of each flow.
     pub cut_off_bytes: Option<u64>,
+    /// Whether TLS, QUIC and SSH are cut soon after their handshake.
+    pub cut_encrypted: bool,
     pub key: Option<EncryptionKey>,
 }
 
@@ -194,6 +196,7 @@ impl DiskRing {
             lost: state.lost,
             cut_off: state.cut_off,
             cut_off_bytes: self.settings.cut_off_bytes,
+            encrypted: None,
             problem: state
                 .write_problem
                 .clone()

@@ -173,6 +173,12 @@ impl Segment {
         self.summary.contents.cut_off
     }
 
+    /// Frames that were left out as encrypted bulk. `None` if the ring did not cut it.
+    #[must_use]
+    pub fn encrypted(&self) -> Option<u64> {
+        None
+    }
+
     /// Frames that were received while it was written, and not stored.
     #[must_use]
     pub fn lost(&self) -> u64 {

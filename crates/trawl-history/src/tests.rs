@@ -28,6 +28,7 @@ fn settings() -> Settings {
         max_rate: None,
         max_cpu_percent: 100,
         cut_off_bytes: None,
+        cut_encrypted: false,
         key: None,
     }
 }

@@ -27,6 +27,9 @@ pub(crate) struct FeedArgs {
     /// Feed only so much payload of each TCP or UDP flow, and its end: 1Ki to 1Gi.
     #[arg(long, value_name = "SIZE", value_parser = parse_cut_off)]
     pub cut_off: Option<u64>,
+    /// Feed only the handshake, the first few kilobytes and the end of each TLS, QUIC or SSH flow.
+    #[arg(long)]
+    pub cut_encrypted: bool,
     /// Run the program as this user of /etc/passwd, or as UID:GID. It needs no privileges.
     #[arg(long, value_name = "USER")]
     pub user: Option<User>,

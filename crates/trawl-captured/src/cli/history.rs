@@ -35,6 +35,9 @@ pub(crate) struct DiskArgs {
     /// Keep only the first bytes of each flow, 1Ki to 1Gi, so that the ring reaches much further back.
     #[arg(long = "disk-history-cut-off", env = "TRAWL_DISK_HISTORY_CUT_OFF", value_name = "SIZE", value_parser = parse_cut_off)]
     pub cut_off: Option<u64>,
+    /// Keep only the handshake, the first few kilobytes and the end of each TLS, QUIC or SSH flow.
+    #[arg(long = "disk-history-cut-encrypted", env = "TRAWL_DISK_HISTORY_CUT_ENCRYPTED")]
+    pub cut_encrypted: bool,
     /// Encrypt the rings with the key in this file, which is created and must be on a tmpfs, such as
     /// /run/trawl/history.key. After a reboot the history is empty.
     #[arg(

@@ -117,6 +117,7 @@ impl Feeder<'_> {
             selection: FeedSelection {
                 filter: self.args.filter.clone(),
                 cut_off_bytes: self.args.cut_off,
+                cut_encrypted: self.args.cut_encrypted,
             },
         };
         let geometry = Geometry::new(self.args.threads, DEFAULT_RING_BYTES).context("--threads")?;

@@ -118,6 +118,7 @@ fn open_directory(args: &DiskArgs, size: DiskSpace) -> io::Result<Directory> {
         max_rate: args.max_rate,
         max_cpu_percent: args.max_cpu_percent,
         cut_off_bytes: args.cut_off,
+        cut_encrypted: args.cut_encrypted,
         key: key.transpose()?,
     };
     tracing::info!(

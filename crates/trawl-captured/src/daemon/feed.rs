@@ -39,6 +39,7 @@ async fn name_and_selection(request: &Feed) -> Result<(InterfaceName, Selection)
     let mut selection = Selection {
         filter: None,
         cut_off_bytes: request.selection.cut_off_bytes.map(|bytes| bytes as u32),
+        cut_encrypted: request.selection.cut_encrypted,
     };
     if let Some(text) = request.selection.filter.clone() {
         selection.filter = Some(

@@ -159,6 +159,7 @@ impl Registry {
                 Feature::EventFlow,
                 Feature::Priority,
                 Feature::FlowHistory,
+                Feature::CutEncrypted,
             ],
         }
     }

@@ -26,6 +26,9 @@ pub struct DiskHistoryStatus {
     /// The bytes that are stored of each flow. Absent: all, or the daemon is too old to report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_off_bytes: Option<u64>,
+    /// Frames that were not stored because they were encrypted bulk. Absent if the ring does not cut it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encrypted: Option<u64>,
     /// What keeps it from recording, or from reaching its size.
     pub problem: Option<String>,
 }
@@ -52,6 +55,9 @@ pub struct DiskPart {
     pub cut_off: u64,
     /// Bytes that were stored of each flow; absent without a cut-off.
     pub cut_off_bytes: Option<u64>,
+    /// Frames that were not stored because they were encrypted bulk. Absent if the ring did not cut it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encrypted: Option<u64>,
     /// Periods of which nothing is known, not even how many frames arrived. At most [`DiskPart::MAX_GAPS`].
     pub gaps: Vec<Period>,
     pub read_bytes: u64,

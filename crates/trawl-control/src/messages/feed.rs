@@ -27,6 +27,10 @@ pub struct FeedSelection {
     /// Bytes of payload after which only the end of a TCP or UDP flow is delivered, 1 KiB to 1 GiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_off_bytes: Option<u64>,
+    /// Whether TLS, QUIC and SSH are cut soon after their handshake. Only for daemons with
+    /// [`super::Feature::CutEncrypted`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cut_encrypted: bool,
 }
 
 impl FeedSelection {
@@ -67,6 +71,9 @@ pub struct FeedStatus {
     /// Frames beyond the cut-off of their flow. Absent without a cut-off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_off: Option<u64>,
+    /// Frames that were left out as encrypted bulk. Absent if the feed does not cut it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encrypted: Option<u64>,
     /// TZSP datagrams that gave no frame, because they were damaged or lacked a fragment. Absent while there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tzsp_errors: Option<u64>,

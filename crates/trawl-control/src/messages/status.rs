@@ -48,6 +48,8 @@ pub enum Feature {
     Priority,
     /// `flowStarts` in captures.
     FlowHistory,
+    /// `cutEncrypted` in the `selection` of feeds.
+    CutEncrypted,
     /// A feature of a later version.
     #[serde(other)]
     Unknown,

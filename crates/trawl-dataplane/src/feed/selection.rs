@@ -18,6 +18,8 @@ pub struct Selection {
     pub filter: Option<Filter>,
     /// Bytes of payload after which only the end of a flow is delivered.
     pub cut_off_bytes: Option<u32>,
+    /// Whether TLS, QUIC and SSH are cut soon after their handshake.
+    pub cut_encrypted: bool,
 }
 
 /// Applies a [`Selection`] to frames among which are both directions of their flows.
@@ -167,6 +169,7 @@ mod tests {
             let mut selector = Selector::new(&Selection {
                 filter: trawl_filter::compile(text).ok(),
                 cut_off_bytes: None,
+                cut_encrypted: false,
             });
             let [_, mirrored] = selector.unwrap_tzsp(&frame, &mut SendReport::default());
             assert_eq!(mirrored.is_some(), is_delivered, "{text}");

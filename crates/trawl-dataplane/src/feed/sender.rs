@@ -94,6 +94,7 @@ impl Feed {
             problem,
             filtered: self.filtered.as_ref().map(load),
             cut_off: self.cut_off.as_ref().map(load),
+            encrypted: None,
             tzsp_errors: Some(load(&self.tzsp_errors)).filter(|errors| *errors > 0),
             rings: self.rings.as_ref().and_then(|gauge| gauge.status(packets)),
         }

@@ -204,6 +204,7 @@ impl Progress {
                 lost: self.unreadable + lost(Stage::Disk, true).packets,
                 cut_off: self.cut_off,
                 cut_off_bytes: self.cut_off_bytes,
+                encrypted: None,
                 gaps: self.gaps,
                 read_bytes: self.read_bytes,
                 has_uncounted_losses: false,

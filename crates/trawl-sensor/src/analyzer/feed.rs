@@ -34,6 +34,7 @@ pub fn selection(spec: &AnalyzerSpec) -> FeedSelection {
     FeedSelection {
         filter: spec.filter.clone(),
         cut_off_bytes: spec.cut_off_bytes,
+        cut_encrypted: false,
     }
 }
 

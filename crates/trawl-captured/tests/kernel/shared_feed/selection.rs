@@ -15,6 +15,7 @@ async fn what_is_left_out_is_counted_apart_and_still_captured() {
         selection: FeedSelection {
             filter: Some("not port 2049".into()),
             cut_off_bytes: Some(4000),
+            cut_encrypted: false,
         },
         ..feed(name)
     };
