@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::ops::ControlFlow;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use pcap_file::pcapng::PcapNgReader;
 use serde_json::Value;
 use trawl_fixtures::stored::{self, assert_whole};
 use trawl_history::{
-    Directory, EncryptionKey, Packet, Reader, RingOwner, Settings, Snapshot, StoredRing, Writer,
+    Directory, EncryptionKey, Reader, RingAndNic, RingOwner, Run, Settings, Snapshot, StoredRing, Writer,
 };
 
 /// Each ring, and the number of its frames.
@@ -46,6 +46,12 @@ impl History {
         let mut command = Command::new(env!("CARGO_BIN_EXE_trawl-captured"));
         command.args("history list --segments --json --dir . --key test.key".split(' '));
         command.current_dir(&self.directory).output().unwrap()
+    }
+
+    fn owner_file(&self) -> PathBuf {
+        let files = stored::files(self.directory.path());
+        let owner = files.iter().find(|file| file.ends_with("tap.json")).unwrap();
+        self.directory.path().join(owner)
     }
 
     fn key(&self) -> Option<EncryptionKey> {
@@ -95,15 +101,13 @@ impl History {
             namespace: "trawl-system".into(),
             name: "north-south".into(),
         });
-        let mut writer = Writer::new(&ring, true, false);
+        let mut run = Run::default();
+        run.add_copy(stamp_ns, frame, 60, u16::MAX);
+        run.end_piece();
+        let mut writer = Writer::new(&ring, RingAndNic::default(), 1);
         writer.start_at(stamp_ns);
-        writer.push(&Packet {
-            stamp_ns,
-            wire_length: 60,
-            queue: None,
-            bytes: frame,
-        });
-        writer.finish(stamp_ns + 1);
+        writer.add(0, &run);
+        writer.finish();
         Duration::from_nanos(stamp_ns)
     }
 }
@@ -154,19 +158,22 @@ fn rings_are_continued_and_keep_their_packets() {
         let mut expected = history.exported_by_its_writer();
         expected.push((history.append(&frame), frame));
         assert_eq!(history.read(""), expected);
+        let stated = fs::read_to_string(history.owner_file()).unwrap();
+        assert!(
+            stated.contains(r#""version":2"#),
+            "an earlier release must not read it"
+        );
     }
 }
 
 #[test]
 fn ring_of_an_unknown_version_is_refused_by_name() {
     let history = History::copy(RINGS[0].0);
-    let files = stored::files(history.directory.path());
-    let owner = files.iter().find(|file| file.ends_with("tap.json")).unwrap();
-    fs::write(history.directory.path().join(owner), r#"{"version":2}"#).unwrap();
+    fs::write(history.owner_file(), r#"{"version":3}"#).unwrap();
     let output = history.list();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(
-        !output.status.success() && stderr.contains("has format version 2"),
+        !output.status.success() && stderr.contains("has format version 3"),
         "{stderr}"
     );
 }

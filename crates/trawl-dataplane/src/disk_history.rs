@@ -2,9 +2,9 @@
 //! ([`writer`]), and the thread that reads the past of a capture ([`backfill`]).
 
 pub(crate) mod backfill;
-mod cut_off;
 mod encoder;
 mod export;
+pub(crate) mod lookups;
 pub(crate) mod sink;
 mod survey;
 pub(crate) mod writer;

@@ -305,11 +305,10 @@ impl Engine {
             on_close: Box::new(move || drop(running.lock().remove(&id))),
         });
         let out = started.inspect_err(|_| drop(captures.lock().remove(&id)))?;
-        let has_disk = self
-            .reservations
-            .disk_history
-            .get()
-            .is_some_and(|ring| ring.is_healthy(clock::realtime_ns()) && ring.cut_off_bytes().is_none());
+        let has_disk =
+            self.reservations.disk_history.get().is_some_and(|ring| {
+                ring.is_healthy(clock::realtime_ns()) && ring.settings().stores_everything()
+            });
         let (reply, replies) = sync_channel(self.receivers.len());
         for receiver in self.receivers.iter() {
             let start = CaptureStart {

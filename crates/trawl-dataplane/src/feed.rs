@@ -50,6 +50,8 @@ pub struct SendReport {
     pub filtered: u64,
     /// Frames beyond the cut-off of their flow.
     pub cut_off: u64,
+    /// Frames that were left out as encrypted bulk.
+    pub encrypted: u64,
     /// TZSP datagrams that gave no frame, because they were damaged or lacked a fragment.
     pub tzsp_errors: u64,
     /// The current problem, if any.

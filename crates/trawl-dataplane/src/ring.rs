@@ -30,7 +30,7 @@ pub struct RingOptions {
     /// How far back the history must reach, as far as its bytes allow. It takes only the memory that this needs. `None`:
     /// as far as possible.
     pub history_age: Option<Duration>,
-    /// The most memory for the starts of flows, in bytes. `None`: as much as the history has.
+    /// The most memory for the starts of flows, in bytes. `None`: twice the history, but at most 64 MiB more than it.
     pub flow_history_bytes: Option<u64>,
     /// AF_PACKET: number of sockets, each with a receive thread, over which flows are distributed (`PACKET_FANOUT`).
     /// 0 means 1.

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 
 use crate::decode::FragmentId;
 use crate::decode::{Packet, Packets, ip_address, udp_tunnel};
-use crate::view::{IP4, TCP, Transport, UDP};
+use crate::view::{IP4, TCP, Transport, UDP, be16, is_tag};
 
 /// The hash of a conversation, and the direction of one of its frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,18 +25,22 @@ pub struct Conversation<'a> {
     /// Source and destination. Those of Ethernet for a frame without IP.
     addresses: [&'a [u8]; 2],
     /// Zero where there are none.
-    ports: [u16; 2],
-    protocol: u8,
-    /// Present for TCP and UDP, unless the frame is a fragment.
+    pub(crate) ports: [u16; 2],
+    pub(crate) protocol: u8,
+    /// Present for TCP and UDP, unless the innermost packet is a fragment.
     pub segment: Option<Segment>,
     /// Whether any of its IP headers is that of a fragment; see [`Fragment::visit`].
     pub is_fragment: bool,
+    /// Whether it is a single, whole packet of TCP or UDP, and so has no other addresses and ports.
+    pub(crate) is_plain: bool,
 }
 
 /// The part of a flow that a frame carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Segment {
     pub payload_bytes: u32,
+    /// Where the payload begins in the frame.
+    payload_at: u32,
     /// Absent for UDP.
     pub tcp: Option<Tcp>,
 }
@@ -95,9 +99,11 @@ impl<'a> Conversation<'a> {
         Self::of_plain(frame).unwrap_or_else(|| Self::of_any(frame))
     }
 
-    /// A shortcut for most frames: TCP or UDP in a whole IPv4 packet without tag, options or tunnel.
+    /// A shortcut for most frames: TCP or UDP in a whole IPv4 packet with at most one tag, without options or tunnel.
     #[inline]
-    fn of_plain(frame: &'a [u8]) -> Option<Self> {
+    pub(crate) fn of_plain(frame: &'a [u8]) -> Option<Self> {
+        let tag_bytes = 4 * u32::from(is_tag(be16(frame, 12)?));
+        let frame = &frame[tag_bytes as usize..];
         let head: &[u8; 48] = frame.first_chunk()?;
         let short = |at: usize| u16::from_be_bytes([head[at], head[at + 1]]);
         let word = |at: usize| u32::from(short(at)) << 16 | u32::from(short(at + 2));
@@ -122,14 +128,19 @@ impl<'a> Conversation<'a> {
             addresses: [&head[26..30], &head[30..34]],
             ports,
             protocol,
-            segment: Some(Segment { payload_bytes, tcp }),
+            segment: Some(Segment {
+                payload_bytes,
+                payload_at: 14 + tag_bytes + headers,
+                tcp,
+            }),
             is_fragment: false,
+            is_plain: true,
         })
     }
 
     fn of_any(frame: &'a [u8]) -> Self {
-        let (mut innermost, mut is_fragment) = (None, false);
-        for packet in Packets::of(frame).filter(Packet::is_ip) {
+        let (mut innermost, mut is_fragment, mut packets) = (None, false, 0);
+        for packet in Packets::of(frame).inspect(|_| packets += 1).filter(Packet::is_ip) {
             is_fragment |= packet.fragment_id().is_some();
             innermost = Some(packet);
         }
@@ -140,12 +151,14 @@ impl<'a> Conversation<'a> {
             };
         };
         let (protocol, ports) = packet.protocol().zip(packet.ports()).unwrap_or_default();
+        let segment = Segment::of(&packet).filter(|_| !is_fragment || packet.fragment_id().is_none());
         Self {
             addresses: packet.address_bytes().unwrap_or_default(),
             ports,
             protocol,
-            segment: Segment::of(&packet).filter(|_| !is_fragment),
+            segment,
             is_fragment,
+            is_plain: packets == 1 && protocol != 0 && segment.is_some(),
         }
     }
 
@@ -155,8 +168,14 @@ impl<'a> Conversation<'a> {
         self.protocol != 0
     }
 
+    #[inline]
+    pub(crate) fn address_length(&self) -> usize {
+        self.addresses[0].len()
+    }
+
     /// Source and destination. `None` for a frame without IP.
     #[must_use]
+    #[inline]
     pub fn ip_addresses(&self) -> Option<[IpAddr; 2]> {
         Some([ip_address(self.addresses[0])?, ip_address(self.addresses[1])?])
     }
@@ -210,6 +229,17 @@ impl Segment {
             _ => return None,
         };
         let payload_bytes = packet.stated_end()?.checked_sub(payload)? as u32;
-        Some(Self { payload_bytes, tcp })
+        Some(Self {
+            payload_bytes,
+            payload_at: payload as u32,
+            tcp,
+        })
+    }
+
+    /// As much of the payload as its frame has.
+    #[inline]
+    pub(crate) fn payload<'a>(&self, frame: &'a [u8]) -> &'a [u8] {
+        let rest = frame.get(self.payload_at as usize..).unwrap_or_default();
+        &rest[..rest.len().min(self.payload_bytes as usize)]
     }
 }

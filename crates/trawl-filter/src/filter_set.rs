@@ -1,17 +1,17 @@
-//! Judges each frame for many filters at once, and remembers the verdicts of flows: the bytes that the filters depend on
-//! are the key, one bit for each filter the value. Frames with unusual headers, and filters that depend on more than the
-//! headers of a flow, are judged each time.
+//! Judges each frame for many filters at once, and remembers the verdicts in the entry of its flow. Frames with unusual
+//! headers, and filters that depend on more than the headers of a flow, are judged each time.
 
+mod cached_verdicts;
 mod frame_shape;
 mod relevant_bytes;
-mod verdict_cache;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+pub use cached_verdicts::CachedVerdicts;
+use cached_verdicts::Combinations;
 use frame_shape::FrameShape;
 use relevant_bytes::RelevantBytes;
-use verdict_cache::VerdictCache;
 
 use crate::decode::mirror;
 use crate::selection::is_fragment;
@@ -20,14 +20,6 @@ use crate::{Filter, Program, decode};
 
 /// The verdicts of a flow are found in the time that about so many filters take to judge a frame.
 const LOOKUP_COST: usize = 3;
-/// The cache of few filters pays only while it fits into that of the processor.
-const CACHE_BYTES_PER_FILTER: usize = 64 << 10;
-/// Most words of a key: all stable bytes of IPv6 and TCP under two tags.
-const MAX_KEY_WORDS: usize = 10;
-/// Lookups after which it is decided whether the cache pays. It takes as many to learn the flows of a busy link.
-const TRIAL: u32 = 32 * 1024;
-/// Frames that are judged without the cache when it did not pay, as in a scan, where every frame is a new flow.
-const PAUSE: u32 = 16 * TRIAL;
 
 /// Filters that are applied to the same frames.
 #[derive(Debug)]
@@ -35,8 +27,7 @@ pub struct FilterSet {
     filters: Vec<Filter>,
     /// How frames of each shape are judged, from the first one on.
     plans: [Option<Plan>; FrameShape::COUNT],
-    cache: VerdictCache,
-    hit_rate: HitRate,
+    combinations: Combinations,
     /// Verdicts that are not in the cache, one bit for each filter.
     verdicts: Vec<u64>,
     /// All filters look at the frame inside ERSPAN and TZSP.
@@ -59,29 +50,17 @@ struct KeyWord {
 #[derive(Debug, Default)]
 struct Plan {
     min_length: usize,
-
-    key: [KeyWord; MAX_KEY_WORDS],
-    key_words: usize,
+    key: Vec<KeyWord>,
     cached: Vec<usize>,
     /// Filters that depend on more than the key.
     judged: Vec<usize>,
 }
 
-/// Whether the cache saves more than it costs.
-#[derive(Debug, Default)]
-struct HitRate {
-    lookups: u32,
-    hits: u32,
-    /// Remaining frames without the cache.
-    pause: u32,
-}
-
 impl FilterSet {
-    /// A set of filters, which are numbered from 0 in this order. The verdicts of flows take up to `cache_bytes`.
+    /// A set of filters, which are numbered from 0 in this order.
     #[must_use]
-    pub fn new(filters: Vec<Filter>, cache_bytes: usize) -> Self {
+    pub fn new(filters: Vec<Filter>) -> Self {
         let verdict_words = filters.len().div_ceil(64);
-        let cache_bytes = cache_bytes.min(filters.len() * CACHE_BYTES_PER_FILTER);
         let programs = || filters.iter().filter_map(Filter::program);
         let ports: BTreeSet<_> = programs().filter_map(|program| program.tunnel_port).collect();
         let hosts: BTreeSet<_> = programs()
@@ -89,8 +68,7 @@ impl FilterSet {
             .collect();
         Self {
             plans: [const { None }; FrameShape::COUNT],
-            cache: VerdictCache::new(verdict_words, cache_bytes),
-            hit_rate: HitRate::default(),
+            combinations: Combinations::new(verdict_words),
             verdicts: vec![0; verdict_words],
             skips_erspan: programs().all(|program| program.skipped_layers().erspan),
             opens_tunnels: filters.iter().any(Filter::opens_tunnels),
@@ -107,9 +85,22 @@ impl FilterSet {
         is_fragment(frame, self.opens_tunnels, &self.tunnel_ports)
     }
 
-    /// The filters that keep a frame: for each of them the result is that of [`Filter::matches`].
+    /// Whether it has so many filters that cached verdicts save time.
+    #[must_use]
     #[inline]
-    pub fn matches(&mut self, frame: &[u8], wire_length: u32) -> Matches<'_> {
+    pub fn uses_cache(&self) -> bool {
+        self.filters.len() > LOOKUP_COST
+    }
+
+    /// The filters that keep a frame: for each of them the result is that of [`Filter::matches`]. `cached` should belong
+    /// to the frame's flow, but any other is only slower.
+    #[inline]
+    pub fn matches(
+        &mut self,
+        frame: &[u8],
+        wire_length: u32,
+        cached: Option<&mut CachedVerdicts>,
+    ) -> Matches<'_> {
         if let [filter] = self.filters.as_slice() {
             return Matches {
                 word: filter.matches(frame, wire_length).into(),
@@ -117,13 +108,8 @@ impl FilterSet {
                 words: &[],
             };
         }
-        let cacheable = if self.filters.len() <= LOOKUP_COST || self.hit_rate.is_paused() {
-            None
-        } else {
-            self.cacheable_frame(frame)
-        };
-        let words = match cacheable {
-            Some((frame, shape)) => self.look_up(frame, shape, wire_length),
+        let words = match cached.and_then(|cached| Some((self.cacheable_frame(frame)?, cached))) {
+            Some(((frame, shape), cached)) => self.look_up(frame, shape, wire_length, cached),
             None => {
                 for (word, filters) in self.verdicts.iter_mut().zip(self.filters.chunks(64)) {
                     *word = filters.iter().rev().fold(0, |verdicts, filter| {
@@ -158,35 +144,37 @@ impl FilterSet {
         {
             return None;
         }
-        let plan = self.plans[shape.index()].get_or_insert_with(|| {
-            let plan = Plan::new(&self.filters, shape);
-            self.cache.fit(plan.key_words);
-            plan
-        });
+        let plan = self.plans[shape.index()].get_or_insert_with(|| Plan::new(&self.filters, shape));
         (plan.cached.len() > LOOKUP_COST && frame.len() >= plan.min_length).then_some((frame, shape))
     }
 
     /// Finds the verdicts of the flow, or judges its first frame.
     #[inline]
-    fn look_up(&mut self, frame: &[u8], shape: FrameShape, wire_length: u32) -> &[u64] {
+    fn look_up(
+        &mut self,
+        frame: &[u8],
+        shape: FrameShape,
+        wire_length: u32,
+        cached: &mut CachedVerdicts,
+    ) -> &[u64] {
         let Some(plan) = &self.plans[shape.index()] else {
             return &[];
         };
-        let words = self.cache.key_words();
-        let key = &plan.read_key(frame, words)[..words];
-        let found = self.cache.find(shape.index(), key);
-        self.hit_rate.count(found.is_ok(), plan.cached.len());
+        let hash = self
+            .combinations
+            .hash(plan.read_key(frame).chain([shape.index() as u64]));
         let judge = |verdicts: &mut [u64], filters: &[usize]| {
             for i in filters {
                 assign(verdicts, *i, self.filters[*i].matches_itself(frame, wire_length));
             }
         };
-        match found {
-            Ok(entry) if plan.judged.is_empty() => return self.cache.verdicts(entry),
-            Ok(entry) => self.verdicts.copy_from_slice(self.cache.verdicts(entry)),
-            Err(vacancy) => {
+        match self.combinations.find(*cached, hash) {
+            Some(number) if plan.judged.is_empty() => return self.combinations.get(number),
+            Some(number) => self.verdicts.copy_from_slice(self.combinations.get(number)),
+            None => {
+                self.verdicts.fill(0);
                 judge(&mut self.verdicts, &plan.cached);
-                self.cache.insert(vacancy, key, &self.verdicts);
+                *cached = self.combinations.entry(hash, &self.verdicts);
             }
         }
         judge(&mut self.verdicts, &plan.judged);
@@ -213,25 +201,21 @@ impl Plan {
             let at = (bytes.trailing_zeros() as usize).min(plan.min_length - 8);
             let taken = (bytes >> at) as u8;
             let mask = std::array::from_fn(|bit| if taken >> bit & 1 == 1 { 0xff } else { 0 });
-            plan.key[plan.key_words] = KeyWord {
+            plan.key.push(KeyWord {
                 at,
                 mask: u64::from_ne_bytes(mask),
-            };
-            plan.key_words += 1;
+            });
             bytes &= !(0xff << at);
         }
         plan
     }
 
-    /// The first `words` of the key; those that this plan does not need are 0.
     #[inline]
-    fn read_key(&self, frame: &[u8], words: usize) -> [u64; MAX_KEY_WORDS] {
-        let mut key = [0; MAX_KEY_WORDS];
-        for (word, KeyWord { at, mask }) in key.iter_mut().zip(&self.key).take(words) {
+    fn read_key(&self, frame: &[u8]) -> impl Iterator<Item = u64> {
+        self.key.iter().map(|KeyWord { at, mask }| {
             let bytes = frame.get(*at..).and_then(|rest| rest.first_chunk());
-            *word = bytes.map_or(0, |bytes| u64::from_ne_bytes(*bytes)) & mask;
-        }
-        key
+            bytes.map_or(0, |bytes| u64::from_ne_bytes(*bytes)) & mask
+        })
     }
 }
 
@@ -259,25 +243,6 @@ impl Filter {
         let found = RelevantBytes::of(program.code(), shape, skipped.tags)?;
         let is_stable = (0..127).all(|at| found.bytes >> at & 1 == 0 || shape.is_stable(at));
         is_stable.then_some(found)
-    }
-}
-
-impl HitRate {
-    #[inline]
-    fn is_paused(&mut self) -> bool {
-        self.pause = self.pause.saturating_sub(1);
-        self.pause > 0
-    }
-
-    #[inline]
-    fn count(&mut self, hit: bool, filters: usize) {
-        self.lookups += 1;
-        self.hits += u32::from(hit);
-        if self.lookups == TRIAL {
-            let pays = self.hits as usize * filters > TRIAL as usize * LOOKUP_COST;
-            self.pause = if pays { 0 } else { PAUSE };
-            (self.lookups, self.hits) = (0, 0);
-        }
     }
 }
 

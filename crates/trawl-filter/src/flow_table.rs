@@ -1,54 +1,41 @@
-//! A table of flows with a fixed size. It counts the bytes of each flow, and tells bulk from the starts of flows.
+//! The flows of a receive queue, in a table of a fixed size. Each frame is decoded and looked up once, for the flow history,
+//! the feeds, the filters of captures and the history on disk.
 //!
-//! Each direction has an allowance that refills with time, and all of its frames are charged. So a transfer has none left
-//! until it pauses, while a slow flow always has some. In doubt a frame is within its allowance: a flow that has lost its
-//! place begins anew.
+//! In doubt a frame counts as the start of its flow: a flow that has lost its place begins anew.
 
+mod entry;
+mod handshake;
+mod paged;
+mod stream;
 #[cfg(test)]
 mod tests;
 
 use std::hash::{BuildHasher, RandomState};
 
 use crate::decode::Packets;
-use crate::{Conversation, ConversationHash};
+use crate::{CachedVerdicts, Conversation, ConversationHash, Segment};
+use entry::{Entry, tick};
+use handshake::Content;
+use paged::Paged;
+use stream::Stream;
 
 const WAYS: usize = 4;
-/// The table takes its memory in pages of so many sets, when a flow needs them.
-const PAGE_SETS: usize = 128;
-/// A tick is about a millisecond.
-const TICK_BITS: u32 = 20;
-const TICKS_PER_SECOND: u32 = 954;
-/// The count of a flow that was silent for so long begins anew.
-const IDLE_TICKS: u32 = 60 * TICKS_PER_SECOND;
-/// Suricata raises the last alerts of a silent connection after ten minutes.
-const TCP_IDLE_TICKS: u32 = 660 * TICKS_PER_SECOND;
-/// The time from the alert on a closing packet to its capture.
-const CLOSED_TICKS: u32 = 2 * TICKS_PER_SECOND;
-/// A probe and its answer are no open flow.
-const MIN_OPEN_PACKETS: u8 = 3;
-/// A longer frame needs only so much allowance.
-const MAX_COST: u16 = 1514;
-/// For frames with payload, and for empty TCP segments. The acknowledgments of a download must not use up the allowance
-/// of the next request.
-const BUCKETS: [Bucket; 2] = [
-    Bucket {
-        bytes: 32 << 10,
-        bytes_per_tick: 4,
-    },
-    Bucket {
-        bytes: 4 << 10,
-        bytes_per_tick: 1,
-    },
-];
+/// Fixed, so that a flow keeps its analyzer thread when the daemon restarts.
+const ROUTE_SEED: [u64; 2] = [0x9e37_79b9_7f4a_7c15, 0xbf58_476d_1ce4_e5b9];
 const FIN: u8 = 0x01;
 const SYN: u8 = 0x02;
 const RST: u8 = 0x04;
 const ACK: u8 = 0x10;
 
-/// The size of a token bucket, and how fast it refills.
-struct Bucket {
-    bytes: u16,
-    bytes_per_tick: u32,
+/// What the users of a table ask of it. Each part costs time, and all but the first cost memory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Needs {
+    /// [`FlowMark::route`].
+    pub routes: bool,
+    /// [`FlowMark::payload_offset`] and [`FlowMark::is_encrypted_bulk`].
+    pub streams: bool,
+    /// [`FlowTable::verdicts`].
+    pub verdicts: bool,
 }
 
 /// What the table needs of a frame.
@@ -56,12 +43,15 @@ struct Bucket {
 pub struct FlowPacket {
     /// Identifies the flow within its table.
     pub hash: u64,
-    stamp_ns: u64,
+    tick: u32,
     wire_length: u32,
+    route: u32,
+    segment: Option<Segment>,
+    content: Content,
     direction: u8,
-    tcp_flags: Option<u8>,
-    is_empty: bool,
     has_own_flow: bool,
+    is_fragment: bool,
+    is_plain: bool,
 }
 
 /// Whether a frame is the start of its flow, or part of a slow one.
@@ -80,187 +70,206 @@ pub struct Tracked {
     /// fragments, whose flow is not known.
     pub offset: u32,
     pub allowance: Allowance,
+    /// How many frames ago the queue had one with all of its [index keys](crate::IndexKey). That frame has a smaller
+    /// `offset`, and is no encrypted bulk. `u16::MAX` when no such frame is known.
+    pub keys_age: u16,
+    pub slot: Slot,
+    pub mark: FlowMark,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
-struct Entry {
-    hash: u64,
-    last_tick: u32,
-    bytes: u32,
-    /// What each direction has taken from each bucket.
-    spent: [[u16; 2]; 2],
-    /// The last second with a frame beyond the allowance.
-    beyond_second: u32,
-    packets: u8,
-    is_tcp: bool,
-    is_closed: [bool; 2],
+/// The place of one direction of a flow in the table.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Slot(u32);
+
+/// What travels with a frame to the feeds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FlowMark {
+    /// A hash of its conversation that is the same for all queues and processes.
+    pub route: u32,
+    /// An analyzer needs the frame if it is to inspect more than so many bytes of the flow's payload. A retransmission and
+    /// an acknowledgment have the offset of the data that they concern. Frames that open or close a connection have 0.
+    pub payload_offset: u32,
+    /// That offset lies behind the handshake of TLS, QUIC or SSH.
+    pub is_encrypted_bulk: bool,
+    /// It must not be cut, because the other fragments of its datagram are not.
+    pub is_fragment: bool,
+}
+
+impl FlowMark {
+    /// The mark of a frame that no table has seen, which is never cut.
+    #[must_use]
+    #[inline]
+    pub fn of(frame: &[u8]) -> Self {
+        let conversation = Conversation::of(frame);
+        Self {
+            route: route(&conversation),
+            is_fragment: conversation.is_fragment,
+            ..Self::default()
+        }
+    }
+}
+
+#[inline]
+fn route(conversation: &Conversation<'_>) -> u32 {
+    (conversation.hash(ROUTE_SEED).value >> 32) as u32
 }
 
 /// The entries among which a flow can be.
 #[derive(Clone, Copy, Debug, Default)]
 #[repr(align(128))]
-pub struct FlowSet([Entry; WAYS]);
+struct FlowSet([Entry; WAYS]);
+
+/// The verdicts on both directions of the flows in a set.
+#[derive(Clone, Copy, Debug, Default)]
+#[repr(align(64))]
+struct VerdictSet([CachedVerdicts; 2 * WAYS]);
 
 /// The flows of one receive queue.
 #[derive(Debug)]
 pub struct FlowTable {
     /// Secret, so that a sender cannot choose addresses that collide.
     seed: [u64; 2],
-    pages: Box<[Option<Box<[FlowSet; PAGE_SETS]>>]>,
+    needs: Needs,
+    sets: Paged<FlowSet>,
+    /// The optional parts of the entries, at the same places.
+    streams: Paged<[Stream; WAYS]>,
+    verdicts: Paged<VerdictSet>,
 }
 
 impl FlowTable {
-    /// A table that takes up to so much memory, 32 bytes for each flow.
+    /// A table whose entries take up to so much memory, 32 bytes for each flow. Streams add 40 bytes, and verdicts 16.
     #[must_use]
     pub fn new(bytes: usize) -> Self {
-        let random = RandomState::new();
+        let sets = bytes / size_of::<FlowSet>();
         Self {
-            seed: [0, 1].map(|n: u8| random.hash_one(n)),
-            pages: vec![None; (bytes / size_of::<[FlowSet; PAGE_SETS]>()).max(1)].into(),
+            seed: secret_seed(),
+            needs: Needs::default(),
+            sets: Paged::new(sets),
+            streams: Paged::new(sets),
+            verdicts: Paged::new(sets),
         }
+    }
+
+    /// Sets what the next frames are looked up for. Streams are followed from the next frame on.
+    #[inline]
+    pub fn set_needs(&mut self, needs: Needs) {
+        if self.needs.streams && !needs.streams {
+            self.streams = Paged::new(self.sets.len());
+        }
+        self.needs = needs;
     }
 
     /// Reads the headers of a frame.
     #[must_use]
+    #[inline]
     pub fn decode(&self, frame: &[u8], wire_length: u32, stamp_ns: u64) -> FlowPacket {
         let conversation = Conversation::of(frame);
         let ConversationHash { value, direction } = conversation.hash(self.seed);
-        let tcp = conversation.segment.and_then(|segment| segment.tcp);
         let portless = (!conversation.has_ports() && !conversation.is_fragment)
-            .then(|| Packets::of(frame).innermost_ip()?.protocol())
+            .then(|| innermost_protocol(frame))
             .flatten();
+        // The hash of a conversation is the same for 10.0.0.1 and ::10.0.0.1, and for all protocols without ports.
+        let kind = (conversation.address_length() as u64) << 8 | u64::from(portless.unwrap_or(0));
+        let inspected = conversation.segment.filter(|_| self.needs.streams);
         FlowPacket {
-            hash: value
-                .wrapping_add(portless.map_or(0, |protocol| self.seed[0].wrapping_mul(protocol.into()))),
-            stamp_ns,
+            hash: value.wrapping_add(self.seed[0].wrapping_mul(kind)),
+            tick: tick(stamp_ns),
             wire_length,
+            route: if self.needs.routes {
+                route(&conversation)
+            } else {
+                0
+            },
+            segment: conversation.segment,
+            content: inspected.map_or(Content::Other, |segment| {
+                Content::of(segment.payload(frame), segment.tcp.is_some())
+            }),
             direction: direction as u8,
-            tcp_flags: tcp.map(|tcp| tcp.flags),
-            is_empty: tcp.is_some()
-                && conversation
-                    .segment
-                    .is_some_and(|segment| segment.payload_bytes == 0),
             has_own_flow: conversation.has_ports() || portless.is_some(),
+            is_fragment: conversation.is_fragment,
+            is_plain: conversation.is_plain,
         }
     }
 
-    /// The memory that [`Self::track`] will read for a flow, so that it can be prefetched.
-    #[must_use]
+    /// Passes the address and the size of the memory that a flow has in the table to `each`, which can prefetch it.
     #[inline]
-    pub fn set_of(&self, hash: u64) -> Option<&FlowSet> {
+    pub fn visit_memory(&self, hash: u64, each: impl Fn(*const u8, usize)) {
         let index = self.index(hash);
-        Some(&self.pages[index / PAGE_SETS].as_ref()?[index % PAGE_SETS])
+        self.sets.visit_memory(index, &each);
+        if self.needs.streams {
+            self.streams.visit_memory(index, &each);
+        }
+        if self.needs.verdicts {
+            self.verdicts.visit_memory(index, &each);
+        }
     }
 
     #[inline]
     fn index(&self, hash: u64) -> usize {
-        ((u128::from(hash) * (self.pages.len() * PAGE_SETS) as u128) >> 64) as usize
+        ((u128::from(hash) * self.sets.len() as u128) >> 64) as usize
     }
 
-    /// Counts a frame for its flow.
-    pub fn track(&mut self, packet: &FlowPacket) -> Tracked {
-        let now = tick(packet.stamp_ns);
+    /// Counts a frame for its flow. `number` is its number among the frames of the queue.
+    #[inline]
+    pub fn track(&mut self, packet: &FlowPacket, number: u64) -> Tracked {
         let index = self.index(packet.hash);
-        let FlowSet(set) = &mut self.pages[index / PAGE_SETS].get_or_insert_with(new_page)[index % PAGE_SETS];
-        let way = set.iter().position(|entry| entry.hash == packet.hash);
-        let way = way.unwrap_or_else(|| {
-            let way = (0..WAYS).min_by_key(|way| set[*way].worth(now)).unwrap_or(0);
-            set[way] = Entry::default();
-            way
+        let FlowSet(set) = self.sets.get_mut(index);
+        // Without a branch for each way, since the way of the next flow cannot be predicted.
+        let found = (0..WAYS).fold(0u8, |bits, way| {
+            bits | u8::from(set[way].hash == packet.hash) << way
         });
-        set[way].add(packet, now)
+        let way = match found {
+            0 => cheapest_way(set, packet.tick),
+            _ => found.trailing_zeros() as usize % WAYS,
+        };
+        let entry = &mut set[way];
+        let counted = entry.add(packet);
+        let mut mark = FlowMark {
+            route: packet.route,
+            is_fragment: packet.is_fragment,
+            ..FlowMark::default()
+        };
+        if self.needs.streams {
+            self.streams.get_mut(index)[way].add(packet, &counted, &mut mark);
+        }
+        let keys_age = entry.renew_keys(number, mark.is_encrypted_bulk);
+        Tracked {
+            offset: if packet.has_own_flow { counted.offset } else { 0 },
+            allowance: counted.allowance,
+            keys_age: if packet.is_plain && counted.offset > 0 {
+                keys_age
+            } else {
+                u16::MAX
+            },
+            slot: Slot(2 * (index * WAYS + way) as u32 + u32::from(packet.direction)),
+            mark,
+        }
+    }
+
+    /// Where a [`FilterSet`](crate::FilterSet) remembers its verdicts on a flow.
+    #[inline]
+    pub fn verdicts(&mut self, Slot(slot): Slot) -> &mut CachedVerdicts {
+        &mut self.verdicts.get_mut(slot as usize / (2 * WAYS)).0[slot as usize % (2 * WAYS)]
     }
 
     /// Whether an analyzer may still raise an alert on a flow.
     #[must_use]
     pub fn is_open(&self, hash: u64, now_ns: u64) -> bool {
-        let mut entries = self.set_of(hash).into_iter().flat_map(|set| &set.0);
-        entries.any(|entry| {
-            entry.hash == hash && entry.packets >= MIN_OPEN_PACKETS && !entry.has_ended(tick(now_ns))
-        })
+        let mut entries = self.sets.get(self.index(hash)).into_iter().flat_map(|set| &set.0);
+        entries.any(|entry| entry.hash == hash && entry.is_open(tick(now_ns)))
     }
 }
 
-#[cold]
-#[inline(never)]
-fn new_page() -> Box<[FlowSet; PAGE_SETS]> {
-    Box::new(std::array::from_fn(|_| FlowSet::default()))
+pub(crate) fn secret_seed() -> [u64; 2] {
+    let random = RandomState::new();
+    [0, 1].map(|n: u8| random.hash_one(n))
 }
 
-#[inline]
-fn tick(ns: u64) -> u32 {
-    (ns >> TICK_BITS) as u32
+fn innermost_protocol(frame: &[u8]) -> Option<u8> {
+    Packets::of(frame).innermost_ip()?.protocol()
 }
 
-impl Entry {
-    #[inline]
-    fn has_ended(&self, now: u32) -> bool {
-        let timeout = match (self.is_closed, self.is_tcp) {
-            ([true, _] | [_, true], _) => CLOSED_TICKS,
-            (_, true) => TCP_IDLE_TICKS,
-            (_, false) => IDLE_TICKS,
-        };
-        now.wrapping_sub(self.last_tick) > timeout
-    }
-
-    /// A new flow replaces the entry that is worth least, so a flood of single packets replaces only its own kind.
-    #[inline]
-    fn worth(&self, now: u32) -> u8 {
-        if self.has_ended(now) { 0 } else { self.packets }
-    }
-
-    #[inline]
-    fn add(&mut self, packet: &FlowPacket, now: u32) -> Tracked {
-        let flags = packet.tcp_flags.unwrap_or(0);
-        if flags & (SYN | ACK) == SYN {
-            *self = Self::default();
-        }
-        let idle = now.wrapping_sub(self.last_tick);
-        if idle > 0 {
-            self.refill(idle);
-        }
-        let offset = if idle > IDLE_TICKS { 0 } else { self.bytes };
-        let direction = usize::from(packet.direction);
-        let closes = flags & (FIN | RST) != 0 && !std::mem::replace(&mut self.is_closed[direction], true);
-        (self.hash, self.last_tick) = (packet.hash, now);
-        self.bytes = offset.saturating_add(packet.wire_length);
-        self.packets = self.packets.saturating_add(1);
-        self.is_tcp |= packet.tcp_flags.is_some();
-        let allowance = if self.charge(packet) || closes {
-            Allowance::Within
-        } else {
-            let second = (packet.stamp_ns / 1_000_000_000) as u32;
-            match std::mem::replace(&mut self.beyond_second, second) == second {
-                true => Allowance::Beyond,
-                false => Allowance::FirstBeyond,
-            }
-        };
-        Tracked {
-            offset: if packet.has_own_flow { offset } else { 0 },
-            allowance,
-        }
-    }
-
-    #[inline]
-    fn refill(&mut self, ticks: u32) {
-        for direction in &mut self.spent {
-            for (spent, bucket) in direction.iter_mut().zip(&BUCKETS) {
-                *spent = u32::from(*spent).saturating_sub(ticks.saturating_mul(bucket.bytes_per_tick)) as u16;
-            }
-        }
-    }
-
-    /// Returns whether the bucket had enough.
-    #[inline]
-    fn charge(&mut self, packet: &FlowPacket) -> bool {
-        let kind = usize::from(packet.is_empty);
-        let (spent, size) = (
-            &mut self.spent[usize::from(packet.direction)][kind],
-            BUCKETS[kind].bytes,
-        );
-        let cost = u16::try_from(packet.wire_length).unwrap_or(u16::MAX);
-        let had_enough = size - *spent >= cost.min(MAX_COST);
-        *spent = spent.saturating_add(cost).min(size);
-        had_enough
-    }
+/// A new flow replaces the entry that is worth least, so a flood of single packets replaces only its own kind.
+fn cheapest_way(set: &[Entry; WAYS], now: u32) -> usize {
+    (0..WAYS).min_by_key(|way| set[*way].worth(now)).unwrap_or(0)
 }

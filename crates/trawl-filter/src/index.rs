@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use crate::Conversation;
 use crate::decode::{Packets, ip_address};
 use crate::flow::PROTOCOLS;
 use crate::syntax_tree::{Expression, Test, TestKind};
@@ -23,6 +24,18 @@ impl IndexKey {
     /// Visits the keys of a frame.
     #[inline]
     pub fn visit(frame: &[u8], mut each: impl FnMut(Self)) {
+        let plain = Conversation::of_plain(frame).and_then(|plain| Some((plain.ip_addresses()?, plain)));
+        let Some(([source, destination], plain)) = plain else {
+            return Self::visit_any(frame, each);
+        };
+        each(Self::Address(source));
+        each(Self::Address(destination));
+        each(Self::Port(plain.ports[0]));
+        each(Self::Port(plain.ports[1]));
+        each(Self::Protocol(plain.protocol));
+    }
+
+    pub(crate) fn visit_any(frame: &[u8], mut each: impl FnMut(Self)) {
         for packet in Packets::of(frame) {
             // libpcap reads each field by itself, also of a header that is cut off or has a wrong version.
             let bytes = packet.network();

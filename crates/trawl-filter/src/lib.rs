@@ -40,7 +40,7 @@ pub use conversation::{Conversation, ConversationHash, Datagram, Fragment, Segme
 pub use decode::mirrored_frame;
 pub use error::FilterError;
 pub use expansion::{Compiled, Expansion, Layer, LeftOut, Options, Warning};
-pub use filter_set::{FilterSet, Matches};
+pub use filter_set::{CachedVerdicts, FilterSet, Matches};
 pub use flow::{Endpoint, Flow, Role, protocol_name};
 pub use index::{IndexKey, KeyCondition};
 pub use program::Program;

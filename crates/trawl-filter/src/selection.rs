@@ -185,7 +185,7 @@ mod tests {
             ("tcp port 1", Erspan),
         ] {
             let mut selection = Selection::from(crate::compile(text).unwrap());
-            let set = crate::FilterSet::new(vec![selection.filter().clone()], 0);
+            let set = crate::FilterSet::new(vec![selection.filter().clone()]);
             for port in [2, 1, 2, 1] {
                 for frame in fragments(&Conversation::IP4.with_client_port(port).frames(&[mirror])[3]) {
                     assert!(set.needs_selection(&frame));

@@ -4,11 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::bloom::Bloom;
 use crate::loss::LossList;
-use crate::pages::Pages;
+use crate::record::MergedSections;
 
-/// Stamp, length on the wire, captured length, queue.
-const RECORD_HEAD: usize = 8 + 4 + 4 + 2;
-const NO_QUEUE: u16 = u16::MAX;
+pub(crate) const NO_QUEUE: u16 = u16::MAX;
 
 /// A frame in the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,28 +18,23 @@ pub struct Packet<'a> {
     pub bytes: &'a [u8],
 }
 
-impl Packet<'_> {
-    pub(crate) fn record_length(&self) -> usize {
-        RECORD_HEAD + self.bytes.len()
-    }
-
-    #[inline]
-    pub(crate) fn write(&self, out: &mut Pages) {
-        let mut head = [0; RECORD_HEAD];
-        head[..8].copy_from_slice(&self.stamp_ns.to_le_bytes());
-        head[8..12].copy_from_slice(&self.wire_length.to_le_bytes());
-        head[12..16].copy_from_slice(&(self.bytes.len() as u32).to_le_bytes());
-        head[16..].copy_from_slice(&self.queue.unwrap_or(NO_QUEUE).to_le_bytes());
-        out.extend(&head);
-        out.extend(self.bytes);
-    }
+/// The packets of a block, in the order of their stamps.
+pub(crate) fn packets<'a>(
+    contents: &Contents,
+    bytes: &'a [u8],
+) -> impl Iterator<Item = Packet<'a>> + use<'a> {
+    let (version_1, sections) = bytes.split_at(if contents.extension.has_sections {
+        0
+    } else {
+        bytes.len()
+    });
+    Version1Packets(version_1).chain(MergedSections::new(sections))
 }
 
-/// Parses the packets of a block. Ends at the first incomplete one.
-#[derive(Clone, Debug)]
-pub(crate) struct Packets<'a>(pub &'a [u8]);
+/// Parses a block of format version 1, whose writer merged the queues. Ends at the first incomplete packet.
+struct Version1Packets<'a>(&'a [u8]);
 
-impl<'a> Iterator for Packets<'a> {
+impl<'a> Iterator for Version1Packets<'a> {
     type Item = Packet<'a>;
 
     #[inline]
@@ -83,6 +76,23 @@ pub(crate) struct Contents {
     /// The end of the losses that earlier blocks report.
     pub earlier_losses_until_ns: u64,
     pub keys: Bloom,
+    #[serde(skip)]
+    pub extension: Extension,
+}
+
+/// The fields of [`Contents`] that format version 1 lacks. They follow the value in its envelope, so that one decoder reads
+/// both versions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Extension {
+    /// The packets of the block are in a section for each queue.
+    pub has_sections: bool,
+    /// Frames that were left out as encrypted bulk, if the ring cut it.
+    pub encrypted: Option<u64>,
+}
+
+/// The sum of two counts that exist only while their option is on.
+pub(crate) fn optional_sum(a: Option<u64>, b: Option<u64>) -> Option<u64> {
+    a.into_iter().chain(b).reduce(u64::saturating_add)
 }
 
 /// A block in the index of its segment.

@@ -49,13 +49,13 @@ impl Bloom {
         bloom
     }
 
-    #[inline]
+    #[cfg(test)]
     pub fn insert(&mut self, key: IndexKey) {
         self.insert_hash(hash(key));
     }
 
     #[inline]
-    fn insert_hash(&mut self, hash: u64) {
+    pub fn insert_hash(&mut self, hash: u64) {
         let KeyBits { word, bits } = self.locate(hash);
         self.0[word] |= bits;
     }
@@ -119,7 +119,7 @@ impl Bloom {
 
 /// Part of the file format, so it cannot be that of the standard library, which may change.
 #[inline]
-fn hash(key: IndexKey) -> u64 {
+pub(crate) fn hash(key: IndexKey) -> u64 {
     mix(match key {
         IndexKey::Address(IpAddr::V4(address)) => 1 << 32 | u64::from(address.to_bits()),
         IndexKey::Address(IpAddr::V6(address)) => {

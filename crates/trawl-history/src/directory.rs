@@ -19,30 +19,33 @@ use crate::segment::{Segment, SegmentName};
 use crate::snapshot::Snapshot;
 
 const OWNER_FILE: &str = "tap.json";
-/// Of all files of a ring. Segments are not self-describing, so any change of their layout needs a new version.
-const FORMAT_VERSION: u32 = 1;
+/// Of all files of a ring. Segments are not self-describing, so any change of their layout needs a new version. A ring
+/// may have segments of earlier versions.
+const FORMAT_VERSION: u64 = 2;
 
 /// What [`OWNER_FILE`] has.
 #[derive(Serialize)]
 struct OwnerFile<'a> {
-    version: u32,
+    version: u64,
     #[serde(flatten)]
     owner: &'a RingOwner,
 }
 
-/// Fails for a ring of another format, whose segments would pass for empty ones and be deleted. A ring that states no
-/// version is of the first.
-pub(crate) fn check_version(directory: &Path) -> io::Result<()> {
+/// Returns the format version of a ring. Fails for an unknown one, whose segments would pass for empty ones and be deleted.
+/// A ring that states no version is of the first.
+pub(crate) fn check_version(directory: &Path) -> io::Result<u64> {
     let bytes = fs::read(directory.join(OWNER_FILE)).unwrap_or_default();
     let file: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
-    match file.get("version") {
-        Some(version) if *version != FORMAT_VERSION => Err(io::Error::other(format!(
-            "the ring has format version {version}, and this trawl-captured supports only version {FORMAT_VERSION}; \
+    let Some(version) = file.get("version") else {
+        return Ok(1);
+    };
+    version.as_u64().filter(|known| (1..=FORMAT_VERSION).contains(known)).ok_or_else(|| {
+        io::Error::other(format!(
+            "the ring has format version {version}, and this trawl-captured supports only versions 1 to {FORMAT_VERSION}; \
              upgrade trawl-captured, or delete {}",
             directory.display()
-        ))),
-        _ => Ok(()),
-    }
+        ))
+    })
 }
 
 /// Whose ring it is. Not the UID: a tap that is created again continues its ring.
@@ -60,17 +63,24 @@ impl RingOwner {
         hash[..16].iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// Creates the directory of its ring.
+    /// Creates the directory of its ring, or raises the version that it states.
     pub(crate) fn write(&self, directory: &Path) -> io::Result<()> {
-        if Self::read(directory).is_some() {
+        let (path, exists) = (directory.join(OWNER_FILE), Self::read(directory).is_some());
+        if exists && check_version(directory)? == FORMAT_VERSION {
             return Ok(());
         }
         Directory::create(directory)?;
-        let mut file = create_private_file(&directory.join(OWNER_FILE))?;
-        file.write_all(&serde_json::to_vec(&OwnerFile {
+        // An existing file is overwritten in place, which also works on a full disk.
+        let mut file = match exists {
+            true => File::options().write(true).open(path)?,
+            false => create_private_file(&path)?,
+        };
+        let bytes = serde_json::to_vec(&OwnerFile {
             version: FORMAT_VERSION,
             owner: self,
-        })?)?;
+        })?;
+        file.write_all(&bytes)?;
+        file.set_len(bytes.len() as u64)?;
         file.sync_all()
     }
 

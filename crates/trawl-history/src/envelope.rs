@@ -13,7 +13,9 @@ use aes_gcm::{AeadInOut, Aes256Gcm};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::block::Extension;
 use crate::encryption::{EncryptionKey, random};
+use crate::gather::Gather;
 use crate::pages::{PAGE, Pages};
 
 /// Kind, length, nonce, and the tag of AES-GCM or a CRC-32.
@@ -31,7 +33,6 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// The last byte is the version of the format.
     pub fn magic(self) -> [u8; 4] {
         match self {
             Self::Header => *b"TrH1",
@@ -45,6 +46,8 @@ impl Kind {
 /// The value in an envelope.
 pub(crate) struct Decoded<T> {
     pub value: T,
+    /// One for each block or segment that the value describes. Empty in format version 1.
+    pub extensions: Vec<Extension>,
     /// The offset behind the envelope.
     pub end: u64,
 }
@@ -63,10 +66,10 @@ pub(crate) fn begin(buffer: &mut Pages) {
 }
 
 /// A buffer with a value, for [`EnvelopeFile::write`].
-pub(crate) fn encode(value: &impl Serialize) -> io::Result<Pages> {
+pub(crate) fn encode(value: &impl Serialize, extensions: &[Extension]) -> io::Result<Pages> {
     let mut buffer = Pages::default();
     begin(&mut buffer);
-    buffer.extend(&postcard::to_allocvec(value).map_err(io::Error::other)?);
+    buffer.extend(&postcard::to_allocvec(&(value, extensions)).map_err(io::Error::other)?);
     Ok(buffer)
 }
 
@@ -88,10 +91,7 @@ impl EnvelopeFile {
     /// Fills in the header of a buffer, and encrypts it in place.
     pub fn protect(&self, kind: Kind, offset: u64, buffer: &mut Pages) -> io::Result<()> {
         let (header, payload) = buffer.split_at_mut(HEADER);
-        header.fill(0);
-        header[..4].copy_from_slice(&kind.magic());
-        header[4..8].copy_from_slice(&(payload.len() as u32).to_le_bytes());
-        let associated_data = self.associated_data(header, offset);
+        let associated_data = self.begin_header(header, kind, offset, payload.len());
         if let Some(cipher) = &self.cipher {
             // Random, because recovery writes to offsets that a torn write may have used.
             let nonce = random::<12>()?;
@@ -103,6 +103,28 @@ impl EnvelopeFile {
         }
         buffer.pad();
         Ok(())
+    }
+
+    /// Writes the kind and the length into a header, and returns the associated data.
+    fn begin_header(&self, header: &mut [u8], kind: Kind, offset: u64, length: usize) -> Vec<u8> {
+        header.fill(0);
+        header[..4].copy_from_slice(&kind.magic());
+        header[4..8].copy_from_slice(&(length as u32).to_le_bytes());
+        self.associated_data(header, offset)
+    }
+
+    /// Writes packets from where they are, or through the buffer if they must be encrypted.
+    pub fn write_packets(&self, offset: u64, packets: Gather<'_>, buffer: &mut Pages) -> io::Result<()> {
+        begin(buffer);
+        if self.cipher.is_some() {
+            packets.parts.into_iter().for_each(|part| buffer.extend(&part));
+            return self.write(Kind::Packets, offset, buffer);
+        }
+        let mut hasher = crc32fast::Hasher::new();
+        hasher.update(&self.begin_header(buffer, Kind::Packets, offset, packets.bytes));
+        packets.hash(&mut hasher);
+        buffer[20..24].copy_from_slice(&hasher.finalize().to_le_bytes());
+        packets.write(&self.file, offset, buffer)
     }
 
     /// Protects and writes a buffer.
@@ -157,9 +179,13 @@ impl EnvelopeFile {
     pub fn decode<T: DeserializeOwned>(&self, kind: Kind, offset: u64) -> io::Result<Option<Decoded<T>>> {
         let mut buffer = Pages::default();
         let payload = self.read(kind, offset, 0, &mut buffer)?;
-        let value = payload.and_then(|payload| postcard::from_bytes(payload).ok());
-        Ok(value.map(|value| Decoded {
+        let decoded = payload.and_then(|payload| match postcard::take_from_bytes(payload).ok()? {
+            (value, []) => Some((value, Vec::new())),
+            (value, rest) => Some((value, postcard::from_bytes(rest).ok()?)),
+        });
+        Ok(decoded.map(|(value, extensions)| Decoded {
             value,
+            extensions,
             end: offset + padded_length(&buffer),
         }))
     }

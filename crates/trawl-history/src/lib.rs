@@ -1,6 +1,6 @@
 //! The packet history on disk: a ring of segments for each tap, with an index by time and flow.
 //!
-//! A [`Writer`] packs packets into blocks, and appends them to the newest segment of a [`DiskRing`]. Each block says which
+//! A [`Writer`] packs the [`Run`]s of all queues into blocks, and appends them to the newest segment of a [`DiskRing`]. Each block says which
 //! period it covers, what was lost, and in a Bloom filter which addresses, ports and protocols it has. A [`Reader`]
 //! reads a [`Snapshot`] of the ring, and skips the segments and blocks that its filter cannot match.
 //! `docs/contributing/history.md` describes the files. Times are nanoseconds since the epoch.
@@ -12,12 +12,15 @@ mod directory;
 mod encryption;
 mod envelope;
 mod file_system;
+mod gather;
 mod huge_pages;
 mod loss;
 mod outages;
 mod pages;
 mod reader;
+mod record;
 mod ring;
+mod run;
 mod segment;
 mod snapshot;
 mod spool;
@@ -33,11 +36,13 @@ pub use huge_pages::HugePages;
 pub use loss::{Loss, Stage};
 pub use pages::PAGE;
 pub use reader::{Interest, Progress, Reader, RingAndNic, Totals};
+pub use record::RecordHeader;
 pub use ring::{DiskRing, Settings};
+pub use run::{Cut, Run, SharedBytes};
 pub use segment::Segment;
 pub use snapshot::Snapshot;
 pub use spool::{Spool, Spooled};
-pub use writer::Writer;
+pub use writer::{RunLimits, Writer};
 
 const SECOND_NS: u64 = 1_000_000_000;
 /// How long after a window a block may still report its losses: their counters are read five times a second.

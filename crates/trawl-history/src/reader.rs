@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use trawl_filter::{Filter, Selection};
 
-use crate::block::{Contents, IndexEntry, Packet, Packets};
+use crate::block::{Contents, IndexEntry, Packet, packets};
 use crate::encryption::EncryptionKey;
 use crate::envelope::{EnvelopeFile, Kind};
 use crate::pages::Pages;
@@ -203,7 +203,7 @@ impl Reader {
             progress.unreadable += contents.packets;
             return ControlFlow::Continue(());
         };
-        for packet in Packets(records).filter(|packet| covered.contains(&packet.stamp_ns)) {
+        for packet in packets(contents, records).filter(|packet| covered.contains(&packet.stamp_ns)) {
             progress.frames += 1;
             if self.selection.keeps(packet.bytes, packet.wire_length) {
                 progress.matched += 1;

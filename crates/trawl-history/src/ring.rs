@@ -43,6 +43,12 @@ impl Settings {
     /// Sixteen segments, each large enough for the largest block.
     pub const MIN_BYTES: u64 = 64 << 20;
 
+    /// Whether every frame is stored.
+    #[must_use]
+    pub fn stores_everything(&self) -> bool {
+        self.cut_off_bytes.is_none() && !self.cut_encrypted
+    }
+
     /// The ring gives up one segment at a time, so there are at least sixteen.
     pub(crate) fn segment_bytes(&self) -> u64 {
         (self.bytes >> 24).clamp(4, 256) << 20
@@ -83,6 +89,7 @@ pub(crate) struct State {
     pub packets: u64,
     pub lost: u64,
     pub cut_off: u64,
+    pub encrypted: u64,
     pub write_problem: Option<String>,
     pub space_problem: Option<String>,
     pub outages: Outages,
@@ -157,10 +164,9 @@ impl DiskRing {
         is_fresh && state.write_problem.is_none()
     }
 
-    /// The bytes of each flow that its writer is to get, if not all.
     #[must_use]
-    pub fn cut_off_bytes(&self) -> Option<u64> {
-        self.settings.cut_off_bytes
+    pub fn settings(&self) -> &Settings {
+        &self.settings
     }
 
     /// Whether the writer is at work, and has not reached this time yet.
@@ -196,7 +202,7 @@ impl DiskRing {
             lost: state.lost,
             cut_off: state.cut_off,
             cut_off_bytes: self.settings.cut_off_bytes,
-            encrypted: None,
+            encrypted: self.settings.cut_encrypted.then_some(state.encrypted),
             problem: state
                 .write_problem
                 .clone()
@@ -238,7 +244,7 @@ impl DiskRing {
         Ok(())
     }
 
-    /// Fails for a ring of another format version, and so keeps recovery, expiry and writers from its files.
+    /// Fails for a ring of an unknown format version, and so keeps recovery, expiry and writers from its files.
     pub(crate) fn create_directory(&self) -> io::Result<()> {
         check_version(&self.directory)?;
         let owner = self.owner.lock().clone();

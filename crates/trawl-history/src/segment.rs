@@ -11,7 +11,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-use crate::block::{Contents, IndexEntry};
+use crate::block::{Contents, IndexEntry, optional_sum};
 use crate::bloom::Bloom;
 use crate::encryption::EncryptionKey;
 use crate::envelope::{self, EnvelopeFile, Kind};
@@ -76,8 +76,9 @@ impl Segment {
         let file = segment.open(false, key)?;
         segment.bytes = file.file.metadata()?.len();
         let summary_at = segment.bytes.saturating_sub(SUMMARY_BYTES) / PAGE as u64 * PAGE as u64;
-        if let Ok(Some(summary)) = file.decode(Kind::Summary, summary_at) {
+        if let Ok(Some(mut summary)) = file.decode(Kind::Summary, summary_at) {
             segment.summary = summary.value;
+            segment.summary.contents.extension = summary.extensions.pop().unwrap_or_default();
             segment.index = None;
         } else {
             for entry in scan::scan(&file)? {
@@ -109,6 +110,7 @@ impl Segment {
         (all.until_ns, all.is_final) = (block.until_ns, block.is_final);
         all.packets += block.packets;
         all.cut_off += block.cut_off;
+        all.extension.encrypted = optional_sum(all.extension.encrypted, block.extension.encrypted);
         block.losses.iter().for_each(|loss| all.losses.add(*loss));
         all.keys.union_with(keys);
         self.index.get_or_insert_default().push(entry);
@@ -122,7 +124,8 @@ impl Segment {
             ..self.clone()
         };
         sealed.summary.contents.keys = self.summary.contents.keys.folded();
-        let mut index = envelope::encode(&entries)?;
+        let extensions = Vec::from_iter(entries.iter().map(|entry| entry.header.contents.extension));
+        let mut index = envelope::encode(&entries, &extensions)?;
         let needed = self.summary.end + envelope::padded_length(&index) + SUMMARY_BYTES;
         if !(needed..=needed + MAX_UNUSED_BYTES).contains(&self.bytes)
             || !self.bytes.is_multiple_of(PAGE as u64)
@@ -133,7 +136,7 @@ impl Segment {
         // A summary must not describe blocks that a power loss has taken.
         file.file.sync_data()?;
         file.file.set_len(sealed.bytes)?;
-        let mut summary = envelope::encode(&sealed.summary)?;
+        let mut summary = envelope::encode(&sealed.summary, &[sealed.summary.contents.extension])?;
         file.write(Kind::Summary, sealed.bytes - SUMMARY_BYTES, &mut summary)?;
         file.file.sync_data()?;
         Ok(sealed)
@@ -144,10 +147,13 @@ impl Segment {
         if let Some(index) = &self.index {
             return Ok(index.clone());
         }
-        match file.decode::<Vec<IndexEntry>>(Kind::Index, self.summary.end) {
-            Ok(Some(entries)) => Ok(entries.value.into_iter().map(Arc::new).collect()),
-            _ => scan::scan(file),
+        let Ok(Some(mut index)) = file.decode::<Vec<IndexEntry>>(Kind::Index, self.summary.end) else {
+            return scan::scan(file);
+        };
+        for (entry, extension) in index.value.iter_mut().zip(index.extensions) {
+            entry.header.contents.extension = extension;
         }
+        Ok(index.value.into_iter().map(Arc::new).collect())
     }
 
     /// Its place in the ring. Later segments have higher numbers.
@@ -176,7 +182,7 @@ impl Segment {
     /// Frames that were left out as encrypted bulk. `None` if the ring did not cut it.
     #[must_use]
     pub fn encrypted(&self) -> Option<u64> {
-        None
+        self.summary.contents.extension.encrypted
     }
 
     /// Frames that were received while it was written, and not stored.

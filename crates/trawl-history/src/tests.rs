@@ -3,6 +3,7 @@
 mod faults;
 mod index;
 mod nic_losses;
+mod queues;
 mod read_ahead;
 mod version;
 
@@ -49,24 +50,55 @@ fn frame(number: u64) -> Vec<u8> {
     frame
 }
 
+fn push(writer: &mut Writer<'_>, fill: impl FnOnce(&mut Run)) {
+    let mut run = Box::<Run>::default();
+    fill(&mut run);
+    run.end_piece();
+    writer.add(0, run);
+    while writer.write_next() {}
+}
+
 fn push_at(writer: &mut Writer<'_>, number: u64, stamp_ns: u64) {
-    writer.push(&Packet {
-        stamp_ns,
-        wire_length: 1000,
-        queue: None,
-        bytes: &frame(number),
+    push(writer, |run| {
+        run.add_copy(stamp_ns, &frame(number), 1000, u16::MAX)
     });
 }
 
+impl Writer<'_> {
+    fn idle_until(&mut self, ns: u64) {
+        self.complete_until(0, ns);
+        while self.write_next() {}
+    }
+
+    fn finish_at(mut self, ns: u64) {
+        self.complete_until(0, ns);
+        self.finish();
+    }
+}
+
 fn write<'a>(ring: &'a DiskRing, numbers: Range<u64>) -> Writer<'a> {
-    let mut writer = Writer::new(ring, true, false);
+    let mut writer = Writer::new(
+        ring,
+        RingAndNic {
+            ring: true,
+            nic: false,
+        },
+        1,
+    );
     writer.start_at(stamp(numbers.start));
-    numbers.for_each(|number| push_at(&mut writer, number, stamp(number)));
+    for some in Vec::from_iter(numbers).chunks(70) {
+        push(&mut writer, |run| {
+            for number in some {
+                let keys_age = if number % 100 == 0 { u16::MAX } else { 1 };
+                run.add_copy(stamp(*number), &frame(*number), 1000, keys_age);
+            }
+        });
+    }
     writer
 }
 
 fn record(ring: &DiskRing, numbers: Range<u64>) {
-    write(ring, numbers.clone()).finish(stamp(numbers.end));
+    write(ring, numbers.clone()).finish_at(stamp(numbers.end));
 }
 
 /// The numbers of the packets in a window that begins where the ring does, and its balance.
@@ -135,7 +167,7 @@ fn any_window_has_exactly_its_packets_and_their_count() {
     let ring = host.start(settings());
     // The last segment stays open.
     let mut writer = write(&ring, 0..20_000);
-    writer.complete_until(stamp(30_000));
+    writer.idle_until(stamp(30_000));
     let windows = (0u64..19_000, 1u64..8000, 0u64..200, 0..STEP_NS);
     proptest!(ProptestConfig::with_cases(100), |((first, count, flow, early) in windows)| {
         let numbers = first..(first + count).min(20_000);
@@ -213,7 +245,7 @@ fn losses_count_only_in_windows_that_they_concern() {
             packets,
         });
     }
-    writer.finish(stamp(10_000));
+    writer.finish_at(stamp(10_000));
     let ring = host.start(settings());
     let lost = |from, until| {
         let totals = read(&ring, "port 1", stamp(from)..stamp(until)).1;
@@ -237,7 +269,7 @@ fn time_of_a_loss_is_not_covered_once_its_report_is_gone() {
         packets: Some(9),
     });
     (100..10_000).for_each(|number| push_at(&mut writer, number, stamp(number)));
-    writer.finish(stamp(10_000));
+    writer.finish_at(stamp(10_000));
     std::fs::remove_file(&files(&ring)[0]).unwrap();
     assert_eq!(read(&host.start(settings()), "", ALL).0[0], 6001);
 }
@@ -247,11 +279,16 @@ fn packets_with_equal_stamps_stay_together_or_are_counted() {
     let mut host = Host::new();
     let ring = host.start(settings());
     let mut writer = write(&ring, 0..500);
-    (500..5000).for_each(|number| push_at(&mut writer, number, stamp(500)));
-    writer.finish(stamp(501));
+    for first in (500..20_000).step_by(100) {
+        push(&mut writer, |run| {
+            (first..first + 100).for_each(|number| run.add_copy(stamp(500), &frame(number), 1000, u16::MAX));
+        });
+    }
+    assert!(ring.status(0).lost > 0, "they do not pile up");
+    writer.finish_at(stamp(501));
     let (numbers, totals) = read(&ring, "", stamp(500)..stamp(501));
     assert!(numbers.len() > 2000);
-    assert_eq!(numbers.len() as u64 + totals.part.lost, 4500);
+    assert_eq!(numbers.len() as u64 + totals.part.lost, 19_500);
 }
 
 #[test]
@@ -265,10 +302,10 @@ fn packets_beyond_the_cut_off_are_counted() {
     for number in 0..10_000 {
         match number % 100 {
             0..5 => push_at(&mut writer, number, stamp(number)),
-            _ => writer.count_cut_off(stamp(number)),
+            _ => push(&mut writer, |run| run.add_cut(stamp(number), Cut::BeyondCutOff)),
         }
     }
-    writer.finish(stamp(10_000));
+    writer.finish_at(stamp(10_000));
     let (numbers, totals) = read(&ring, "", ALL);
     assert!(
         numbers

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use trawl_filter::flow_table::FlowMark;
+
 use super::merge::Run;
 use crate::ring::queue::Frame;
 
@@ -18,13 +20,13 @@ pub struct Packet {
     pub unfinished_checksum: bool,
     /// Offset of the captured bytes in [`Batch::copied`].
     pub offset: usize,
+    /// What the flow table knows of it.
+    pub mark: FlowMark,
 }
 
 /// Packets of one queue, in order.
 #[derive(Debug, Default)]
 pub struct Batch {
-    /// Number of the receive queue.
-    pub queue: u32,
     /// The packets.
     pub packets: Vec<Packet>,
     /// The bytes of the packets.
@@ -50,21 +52,16 @@ impl<'a> BatchedPacket<'a> {
 impl Batch {
     /// Appends a copy of a frame.
     #[inline]
-    pub fn push(&mut self, frame: &Frame<'_>) {
+    pub fn push(&mut self, frame: &Frame<'_>, mark: FlowMark) {
         self.packets.push(Packet {
             stamp_ns: frame.stamp_ns,
             wire_length: frame.wire_length,
             kept: frame.bytes.len() as u32,
             unfinished_checksum: frame.unfinished_checksum,
             offset: self.copied.len(),
+            mark,
         });
         self.copied.extend_from_slice(frame.bytes);
-    }
-
-    /// The memory that its packets take, in bytes.
-    #[must_use]
-    pub fn size(&self) -> usize {
-        self.copied.len() + size_of_val(&self.packets[..])
     }
 
     /// Some of the packets.

@@ -140,11 +140,6 @@ impl<R: Run> Merge<R> {
         })
     }
 
-    /// No packet with an earlier stamp will be returned, once [`Merge::next`] has returned `None`.
-    pub fn complete_until_ns(&self) -> u64 {
-        self.complete_until_ns
-    }
-
     /// Whether packets wait for other queues, once [`Merge::next`] has returned `None`.
     pub fn is_waiting(&self) -> bool {
         !self.heads.is_empty()

@@ -73,11 +73,6 @@ impl<B: Run> MergedQueues<B> {
         self.merge.next()
     }
 
-    /// No packet with an earlier stamp will be returned, once [`MergedQueues::next`] has returned `None`.
-    pub fn complete_until_ns(&self) -> u64 {
-        self.merge.complete_until_ns()
-    }
-
     /// Must be called when [`MergedQueues::next`] has returned `None`: asks the queues that delay others. Returns how
     /// long to wait for a message.
     pub fn request_missing(&mut self) -> Duration {

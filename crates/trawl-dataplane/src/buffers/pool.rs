@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use trawl_history::Run;
+
 use super::batch::Batch;
 use super::lent::Lent;
 use super::packet_blocks::{FULL_BYTES, PacketBlocks};
@@ -13,6 +15,8 @@ use super::returns::Returns;
 const MAX_SPARE: usize = MAX_PENDING_BYTES / FULL_BYTES;
 /// The same for all receive threads of an interface together.
 const MAX_SPARE_OF_ALL: usize = 64;
+/// Runs for the history on disk are larger, and fewer are on their way.
+const MAX_SPARE_RUNS: usize = 4;
 
 /// Limit for copied bytes on their way to the writer of one capture, for all receive threads together.
 const MAX_PENDING_BYTES: usize = 8 << 20;
@@ -31,6 +35,13 @@ pub(crate) struct ReturnedBuffers {
 pub(crate) enum Buffers {
     Blocks(PacketBlocks),
     Batch(Batch),
+    Run(Run),
+}
+
+impl From<Run> for Buffers {
+    fn from(run: Run) -> Self {
+        Self::Run(run)
+    }
 }
 
 impl From<PacketBlocks> for Buffers {
@@ -65,6 +76,7 @@ pub(crate) struct BufferPool {
     max_spare: usize,
     blocks: Vec<PacketBlocks>,
     batches: Vec<Batch>,
+    runs: Vec<Run>,
     pub returns: Arc<Returns>,
 }
 
@@ -79,6 +91,7 @@ impl BufferPool {
             max_spare: (MAX_SPARE_OF_ALL / count).clamp(1, MAX_SPARE),
             blocks: Vec::new(),
             batches: Vec::new(),
+            runs: Vec::new(),
             returns,
         }
     }
@@ -98,12 +111,16 @@ impl BufferPool {
         self.blocks.pop().unwrap_or_default()
     }
 
-    /// Returns an empty batch for a feed or the history on disk.
+    /// Returns an empty batch for a feed.
     pub fn batch(&mut self) -> Batch {
-        Batch {
-            queue: self.queue as u32,
-            ..self.batches.pop().unwrap_or_default()
-        }
+        self.batches.pop().unwrap_or_default()
+    }
+
+    /// Returns an empty run for the history on disk; see [`Run::begin`].
+    pub fn run(&mut self, offset: u64) -> Run {
+        let mut run = self.runs.pop().unwrap_or_default();
+        run.begin(offset);
+        run
     }
 
     /// Takes returned buffers back.
@@ -118,6 +135,7 @@ impl BufferPool {
                 batch.copied.clear();
                 self.batches.push(batch);
             }
+            Buffers::Run(run) if self.runs.len() < self.max_spare.min(MAX_SPARE_RUNS) => self.runs.push(run),
             _ => {}
         }
     }

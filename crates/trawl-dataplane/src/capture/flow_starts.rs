@@ -40,7 +40,7 @@ pub(crate) struct FlowStarts {
 
 /// A matching frame. They are ordered as in the file.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Kept {
+struct CollectedFrame {
     stamp_ns: u64,
     /// Keeps frames with equal stamps in the order of their queue.
     number: u64,
@@ -49,7 +49,7 @@ struct Kept {
     bytes: Vec<u8>,
 }
 
-impl Kept {
+impl CollectedFrame {
     fn size(&self) -> u64 {
         write::packet_length(self.bytes.len(), self.queue) as u64
     }
@@ -61,8 +61,8 @@ pub(crate) struct Collector<'a> {
     past: Option<&'a Past>,
     period: Range<u64>,
     room: u64,
-    own: BinaryHeap<Kept>,
-    others: BinaryHeap<Reverse<Kept>>,
+    own: BinaryHeap<CollectedFrame>,
+    others: BinaryHeap<Reverse<CollectedFrame>>,
     bytes: u64,
     count: u64,
     /// Frames of other flows are kept from this time on.
@@ -140,7 +140,7 @@ impl<'a> Collector<'a> {
             return;
         }
         self.count += 1;
-        let kept = Kept {
+        let kept = CollectedFrame {
             stamp_ns,
             number: self.count,
             queue,
@@ -187,7 +187,7 @@ impl<'a> Collector<'a> {
             let hole = self.hole.clone().unwrap_or_default();
             let asked_from_ns = past.others_from_ns.max(period.start);
             let others_from_ns = self.others_from_ns.clamp(period.start, period.end);
-            let thin_from_ns = others_from_ns.max(sure_from_ns);
+            let starts_from_ns = others_from_ns.max(sure_from_ns);
             periods = vec![
                 (OmissionCause::OnlyFlowStarts, period.start..sure_from_ns),
                 (
@@ -195,10 +195,10 @@ impl<'a> Collector<'a> {
                     hole.start.max(sure_from_ns)..hole.end,
                 ),
                 (OmissionCause::NoRoomForOtherFlows, asked_from_ns..others_from_ns),
-                (OmissionCause::OnlyOtherFlowStarts, thin_from_ns..hole.start),
+                (OmissionCause::OnlyOtherFlowStarts, starts_from_ns..hole.start),
                 (
                     OmissionCause::OnlyOtherFlowStarts,
-                    thin_from_ns.max(hole.end)..period.end,
+                    starts_from_ns.max(hole.end)..period.end,
                 ),
             ];
         }

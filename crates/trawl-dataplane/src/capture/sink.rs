@@ -34,7 +34,7 @@ pub(crate) struct FilterCounts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SinkState {
     Open,
-    /// The writer is behind. The sink was stopped before the frame with this index in the visit.
+    /// The writer is behind. The sink was stopped before the frame with this number.
     Blocked(u64),
     Closed,
 }
@@ -101,7 +101,7 @@ impl CaptureSink {
     /// Index in the visit of the frame before which it was stopped.
     pub fn blocked_at(&self) -> Option<u64> {
         match self.state {
-            SinkState::Blocked(index) => Some(index),
+            SinkState::Blocked(number) => Some(number),
             _ => None,
         }
     }
@@ -129,9 +129,9 @@ impl CaptureSink {
         self.state = SinkState::Closed;
     }
 
-    fn block(&mut self, index: u64, before: FilterCounts, pool: &mut BufferPool) {
+    fn block(&mut self, number: u64, before: FilterCounts, pool: &mut BufferPool) {
         self.leave(before);
-        self.state = SinkState::Blocked(index);
+        self.state = SinkState::Blocked(number);
         self.flush(pool);
     }
 
@@ -146,10 +146,15 @@ impl CaptureSink {
     }
 
     /// Adds a matching frame. Closes the capture when the frame exceeds the size limit. Stops before the frame when
-    /// the writer is behind; the capture continues with this frame later. `counts` include the frame, and `index` is
-    /// its index in this visit.
+    /// the writer is behind; the capture continues with this frame later. `counts` include the frame.
     #[inline]
-    pub fn take_frame(&mut self, frame: &Frame<'_>, index: u64, counts: FilterCounts, pool: &mut BufferPool) {
+    pub fn take_frame(
+        &mut self,
+        frame: &Frame<'_>,
+        number: u64,
+        counts: FilterCounts,
+        pool: &mut BufferPool,
+    ) {
         if !self.is_open() {
             return;
         }
@@ -166,7 +171,7 @@ impl CaptureSink {
             self.flush(pool);
         }
         if !self.can_copy(kept, pool) {
-            return self.block(index, before, pool);
+            return self.block(number, before, pool);
         }
         let block = write::packet_length(kept, pool.queue_option);
         if self

@@ -47,7 +47,7 @@ pub(crate) fn length(measured: MeasuredLosses) -> u64 {
 }
 
 /// What a part from disk adds to the block.
-pub(crate) const DISK_NOTE_BYTES: usize = 200;
+pub(crate) const DISK_NOTE_BYTES: usize = 240;
 
 /// Bytes of a counter in the block: code, length and value.
 const OPTION_BYTES: usize = 12;
@@ -97,6 +97,7 @@ mod tests {
                 packets: u64::MAX,
                 lost: u64::MAX,
                 cut_off: u64::MAX,
+                encrypted: Some(u64::MAX),
                 cut_off_bytes: Some(u64::MAX),
                 gaps: vec![gap; DiskPart::MAX_GAPS],
                 has_uncounted_losses: true,

@@ -1,37 +1,41 @@
-//! Copies frames from the history in memory to the writer of the history on disk. A frame is lost only if it is recycled
-//! before it is copied.
+//! Passes frames from the history in memory to the writer of the history on disk. A frame is lost only if it is recycled
+//! before it is written.
+//!
+//! Without a cut, runs only refer to the blocks of the history. With one, the few frames that remain are copied.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 
-use trawl_history::{Loss, Stage};
+use trawl_history::{Loss, Run, Stage};
 
-use super::cut_off::CutOff;
+use super::lookups::Lookups;
 use super::writer::{FromQueue, ToWriter};
-use crate::buffers::batch::Batch;
-use crate::buffers::merged_queues::QueueMessage;
-use crate::buffers::packet_blocks::FULL_BYTES;
 use crate::buffers::pool::BufferPool;
 use crate::capture::loss_samples::LossSample;
 use crate::ring::history::{Position, QueueHistory};
-use crate::ring::queue::{Frame, Losses};
+use crate::ring::queue::Losses;
 
-/// Frames that are copied before the receive ring is polled again, and before the room is checked again.
+/// Frames that are taken before the receive ring is polled again.
 const FRAMES_PER_POLL: u64 = 512;
-const FRAMES_PER_VISIT: u64 = 32;
 
 /// The part of the history on disk in one receive thread.
 pub(crate) struct DiskSink {
     pub id: u64,
-    pub at: Position,
-    /// Frames that it has not copied have this stamp or a later one.
+    at: Position,
+    /// Frames that it has not taken have this stamp or a later one.
     reached_ns: u64,
-    batch: Batch,
-    /// Bytes that the writer has not returned yet.
-    pending_bytes: usize,
+    run: Run,
+    /// Where the history has the records that were added to the run without their bytes.
+    records: Range<u64>,
+    /// The bytes of all runs so far, if they are copied.
+    copied_bytes: u64,
+    /// The number of the first frame of each run that the writer has not returned, and their memory.
+    pending: VecDeque<u64>,
+    pending_memory: usize,
     out: ToWriter,
     /// The loss counters when they were read last.
     sample: LossSample,
-    cut_off: Option<CutOff>,
+    pub lookups: Lookups,
 }
 
 impl DiskSink {
@@ -41,7 +45,7 @@ impl DiskSink {
         out: ToWriter,
         at: Position,
         sample: LossSample,
-        cut_off_bytes: Option<u64>,
+        lookups: Lookups,
         pool: &mut BufferPool,
     ) -> Self {
         let from_ns = sample.at_ns;
@@ -49,107 +53,123 @@ impl DiskSink {
             id,
             at,
             reached_ns: from_ns,
-            batch: pool.batch(),
-            pending_bytes: 0,
+            run: pool.run(0),
+            records: 0..0,
+            copied_bytes: 0,
+            pending: VecDeque::new(),
+            pending_memory: 0,
             out,
             sample,
-            cut_off: cut_off_bytes.map(CutOff::new),
+            lookups,
         };
         sink.send(FromQueue::Start(from_ns), pool);
         sink
     }
 
-    pub fn has_cut_off(&self) -> bool {
-        self.cut_off.is_some()
-    }
-
-    /// Notes how many bytes of its flow precede the frame with this number.
-    #[inline]
-    pub fn note_offset(&mut self, number: u64, offset: u32) {
-        if let Some(cut_off) = &mut self.cut_off {
-            cut_off.add(number, offset);
-        }
-    }
-
     /// Bounds what it remembers of frames while the disk hangs.
     pub fn forget_recycled(&mut self, history: &QueueHistory) {
-        if let Some(cut_off) = &mut self.cut_off {
-            cut_off.forget_before(history.end().number - history.state().packets);
-        }
+        self.lookups
+            .forget_before(history.end().number - history.state().packets);
     }
 
-    /// Whether it has frames to copy and its writer has room.
-    pub fn can_advance(&self, end: Position, pool: &BufferPool) -> bool {
-        self.at.number != end.number && self.has_room(pool)
+    /// The first frame that the disk may not have yet.
+    pub fn oldest_unwritten(&self) -> Position {
+        Position::of(self.pending.front().copied().unwrap_or(self.first_of_run()))
     }
 
-    pub fn has_room(&self, pool: &BufferPool) -> bool {
-        self.pending_bytes < pool.full_share
+    fn first_of_run(&self) -> u64 {
+        self.at.number - self.run.frames() as u64
     }
 
-    /// Copies some frames.
+    /// Whether it has frames to take and its writer has room.
+    pub fn can_advance(&self, end: Position) -> bool {
+        self.at.number != end.number && self.has_room()
+    }
+
+    pub fn has_room(&self) -> bool {
+        self.pending_memory < self.out.limits.memory
+    }
+
+    /// Takes some frames.
     pub fn advance(&mut self, history: &mut QueueHistory, pool: &mut BufferPool) {
-        for _ in 0..FRAMES_PER_POLL / FRAMES_PER_VISIT {
-            if !self.can_advance(history.end(), pool) {
-                return;
-            }
-            self.visit(history, pool);
-            if self.batch.size() >= FULL_BYTES.min(pool.full_share / 4) {
-                self.flush(pool);
-            }
+        if !self.can_advance(history.end()) {
+            return;
         }
-    }
-
-    fn visit(&mut self, history: &mut QueueHistory, pool: &BufferPool) {
-        let (first, batch) = (self.batch.packets.len(), &mut self.batch);
-        let cut_off = self.cut_off.as_ref();
-        let visited = history.visit_numbered(&mut self.at, FRAMES_PER_VISIT, &mut |number, frame| {
-            // A frame beyond the cut-off is passed on without its bytes, so that its block counts it.
-            let is_beyond = cut_off.is_some_and(|cut_off| cut_off.is_beyond(number));
-            let bytes = if is_beyond { &[] } else { frame.bytes };
-            batch.push(&Frame { bytes, ..*frame });
+        let (limits, may_cut) = (self.out.limits, self.lookups.may_cut());
+        let (mut at, mut next, from_ns) = (self.at, self.at.number, self.reached_ns);
+        let visited = history.visit_while(&mut at, FRAMES_PER_POLL, &mut |place, frame| {
+            // A run has consecutive frames.
+            if (place.number != next && self.run.frames() > 0) || self.run.bytes() >= limits.bytes {
+                return false;
+            }
+            match self.lookups.get(place.number) {
+                Err(cut) => self.run.add_cut(frame.stamp_ns, cut),
+                Ok(keys_age) if may_cut => {
+                    self.run
+                        .add_copy(frame.stamp_ns, frame.bytes, frame.wire_length, keys_age)
+                }
+                Ok(keys_age) => {
+                    let Range { start, end } = place.record;
+                    self.run
+                        .add(frame.stamp_ns, frame.bytes, (end - start) as usize, keys_age);
+                    self.records = if self.records.is_empty() {
+                        start
+                    } else {
+                        self.records.start
+                    }..end;
+                }
+            }
+            (next, self.reached_ns) = (place.number + 1, frame.stamp_ns);
+            true
         });
-        if let Some(cut_off) = &mut self.cut_off {
-            cut_off.forget_before(self.at.number);
-        }
-        let copied = &self.batch.packets[first..];
         if visited.overrun > 0 {
-            let next_ns = copied.first().map(|packet| packet.stamp_ns);
+            if visited.frames == 0 {
+                self.flush(history, pool);
+            }
             let loss = Loss {
                 stage: Stage::Disk,
-                from_ns: self.reached_ns,
-                until_ns: next_ns.unwrap_or_else(|| history.state().complete_from_ns),
+                from_ns,
+                until_ns: history.state().complete_from_ns,
                 packets: Some(visited.overrun),
             };
             self.send(FromQueue::Loss(loss), pool);
         }
-        self.reached_ns = copied.last().map_or(self.reached_ns, |packet| packet.stamp_ns);
+        self.at = at;
+        self.lookups.forget_before(at.number);
+        history.share_blocks(&mut self.records, &mut self.run);
+        if self.run.bytes() >= limits.bytes
+            || self.run.frames() >= Run::FULL_FRAMES
+            || self.run.memory() >= limits.memory / 4
+        {
+            self.flush(history, pool);
+        }
     }
 
-    fn flush(&mut self, pool: &mut BufferPool) {
-        if self.batch.packets.is_empty() {
+    fn flush(&mut self, history: &QueueHistory, pool: &mut BufferPool) {
+        if self.run.frames() == 0 {
             return;
         }
-        let full = std::mem::replace(&mut self.batch, pool.batch());
-        self.pending_bytes += full.size();
-        let packets = QueueMessage::Packets {
-            packets: pool.lend(self.id, full),
-            lacks_room: self.pending_bytes > pool.full_share / 4,
-        };
-        self.send(FromQueue::Packets(packets), pool);
+        history.share_rest(&mut self.records, &mut self.run);
+        self.run.end_piece();
+        if self.lookups.may_cut() {
+            self.copied_bytes += self.run.bytes() as u64;
+        }
+        self.pending.push_back(self.first_of_run());
+        self.pending_memory += self.run.memory();
+        let full = std::mem::replace(&mut self.run, pool.run(self.copied_bytes));
+        self.send(FromQueue::Run(pool.lend(self.id, full)), pool);
     }
 
-    /// Passes its frames on, and reports how far it is. All frames until `live_ns` are before `end`.
-    pub fn report(&mut self, end: Position, live_ns: u64, pool: &mut BufferPool) {
+    /// Passes its frames on, and reports how far it is. The history has all frames until `live_ns`.
+    pub fn report(&mut self, history: &QueueHistory, live_ns: u64, pool: &mut BufferPool) {
         if self.out.is_stalled() {
             return;
         }
-        if self.at.number == end.number {
+        if self.at.number == history.end().number {
             self.reached_ns = self.reached_ns.max(live_ns);
         }
-        self.flush(pool);
-        let report = QueueMessage::CompleteUntil(self.reached_ns);
-        self.send(FromQueue::Packets(report), pool);
+        self.flush(history, pool);
+        self.send(FromQueue::CompleteUntil(self.reached_ns), pool);
     }
 
     /// Reports what the receive ring and the NIC have lost since the last call. The counters were read during `read_ns`.
@@ -165,13 +185,14 @@ impl DiskSink {
         }
     }
 
-    /// Subtracts a batch that the writer returned.
-    pub fn returned(&mut self, batch: &Batch) {
-        self.pending_bytes -= batch.size();
+    /// Subtracts a run that the writer returned.
+    pub fn returned(&mut self, run: &Run) {
+        self.pending.pop_front();
+        self.pending_memory -= run.memory();
     }
 
     /// Tells the writer that this queue sends no more, and that the last losses of a NIC with a lag are not known.
-    pub fn finish(self, now_ns: u64, pool: &BufferPool) {
+    pub fn finish(self, history: &QueueHistory, now_ns: u64, pool: &BufferPool) {
         let LossSample {
             at_ns: read_ns,
             losses,
@@ -186,7 +207,7 @@ impl DiskSink {
             };
             self.send(FromQueue::Loss(unknown), pool);
         }
-        self.send(FromQueue::End, pool);
+        self.send(FromQueue::End(history.pin_from(self.oldest_unwritten())), pool);
     }
 
     fn send(&self, message: FromQueue, pool: &BufferPool) {

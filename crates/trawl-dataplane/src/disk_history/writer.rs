@@ -1,4 +1,4 @@
-//! The thread that writes the frames of all receive queues to disk, in the order of their stamps.
+//! The thread that submits the runs of all receive queues to the disk.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,11 +6,10 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use trawl_history::{DiskRing, Loss, Packet, Writer};
+use trawl_history::{DiskRing, Loss, RingAndNic, Run, RunLimits, SharedBytes, Writer};
 
-use crate::buffers::batch::Batch;
 use crate::buffers::lent::Lent;
-use crate::buffers::merged_queues::{MergedQueues, Numbered, QueueMessage, RequestProgress};
+use crate::buffers::merged_queues::{Numbered, RequestProgress};
 use crate::capture::statistics::MeasuredLosses;
 use crate::capture::writer::init_file_thread;
 
@@ -18,6 +17,8 @@ use crate::capture::writer::init_file_thread;
 const NICE: i32 = 10;
 /// How long the other queues may take to end when one has.
 const END_TIMEOUT: Duration = Duration::from_secs(2);
+/// The least time between two requests for the progress of the queues.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(3);
 
 /// More than busy receive threads send while their writer works.
 const MAX_MESSAGES: usize = 16_384;
@@ -27,6 +28,7 @@ const MAX_MESSAGES: usize = 16_384;
 pub(crate) struct ToWriter {
     sender: Sender<Numbered<FromQueue>>,
     waiting: Arc<AtomicUsize>,
+    pub limits: RunLimits,
 }
 
 impl ToWriter {
@@ -45,10 +47,13 @@ impl ToWriter {
 pub(crate) enum FromQueue {
     /// The first message: the time from which on it sends every frame.
     Start(u64),
-    Packets(QueueMessage<Lent<Batch>>),
+    Run(Lent<Run>),
+    /// No later frame has an earlier stamp.
+    CompleteUntil(u64),
     Loss(Loss),
-    /// The last message: the interface was closed, or the clock was set back.
-    End,
+    /// The last message: the interface was closed, or the clock was set back. Both discard the history, so it pins the
+    /// blocks that are still to be written.
+    End(Vec<SharedBytes>),
 }
 
 /// Starts the thread. It ends with the receive threads.
@@ -63,20 +68,19 @@ pub(crate) fn start(
     let out = ToWriter {
         sender,
         waiting: Arc::clone(&waiting),
+        limits: RunLimits::new(&ring, queues),
     };
     let thread = std::thread::Builder::new()
         .name("trawl-history".into())
         .spawn(move || {
             lower_priority();
-            // A queue whose thread has ended must not count as complete for all time.
-            let request = Box::new(move |queue| {
-                request(queue);
-                true
-            });
+            let MeasuredLosses { ring: of_ring, nic } = measured;
             let writer = DiskWriter {
-                writer: Writer::new(&ring, measured.ring, measured.nic),
-                queues: MergedQueues::new(queues, request),
-                has_several_queues: queues > 1,
+                writer: Writer::new(&ring, RingAndNic { ring: of_ring, nic }, queues),
+                request,
+                is_asked: vec![false; queues],
+                asked_at: Instant::now(),
+                pinned: Vec::new(),
                 waiting,
                 deadline: None,
             };
@@ -92,9 +96,12 @@ fn lower_priority() {
 }
 
 struct DiskWriter<'a> {
-    writer: Writer<'a>,
-    queues: MergedQueues<Lent<Batch>>,
-    has_several_queues: bool,
+    writer: Writer<'a, Lent<Run>>,
+    request: RequestProgress,
+    /// Whether a queue has yet to answer a request.
+    is_asked: Vec<bool>,
+    asked_at: Instant,
+    pinned: Vec<SharedBytes>,
     waiting: Arc<AtomicUsize>,
     deadline: Option<Instant>,
 }
@@ -102,43 +109,53 @@ struct DiskWriter<'a> {
 impl DiskWriter<'_> {
     fn run(mut self, messages: &Receiver<Numbered<FromQueue>>) {
         while self.deadline.is_none_or(|deadline| Instant::now() < deadline) {
-            match messages.recv_timeout(self.queues.request_missing().min(END_TIMEOUT)) {
-                Ok(message) => self.receive(message),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => break,
+            if !self.writer.write_next() {
+                match messages.recv_timeout(self.request_progress()) {
+                    Ok(message) => self.receive(message),
+                    Err(RecvTimeoutError::Timeout) => {}
+                    Err(RecvTimeoutError::Disconnected) => break,
+                }
             }
             messages.try_iter().for_each(|message| self.receive(message));
-            self.write_ready();
         }
-        self.writer.finish(self.queues.complete_until_ns());
+        self.writer.finish();
     }
 
     fn receive(&mut self, Numbered { queue, message }: Numbered<FromQueue>) {
         self.waiting.fetch_sub(1, Ordering::Relaxed);
         match message {
             FromQueue::Start(from_ns) => self.writer.start_at(from_ns),
-            FromQueue::Packets(packets) => self.queues.receive(queue, packets),
+            FromQueue::Run(run) => self.writer.add(queue, run),
+            FromQueue::CompleteUntil(ns) => {
+                self.is_asked[queue] = false;
+                self.writer.complete_until(queue, ns);
+            }
             FromQueue::Loss(loss) => self.writer.record_loss(loss),
-            FromQueue::End => drop(self.deadline.get_or_insert(Instant::now() + END_TIMEOUT)),
+            FromQueue::End(blocks) => {
+                self.pinned.extend(blocks);
+                self.deadline.get_or_insert(Instant::now() + END_TIMEOUT);
+            }
         }
     }
 
-    fn write_ready(&mut self) {
-        while let Some(slice) = self.queues.next() {
-            let queue = self.has_several_queues.then_some(slice.run.queue as u16);
-            for batched in slice.run.slice(slice.packets.clone()) {
-                if batched.packet.kept == 0 {
-                    self.writer.count_cut_off(batched.packet.stamp_ns);
-                    continue;
-                }
-                self.writer.push(&Packet {
-                    stamp_ns: batched.packet.stamp_ns,
-                    wire_length: batched.packet.wire_length,
-                    queue,
-                    bytes: batched.bytes(),
-                });
-            }
+    /// Asks the queues that hold up a block. Returns how long to wait for a message.
+    fn request_progress(&mut self) -> Duration {
+        let lagging = Vec::from_iter(
+            self.writer
+                .lagging_queues()
+                .filter(|queue| !self.is_asked[*queue]),
+        );
+        if lagging.is_empty() {
+            return END_TIMEOUT;
         }
-        self.writer.complete_until(self.queues.complete_until_ns());
+        if let Some(rest) = REQUEST_INTERVAL.checked_sub(self.asked_at.elapsed()) {
+            return rest;
+        }
+        self.asked_at = Instant::now();
+        for queue in lagging {
+            self.is_asked[queue] = true;
+            (self.request)(queue);
+        }
+        END_TIMEOUT
     }
 }

@@ -1,19 +1,15 @@
 //! Captures that read the same frames. All of their filters are applied to a frame at once, and equal ones only once.
 
-use trawl_filter::{FilterSet, Selection};
+use trawl_filter::{CachedVerdicts, FilterSet, Selection};
 
 use crate::buffers::pool::BufferPool;
 use crate::capture::sink::{CaptureSink, FilterCounts};
 use crate::ring::queue::Frame;
 
-/// Memory for the verdicts of flows, for all queues of an interface: each of them has its share of the flows.
-const VERDICT_BYTES: usize = 4 << 20;
-
 pub(crate) struct CaptureSet {
     groups: Vec<FilterGroup>,
     /// The filters of the groups, in their order. `None` after a group was added or removed.
     filters: Option<FilterSet>,
-    verdict_bytes: usize,
     /// Number of frames that were offered.
     frames: u64,
     /// The earliest end among the open windows, so that each frame needs one comparison, not one per capture.
@@ -24,8 +20,8 @@ pub(crate) struct CaptureSet {
 pub(crate) struct BlockedCapture {
     pub selection: Selection,
     pub sink: CaptureSink,
-    /// Index in the visit of the frame at which it continues.
-    pub index: u64,
+    /// Number of the frame at which it continues.
+    pub number: u64,
 }
 
 /// Captures with the same filter.
@@ -36,12 +32,10 @@ struct FilterGroup {
 }
 
 impl CaptureSet {
-    /// Creates the set of one of `queues` queues.
-    pub fn new(queues: usize) -> Self {
+    pub fn new() -> Self {
         Self {
             groups: Vec::new(),
             filters: None,
-            verdict_bytes: VERDICT_BYTES / queues.max(1),
             frames: 0,
             next_end_ns: u64::MAX,
         }
@@ -84,27 +78,38 @@ impl CaptureSet {
         self.groups.iter_mut().flat_map(|group| &mut group.sinks)
     }
 
-    /// Passes a frame to the captures whose filters match. `index` is that of the frame in this visit.
+    /// Whether [`Self::offer`] is faster with the verdicts of the frame's flow.
+    pub fn uses_cached_verdicts(&self) -> bool {
+        self.filters.as_ref().is_some_and(FilterSet::uses_cache)
+    }
+
+    /// Passes the frame with this number to the captures whose filters match.
     #[inline]
-    pub fn offer(&mut self, frame: &Frame<'_>, index: u64, pool: &mut BufferPool) {
+    pub fn offer(
+        &mut self,
+        frame: &Frame<'_>,
+        number: u64,
+        verdicts: Option<&mut CachedVerdicts>,
+        pool: &mut BufferPool,
+    ) {
         if frame.stamp_ns >= self.next_end_ns {
             self.close_until(frame.stamp_ns);
         }
         self.frames += 1;
         let filters = self.filters.get_or_insert_with(|| {
             let filters = self.groups.iter().map(|group| group.selection.filter().clone());
-            FilterSet::new(filters.collect(), self.verdict_bytes)
+            FilterSet::new(filters.collect())
         });
         if filters.needs_selection(frame.bytes) {
             for group in &mut self.groups {
                 if group.selection.keeps(frame.bytes, frame.wire_length) {
-                    group.take_frame(frame, index, self.frames, pool);
+                    group.take_frame(frame, number, self.frames, pool);
                 }
             }
             return;
         }
-        for matching in filters.matches(frame.bytes, frame.wire_length) {
-            self.groups[matching].take_frame(frame, index, self.frames, pool);
+        for matching in filters.matches(frame.bytes, frame.wire_length, verdicts) {
+            self.groups[matching].take_frame(frame, number, self.frames, pool);
         }
     }
 
@@ -123,11 +128,11 @@ impl CaptureSet {
     pub fn take_blocked(&mut self) -> Option<BlockedCapture> {
         self.groups.iter_mut().find_map(|group| {
             let mut sinks = group.sinks.iter().enumerate();
-            let (place, index) = sinks.find_map(|(i, sink)| Some((i, sink.blocked_at()?)))?;
+            let (place, number) = sinks.find_map(|(i, sink)| Some((i, sink.blocked_at()?)))?;
             Some(BlockedCapture {
                 selection: group.selection.clone(),
                 sink: group.sinks.swap_remove(place),
-                index,
+                number,
             })
         })
     }
@@ -172,11 +177,11 @@ impl CaptureSet {
 impl FilterGroup {
     /// Passes a matching frame to its captures. `frames` were offered so far.
     #[inline]
-    fn take_frame(&mut self, frame: &Frame<'_>, index: u64, frames: u64, pool: &mut BufferPool) {
+    fn take_frame(&mut self, frame: &Frame<'_>, number: u64, frames: u64, pool: &mut BufferPool) {
         self.matched += 1;
         let counts = self.counts(frames);
         for sink in &mut self.sinks {
-            sink.take_frame(frame, index, counts, pool);
+            sink.take_frame(frame, number, counts, pool);
         }
     }
 

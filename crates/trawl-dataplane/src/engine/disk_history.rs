@@ -12,6 +12,7 @@ use crate::capture::reservation::Claim;
 use crate::capture::{CaptureSpec, RunningCapture};
 use crate::clock;
 use crate::disk_history::backfill::Backfill;
+use crate::disk_history::lookups::Lookups;
 use crate::disk_history::writer;
 
 impl Engine {
@@ -48,7 +49,7 @@ impl Engine {
             receiver.send(Command::DiskHistory {
                 id,
                 from_ns,
-                cut_off_bytes: ring.cut_off_bytes(),
+                lookups: Lookups::new(ring.settings()),
                 out: out.clone(),
             })
         })

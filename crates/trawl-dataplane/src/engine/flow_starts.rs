@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Engine;
-use super::receiver::refresh;
+use super::receiver::{ReceiverHandle, refresh};
 use crate::capture::destination::Destination;
 use crate::capture::flow_starts::Collector;
 use crate::capture::{CaptureSpec, RunningCapture};
@@ -28,12 +28,12 @@ impl Engine {
     pub(super) fn may_need_flow_starts(&self, spec: &CaptureSpec) -> bool {
         let now = clock::realtime_ns();
         let from_ns = spec.trigger_ns.unwrap_or(now).saturating_sub(spec.pre_trigger_ns);
-        let is_short = self.receivers.iter().any(|queue| {
+        let is_short = |queue: &ReceiverHandle| {
             let history = queue.totals.report().history;
             let quarter_ns = now.saturating_sub(history.complete_from_ns) / 4;
             history.is_full && history.complete_from_ns + quarter_ns + REPORT_AGE_NS > from_ns
-        });
-        spec.flow_starts && self.flows.is_on() && is_short
+        };
+        spec.flow_starts && self.flows.is_on() && self.receivers.iter().any(is_short)
     }
 
     /// Puts what the flow history has of the time before a capture at the beginning of its file.

@@ -38,7 +38,7 @@ pub(crate) struct HistoryCursor {
 
 impl HistoryCursor {
     pub fn new(selection: Selection, sink: CaptureSink, at: Position) -> Self {
-        let mut captures = CaptureSet::new(1);
+        let mut captures = CaptureSet::new();
         captures.add(selection, sink);
         Self {
             captures,
@@ -93,26 +93,26 @@ impl HistoryCursor {
             return;
         }
         let (captures, entered_window) = (&mut self.captures, &mut self.entered_window);
-        let (from, mut index, mut reached_ns) = (self.at.number, 0, self.reached_ns);
-        let visited = history.visit(&mut self.at, limit, &mut |frame| {
+        let (from, mut reached_ns) = (self.at.number, self.reached_ns);
+        let visited = history.visit_while(&mut self.at, limit, &mut |place, frame| {
             reached_ns = frame.stamp_ns;
             if *entered_window || frame.stamp_ns >= start_ns {
                 *entered_window = true;
-                captures.offer(frame, index, pool);
+                captures.offer(frame, place.number, None, pool);
             }
-            index += 1;
+            true
         });
         self.count_lost(from, from + visited.overrun);
         if let Some(BlockedCapture {
             selection,
             sink,
-            index,
+            number,
         }) = self.captures.take_blocked()
         {
             self.captures.add(selection, sink);
             self.waits_for_writer = true;
             self.flush_at = None;
-            self.at = Position::of(from + visited.overrun + index);
+            self.at = Position::of(number);
         } else {
             self.reached_ns = reached_ns;
         }

@@ -2,6 +2,7 @@
 //! fills the buffers of captures and feeds.
 
 mod closing;
+mod delivery;
 mod progress;
 mod wait;
 
@@ -13,7 +14,7 @@ use std::sync::mpsc::{Receiver, Sender, SyncSender, TryRecvError};
 
 use trawl_filter::Filter;
 
-use super::capture_set::{BlockedCapture, CaptureSet};
+use super::capture_set::CaptureSet;
 use super::flow_tracker::FlowTracker;
 use super::history_cursor::{CompleteFrom, HistoryCursor, readable_from_ns, seek_complete};
 use super::history_survey::HistorySurvey;
@@ -26,6 +27,7 @@ use crate::capture::sink::CaptureSink;
 use crate::capture::window::Window;
 use crate::capture::writer::WriterMessage;
 use crate::clock;
+use crate::disk_history::lookups::Lookups;
 use crate::disk_history::sink::DiskSink;
 use crate::disk_history::writer::ToWriter;
 use crate::feed::direct::DirectFeed;
@@ -61,7 +63,7 @@ pub(crate) enum Command {
     DiskHistory {
         id: u64,
         from_ns: u64,
-        cut_off_bytes: Option<u64>,
+        lookups: Lookups,
         out: ToWriter,
     },
     EndDiskHistory,
@@ -149,7 +151,7 @@ impl ReceiveLoop {
             returned,
             wake,
             totals,
-            captures: CaptureSet::new(position.count),
+            captures: CaptureSet::new(),
             cursors: Vec::new(),
             surveys: VecDeque::new(),
             feeds: Vec::new(),
@@ -212,7 +214,7 @@ impl ReceiveLoop {
         self.ring.follow_clock();
         self.history.reset(now);
         self.live = self.history.end();
-        self.flows.reset(self.live, now);
+        self.flows.reset(now);
         self.samples = LossSamples::new(now, self.samples.now());
         self.totals.last_packet_ns.store(0, Ordering::Relaxed);
         self.latest_clock_ns = now;
@@ -241,10 +243,7 @@ impl ReceiveLoop {
         self.close_due(now, drained);
         self.report_progress(now, drained);
         self.force_flushes();
-        let is_disk_behind = self
-            .disk
-            .as_ref()
-            .is_some_and(|disk| disk.can_advance(self.live, &self.pool));
+        let is_disk_behind = self.disk.as_ref().is_some_and(|disk| disk.can_advance(self.live));
         drained && !is_disk_behind && !is_surveying && !self.cursors.iter().any(|c| c.can_advance(self.live))
     }
 
@@ -267,57 +266,6 @@ impl ReceiveLoop {
                 self.rest();
                 ReceivedTotals::default()
             }
-        }
-    }
-
-    /// Passes new frames to the flow table, and to live captures and feeds.
-    fn deliver_arrived(&mut self) {
-        self.flows.advance(&mut self.history, self.disk.as_mut());
-        if self.captures.is_empty() && self.feeds.is_empty() && self.direct_feeds.is_empty() {
-            self.live = self.history.end();
-        }
-        while self.live.number < self.history.end().number {
-            self.deliver_consecutive();
-        }
-        self.history.mark_delivered();
-    }
-
-    fn deliver_consecutive(&mut self) {
-        let (captures, feeds, pool) = (&mut self.captures, &mut self.feeds, &mut self.pool);
-        let direct_feeds = &mut self.direct_feeds;
-        let from = self.live.number;
-        let mut index = 0;
-        let visited = self.history.visit(&mut self.live, u64::MAX, &mut |frame| {
-            captures.offer(frame, index, pool);
-            for feed in feeds.iter_mut() {
-                feed.offer(frame, pool);
-            }
-            for feed in direct_feeds.iter_mut() {
-                feed.offer(frame);
-            }
-            index += 1;
-        });
-        for feed in direct_feeds {
-            feed.publish(visited.overrun);
-        }
-        if visited.overrun > 0 {
-            self.captures.overrun(visited.overrun);
-            self.feeds.iter_mut().for_each(|f| f.overrun(visited.overrun));
-        }
-        self.move_blocked_to_cursors(from + visited.overrun);
-    }
-
-    /// Turns captures whose writers are behind into cursors, which continue from the history when the writer has room
-    /// again.
-    fn move_blocked_to_cursors(&mut self, first: u64) {
-        while let Some(BlockedCapture {
-            selection,
-            sink,
-            index,
-        }) = self.captures.take_blocked()
-        {
-            let cursor = HistoryCursor::resume_at(selection, sink, first + index);
-            self.cursors.push(cursor);
         }
     }
 
@@ -361,9 +309,10 @@ impl ReceiveLoop {
                         sink.returned(blocks);
                     }
                 }
-                Buffers::Batch(batch) => {
+                Buffers::Batch(_) => {}
+                Buffers::Run(run) => {
                     if let Some(disk) = self.disk.as_mut().filter(|disk| disk.id == reader) {
-                        disk.returned(batch);
+                        disk.returned(run);
                     }
                 }
             }
@@ -413,7 +362,7 @@ impl ReceiveLoop {
             Command::DiskHistory {
                 id,
                 from_ns,
-                cut_off_bytes,
+                lookups,
                 out,
             } => {
                 let readable_ns = readable_from_ns(&self.history, self.latest_clock_ns, false);
@@ -422,7 +371,7 @@ impl ReceiveLoop {
                     at_ns: from_ns,
                     losses: self.samples.before(from_ns),
                 };
-                self.disk = Some(DiskSink::new(id, out, at, sample, cut_off_bytes, &mut self.pool));
+                self.disk = Some(DiskSink::new(id, out, at, sample, lookups, &mut self.pool));
             }
             Command::Pause(resumed) => resumed.recv().unwrap_or_default(),
             Command::ReportProgress(reader) => self.requests.push(reader),

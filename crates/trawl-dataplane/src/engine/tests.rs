@@ -1,6 +1,7 @@
 //! Laws of the engine, on a queue in memory.
 
 mod captures;
+mod disk_history;
 mod flow_history;
 mod nic_losses;
 mod seam;

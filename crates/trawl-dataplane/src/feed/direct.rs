@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use trawl_filter::flow_table::FlowMark;
+
 use super::RingOutput;
 use super::sender::Feed;
 use crate::ring::queue::Frame;
@@ -17,8 +19,8 @@ impl DirectFeed {
     }
 
     #[inline]
-    pub fn offer(&mut self, frame: &Frame<'_>) {
-        self.output.offer(frame);
+    pub fn offer(&mut self, frame: &Frame<'_>, mark: FlowMark) {
+        self.output.offer(frame, mark);
     }
 
     /// Ends a batch. `overrun` frames were recycled before it.

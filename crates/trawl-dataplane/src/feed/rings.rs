@@ -2,6 +2,7 @@
 
 use trawl_feed::{Gauge, Producer};
 use trawl_filter::TzspUnwrapper;
+use trawl_filter::flow_table::FlowMark;
 
 use super::router::{FedFrame, Router};
 use super::selection::{Selection, Selector};
@@ -50,18 +51,21 @@ impl RingOutput {
 
     /// Copies a frame into its ring. Readers see it after the next [`Self::publish`].
     #[inline]
-    pub fn offer(&mut self, frame: &Frame<'_>) {
+    pub fn offer(&mut self, frame: &Frame<'_>, mark: FlowMark) {
         if TzspUnwrapper::may_change(frame.bytes) {
-            self.offer_tzsp(frame);
-        } else if self.selector.admits(frame, &mut self.writer.report) {
-            self.writer.write(frame);
+            self.offer_tzsp(frame, mark);
+        } else if self.selector.admits(frame, mark, &mut self.writer.report) {
+            self.writer.write(frame, mark);
         }
     }
 
     #[inline(never)]
-    fn offer_tzsp(&mut self, frame: &Frame<'_>) {
-        let frames = self.selector.unwrap_tzsp(frame, &mut self.writer.report);
-        frames.iter().flatten().for_each(|frame| self.writer.write(frame));
+    fn offer_tzsp(&mut self, frame: &Frame<'_>, mark: FlowMark) {
+        let frames = self.selector.unwrap_tzsp(frame, mark, &mut self.writer.report);
+        frames
+            .iter()
+            .flatten()
+            .for_each(|(frame, mark)| self.writer.write(frame, *mark));
     }
 
     /// Shows the new frames to the readers. Returns what became of the frames since the last call.
@@ -86,7 +90,7 @@ impl RingOutput {
 
 impl RingWriter {
     #[inline]
-    fn write(&mut self, frame: &Frame<'_>) {
+    fn write(&mut self, frame: &Frame<'_>, mark: FlowMark) {
         let (stamp_ns, wire_length) = (frame.stamp_ns, frame.wire_length);
         let fed = FedFrame {
             stamp_ns,
@@ -95,7 +99,7 @@ impl RingWriter {
         };
         let mut deliver = deliver_to(&mut self.producer, &mut self.report);
         if !frame.unfinished_checksum {
-            return self.router.steer(fed, &mut deliver);
+            return self.router.steer(fed, mark, &mut deliver);
         }
         offload::finish(frame.bytes, self.mtu, &mut self.finished, |bytes| {
             let wire_length = if bytes.len() == frame.bytes.len() {
@@ -109,6 +113,7 @@ impl RingWriter {
                     bytes,
                     ..fed
                 },
+                mark,
                 &mut deliver,
             );
         });
@@ -130,7 +135,7 @@ fn deliver_to(producer: &mut Producer, report: &mut SendReport) -> impl FnMut(us
 impl FeedOutput for RingOutput {
     fn send(&mut self, packets: &[BatchedPacket<'_>]) -> SendReport {
         for batched in packets {
-            self.offer(&frame_of(batched));
+            self.offer(&frame_of(batched), batched.packet.mark);
         }
         self.expire(
             packets

@@ -4,10 +4,9 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use trawl_filter::{Conversation, Datagram, Fragment};
+use trawl_filter::flow_table::FlowMark;
+use trawl_filter::{Datagram, Fragment};
 
-/// Fixed, so that a flow keeps its thread when the daemon restarts.
-const SEED: [u64; 2] = [0x9e37_79b9_7f4a_7c15, 0xbf58_476d_1ce4_e5b9];
 /// The newest datagrams are remembered until there are so many, or for so long, and then as long again.
 const MAX_DATAGRAMS: usize = 1 << 13;
 const DATAGRAM_NS: u64 = 15_000_000_000;
@@ -58,13 +57,17 @@ impl Router {
 
     /// Passes the frame to `deliver` with its ring, now or later, and with it those that have waited for it.
     #[inline]
-    pub fn steer(&mut self, frame: FedFrame<'_>, deliver: &mut impl FnMut(usize, FedFrame<'_>)) {
+    pub fn steer(
+        &mut self,
+        frame: FedFrame<'_>,
+        mark: FlowMark,
+        deliver: &mut impl FnMut(usize, FedFrame<'_>),
+    ) {
         if self.rings == 1 {
             return deliver(0, frame);
         }
-        let conversation = Conversation::of(frame.bytes);
-        let ring = self.ring_of(&conversation);
-        if conversation.is_fragment {
+        let ring = self.ring_of(mark);
+        if mark.is_fragment {
             self.route_fragment(frame, ring, deliver);
         } else {
             deliver(ring, frame);
@@ -72,8 +75,8 @@ impl Router {
     }
 
     #[inline]
-    fn ring_of(&self, conversation: &Conversation<'_>) -> usize {
-        (((conversation.hash(SEED).value >> 32) * self.rings as u64) >> 32) as usize
+    fn ring_of(&self, mark: FlowMark) -> usize {
+        ((u64::from(mark.route) * self.rings as u64) >> 32) as usize
     }
 
     fn route_fragment(
@@ -130,7 +133,7 @@ impl Router {
 
     fn give_up_oldest(&mut self, deliver: &mut dyn FnMut(usize, FedFrame<'_>)) {
         if let Some(oldest) = self.waiting.front() {
-            let ring = self.ring_of(&Conversation::of(&oldest.bytes));
+            let ring = self.ring_of(FlowMark::of(&oldest.bytes));
             self.settle(
                 oldest.datagram,
                 Route {
@@ -205,7 +208,7 @@ mod tests {
             wire_length: 60,
             bytes,
         };
-        router.steer(frame, &mut deliver);
+        router.steer(frame, FlowMark::of(bytes), &mut deliver);
         delivered
     }
 

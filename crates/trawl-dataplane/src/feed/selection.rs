@@ -1,15 +1,13 @@
 //! Decides which frames a feed delivers: those that match its filter, up to the cut-off of their flow. Frames in TZSP
 //! are unwrapped first.
 
-mod cut_off;
-
+use trawl_filter::flow_table::FlowMark;
 use trawl_filter::{Filter, TzspUnwrapper};
 
 use super::{FeedOutput, SendReport, frame_of};
 use crate::buffers::batch::{Batch, BatchedPacket};
 use crate::clock;
 use crate::ring::queue::Frame;
-use cut_off::CutOff;
 
 /// The part of the traffic that a feed delivers. The default is all of it.
 #[derive(Clone, Debug, Default)]
@@ -22,75 +20,120 @@ pub struct Selection {
     pub cut_encrypted: bool,
 }
 
-/// Applies a [`Selection`] to frames among which are both directions of their flows.
+impl Selection {
+    /// Whether a frame is cut, and so need not be copied for a sender. It is then counted in the report.
+    #[inline]
+    pub(super) fn cuts_before_copy(
+        &self,
+        frame: &Frame<'_>,
+        mark: FlowMark,
+        report: &mut SendReport,
+    ) -> bool {
+        self.counter_of_cut(mark, report).is_some()
+            && !TzspUnwrapper::may_change(frame.bytes)
+            && !self.admits(self.filter.as_ref(), frame, mark, report)
+    }
+
+    /// `None` when the frame is not cut.
+    #[inline]
+    fn counter_of_cut<'r>(&self, mark: FlowMark, report: &'r mut SendReport) -> Option<&'r mut u64> {
+        if mark.is_fragment {
+            None
+        } else if self.cut_encrypted && mark.is_encrypted_bulk {
+            Some(&mut report.encrypted)
+        } else {
+            (mark.payload_offset >= self.cut_off_bytes?).then_some(&mut report.cut_off)
+        }
+    }
+
+    #[inline]
+    fn admits(
+        &self,
+        filter: Option<&Filter>,
+        frame: &Frame<'_>,
+        mark: FlowMark,
+        report: &mut SendReport,
+    ) -> bool {
+        if filter.is_some_and(|filter| !filter.matches(frame.bytes, frame.wire_length)) {
+            report.filtered += 1;
+            return false;
+        }
+        let Some(counter) = self.counter_of_cut(mark, report) else {
+            return true;
+        };
+        *counter += 1;
+        false
+    }
+}
+
+/// Applies a [`Selection`] to the frames of a feed.
 #[derive(Debug)]
 pub(super) struct Selector {
-    filter: Option<Filter>,
-    cut_off: Option<CutOff>,
+    selection: Selection,
     tzsp: TzspUnwrapper,
+    /// The mark of the last carrier with the headers of a mirrored frame. Later fragments have none.
+    carrier: FlowMark,
 }
 
 impl Selector {
     pub fn new(selection: &Selection) -> Self {
         Self {
-            filter: selection.filter.clone(),
-            cut_off: selection.cut_off_bytes.map(CutOff::new),
+            selection: selection.clone(),
             tzsp: TzspUnwrapper::default(),
+            carrier: FlowMark::default(),
         }
     }
 
     /// Whether a frame that is no TZSP is delivered. One that is not is counted in the report.
     #[inline]
-    pub fn admits(&mut self, frame: &Frame<'_>, report: &mut SendReport) -> bool {
-        admits(self.filter.as_ref(), self.cut_off.as_mut(), frame, report)
+    pub fn admits(&self, frame: &Frame<'_>, mark: FlowMark, report: &mut SendReport) -> bool {
+        self.selection
+            .admits(self.selection.filter.as_ref(), frame, mark, report)
     }
 
     /// What is delivered for any frame: the frame itself, and the one that it carries in TZSP.
     pub fn unwrap_tzsp<'a>(
         &'a mut self,
         frame: &Frame<'a>,
+        mark: FlowMark,
         report: &mut SendReport,
-    ) -> [Option<Frame<'a>>; 2] {
-        let (before, after) = match self.filter.as_ref() {
+    ) -> [Option<(Frame<'a>, FlowMark)>; 2] {
+        let (before, after) = match self.selection.filter.as_ref() {
             Some(filter) if filter.tests_carriers() => (Some(filter), None),
             filter => (None, filter),
         };
-        if !admits(before, None, frame, report) {
+        if !self.selection.admits(before, frame, FlowMark::default(), report) {
             return [None, None];
         }
+        if mark.payload_offset > 0 || !mark.is_fragment {
+            self.carrier = mark;
+        }
         let unwrapped = self.tzsp.push(frame.bytes, frame.stamp_ns);
-        let mirrored = unwrapped.mirrored.map(|mirrored| Frame {
-            bytes: mirrored.bytes,
-            wire_length: mirrored.wire_length,
-            stamp_ns: frame.stamp_ns,
-            unfinished_checksum: false,
+        let mirrored = unwrapped.mirrored.map(|mirrored| {
+            let (own, carrier) = (FlowMark::of(mirrored.bytes), std::mem::take(&mut self.carrier));
+            let known = if carrier.route == own.route { carrier } else { own };
+            let frame = Frame {
+                bytes: mirrored.bytes,
+                wire_length: mirrored.wire_length,
+                stamp_ns: frame.stamp_ns,
+                unfinished_checksum: false,
+            };
+            (
+                frame,
+                FlowMark {
+                    is_fragment: own.is_fragment,
+                    ..known
+                },
+            )
         });
-        [unwrapped.keeps_original.then_some(*frame), mirrored]
-            .map(|frame| frame.filter(|frame| admits(after, self.cut_off.as_mut(), frame, report)))
+        [unwrapped.keeps_original.then_some((*frame, mark)), mirrored]
+            .map(|frame| frame.filter(|(frame, mark)| self.selection.admits(after, frame, *mark, report)))
     }
 
     /// See [`TzspUnwrapper::take_errors`].
     pub fn take_tzsp_errors(&mut self, now_ns: u64) -> u64 {
         self.tzsp.take_errors(now_ns)
     }
-}
-
-#[inline]
-fn admits(
-    filter: Option<&Filter>,
-    cut_off: Option<&mut CutOff>,
-    frame: &Frame<'_>,
-    report: &mut SendReport,
-) -> bool {
-    if filter.is_some_and(|filter| !filter.matches(frame.bytes, frame.wire_length)) {
-        report.filtered += 1;
-        return false;
-    }
-    if cut_off.is_some_and(|flows| !flows.admits(frame.bytes, frame.stamp_ns)) {
-        report.cut_off += 1;
-        return false;
-    }
-    true
 }
 
 /// An output that gets only the selected frames.
@@ -117,17 +160,26 @@ impl<O: FeedOutput> FeedOutput for Selected<O> {
             .any(|packet| TzspUnwrapper::may_change(packet.bytes()))
         {
             for packet in packets {
-                let frames = self.selector.unwrap_tzsp(&frame_of(packet), &mut left_out);
-                frames.iter().flatten().for_each(|frame| unwrapped.push(frame));
+                let frames = self
+                    .selector
+                    .unwrap_tzsp(&frame_of(packet), packet.packet.mark, &mut left_out);
+                frames
+                    .iter()
+                    .flatten()
+                    .for_each(|(frame, mark)| unwrapped.push(frame, *mark));
             }
             unwrapped.slice(0..unwrapped.packets.len()).collect()
         } else {
-            let admits = |packet: &BatchedPacket<'_>| self.selector.admits(&frame_of(packet), &mut left_out);
+            let admits = |packet: &BatchedPacket<'_>| {
+                self.selector
+                    .admits(&frame_of(packet), packet.packet.mark, &mut left_out)
+            };
             packets.iter().copied().filter(admits).collect()
         };
         SendReport {
             filtered: left_out.filtered,
             cut_off: left_out.cut_off,
+            encrypted: left_out.encrypted,
             tzsp_errors: packets
                 .last()
                 .map_or(0, |last| self.selector.take_tzsp_errors(last.packet.stamp_ns)),
@@ -171,7 +223,7 @@ mod tests {
                 cut_off_bytes: None,
                 cut_encrypted: false,
             });
-            let [_, mirrored] = selector.unwrap_tzsp(&frame, &mut SendReport::default());
+            let [_, mirrored] = selector.unwrap_tzsp(&frame, FlowMark::of(bytes), &mut SendReport::default());
             assert_eq!(mirrored.is_some(), is_delivered, "{text}");
         }
     }

@@ -42,13 +42,15 @@ impl ToSender {
 #[derive(Debug, Default)]
 pub(crate) struct Feed {
     name: String,
+    pub(super) selection: Selection,
     over: AtomicBool,
     packets: AtomicU64,
     bytes: AtomicU64,
-    pub(super) dropped: AtomicU64,
-    /// Absent without a filter, and without a cut-off.
+    dropped: AtomicU64,
+    /// Each is absent unless the selection has its option.
     filtered: Option<AtomicU64>,
     cut_off: Option<AtomicU64>,
+    encrypted: Option<AtomicU64>,
     tzsp_errors: AtomicU64,
     rings: Option<Gauge>,
     /// Copied bytes on their way to the senders.
@@ -61,12 +63,19 @@ impl Feed {
     pub fn new(name: String, senders: usize, selection: &Selection, rings: Option<Gauge>) -> Arc<Self> {
         Arc::new(Self {
             name,
+            selection: selection.clone(),
             filtered: selection.filter.as_ref().map(|_| AtomicU64::new(0)),
             cut_off: selection.cut_off_bytes.map(|_| AtomicU64::new(0)),
+            encrypted: selection.cut_encrypted.then(AtomicU64::default),
             rings,
             problems: Mutex::new(vec![None; senders]),
             ..Self::default()
         })
+    }
+
+    /// Whether it leaves out the later frames of some flows.
+    pub fn cuts_flows(&self) -> bool {
+        self.cut_off.is_some() || self.encrypted.is_some()
     }
 
     pub fn end(&self) {
@@ -94,7 +103,7 @@ impl Feed {
             problem,
             filtered: self.filtered.as_ref().map(load),
             cut_off: self.cut_off.as_ref().map(load),
-            encrypted: None,
+            encrypted: self.encrypted.as_ref().map(load),
             tzsp_errors: Some(load(&self.tzsp_errors)).filter(|errors| *errors > 0),
             rings: self.rings.as_ref().and_then(|gauge| gauge.status(packets)),
         }
@@ -108,6 +117,7 @@ impl Feed {
             (Some(&self.dropped), sent.dropped),
             (self.filtered.as_ref(), sent.filtered),
             (self.cut_off.as_ref(), sent.cut_off),
+            (self.encrypted.as_ref(), sent.encrypted),
             (Some(&self.tzsp_errors), sent.tzsp_errors),
         ] {
             if let (Some(counter), 1..) = (counter, count) {

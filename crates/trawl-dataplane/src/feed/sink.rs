@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use trawl_filter::flow_table::FlowMark;
+
+use super::SendReport;
 use super::pending::PendingBatch;
 use super::sender::{Feed, ToSender};
 use crate::buffers::batch::Batch;
@@ -24,7 +27,8 @@ pub(crate) struct FeedSink {
     pub feed: Arc<Feed>,
     batch: Batch,
     out: ToSender,
-    dropped: u64,
+    /// What became of the frames that are in no batch.
+    left_out: SendReport,
 }
 
 impl FeedSink {
@@ -34,36 +38,40 @@ impl FeedSink {
             feed,
             batch: pool.batch(),
             out,
-            dropped: 0,
+            left_out: SendReport::default(),
         }
     }
 
     /// Adds a frame. Drops it when the sender is behind.
     #[inline]
-    pub fn offer(&mut self, frame: &Frame<'_>, pool: &mut BufferPool) {
+    pub fn offer(&mut self, frame: &Frame<'_>, mark: FlowMark, pool: &mut BufferPool) {
+        if self
+            .feed
+            .selection
+            .cuts_before_copy(frame, mark, &mut self.left_out)
+        {
+            return;
+        }
         let length = frame.bytes.len();
         let is_full = self.batch.copied.len() + length > BATCH_BYTES;
         if is_full || self.batch.packets.len() >= BATCH_FRAMES {
             self.flush(pool);
         }
         if self.feed.pending_bytes.load(Ordering::Relaxed) + length <= MAX_PENDING_BYTES {
-            self.batch.push(frame);
+            self.batch.push(frame, mark);
         } else {
-            self.dropped += 1;
+            self.left_out.dropped += 1;
         }
     }
 
     /// Counts frames that were recycled before this feed reached them.
     pub fn overrun(&mut self, frames: u64) {
-        self.dropped += frames;
+        self.left_out.dropped += frames;
     }
 
     /// Passes the batch to the sender.
     pub fn flush(&mut self, pool: &mut BufferPool) {
-        if self.dropped > 0 {
-            self.feed.dropped.fetch_add(self.dropped, Ordering::Relaxed);
-            self.dropped = 0;
-        }
+        self.feed.add(&std::mem::take(&mut self.left_out));
         if self.batch.packets.is_empty() {
             return;
         }
@@ -130,7 +138,8 @@ mod tests {
                 },
                 &mut pool,
             );
-            (0..MAX_PENDING_BYTES / bytes.len()).for_each(|_| sink.offer(&frame, &mut pool));
+            (0..MAX_PENDING_BYTES / bytes.len())
+                .for_each(|_| sink.offer(&frame, FlowMark::default(), &mut pool));
             sink.flush(&mut pool);
         }
         let kept = unread.try_iter().map(|sent| match sent.message {

@@ -167,7 +167,7 @@ impl FlowHistory {
     }
 
     /// Reduces the next chunks of a queue that have given way to the frames of the flows that are open.
-    pub fn keep_open_flows(&self, queue: usize, is_open: impl Fn(u64) -> bool) {
+    pub fn retain_open_flows(&self, queue: usize, is_open: impl Fn(u64) -> bool) {
         let is_done = |chunk: &Arc<Chunk>| chunk.has_only_open_flows;
         for _ in 0..MAX_REDUCED {
             let state = self.state.lock();

@@ -34,6 +34,8 @@ const MIN_BLOCK_BYTES: u64 = 16 << 10;
 const MAX_BLOCK_BYTES: u64 = 128 << 10;
 /// Captures and feeds read live frames from the history too, so it must hold a few batches of every queue.
 const MIN_BYTES: u64 = 8 << 20;
+/// By default the flow history is up to so much larger than the complete one.
+const MORE_FOR_FLOWS: u64 = 64 << 20;
 
 /// The memory for the history of one tap. It is freed when this and all of its queues are dropped.
 #[derive(Debug)]
@@ -81,7 +83,9 @@ impl History {
         let of = |blocks, pages| Self {
             pool: Arc::new(Pool::new(blocks, pages, options.history_age)),
             flows: Arc::new(FlowHistory::new(
-                options.flow_history_bytes.unwrap_or(bytes),
+                options
+                    .flow_history_bytes
+                    .unwrap_or(bytes + bytes.min(MORE_FOR_FLOWS)),
                 options.history_age,
             )),
         };

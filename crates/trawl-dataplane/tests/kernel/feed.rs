@@ -14,6 +14,7 @@ use trawl_dataplane::InterfaceName;
 use trawl_dataplane::buffers::batch::{Batch, BatchedPacket};
 use trawl_dataplane::feed::{self, FeedError, FeedOutput, SendReport, TapLink, Veth};
 use trawl_dataplane::ring::queue::Frame;
+use trawl_filter::flow_table::FlowMark;
 use trawl_fixtures::process::KillOnDrop;
 use trawl_traffic::test_support::unused_namespace_name;
 
@@ -88,12 +89,15 @@ impl Drop for Analyzer {
 pub fn batch(frames: &[Vec<u8>]) -> Batch {
     let mut batch = Batch::default();
     for bytes in frames {
-        batch.push(&Frame {
-            bytes,
-            wire_length: bytes.len() as u32,
-            stamp_ns: 1,
-            unfinished_checksum: false,
-        });
+        batch.push(
+            &Frame {
+                bytes,
+                wire_length: bytes.len() as u32,
+                stamp_ns: 1,
+                unfinished_checksum: false,
+            },
+            FlowMark::default(),
+        );
     }
     batch
 }

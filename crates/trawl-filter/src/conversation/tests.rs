@@ -158,6 +158,8 @@ proptest! {
     ) {
         let plain = [(TCP, tcp([40_000, 80])), (UDP, udp([40_000, 53], &[0; 20]))];
         let plain = plain.map(|(protocol, segment)| ethernet(&[8, 0], &ip4([1, 2], protocol, 0, &segment)));
+        let tagged = plain.each_ref().map(|frame| ethernet(&[0x81, 0, 0, 7], &frame[12..]));
+        let plain = [plain, tagged].concat();
         prop_assert!(plain.iter().all(|frame| Conversation::of_plain(frame).is_some()));
         for mut frame in wrappings(&ip6([1, 2], TCP, &tcp([40_000, 80])), 1).into_iter().chain(plain) {
             for (at, byte) in &changes {
@@ -165,6 +167,10 @@ proptest! {
             }
             frame.truncate(length);
             prop_assert_eq!(Conversation::of(&frame), Conversation::of_any(&frame));
+            let (mut keys, mut all) = (Vec::new(), Vec::new());
+            crate::IndexKey::visit(&frame, |key| keys.push(key));
+            crate::IndexKey::visit_any(&frame, |key| all.push(key));
+            prop_assert_eq!(keys, all);
         }
     }
 

@@ -14,7 +14,9 @@ use proptest::prelude::*;
 use trawl_fixtures::encapsulations::{self, Conversation as Ends, Encapsulation};
 
 use super::*;
-use crate::{Conversation, Filter, FilterSet, Flow, IndexKey, Options, compile, compile_with};
+use crate::{
+    CachedVerdicts, Conversation, Filter, FilterSet, Flow, IndexKey, Options, compile, compile_with,
+};
 
 const INSIDE: Options = Options {
     literal: false,
@@ -32,11 +34,11 @@ fn keeps(filter: &Filter, frame: &[u8]) -> bool {
 
 /// The verdicts of a filter, after asserting that a set which caches verdicts and the index agree with them.
 fn verdicts(filter: &Filter, frames: &[Vec<u8>]) -> Vec<bool> {
-    let mut set = FilterSet::new(vec![filter.clone(); 8], 1 << 20);
+    let (mut set, mut cached) = (FilterSet::new(vec![filter.clone(); 8]), CachedVerdicts::default());
     let judge = |frame: &Vec<u8>| {
         let (is_kept, mut keys) = (keeps(filter, frame), Vec::new());
         assert_eq!(
-            set.matches(frame, frame.len() as u32).count(),
+            set.matches(frame, frame.len() as u32, Some(&mut cached)).count(),
             8 * usize::from(is_kept)
         );
         IndexKey::visit(frame, |key| keys.push(key));
@@ -67,7 +69,14 @@ fn assert_is_conversation(frames: &[Vec<u8>], ends: Ends, name: &str) {
             "{name}"
         );
         assert_eq!(Flow::of(frame), Flow::of(&plain), "{name}");
-        assert_eq!(Conversation::of(frame), Conversation::of(&plain), "{name}");
+        let [found, expected] = [frame, &plain].map(|frame| {
+            let of = Conversation::of(frame);
+            let segment = of
+                .segment
+                .map(|segment| (segment.tcp, segment.payload_bytes, segment.payload(frame)));
+            (of.ip_addresses(), of.ports, of.protocol, of.is_fragment, segment)
+        });
+        assert_eq!(found, expected, "{name}");
         assert_eq!(problem(frame, frame.len() as u32), None, "{name}");
     }
 }
@@ -137,10 +146,10 @@ proptest! {
     #[test]
     fn cached_verdicts_tell_the_flows_of_one_tunnel_apart(nesting in nestings()) {
         let flows = [1, 2, 3, 4, 5].map(|port| Ends::IP4.with_client_port(port));
-        let mut set = FilterSet::new(flows.map(flow_filter).into(), 1 << 20);
+        let (mut set, mut cached) = (FilterSet::new(flows.map(flow_filter).into()), CachedVerdicts::default());
         for (number, ends) in flows.iter().enumerate() {
             for frame in ends.frames(&nesting) {
-                prop_assert_eq!(set.matches(&frame, frame.len() as u32).collect::<Vec<_>>(), [number]);
+                prop_assert_eq!(set.matches(&frame, frame.len() as u32, Some(&mut cached)).collect::<Vec<_>>(), [number]);
             }
         }
     }

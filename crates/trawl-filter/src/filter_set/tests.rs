@@ -2,12 +2,11 @@
 
 use proptest::prelude::*;
 
-use super::{FilterSet, FrameShape, MAX_KEY_WORDS, PAUSE, TRIAL};
+use super::{CachedVerdicts, FilterSet, FrameShape};
+use crate::flow_table::FlowTable;
 use crate::test_support::{Fragment, Shape, gre, shapes};
 use crate::view::tests::trees;
 use crate::{Filter, Options, compile, compile_with};
-
-const CACHE_BYTES: usize = 1 << 20;
 
 /// Texts that read what few filters read: lengths, computed places, tags, payload.
 const UNUSUAL: [&str; 14] = [
@@ -104,14 +103,14 @@ proptest! {
         filters in filters(), frames in prop::collection::vec(frames(), 1..4),
         changes in prop::collection::vec((any::<prop::sample::Index>(), 0usize..80, any::<u8>(), 0usize..160, 60u32..130), 60),
     ) {
-        let mut set = FilterSet::new(filters.clone(), CACHE_BYTES);
+        let (mut set, mut cached) = (FilterSet::new(filters.clone()), CachedVerdicts::default());
         for (choice, at, byte, cut, wire_length) in changes {
             let frame = choice.get(&frames);
             let mut changed = frame.clone();
             if let Some(place) = changed.get_mut(at) { *place = byte; }
             let cut = &frame[..frame.len().min(cut)];
             for frame in [frame.as_slice(), &changed, cut, frame] {
-                let found: Vec<_> = set.matches(frame, wire_length).collect();
+                let found: Vec<_> = set.matches(frame, wire_length, Some(&mut cached)).collect();
                 let each = filters.iter().enumerate().filter(|(_, filter)| filter.matches(frame, wire_length));
                 prop_assert_eq!(found, each.map(|(i, _)| i).collect::<Vec<_>>(), "{:?}", frame);
             }
@@ -140,58 +139,26 @@ fn packet(flow: u32, number: u8) -> Vec<u8> {
 }
 
 #[test]
-fn packets_of_a_known_flow_are_found_in_the_cache() {
-    let mut set = FilterSet::new(needles(), CACHE_BYTES);
+fn packets_of_a_known_flow_are_not_judged_again() {
+    let (mut set, mut table) = (FilterSet::new(needles()), FlowTable::new(64 << 20));
     for number in 0..10 {
-        for flow in 0..3000 {
+        for flow in 0..1000 {
             let frame = packet(flow, number);
-            assert_eq!(set.matches(&frame, 100).any(|i| i == 1), flow == 1);
+            let slot = table.track(&table.decode(&frame, 100, 1), 0).slot;
+            let mut matches = set.matches(&frame, 100, Some(table.verdicts(slot)));
+            assert_eq!(matches.any(|i| i == 1), flow == 1);
         }
+        set.filters[1] = Filter::Everything;
     }
-    assert_eq!(set.hit_rate.lookups, 30_000);
-    assert!(set.hit_rate.hits > 26_900, "{:?}", set.hit_rate);
 }
 
 #[test]
-fn a_scan_is_judged_without_the_cache() {
-    let filters: Vec<_> = needles().into_iter().take(8).collect();
-    let mut set = FilterSet::new(filters, CACHE_BYTES);
-    for flow in 0..TRIAL + 100 {
-        set.matches(&packet(flow, 0), 100);
+fn verdicts_of_another_set_are_not_used() {
+    let mut cached = CachedVerdicts::default();
+    for (text, count) in [("host 10.0.0.9", 0), ("host 10.0.0.1", 8), ("host 10.0.0.9", 0)] {
+        let mut set = FilterSet::new(vec![compile(text).unwrap(); 8]);
+        assert_eq!(set.matches(&packet(1, 0), 100, Some(&mut cached)).count(), count);
     }
-    assert_eq!((set.hit_rate.lookups, set.hit_rate.pause), (0, PAUSE - 100));
-}
-
-#[test]
-fn memory_of_the_cache_is_bounded() {
-    let mut set = FilterSet::new(needles(), CACHE_BYTES);
-    for flow in 0..TRIAL - 1 {
-        set.matches(&packet(flow, 0), 100);
-        assert!(set.cache.bytes() <= CACHE_BYTES);
-    }
-    assert!(set.cache.bytes() > CACHE_BYTES / 4);
-}
-
-#[test]
-fn the_longest_key_has_room() {
-    let frame = Shape {
-        tags: vec![(0x88a8, 1), (0x8100, 2)],
-        ip6: true,
-        ..Shape::tcp()
-    };
-    let frame = frame.frame();
-    let shape = FrameShape::of(&frame).unwrap();
-    let texts = (0..76).filter(|at| shape.is_stable(*at) && shape.known_bits(*at).mask != 0xff);
-    let texts: Vec<_> = texts.map(|at| format!("ether[{at}]&8!=0")).collect();
-    let options = Options {
-        literal: true,
-        tunnels: false,
-        tunnel_port: None,
-    };
-    let filter = |texts: &[String]| compile_with(&texts.join(" or "), &options).unwrap().filter;
-    let mut set = FilterSet::new(texts.chunks(10).map(filter).collect(), CACHE_BYTES);
-    set.matches(&frame, 100);
-    assert_eq!(set.cache.key_words(), MAX_KEY_WORDS);
 }
 
 #[test]

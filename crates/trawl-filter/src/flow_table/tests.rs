@@ -1,3 +1,5 @@
+mod streams;
+
 use super::Allowance::*;
 use super::*;
 
@@ -30,7 +32,10 @@ fn frame(client: u32, is_reply: bool, flags: u8, payload: u16) -> Vec<u8> {
 
 fn send(table: &mut FlowTable, ms: u64, client: u32, is_reply: bool, flags: u8, payload: u16) -> Tracked {
     let bytes = frame(client, is_reply, flags, payload);
-    table.track(&table.decode(&bytes, 54 + u32::from(payload), START_NS + ms * MS))
+    table.track(
+        &table.decode(&bytes, 54 + u32::from(payload), START_NS + ms * MS),
+        ms,
+    )
 }
 
 fn is_open(table: &FlowTable, client: u32, flags: u8, ms: u64) -> bool {
@@ -49,7 +54,7 @@ fn download_keeps_its_start_its_end_and_every_later_request() {
         within += u32::from(send(table, ms, 1, true, ACK, 1460).allowance == Within);
         send(table, ms, 1, false, ACK, 0);
     }
-    assert_eq!(within, 21);
+    assert_eq!(within, 10);
     for is_reply in [true, false] {
         assert_eq!(send(table, 5000, 1, is_reply, FIN | ACK, 0).allowance, Within);
     }
@@ -65,14 +70,14 @@ fn slow_flow_is_always_within_and_a_pause_refills() {
             .filter(|_| send(table, ms, 2, false, 0, 970).allowance == Within)
             .count()
     };
-    assert_eq!([0, 10, 10_010].map(&mut burst), [32, 0, 32]);
+    assert_eq!([0, 10, 10_010].map(&mut burst), [16, 0, 16]);
 }
 
 #[test]
 fn each_second_of_bulk_has_one_first_frame_beyond() {
     let table = &mut FlowTable::new(1 << 16);
     let first = (0..3000).filter(|ms| send(table, *ms, 1, false, 0, 1400).allowance == FirstBeyond);
-    assert_eq!(Vec::from_iter(first), [22, 1000, 2000]);
+    assert_eq!(Vec::from_iter(first), [11, 1000, 2000]);
 }
 
 #[test]
@@ -96,7 +101,7 @@ fn frames_without_ip_and_later_fragments_have_no_offset() {
     let mut later_fragment = frame(1, false, 0, 1000);
     later_fragment[21] = 100;
     for bytes in [vec![0; 60], later_fragment] {
-        assert!((0..9).all(|_| table.track(&table.decode(&bytes, 1000, START_NS)).offset == 0));
+        assert!((0..9).all(|_| table.track(&table.decode(&bytes, 1000, START_NS), 0).offset == 0));
     }
 }
 
@@ -106,7 +111,7 @@ fn protocols_without_ports_are_separate_flows() {
     let offsets = [50, 50, 1].map(|protocol| {
         let mut bytes = frame(1, false, 0, 100);
         bytes[23] = protocol;
-        table.track(&table.decode(&bytes, 100, START_NS)).offset
+        table.track(&table.decode(&bytes, 100, START_NS), 0).offset
     });
     assert_eq!(offsets, [0, 100, 0]);
 }
@@ -135,9 +140,57 @@ fn flood_of_ten_million_flows_is_kept_and_displaces_no_open_one() {
     let mut bytes = frame(0, false, SYN, 0);
     for client in 1..=10_000_000u32 {
         bytes[26..30].copy_from_slice(&client.to_be_bytes());
-        let tracked = table.track(&table.decode(&bytes, 60, START_NS + u64::from(client) * 1000));
+        let tracked = table.track(&table.decode(&bytes, 60, START_NS + u64::from(client) * 1000), 0);
         assert!(tracked.offset == 0 && tracked.allowance == Within);
     }
     assert!(is_open(table, 0, ACK, 10_000));
     assert_eq!(send(table, 10_000, 0, true, ACK, 46).offset, 300);
+}
+
+#[test]
+fn entries_have_the_sizes_that_the_manual_states() {
+    let sizes = [
+        size_of::<FlowSet>(),
+        size_of::<[Stream; WAYS]>(),
+        size_of::<VerdictSet>(),
+    ];
+    assert_eq!(sizes.map(|size| size / WAYS), [32, 40, 16]);
+}
+
+#[test]
+fn reused_port_begins_anew_on_a_queue_that_gets_only_replies() {
+    let table = &mut FlowTable::new(1 << 16);
+    let offsets = [SYN | ACK, ACK, SYN | ACK].map(|flags| send(table, 0, 1, true, flags, 46).offset);
+    assert_eq!(offsets, [0, 100, 0]);
+}
+
+#[test]
+fn flows_that_collide_in_one_set_only_begin_anew() {
+    let table = &mut FlowTable::new(0);
+    let set_of = |client| table.index(table.decode(&frame(client, false, 0, 0), 0, 0).hash);
+    let clients = Vec::from_iter((1..).filter(|client| set_of(*client) == 0).take(50));
+    for round in 0..100 {
+        for client in &clients {
+            assert!(send(table, 0, *client, false, 0, 46).offset <= 100 * round);
+        }
+    }
+}
+
+#[test]
+fn keys_are_known_only_from_a_recent_frame_with_the_same_addresses() {
+    let table = &mut FlowTable::new(1 << 16);
+    let plain = frame(1, false, 0, 100);
+    let (zeros, ip6) = ([0; 12], [0x86, 0xdd, 0x60, 0, 0, 0, 0, 108, 17, 64]);
+    let in_ip6 = [&zeros[..], &ip6, &zeros, &plain[26..30], &zeros, &plain[30..]].concat();
+    let in_tunnel = crate::test_support::Shape::tcp().with_gre(crate::test_support::gre(0, 0x6558), &plain);
+    let steps = [
+        (5, &plain),
+        (9, &plain),
+        (10, &in_ip6),
+        (11, &in_tunnel),
+        (13, &plain),
+        (70_000, &plain),
+    ];
+    let ages = steps.map(|(number, bytes)| table.track(&table.decode(bytes, 100, START_NS), number).keys_age);
+    assert_eq!(ages, [u16::MAX, 4, u16::MAX, u16::MAX, 2, u16::MAX]);
 }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use trawl_control::{DiskPart, Period};
 
-use crate::block::Contents;
+use crate::block::{Contents, optional_sum};
 use crate::loss::Stage;
 use crate::snapshot::Snapshot;
 
@@ -22,6 +22,7 @@ pub struct Progress {
     pub(super) unreadable: u64,
     pub(super) read_bytes: u64,
     cut_off: u64,
+    encrypted: Option<u64>,
     cut_off_bytes: Option<u64>,
     measures_ring: bool,
     measures_nic: bool,
@@ -149,6 +150,7 @@ impl Progress {
             unreadable: 0,
             read_bytes: 0,
             cut_off: 0,
+            encrypted: None,
             cut_off_bytes: None,
             measures_ring: true,
             measures_nic: true,
@@ -161,6 +163,7 @@ impl Progress {
         self.skip_to(period.start);
         self.until_ns = period.end;
         self.cut_off += contents.cut_off;
+        self.encrypted = optional_sum(self.encrypted, contents.extension.encrypted);
         self.cut_off_bytes = [self.cut_off_bytes, contents.cut_off_bytes]
             .into_iter()
             .flatten()
@@ -204,7 +207,7 @@ impl Progress {
                 lost: self.unreadable + lost(Stage::Disk, true).packets,
                 cut_off: self.cut_off,
                 cut_off_bytes: self.cut_off_bytes,
-                encrypted: None,
+                encrypted: self.encrypted,
                 gaps: self.gaps,
                 read_bytes: self.read_bytes,
                 has_uncounted_losses: false,

@@ -147,7 +147,9 @@ mod tests {
     /// A batch of one block, which has its number.
     fn batch(file: &Arc<EnvelopeFile>, number: u8) -> Batch {
         let (offset, length) = (u64::from(number) * PAGE as u64, PAGE as u64);
-        let mut block = envelope::encode(&number).unwrap();
+        let mut block = crate::pages::Pages::default();
+        envelope::begin(&mut block);
+        block.extend(&[number]);
         file.write(Kind::Packets, offset, &mut block).unwrap();
         let contents = Contents::default();
         let header = BlockHeader { contents, length };

@@ -31,9 +31,12 @@ pub(super) fn scan(file: &EnvelopeFile) -> io::Result<Index> {
 
 fn header_at(file: &EnvelopeFile, offset: u64) -> io::Result<Option<IndexEntry>> {
     let found = file.decode::<BlockHeader>(Kind::Header, offset)?;
-    Ok(found.map(|header| IndexEntry {
-        offset: header.end,
-        header: header.value,
+    Ok(found.map(|mut header| {
+        header.value.contents.extension = header.extensions.pop().unwrap_or_default();
+        IndexEntry {
+            offset: header.end,
+            header: header.value,
+        }
     }))
 }
 

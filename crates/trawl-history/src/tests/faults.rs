@@ -74,7 +74,7 @@ fn crash_loop_does_not_displace_the_history() {
     for crash in 1..40 {
         let ring = host.start(settings());
         let first = 30_000 + crash * 10_000;
-        write(&ring, first..first + 1).complete_until(stamp(first + 4000));
+        write(&ring, first..first + 1).idle_until(stamp(first + 4000));
     }
     assert_eq!(read(&host.start(settings()), "", ALL).0[0], 0);
 }
@@ -147,7 +147,7 @@ fn a_ring_warns_only_when_its_writer_had_time_to_write() {
             is_stalled(&ring),
             "attaching again does not hide a writer that hangs"
         );
-        writer.finish(stamp(numbers.end));
+        writer.finish_at(stamp(numbers.end));
     }
 }
 
@@ -170,7 +170,7 @@ fn packets_that_could_not_be_written_are_counted() {
     fs::rename(&away, &ring.directory).unwrap();
     std::thread::sleep(Duration::from_millis(1100));
     (12_000..14_000).for_each(|number| push_at(&mut writer, number, stamp(number)));
-    writer.finish(stamp(14_000));
+    writer.finish_at(stamp(14_000));
     let status = ring.status(stamp(14_000));
     assert_eq!((status.problem, status.packets + status.lost), (None, 14_000));
     assert_eq!(
@@ -206,7 +206,7 @@ fn newer_recording_has_the_time_that_a_clock_repeats() {
     record(&ring, 0..10_000);
     let mut writer = write(&ring, 4000..4000);
     (0..3000).for_each(|n| push_at(&mut writer, 50_000 + n, stamp(4000 + n)));
-    writer.finish(stamp(7000));
+    writer.finish_at(stamp(7000));
     assert!(
         read(&ring, "", ALL)
             .0
@@ -221,7 +221,7 @@ fn time_that_a_clock_skips_is_a_gap() {
     let ring = host.start(settings());
     let mut writer = write(&ring, 0..10);
     push_at(&mut writer, 10, stamp(1_000_000));
-    writer.finish(stamp(1_000_001));
+    writer.finish_at(stamp(1_000_001));
     let (numbers, totals) = read(&ring, "", ALL);
     assert_eq!((numbers.len(), totals.part.gaps.len()), (11, 1));
 }
@@ -243,11 +243,18 @@ fn boot_with_a_wrong_clock_hides_no_earlier_recording() {
     let mut host = Host::new();
     let ring = host.start(settings());
     record(&ring, 0..1000);
-    let mut writer = Writer::new(&ring, true, false);
+    let mut writer = Writer::new(
+        &ring,
+        RingAndNic {
+            ring: true,
+            nic: false,
+        },
+        1,
+    );
     writer.start_at(SECOND_NS);
-    writer.complete_until(5 * SECOND_NS);
+    writer.idle_until(5 * SECOND_NS);
     (2000..3000).for_each(|number| push_at(&mut writer, number, stamp(number)));
-    writer.finish(stamp(3000));
+    writer.finish_at(stamp(3000));
     assert!(
         read(&ring, "", START_NS..u64::MAX)
             .0

@@ -21,15 +21,12 @@ fn write_and_find(frames: &[Vec<u8>], step: usize) -> (Vec<Vec<u8>>, Totals) {
     let ring = host.start(settings());
     let mut writer = write(&ring, 0..10_000);
     for (number, bytes) in (10_000..).step_by(step).zip(frames) {
-        writer.push(&Packet {
-            stamp_ns: stamp(number),
-            wire_length: bytes.len() as u32,
-            queue: None,
-            bytes,
+        push(&mut writer, |run| {
+            run.add_copy(stamp(number), bytes, bytes.len() as u32, u16::MAX)
         });
     }
     let until_ns = stamp(20_000);
-    writer.finish(until_ns);
+    writer.finish_at(until_ns);
 
     let (mut reader, mut found) = (
         Reader::new(inside("host 192.0.2.1 and tcp port 7000"), stamp(0)),

@@ -6,7 +6,14 @@ use super::*;
 fn totals_with(losses: &[(Range<u64>, Option<u64>)]) -> Totals {
     let mut host = Host::new();
     let ring = host.start(settings());
-    let mut writer = Writer::new(&ring, true, true);
+    let mut writer = Writer::new(
+        &ring,
+        RingAndNic {
+            ring: true,
+            nic: true,
+        },
+        1,
+    );
     writer.start_at(stamp(0));
     (0..100).for_each(|number| push_at(&mut writer, number * 100, stamp(number * 100)));
     for (numbers, packets) in losses {
@@ -17,7 +24,7 @@ fn totals_with(losses: &[(Range<u64>, Option<u64>)]) -> Totals {
             packets: *packets,
         });
     }
-    writer.finish(stamp(10_000));
+    writer.finish_at(stamp(10_000));
     read(&ring, "port 1", stamp(0)..stamp(6000)).1
 }
 

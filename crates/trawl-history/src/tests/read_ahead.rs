@@ -9,7 +9,7 @@ use super::*;
 fn record_quiet(ring: &DiskRing) {
     let mut writer = write(ring, 0..0);
     (0..100).for_each(|second| push_at(&mut writer, second * 2000, stamp(second * 2000)));
-    writer.finish(stamp(200_000));
+    writer.finish_at(stamp(200_000));
 }
 
 #[test]

@@ -22,14 +22,14 @@ fn new_ring_states_its_format_version() {
     let file = fs::read(ring.directory.join("tap.json")).unwrap();
     assert_eq!(
         serde_json::from_slice::<serde_json::Value>(&file).unwrap()["version"],
-        1
+        2
     );
 }
 
 #[test]
 fn ring_of_an_unknown_version_is_reported_and_left_unchanged() {
-    let with_owner = r#"{"version":2,"interface":"mirror0","namespace":"../..","name":"tap"}"#;
-    for owner_file in [with_owner, r#"{"version":2}"#] {
+    let with_owner = r#"{"version":3,"interface":"mirror0","namespace":"../..","name":"tap"}"#;
+    for owner_file in [with_owner, r#"{"version":3}"#] {
         let mut host = Host::new();
         let ring = host.start(settings());
         record(&ring, 0..100);
@@ -49,7 +49,7 @@ fn ring_of_an_unknown_version_is_reported_and_left_unchanged() {
         let stored = StoredRing::list(host.path.path()).unwrap().remove(0);
         let read = stored.snapshot(None, &Snapshot::default()).unwrap_err();
         for problem in [read.to_string(), ring.status(stamp(300)).problem.unwrap()] {
-            assert!(problem.contains("has format version 2"), "{problem}");
+            assert!(problem.contains("has format version 3"), "{problem}");
         }
 
         fs::remove_dir_all(&path).unwrap();

@@ -10,6 +10,7 @@ use parking_lot::MutexGuard;
 use super::allocation::allocate;
 use crate::block::{BlockHeader, Contents, IndexEntry};
 use crate::envelope::{self, EnvelopeFile, Kind};
+use crate::gather::Gather;
 use crate::pages::{PAGE, Pages};
 use crate::ring::DiskRing;
 use crate::segment::{SUMMARY_BYTES, Segment};
@@ -27,6 +28,7 @@ pub(super) struct Appender<'a> {
     files: MutexGuard<'a, ()>,
     /// Its segment is the last of the ring.
     open: Option<OpenSegment>,
+    buffer: Pages,
     synced_at: Instant,
     failed_at: Option<Instant>,
 }
@@ -45,13 +47,14 @@ impl<'a> Appender<'a> {
             ring,
             files,
             open: None,
+            buffer: Pages::default(),
             synced_at: Instant::now(),
             failed_at: None,
         }
     }
 
     /// Returns whether the block was written. After a failure the next one begins a new segment.
-    pub fn append(&mut self, block: &Contents, packets: &mut Pages) -> bool {
+    pub fn append(&mut self, block: &Contents, packets: Gather<'_>) -> bool {
         if self.failed_at.is_some_and(|at| at.elapsed() < RETRY_INTERVAL) {
             return false;
         }
@@ -69,20 +72,16 @@ impl<'a> Appender<'a> {
         self.failed_at.is_none()
     }
 
-    fn write(&mut self, block: &Contents, packets: &mut Pages) -> io::Result<()> {
+    fn write(&mut self, block: &Contents, packets: Gather<'_>) -> io::Result<()> {
         let header = BlockHeader {
             contents: Contents {
                 keys: block.keys.folded(),
                 losses: block.losses.clone(),
                 ..*block
             },
-            length: if block.packets > 0 {
-                envelope::padded_length(packets)
-            } else {
-                0
-            },
+            length: packets.padded_length(),
         };
-        let mut encoded = envelope::encode(&header)?;
+        let mut encoded = envelope::encode(&header, &[block.extension])?;
         let index_bytes = encoded.len() as u64;
         if !self.has_room(
             block,
@@ -105,7 +104,7 @@ impl<'a> Appender<'a> {
         let offset = header_at + envelope::padded_length(&encoded);
         // The header last: another process that finds it finds the packets too.
         if header.length > 0 {
-            open.file.write(Kind::Packets, offset, packets)?;
+            open.file.write_packets(offset, packets, &mut self.buffer)?;
         }
         open.file.write(Kind::Header, header_at, &mut encoded)?;
         open.index_bytes += index_bytes;
@@ -113,6 +112,7 @@ impl<'a> Appender<'a> {
         let mut state = self.ring.state.lock();
         state.packets += block.packets;
         state.cut_off += block.cut_off;
+        state.encrypted += block.extension.encrypted.unwrap_or(0);
         if let Some(segment) = state.segments.back_mut() {
             Arc::make_mut(segment).add(Arc::new(IndexEntry { offset, header }), &block.keys);
         }

@@ -6,7 +6,7 @@
 use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
-use trawl_filter::{Filter, FilterSet, Flow, IndexKey, Options, compile_with};
+use trawl_filter::{CachedVerdicts, Filter, FilterSet, Flow, IndexKey, Options, compile_with};
 
 const TEXTS: [&str; 11] = [
     "src 10.0.0.50 or ip6 dst 2001:db8::1",
@@ -44,9 +44,9 @@ fuzz_target!(|input: &[u8]| {
     let Some((change, frame)) = input.split_first() else {
         return;
     };
-    let mut set = FilterSet::new(FILTERS.clone(), 1 << 20);
+    let (mut set, mut cached) = (FilterSet::new(FILTERS.clone()), CachedVerdicts::default());
     let mut compare = |frame: &[u8], wire_length: usize| {
-        let found: Vec<_> = set.matches(frame, wire_length as u32).collect();
+        let found: Vec<_> = set.matches(frame, wire_length as u32, Some(&mut cached)).collect();
         let each = FILTERS.iter().enumerate();
         let each = each.filter(|(_, filter)| filter.matches(frame, wire_length as u32));
         assert_eq!(found, each.map(|(number, _)| number).collect::<Vec<_>>());

@@ -12,6 +12,7 @@ use trawl_dataplane::ring::queue::Frame;
 use trawl_feed::format::Ring;
 use trawl_feed::reader::Reader;
 use trawl_feed::{DEFAULT_RING_BYTES, FeedFiles, Geometry, Producer};
+use trawl_filter::flow_table::FlowMark;
 
 use super::Row;
 use super::workload::{Mix, Workload};
@@ -81,12 +82,15 @@ fn write_round(
         for slot in batch.chunks(slot_bytes) {
             // As a queue of AF_XDP does for the history.
             prefetch_bytes(slot.as_ptr().wrapping_add(PREFETCH_DISTANCE * slot_bytes), bytes);
-            output.offer(&Frame {
-                bytes: &slot[..bytes],
-                wire_length: bytes as u32,
-                stamp_ns: written,
-                unfinished_checksum: false,
-            });
+            output.offer(
+                &Frame {
+                    bytes: &slot[..bytes],
+                    wire_length: bytes as u32,
+                    stamp_ns: written,
+                    unfinished_checksum: false,
+                },
+                FlowMark::of(&slot[..bytes]),
+            );
         }
         written += output.publish().packets;
         busy += began.elapsed();

@@ -276,6 +276,7 @@ async fn daemon_killed_at_every_step_leaves_all_that_it_had_reported() {
     // A start seals the last segment with two writes and two flushes, and then allocates the next one.
     let steps = [
         ("pwrite64", 1..=4),
+        ("writev", 1..=2),
         ("fdatasync", 1..=4),
         ("ftruncate", 1..=3),
         ("fallocate", 1..=3),

@@ -6,6 +6,7 @@ use trawl_control::StopReason;
 
 use super::ReceiveLoop;
 use crate::clock;
+use crate::disk_history::sink::DiskSink;
 use crate::feed::direct::DirectFeed;
 
 /// Interval at which partly filled buffers are written and loss counters are read.
@@ -52,7 +53,7 @@ impl ReceiveLoop {
         sinks.for_each(|sink| sink.flush(pool));
         let readers = self.cursors.iter().map(|cursor| cursor.at);
         let slowest = readers
-            .chain(self.disk.as_ref().map(|disk| disk.at))
+            .chain(self.disk.as_ref().map(DiskSink::oldest_unwritten))
             .min_by_key(|at| at.number);
         self.history.expire(now, slowest.unwrap_or(self.live));
         if let Some(disk) = &mut self.disk {
@@ -146,17 +147,18 @@ impl ReceiveLoop {
     /// Reads the counters a last time, and passes on the frames that the writer has room for. The time of the others is not covered.
     pub(super) fn end_disk_history(&mut self, now: u64) {
         self.sample(now);
+        self.recycle_returned();
         let Some(mut disk) = self.disk.take() else {
             return;
         };
-        while disk.can_advance(self.history.end(), &self.pool) {
+        while disk.can_advance(self.history.end()) {
             disk.advance(&mut self.history, &mut self.pool);
         }
         let is_drained = self.receive().frames == 0;
         self.deliver_arrived();
         let live_ns = self.live_until_ns(now, is_drained);
-        disk.report(self.history.end(), live_ns, &mut self.pool);
-        disk.finish(now, &self.pool);
+        disk.report(&self.history, live_ns, &mut self.pool);
+        disk.finish(&self.history, now, &self.pool);
     }
 
     /// Ends all captures. Frames that have arrived by now still belong to them.

@@ -28,7 +28,7 @@ impl ReceiveLoop {
             feed.report(live_ns, pool);
         }
         if let Some(disk) = self.disk.as_mut().filter(|disk| requests.contains(&disk.id)) {
-            disk.report(end, live_ns, pool);
+            disk.report(&self.history, live_ns, pool);
         }
         requests.clear();
     }

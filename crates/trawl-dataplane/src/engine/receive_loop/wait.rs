@@ -37,7 +37,7 @@ impl ReceiveLoop {
 
     /// Must be called before the thread sleeps. Returns for how long it may.
     pub fn prepare_wait(&mut self, now: u64) -> Duration {
-        let waits_for_disk = self.disk.as_ref().is_some_and(|disk| !disk.has_room(&self.pool));
+        let waits_for_disk = self.disk.as_ref().is_some_and(|disk| !disk.has_room());
         if waits_for_disk || self.cursors.iter().any(HistoryCursor::waits_for_writer) {
             self.pool.returns.wake_on_next();
             if self.recycle_returned() {

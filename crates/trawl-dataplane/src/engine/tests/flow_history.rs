@@ -38,28 +38,30 @@ fn start_of_a_flow_precedes_the_complete_history_and_the_seam_is_stated() {
         capturing.running.notes().omissions,
     );
     let (_, packets) = capturing.end();
-    let [thin] = &omissions[..] else {
+    let [only_starts] = &omissions[..] else {
         panic!("{omissions:?}")
     };
     assert_eq!(
-        (thin.cause, thin.from_ns, covered_from_ns),
+        (only_starts.cause, only_starts.from_ns, covered_from_ns),
         (OmissionCause::OnlyFlowStarts, wire.stamp(0), wire.stamp(0))
     );
-    let (start, rest): (Vec<_>, Vec<_>) = packets.iter().partition(|packet| packet.stamp_ns < thin.until_ns);
+    let (start, rest): (Vec<_>, Vec<_>) = packets
+        .iter()
+        .partition(|packet| packet.stamp_ns < only_starts.until_ns);
     let flow = || (0..FRAMES).filter(|number| wire::port_of(*number) == 53);
     let bytes: usize = start.iter().map(|packet| packet.bytes.len()).sum();
-    assert!((32_000..33_000).contains(&bytes), "{bytes}");
+    assert!((16_000..17_000).contains(&bytes), "{bytes}");
     assert!(
         start
             .iter()
             .map(|packet| packet.number())
-            .take(200)
-            .eq(flow().take(200))
+            .take(100)
+            .eq(flow().take(100))
     );
     assert!(
         rest.iter()
             .map(|packet| packet.number())
-            .eq(flow().filter(|number| wire.stamp(*number) >= thin.until_ns))
+            .eq(flow().filter(|number| wire.stamp(*number) >= only_starts.until_ns))
     );
     assert!(rest.len() > 100);
 }

@@ -22,7 +22,7 @@ fn fill(history: &FlowHistory, queue: usize, stamps: std::ops::Range<u64>) {
         }
         history.add(queue, chunk);
         history.complete_until(queue, stamp_ns + 1);
-        history.keep_open_flows(queue, |hash| hash == OPEN_FLOW);
+        history.retain_open_flows(queue, |hash| hash == OPEN_FLOW);
     }
 }
 

@@ -8,9 +8,10 @@
 //! old stamps, which its captures and feeds have not read yet.
 
 use std::collections::VecDeque;
+use std::mem::take;
 use std::ops::Deref;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -27,6 +28,8 @@ const AGE_MARGIN: Duration = Duration::from_secs(1);
 const SPARE_NS: u64 = 2_000_000_000;
 /// Blocks that go back per call: each costs the receive thread some microseconds.
 const MAX_RELEASED: usize = 128;
+/// The most that a disk which hangs may pin of a history that has ended.
+const MAX_PINNED_BYTES: usize = 16 << 20;
 
 #[derive(Debug)]
 pub(super) struct Pool {
@@ -53,7 +56,7 @@ struct State {
 #[derive(Debug, Default)]
 struct SealedBlocks {
     /// Oldest first.
-    blocks: VecDeque<(BlockIndex, Arc<Block>)>,
+    blocks: VecDeque<(BlockIndex, Arc<SealedBlock>)>,
     /// Number of the oldest frame in the history, or of the next one when there is none.
     first_frame: u64,
     complete_from_ns: u64,
@@ -79,10 +82,10 @@ impl SealedBlocks {
         self.first_frame = index.end_frame;
         self.complete_from_ns = self.complete_from_ns.max(index.last_ns + 1);
         self.is_full = true;
-        Arc::into_inner(block)
+        Arc::into_inner(block).map(|mut sealed| take(&mut sealed.block))
     }
 
-    fn by_number(&self, number: u64) -> Option<&(BlockIndex, Arc<Block>)> {
+    fn by_number(&self, number: u64) -> Option<&(BlockIndex, Arc<SealedBlock>)> {
         let place = number.checked_sub(self.oldest()?.number)?;
         self.blocks.get(usize::try_from(place).ok()?)
     }
@@ -183,14 +186,17 @@ impl Pool {
     }
 
     /// Seals the newest block of a queue, and returns the next one to write.
-    pub fn exchange(&self, queue: usize, index: BlockIndex, full: Block) -> Block {
-        let full = Arc::new(full);
+    pub fn exchange(self: &Arc<Self>, queue: usize, index: BlockIndex, block: Block) -> Block {
+        let pool = Arc::downgrade(self);
         let mut state = self.state.lock();
-        let sequence = state.sequence;
+        let index = BlockIndex {
+            sequence: state.sequence,
+            ..index
+        };
         state.sequence += 1;
         state.queues[queue]
             .blocks
-            .push_back((BlockIndex { sequence, ..index }, full));
+            .push_back((index, Arc::new(SealedBlock { index, block, pool })));
         state
             .take()
             .expect("nothing reads the block that was just sealed")
@@ -198,7 +204,7 @@ impl Pool {
 
     /// Finds the oldest frame of a queue from this number on. Returns its number and, unless it begins in the block that
     /// the queue writes, its block. `likely_block` saves the search.
-    pub fn find_frame(&self, queue: usize, frame: u64, likely_block: u64) -> (u64, Option<BlockGuard<'_>>) {
+    pub fn find_frame(&self, queue: usize, frame: u64, likely_block: u64) -> (u64, Option<Arc<SealedBlock>>) {
         let state = self.state.lock();
         let sealed = &state.queues[queue];
         let frame = frame.max(sealed.first_frame);
@@ -211,23 +217,20 @@ impl Pool {
                     .partition_point(|(index, _)| index.end_frame <= frame);
                 sealed.blocks.get(before)
             });
-        (frame, found.map(|found| self.guard(found)))
+        (frame, found.map(|(_, block)| Arc::clone(block)))
     }
 
     /// A sealed block of a queue by its number.
-    pub fn find_block(&self, queue: usize, number: u64) -> Option<BlockGuard<'_>> {
+    pub fn find_block(&self, queue: usize, number: u64) -> Option<Arc<SealedBlock>> {
         let state = self.state.lock();
         state.queues[queue]
             .by_number(number)
-            .map(|found| self.guard(found))
+            .map(|(_, block)| Arc::clone(block))
     }
 
-    fn guard(&self, (index, block): &(BlockIndex, Arc<Block>)) -> BlockGuard<'_> {
-        BlockGuard {
-            pool: self,
-            index: *index,
-            block: Some(Arc::clone(block)),
-        }
+    /// How many blocks each queue may pin for long.
+    pub fn max_pinned(&self) -> usize {
+        (self.blocks / 4).min(MAX_PINNED_BYTES / self.block_bytes) / self.state.lock().queues.len()
     }
 
     /// The first sealed block of a queue with a frame at or after this time.
@@ -330,30 +333,52 @@ impl Pool {
     }
 }
 
-/// A sealed block that is not written while this exists, even if it leaves the history. Must not be dropped while the
-/// pool is locked.
-pub(super) struct BlockGuard<'a> {
-    pool: &'a Pool,
-    pub index: BlockIndex,
-    block: Option<Arc<Block>>,
-}
-
-impl Deref for BlockGuard<'_> {
-    type Target = [u8];
-
-    fn deref(&self) -> &[u8] {
-        self.block.as_ref().map_or(&[], |block| block)
+impl Drop for Pool {
+    /// One pinned block keeps the whole mapping, for as long as a disk hangs. The next history needs that memory.
+    fn drop(&mut self) {
+        let state = self.state.get_mut();
+        for queue in 0..state.queues.len() {
+            state.discard_while(queue, |_| true);
+        }
+        if state.empty_blocks() + state.queues.len() < self.blocks && self.pages != Pages::Huge {
+            state.spare.iter_mut().for_each(|spare| spare.block.release());
+        }
     }
 }
 
-impl Drop for BlockGuard<'_> {
+/// A block that is not written while it is referred to, even if it leaves the history. A reader must not drop it while the
+/// pool is locked.
+#[derive(Debug)]
+pub(super) struct SealedBlock {
+    pub index: BlockIndex,
+    block: Block,
+    pool: Weak<Pool>,
+}
+
+impl Deref for SealedBlock {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        &self.block
+    }
+}
+
+impl AsRef<[u8]> for SealedBlock {
+    fn as_ref(&self) -> &[u8] {
+        self
+    }
+}
+
+impl Drop for SealedBlock {
     fn drop(&mut self) {
-        // Of the reader and the queue that evicts the block, exactly one gets it.
-        if let Some(evicted) = self.block.take().and_then(Arc::into_inner) {
-            let mut state = self.pool.state.lock();
-            state.spare.push_back(SpareBlock {
+        // Of the readers and the queue that evicts the block, exactly one gets it.
+        if !self.block.is_empty()
+            && let Some(pool) = self.pool.upgrade()
+        {
+            pool.state.lock().spare.push_back(SpareBlock {
                 since_ns: clock::monotonic_ns(),
-                block: evicted,
+                block: take(&mut self.block),
             });
         }
     }

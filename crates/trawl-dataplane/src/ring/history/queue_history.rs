@@ -1,13 +1,16 @@
-//! The part of a history that belongs to one queue. Its receive thread alone writes and reads it, but any other may take
+//! The part of a history that belongs to one queue. Its receive thread alone writes and parses it, but any other may take
 //! its oldest blocks at any moment.
 
 use std::mem::take;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use trawl_history::{RecordHeader, Run, SharedBytes};
+
 use super::block::Block;
 use super::pool::Pool;
-use super::record::{BlockIndex, HEADER_BYTES, Header};
+use super::record::{self, BlockIndex, HEADER_BYTES, header_at};
 use super::{HistoryState, Recycling};
 use crate::ring::prefetch::{prefetch, prefetch_bytes};
 use crate::ring::queue::Frame;
@@ -38,6 +41,14 @@ impl Position {
 struct Place {
     block: u64,
     offset: usize,
+}
+
+/// Where a frame is in the history of its queue.
+#[derive(Clone, Debug)]
+pub(crate) struct FramePlace {
+    pub number: u64,
+    /// Its record among the bytes of all blocks that the queue has filled.
+    pub record: Range<u64>,
 }
 
 /// Result of [`QueueHistory::visit`].
@@ -98,7 +109,14 @@ impl QueueHistory {
             self.open.as_ptr().wrapping_add(ahead),
             prefetched.min(WRITE_AHEAD),
         );
-        Header::new(frame, index.last_ns).write(&mut self.open, self.filled);
+        let header = RecordHeader {
+            stamp_ns: index.last_ns,
+            wire_length: frame.wire_length,
+            length: rest.len(),
+            padding: record::padding(self.filled + HEADER_BYTES + rest.len(), self.open.len()),
+            unfinished_checksum: frame.unfinished_checksum,
+        };
+        self.open[self.filled..][..HEADER_BYTES].copy_from_slice(&header.to_bytes());
         self.filled += HEADER_BYTES;
         loop {
             let room = &mut self.open[self.filled..];
@@ -106,10 +124,14 @@ impl QueueHistory {
             room[..part.len()].copy_from_slice(part);
             self.filled += part.len();
             if later.is_empty() {
-                return;
+                break;
             }
             rest = later;
             self.seal();
+        }
+        if header.padding > 0 {
+            // It goes to the disk, and must not have bytes of older frames.
+            self.open[self.filled..].fill(0);
         }
     }
 
@@ -135,7 +157,7 @@ impl QueueHistory {
         let block = self.pool.find_stamp(self.queue, stamp_ns).unwrap_or(self.index);
         let (mut at, mut is_found) = (Position::of(block.first_frame), false);
         while !is_found && at.number < self.index.end_frame {
-            self.read(&mut at, u64::MAX, &mut |_, frame| {
+            self.visit_while(&mut at, u64::MAX, &mut |_, frame| {
                 is_found = frame.stamp_ns >= stamp_ns;
                 !is_found
             });
@@ -148,29 +170,19 @@ impl QueueHistory {
     /// recycles its next frame; the next visit counts that.
     #[inline]
     pub fn visit(&mut self, at: &mut Position, limit: u64, each: &mut impl FnMut(&Frame<'_>)) -> VisitTotals {
-        self.visit_numbered(at, limit, &mut |_, frame| each(frame))
-    }
-
-    /// Like [`Self::visit`], with the number of each frame.
-    #[inline]
-    pub fn visit_numbered(
-        &mut self,
-        at: &mut Position,
-        limit: u64,
-        each: &mut impl FnMut(u64, &Frame<'_>),
-    ) -> VisitTotals {
-        self.read(at, limit, &mut |number, frame| {
-            each(number, frame);
+        self.visit_while(at, limit, &mut |_, frame| {
+            each(frame);
             true
         })
     }
 
     /// Like [`Self::visit`], and stops before the first frame for which `accept` returns false.
-    fn read(
+    #[inline]
+    pub(crate) fn visit_while(
         &mut self,
         at: &mut Position,
         limit: u64,
-        accept: &mut impl FnMut(u64, &Frame<'_>) -> bool,
+        accept: &mut impl FnMut(FramePlace, &Frame<'_>) -> bool,
     ) -> VisitTotals {
         let (mut totals, mut joined) = (VisitTotals::default(), take(&mut self.joined));
         'blocks: while totals.frames < limit && at.number < self.index.end_frame {
@@ -193,13 +205,18 @@ impl QueueHistory {
             };
             let mut offset = offset_of(at, block, &index);
             while totals.frames < limit && at.number < index.end_frame {
-                let header = Header::read(block, offset);
-                let (start, length) = (offset + HEADER_BYTES, header.length());
+                let header = header_at(block, offset);
+                let (start, length) = (offset + HEADER_BYTES, header.length);
                 prefetch(
                     block
                         .as_ptr()
                         .wrapping_add(offset + READ_AHEAD * (HEADER_BYTES + length)),
                 );
+                let record = index.number * block.len() as u64 + offset as u64;
+                let place = FramePlace {
+                    number: at.number,
+                    record: record..record + (HEADER_BYTES + length + header.padding) as u64,
+                };
                 offset = start + length;
                 let (bytes, next) = if let Some(bytes) = block.get(start..offset) {
                     (bytes, self.header_place(index.number, offset))
@@ -208,7 +225,7 @@ impl QueueHistory {
                 } else {
                     continue 'blocks;
                 };
-                if !accept(at.number, &header.frame(bytes)) {
+                if !accept(place, &record::frame(header, bytes)) {
                     break 'blocks;
                 }
                 (at.number, at.place) = (at.number + 1, Some(next));
@@ -247,6 +264,41 @@ impl QueueHistory {
                 offset: 0,
             }
         }
+    }
+
+    /// Lets a run refer to the beginning of some records, as far as they fill sealed blocks to their end.
+    pub(crate) fn share_blocks(&self, records: &mut Range<u64>, run: &mut Run) {
+        let size = self.open.len() as u64;
+        self.share_until(size * self.index.number.min(records.end / size), records, run);
+    }
+
+    /// The same for all of them. Copies the part in the block that is still being written.
+    pub(crate) fn share_rest(&self, records: &mut Range<u64>, run: &mut Run) {
+        self.share_until(records.end, records, run);
+    }
+
+    fn share_until(&self, end: u64, records: &mut Range<u64>, run: &mut Run) {
+        let size = self.open.len() as u64;
+        while records.start < end {
+            let number = records.start / size;
+            let part = (records.start % size) as usize..size.min(end - number * size) as usize;
+            records.start += part.len() as u64;
+            if number == self.index.number {
+                run.copy(&self.open[part]);
+            } else {
+                let block = self.pool.find_block(self.queue, number);
+                run.share(block.map(|block| block as SharedBytes).as_ref(), part);
+            }
+        }
+    }
+
+    /// Pins the sealed blocks from a position on, up to a small share of the history.
+    pub(crate) fn pin_from(&self, at: Position) -> Vec<SharedBytes> {
+        let (_, first) = self.pool.find_frame(self.queue, at.number, 0);
+        let numbers = first.map_or(self.index.number, |block| block.index.number)..self.index.number;
+        let blocks =
+            numbers.filter_map(|number| Some(self.pool.find_block(self.queue, number)? as SharedBytes));
+        blocks.take(self.pool.max_pinned()).collect()
     }
 
     /// Notes that live captures and feeds have read all frames. Until then a frame is recycled only when nothing else can
@@ -310,7 +362,7 @@ fn offset_of(at: &Position, block: &[u8], index: &BlockIndex) -> usize {
     match at.place {
         Some(place) if place.block == index.number => place.offset,
         _ => (index.first_frame..at.number).fold(index.first_offset, |offset, _| {
-            offset + HEADER_BYTES + Header::read(block, offset).length()
+            offset + HEADER_BYTES + header_at(block, offset).length
         }),
     }
 }

@@ -1,64 +1,35 @@
-//! How frames lie in blocks: a header and the bytes of the frame, without padding. The bytes may continue in the next
-//! blocks of the queue, so that no room is lost whatever their length. A header is never divided.
+//! How frames lie in blocks: a header and the bytes of the frame. The bytes may continue in the next blocks of the queue, so
+//! that no room is lost whatever their length. A header is never divided: the record before it is padded instead.
+
+use trawl_history::RecordHeader;
 
 use crate::ring::queue::Frame;
 
-pub(super) const HEADER_BYTES: usize = 16;
-/// A flag in the word of the length.
-const UNFINISHED_CHECKSUM: u32 = 1 << 31;
+pub(super) const HEADER_BYTES: usize = RecordHeader::BYTES;
 
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Header {
-    stamp_ns: u64,
-    wire_length: u32,
-    length_and_flag: u32,
+#[inline]
+pub(super) fn header_at(block: &[u8], offset: usize) -> RecordHeader {
+    let mut bytes = [0; HEADER_BYTES];
+    bytes.copy_from_slice(&block[offset..offset + HEADER_BYTES]);
+    RecordHeader::from_bytes(bytes)
 }
 
-impl Header {
-    #[inline]
-    pub fn new(frame: &Frame<'_>, stamp_ns: u64) -> Self {
-        let flag = u32::from(frame.unfinished_checksum) * UNFINISHED_CHECKSUM;
-        Self {
-            stamp_ns,
-            wire_length: frame.wire_length,
-            length_and_flag: frame.bytes.len() as u32 | flag,
-        }
-    }
+/// The padding of a record whose frame ends so many bytes after the start of the block with its header.
+#[inline]
+pub(super) fn padding(end: usize, block_bytes: usize) -> usize {
+    let rest = block_bytes
+        .checked_sub(end)
+        .unwrap_or_else(|| end.next_multiple_of(block_bytes) - end);
+    if rest < HEADER_BYTES { rest } else { 0 }
+}
 
-    #[inline]
-    pub fn read(block: &[u8], offset: usize) -> Self {
-        let mut bytes = [0; HEADER_BYTES];
-        bytes.copy_from_slice(&block[offset..offset + HEADER_BYTES]);
-        let all = u128::from_ne_bytes(bytes);
-        Self {
-            stamp_ns: all as u64,
-            wire_length: (all >> 64) as u32,
-            length_and_flag: (all >> 96) as u32,
-        }
-    }
-
-    #[inline]
-    pub fn write(self, block: &mut [u8], offset: usize) {
-        let all = u128::from(self.stamp_ns)
-            | u128::from(self.wire_length) << 64
-            | u128::from(self.length_and_flag) << 96;
-        block[offset..offset + HEADER_BYTES].copy_from_slice(&all.to_ne_bytes());
-    }
-
-    /// Number of bytes that follow.
-    #[inline]
-    pub fn length(self) -> usize {
-        (self.length_and_flag & !UNFINISHED_CHECKSUM) as usize
-    }
-
-    #[inline]
-    pub fn frame(self, bytes: &[u8]) -> Frame<'_> {
-        Frame {
-            bytes,
-            wire_length: self.wire_length,
-            stamp_ns: self.stamp_ns,
-            unfinished_checksum: self.length_and_flag & UNFINISHED_CHECKSUM != 0,
-        }
+#[inline]
+pub(super) fn frame(header: RecordHeader, bytes: &[u8]) -> Frame<'_> {
+    Frame {
+        bytes,
+        wire_length: header.wire_length,
+        stamp_ns: header.stamp_ns,
+        unfinished_checksum: header.unfinished_checksum,
     }
 }
 

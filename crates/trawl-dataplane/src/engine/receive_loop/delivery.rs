@@ -1,0 +1,95 @@
+//! Passes new frames through the flow table to the flow history, live captures and feeds.
+
+use trawl_filter::flow_table::Needs;
+
+use super::ReceiveLoop;
+use crate::engine::capture_set::BlockedCapture;
+use crate::engine::history_cursor::HistoryCursor;
+
+impl ReceiveLoop {
+    pub(super) fn deliver_arrived(&mut self) {
+        let end = self.history.end();
+        if self.live.number == end.number {
+            return;
+        }
+        let needs = self.needs();
+        self.flows.table.set_needs(needs);
+        let has_readers = needs.routes || !self.captures.is_empty();
+        if !has_readers && self.disk.is_none() && !self.flows.has_history() {
+            self.live = end;
+        }
+        while self.live.number < end.number {
+            let mut ahead = self.live;
+            let tracked = self.flows.look_up(&mut self.history, &mut ahead);
+            if let Some(disk) = &mut self.disk {
+                disk.lookups.add(ahead.number - tracked.len() as u64, tracked);
+            }
+            let wanted = has_readers
+                .then_some(ahead.number)
+                .or_else(|| self.flows.end_of_flow_starts());
+            while let Some(until) = wanted.filter(|until| self.live.number < *until) {
+                self.deliver_consecutive(until, needs.verdicts);
+            }
+            if self.live.number < ahead.number {
+                self.live = ahead;
+            }
+        }
+        self.direct_feeds.iter_mut().for_each(|feed| feed.publish(0));
+        self.history.mark_delivered();
+    }
+
+    fn needs(&self) -> Needs {
+        let direct = self.direct_feeds.iter().map(|direct| &direct.feed);
+        let mut feeds = self.feeds.iter().map(|sink| &sink.feed).chain(direct);
+        Needs {
+            routes: !self.feeds.is_empty() || !self.direct_feeds.is_empty(),
+            streams: feeds.any(|feed| feed.cuts_flows())
+                || self.disk.as_ref().is_some_and(|disk| disk.lookups.cuts_encrypted),
+            verdicts: self.captures.uses_cached_verdicts(),
+        }
+    }
+
+    /// Delivers frames of the batch that was looked up, before the number `end`.
+    fn deliver_consecutive(&mut self, end: u64, caches_verdicts: bool) {
+        let (captures, feeds, pool) = (&mut self.captures, &mut self.feeds, &mut self.pool);
+        let (direct_feeds, has_captures) = (&mut self.direct_feeds, !captures.is_empty());
+        let visited = self.flows.visit(
+            &mut self.history,
+            &mut self.live,
+            end,
+            |number, frame, tracked, table| {
+                if has_captures {
+                    captures.offer(
+                        frame,
+                        number,
+                        caches_verdicts.then(|| table.verdicts(tracked.slot)),
+                        pool,
+                    );
+                }
+                for feed in feeds.iter_mut() {
+                    feed.offer(frame, tracked.mark, pool);
+                }
+                for feed in direct_feeds.iter_mut() {
+                    feed.offer(frame, tracked.mark);
+                }
+            },
+        );
+        if visited.overrun > 0 {
+            captures.overrun(visited.overrun);
+            feeds.iter_mut().for_each(|feed| feed.overrun(visited.overrun));
+            direct_feeds
+                .iter_mut()
+                .for_each(|feed| feed.publish(visited.overrun));
+        }
+        // A capture whose writer is behind continues from the history when the writer has room again.
+        while let Some(BlockedCapture {
+            selection,
+            sink,
+            number,
+        }) = captures.take_blocked()
+        {
+            self.cursors
+                .push(HistoryCursor::resume_at(selection, sink, number));
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! The entry of a flow: it counts bytes, and tells bulk from the start of the flow.
+//!
+//! Each direction has an allowance that refills with time, and all of its frames are charged. So a transfer has none left
+//! until it pauses, while a slow flow always has some.
+
+use super::{ACK, Allowance, FIN, FlowPacket, RST, SYN};
+
+/// A power of two, so that seconds begin at its multiples after the count of ticks has wrapped.
+const TICKS_PER_SECOND: u32 = 512;
+/// The count of a flow that was silent for so long begins anew.
+const IDLE_TICKS: u32 = 60 * TICKS_PER_SECOND;
+/// Suricata raises the last alerts of a silent connection after ten minutes.
+const TCP_IDLE_TICKS: u32 = 660 * TICKS_PER_SECOND;
+/// The time from the alert on a closing packet to its capture.
+const CLOSED_TICKS: u32 = 2 * TICKS_PER_SECOND;
+/// A probe and its answer are no open flow.
+const MIN_OPEN_PACKETS: u8 = 3;
+/// A longer frame needs only so much allowance.
+const MAX_COST: u16 = 1514;
+/// For frames with payload, and for empty TCP segments. The acknowledgments of a download must not use up the allowance
+/// of the next request.
+const BUCKETS: [Bucket; 2] = [
+    Bucket {
+        bytes: 16 << 10,
+        bytes_per_tick: 8,
+    },
+    Bucket {
+        bytes: 2 << 10,
+        bytes_per_tick: 2,
+    },
+];
+const IS_TCP: u8 = 1;
+/// It has had a frame beyond the allowance in the second of its last frame.
+const IS_BULK: u8 = 2;
+
+/// The size of a token bucket, and how fast it refills.
+struct Bucket {
+    bytes: u16,
+    bytes_per_tick: u32,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum DirectionState {
+    #[default]
+    Absent,
+    Open,
+    Closed,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Entry {
+    pub hash: u64,
+    last_tick: u32,
+    bytes: u32,
+    /// What each direction has taken from each bucket.
+    spent: [[u16; 2]; 2],
+    /// The low bits of the number of its last frame.
+    last_frame: u32,
+    packets: u8,
+    flags: u8,
+    directions: [DirectionState; 2],
+}
+
+/// The result of [`Entry::add`].
+pub(super) struct CountedFrame {
+    /// Bytes on the wire before it. 0 when the flow is new, or was silent for a minute.
+    pub offset: u32,
+    pub allowance: Allowance,
+    pub is_new_flow: bool,
+    /// The queue has had no frame of the other direction, as on a network TAP.
+    pub is_one_way: bool,
+}
+
+#[inline]
+pub(super) fn tick(ns: u64) -> u32 {
+    (ns / (1_000_000_000 / u64::from(TICKS_PER_SECOND))) as u32
+}
+
+impl Entry {
+    #[inline]
+    fn has_ended(&self, now: u32) -> bool {
+        let timeout = match self.directions {
+            [DirectionState::Closed, _] | [_, DirectionState::Closed] => CLOSED_TICKS,
+            _ if self.flags & IS_TCP != 0 => TCP_IDLE_TICKS,
+            _ => IDLE_TICKS,
+        };
+        now.wrapping_sub(self.last_tick) > timeout
+    }
+
+    pub fn is_open(&self, now: u32) -> bool {
+        self.worth(now) >= MIN_OPEN_PACKETS
+    }
+
+    #[inline]
+    pub fn worth(&self, now: u32) -> u8 {
+        if self.has_ended(now) { 0 } else { self.packets }
+    }
+
+    /// Counts a frame. A frame of another flow takes the entry over.
+    #[inline]
+    pub fn add(&mut self, packet: &FlowPacket) -> CountedFrame {
+        let tcp = packet.segment.and_then(|segment| segment.tcp);
+        let (flags, direction) = (tcp.map_or(0, |tcp| tcp.flags), usize::from(packet.direction & 1));
+        let is_one_way = self.directions[1 - direction] == DirectionState::Absent;
+        let is_new_flow = self.hash != packet.hash || (flags & SYN != 0 && (flags & ACK == 0 || is_one_way));
+        if is_new_flow {
+            *self = Self {
+                hash: packet.hash,
+                last_tick: packet.tick,
+                ..Self::default()
+            };
+        }
+        if packet.tick != self.last_tick {
+            self.advance_to(packet.tick);
+        }
+        let offset = self.bytes;
+        self.bytes = offset.saturating_add(packet.wire_length);
+        self.packets = self.packets.saturating_add(1);
+        self.flags |= u8::from(tcp.is_some()) * IS_TCP;
+        let state = &mut self.directions[direction];
+        let closes = flags & (FIN | RST) != 0 && *state != DirectionState::Closed;
+        *state = if closes {
+            DirectionState::Closed
+        } else {
+            DirectionState::Open.max(*state)
+        };
+        let is_empty = tcp.is_some() & packet.segment.is_some_and(|segment| segment.payload_bytes == 0);
+        let allowance = if self.charge(direction, is_empty.into(), packet.wire_length) || closes {
+            Allowance::Within
+        } else if self.flags & IS_BULK == 0 {
+            self.flags |= IS_BULK;
+            Allowance::FirstBeyond
+        } else {
+            Allowance::Beyond
+        };
+        CountedFrame {
+            offset,
+            allowance,
+            is_new_flow,
+            is_one_way: is_one_way || is_new_flow,
+        }
+    }
+
+    /// Notes the number of a frame, and returns how many frames ago the last one came. A frame that may be cut counts as
+    /// long ago.
+    #[inline]
+    pub fn renew_keys(&mut self, number: u64, may_be_cut: bool) -> u16 {
+        let age = (number as u32).wrapping_sub(self.last_frame);
+        self.last_frame = (number as u32).wrapping_sub(u32::from(may_be_cut) << u16::BITS);
+        u16::try_from(age).unwrap_or(u16::MAX)
+    }
+
+    #[inline]
+    fn advance_to(&mut self, now: u32) {
+        let ticks = now.wrapping_sub(self.last_tick);
+        for direction in &mut self.spent {
+            for (spent, bucket) in direction.iter_mut().zip(&BUCKETS) {
+                *spent =
+                    u32::from(*spent).saturating_sub(ticks.min(IDLE_TICKS) * bucket.bytes_per_tick) as u16;
+            }
+        }
+        if ticks > IDLE_TICKS {
+            self.bytes = 0;
+        }
+        if now / TICKS_PER_SECOND != self.last_tick / TICKS_PER_SECOND {
+            self.flags &= !IS_BULK;
+        }
+        self.last_tick = now;
+    }
+
+    /// Returns whether the bucket had enough.
+    #[inline]
+    fn charge(&mut self, direction: usize, bucket: usize, bytes: u32) -> bool {
+        let (spent, size) = (&mut self.spent[direction][bucket], BUCKETS[bucket].bytes);
+        let cost = u16::try_from(bytes).unwrap_or(u16::MAX);
+        let had_enough = size - *spent >= cost.min(MAX_COST);
+        *spent = spent.saturating_add(cost).min(size);
+        had_enough
+    }
+}

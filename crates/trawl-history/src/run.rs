@@ -1,0 +1,264 @@
+//! A run: consecutive frames of one queue on their way to the disk.
+//!
+//! The receive thread does the work for each frame and each byte, while they are in its cache: it hashes the keys of the
+//! index and computes the checksums. The writer only divides runs among blocks and submits them.
+
+use std::ops::Range;
+use std::sync::{Arc, Weak};
+
+use trawl_filter::IndexKey;
+
+use crate::bloom::{self, Bloom};
+use crate::gather::Part;
+use crate::pages::{PAGE, Pages};
+use crate::record::RecordHeader;
+
+/// The writer computes the checksum of a piece again when two blocks share it.
+const COPIED_PIECE_BYTES: usize = 32 << 10;
+
+/// Memory with records that does not change while it is referred to.
+pub type SharedBytes = Arc<dyn AsRef<[u8]> + Send + Sync>;
+
+/// Why a frame is not stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cut {
+    BeyondCutOff,
+    EncryptedBulk,
+}
+
+/// The sums over some frames.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Counts {
+    pub bytes: u32,
+    pub packets: u16,
+    pub cut_off: u16,
+    pub encrypted: u16,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct RunFrame {
+    stamp_ns: u64,
+    /// The sums over the frames before it.
+    before: Counts,
+    /// Its place in [`Run::flows`], if it is stored.
+    flow: Option<u16>,
+}
+
+/// Frames that have the keys of the first of them.
+#[derive(Debug)]
+struct IndexedFlow {
+    frames: Range<u16>,
+    keys: Range<u32>,
+}
+
+/// Some bytes of the records.
+#[derive(Debug)]
+struct Piece {
+    /// `None` for [`Run::copied`]. The reference is weak, so that a slow disk takes no memory from the history.
+    shared: Option<Weak<dyn AsRef<[u8]> + Send + Sync>>,
+    range: Range<usize>,
+    checksum: u32,
+}
+
+/// Frames are added one by one, and the bytes of their records in pieces of any length.
+#[derive(Debug, Default)]
+pub struct Run {
+    frames: Vec<RunFrame>,
+    counts: Counts,
+    flows: Vec<IndexedFlow>,
+    keys: Vec<u64>,
+    pieces: Vec<Piece>,
+    copied: Pages,
+    /// The copied bytes from here on are in no piece yet.
+    loose_from: usize,
+}
+
+impl Run {
+    /// It must be passed on before it has twice as many frames.
+    pub const FULL_FRAMES: usize = 1 << 14;
+
+    /// Empties it. `offset` counts the bytes of the queue's earlier runs, so that copied bytes continue their pages.
+    pub fn begin(&mut self, offset: u64) {
+        self.frames.clear();
+        self.flows.clear();
+        self.keys.clear();
+        self.pieces.clear();
+        (self.counts, self.loose_from) = (Counts::default(), offset as usize % PAGE);
+        self.copied.resize(self.loose_from);
+    }
+
+    /// Adds a frame, but not the bytes of its record. It is not indexed again if the frame `keys_age` frames before it,
+    /// which has all of its keys, is in the run.
+    #[inline]
+    pub fn add(&mut self, stamp_ns: u64, frame: &[u8], record_bytes: usize, keys_age: u16) {
+        let number = self.frames.len() as u16;
+        let earlier = number
+            .checked_sub(keys_age)
+            .and_then(|earlier| self.frames.get(usize::from(earlier))?.flow);
+        let flow = earlier.unwrap_or_else(|| self.index(frame, number));
+        self.flows[usize::from(flow)].frames.end = number + 1;
+        self.push(stamp_ns, Some(flow));
+        self.counts.bytes += record_bytes as u32;
+        self.counts.packets += 1;
+    }
+
+    /// Adds a frame with a copy of its bytes.
+    #[inline]
+    pub fn add_copy(&mut self, stamp_ns: u64, frame: &[u8], wire_length: u32, keys_age: u16) {
+        self.add(stamp_ns, frame, RecordHeader::BYTES + frame.len(), keys_age);
+        let header = RecordHeader {
+            stamp_ns,
+            wire_length,
+            length: frame.len(),
+            padding: 0,
+            unfinished_checksum: false,
+        };
+        self.copied.extend(&header.to_bytes());
+        self.copy(frame);
+    }
+
+    /// Counts a frame that is not stored.
+    #[inline]
+    pub fn add_cut(&mut self, stamp_ns: u64, cut: Cut) {
+        self.push(stamp_ns, None);
+        self.counts.cut_off += u16::from(cut == Cut::BeyondCutOff);
+        self.counts.encrypted += u16::from(cut == Cut::EncryptedBulk);
+    }
+
+    #[inline]
+    fn push(&mut self, stamp_ns: u64, flow: Option<u16>) {
+        let before = self.counts;
+        self.frames.push(RunFrame {
+            stamp_ns,
+            before,
+            flow,
+        });
+    }
+
+    fn index(&mut self, frame: &[u8], number: u16) -> u16 {
+        let first = self.keys.len() as u32;
+        IndexKey::visit(frame, |key| self.keys.push(bloom::hash(key)));
+        self.flows.push(IndexedFlow {
+            frames: number..number,
+            keys: first..self.keys.len() as u32,
+        });
+        (self.flows.len() - 1) as u16
+    }
+
+    /// Copies the next bytes of the records.
+    #[inline]
+    pub fn copy(&mut self, bytes: &[u8]) {
+        self.copied.extend(bytes);
+        if self.copied.len() - self.loose_from >= COPIED_PIECE_BYTES {
+            self.end_piece();
+        }
+    }
+
+    /// Refers to the next bytes of the records. Their frames are lost if the memory is dropped before it is written, or is
+    /// `None` because it was dropped already.
+    pub fn share(&mut self, memory: Option<&SharedBytes>, range: Range<usize>) {
+        self.end_piece();
+        self.pieces.push(Piece {
+            shared: Some(memory.map_or(Weak::<[u8; 0]>::new(), Arc::downgrade)),
+            checksum: memory.map_or(0, |memory| crc32fast::hash(&(**memory).as_ref()[range.clone()])),
+            range,
+        });
+    }
+
+    /// Must be called after the last bytes were copied.
+    pub fn end_piece(&mut self) {
+        let range = std::mem::replace(&mut self.loose_from, self.copied.len())..self.copied.len();
+        if !range.is_empty() {
+            let checksum = crc32fast::hash(&self.copied[range.clone()]);
+            self.pieces.push(Piece {
+                shared: None,
+                range,
+                checksum,
+            });
+        }
+    }
+
+    /// The number of its frames, including those that are not stored.
+    #[must_use]
+    #[inline]
+    pub fn frames(&self) -> usize {
+        self.frames.len()
+    }
+
+    /// The bytes of its records.
+    #[must_use]
+    #[inline]
+    pub fn bytes(&self) -> usize {
+        self.counts.bytes as usize
+    }
+
+    /// The memory that it fills, without what it shares.
+    #[must_use]
+    #[inline]
+    pub fn memory(&self) -> usize {
+        let lists =
+            size_of_val(&self.frames[..]) + size_of_val(&self.flows[..]) + size_of_val(&self.keys[..]);
+        lists + size_of_val(&self.pieces[..]) + self.copied.len() + PAGE
+    }
+
+    pub(crate) fn stamp_ns(&self, frame: usize) -> u64 {
+        self.frames[frame].stamp_ns
+    }
+
+    pub(crate) fn frames_before(&self, ns: u64) -> usize {
+        self.frames.partition_point(|frame| frame.stamp_ns < ns)
+    }
+
+    /// The end of the frames from `first` on that have room in so many bytes.
+    pub(crate) fn frames_within(&self, first: usize, bytes: usize) -> usize {
+        let end = self.before(first).bytes as usize + bytes;
+        let begun = self
+            .frames
+            .partition_point(|frame| frame.before.bytes as usize <= end);
+        begun - usize::from(self.bytes() > end)
+    }
+
+    fn before(&self, frame: usize) -> Counts {
+        self.frames.get(frame).map_or(self.counts, |frame| frame.before)
+    }
+
+    pub(crate) fn counts(&self, frames: &Range<usize>) -> Counts {
+        let (first, end) = (self.before(frames.start), self.before(frames.end));
+        Counts {
+            bytes: end.bytes - first.bytes,
+            packets: end.packets - first.packets,
+            cut_off: end.cut_off - first.cut_off,
+            encrypted: end.encrypted - first.encrypted,
+        }
+    }
+
+    pub(crate) fn insert_keys(&self, frames: &Range<usize>, keys: &mut Bloom) {
+        let begun = self
+            .flows
+            .iter()
+            .take_while(|flow| usize::from(flow.frames.start) < frames.end);
+        for flow in begun.filter(|flow| usize::from(flow.frames.end) > frames.start) {
+            let hashes = &self.keys[flow.keys.start as usize..flow.keys.end as usize];
+            hashes.iter().for_each(|hash| keys.insert_hash(*hash));
+        }
+    }
+
+    /// Pins the records of some frames. `None` when a part of them was dropped.
+    pub(crate) fn pin(&self, frames: &Range<usize>) -> Option<Vec<Part<'_>>> {
+        let wanted = self.before(frames.start).bytes as usize..self.before(frames.end).bytes as usize;
+        let (mut parts, mut offset) = (Vec::new(), 0);
+        for piece in &self.pieces {
+            let place = |at: usize| piece.range.start + at.saturating_sub(offset).min(piece.range.len());
+            let range = place(wanted.start)..place(wanted.end);
+            offset += piece.range.len();
+            if !range.is_empty() {
+                let checksum = (range == piece.range).then_some(piece.checksum);
+                parts.push(match &piece.shared {
+                    Some(memory) => Part::shared(memory.upgrade()?, range, checksum),
+                    None => Part::borrowed(&self.copied[range], checksum),
+                });
+            }
+        }
+        (offset >= wanted.end).then_some(parts)
+    }
+}
