@@ -1,25 +1,27 @@
-//! The flows of a receive queue, in a table of a fixed size. Each frame is decoded and looked up once, for the flow history,
+//! The flows of a receive queue, in a table of a bounded size. Each frame is decoded and looked up once, for the flow history,
 //! the feeds, the filters of captures and the history on disk.
 //!
-//! In doubt a frame counts as the start of its flow: a flow that has lost its place begins anew.
+//! The table doubles whenever a flow would displace another, up to its limit. Few flows thus stay in few pages, whose
+//! addresses the CPU has cached. In doubt a frame counts as the start of its flow: a flow that has lost its place
+//! begins anew.
 
 mod entry;
 mod handshake;
-mod paged;
 mod stream;
 #[cfg(test)]
 mod tests;
 
 use std::hash::{BuildHasher, RandomState};
+use std::mem::replace;
 
 use crate::decode::Packets;
 use crate::{CachedVerdicts, Conversation, ConversationHash, Segment};
 use entry::{Entry, tick};
 use handshake::Content;
-use paged::Paged;
 use stream::Stream;
 
 const WAYS: usize = 4;
+const MIN_SETS: usize = 128;
 /// Fixed, so that a flow keeps its analyzer thread when the daemon restarts.
 const ROUTE_SEED: [u64; 2] = [0x9e37_79b9_7f4a_7c15, 0xbf58_476d_1ce4_e5b9];
 const FIN: u8 = 0x01;
@@ -130,31 +132,49 @@ pub struct FlowTable {
     /// Secret, so that a sender cannot choose addresses that collide.
     seed: [u64; 2],
     needs: Needs,
-    sets: Paged<FlowSet>,
-    /// The optional parts of the entries, at the same places.
-    streams: Paged<[Stream; WAYS]>,
-    verdicts: Paged<VerdictSet>,
+    sets: Vec<FlowSet>,
+    max_sets: usize,
+    /// The optional parts of the entries, at the same places. They are empty until they are needed.
+    streams: Vec<[Stream; WAYS]>,
+    verdicts: Vec<VerdictSet>,
+    advise: fn(*const u8, usize),
 }
 
 impl FlowTable {
     /// A table whose entries take up to so much memory, 32 bytes for each flow. Streams add 40 bytes, and verdicts 16.
     #[must_use]
     pub fn new(bytes: usize) -> Self {
-        let sets = bytes / size_of::<FlowSet>();
+        let max_sets = (bytes / size_of::<FlowSet>()).max(MIN_SETS);
         Self {
             seed: secret_seed(),
             needs: Needs::default(),
-            sets: Paged::new(sets),
-            streams: Paged::new(sets),
-            verdicts: Paged::new(sets),
+            sets: vec![FlowSet::default(); max_sets >> (max_sets / MIN_SETS).ilog2()],
+            max_sets,
+            streams: Vec::new(),
+            verdicts: Vec::new(),
+            advise: |_, _| {},
         }
+    }
+
+    /// Passes the address and the size of new memory to `advise` before it is used, which can ask for huge pages.
+    #[must_use]
+    pub fn with_advice(self, advise: fn(*const u8, usize)) -> Self {
+        Self { advise, ..self }
+    }
+
+    #[cold]
+    fn allocate<T: Clone + Default>(&self, length: usize) -> Vec<T> {
+        let mut items = Vec::<T>::with_capacity(length);
+        (self.advise)(items.as_ptr().cast(), length * size_of::<T>());
+        items.resize(length, T::default());
+        items
     }
 
     /// Sets what the next frames are looked up for. Streams are followed from the next frame on.
     #[inline]
     pub fn set_needs(&mut self, needs: Needs) {
-        if self.needs.streams && !needs.streams {
-            self.streams = Paged::new(self.sets.len());
+        if self.needs.streams != needs.streams {
+            self.streams = self.allocate(if needs.streams { self.sets.len() } else { 0 });
         }
         self.needs = needs;
     }
@@ -195,12 +215,15 @@ impl FlowTable {
     #[inline]
     pub fn visit_memory(&self, hash: u64, each: impl Fn(*const u8, usize)) {
         let index = self.index(hash);
-        self.sets.visit_memory(index, &each);
-        if self.needs.streams {
-            self.streams.visit_memory(index, &each);
+        each(
+            self.sets.as_ptr().wrapping_add(index).cast(),
+            size_of::<FlowSet>(),
+        );
+        if let Some(streams) = self.streams.get(index) {
+            each(streams.as_ptr().cast(), size_of_val(streams));
         }
-        if self.needs.verdicts {
-            self.verdicts.visit_memory(index, &each);
+        if let Some(verdicts) = self.verdicts.get(index).filter(|_| self.needs.verdicts) {
+            each(verdicts.0.as_ptr().cast(), size_of_val(verdicts));
         }
     }
 
@@ -213,24 +236,24 @@ impl FlowTable {
     #[inline]
     pub fn track(&mut self, packet: &FlowPacket, number: u64) -> Tracked {
         let index = self.index(packet.hash);
-        let FlowSet(set) = self.sets.get_mut(index);
+        let FlowSet(set) = &self.sets[index];
         // Without a branch for each way, since the way of the next flow cannot be predicted.
         let found = (0..WAYS).fold(0u8, |bits, way| {
             bits | u8::from(set[way].hash == packet.hash) << way
         });
-        let way = match found {
-            0 => cheapest_way(set, packet.tick),
-            _ => found.trailing_zeros() as usize % WAYS,
+        let place = match found {
+            0 => self.make_room(packet),
+            _ => index * WAYS + found.trailing_zeros() as usize,
         };
-        let entry = &mut set[way];
+        let entry = &mut self.sets[place / WAYS].0[place % WAYS];
         let counted = entry.add(packet);
         let mut mark = FlowMark {
             route: packet.route,
             is_fragment: packet.is_fragment,
             ..FlowMark::default()
         };
-        if self.needs.streams {
-            self.streams.get_mut(index)[way].add(packet, &counted, &mut mark);
+        if let Some(stream) = self.streams.as_flattened_mut().get_mut(place) {
+            stream.add(packet, &counted, &mut mark);
         }
         let keys_age = entry.renew_keys(number, mark.is_encrypted_bulk);
         Tracked {
@@ -241,21 +264,62 @@ impl FlowTable {
             } else {
                 u16::MAX
             },
-            slot: Slot(2 * (index * WAYS + way) as u32 + u32::from(packet.direction)),
+            slot: Slot(2 * place as u32 + u32::from(packet.direction)),
             mark,
+        }
+    }
+
+    /// Returns the place of a new flow. It replaces the entry that is worth least, so a flood of single packets replaces
+    /// only its own kind.
+    #[inline(never)]
+    fn make_room(&mut self, packet: &FlowPacket) -> usize {
+        loop {
+            let index = self.index(packet.hash);
+            let worths = self.sets[index].0.iter().map(|entry| entry.worth(packet.tick));
+            let (worth, way) = worths.zip(0..WAYS).min().unwrap_or_default();
+            if worth == 0 || 2 * self.sets.len() > self.max_sets {
+                return index * WAYS + way;
+            }
+            self.grow();
+        }
+    }
+
+    /// Divides each set in two. An entry keeps its way.
+    #[cold]
+    fn grow(&mut self) {
+        let (sets, streams) = (
+            self.allocate(2 * self.sets.len()),
+            self.allocate(2 * self.streams.len()),
+        );
+        let (sets, streams) = (replace(&mut self.sets, sets), replace(&mut self.streams, streams));
+        self.verdicts = Vec::new();
+        for (place, entry) in sets
+            .iter()
+            .flat_map(|set| &set.0)
+            .enumerate()
+            .filter(|(_, entry)| entry.hash != 0)
+        {
+            let index = self.index(entry.hash);
+            self.sets[index].0[place % WAYS] = *entry;
+            if let Some(stream) = streams.as_flattened().get(place) {
+                self.streams[index][place % WAYS] = *stream;
+            }
         }
     }
 
     /// Where a [`FilterSet`](crate::FilterSet) remembers its verdicts on a flow.
     #[inline]
     pub fn verdicts(&mut self, Slot(slot): Slot) -> &mut CachedVerdicts {
-        &mut self.verdicts.get_mut(slot as usize / (2 * WAYS)).0[slot as usize % (2 * WAYS)]
+        if self.verdicts.is_empty() {
+            self.verdicts = self.allocate(self.sets.len());
+        }
+        &mut self.verdicts[slot as usize / (2 * WAYS)].0[slot as usize % (2 * WAYS)]
     }
 
     /// Whether an analyzer may still raise an alert on a flow.
     #[must_use]
     pub fn is_open(&self, hash: u64, now_ns: u64) -> bool {
-        let mut entries = self.sets.get(self.index(hash)).into_iter().flat_map(|set| &set.0);
+        let mut entries = self.sets[self.index(hash)].0.iter();
         entries.any(|entry| entry.hash == hash && entry.is_open(tick(now_ns)))
     }
 }
@@ -267,9 +331,4 @@ pub(crate) fn secret_seed() -> [u64; 2] {
 
 fn innermost_protocol(frame: &[u8]) -> Option<u8> {
     Packets::of(frame).innermost_ip()?.protocol()
-}
-
-/// A new flow replaces the entry that is worth least, so a flood of single packets replaces only its own kind.
-fn cheapest_way(set: &[Entry; WAYS], now: u32) -> usize {
-    (0..WAYS).min_by_key(|way| set[*way].worth(now)).unwrap_or(0)
 }

@@ -4,7 +4,7 @@
 //! neither is a packet that looks like an envelope.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use crate::block::Extension;
 use crate::encryption::{EncryptionKey, random};
 use crate::gather::Gather;
-use crate::pages::{PAGE, Pages};
+use crate::pages::{PAGE, Pages, write_slices_at};
 
 /// Kind, length, nonce, and the tag of AES-GCM or a CRC-32.
 pub(crate) const HEADER: usize = 4 + 4 + 12 + 16;
@@ -113,18 +113,31 @@ impl EnvelopeFile {
         self.associated_data(header, offset)
     }
 
-    /// Writes packets from where they are, or through the buffer if they must be encrypted.
-    pub fn write_packets(&self, offset: u64, packets: Gather<'_>, buffer: &mut Pages) -> io::Result<()> {
+    /// Writes the header and the packets of a block with one request. Packets that must be encrypted are copied into the buffer.
+    pub fn write_block(
+        &self,
+        offset: u64,
+        mut header: Pages,
+        mut packets: Gather<'_>,
+        buffer: &mut Pages,
+    ) -> io::Result<()> {
+        self.protect(Kind::Header, offset, &mut header)?;
+        let packets_at = offset + header.len() as u64;
         begin(buffer);
-        if self.cipher.is_some() {
-            packets.parts.into_iter().for_each(|part| buffer.extend(&part));
-            return self.write(Kind::Packets, offset, buffer);
+        if packets.bytes == 0 {
+            buffer.resize(0);
+        } else if self.cipher.is_some() {
+            packets.parts.drain(..).for_each(|part| buffer.extend(&part));
+            self.protect(Kind::Packets, packets_at, buffer)?;
+        } else {
+            let mut hasher = crc32fast::Hasher::new();
+            hasher.update(&self.begin_header(buffer, Kind::Packets, packets_at, packets.bytes));
+            packets.hash(&mut hasher);
+            buffer[20..24].copy_from_slice(&hasher.finalize().to_le_bytes());
         }
-        let mut hasher = crc32fast::Hasher::new();
-        hasher.update(&self.begin_header(buffer, Kind::Packets, offset, packets.bytes));
-        packets.hash(&mut hasher);
-        buffer[20..24].copy_from_slice(&hasher.finalize().to_le_bytes());
-        packets.write(&self.file, offset, buffer)
+        let mut slices = packets.slices(buffer);
+        slices.insert(0, IoSlice::new(&header));
+        write_slices_at(&self.file, &mut slices, offset)
     }
 
     /// Protects and writes a buffer.

@@ -1,10 +1,9 @@
-//! Writes the packets of a block from where they are in memory.
+//! Lets the packets of a block be written from where they are in memory.
 //!
 //! Direct I/O takes only whole pages. Records that have the same place within a page in the file as in memory are written
 //! in place, and only the pages at their ends are put together in a buffer.
 
-use std::fs::File;
-use std::io::{self, IoSlice, Seek, SeekFrom, Write};
+use std::io::IoSlice;
 use std::ops::{Deref, Range};
 
 use crc32fast::Hasher;
@@ -110,25 +109,8 @@ impl<'a> Gather<'a> {
         }
     }
 
-    /// Writes what `buffer` has, and then the parts.
-    pub fn write(&self, mut file: &File, offset: u64, buffer: &mut Pages) -> io::Result<()> {
-        let mut slices = self.slices(buffer);
-        let mut rest = &mut slices[..];
-        // The seccomp profiles of earlier releases, which nodes may still have, do not allow pwritev.
-        file.seek(SeekFrom::Start(offset))?;
-        while !rest.is_empty() {
-            match file.write_vectored(rest) {
-                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(written) => IoSlice::advance_slices(&mut rest, written),
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
-    }
-
-    /// Copies what is not a whole page into the buffer, and returns all pages in their order.
-    fn slices<'b>(&'b self, buffer: &'b mut Pages) -> Vec<IoSlice<'b>> {
+    /// Appends what is not a whole page to the buffer, and returns all pages in their order.
+    pub fn slices<'b>(&'b self, buffer: &'b mut Pages) -> Vec<IoSlice<'b>> {
         let mut in_place = Vec::new();
         for part in &self.parts {
             let (head, rest) = part.split_at(part.len().min(buffer.len().wrapping_neg() % PAGE));

@@ -2,7 +2,7 @@
 //! count against the memory limit of captured.
 
 use std::fs::{File, OpenOptions};
-use std::io;
+use std::io::{self, IoSlice, Seek, SeekFrom, Write};
 use std::ops::{Deref, DerefMut};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
@@ -76,4 +76,22 @@ pub(crate) fn open_direct(options: &mut OpenOptions, path: &Path) -> io::Result<
     // stall other writers.
     let _ = fcntl_setfl(&file, fcntl_getfl(&file)? | OFlags::DIRECT);
     Ok(file)
+}
+
+/// Seeks and writes, because the seccomp profiles of earlier releases, which nodes may still have, do not allow `pwritev`.
+pub(crate) fn write_slices_at(
+    mut file: &File,
+    mut slices: &mut [IoSlice<'_>],
+    offset: u64,
+) -> io::Result<()> {
+    file.seek(SeekFrom::Start(offset))?;
+    while !slices.is_empty() {
+        match file.write_vectored(slices) {
+            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+            Ok(written) => IoSlice::advance_slices(&mut slices, written),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
 }

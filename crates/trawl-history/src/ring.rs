@@ -54,9 +54,9 @@ impl Settings {
         (self.bytes >> 24).clamp(4, 256) << 20
     }
 
-    /// Up to one block of each segment stays unused.
+    /// Up to one block of each segment stays unused. With its padding, a block fits into the huge page of a reader.
     pub(crate) fn block_bytes(&self) -> usize {
-        (self.segment_bytes() / 16).min(1 << 20) as usize
+        (self.segment_bytes() / 16).min(1920 << 10) as usize
     }
 }
 

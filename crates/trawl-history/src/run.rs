@@ -206,16 +206,23 @@ impl Run {
     }
 
     pub(crate) fn frames_before(&self, ns: u64) -> usize {
-        self.frames.partition_point(|frame| frame.stamp_ns < ns)
+        // Most times lie at an end of the run, and the frames between them have left the cache.
+        match &self.frames[..] {
+            [first, ..] if first.stamp_ns >= ns => 0,
+            [.., before, last] if before.stamp_ns < ns => self.frames() - usize::from(last.stamp_ns >= ns),
+            frames => frames.partition_point(|frame| frame.stamp_ns < ns),
+        }
     }
 
     /// The end of the frames from `first` on that have room in so many bytes.
     pub(crate) fn frames_within(&self, first: usize, bytes: usize) -> usize {
         let end = self.before(first).bytes as usize + bytes;
-        let begun = self
-            .frames
-            .partition_point(|frame| frame.before.bytes as usize <= end);
-        begun - usize::from(self.bytes() > end)
+        if self.bytes() <= end {
+            return self.frames();
+        }
+        self.frames
+            .partition_point(|frame| frame.before.bytes as usize <= end)
+            - 1
     }
 
     fn before(&self, frame: usize) -> Counts {

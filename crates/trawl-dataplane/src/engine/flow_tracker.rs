@@ -9,6 +9,7 @@ use crate::ring::flow_history::{Chunk, FlowHistory, Record};
 use crate::ring::history::{Position, QueueHistory, VisitTotals};
 use crate::ring::prefetch::prefetch_bytes;
 use crate::ring::queue::Frame;
+use crate::sys::heap;
 
 /// Frames whose entries are prefetched before the first one is used.
 const BATCH: u64 = 64;
@@ -34,7 +35,7 @@ impl FlowTracker {
         let state = history.state();
         let bytes = (state.budget_bytes / TABLE_SHARE).min(MAX_TABLE_BYTES) / queues as u64;
         Self {
-            table: FlowTable::new(bytes.max(MIN_TABLE_BYTES) as usize),
+            table: FlowTable::new(bytes.max(MIN_TABLE_BYTES) as usize).with_advice(heap::prefer_huge_pages),
             packets: Vec::new(),
             tracked: Vec::new(),
             first: 0,

@@ -148,7 +148,10 @@ fn packets_of_a_known_flow_are_not_judged_again() {
             let mut matches = set.matches(&frame, 100, Some(table.verdicts(slot)));
             assert_eq!(matches.any(|i| i == 1), flow == 1);
         }
-        set.filters[1] = Filter::Everything;
+        // The table grows in the first round, and then forgets its verdicts.
+        if number == 1 {
+            set.filters[1] = Filter::Everything;
+        }
     }
 }
 

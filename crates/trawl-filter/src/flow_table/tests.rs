@@ -143,6 +143,7 @@ fn flood_of_ten_million_flows_is_kept_and_displaces_no_open_one() {
         let tracked = table.track(&table.decode(&bytes, 60, START_NS + u64::from(client) * 1000), 0);
         assert!(tracked.offset == 0 && tracked.allowance == Within);
     }
+    assert_eq!(size_of_val(&table.sets[..]), 1 << 16);
     assert!(is_open(table, 0, ACK, 10_000));
     assert_eq!(send(table, 10_000, 0, true, ACK, 46).offset, 300);
 }
@@ -193,4 +194,22 @@ fn keys_are_known_only_from_a_recent_frame_with_the_same_addresses() {
     ];
     let ages = steps.map(|(number, bytes)| table.track(&table.decode(bytes, 100, START_NS), number).keys_age);
     assert_eq!(ages, [u16::MAX, 4, u16::MAX, u16::MAX, 2, u16::MAX]);
+}
+
+#[test]
+fn flows_keep_their_counts_while_the_table_grows() {
+    let table = &mut FlowTable::new(99_000_000);
+    table.set_needs(Needs {
+        streams: true,
+        ..Needs::default()
+    });
+    for round in 0..2 {
+        for client in 0..2000 {
+            let tracked = send(table, 0, client, false, 0, 46);
+            assert_eq!(
+                (tracked.offset, tracked.mark.payload_offset),
+                (100 * round, 46 * round)
+            );
+        }
+    }
 }

@@ -81,7 +81,7 @@ impl<'a> Appender<'a> {
             },
             length: packets.padded_length(),
         };
-        let mut encoded = envelope::encode(&header, &[block.extension])?;
+        let encoded = envelope::encode(&header, &[block.extension])?;
         let index_bytes = encoded.len() as u64;
         if !self.has_room(
             block,
@@ -102,11 +102,8 @@ impl<'a> Appender<'a> {
         };
         let header_at = newest(self.ring).map_or(0, |segment| segment.summary.end);
         let offset = header_at + envelope::padded_length(&encoded);
-        // The header last: another process that finds it finds the packets too.
-        if header.length > 0 {
-            open.file.write_packets(offset, packets, &mut self.buffer)?;
-        }
-        open.file.write(Kind::Header, header_at, &mut encoded)?;
+        open.file
+            .write_block(header_at, encoded, packets, &mut self.buffer)?;
         open.index_bytes += index_bytes;
 
         let mut state = self.ring.state.lock();
