@@ -9,9 +9,18 @@ use std::time::{Duration, Instant};
 use super::packet::{PacketSender, index_of};
 use super::{bpf, renumber};
 
-/// Frames that wait in a veth before it drops them, which the sender of an XDP frame does not learn.
-const VETH_RING: u64 = 256;
+/// Frames that wait in a veth before it drops them, which the sender of an XDP frame does not learn. Its ring frees the
+/// slots of received frames only 16 at a time.
+const VETH_RING: u64 = 256 - 16;
 const MAX_WAIT: Duration = Duration::from_secs(5);
+
+/// Gives a veth a NAPI without GRO, until the descriptor is closed. GRO would compute the checksum of every segment.
+///
+/// # Errors
+/// No such interface in the network namespace of the calling thread, or the error of the kernel.
+pub fn enable_napi(interface: &str) -> io::Result<OwnedFd> {
+    bpf::attach(&bpf::load(&renumber::PASS)?, index_of(interface)?)
+}
 
 /// Sends frames through a veth pair, no faster than its other end receives them.
 #[derive(Debug)]
