@@ -83,10 +83,7 @@ impl Connection {
         let udp = [source, destination, 8 + payload.len() as u16, 0].map(u16::to_be_bytes);
         self.id = self.id.wrapping_add(1);
         let hosts = ends.map(|end| self.hosts[end]);
-        (
-            side,
-            ip4(hosts, 17, [self.id, 0], &[udp.as_flattened(), payload].concat()),
-        )
+        (side, ip4(hosts, 17, [self.id, 0], &[udp.as_flattened(), payload]))
     }
 
     fn segment(&mut self, side: Side, flags: u8, payload: &[u8]) -> Packet {
@@ -109,21 +106,23 @@ impl Connection {
             &[0x50, flags, 0xff, 0xff, 0, 0, 0, 0],
             payload,
         ];
-        (side, ip4(hosts, 6, [self.id, 0], &tcp.concat()))
+        (side, ip4(hosts, 6, [self.id, 0], &tcp))
     }
 }
 
-fn ip4(hosts: [Ipv4Addr; 2], protocol: u8, [id, fragment]: [u16; 2], payload: &[u8]) -> Vec<u8> {
+fn ip4(hosts: [Ipv4Addr; 2], protocol: u8, [id, fragment]: [u16; 2], payload: &[&[u8]]) -> Vec<u8> {
+    let length = 20 + payload.iter().map(|part| part.len()).sum::<usize>();
     let words = [
         0x4500,
-        20 + payload.len() as u16,
+        length as u16,
         id,
         fragment,
         0x4000 | u16::from(protocol),
         0,
     ];
-    let mut packet = words.map(u16::to_be_bytes).concat();
-    packet.extend(hosts.map(|host| host.octets()).concat());
+    let mut packet = Vec::with_capacity(length);
+    packet.extend(words.map(u16::to_be_bytes).as_flattened());
+    packet.extend(hosts.map(|host| host.octets()).as_flattened());
     let sum: u32 = packet
         .as_chunks()
         .0
@@ -132,7 +131,9 @@ fn ip4(hosts: [Ipv4Addr; 2], protocol: u8, [id, fragment]: [u16; 2], payload: &[
         .sum();
     let sum = (sum & 0xffff) + (sum >> 16);
     packet[10..12].copy_from_slice(&(!(sum + (sum >> 16)) as u16).to_be_bytes());
-    packet.extend_from_slice(payload);
+    for part in payload {
+        packet.extend_from_slice(part);
+    }
     packet
 }
 
@@ -152,7 +153,7 @@ pub fn fragments(packet: &[u8], bytes: usize) -> Vec<Vec<u8>> {
     let fragment = |(number, part): (usize, &[u8])| {
         let has_more = (number + 1) * bytes < payload.len();
         let field = (number * bytes / 8) as u16 | u16::from(has_more) << 13;
-        ip4([host(12), host(16)], packet[9], [id, field], part)
+        ip4([host(12), host(16)], packet[9], [id, field], &[part])
     };
     payload.chunks(bytes).enumerate().map(fragment).collect()
 }
@@ -196,6 +197,6 @@ fn tunnel(side: Side, protocol: u8, inner: &[u8], payload: &[u8]) -> Vec<u8> {
         hosts,
         protocol,
         [u16::from_be_bytes([inner[4], inner[5]]), 0],
-        payload,
+        &[payload],
     )
 }

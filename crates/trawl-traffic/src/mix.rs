@@ -1,19 +1,29 @@
-//! Traffic that resembles a link: DNS, HTTP, TLS and QUIC-like conversations whose sizes have a heavy tail, among many idle
+//! Traffic that resembles a link: DNS, HTTP, TLS and QUIC conversations whose sizes have a heavy tail, among many idle
 //! connections. The same seed gives the same frames.
 //!
 //! A run of seconds is too short to meet the rare large flows by chance. So each class of sizes has its own transfers, and
 //! gets the share of the bytes that it has in the long run.
 
+mod dns;
+mod payloads;
+mod quic;
 mod sizes;
 #[cfg(test)]
 mod tests;
+mod tls;
 mod transfer;
 
 use std::collections::VecDeque;
 
 use crate::conversation::{Connection, Packet, ethernet};
+use payloads::Payloads;
 use sizes::{CLASSES, SizeClass};
-use transfer::{Payloads, Transfer};
+use transfer::Transfer;
+
+/// The path of a few HTTP requests, for rules to alert on.
+pub const NEEDLE_PATH: &str = "/needle.php";
+/// The name in a few DNS queries, for rules to alert on.
+pub const NEEDLE_NAME: &str = "bad.example.net";
 
 /// The transfers that each class has at a time.
 const TRANSFERS: usize = 8;
@@ -56,6 +66,10 @@ impl Random {
         self.next() % end
     }
 
+    fn bytes(&mut self, length: usize) -> Vec<u8> {
+        (0..length).map(|_| self.next() as u8).collect()
+    }
+
     /// From 0 to 1.
     fn fraction(&mut self) -> f64 {
         (self.next() >> 11) as f64 / (1u64 << 53) as f64
@@ -73,7 +87,7 @@ impl Mix {
             sent_bytes: 0,
         };
         let mut mix = Self {
-            payloads: Payloads::new(&mut random),
+            payloads: Payloads::new(Random(random.next())),
             random,
             classes: (0..CLASSES).map(class).collect(),
             idle: Default::default(),
@@ -114,7 +128,7 @@ impl Mix {
             &mut self.classes[number],
             self.random.below(TRANSFERS as u64) as usize,
         );
-        class.sent_bytes += class.transfers[place].advance(&self.payloads, &mut self.ready);
+        class.sent_bytes += class.transfers[place].advance(&mut self.payloads, &mut self.ready);
         if class.transfers[place].is_done()
             && let Some((is_tls, connection)) = class.transfers.swap_remove(place).into_idle()
         {

@@ -3,7 +3,9 @@
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-use super::Random;
+use super::payloads::Payloads;
+use super::tls::CHANGE_CIPHER_SPEC;
+use super::{NEEDLE_NAME, NEEDLE_PATH, Random, dns};
 use crate::conversation::Side::{Client, Server};
 use crate::conversation::{Connection, Packet, Side};
 
@@ -14,12 +16,10 @@ const SERVERS: u64 = 2000;
 const TRAIN: usize = 8;
 const SEGMENT_BYTES: u64 = 1460;
 const DATAGRAM_BYTES: u64 = 1350;
-const DNS_QUESTION: &[u8] = b"\0\x01\0\0\0\0\0\0\x03www\x07example\x03com\0\0\x10\0\x01";
-const HTTP_REQUEST: &[u8] = b"GET /index.html HTTP/1.1\r\nHost: www.example.com\r\n\r\n";
-/// The first byte and the version of an Initial packet of QUIC 1.
-const QUIC_INITIAL: &[u8] = &[0xc0, 0, 0, 0, 1];
-const TLS_HANDSHAKE: u8 = 22;
-const TLS_DATA: u8 = 23;
+/// Bytes of a frame before its UDP payload.
+const UDP_HEADERS: usize = 42;
+/// One in so many transfers of DNS and HTTP asks for the needle.
+const NEEDLE_EVERY: u32 = 199;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Protocol {
@@ -29,47 +29,15 @@ enum Protocol {
     Quic,
 }
 
-/// What responses are filled with.
-#[derive(Debug)]
-pub(super) struct Payloads {
-    text: Vec<u8>,
-    noise: Vec<u8>,
-}
-
 #[derive(Debug)]
 pub(super) struct Transfer {
+    number: u32,
     protocol: Protocol,
     connection: Connection,
     needs_handshake: bool,
     has_begun: bool,
     /// For HTTP the rest of the body, and otherwise the rest of the bytes on the wire.
     left_bytes: u64,
-}
-
-impl Payloads {
-    pub fn new(random: &mut Random) -> Self {
-        let noise = Vec::from_iter((0..SEGMENT_BYTES).map(|_| random.next() as u8));
-        Self {
-            text: Vec::from_iter(
-                noise
-                    .iter()
-                    .map(|byte| b"etaoin shrdlu cm"[usize::from(byte % 16)]),
-            ),
-            noise,
-        }
-    }
-
-    /// So many bytes that begin with `head`.
-    fn noise_after(&self, head: &[u8], length: usize) -> Vec<u8> {
-        [head, &self.noise[head.len()..length.max(head.len())]].concat()
-    }
-
-    /// A TLS record of so many bytes.
-    fn record(&self, kind: u8, first: &[u8], length: usize) -> Vec<u8> {
-        let length = length.max(32);
-        let [high, low] = (length as u16 - 5).to_be_bytes();
-        self.noise_after(&[&[kind, 3, 3, high, low], first].concat(), length)
-    }
 }
 
 fn server(port: u16, random: &mut Random) -> SocketAddrV4 {
@@ -106,6 +74,7 @@ impl Transfer {
             .filter(|_| protocol == Protocol::Http)
             .and_then(VecDeque::pop_front);
         Self {
+            number,
             protocol,
             needs_handshake: reused.is_none() && matches!(protocol, Protocol::Http | Protocol::Tls),
             connection: reused.unwrap_or_else(|| Connection::to(server(port, random), number)),
@@ -125,7 +94,7 @@ impl Transfer {
     }
 
     /// Adds the request, or a train of the response. Returns their bytes on the wire.
-    pub fn advance(&mut self, payloads: &Payloads, out: &mut VecDeque<Packet>) -> u64 {
+    pub fn advance(&mut self, payloads: &mut Payloads, out: &mut VecDeque<Packet>) -> u64 {
         let first = out.len();
         if std::mem::replace(&mut self.has_begun, true) {
             self.respond(payloads, out);
@@ -139,40 +108,48 @@ impl Transfer {
         bytes
     }
 
-    fn begin(&mut self, payloads: &Payloads, out: &mut VecDeque<Packet>) {
+    fn begin(&mut self, payloads: &mut Payloads, out: &mut VecDeque<Packet>) {
         if self.needs_handshake {
             out.extend(self.connection.open());
         }
+        let (site, is_needle) = (
+            payloads.site(self.number),
+            self.number.is_multiple_of(NEEDLE_EVERY),
+        );
+        let in_turn = |[request, response]: [Vec<u8>; 2]| vec![(Client, request), (Server, response)];
         let messages = match self.protocol {
             Protocol::Dns => {
-                let query = [b"\x12\x34\x01\0", DNS_QUESTION].concat();
-                let answer = [b"\x12\x34\x81\x80", DNS_QUESTION].concat();
-                let length = std::mem::take(&mut self.left_bytes).saturating_sub(117) as usize;
-                vec![(Client, query), (Server, payloads.noise_after(&answer, length))]
+                let name = if is_needle { NEEDLE_NAME } else { &site.name }.to_owned();
+                let bytes = (std::mem::take(&mut self.left_bytes) as usize).saturating_sub(2 * UDP_HEADERS);
+                in_turn(dns::exchange(
+                    self.number as u16,
+                    &name,
+                    bytes,
+                    payloads.text(bytes),
+                ))
             }
             Protocol::Http => {
                 // The handshake, the headers and the closing packets take the rest.
                 self.left_bytes = (self.left_bytes * 94 / 100).saturating_sub(600);
                 let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", self.left_bytes);
-                vec![(Client, HTTP_REQUEST.into()), (Server, head.into())]
+                let path = if is_needle { NEEDLE_PATH } else { "/index.html" };
+                let request = format!("GET {path} HTTP/1.1\r\nHost: {}\r\n\r\n", site.name);
+                in_turn([request.into(), head.into()])
             }
-            Protocol::Tls => vec![
-                (
-                    Client,
-                    payloads.record(TLS_HANDSHAKE, &[1, 0, 1, 0xfc, 3, 3], 517),
-                ),
-                (Server, payloads.record(TLS_HANDSHAKE, &[2, 0, 0, 118, 3, 3], 127)),
-                (Server, payloads.record(TLS_DATA, &[], 1400)),
-                (Client, payloads.record(TLS_DATA, &[], 300)),
-            ],
-            Protocol::Quic => {
-                Vec::from([Client, Server].map(|side| (side, payloads.noise_after(QUIC_INITIAL, 1200))))
+            Protocol::Tls => {
+                let mut messages = in_turn(site.tls.clone());
+                for (side, length) in [(Server, 1400), (Client, 300)] {
+                    let record = payloads.tls_record(length - CHANGE_CIPHER_SPEC.len());
+                    messages.push((side, [CHANGE_CIPHER_SPEC, &record].concat()));
+                }
+                messages
             }
+            Protocol::Quic => in_turn(site.quic.clone()),
         };
         out.extend(messages.iter().map(|(side, payload)| self.send(*side, payload)));
     }
 
-    fn respond(&mut self, payloads: &Payloads, out: &mut VecDeque<Packet>) {
+    fn respond(&mut self, payloads: &mut Payloads, out: &mut VecDeque<Packet>) {
         let mut left = self.left_bytes;
         for number in 0..TRAIN {
             let most = if self.protocol == Protocol::Quic {
@@ -181,16 +158,16 @@ impl Transfer {
                 SEGMENT_BYTES
             };
             let length = left.min(most) as usize;
-            let payload = match self.protocol {
-                Protocol::Tls => payloads.record(TLS_DATA, &[], length),
-                Protocol::Quic => payloads.noise_after(&[0x40], length),
-                Protocol::Http | Protocol::Dns => payloads.text[..length].into(),
+            let payload: &[u8] = match self.protocol {
+                Protocol::Tls => &payloads.tls_record(length),
+                Protocol::Quic => &payloads.quic_packet(self.number, Server, length),
+                Protocol::Http | Protocol::Dns => payloads.text(length),
             };
-            out.push_back(self.send(Server, &payload));
+            out.push_back(self.send(Server, payload));
             left -= length as u64;
             if number % 2 == 1 || left == 0 {
                 out.push_back(match self.protocol {
-                    Protocol::Quic => self.send(Client, &payloads.noise_after(&[0x40], 33)),
+                    Protocol::Quic => self.send(Client, &payloads.quic_packet(self.number, Client, 33)),
                     _ => self.connection.acknowledge(Client),
                 });
             }
