@@ -14,6 +14,8 @@ PACKAGES_kernel=(bpftool e2fsprogs ethtool kmod strace tcpdump tshark wireshark-
 PACKAGES_office=(busybox-static dnsmasq-base ethtool socat tcpdump)
 # The peers that captured is measured beside.
 PACKAGES_peers=(netsniff-ng time)
+# The further peer of the benchmark of a link, and what Suricata 8 is downloaded with.
+PACKAGES_link=(debian-archive-keyring stenographer umoci)
 # A machine of its own kernel, and what puts files into it.
 PACKAGES_vm=(busybox-static cpio debian-archive-keyring ethtool qemu-system-x86)
 PACKAGES_node=(busybox-static conntrack containerd containernetworking-plugins ethtool ipset iptables nftables runc umoci)
@@ -57,6 +59,7 @@ packages_of() {
       kernel | all) echo suricata ;;&
       kernel | hostile | cilium) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" ;;
       bench) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_peers[@]}" python3 suricata ;;
+      bench-link) printf '%s\n' "${PACKAGES_link[@]}"; packages_of bench ;;
       vm) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_vm[@]}" kmod ;;
       dev) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_node[@]}" "${PACKAGES_lint[@]}" ;;
       demo) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_office[@]}" suricata ;;
@@ -105,6 +108,8 @@ install_packages() {
     "${apt[@]}" update >&2 || die "apt-get update failed; its message is above"
     missing+=(libhtp2/bookworm-backports)
   fi
+  # Its service would record the traffic of this machine.
+  [[ " ${missing[*]} " != *' stenographer '* ]] || systemctl mask stenographer >/dev/null 2>&1 || true
   "${apt[@]}" install --no-install-recommends "${missing[@]}" >&2 || die "apt-get install failed; its message is above"
   # These packages start a service, which the tests do not use.
   for package in "${missing[@]}"; do

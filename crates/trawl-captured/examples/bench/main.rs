@@ -18,6 +18,7 @@ mod reach;
 mod report;
 mod resources;
 mod results;
+mod suricata;
 mod table;
 
 use std::error::Error;
@@ -43,6 +44,20 @@ struct Arguments {
     /// reach: sizes of the history in MiB.
     #[arg(long, value_delimiter = ',', default_value = "64,1024")]
     histories: Vec<u64>,
+    /// link: the parts to measure.
+    #[arg(
+        long,
+        value_enum,
+        value_delimiter = ',',
+        default_value = "reach,cost,peers,sensor,lossless"
+    )]
+    parts: Vec<link::Part>,
+    /// link: the program Suricata.
+    #[arg(long, default_value = "suricata")]
+    suricata: String,
+    /// link: a file with rules for Suricata, instead of generated rules.
+    #[arg(long)]
+    rules: Option<PathBuf>,
     /// JSON file to write.
     #[arg(long)]
     output: PathBuf,
@@ -90,7 +105,7 @@ fn main() -> Outcome<()> {
         return report::write(&reach::run(&arguments)?, &conditions, &arguments);
     }
     if arguments.area == areas::Area::Link {
-        return report::write(&link::run(&arguments)?, &conditions, &arguments);
+        return link::run(&arguments, &conditions);
     }
     let (mut rows, mut failed) = (vec![], 0);
     for comparison in areas::comparisons(&arguments) {

@@ -206,7 +206,7 @@ fn send_and_measure(network: &BenchNetwork, case: &Case, processes: &[u32]) -> O
 
 /// Uses and frees more memory than the files of a run take. A virtual machine may give free pages back to its host, and their
 /// next use is several times as expensive: a result would depend on how much the run before it has written.
-fn warm_free_memory() {
+pub fn warm_free_memory() {
     drop(std::hint::black_box(vec![1u8; 768 << 20]));
 }
 
@@ -224,7 +224,7 @@ fn check_napi_threads(network: &BenchNetwork, threads: &[Pid]) -> Outcome<()> {
 }
 
 /// Share of a core that the receivers use.
-fn load(work: &impl Fn() -> Outcome<u64>, time: Duration) -> Outcome<f64> {
+pub fn load(work: &impl Fn() -> Outcome<u64>, time: Duration) -> Outcome<f64> {
     let (before, began) = (work()?, Instant::now());
     std::thread::sleep(time);
     Ok((work()? - before) as f64 / began.elapsed().as_nanos() as f64)
@@ -232,7 +232,7 @@ fn load(work: &impl Fn() -> Outcome<u64>, time: Duration) -> Outcome<f64> {
 
 /// Waits until the receivers use little more of a core than before the first frame; returns the seconds of CPU that they took
 /// until then. The time on the clock would include the timers after which they write their last packets.
-fn finish_backlog(work: &impl Fn() -> Outcome<u64>, idle: f64) -> Outcome<f64> {
+pub fn finish_backlog(work: &impl Fn() -> Outcome<u64>, idle: f64) -> Outcome<f64> {
     let (before, began) = (work()?, Instant::now());
     let mut busy = began;
     while busy.elapsed() < Duration::from_millis(300) {

@@ -34,12 +34,14 @@ pub struct BenchNetwork {
     pub namespace: NetworkNamespace,
     /// The receiving end. Its name is unique on the machine, because the names of NAPI threads are not per namespace.
     pub near: String,
-    far: String,
+    pub far: String,
     /// Where the generator makes its frames when the kernel allows no live ones.
     source: [String; 2],
     /// Whether frames come from a socket, as those of a container, instead of from an XDP program, as those of a NIC. Only the
     /// former reach several queues.
     pub from_socket: bool,
+    /// Whether receivers run on the sending core too.
+    pub uses_both_cores: bool,
     directory: tempfile::TempDir,
 }
 
@@ -62,6 +64,7 @@ impl BenchNetwork {
             far: format!("bf{number}"),
             source: [format!("bs{number}"), format!("bt{number}")],
             from_socket: queues > 1,
+            uses_both_cores: false,
         };
         let [source, copier] = &network.source;
         network.namespace.add_veth(&[source], &[copier]);
@@ -84,10 +87,24 @@ impl BenchNetwork {
         ));
     }
 
+    /// Moderates interrupts, as a NIC does. Otherwise the kernel's thread preempts all others for each packet.
+    pub fn moderate_interrupts(&self, interval: Duration) {
+        let ns = interval.as_nanos();
+        let device = format!("/sys/class/net/{}", self.near);
+        self.namespace.shell(&format!(
+            "echo 2 >{device}/napi_defer_hard_irqs; echo {ns} >{device}/gro_flush_timeout"
+        ));
+    }
+
     /// A command in the namespace, on the receiving core.
     pub fn command(&self) -> Command {
         let mut command = self.namespace.command("taskset");
-        command.args(["-c", &RECEIVING_CORE.to_string()]);
+        let last = if self.uses_both_cores {
+            SENDING_CORE
+        } else {
+            RECEIVING_CORE
+        };
+        command.args(["-c", &format!("{RECEIVING_CORE}-{last}")]);
         command
     }
 
@@ -190,29 +207,32 @@ impl BenchNetwork {
             rate: Some(rate),
             duration: None,
         };
-        self.send_from(&mut frames.iter(), &plan)
-    }
-
-    /// The same for the next frames of a sequence.
-    pub fn send_from(
-        &self,
-        frames: &mut (impl Iterator<Item: AsRef<[u8]>> + Send),
-        plan: &Plan,
-    ) -> Outcome<Sent> {
-        let (far, [source, copier]) = (self.far.clone(), self.source.clone());
-        let near = self.near.clone();
-        let opened = self
-            .namespace
-            .spawn(move || ForwardingSender::open([&far, &near], [&source, &copier]));
-        let mut sender = opened.join().map_err(|_| "the sender failed")??;
+        let (mut sender, mut frames) = (self.forwarding_sender()?, frames.iter());
         let send = || {
             move_to_core(SENDING_CORE)?;
-            send_paced(plan, BATCH as u32, |count| {
-                let batch = Vec::from_iter(frames.take(count as usize));
-                sender.send_batch(&Vec::from_iter(batch.iter().map(AsRef::as_ref)))
+            send_paced(&plan, BATCH as u32, |count| {
+                let batch = frames.by_ref().take(count as usize).map(Vec::as_slice);
+                sender.send_batch(&Vec::from_iter(batch))
             })
         };
         Ok(std::thread::scope(|scope| scope.spawn(send).join()).map_err(|_| "the sender failed")??)
+    }
+
+    pub fn forwarding_sender(&self) -> Outcome<ForwardingSender> {
+        let (far, near, [source, copier]) = (self.far.clone(), self.near.clone(), self.source.clone());
+        self.inside(move || ForwardingSender::open([&far, &near], [&source, &copier]))
+    }
+
+    /// Does `work` in the namespace.
+    pub fn inside<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+    ) -> Outcome<T> {
+        Ok(self
+            .namespace
+            .spawn(work)
+            .join()
+            .map_err(|_| "a thread has panicked")??)
     }
 
     /// Opens a generator on the calling thread, which must be in the namespace, and moves the thread to the sending core.
@@ -256,15 +276,17 @@ type Generator = Box<dyn Fn(Duration) -> std::io::Result<Sent>>;
 
 /// Moves the calling thread.
 pub fn move_to_core(core: usize) -> rustix::io::Result<()> {
+    set_core(None, core)
+}
+
+pub fn set_core(thread: Option<Pid>, core: usize) -> rustix::io::Result<()> {
     let mut cores = CpuSet::new();
     cores.set(core);
-    sched_setaffinity(None, &cores)
+    sched_setaffinity(thread, &cores)
 }
 
 /// Moves a NAPI thread to the receiving core, with the priority of the receivers.
 fn pin(thread: Pid) -> rustix::io::Result<()> {
-    let mut cores = CpuSet::new();
-    cores.set(RECEIVING_CORE);
-    sched_setaffinity(Some(thread), &cores)?;
+    set_core(Some(thread), RECEIVING_CORE)?;
     rustix::process::setpriority_process(Some(thread), PRIORITY)
 }

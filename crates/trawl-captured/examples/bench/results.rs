@@ -80,7 +80,7 @@ impl Medians {
     }
 }
 
-fn median(runs: &[Run], of: impl Fn(&Run) -> f64) -> f64 {
+pub fn median<T>(runs: &[T], of: impl Fn(&T) -> f64) -> f64 {
     let mut values: Vec<f64> = runs.iter().map(of).collect();
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;
