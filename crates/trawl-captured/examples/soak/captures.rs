@@ -1,14 +1,17 @@
 //! Checks each capture against its manifest, and deletes it.
 
 use std::fs;
+use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Context as _;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use trawl_traffic::capture_file::PacketReader;
+use trawl_traffic::frame::identify;
 
-use crate::sender::{BULK_STREAM, SEVERE_STREAM};
+use crate::sender::{BULK_STREAM, MIX_FRAMES, SEVERE_STREAM};
 
 /// What a capture says about itself.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -41,14 +44,18 @@ impl Balance {
     }
 }
 
-/// What `trawl-traffic verify` has found in its file.
+/// What `trawl-traffic verify` and [`count_mix`] have found in its file.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Contents {
     problems: Vec<String>,
     sha256: String,
     packets: u64,
-    other: u64,
+    /// Frames of the mix that are missing between the numbered frames, and that are too many there.
+    #[serde(default)]
+    mix_missing: u64,
+    #[serde(default)]
+    mix_excess: u64,
     first_ns: Option<i64>,
     last_ns: Option<i64>,
     streams: Vec<Stream>,
@@ -99,9 +106,12 @@ impl Capture {
                 balance.seen == balance.written + balance.lost_writer + balance.lost_history,
                 "its balance does not add up",
             ),
-            (contents.other == 0, "it has packets that were not sent"),
+            (contents.mix_excess == 0, "it has packets that were not sent"),
             (has(BULK_STREAM), "it has none of the traffic"),
-            (missing <= lost, "more numbers are missing than it counts as lost"),
+            (
+                missing + contents.mix_missing <= lost,
+                "more numbers are missing than it counts as lost",
+            ),
             (
                 lost > 0 || has(SEVERE_STREAM) && has_edges,
                 "it lacks the packet of its alert or a part of its window, and counts no loss",
@@ -132,13 +142,35 @@ pub fn take(file: &Path, traffic: &Path) -> anyhow::Result<Capture> {
         verify.arg("--wait").arg(traffic).args(["verify", "--json"]);
         let lost = format!("--lost={}", manifest.loss_balance.lost());
         let output = verify.arg(lost).arg(file).output()?;
-        let contents = serde_json::from_slice(&output.stdout)
+        let mut contents = serde_json::from_slice(&output.stdout)
             .with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())?;
+        count_mix(file, &mut contents)?;
         anyhow::Ok(Capture { manifest, contents })
     };
     let capture = read();
     fs::remove_file(file)?;
     capture
+}
+
+/// Compares the frames between each two numbered frames with the count that was sent there.
+fn count_mix(file: &Path, contents: &mut Contents) -> anyhow::Result<()> {
+    let mut packets = PacketReader::new(BufReader::with_capacity(1 << 20, fs::File::open(file)?))?;
+    let (mut previous, mut found) = (None, 0u64);
+    while let Some(packet) = packets.next_packet()? {
+        match identify(packet.bytes) {
+            None => found += 1,
+            Some(frame) if frame.stream == BULK_STREAM => {
+                let sent = previous.map_or(found, |previous| {
+                    frame.number.saturating_sub(previous) * MIX_FRAMES
+                });
+                contents.mix_missing += sent.saturating_sub(found);
+                contents.mix_excess += found.saturating_sub(sent);
+                (previous, found) = (Some(frame.number), 0);
+            }
+            Some(_) => {}
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -174,13 +206,14 @@ mod tests {
     #[test]
     fn each_difference_from_the_manifest_or_the_policy_is_a_problem() {
         assert_eq!(problems(|_, _| {}), [""; 0]);
-        let changes: [fn(&mut Manifest, &mut Contents); 10] = [
+        let changes: [fn(&mut Manifest, &mut Contents); 11] = [
+            |_, contents| contents.mix_missing = 1,
             |manifest, _| manifest.stop_reason = "Size".into(),
             |manifest, _| manifest.covered_from = Timestamp::MAX,
             |manifest, _| manifest.loss_balance.seen += 1,
             |_, contents| contents.sha256 = "other".into(),
             |_, contents| contents.packets -= 1,
-            |_, contents| contents.other = 1,
+            |_, contents| contents.mix_excess = 1,
             |_, contents| contents.first_ns = Some(4_000_000_000),
             |_, contents| contents.streams.truncate(1),
             |_, contents| contents.streams[0].stream = 1,

@@ -6,6 +6,10 @@ use serde::Serialize;
 const TOLERATED_KIB: u64 = 1024;
 /// A program has a log or a connection open at one moment, and not at the next.
 const TOLERATED_DESCRIPTORS: u64 = 2;
+/// The memory of an analyzer follows the flows that it tracks, whose number and sizes vary.
+const TOLERATED_ANALYZER_PERCENT: u64 = 5;
+/// Suricata's flow table fills for at most twice the timeout of its flows.
+pub const ANALYZER_WARM_UP_SECONDS: u64 = 600;
 const MIN_WARM_UP_SECONDS: u64 = 60;
 /// The fewest samples whose median ignores a peak.
 const MIN_SAMPLES: usize = 3;
@@ -17,6 +21,8 @@ pub struct Usage {
     pub second: u64,
     /// Resident or swapped out.
     pub anonymous_kib: u64,
+    /// The most that its flow history has held so far.
+    pub flow_history_kib: u64,
     pub shared_kib: u64,
     pub descriptors: u64,
     pub cpu_ms: u64,
@@ -33,8 +39,18 @@ pub struct Change {
 #[serde(rename_all = "camelCase")]
 pub struct Growth {
     pub anonymous_kib: Change,
+    flow_history_kib: Change,
     pub shared_kib: Change,
     pub descriptors: Change,
+}
+
+/// Decides by how much the anonymous memory of a program may rise.
+#[derive(Clone, Copy, Debug)]
+pub enum Role {
+    Trawl,
+    Analyzer,
+    /// An analyzer whose flow table still fills after the warm-up.
+    FillingAnalyzer,
 }
 
 /// A quarter of the run, and long enough for the history in memory to fill up.
@@ -53,17 +69,30 @@ impl Growth {
         };
         (third >= MIN_SAMPLES).then(|| Self {
             anonymous_kib: change(|usage| usage.anonymous_kib),
+            flow_history_kib: change(|usage| usage.flow_history_kib),
             shared_kib: change(|usage| usage.shared_kib),
             descriptors: change(|usage| usage.descriptors),
         })
     }
 
     /// Empty when the program is flat.
-    pub fn problems(&self) -> Vec<String> {
-        let memory = |change: Change| (change, TOLERATED_KIB.max(change.early / 100));
+    pub fn problems(&self, role: Role) -> Vec<String> {
+        let share = |change: Change, percent| TOLERATED_KIB.max(change.early * percent / 100);
+        let filled_kib = self
+            .flow_history_kib
+            .late
+            .saturating_sub(self.flow_history_kib.early);
+        let tolerated_kib = match role {
+            Role::Trawl => share(self.anonymous_kib, 1) + filled_kib,
+            Role::Analyzer => share(self.anonymous_kib, TOLERATED_ANALYZER_PERCENT),
+            Role::FillingAnalyzer => self.anonymous_kib.late,
+        };
         let measures = [
-            ("KiB of anonymous memory", memory(self.anonymous_kib)),
-            ("KiB of shared memory", memory(self.shared_kib)),
+            ("KiB of anonymous memory", (self.anonymous_kib, tolerated_kib)),
+            (
+                "KiB of shared memory",
+                (self.shared_kib, share(self.shared_kib, 1)),
+            ),
             ("descriptors", (self.descriptors, TOLERATED_DESCRIPTORS)),
         ];
         let grown = measures
@@ -96,7 +125,7 @@ mod tests {
             usage
         };
         let samples: Vec<_> = (0..seconds).step_by(5).map(sample).collect();
-        Growth::of(&samples, warm_up_seconds(seconds, 5)).map(|growth| growth.problems())
+        Growth::of(&samples, warm_up_seconds(seconds, 5)).map(|growth| growth.problems(Role::Trawl))
     }
 
     #[test]
@@ -117,6 +146,17 @@ mod tests {
         );
         let shared = problems(3600, |usage| usage.shared_kib += usage.second);
         assert_eq!(shared.unwrap(), ["grew from 1350 to 3150 KiB of shared memory"]);
+    }
+
+    #[test]
+    fn the_flow_history_explains_only_its_own_growth() {
+        for leak in [0, 1] {
+            let found = problems(3600, |usage| {
+                usage.flow_history_kib = usage.second * 10;
+                usage.anonymous_kib += usage.second * (10 + leak);
+            });
+            assert_eq!(found.unwrap().len() as u64, leak);
+        }
     }
 
     #[test]

@@ -9,12 +9,14 @@ use trawl_traffic::test_support::NetworkNamespace;
 use crate::Arguments;
 use crate::accounts::{self, Counts};
 use crate::report::{Report, print};
-use crate::sender::{Sender, Sent};
+use crate::sender::{self, Sender, Sent};
 use crate::setup::Setup;
 use crate::waiter::Waiter;
 
 const FIRST_RATE: u64 = 100_000;
 const LOWEST_RATE: u64 = 5000;
+/// The rate at which the connections of the mix are opened.
+const OPENING_RATE: u64 = 20_000;
 const RUNG_SECONDS: u64 = 5;
 
 #[derive(Clone, Debug, Serialize)]
@@ -58,14 +60,21 @@ pub fn highest_rate(
 fn climb(setup: &mut Setup, waiter: &mut Waiter, report: &mut Report) -> anyhow::Result<()> {
     setup.wait_until_ready(waiter)?;
     let mut sent = Sent::default();
-    let mut before = setup.counts(sent, waiter)?;
-    while let Some(rate) = next_rate(&report.ladder) {
-        let sender = Sender::start(rate, Duration::from_secs(RUNG_SECONDS), sent);
+    let mix = sender::new_mix();
+    let send = |rate, seconds, sent: &mut Sent, waiter: &mut Waiter| {
+        let sender = Sender::start(mix.clone(), rate, Duration::from_secs(seconds), *sent);
         while !sender.has_ended() && !waiter.is_interrupted {
             waiter.sleep(Duration::from_millis(100));
         }
-        sender.finish(&mut sent)?;
+        sender.finish(sent)?;
         ensure!(!waiter.is_interrupted, "interrupted on the ladder");
+        Ok(())
+    };
+    let opening_seconds = mix.lock().opening_frames() / OPENING_RATE + RUNG_SECONDS;
+    send(OPENING_RATE, opening_seconds, &mut sent, waiter)?;
+    let mut before = setup.settled_counts(sent, waiter, Counts::daemon_accounts)?;
+    while let Some(rate) = next_rate(&report.ladder) {
+        send(rate, RUNG_SECONDS, &mut sent, waiter)?;
         let after = setup.settled_counts(sent, waiter, Counts::daemon_accounts)?;
         let accounts = before.daemon_accounts().into_iter().zip(after.daemon_accounts());
         let losing = accounts.filter(|(before, after)| after.lost != before.lost);

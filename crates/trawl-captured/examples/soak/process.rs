@@ -124,6 +124,18 @@ fn field(status: &str, name: &str) -> Option<u64> {
     value.split_whitespace().next()?.parse().ok()
 }
 
+/// Their size and not their resident part, which grows whenever the reader of a ring falls further behind.
+fn shared_mappings_kib(id: u32) -> Option<u64> {
+    let bytes = |line: &str| {
+        let (range, permissions) = line.split_once(' ')?;
+        let (start, end) = range.split_once('-')?;
+        let bytes = u64::from_str_radix(end, 16).ok()? - u64::from_str_radix(start, 16).ok()?;
+        (permissions.get(3..4) == Some("s")).then_some(bytes)
+    };
+    let maps = fs::read_to_string(format!("/proc/{id}/maps")).ok()?;
+    Some(maps.lines().filter_map(bytes).sum::<u64>() / 1024)
+}
+
 /// `None` when the process has ended.
 pub fn usage(id: u32, second: u64) -> Option<Usage> {
     let (status, stat) = (status(id)?, fs::read_to_string(format!("/proc/{id}/stat")).ok()?);
@@ -132,7 +144,8 @@ pub fn usage(id: u32, second: u64) -> Option<Usage> {
     Some(Usage {
         second,
         anonymous_kib: field(&status, "RssAnon:")? + field(&status, "VmSwap:")?,
-        shared_kib: field(&status, "RssShmem:")?,
+        flow_history_kib: 0,
+        shared_kib: shared_mappings_kib(id)?,
         descriptors: fs::read_dir(format!("/proc/{id}/fd")).ok()?.count() as u64,
         cpu_ms: times.filter_map(|time| time.parse::<u64>().ok()).sum::<u64>() * 10,
     })

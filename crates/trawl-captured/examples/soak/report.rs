@@ -11,9 +11,10 @@ use serde::Serialize;
 use crate::Arguments;
 use crate::accounts::{self, Account, Counts};
 use crate::captures::Capture;
-use crate::growth::{Change, Growth, Usage};
+use crate::growth::{ANALYZER_WARM_UP_SECONDS, Change, Growth, Role, Usage};
 use crate::ladder::{self, Rung};
-use crate::sender::{FRAME_BYTES, Sent};
+use crate::sender::Sent;
+use crate::setup::ANALYZER_PROCESSES;
 
 /// The share of the rate that the sender must reach.
 const MIN_SENT_PERCENT: u64 = 95;
@@ -126,8 +127,16 @@ impl Report {
         }
         for (name, program) in &mut self.programs {
             program.growth = Growth::of(&program.samples, self.warm_up_seconds);
+            let role = match ANALYZER_PROCESSES.contains(&name.as_str()) {
+                false => Role::Trawl,
+                true if self.warm_up_seconds < ANALYZER_WARM_UP_SECONDS => Role::FillingAnalyzer,
+                true => Role::Analyzer,
+            };
             let too_short = || vec!["has run too briefly after the warm-up to be called flat".into()];
-            let problems = program.growth.as_ref().map_or_else(too_short, Growth::problems);
+            let problems = program
+                .growth
+                .as_ref()
+                .map_or_else(too_short, |growth| growth.problems(role));
             self.problems
                 .extend(problems.iter().map(|p| format!("{name} {p}")));
         }
@@ -174,7 +183,7 @@ impl Report {
         if !self.is_finished {
             lines.push("The soak has not finished.".into());
         } else if self.problems.is_empty() {
-            lines.push("Every packet is accounted for, and every program is flat.".into());
+            lines.push("Every packet is accounted for, and no check has found growth.".into());
         }
         lines.join("\n")
     }
@@ -182,7 +191,7 @@ impl Report {
     fn summary(&self) -> String {
         let manifests = || self.captures.iter().flatten().map(|capture| &capture.manifest);
         let mut text = format!(
-            "The soak sent {} frames of {FRAME_BYTES} bytes a second for {} s. Its {} captures began {} s before their \
+            "The soak sent {} frames of the mix a second for {} s. Its {} captures began {} s before their \
              alerts, {} of them on disk. They have {} packets and count {} as lost.",
             self.sent.frames / self.seconds.max(1),
             self.seconds,
@@ -194,6 +203,9 @@ impl Report {
                 .map(|manifest| manifest.loss_balance.lost())
                 .sum::<u64>(),
         );
+        if self.warm_up_seconds < ANALYZER_WARM_UP_SECONDS {
+            text += " The run was too short to check the anonymous memory of the analyzers.";
+        }
         if let Some(highest) = ladder::highest_lossless(&self.ladder) {
             text += &format!(" The highest lossless rate was {highest}.");
             let above = self.ladder.iter().filter(|rung| rung.rate > highest);

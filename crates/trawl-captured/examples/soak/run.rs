@@ -11,8 +11,8 @@ use trawl_traffic::test_support::NetworkNamespace;
 use crate::accounts::Counts;
 use crate::captures::{self, Capture};
 use crate::report::{Report, print};
-use crate::sender::{FRAME_BYTES, SEVERE_SECOND, Sender, Sent};
-use crate::setup::{HISTORY_BYTES, Setup};
+use crate::sender::{self, MEAN_FRAME_BYTES, SEVERE_SECOND, Sender, Sent};
+use crate::setup::{DAEMON, HISTORY_BYTES, Setup};
 use crate::waiter::Waiter;
 use crate::{Arguments, growth, process};
 
@@ -26,6 +26,8 @@ struct Soak<'a> {
     waiter: &'a mut Waiter,
     report: &'a mut Report,
     traffic: PathBuf,
+    /// The most that the flow history has held.
+    flow_history_kib: u64,
     /// Reads a capture, so that a slow disk delays no sample.
     reader: Option<JoinHandle<anyhow::Result<Capture>>>,
 }
@@ -37,7 +39,7 @@ pub fn soak(
     report: &mut Report,
 ) -> anyhow::Result<()> {
     // A packet takes its length and 16 bytes.
-    let history_packets = HISTORY_BYTES / (FRAME_BYTES as u64 + 16);
+    let history_packets = HISTORY_BYTES / (MEAN_FRAME_BYTES + 16);
     // Further back than memory reaches, so that each capture begins on disk.
     report.pre_trigger_seconds = (history_packets * 5 / 4)
         .div_ceil(report.rate)
@@ -46,6 +48,7 @@ pub fn soak(
     let mut soak = Soak {
         setup: Setup::start(arguments, namespace, report.pre_trigger_seconds)?,
         traffic: arguments.binaries.join("trawl-traffic"),
+        flow_history_kib: 0,
         reader: None,
         waiter,
         report,
@@ -62,9 +65,10 @@ impl Soak<'_> {
             "sending {} frames a second for {time:?}",
             self.report.rate
         ));
+        let mix = sender::new_mix();
         let (began, sender) = (
             Instant::now(),
-            Sender::start(self.report.rate, time, Sent::default()),
+            Sender::start(mix, self.report.rate, time, Sent::default()),
         );
         let (mut next_sample, mut next_progress) = (0, 60);
         while !sender.has_ended() && !self.waiter.is_interrupted {
@@ -105,9 +109,14 @@ impl Soak<'_> {
 
     fn sample(&mut self, processes: &mut BTreeMap<String, u32>) {
         self.setup.zeek_statistics.follow();
+        let held_kib = self.setup.flow_history_bytes(self.waiter).unwrap_or(0) / 1024;
+        self.flow_history_kib = self.flow_history_kib.max(held_kib);
         let (second, report) = (self.report.seconds, &mut *self.report);
         processes.retain(|name, id| {
-            let usage = process::usage(*id, second);
+            let usage = process::usage(*id, second).map(|usage| growth::Usage {
+                flow_history_kib: if name == DAEMON { self.flow_history_kib } else { 0 },
+                ..usage
+            });
             match usage {
                 Some(usage) => report
                     .programs

@@ -1,4 +1,4 @@
-//! Sends the traffic: numbered frames in flows that come and go, and one frame each second that raises an alert.
+//! Sends the traffic: the mix with numbered frames in between, and one frame each second that raises an alert.
 
 use std::io;
 use std::sync::Arc;
@@ -10,21 +10,24 @@ use anyhow::anyhow;
 use parking_lot::Mutex;
 use serde::Serialize;
 use trawl_traffic::frame::{Shape, Template};
+use trawl_traffic::mix::Mix;
 use trawl_traffic::sender::packet::{BATCH, PacketSender};
 use trawl_traffic::test_support::FAR;
 
 use crate::process::PRIORITY;
 
-pub const FRAME_BYTES: usize = 512;
+/// About the mean size of all frames.
+pub const MEAN_FRAME_BYTES: u64 = 900;
+/// Exactly so many frames of the mix lie between two frames of [`BULK_STREAM`], so a capture shows when one is missing.
+pub const MIX_FRAMES: u64 = 15;
+const NUMBERED_BYTES: usize = 512;
+const OPEN_CONNECTIONS: usize = 100_000;
 pub const BULK_STREAM: u16 = 0;
 const ALERT_STREAM: u16 = 1;
 /// The stream of the alerts that the policy turns into captures.
 pub const SEVERE_STREAM: u16 = 2;
 /// The second of each minute in which the alert is a severe one.
 pub const SEVERE_SECOND: u64 = 30;
-const FLOWS: u64 = 1000;
-const NEW_FLOWS_PER_SECOND: u64 = 20;
-const SOURCE_PORT_AT: usize = 34;
 const TICK: Duration = Duration::from_millis(1);
 /// A sender that was held up for longer leaves frames out. Otherwise it would make up for them far above the rate.
 const MAX_BACKLOG_MS: u64 = 50;
@@ -40,6 +43,11 @@ pub struct Sent {
     pub severe_alerts: u64,
 }
 
+/// A mix that one sender after another continues.
+pub fn new_mix() -> Arc<Mutex<Mix>> {
+    Arc::new(Mutex::new(Mix::new(1, OPEN_CONNECTIONS)))
+}
+
 pub struct Sender {
     sent: Arc<Mutex<Sent>>,
     stop: Arc<AtomicBool>,
@@ -48,13 +56,13 @@ pub struct Sender {
 
 impl Sender {
     /// Sends in the network namespace of the calling thread, and counts on from `before`.
-    pub fn start(rate: u64, time: Duration, before: Sent) -> Self {
+    pub fn start(mix: Arc<Mutex<Mix>>, rate: u64, time: Duration, before: Sent) -> Self {
         let (sent, stop) = (Arc::new(Mutex::new(before)), Arc::<AtomicBool>::default());
         let (counted, stopped) = (Arc::clone(&sent), Arc::clone(&stop));
         let thread = std::thread::spawn(move || {
             let _priority = SessionPriority::raise();
             rustix::process::setpriority_process(Some(rustix::thread::gettid()), PRIORITY)?;
-            send(rate, time, &counted, &stopped)
+            send(&mut mix.lock(), rate, time, &counted, &stopped)
         });
         Self { sent, stop, thread }
     }
@@ -103,20 +111,20 @@ fn template(stream: u16) -> io::Result<Template> {
         needle_every: u32::from(stream != BULK_STREAM),
         ..Shape::default()
     };
-    Template::new(shape, FRAME_BYTES).map_err(io::Error::other)
-}
-
-/// A window of ports that moves, so that the analyzers begin, end and log flows all the time.
-fn source_port(number: u64, second: u64) -> u16 {
-    (21_000 + (number % FLOWS + second * NEW_FLOWS_PER_SECOND) % 20_000) as u16
+    Template::new(shape, NUMBERED_BYTES).map_err(io::Error::other)
 }
 
 /// Sleeps between its batches, where the pacing of trawl-traffic would spin and take a core from the programs.
-fn send(rate: u64, time: Duration, counted: &Mutex<Sent>, stop: &AtomicBool) -> io::Result<()> {
+fn send(
+    mix: &mut Mix,
+    rate: u64,
+    time: Duration,
+    counted: &Mutex<Sent>,
+    stop: &AtomicBool,
+) -> io::Result<()> {
     let socket = PacketSender::open(FAR, true)?;
     let (mut bulk, mut alert) = (template(BULK_STREAM)?, template(ALERT_STREAM)?);
     let mut severe = template(SEVERE_STREAM)?;
-    let mut batch = vec![[0; FRAME_BYTES]; BATCH];
     let (began, mut sent) = (Instant::now(), *counted.lock());
     let (mut handled, mut alert_second) = (0, 0);
     while began.elapsed() < time && !stop.load(Ordering::Relaxed) {
@@ -132,12 +140,12 @@ fn send(rate: u64, time: Duration, counted: &Mutex<Sent>, stop: &AtomicBool) -> 
         }
         let wanted = (elapsed.as_secs_f64() * rate as f64) as u64;
         handled = wanted.saturating_sub(rate * MAX_BACKLOG_MS / 1000).max(handled);
-        let due = &mut batch[..(wanted - handled).min(BATCH as u64) as usize];
-        for (frame, number) in due.iter_mut().zip(sent.frames - sent.alerts..) {
-            frame.copy_from_slice(bulk.number(number));
-            let port = source_port(number, alert_second);
-            frame[SOURCE_PORT_AT..SOURCE_PORT_AT + 2].copy_from_slice(&port.to_be_bytes());
-        }
+        let frame = |place: u64| match place % (MIX_FRAMES + 1) {
+            0 => Some(bulk.number(place / (MIX_FRAMES + 1)).to_vec()),
+            _ => mix.next(),
+        };
+        let places = (sent.frames - sent.alerts..).take(BATCH.min((wanted - handled) as usize));
+        let due = Vec::from_iter(places.filter_map(frame));
         socket.send_batch(&due.iter().map(|frame| &frame[..]).collect::<Vec<_>>())?;
         handled += due.len() as u64;
         sent.frames += due.len() as u64;

@@ -24,6 +24,11 @@ use crate::sender::Sent;
 use crate::waiter::Waiter;
 
 pub const HISTORY_BYTES: u64 = 256 << 20;
+const FLOW_HISTORY_BYTES: u64 = 128 << 20;
+pub const DAEMON: &str = "trawl-captured";
+/// The processes of [`ANALYZERS`], as the report names them.
+pub const ANALYZER_PROCESSES: [&str; 2] = ["suricata", "stand-in for zeek"];
+const SETTLING_TIMEOUT: Duration = Duration::from_secs(90);
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const EVE: &str = "volumes/suricata-logs/files/eve.json";
@@ -74,9 +79,12 @@ impl Setup {
         };
         // With a fixed backend, because a comparison of the two reopens the interface, and the feeds then count anew.
         let captured = start(
-            "trawl-captured",
+            DAEMON,
             "serve --socket=./socket --socket-group=0 --backend=af-xdp --disk-history=4Gi --disk-history-dir=history",
-            &[&format!("--history={HISTORY_BYTES}")],
+            &[
+                &format!("--history={HISTORY_BYTES}"),
+                &format!("--flow-history={FLOW_HISTORY_BYTES}"),
+            ],
         )?;
         let supervisors = ANALYZERS.iter().map(|name| {
             let mut command = process::command(namespace);
@@ -133,7 +141,7 @@ impl Setup {
 
     fn process_ids(&self) -> anyhow::Result<BTreeMap<String, u32>> {
         let mut ids: BTreeMap<_, _> = self.processes().map(|p| (p.name.clone(), p.id())).collect();
-        for (name, supervisor) in ["suricata", "stand-in for zeek"].iter().zip(&self.supervisors) {
+        for (name, supervisor) in ANALYZER_PROCESSES.iter().zip(&self.supervisors) {
             let id = supervisor.only_child();
             ids.insert(
                 (*name).into(),
@@ -151,6 +159,13 @@ impl Setup {
 
     pub fn captures(&self) -> PathBuf {
         self.directory.path().join("captures")
+    }
+
+    /// What the flow history holds, up to the size that it may have.
+    pub fn flow_history_bytes(&self, waiter: &Waiter) -> Option<u64> {
+        let status = waiter.runtime.block_on(self.client.status()).ok()?;
+        let flows = status.attachments.into_iter().next()?.history?.flows?;
+        Some(flows.used_bytes.min(FLOW_HISTORY_BYTES))
     }
 
     pub fn counts(&mut self, sent: Sent, waiter: &Waiter) -> anyhow::Result<Counts> {
@@ -184,7 +199,7 @@ impl Setup {
                 .as_ref()
                 .is_ok_and(|counts| accounts::problems(&accounts(counts)).is_empty());
             // Twice in a row, because a count that is too high passes the right value on its way.
-            if agrees && has_agreed || began.elapsed() > Duration::from_secs(30) {
+            if agrees && has_agreed || began.elapsed() > SETTLING_TIMEOUT {
                 return counts;
             }
             has_agreed = agrees;
@@ -198,7 +213,7 @@ fn sensor_spec(work: &Path) -> String {
     let analyzer = |kind: &str, command: &str| {
         let name = kind.to_lowercase();
         json!({
-            "name": kind, "threads": 1, "memoryBytes": 1 << 30, "hasNetRaw": false, "includeSensitiveFields": false,
+            "name": kind, "threads": 1, "memoryBytes": 2u64 << 30, "hasNetRaw": false, "includeSensitiveFields": false,
             "settings": {
                 "image": "soak", "command": [command], "feed": "sharedMemory",
                 "configDirectory": format!("/trawl/{name}-config"),
