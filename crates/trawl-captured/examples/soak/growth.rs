@@ -10,7 +10,8 @@ const TOLERATED_DESCRIPTORS: u64 = 2;
 const TOLERATED_ANALYZER_PERCENT: u64 = 5;
 /// Suricata's flow table fills for at most twice the timeout of its flows.
 pub const ANALYZER_WARM_UP_SECONDS: u64 = 600;
-const MIN_WARM_UP_SECONDS: u64 = 60;
+/// Includes the second capture, which at a low rate is the first to read from disk.
+const MIN_WARM_UP_SECONDS: u64 = 100;
 /// The fewest samples whose median ignores a peak.
 const MIN_SAMPLES: usize = 3;
 

@@ -28,6 +28,7 @@ const ALERT_STREAM: u16 = 1;
 pub const SEVERE_STREAM: u16 = 2;
 /// The second of each minute in which the alert is a severe one.
 pub const SEVERE_SECOND: u64 = 30;
+const SEVERE_FLOWS: u16 = 40_000;
 const TICK: Duration = Duration::from_millis(1);
 /// A sender that was held up for longer leaves frames out. Otherwise it would make up for them far above the rate.
 const MAX_BACKLOG_MS: u64 = 50;
@@ -108,6 +109,8 @@ impl Drop for SessionPriority {
 fn template(stream: u16) -> io::Result<Template> {
     let shape = Shape {
         stream,
+        // A capture reaches back to the start of its alert's flow, so each severe alert is a new flow.
+        flows: if stream == SEVERE_STREAM { SEVERE_FLOWS } else { 1 },
         needle_every: u32::from(stream != BULK_STREAM),
         ..Shape::default()
     };
@@ -131,7 +134,8 @@ fn send(
         let elapsed = began.elapsed();
         if alert_second <= elapsed.as_secs() {
             if alert_second % 60 == SEVERE_SECOND {
-                socket.send(severe.number(sent.severe_alerts))?;
+                // Flow 0 has the other alerts.
+                socket.send(severe.number(sent.severe_alerts + 1))?;
                 sent.severe_alerts += 1;
             } else {
                 socket.send(alert.number(sent.alerts - sent.severe_alerts))?;
