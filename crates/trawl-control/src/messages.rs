@@ -418,7 +418,7 @@ pub struct LossBalance {
     /// Matched, but the output failed or the size bound had been reached.
     pub lost_writer: u64,
     /// Received in the window, but overwritten in the history before the capture read them: the window began at the end of
-    /// the history, or the writer was too slow. Includes `lost` and `cut_off` of a [`DiskPart`].
+    /// the history, or the writer was too slow. Includes `lost`, `cut_off` and `encrypted` of a [`DiskPart`].
     #[serde(default)]
     pub lost_history: u64,
     pub lost_ring: Option<u64>,

@@ -31,6 +31,7 @@ impl Analyzer {
             .arg("--socket")
             .arg(socket);
         command.args((!args.mirror).then_some("--node"));
+        command.args(feed.cut_encrypted.then_some("--cut-encrypted"));
         for (flag, value) in [
             ("--threads", &feed.threads.map(|count| count.to_string())),
             ("--filter", &feed.feed_filter),

@@ -85,6 +85,9 @@ pub struct FeedArgs {
     /// Gives Suricata only so much payload of each flow, and its end, such as 1Mi; captures get all
     #[arg(long, value_name = "SIZE", requires = "program")]
     pub cut_off: Option<String>,
+    /// Gives Suricata only the start and the end of each TLS, QUIC or SSH flow; captures get all
+    #[arg(long, requires = "program")]
+    pub cut_encrypted: bool,
     /// Runs Suricata as this user, who needs no privileges but must be able to write its logs
     #[arg(long, value_name = "USER", requires = "program")]
     pub user: Option<String>,

@@ -77,6 +77,9 @@ impl fmt::Display for DiskPart {
         if let Some(bytes) = self.cut_off_bytes {
             write!(f, ", {} cut off ({bytes} bytes per flow)", self.cut_off)?;
         }
+        if let Some(packets) = self.encrypted {
+            write!(f, ", {packets} cut as encrypted")?;
+        }
         if self.has_uncounted_losses {
             f.write_str(", not all losses were counted")?;
         }

@@ -177,3 +177,34 @@ fn reach_is_unknown_while_memory_or_disk_have_room() {
     assert_eq!([reach(false, None), reach(true, None)], [None, Some(3)]);
     assert_eq!([reach(true, Some(10)), reach(true, Some(95))], [None, Some(8)]);
 }
+
+#[test]
+fn older_daemon_gets_only_the_selection_that_it_knows() {
+    let sent = |features: &[Feature]| {
+        let wanted = FeedSelection {
+            filter: None,
+            cut_off_bytes: Some(4096),
+            cut_encrypted: true,
+        };
+        serde_json::to_string(&wanted.supported_by(features)).unwrap()
+    };
+    assert_eq!(sent(&[]), "{}");
+    assert_eq!(sent(&[Feature::SharedFeed]), r#"{"cutOffBytes":4096}"#);
+    assert_eq!(
+        sent(&[Feature::SharedFeed, Feature::CutEncrypted]),
+        r#"{"cutOffBytes":4096,"cutEncrypted":true}"#
+    );
+}
+
+#[test]
+fn disk_part_names_encrypted_bulk_apart_from_losses() {
+    let text = |encrypted| {
+        DiskPart {
+            encrypted,
+            ..DiskPart::default()
+        }
+        .to_string()
+    };
+    assert_eq!(text(None), "from disk: 0 packets, 0 lost");
+    assert_eq!(text(Some(7)), "from disk: 0 packets, 0 lost, 7 cut as encrypted");
+}

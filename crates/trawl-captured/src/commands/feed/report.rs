@@ -15,6 +15,7 @@ struct Counts {
     lost_before: u64,
     filtered: u64,
     cut_off: u64,
+    encrypted: u64,
     tzsp_errors: u64,
 }
 
@@ -49,6 +50,7 @@ impl Report {
             lost_before: u64::saturating_sub(lost, *self.lost_at_start.get_or_insert(lost)),
             filtered: feed.filtered.unwrap_or(0),
             cut_off: feed.cut_off.unwrap_or(0),
+            encrypted: feed.encrypted.unwrap_or(0),
             tzsp_errors: feed.tzsp_errors.unwrap_or(0),
         };
         let before = std::mem::replace(&mut self.problem, tap.problem.clone());
@@ -117,6 +119,7 @@ impl Report {
             lost_before: a.lost_before + b.lost_before,
             filtered: a.filtered + b.filtered,
             cut_off: a.cut_off + b.cut_off,
+            encrypted: a.encrypted + b.encrypted,
             tzsp_errors: a.tzsp_errors + b.tzsp_errors,
         }
     }
@@ -130,6 +133,9 @@ impl std::fmt::Display for Report {
             "feed: {} packets read, {} unread, {} lost to a full ring, {} lost before the feed, {} filtered, {} cut off",
             sum.read, sum.unread, sum.dropped, sum.lost_before, sum.filtered, sum.cut_off
         )?;
+        if sum.encrypted > 0 {
+            write!(f, ", {} cut as encrypted", sum.encrypted)?;
+        }
         if sum.tzsp_errors > 0 {
             write!(f, ", {} TZSP errors", sum.tzsp_errors)?;
         }
@@ -143,6 +149,17 @@ impl std::fmt::Display for Report {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn encrypted_bulk_is_summed_over_feeds_and_is_no_loss() {
+        let mut report = Report::default();
+        assert!(!report.to_string().contains("encrypted"));
+        report.current.encrypted = 3;
+        report.end_feed();
+        report.current.encrypted = 4;
+        assert_eq!(report.changes(0, 0), [""; 0]);
+        assert!(report.to_string().contains("0 cut off, 7 cut as encrypted"));
+    }
 
     #[test]
     fn each_loss_and_each_condition_is_reported_once() {

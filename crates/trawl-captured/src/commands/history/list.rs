@@ -23,6 +23,9 @@ struct Row {
     packets: u64,
     lost: u64,
     cut_off: u64,
+    /// Absent if the ring did not cut encrypted bulk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    encrypted: Option<u64>,
 }
 
 impl Row {
@@ -37,6 +40,11 @@ impl Row {
             packets: sum(Segment::packets),
             lost: sum(Segment::lost),
             cut_off: sum(Segment::cut_off),
+            encrypted: segments
+                .iter()
+                .copied()
+                .filter_map(Segment::encrypted)
+                .reduce(u64::saturating_add),
         }
     }
 }
@@ -59,10 +67,25 @@ pub(super) fn run(args: &ListArgs) -> anyhow::Result<ExitCode> {
 
 fn table(rows: &[Row]) -> String {
     let mut text = String::new();
-    let mut line = |[interface, from, until, size, packets, lost, cut_off, tap]: [&str; 8]| {
+    let has_encrypted = rows.iter().any(|row| row.encrypted.is_some());
+    let mut line = |[
+        interface,
+        from,
+        until,
+        size,
+        packets,
+        lost,
+        cut_off,
+        encrypted,
+        tap,
+    ]: [&str; 9]| {
+        let encrypted = match has_encrypted {
+            true => format!("  {encrypted:>13}"),
+            false => String::new(),
+        };
         let _ = writeln!(
             text,
-            "{interface:15}  {from:24}  {until:24}  {size:>10}  {packets:>12}  {lost:>8}  {cut_off:>10}  {tap}"
+            "{interface:15}  {from:24}  {until:24}  {size:>10}  {packets:>12}  {lost:>8}  {cut_off:>10}{encrypted}  {tap}"
         );
     };
     line([
@@ -73,6 +96,7 @@ fn table(rows: &[Row]) -> String {
         "PACKETS",
         "LOST",
         "CUT OFF",
+        "CUT ENCRYPTED",
         "TAP",
     ]);
     for row in rows {
@@ -86,6 +110,7 @@ fn table(rows: &[Row]) -> String {
             &packets,
             &lost,
             &cut_off,
+            &row.encrypted.map_or("-".into(), |count| count.to_string()),
             &super::tap_of(&row.owner),
         ]);
     }
