@@ -196,6 +196,9 @@ pub struct DiskPart {
     pub lost: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_off: Option<CutOff>,
+    /// Frames that were left out as encrypted bulk. Absent if the history did not cut it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encrypted: Option<u64>,
     /// Times of which nothing is known, not even how many frames arrived.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<Gap>,
@@ -218,6 +221,15 @@ pub struct Gap {
 }
 
 impl DiskPart {
+    /// The cut of encrypted bulk leaves at least this many bytes of a flow, so a smaller flow is whole.
+    pub const MIN_ENCRYPTED_FLOW_BYTES: u64 = 1024;
+
+    /// The frames that the history left out on purpose. `lostHistory` includes them.
+    pub fn left_out(&self) -> u64 {
+        let cut_off = self.cut_off.map_or(0, |cut_off| cut_off.packets);
+        cut_off.saturating_add(self.encrypted.unwrap_or(0))
+    }
+
     /// What it lacks that a count of lost packets does not explain, as parts of a sentence.
     pub fn shortfalls(&self) -> impl Iterator<Item = String> + use<> {
         let seconds = self
@@ -235,7 +247,10 @@ impl DiskPart {
                         "the history kept only {flow_bytes} bytes of each flow, and cut off {packets} packets"
                     )
                 });
-        gaps.into_iter().chain(cut_off)
+        let encrypted = self.encrypted.filter(|packets| *packets > 0).map(|packets| {
+            format!("the history kept only the start of encrypted flows, and cut {packets} packets")
+        });
+        gaps.into_iter().chain(cut_off).chain(encrypted)
     }
 }
 

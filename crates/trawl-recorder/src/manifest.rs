@@ -152,6 +152,7 @@ fn disk_part(disk: &DiskPart, time: impl Fn(u64) -> Timestamp) -> manifest::Disk
             flow_bytes,
             packets: disk.cut_off,
         }),
+        encrypted: disk.encrypted,
         gaps: gaps.collect(),
     }
 }

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::judge::{Cause, Search, seconds};
 use super::{Finding, Verdict};
-use crate::manifest::Manifest;
+use crate::manifest::{DiskPart, Manifest};
 use crate::omission::{self, Omission, OmissionCause};
 use crate::trigger_packet::EVENT_DELAY;
 
@@ -155,11 +155,26 @@ impl Search {
                 disk.until,
             ));
         }
+        if disk.encrypted > Some(0) && self.may_have_bulk() {
+            return Some((
+                "the history on disk may have cut encrypted bulk from the flow",
+                disk.until,
+            ));
+        }
         let gap = disk
             .gaps
             .iter()
             .rfind(|gap| gap.from <= self.event && self.flow_from() < gap.until)?;
         Some(("the history on disk has a gap within the flow", gap.until))
+    }
+
+    /// Whether the flow may be large enough to be cut. The file shows its size only with its start and both directions.
+    fn may_have_bulk(&self) -> bool {
+        let contents = self.contents;
+        contents.wire_bytes >= DiskPart::MIN_ENCRYPTED_FLOW_BYTES
+            || contents.lacks_handshake
+            || contents.is_reverse_excluded
+            || contents.is_partly_excluded
     }
 
     /// The outage of the link at the time of the event.
@@ -179,8 +194,7 @@ impl Search {
     }
 }
 
-/// Whether packets were lost, apart from those beyond the cut-off, of which the flow's size says more.
+/// Whether packets were lost, apart from those that the disk left out on purpose, of which the flow's size says more.
 fn has_losses(manifest: &Manifest) -> bool {
-    let cut_off = manifest.disk.as_ref().and_then(|disk| disk.cut_off);
-    manifest.lost() > Some(cut_off.map_or(0, |cut| cut.packets))
+    manifest.lost() > Some(manifest.disk.as_ref().map_or(0, DiskPart::left_out))
 }

@@ -118,6 +118,7 @@ fn leave_gap(_: &mut Search, manifest: &mut Manifest) {
         packets: 8,
         lost: 0,
         cut_off: None,
+        encrypted: None,
         gaps: vec![Gap { from, until }],
     });
 }
@@ -428,6 +429,7 @@ fn empty_trigger_after_a_hole_is_no_evidence() {
             packets: 8,
             lost: 0,
             cut_off,
+            encrypted: None,
             gaps: vec![],
         });
     }
@@ -453,6 +455,46 @@ fn empty_trigger_after_a_hole_is_no_evidence() {
             (|s, m| omit_until(s, m, LinkDown, 96), NotChecked, "was down"),
         ],
     );
+}
+
+#[test]
+fn flow_is_not_whole_where_encrypted_bulk_may_be_cut() {
+    fn cut(search: &mut Search, manifest: &mut Manifest, packets: u64, wire_bytes: u64) {
+        search.flow_start = Some(at(91));
+        search.contents = FlowContents {
+            ends_without_payload: true,
+            last_payload: Some(at(92)),
+            wire_bytes,
+            ..search.contents
+        };
+        manifest.loss_balance.as_mut().unwrap().lost_history = packets;
+        manifest.disk = Some(DiskPart {
+            until: at(99),
+            packets: 8,
+            lost: 0,
+            cut_off: None,
+            encrypted: Some(packets),
+            gaps: vec![],
+        });
+    }
+    let only_the_end: Change = |search, manifest| {
+        cut(search, manifest, 9, 120);
+        search.contents.lacks_handshake = true;
+    };
+    check(
+        TriggerMatch::Exact,
+        &[
+            (|s, m| cut(s, m, 9, 5000), NotChecked, "encrypted bulk"),
+            (only_the_end, NotChecked, "encrypted bulk"),
+            (|s, m| cut(s, m, 9, 500), TriggerPacketFound, "in the file"),
+            (|s, m| cut(s, m, 0, 5000), TriggerPacketFound, "in the file"),
+        ],
+    );
+    let late: Change = |search, manifest| {
+        cut(search, manifest, 9, 5000);
+        make_late(search, manifest);
+    };
+    check(TriggerMatch::ByTime, &[(late, HistoryTooShort, "encrypted bulk")]);
 }
 
 #[test]

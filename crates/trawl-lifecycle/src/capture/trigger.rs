@@ -81,12 +81,8 @@ pub fn manual_shortfalls(artifact: &VerifiedArtifact) -> impl Iterator<Item = St
 }
 
 fn losses(artifact: &VerifiedArtifact) -> impl Iterator<Item = String> {
-    let cut_off = artifact
-        .disk
-        .as_ref()
-        .and_then(|disk| disk.cut_off)
-        .map_or(0, |cut_off| cut_off.packets);
-    let lost = artifact.lost.saturating_sub(cut_off);
+    let left_out = artifact.disk.as_ref().map_or(0, DiskPart::left_out);
+    let lost = artifact.lost.saturating_sub(left_out);
     let lost = (lost > 0).then(|| format!("{lost} packets of the interface were lost; see the manifest"));
     omission::describe(&artifact.omissions)
         .into_iter()
@@ -196,11 +192,11 @@ mod tests {
     fn manual_capture_names_what_the_disk_lacked() {
         let at = |second| Timestamp::from_second(second).unwrap();
         let disk = serde_json::json!({"until": at(590), "packets": 1, "lost": 3, "cutOff": {"flowBytes": 4096, "packets": 70},
-            "gaps": [{"from": at(100), "until": at(104)}]});
+            "encrypted": 20, "gaps": [{"from": at(100), "until": at(104)}]});
         let artifact = VerifiedArtifact {
             late_start: Some(at(60)),
             run_period: at(600)..at(610),
-            lost: 73,
+            lost: 93,
             disk: serde_json::from_value(disk).unwrap(),
             ..verified(Outcome::Succeeded)
         };
@@ -209,6 +205,7 @@ mod tests {
             "3 packets of the interface were lost; see the manifest",
             "the history has no record of 4.0 s of the window",
             "the history kept only 4096 bytes of each flow, and cut off 70 packets",
+            "the history kept only the start of encrypted flows, and cut 20 packets",
         ];
         assert_eq!(manual_shortfalls(&artifact).collect::<Vec<_>>(), expected);
     }

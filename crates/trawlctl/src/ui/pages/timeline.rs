@@ -376,6 +376,7 @@ mod tests {
                 packets: 0,
                 lost: 0,
                 cut_off: None,
+                encrypted: None,
                 gaps: gaps.collect(),
             }),
             ..manifest("ns", "x", "uid", &pcapng(0))
