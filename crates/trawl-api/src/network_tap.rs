@@ -158,6 +158,10 @@ pub struct AnalyzerConfig {
     /// that end the flow. Captures and history are not affected. Absent: it gets whole flows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_off: Option<ByteSize>,
+    /// Whether the analyzer gets only the handshake, the first few kilobytes and the end of each TLS, QUIC or SSH flow.
+    /// The protocols are recognized by content, on any port. Captures and history are not affected. Absent: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut_encrypted: Option<bool>,
     /// Further logs of Zeek or EVE types of Suricata that become observations, such as ssh or intel; "*" means all, and an
     /// empty list none. Absent: the most useful logs of Zeek, and no further type of Suricata.
     #[serde(default, skip_serializing_if = "Option::is_none")]

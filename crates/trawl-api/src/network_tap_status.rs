@@ -132,10 +132,14 @@ pub struct DiskHistory {
     /// Packets that were received but not stored since trawl-captured started, because the disk or the CPU was too slow
     /// or a write failed.
     pub lost_packets: i64,
-    /// Number of bytes that the history keeps from the start of each flow. Absent: it keeps whole flows, or the limit
+    /// Number of bytes that the history keeps from the start of each flow. Absent: it has no such limit, or the limit
     /// is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_off_bytes: Option<i64>,
+    /// Packets of TLS, QUIC and SSH flows that the history has left out since trawl-captured started. They do not count
+    /// as lost. Absent: the history does not cut encrypted bulk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub packets_cut_encrypted: Option<i64>,
     /// Why the history is not recording or cannot reach its configured size, at most 256 characters. Absent: there is
     /// no problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -260,6 +264,10 @@ pub struct AnalyzerStatus {
     /// analyzer has no cutOff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub packets_cut_off: Option<i64>,
+    /// Packets that the analyzer's cutEncrypted has excluded since the sensor started. They do not count as lost. Absent:
+    /// cutEncrypted is off, or trawl-captured on the node is too old for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub packets_cut_encrypted: Option<i64>,
     /// Sessions, segments, flows and fragments that Suricata has not inspected since the sensor started, because a memory
     /// cap was reached. Absent: not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -293,6 +301,7 @@ impl AnalyzerStatus {
             feed_lag_milliseconds: None,
             packets_filtered: None,
             packets_cut_off: None,
+            packets_cut_encrypted: None,
             memcap_drops: None,
             reassembly_gaps: None,
         }

@@ -156,6 +156,8 @@ pub struct AnalyzerSpec {
     pub filter: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_off_bytes: Option<u64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cut_encrypted: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extra_logs: Option<Vec<String>>,
     pub include_sensitive_fields: bool,
@@ -173,6 +175,7 @@ impl AnalyzerSpec {
             has_net_raw: false,
             filter: None,
             cut_off_bytes: None,
+            cut_encrypted: false,
             extra_logs: None,
             include_sensitive_fields: false,
         }

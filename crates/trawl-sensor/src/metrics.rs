@@ -231,6 +231,13 @@ impl Exporter<'_, '_> {
             disk.budget_bytes as f64,
         )?;
         self.counter("disk_history_packets", "Frames written to disk", disk.packets)?;
+        if let Some(frames) = disk.encrypted {
+            self.counter(
+                "disk_history_cut_encrypted",
+                "Frames left out as encrypted bulk",
+                frames,
+            )?;
+        }
         self.counter(
             "disk_history_drops",
             "Frames not stored because the disk or CPU was too slow, or a write failed",

@@ -213,6 +213,7 @@ fn disk_history(status: &DiskHistoryStatus) -> DiskHistory {
         limit_bytes: counter(status.budget_bytes),
         lost_packets: counter(status.lost),
         cut_off_bytes: status.cut_off_bytes.map(counter),
+        packets_cut_encrypted: status.encrypted.map(counter),
         problem: status
             .problem
             .as_ref()

@@ -163,13 +163,17 @@ pub fn history(target: &TargetStatus) -> Option<String> {
 /// Size, losses and problem of a ring on disk.
 pub fn disk_history(disk: &DiskHistory) -> String {
     let size = |count: i64| bytes(count.unsigned_abs());
+    let encrypted = disk
+        .packets_cut_encrypted
+        .map(|packets| format!(", {packets} cut as encrypted"))
+        .unwrap_or_default();
     let problem = disk
         .problem
         .as_ref()
         .map(|problem| format!("; {problem}"))
         .unwrap_or_default();
     format!(
-        "{} of {}, {} packets lost{problem}",
+        "{} of {}, {} packets lost{encrypted}{problem}",
         size(disk.bytes),
         size(disk.limit_bytes),
         disk.lost_packets
@@ -221,6 +225,10 @@ fn analyzer_report(description: &mut Description, analyzer: &AnalyzerStatus, is_
     for (name, value) in [
         ("Filtered", analyzer.packets_filtered.map(|n| n.to_string())),
         ("Cut off", analyzer.packets_cut_off.map(|n| n.to_string())),
+        (
+            "Cut encrypted",
+            analyzer.packets_cut_encrypted.map(|n| n.to_string()),
+        ),
         ("Feed", feed),
         (
             "Feed lag",

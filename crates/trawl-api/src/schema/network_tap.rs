@@ -223,6 +223,7 @@ fn status(status: &mut SchemaNode<'_>) {
         "diskHistory.limitBytes",
         "diskHistory.lostPackets",
         "diskHistory.cutOffBytes",
+        "diskHistory.packetsCutEncrypted",
         "search.storedObservations",
         "search.lostObservations",
         "search.waitingObservations",
@@ -249,6 +250,7 @@ fn status(status: &mut SchemaNode<'_>) {
         "feedLagMilliseconds",
         "packetsFiltered",
         "packetsCutOff",
+        "packetsCutEncrypted",
         "memcapDrops",
         "reassemblyGaps",
     ] {

@@ -124,6 +124,7 @@ impl WorkloadBuilder<'_> {
                 has_net_raw: self.revision.with_net_raw.contains(&name),
                 filter: requested.filter.clone().filter(|text| !text.trim().is_empty()),
                 cut_off_bytes: requested.cut_off.as_ref().map(ByteSize::bytes),
+                cut_encrypted: requested.cut_encrypted.unwrap_or(false),
                 extra_logs: requested.extra_logs.clone(),
                 include_sensitive_fields: requested.include_sensitive_fields.unwrap_or(false),
                 overlay: requested

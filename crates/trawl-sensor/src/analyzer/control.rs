@@ -178,6 +178,8 @@ impl<'a> Control<'a> {
             unread_rings: feeder.unread_rings(),
             lacks_selection: !feed::selection(&self.program.spec).is_everything()
                 && tap.has(Feature::SharedFeed) == Some(false),
+            lacks_cut_encrypted: self.program.spec.cut_encrypted
+                && tap.has(Feature::CutEncrypted) == Some(false),
             is_home_missed: *self.is_home_missed.borrow(),
             polled_at: tap.polled_at,
             feed_status: feeds
@@ -305,6 +307,7 @@ impl<'a> Control<'a> {
             }),
             packets_filtered: losses.filtered().map(counter),
             packets_cut_off: losses.cut_off().map(counter),
+            packets_cut_encrypted: losses.encrypted().map(counter),
             memcap_drops: statistics.memcap_drops(None).map(counter),
             reassembly_gaps: statistics.sign(Sign::Gap).map(counter),
         };

@@ -34,7 +34,7 @@ pub fn selection(spec: &AnalyzerSpec) -> FeedSelection {
     FeedSelection {
         filter: spec.filter.clone(),
         cut_off_bytes: spec.cut_off_bytes,
-        cut_encrypted: false,
+        cut_encrypted: spec.cut_encrypted,
     }
 }
 
@@ -83,10 +83,8 @@ impl<'a> Feeder<'a> {
     async fn keep_open(&self, kind: Option<FeedKind>, tap: &mut watch::Receiver<InterfaceState>) {
         loop {
             let attached = tap.wait_for(|tap| tap.attachment.as_ref().is_some_and(|own| !own.closed));
-            let can_select = attached
-                .await
-                .is_ok_and(|tap| tap.has(Feature::SharedFeed) == Some(true));
-            let problem = match self.request(kind, can_select).await {
+            let features = attached.await.map(|tap| tap.features.clone()).unwrap_or_default();
+            let problem = match self.request(kind, &features).await {
                 Ok(mut feed) => {
                     self.set_state(FeedState::Open(Timestamp::now()));
                     feed.closed().await.to_string()
@@ -107,15 +105,11 @@ impl<'a> Feeder<'a> {
         self.state.send_replace(state);
     }
 
-    async fn request(&self, kind: Option<FeedKind>, can_select: bool) -> anyhow::Result<FeedGuard> {
+    async fn request(&self, kind: Option<FeedKind>, features: &[Feature]) -> anyhow::Result<FeedGuard> {
         let request = Feed {
             tap: identity(&self.sensor.spec),
             interface: name(&self.spec),
-            selection: if can_select {
-                selection(&self.spec)
-            } else {
-                FeedSelection::default()
-            },
+            selection: selection(&self.spec).supported_by(features),
         };
         let daemon = &self.sensor.captured;
         if kind == Some(FeedKind::Veth) {

@@ -38,6 +38,8 @@ pub struct Facts {
     pub unread_rings: u32,
     /// Whether the daemon is too old for the filter or the cut-off of the tap.
     pub lacks_selection: bool,
+    /// Whether the tap cuts encrypted bulk, and the daemon is too old for that.
+    pub lacks_cut_encrypted: bool,
     pub is_home_missed: bool,
     /// When the daemon gave the next two.
     pub polled_at: Option<Instant>,

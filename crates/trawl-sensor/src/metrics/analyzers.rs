@@ -95,7 +95,7 @@ const FAMILIES: [Family; 18] = [
     Family::new(
         "analyzer_skipped_packets",
         Counter,
-        "Packets that the analyzer's filter or cut-off excluded",
+        "Packets that the analyzer's filter, cutOff or cutEncrypted excluded",
         |r| {
             vec![
                 Sample {
@@ -105,6 +105,10 @@ const FAMILIES: [Family; 18] = [
                 Sample {
                     label: Some(("reason", "cut_off")),
                     value: r.status.packets_cut_off,
+                },
+                Sample {
+                    label: Some(("reason", "encrypted")),
+                    value: r.status.packets_cut_encrypted,
                 },
             ]
         },

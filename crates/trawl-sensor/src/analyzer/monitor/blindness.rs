@@ -102,11 +102,14 @@ impl Blindness {
         })
     }
 
-    /// A cut-off makes a gap in every long connection.
+    /// A cut-off makes a gap in every long connection, and the cut of encrypted bulk in most of them.
     fn gaps(&self, f: &Facts) -> Option<String> {
         let recent = |sign: Sign| self.increase(f.now, GAP_WINDOW, |counts| counts.signs[sign as usize]);
         let (gaps, chances) = (recent(Sign::Gap), recent(Sign::ChanceOfGap));
-        let has_cut_off = f.feed_status.as_ref().is_some_and(|feed| feed.cut_off.is_some());
+        let has_cut_off = f
+            .feed_status
+            .as_ref()
+            .is_some_and(|feed| feed.cut_off.or(feed.encrypted).is_some());
         (!has_cut_off && gaps >= MIN_GAPS && gaps.saturating_mul(100) >= chances.saturating_mul(GAP_PERCENT)).then(|| {
             format!("it found {gaps} gaps in TCP streams in the last two minutes, so packets are lost before they reach it; check the load of the mirror port, and the drops of the tap")
         })

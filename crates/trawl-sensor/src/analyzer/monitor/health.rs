@@ -167,7 +167,7 @@ impl Monitor {
         }
         if let Some(percent @ 1..) = self.losses.recent_percent() {
             let feed = f.feed_status.as_ref().and_then(|feed| feed.problem.as_deref());
-            let advice = feed.unwrap_or("raise its CPU limit, or give it a filter or a cutOff");
+            let advice = feed.unwrap_or("raise its CPU limit, or give it a filter, a cutOff or cutEncrypted");
             return Some(format!(
                 "it lost {percent} % of its packets in the last minute; {advice}"
             ));
@@ -245,7 +245,10 @@ impl Monitor {
         } else if f.is_home_missed {
             "almost no traffic is to or from its home networks, so most rules cannot fire; set spec.analyzers.homeNetworks".into()
         } else if f.lacks_selection {
-            "it gets all packets: trawl-captured on this node is too old for filter and cutOff".into()
+            "it gets all packets: trawl-captured on this node is too old for filter, cutOff and cutEncrypted"
+                .into()
+        } else if f.lacks_cut_encrypted {
+            "it gets encrypted bulk: trawl-captured on this node is too old for cutEncrypted".into()
         } else {
             format!(
                 "it logged a warning in the last 10 minutes: {}",

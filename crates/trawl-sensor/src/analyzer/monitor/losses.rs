@@ -70,6 +70,7 @@ pub struct Losses {
     feed_drops: Total,
     filtered: Total,
     cut_off: Total,
+    encrypted: Total,
     received: Total,
     /// Packets that were taken from rings.
     read: Total,
@@ -101,7 +102,8 @@ impl Losses {
         let feed = f.feed_status.as_ref();
         let dropped = self.feed_drops.observe(feed.map(|feed| feed.dropped));
         let left_out = self.filtered.observe(feed.and_then(|feed| feed.filtered))
-            + self.cut_off.observe(feed.and_then(|feed| feed.cut_off));
+            + self.cut_off.observe(feed.and_then(|feed| feed.cut_off))
+            + self.encrypted.observe(feed.and_then(|feed| feed.encrypted));
         if f.choice == FeedChoice::SharedMemory {
             self.observe_rings(
                 f,
@@ -245,6 +247,10 @@ impl Losses {
 
     pub fn cut_off(&self) -> Option<u64> {
         self.cut_off.measured()
+    }
+
+    pub fn encrypted(&self) -> Option<u64> {
+        self.encrypted.measured()
     }
 
     /// Packets of the tap while the analyzer was not known to analyze.

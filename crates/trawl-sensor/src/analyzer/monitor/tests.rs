@@ -34,6 +34,7 @@ impl Fixture {
             choice: FeedChoice::Veth(String::new()),
             unread_rings: 0,
             lacks_selection: false,
+            lacks_cut_encrypted: false,
             is_home_missed: false,
             polled_at: None,
             feed: FeedState::Open(jiff::Timestamp::UNIX_EPOCH),

@@ -7,6 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use trawl_api::limits::PRE_TRIGGER;
 use trawl_api::{NetworkTap, TargetStatus};
+use trawl_artifact::manifest::DiskPart;
 use trawl_events::Observation;
 use trawl_search::join::shift;
 use trawl_view::table::{age, bytes};
@@ -98,11 +99,12 @@ pub fn judge(
         1.. => format!("; its disk has lost {lost} packets, which may include some of this flow"),
         _ => String::new(),
     };
-    let cut_off = cut_off(report, size);
-    let cut = cut_off
-        .as_ref()
-        .map(|cut_off| format!("; {}", cut_off.text))
-        .unwrap_or_default();
+    let cuts = Vec::from_iter(
+        cut_off(report, size)
+            .into_iter()
+            .chain(cut_encrypted(report, size)),
+    );
+    let cut = String::from_iter(cuts.iter().flat_map(|cut| ["; ", &cut.text]));
     if first < from {
         let text = format!(
             "{history} has only a part of the flow: it reaches back to about {from:.0}, and the flow began at {first:.0}{cut}{losses}"
@@ -120,7 +122,7 @@ pub fn judge(
         false => "",
     };
     verdict(
-        cut_off.map_or(Reach::Whole, |cut_off| cut_off.reach),
+        cuts.first().map_or(Reach::Whole, |cut| cut.reach),
         format!("{history} reaches back to the start of the flow at {first:.0}{margin}{cut}{losses}"),
     )
 }
@@ -147,6 +149,17 @@ fn cut_off(report: &TargetStatus, size: Option<FlowSize>) -> Option<Verdict> {
         bytes(kept)
     );
     Some(Verdict { reach, text })
+}
+
+/// Whether the disk may have cut the flow as encrypted bulk. The daemon can judge its protocol otherwise than the analyzer.
+fn cut_encrypted(report: &TargetStatus, size: Option<FlowSize>) -> Option<Verdict> {
+    let is_cutting = report.disk_history.as_ref()?.packets_cut_encrypted.is_some();
+    let may_have_bulk = size.is_none_or(|size| size.most >= DiskPart::MIN_ENCRYPTED_FLOW_BYTES);
+    let text = "if the flow is TLS, QUIC or SSH, the disk keeps only its start, and the rest is missing unless it is still in memory";
+    (is_cutting && may_have_bulk).then(|| Verdict {
+        reach: Reach::Unknown,
+        text: text.into(),
+    })
 }
 
 /// Where the history will begin when a capture that is created at `now` runs.

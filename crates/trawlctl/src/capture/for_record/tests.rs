@@ -149,6 +149,21 @@ fn verdict_follows_the_cut_off_of_the_disk() {
 }
 
 #[test]
+fn warns_when_the_disk_cuts_encrypted_bulk() {
+    let report =
+        json!({"diskHistory": {"bytes": 1, "limitBytes": 2, "lostPackets": 0, "packetsCutEncrypted": 0}});
+    for (bytes, expected) in [
+        (Some(100), Reach::Whole),
+        (Some(60_000), Reach::Unknown),
+        (None, Reach::Unknown),
+    ] {
+        let plan = planned(of_size(bytes), &[], report.clone());
+        assert_eq!(plan.reach, expected, "{}", plan.verdict);
+        assert_eq!(plan.verdict.contains("TLS"), expected != Reach::Whole);
+    }
+}
+
+#[test]
 fn says_when_other_packets_are_likely() {
     let caveats = |protocol: &str, port: Option<u16>, seconds: i64| {
         let mut record = ended(seconds + 1, seconds);

@@ -46,6 +46,14 @@ fn many_gaps_degrade_unless_a_cut_off_makes_them() {
 }
 
 #[test]
+fn gaps_do_not_degrade_while_encrypted_bulk_is_cut() {
+    let mut f = Fixture::new();
+    f.facts.feed_status.as_mut().unwrap().encrypted = Some(0);
+    f.facts.logs.statistics.add_capture_loss(200, 1000);
+    f.run(1, analyze).expect(true, Running, "");
+}
+
+#[test]
 fn large_share_of_rejected_records_degrades() {
     for (observed, is_healthy, state) in [(0, false, Degraded), (1000, true, Running)] {
         let mut f = Fixture::new();

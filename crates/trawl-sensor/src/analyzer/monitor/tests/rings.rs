@@ -88,6 +88,29 @@ fn packets_that_are_left_out_are_no_loss() {
 }
 
 #[test]
+fn encrypted_bulk_is_counted_apart_from_losses() {
+    let mut f = on_rings();
+    f.run(10, |f| {
+        read(f);
+        *f.tap_packets.as_mut().unwrap() += 900;
+        *f.feed_status.as_mut().unwrap().encrypted.get_or_insert(0) += 900;
+    });
+    f.expect(true, Running, "");
+    let losses = f.monitor.losses();
+    assert_eq!(
+        (losses.missed(), losses.encrypted(), losses.cut_off()),
+        (Some(0), Some(9000), None)
+    );
+}
+
+#[test]
+fn daemon_that_cannot_cut_encrypted_bulk_is_reported() {
+    let mut f = on_rings();
+    f.facts.lacks_cut_encrypted = true;
+    f.run(1, read).expect(true, Running, "too old for cutEncrypted");
+}
+
+#[test]
 fn filter_in_the_content_that_discards_many_packets_degrades() {
     let mut f = on_rings();
     for (discarded, is_healthy, state, words) in
