@@ -34,6 +34,7 @@ let
   ++ lib.optional (
     disk.maxMegabytesPerSecond != null
   ) "--disk-history-rate=${toString disk.maxMegabytesPerSecond}M"
+  ++ lib.optional disk.cutEncrypted "--disk-history-cut-encrypted"
   ++ lib.optional (disk.cutOffKiB != null) "--disk-history-cut-off=${toString disk.cutOffKiB}Ki";
   # These are variables, so that captured.env, written from trawl.json, overrides them.
   variables = {

@@ -98,6 +98,12 @@ in
           example = 25;
           description = "Maximum percentage of one CPU for writing each tap's disk history.";
         };
+        cutEncrypted = mkOption {
+          type = types.bool;
+          default = false;
+          example = true;
+          description = "Keeps only the handshake, the first few kilobytes and the end of each TLS, QUIC or SSH flow in the disk history.";
+        };
         cutOffKiB = mkOption {
           type = types.nullOr (types.ints.between 1 1048576);
           default = null;

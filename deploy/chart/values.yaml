@@ -114,6 +114,8 @@ diskHistory:
   maxCpuPercent: 100
   # Keeps only so much of each flow, such as 64Ki.
   cutOff: ""
+  # Keeps only the start and the end of each TLS, QUIC or SSH flow.
+  cutEncrypted: false
   # With a key that a reboot forgets.
   encrypted: false
 

@@ -62,6 +62,10 @@ equal "patches that replace lists keep the creation of directories" "$(pod Daemo
 render --set-json 'diskHistory.size=100000000000' --set images.registry=registry.example/trawl/
 equal "a number keeps its digits" "$(pod DaemonSet captured '.containers[0].env[0].value')" 100000000000
 check "a registry may end in a slash" '^registry.example/trawl/operator@' pod Deployment operator '.containers[0].image'
+cut_encrypted() { pod DaemonSet captured '.containers[0].env | from_entries.TRAWL_DISK_HISTORY_CUT_ENCRYPTED'; }
+equal "the disk keeps encrypted bulk by default" "$(cut_encrypted)" null
+render --set diskHistory.size=1Gi,diskHistory.cutEncrypted=true
+equal "the disk can cut encrypted bulk" "$(cut_encrypted)" true
 
 render --set-json 'tunnelPorts=[10800,10801]'
 equal "tunnel ports reach the capture daemon" "$(pod DaemonSet captured '.containers[0].args[-2:]')" '["--tunnel-port=10800","--tunnel-port=10801"]'

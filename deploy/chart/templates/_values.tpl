@@ -42,7 +42,7 @@
 {{/* The environment of captured. */}}
 {{- define "trawl.diskHistory" }}
 {{- $key := .encrypted | ternary "/run/trawl/history.key" "" }}
-{{- range $name, $value := dict "" .size "_KEEP_FREE" .keepFree "_AGE" .maxAge "_RATE" .maxRate "_CPU" .maxCpuPercent "_CUT_OFF" .cutOff "_KEY" $key }}
+{{- range $name, $value := dict "" .size "_KEEP_FREE" .keepFree "_AGE" .maxAge "_RATE" .maxRate "_CPU" .maxCpuPercent "_CUT_OFF" .cutOff "_CUT_ENCRYPTED" .cutEncrypted "_KEY" $key }}
 {{- if $value }}
 - {name: TRAWL_DISK_HISTORY{{ $name }}, value: {{ include "trawl.text" $value | toJson }}}
 {{- end }}
