@@ -53,7 +53,7 @@ in
         type = types.nullOr (types.ints.between 0 4096);
         default = null;
         example = 1024;
-        description = "Maximum size of each tap's flow history, which keeps the starts of flows in memory. 0 turns it off. With `null` it is as large as the packet history.";
+        description = "Maximum size of each tap's flow history, which keeps the starts of flows in memory. 0 turns it off. With `null` it is twice as large as the packet history, but at most 64 MiB larger.";
       };
       busyPollMicroseconds = mkOption {
         type = types.nullOr (types.ints.between 1 1000);

@@ -87,7 +87,8 @@ history:
   # Memory for each tap, up to 4Gi, or auto for a share of memoryLimit. Empty: 64Mi, or auto with a time. The capture
   # daemon requests memory for one such tap.
   size: ""
-  # The most memory for the starts of each tap's flows, as far as memoryLimit leaves room. "0" turns it off. Empty: the size.
+  # The most memory for the starts of each tap's flows, as far as memoryLimit leaves room. "0" turns it off.
+  # Empty: twice the size, but at most 64Mi more than the size.
   flowsSize: ""
   # How long packets stay, such as 30s, as far as the size allows. Empty: as long as there is room.
   time: ""

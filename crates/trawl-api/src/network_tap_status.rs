@@ -93,6 +93,10 @@ pub struct TargetStatus {
     /// or that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_reach_milliseconds: Option<i64>,
+    /// How far back the starts of flows and slow flows reach at heartbeatTime. Absent: the node keeps no flow history, or
+    /// that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flow_history: Option<FlowHistory>,
     /// The packet history on the node's disk. Absent: the node keeps none, or that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_history: Option<DiskHistory>,
@@ -119,6 +123,16 @@ pub struct TargetInterface {
     /// characters. Absent: nothing is wrong.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+}
+
+/// The starts of flows and the slow flows of one tap in the memory of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FlowHistory {
+    /// Earliest time from which the flow history has the start of every flow. A flood of new flows moves it forward.
+    pub from: Time,
+    /// Earliest time from which the flow history has the starts of the flows that are still open.
+    pub open_flows_from: Time,
 }
 
 /// The packet history of one tap on the disk of a node.

@@ -260,7 +260,7 @@ pub(crate) struct RingArgs {
     #[arg(long, env = "TRAWL_HISTORY_TIME", value_name = "TIME", value_parser = memory::parse_time)]
     pub history_time: Option<Duration>,
     /// The most memory in which each tap keeps the starts of flows and slow flows, which reach much further back than
-    /// --history: 0 to 4Gi. The default is the size of that history.
+    /// --history: 0 to 4Gi. The default is twice that history, but at most 64Mi more than it.
     #[arg(long, env = "TRAWL_FLOW_HISTORY", value_name = "SIZE", value_parser = quantity::parse_history_size)]
     pub flow_history: Option<u64>,
     /// Receive threads for a node's own interface, 1 to 64; a mirror interface has one for each of its queues. A tap

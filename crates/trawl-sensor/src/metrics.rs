@@ -177,9 +177,9 @@ impl Exporter<'_, '_> {
             )?;
         }
         if let Some((history, from_ns)) = attachment.history.zip(attachment.history_from_ns()) {
-            let age = now.as_nanosecond() - i128::from(from_ns);
+            let seconds_since = |ns: u64| (now.as_nanosecond() - i128::from(ns)).max(0) as f64 / 1e9;
             let help = "How far back a capture may begin";
-            self.gauge("history_seconds", help, age.max(0) as f64 / 1e9)?;
+            self.gauge("history_seconds", help, seconds_since(from_ns))?;
             self.gauge(
                 "history_packets",
                 "Frames in the history in memory",
@@ -187,6 +187,18 @@ impl Exporter<'_, '_> {
             )?;
             let help = "Memory limit of the history";
             self.gauge("history_limit_bytes", help, history.budget_bytes as f64)?;
+            if let Some(flows) = history.flows {
+                let help = "How far back the starts of all flows reach";
+                self.gauge("flow_history_seconds", help, seconds_since(flows.from_ns))?;
+                let help = "How far back the starts of open flows reach";
+                self.gauge(
+                    "flow_history_open_seconds",
+                    help,
+                    seconds_since(flows.open_flows_from_ns),
+                )?;
+                let help = "Memory limit of the flow history";
+                self.gauge("flow_history_limit_bytes", help, flows.budget_bytes as f64)?;
+            }
         }
         if let Some(disk) = &attachment.disk_history {
             self.disk_history(disk)?;
@@ -352,6 +364,44 @@ mod tests {
     }
 
     #[test]
+    fn exports_the_flow_history_and_encrypted_bulk() {
+        let ago =
+            |seconds: u64| u64::try_from(Timestamp::now().as_nanosecond()).unwrap() - seconds * 1_000_000_000;
+        let mut attachment = attachment();
+        attachment.history.as_mut().unwrap().flows = Some(trawl_control::FlowHistoryStatus {
+            from_ns: ago(2000),
+            open_flows_from_ns: ago(7000),
+            used_bytes: 1,
+            budget_bytes: 4096,
+        });
+        attachment.disk_history.get_or_insert_default().encrypted = Some(9);
+        let interface = InterfaceState {
+            attachment: Some(attachment),
+            ..InterfaceState::default()
+        };
+        let mut report = AnalyzerReport::new(Analyzer::Suricata);
+        report.status.packets_cut_encrypted = Some(5);
+        let states = States {
+            outbox: None,
+            interface: watch::channel(interface).1,
+            analyzers: vec![watch::channel(report).1],
+            alerts: watch::channel(Default::default()).1,
+        };
+        let metrics = Metrics::default();
+        SensorMetrics::new(&metrics, states);
+        let page = metrics.text();
+        for text in [
+            "flow_history_seconds 20",
+            "flow_history_open_seconds 70",
+            "flow_history_limit_bytes 4096",
+            "disk_history_cut_encrypted_total 9",
+            "reason=\"encrypted\"} 5",
+        ] {
+            assert!(page.contains(text), "{text} is missing in\n{page}");
+        }
+    }
+
+    #[test]
     fn exports_measured_values_and_omits_others() {
         let metrics = Metrics::default();
         let interface = watch::Sender::<InterfaceState>::default();
@@ -402,6 +452,8 @@ mod tests {
         for absent in [
             "trawl_sensor_drops_total",
             "queue_nic_drops_total",
+            "flow_history",
+            "encrypted",
             "oversize",
             "socket",
             "mirror0",

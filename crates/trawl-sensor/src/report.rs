@@ -6,9 +6,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
 use trawl_api::names::sensor_field_manager;
-use trawl_api::{DiskHistory, LocalRef, NetworkTap, TargetInterface, TargetStatus};
+use trawl_api::{DiskHistory, FlowHistory, LocalRef, NetworkTap, TargetInterface, TargetStatus};
 use trawl_config::pods::{SensorNote, SensorSource, SensorSpec, tap_notes_name, tap_objects_name};
-use trawl_control::{DiskHistoryStatus, InterfaceStatus};
+use trawl_control::{DiskHistoryStatus, FlowHistoryStatus, InterfaceStatus};
 use trawl_kube::apply::{apply, apply_status, metadata_of};
 use trawl_kube::targets::written_at;
 use trawl_lifecycle::tap::relay::is_relayed;
@@ -98,6 +98,9 @@ impl Reporter {
                 .and_then(|own| timestamp(own.history_from_ns()?))
                 .map(Time),
             history_reach_milliseconds: history_reach(interface),
+            flow_history: attachment
+                .as_ref()
+                .and_then(|own| flow_history(own.history?.flows?)),
             disk_history: attachment
                 .as_ref()
                 .and_then(|own| own.disk_history.as_ref())
@@ -205,6 +208,13 @@ fn target_interface(status: &InterfaceStatus) -> TargetInterface {
             .as_ref()
             .map(|problem| trawl_api::clean(problem, 256)),
     }
+}
+
+fn flow_history(status: FlowHistoryStatus) -> Option<FlowHistory> {
+    Some(FlowHistory {
+        from: Time(timestamp(status.from_ns)?),
+        open_flows_from: Time(timestamp(status.open_flows_from_ns)?),
+    })
 }
 
 fn disk_history(status: &DiskHistoryStatus) -> DiskHistory {

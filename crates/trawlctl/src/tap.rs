@@ -121,6 +121,10 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
             history(target).map_or("unknown".into(), |reach| format!("reaches {reach} back")),
         )
         .field(
+            "Flow history",
+            flow_history(target).unwrap_or("none reported".into()),
+        )
+        .field(
             "On disk",
             target
                 .disk_history
@@ -158,6 +162,13 @@ pub fn reported_interfaces(target: &TargetStatus) -> String {
 /// How far back a capture could begin when a node reported.
 pub fn history(target: &TargetStatus) -> Option<String> {
     Some(age(target.history_from.as_ref()?.0, target.heartbeat_time.0))
+}
+
+/// How far back the starts of flows reached when a node reported.
+pub fn flow_history(target: &TargetStatus) -> Option<String> {
+    let flows = target.flow_history.as_ref()?;
+    let [all, open] = [&flows.from, &flows.open_flows_from].map(|from| age(from.0, target.heartbeat_time.0));
+    Some(format!("{all}, open flows {open}"))
 }
 
 /// Size, losses and problem of a ring on disk.
@@ -290,6 +301,18 @@ mod tests {
             text.contains("a (7 packets) + b (0 packets; link of b is down)"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn describes_the_flow_history_and_encrypted_bulk_only_if_reported() {
+        use crate::search::fixture::{self, ago};
+        let describe = |report| fixture::tap(report).describe(ago(0)).text();
+        let flows = json!({"from": ago(30), "openFlowsFrom": ago(50)});
+        let disk = json!({"bytes": 1, "limitBytes": 2, "lostPackets": 0, "packetsCutEncrypted": 7});
+        let text = describe(json!({"flowHistory": flows, "diskHistory": disk}));
+        assert!(text.contains("20s, open flows 40s"), "{text}");
+        assert!(text.contains("0 packets lost, 7 cut as encrypted"), "{text}");
+        assert!(!describe(json!({})).contains("open flows"));
     }
 
     #[test]

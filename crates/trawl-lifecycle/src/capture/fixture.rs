@@ -200,6 +200,7 @@ impl Fixture {
             duplication: Duplication::Unknown,
             history_from: None,
             history_reach_milliseconds: None,
+            flow_history: None,
             interfaces: Vec::new(),
             disk_history: None,
             search: None,

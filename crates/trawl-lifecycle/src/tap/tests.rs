@@ -68,6 +68,7 @@ fn target(node: &str, age: i64, healthy: bool) -> TargetStatus {
         duplication: Duplication::Unknown,
         history_from: None,
         history_reach_milliseconds: None,
+        flow_history: None,
         interfaces: Vec::new(),
         disk_history: None,
         search: None,

@@ -75,7 +75,10 @@ pub fn judge(
         return unknown("the sensor does not report how far back it reaches");
     };
     let from = from.max(limit);
-    if last < from {
+    let flows_from = flow_history_start(report, times)
+        .map(|start| start.max(limit))
+        .filter(|start| *start < from && *start <= last);
+    if last < from && flows_from.is_none() {
         let is_newer = tap.creation_timestamp().is_some_and(|created| last < created.0);
         let lacks = if is_newer && other_origin(record, tap, node).is_some() {
             "began after"
@@ -105,6 +108,17 @@ pub fn judge(
             .chain(cut_encrypted(report, size)),
     );
     let cut = String::from_iter(cuts.iter().flat_map(|cut| ["; ", &cut.text]));
+    if let Some(flows_from) = flows_from.filter(|_| first < from) {
+        let reach = if first < flows_from {
+            Reach::Part
+        } else {
+            Reach::Unknown
+        };
+        let text = format!(
+            "{history} may have only a part of the flow, which began at {first:.0}: it has all packets back to about {from:.0}, and only the starts of flows and slow flows back to {flows_from:.0} at most{cut}{losses}"
+        );
+        return verdict(reach, text);
+    }
     if first < from {
         let text = format!(
             "{history} has only a part of the flow: it reaches back to about {from:.0}, and the flow began at {first:.0}{cut}{losses}"
@@ -175,6 +189,13 @@ fn history_start(report: &TargetStatus, now: Timestamp) -> Option<Timestamp> {
             -SignedDuration::from_millis(length),
         ))
     }))
+}
+
+/// Where the flow history began for this flow at the time of the report. `None` when it had dropped the flow.
+fn flow_history_start(report: &TargetStatus, times: &FlowTimes) -> Option<Timestamp> {
+    let flows = report.flow_history.as_ref()?;
+    let is_dropped = times.has_end && times.span.last < flows.from.0;
+    (!is_dropped).then_some(flows.open_flows_from.0)
 }
 
 /// Why the packets of the record may never have been in this history.

@@ -164,6 +164,25 @@ fn warns_when_the_disk_cuts_encrypted_bulk() {
 }
 
 #[test]
+fn flow_in_the_flow_history_is_neither_gone_nor_whole() {
+    let report =
+        json!({"historyFrom": ago(50), "flowHistory": {"from": ago(200), "openFlowsFrom": ago(400)}});
+    for (record, expected) in [
+        (ended(30, 20), Reach::Whole),
+        (ended(150, 20), Reach::Unknown),
+        (ended(150, 100), Reach::Unknown),
+        (ended(300, 100), Reach::Unknown),
+        (ended(500, 100), Reach::Part),
+        (ended(300, 250), Reach::Gone),
+        (alert(1, ago(300)), Reach::Unknown),
+        (alert(1, ago(500)), Reach::Gone),
+    ] {
+        let plan = planned(record, &[], report.clone());
+        assert_eq!(plan.reach, expected, "{}", plan.verdict);
+    }
+}
+
+#[test]
 fn says_when_other_packets_are_likely() {
     let caveats = |protocol: &str, port: Option<u16>, seconds: i64| {
         let mut record = ended(seconds + 1, seconds);

@@ -209,6 +209,7 @@ fn lane(interval: Interval<'_>, now: Timestamp) -> (Level, Markup) {
             @if let Some(seconds) = interval.seconds().filter(|_| !is_stale) { "; rates over " (seconds) "s" }
         }
         @if let Some(reach) = tap::history(target).filter(|_| !is_stale) { small { "History: " (reach) } }
+        @if let Some(reach) = tap::flow_history(target).filter(|_| !is_stale) { small { "Flow starts: " (reach) } }
         @if is_duplicated { (badge(Level::Warn, "duplicates suspected")) }
         @if let Some(disk) = disk_problem { (badge(Level::Warn, html! { "on disk " (tap::disk_history(disk)) })) }
     };
