@@ -19,9 +19,6 @@ let
       (lib.importJSON ../deploy/captured-seccomp.json).syscalls;
   flags =
     lib.optional (cfg.cpus != [ ]) "--cpus=${lib.concatMapStringsSep "," toString cfg.cpus}"
-    ++ lib.optional (
-      cfg.busyPollMicroseconds != null
-    ) "--busy-poll=${toString cfg.busyPollMicroseconds}"
     ++ lib.optional (cfg.flowHistoryMiB != null) "--flow-history=${toString cfg.flowHistoryMiB}Mi"
     ++ diskFlags;
   disk = cfg.diskHistory;
@@ -44,6 +41,9 @@ let
   }
   // lib.optionalAttrs (cfg.historySeconds != null) {
     TRAWL_HISTORY_TIME = "${toString cfg.historySeconds}s";
+  }
+  // lib.optionalAttrs (cfg.busyPollMicroseconds != null) {
+    TRAWL_BUSY_POLL = toString cfg.busyPollMicroseconds;
   }
   // lib.optionalAttrs disk.encrypted { TRAWL_DISK_HISTORY_KEY = "/run/trawl/history.key"; };
 

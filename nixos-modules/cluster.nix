@@ -33,8 +33,8 @@ let
         "trawl.cloud/appliance=true"
       ];
       extraFlags = [
-        # systemd fills in the variable. reserved.env overrides it when the limit of captured has grown with the machine.
-        "--kubelet-arg=system-reserved=memory=\${TRAWL_RESERVED_MIB}Mi${reservedCpu}"
+        # systemd fills in the variables. reserved.env overrides them from trawl.json and the size of the machine.
+        "--kubelet-arg=system-reserved=memory=\${TRAWL_RESERVED_MIB}Mi\${TRAWL_RESERVED_CPU}"
         # Turns off eviction on disk pressure, which would evict the operator that deletes captures.
         "--kubelet-arg=eviction-hard=memory.available<100Mi"
       ];
@@ -43,6 +43,7 @@ let
       requires = [ "trawl-first-boot.service" ];
       after = [ "trawl-first-boot.service" ];
       environment.TRAWL_RESERVED_MIB = toString reservedMiB;
+      environment.TRAWL_RESERVED_CPU = reservedCpu;
       # NixOS sets a single file or null, which cannot be merged with a list.
       serviceConfig.EnvironmentFile = lib.mkForce (
         lib.optional (environmentFile != null) "${environmentFile}"

@@ -13,8 +13,8 @@ use serde_json::{Map, Value};
 use trawl_config::names::{is_dns_label, is_dns_subdomain};
 
 use self::site::{
-    BucketStore, DiskHistory, InstallTarget, MemoryHistory, Rules, Search, StarterPolicy, StarterTap,
-    UpdateSource,
+    BucketStore, Captured, DiskHistory, InstallTarget, MemoryHistory, Rules, Search, StarterPolicy,
+    StarterTap, UpdateSource,
 };
 use crate::token::Token;
 
@@ -24,7 +24,8 @@ pub(crate) mod syntax;
 mod unusable;
 
 const MAX_BYTES: usize = 65_536;
-const OBJECTS: [&str; 9] = [
+const OBJECTS: [&str; 10] = [
+    "captured",
     "history",
     "install",
     "memoryHistory",
@@ -67,6 +68,8 @@ pub struct Configuration {
     pub(crate) history: DiskHistory,
     #[serde(default)]
     pub(crate) memory_history: MemoryHistory,
+    #[serde(default)]
+    pub(crate) captured: Captured,
     pub(crate) data_disk: Option<String>,
     pub(crate) proxy: Option<String>,
     #[serde(default)]

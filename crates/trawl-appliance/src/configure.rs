@@ -13,6 +13,7 @@ use crate::configuration::{self, Configuration, Management, Mode, is_mac_address
 use crate::settings::Settings;
 use crate::{installation, restore, state, usb};
 
+mod cpu;
 mod memory;
 
 /// Only root can enter it.
@@ -25,8 +26,7 @@ const CAPTURED: &str = "captured.env";
 const NODE_NAME: &str = "node-name";
 /// The fields of `trawl.json` that every version knows, and those that this one knows besides.
 const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
-const LATER_FIELDS: &str =
-    "tap policy rules retention search store history memoryHistory dataDisk proxy update install usb";
+const LATER_FIELDS: &str = "tap policy rules retention search store history memoryHistory captured dataDisk proxy update install usb";
 /// Fields that are younger than the object that has them.
 const INNER_FIELDS: [&str; 4] = [
     "tap.additionalInterfaces",
@@ -65,9 +65,14 @@ pub fn run(settings: &Settings) -> anyhow::Result<()> {
         ("authorized_keys", configuration.ssh_keys.join("\n")),
         (
             CAPTURED,
-            captured_environment(&configuration.history) + &memory::environment(memory),
+            captured_environment(&configuration.history)
+                + &memory::environment(memory)
+                + &cpu::environment(&configuration.captured),
         ),
-        ("reserved.env", memory::raise_limit(settings, memory)),
+        (
+            "reserved.env",
+            memory::raise_limit(settings, memory) + &cpu::reserve(&configuration.captured),
+        ),
         (
             "installation.json",
             installation::describe(&configuration, &node_name).to_string(),

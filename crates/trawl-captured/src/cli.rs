@@ -273,7 +273,7 @@ pub(crate) struct RingArgs {
     pub backend: Option<Backend>,
     /// Poll a mirror interface, this many microseconds at a time, instead of waiting for interrupts: less delay, and each
     /// receive thread takes a whole CPU. Defers the interrupts of the NIC where /sys is writable.
-    #[arg(long, value_name = "MICROSECONDS", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(long, env = "TRAWL_BUSY_POLL", value_name = "MICROSECONDS", value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub busy_poll: Option<u32>,
     /// CPUs for receive threads, such as 2,4-7: each thread stays on one of them. Without this option the kernel distributes
     /// the threads, which is better unless nothing else runs on these CPUs.

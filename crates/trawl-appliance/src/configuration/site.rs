@@ -80,6 +80,14 @@ impl MemoryHistory {
     }
 }
 
+/// How the capture daemon uses the CPUs. What is absent stays as the image has it.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub(crate) struct Captured {
+    pub busy_poll_microseconds: Option<u32>,
+    pub reserved_millicores: Option<u32>,
+}
+
 /// The search engine of an embedded installation.
 #[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
@@ -178,7 +186,12 @@ pub(super) fn problems(file: &Configuration, mode: Option<Mode>) -> Vec<String> 
         .iter()
         .filter(|(_, is_set)| *is_set && mode != Some(Mode::Embedded))
         .map(|(field, _)| format!("{field}: only an embedded control plane reads it; set it in the cluster"));
-    let requirements = [detection_rules(file), storage_rules(file), source_rules(file)];
+    let requirements = [
+        detection_rules(file),
+        storage_rules(file),
+        captured_rules(&file.captured),
+        source_rules(file),
+    ];
     let broken = violations(requirements.into_iter().flatten());
     let bucket = file.store.iter().flat_map(|store| store.s3.problems("store.s3"));
     misplaced
@@ -249,6 +262,23 @@ fn detection_rules(file: &Configuration) -> Vec<Requirement> {
                 .and_then(|policy| policy.max_captures_per_source)
                 .is_none_or(|most| (1..=100).contains(&most)),
             "policy.maxCapturesPerSource: must be 1 to 100",
+        ),
+    ]
+}
+
+fn captured_rules(captured: &Captured) -> Vec<Requirement> {
+    vec![
+        require(
+            captured
+                .busy_poll_microseconds
+                .is_none_or(|time| (1..=1000).contains(&time)),
+            "captured.busyPollMicroseconds: must be 1 to 1000",
+        ),
+        require(
+            captured
+                .reserved_millicores
+                .is_none_or(|cpu| (1..=1_024_000).contains(&cpu)),
+            "captured.reservedMillicores: must be 1 to 1024000",
         ),
     ]
 }

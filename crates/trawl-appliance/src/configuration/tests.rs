@@ -490,6 +490,15 @@ fn additional_interfaces_and_the_history_in_memory_are_checked() {
             "memoryHistory.seconds: must be",
         ),
         (json!({"memoryHistory": []}), "memoryHistory: expected an object"),
+        (json!({"captured": []}), "captured: expected an object"),
+        (
+            json!({"captured": {"busyPollMicroseconds": 1001}}),
+            "captured.busyPollMicroseconds: must be",
+        ),
+        (
+            json!({"captured": {"reservedMillicores": 0}}),
+            "captured.reservedMillicores: must be",
+        ),
     ] {
         let found = problems(&embedded_file(&fields), Mode::Embedded);
         assert!(found.contains(words), "{fields}: {found}");
