@@ -260,7 +260,7 @@ pub(crate) struct RingArgs {
     #[arg(long, env = "TRAWL_HISTORY_TIME", value_name = "TIME", value_parser = memory::parse_time)]
     pub history_time: Option<Duration>,
     /// The most memory in which each tap keeps the starts of flows and slow flows, which reach much further back than
-    /// --history: 0 to 4Gi. The default is the size of that history.
+    /// --history: 0 to 4Gi. The default is twice that history, but at most 64Mi more than it.
     #[arg(long, env = "TRAWL_FLOW_HISTORY", value_name = "SIZE", value_parser = quantity::parse_history_size)]
     pub flow_history: Option<u64>,
     /// Receive threads for a node's own interface, 1 to 64; a mirror interface has one for each of its queues. A tap
@@ -273,7 +273,7 @@ pub(crate) struct RingArgs {
     pub backend: Option<Backend>,
     /// Poll a mirror interface, this many microseconds at a time, instead of waiting for interrupts: less delay, and each
     /// receive thread takes a whole CPU. Defers the interrupts of the NIC where /sys is writable.
-    #[arg(long, value_name = "MICROSECONDS", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(long, env = "TRAWL_BUSY_POLL", value_name = "MICROSECONDS", value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub busy_poll: Option<u32>,
     /// CPUs for receive threads, such as 2,4-7: each thread stays on one of them. Without this option the kernel distributes
     /// the threads, which is better unless nothing else runs on these CPUs.

@@ -121,6 +121,10 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
             history(target).map_or("unknown".into(), |reach| format!("reaches {reach} back")),
         )
         .field(
+            "Flow history",
+            flow_history(target).unwrap_or("none reported".into()),
+        )
+        .field(
             "On disk",
             target
                 .disk_history
@@ -160,16 +164,27 @@ pub fn history(target: &TargetStatus) -> Option<String> {
     Some(age(target.history_from.as_ref()?.0, target.heartbeat_time.0))
 }
 
+/// How far back the starts of flows reached when a node reported.
+pub fn flow_history(target: &TargetStatus) -> Option<String> {
+    let flows = target.flow_history.as_ref()?;
+    let [all, open] = [&flows.from, &flows.open_flows_from].map(|from| age(from.0, target.heartbeat_time.0));
+    Some(format!("{all}, open flows {open}"))
+}
+
 /// Size, losses and problem of a ring on disk.
 pub fn disk_history(disk: &DiskHistory) -> String {
     let size = |count: i64| bytes(count.unsigned_abs());
+    let encrypted = disk
+        .packets_cut_encrypted
+        .map(|packets| format!(", {packets} cut as encrypted"))
+        .unwrap_or_default();
     let problem = disk
         .problem
         .as_ref()
         .map(|problem| format!("; {problem}"))
         .unwrap_or_default();
     format!(
-        "{} of {}, {} packets lost{problem}",
+        "{} of {}, {} packets lost{encrypted}{problem}",
         size(disk.bytes),
         size(disk.limit_bytes),
         disk.lost_packets
@@ -221,6 +236,10 @@ fn analyzer_report(description: &mut Description, analyzer: &AnalyzerStatus, is_
     for (name, value) in [
         ("Filtered", analyzer.packets_filtered.map(|n| n.to_string())),
         ("Cut off", analyzer.packets_cut_off.map(|n| n.to_string())),
+        (
+            "Cut encrypted",
+            analyzer.packets_cut_encrypted.map(|n| n.to_string()),
+        ),
         ("Feed", feed),
         (
             "Feed lag",
@@ -282,6 +301,18 @@ mod tests {
             text.contains("a (7 packets) + b (0 packets; link of b is down)"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn describes_the_flow_history_and_encrypted_bulk_only_if_reported() {
+        use crate::search::fixture::{self, ago};
+        let describe = |report| fixture::tap(report).describe(ago(0)).text();
+        let flows = json!({"from": ago(30), "openFlowsFrom": ago(50)});
+        let disk = json!({"bytes": 1, "limitBytes": 2, "lostPackets": 0, "packetsCutEncrypted": 7});
+        let text = describe(json!({"flowHistory": flows, "diskHistory": disk}));
+        assert!(text.contains("20s, open flows 40s"), "{text}");
+        assert!(text.contains("0 packets lost, 7 cut as encrypted"), "{text}");
+        assert!(!describe(json!({})).contains("open flows"));
     }
 
     #[test]

@@ -7,6 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use trawl_api::limits::PRE_TRIGGER;
 use trawl_api::{NetworkTap, TargetStatus};
+use trawl_artifact::manifest::DiskPart;
 use trawl_events::Observation;
 use trawl_search::join::shift;
 use trawl_view::table::{age, bytes};
@@ -74,7 +75,10 @@ pub fn judge(
         return unknown("the sensor does not report how far back it reaches");
     };
     let from = from.max(limit);
-    if last < from {
+    let flows_from = flow_history_start(report, times)
+        .map(|start| start.max(limit))
+        .filter(|start| *start < from && *start <= last);
+    if last < from && flows_from.is_none() {
         let is_newer = tap.creation_timestamp().is_some_and(|created| last < created.0);
         let lacks = if is_newer && other_origin(record, tap, node).is_some() {
             "began after"
@@ -98,11 +102,23 @@ pub fn judge(
         1.. => format!("; its disk has lost {lost} packets, which may include some of this flow"),
         _ => String::new(),
     };
-    let cut_off = cut_off(report, size);
-    let cut = cut_off
-        .as_ref()
-        .map(|cut_off| format!("; {}", cut_off.text))
-        .unwrap_or_default();
+    let cuts = Vec::from_iter(
+        cut_off(report, size)
+            .into_iter()
+            .chain(cut_encrypted(report, size)),
+    );
+    let cut = String::from_iter(cuts.iter().flat_map(|cut| ["; ", &cut.text]));
+    if let Some(flows_from) = flows_from.filter(|_| first < from) {
+        let reach = if first < flows_from {
+            Reach::Part
+        } else {
+            Reach::Unknown
+        };
+        let text = format!(
+            "{history} may have only a part of the flow, which began at {first:.0}: it has all packets back to about {from:.0}, and only the starts of flows and slow flows back to {flows_from:.0} at most{cut}{losses}"
+        );
+        return verdict(reach, text);
+    }
     if first < from {
         let text = format!(
             "{history} has only a part of the flow: it reaches back to about {from:.0}, and the flow began at {first:.0}{cut}{losses}"
@@ -120,7 +136,7 @@ pub fn judge(
         false => "",
     };
     verdict(
-        cut_off.map_or(Reach::Whole, |cut_off| cut_off.reach),
+        cuts.first().map_or(Reach::Whole, |cut| cut.reach),
         format!("{history} reaches back to the start of the flow at {first:.0}{margin}{cut}{losses}"),
     )
 }
@@ -149,6 +165,17 @@ fn cut_off(report: &TargetStatus, size: Option<FlowSize>) -> Option<Verdict> {
     Some(Verdict { reach, text })
 }
 
+/// Whether the disk may have cut the flow as encrypted bulk. The daemon can judge its protocol otherwise than the analyzer.
+fn cut_encrypted(report: &TargetStatus, size: Option<FlowSize>) -> Option<Verdict> {
+    let is_cutting = report.disk_history.as_ref()?.packets_cut_encrypted.is_some();
+    let may_have_bulk = size.is_none_or(|size| size.most >= DiskPart::MIN_ENCRYPTED_FLOW_BYTES);
+    let text = "if the flow is TLS, QUIC or SSH, the disk keeps only its start, and the rest is missing unless it is still in memory";
+    (is_cutting && may_have_bulk).then(|| Verdict {
+        reach: Reach::Unknown,
+        text: text.into(),
+    })
+}
+
 /// Where the history will begin when a capture that is created at `now` runs.
 fn history_start(report: &TargetStatus, now: Timestamp) -> Option<Timestamp> {
     let from = report.history_from.as_ref()?.0;
@@ -162,6 +189,13 @@ fn history_start(report: &TargetStatus, now: Timestamp) -> Option<Timestamp> {
             -SignedDuration::from_millis(length),
         ))
     }))
+}
+
+/// Where the flow history began for this flow at the time of the report. `None` when it had dropped the flow.
+fn flow_history_start(report: &TargetStatus, times: &FlowTimes) -> Option<Timestamp> {
+    let flows = report.flow_history.as_ref()?;
+    let is_dropped = times.has_end && times.span.last < flows.from.0;
+    (!is_dropped).then_some(flows.open_flows_from.0)
 }
 
 /// Why the packets of the record may never have been in this history.
