@@ -9,7 +9,7 @@ use parking_lot::MutexGuard;
 
 use super::allocation::allocate;
 use crate::block::{BlockHeader, Contents, IndexEntry};
-use crate::envelope::{self, EnvelopeFile, Kind};
+use crate::envelope::{self, EnvelopeFile};
 use crate::gather::Gather;
 use crate::pages::{PAGE, Pages};
 use crate::ring::DiskRing;

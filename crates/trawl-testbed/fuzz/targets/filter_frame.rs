@@ -46,7 +46,9 @@ fuzz_target!(|input: &[u8]| {
     };
     let (mut set, mut cached) = (FilterSet::new(FILTERS.clone()), CachedVerdicts::default());
     let mut compare = |frame: &[u8], wire_length: usize| {
-        let found: Vec<_> = set.matches(frame, wire_length as u32, Some(&mut cached)).collect();
+        let found: Vec<_> = set
+            .matches(frame, wire_length as u32, Some(&mut cached))
+            .collect();
         let each = FILTERS.iter().enumerate();
         let each = each.filter(|(_, filter)| filter.matches(frame, wire_length as u32));
         assert_eq!(found, each.map(|(number, _)| number).collect::<Vec<_>>());
