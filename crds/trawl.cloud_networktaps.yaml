@@ -118,6 +118,9 @@ spec:
                         required:
                         - reference
                         type: object
+                      cutEncrypted:
+                        description: "Whether the analyzer gets only the handshake, the first few kilobytes and the end of each TLS, QUIC or SSH flow. The protocols are recognized by content, on any port. Captures and history are not affected. Absent: false."
+                        type: boolean
                       cutOff:
                         anyOf:
                         - type: integer
@@ -381,6 +384,9 @@ spec:
                         required:
                         - reference
                         type: object
+                      cutEncrypted:
+                        description: "Whether the analyzer gets only the handshake, the first few kilobytes and the end of each TLS, QUIC or SSH flow. The protocols are recognized by content, on any port. Captures and history are not affected. Absent: false."
+                        type: boolean
                       cutOff:
                         anyOf:
                         - type: integer
@@ -1032,6 +1038,11 @@ spec:
                             format: int64
                             minimum: 0
                             type: integer
+                          packetsCutEncrypted:
+                            description: "Packets that the analyzer's cutEncrypted has excluded since the sensor started. They do not count as lost. Absent: cutEncrypted is off, or trawl-captured on the node is too old for it."
+                            format: int64
+                            minimum: 0
+                            type: integer
                           packetsCutOff:
                             description: "Packets that the analyzer's cutOff has excluded since the sensor started. They do not count as lost. Absent: the analyzer has no cutOff."
                             format: int64
@@ -1109,7 +1120,7 @@ spec:
                           minimum: 0
                           type: integer
                         cutOffBytes:
-                          description: "Number of bytes that the history keeps from the start of each flow. Absent: it keeps whole flows, or the limit is not known."
+                          description: "Number of bytes that the history keeps from the start of each flow. Absent: it has no such limit, or the limit is not known."
                           format: int64
                           minimum: 0
                           type: integer
@@ -1122,6 +1133,11 @@ spec:
                           description: >-
                             Packets that were received but not stored since trawl-captured started, because
                             the disk or the CPU was too slow or a write failed.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        packetsCutEncrypted:
+                          description: "Packets of TLS, QUIC and SSH flows that the history has left out since trawl-captured started. They do not count as lost. Absent: the history does not cut encrypted bulk."
                           format: int64
                           minimum: 0
                           type: integer
@@ -1141,6 +1157,25 @@ spec:
                       - NotDetected
                       - Suspected
                       type: string
+                    flowHistory:
+                      description: "How far back the starts of flows and slow flows reach at heartbeatTime. Absent: the node keeps no flow history, or that is not known."
+                      properties:
+                        from:
+                          description: >-
+                            Earliest time from which the flow history has the start of every flow. A flood
+                            of new flows moves it forward.
+                          format: date-time
+                          type: string
+                        openFlowsFrom:
+                          description: >-
+                            Earliest time from which the flow history has the starts of the flows that are
+                            still open.
+                          format: date-time
+                          type: string
+                      required:
+                      - from
+                      - openFlowsFrom
+                      type: object
                     heartbeatTime:
                       description: Time of this report. A report older than 90 seconds is stale.
                       format: date-time
