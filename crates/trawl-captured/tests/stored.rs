@@ -10,7 +10,8 @@ use pcap_file::pcapng::PcapNgReader;
 use serde_json::Value;
 use trawl_fixtures::stored::{self, assert_whole};
 use trawl_history::{
-    Directory, EncryptionKey, Reader, RingAndNic, RingOwner, Run, Settings, Snapshot, StoredRing, Writer,
+    Directory, EncryptionKey, Reader, RingAndNic, RingOwner, Run, RunLimits, Settings, Snapshot, StoredRing,
+    Writer,
 };
 
 /// Each ring, and the number of its frames.
@@ -104,7 +105,7 @@ impl History {
         let mut run = Run::default();
         run.add_copy(stamp_ns, frame, 60, u16::MAX);
         run.end_piece();
-        let mut writer = Writer::new(&ring, RingAndNic::default(), 1);
+        let mut writer = Writer::new(&ring, RingAndNic::default(), RunLimits::new(&ring, 1, 64 << 20));
         writer.start_at(stamp_ns);
         writer.add(0, &run);
         writer.finish();

@@ -12,7 +12,7 @@ mod stream;
 mod tests;
 
 use std::hash::{BuildHasher, RandomState};
-use std::mem::replace;
+use std::mem::take;
 
 use crate::decode::Packets;
 use crate::{CachedVerdicts, Conversation, ConversationHash, Segment};
@@ -22,6 +22,8 @@ use stream::Stream;
 
 const WAYS: usize = 4;
 const MIN_SETS: usize = 128;
+/// Memory is taken for so many sets at a time. The page faults of a whole table would let the receive ring overflow.
+const STEP_SETS: usize = 512;
 /// Fixed, so that a flow keeps its analyzer thread when the daemon restarts.
 const ROUTE_SEED: [u64; 2] = [0x9e37_79b9_7f4a_7c15, 0xbf58_476d_1ce4_e5b9];
 const FIN: u8 = 0x01;
@@ -31,7 +33,7 @@ const ACK: u8 = 0x10;
 
 /// What the users of a table ask of it. Each part costs time, and all but the first cost memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Needs {
+pub struct TrackingOptions {
     /// [`FlowMark::route`].
     pub routes: bool,
     /// [`FlowMark::payload_offset`] and [`FlowMark::is_encrypted_bulk`].
@@ -67,7 +69,7 @@ pub enum Allowance {
 
 /// What the table knows of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Tracked {
+pub struct TrackedFrame {
     /// The bytes on the wire that precede it in its flow, in both directions. 0 for frames without IP, and for later
     /// fragments, whose flow is not known.
     pub offset: u32,
@@ -131,13 +133,14 @@ struct VerdictSet([CachedVerdicts; 2 * WAYS]);
 pub struct FlowTable {
     /// Secret, so that a sender cannot choose addresses that collide.
     seed: [u64; 2],
-    needs: Needs,
+    options: TrackingOptions,
     sets: Vec<FlowSet>,
+    /// The sets that flows are spread over. The others are ready for the table to double.
+    used_sets: usize,
     max_sets: usize,
     /// The optional parts of the entries, at the same places. They are empty until they are needed.
     streams: Vec<[Stream; WAYS]>,
     verdicts: Vec<VerdictSet>,
-    advise: fn(*const u8, usize),
 }
 
 impl FlowTable {
@@ -145,38 +148,33 @@ impl FlowTable {
     #[must_use]
     pub fn new(bytes: usize) -> Self {
         let max_sets = (bytes / size_of::<FlowSet>()).max(MIN_SETS);
+        let used_sets = max_sets >> (max_sets / MIN_SETS).ilog2();
         Self {
             seed: secret_seed(),
-            needs: Needs::default(),
-            sets: vec![FlowSet::default(); max_sets >> (max_sets / MIN_SETS).ilog2()],
+            options: TrackingOptions::default(),
+            sets: vec![FlowSet::default(); used_sets],
+            used_sets,
             max_sets,
             streams: Vec::new(),
             verdicts: Vec::new(),
-            advise: |_, _| {},
         }
     }
 
-    /// Passes the address and the size of new memory to `advise` before it is used, which can ask for huge pages.
-    #[must_use]
-    pub fn with_advice(self, advise: fn(*const u8, usize)) -> Self {
-        Self { advise, ..self }
-    }
-
-    #[cold]
-    fn allocate<T: Clone + Default>(&self, length: usize) -> Vec<T> {
-        let mut items = Vec::<T>::with_capacity(length);
-        (self.advise)(items.as_ptr().cast(), length * size_of::<T>());
-        items.resize(length, T::default());
-        items
-    }
-
-    /// Sets what the next frames are looked up for. Streams are followed from the next frame on.
+    /// Sets what the next frames are looked up for, and takes some of the memory that the table needs next. Call it for
+    /// each batch of frames.
     #[inline]
-    pub fn set_needs(&mut self, needs: Needs) {
-        if self.needs.streams != needs.streams {
-            self.streams = self.allocate(if needs.streams { self.sets.len() } else { 0 });
+    pub fn prepare(&mut self, options: TrackingOptions) {
+        self.options = options;
+        let (wanted, most) = (self.max_sets.min(2 * self.used_sets), self.max_sets);
+        extend(&mut self.sets, wanted, most);
+        if options.streams {
+            extend(&mut self.streams, wanted, most);
+        } else {
+            self.streams.clear();
         }
-        self.needs = needs;
+        if options.verdicts {
+            extend(&mut self.verdicts, self.used_sets, most);
+        }
     }
 
     /// Reads the headers of a frame.
@@ -190,12 +188,12 @@ impl FlowTable {
             .flatten();
         // The hash of a conversation is the same for 10.0.0.1 and ::10.0.0.1, and for all protocols without ports.
         let kind = (conversation.address_length() as u64) << 8 | u64::from(portless.unwrap_or(0));
-        let inspected = conversation.segment.filter(|_| self.needs.streams);
+        let inspected = conversation.segment.filter(|_| self.options.streams);
         FlowPacket {
             hash: value.wrapping_add(self.seed[0].wrapping_mul(kind)),
             tick: tick(stamp_ns),
             wire_length,
-            route: if self.needs.routes {
+            route: if self.options.routes {
                 route(&conversation)
             } else {
                 0
@@ -222,19 +220,19 @@ impl FlowTable {
         if let Some(streams) = self.streams.get(index) {
             each(streams.as_ptr().cast(), size_of_val(streams));
         }
-        if let Some(verdicts) = self.verdicts.get(index).filter(|_| self.needs.verdicts) {
+        if let Some(verdicts) = self.verdicts.get(index).filter(|_| self.options.verdicts) {
             each(verdicts.0.as_ptr().cast(), size_of_val(verdicts));
         }
     }
 
     #[inline]
     fn index(&self, hash: u64) -> usize {
-        ((u128::from(hash) * self.sets.len() as u128) >> 64) as usize
+        ((u128::from(hash) * self.used_sets as u128) >> 64) as usize
     }
 
     /// Counts a frame for its flow. `number` is its number among the frames of the queue.
     #[inline]
-    pub fn track(&mut self, packet: &FlowPacket, number: u64) -> Tracked {
+    pub fn track(&mut self, packet: &FlowPacket, number: u64) -> TrackedFrame {
         let index = self.index(packet.hash);
         let FlowSet(set) = &self.sets[index];
         // Without a branch for each way, since the way of the next flow cannot be predicted.
@@ -256,7 +254,7 @@ impl FlowTable {
             stream.add(packet, &counted, &mut mark);
         }
         let keys_age = entry.renew_keys(number, mark.is_encrypted_bulk);
-        Tracked {
+        TrackedFrame {
             offset: if packet.has_own_flow { counted.offset } else { 0 },
             allowance: counted.allowance,
             keys_age: if packet.is_plain && counted.offset > 0 {
@@ -277,43 +275,46 @@ impl FlowTable {
             let index = self.index(packet.hash);
             let worths = self.sets[index].0.iter().map(|entry| entry.worth(packet.tick));
             let (worth, way) = worths.zip(0..WAYS).min().unwrap_or_default();
-            if worth == 0 || 2 * self.sets.len() > self.max_sets {
+            if worth == 0 || !self.can_grow() {
                 return index * WAYS + way;
             }
             self.grow();
         }
     }
 
-    /// Divides each set in two. An entry keeps its way.
+    fn can_grow(&self) -> bool {
+        let wanted = 2 * self.used_sets;
+        self.sets.len() >= wanted && (!self.options.streams || self.streams.len() >= wanted)
+    }
+
+    /// Divides each set in two, the last one first. An entry keeps its way.
     #[cold]
     fn grow(&mut self) {
-        let (sets, streams) = (
-            self.allocate(2 * self.sets.len()),
-            self.allocate(2 * self.streams.len()),
-        );
-        let (sets, streams) = (replace(&mut self.sets, sets), replace(&mut self.streams, streams));
-        self.verdicts = Vec::new();
-        for (place, entry) in sets
-            .iter()
-            .flat_map(|set| &set.0)
-            .enumerate()
-            .filter(|(_, entry)| entry.hash != 0)
-        {
-            let index = self.index(entry.hash);
-            self.sets[index].0[place % WAYS] = *entry;
-            if let Some(stream) = streams.as_flattened().get(place) {
-                self.streams[index][place % WAYS] = *stream;
+        self.used_sets *= 2;
+        for old in (0..self.used_sets / 2).rev() {
+            let (FlowSet(entries), streams) = (take(&mut self.sets[old]), self.streams.get(old).copied());
+            for (way, entry) in entries
+                .into_iter()
+                .enumerate()
+                .filter(|(_, entry)| entry.hash != 0)
+            {
+                let new = self.index(entry.hash);
+                self.sets[new].0[way] = entry;
+                if let Some(streams) = &streams {
+                    self.streams[new][way] = streams[way];
+                }
             }
         }
     }
 
-    /// Where a [`FilterSet`](crate::FilterSet) remembers its verdicts on a flow.
+    /// Where a [`FilterSet`](crate::FilterSet) remembers its verdicts on a flow, if they were asked for.
     #[inline]
-    pub fn verdicts(&mut self, Slot(slot): Slot) -> &mut CachedVerdicts {
-        if self.verdicts.is_empty() {
-            self.verdicts = self.allocate(self.sets.len());
-        }
-        &mut self.verdicts[slot as usize / (2 * WAYS)].0[slot as usize % (2 * WAYS)]
+    pub fn verdicts(&mut self, Slot(slot): Slot) -> Option<&mut CachedVerdicts> {
+        let set = self
+            .verdicts
+            .get_mut(slot as usize / (2 * WAYS))
+            .filter(|_| self.options.verdicts)?;
+        Some(&mut set.0[slot as usize % (2 * WAYS)])
     }
 
     /// Whether an analyzer may still raise an alert on a flow.
@@ -321,6 +322,16 @@ impl FlowTable {
     pub fn is_open(&self, hash: u64, now_ns: u64) -> bool {
         let mut entries = self.sets[self.index(hash)].0.iter();
         entries.any(|entry| entry.hash == hash && entry.is_open(tick(now_ns)))
+    }
+}
+
+/// Makes an array one step longer, up to the wanted length. It reserves the addresses for the most that it will have, so
+/// that it never moves.
+#[inline]
+fn extend<T: Clone + Default>(sets: &mut Vec<T>, wanted: usize, most: usize) {
+    if sets.len() < wanted {
+        sets.reserve_exact(most - sets.len());
+        sets.resize(wanted.min(sets.len() + STEP_SETS), T::default());
     }
 }
 

@@ -57,7 +57,7 @@ impl<'a> Iterator for Version1Packets<'a> {
 /// What a block or a whole segment has.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Contents {
-    /// Covers `from_ns..until_ns`. Frames that it lacks are counted in `cut_off` and `losses`.
+    /// Covers `from_ns..until_ns`. Frames that it lacks are counted in `cut_off`, `losses` and `extension`.
     pub from_ns: u64,
     pub until_ns: u64,
     pub packets: u64,

@@ -70,7 +70,7 @@ pub struct Run {
     pieces: Vec<Piece>,
     copied: Pages,
     /// The copied bytes from here on are in no piece yet.
-    loose_from: usize,
+    piece_start: usize,
 }
 
 impl Run {
@@ -83,8 +83,8 @@ impl Run {
         self.flows.clear();
         self.keys.clear();
         self.pieces.clear();
-        (self.counts, self.loose_from) = (Counts::default(), offset as usize % PAGE);
-        self.copied.resize(self.loose_from);
+        (self.counts, self.piece_start) = (Counts::default(), offset as usize % PAGE);
+        self.copied.resize(self.piece_start);
     }
 
     /// Adds a frame, but not the bytes of its record. It is not indexed again if the frame `keys_age` frames before it,
@@ -149,7 +149,7 @@ impl Run {
     #[inline]
     pub fn copy(&mut self, bytes: &[u8]) {
         self.copied.extend(bytes);
-        if self.copied.len() - self.loose_from >= COPIED_PIECE_BYTES {
+        if self.copied.len() - self.piece_start >= COPIED_PIECE_BYTES {
             self.end_piece();
         }
     }
@@ -167,7 +167,7 @@ impl Run {
 
     /// Must be called after the last bytes were copied.
     pub fn end_piece(&mut self) {
-        let range = std::mem::replace(&mut self.loose_from, self.copied.len())..self.copied.len();
+        let range = std::mem::replace(&mut self.piece_start, self.copied.len())..self.copied.len();
         if !range.is_empty() {
             let checksum = crc32fast::hash(&self.copied[range.clone()]);
             self.pieces.push(Piece {

@@ -83,7 +83,7 @@ fn write<'a>(ring: &'a DiskRing, numbers: Range<u64>) -> Writer<'a> {
             ring: true,
             nic: false,
         },
-        1,
+        RunLimits::new(ring, 1, 64 << 20),
     );
     writer.start_at(stamp(numbers.start));
     for some in Vec::from_iter(numbers).chunks(70) {

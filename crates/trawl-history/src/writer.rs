@@ -7,7 +7,7 @@ mod backlog;
 mod throttle;
 
 use std::ops::{Deref, Range};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::SECOND_NS;
 use crate::block::{Contents, Extension};
@@ -28,10 +28,14 @@ const MAX_BLOCK_BYTES: usize = 3 << 20;
 const LATE_NS: u64 = SECOND_NS / 4;
 /// A longer jump between two times is a step of the clock, and the time between them is not covered.
 const MAX_JUMP_NS: u64 = 60 * SECOND_NS;
+/// The next writer waits for this one, so a slow disk gets only so long for the rest.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a queue and the writer agree on.
 #[derive(Clone, Copy, Debug)]
 pub struct RunLimits {
+    pub queues: usize,
+    block_bytes: usize,
     /// A run is passed on when it has so many [`Run::bytes`].
     pub bytes: usize,
     /// A queue pauses while the writer has runs with so much [`Run::memory`].
@@ -39,11 +43,18 @@ pub struct RunLimits {
 }
 
 impl RunLimits {
-    /// The limits for each of so many queues.
+    /// The limits for each of so many queues. Frames wait in the history in memory, so a block is a small part of that.
     #[must_use]
-    pub fn new(ring: &DiskRing, queues: usize) -> Self {
+    pub fn new(ring: &DiskRing, queues: usize, history_bytes: u64) -> Self {
+        let share = (history_bytes / 16) as usize;
+        let block_bytes = ring.settings.block_bytes().min(share);
         Self {
-            bytes: (ring.settings.block_bytes() / 8 * 7 / queues).max(128 << 10),
+            queues,
+            block_bytes,
+            bytes: (block_bytes / 8 * 7 / queues)
+                .max(128 << 10)
+                .min(share / queues)
+                .max(1),
             memory: ((8 << 20) / queues).max(512 << 10),
         }
     }
@@ -68,14 +79,14 @@ pub struct Writer<'a, R = Box<Run>> {
 impl<'a, R: Deref<Target = Run>> Writer<'a, R> {
     /// Waits for the writer before it. `measured` says which losses are counted.
     #[must_use]
-    pub fn new(ring: &'a DiskRing, measured: RingAndNic<bool>, queues: usize) -> Self {
+    pub fn new(ring: &'a DiskRing, measured: RingAndNic<bool>, limits: RunLimits) -> Self {
         let (settings, files) = (&ring.settings, ring.files.lock());
         ring.state.lock().writing_since = Some(Instant::now());
         Self {
             ring,
             appender: Appender::new(ring, files),
-            queues: (0..queues).map(|_| Backlog::new()).collect(),
-            limits: RunLimits::new(ring, queues),
+            queues: (0..limits.queues).map(|_| Backlog::new()).collect(),
+            limits,
             start_ns: 0,
             block: Contents {
                 cut_off_bytes: settings.cut_off_bytes,
@@ -125,8 +136,7 @@ impl<'a, R: Deref<Target = Run>> Writer<'a, R> {
 
     /// The queues that should report how far they are, because the frames of others pile up.
     pub fn lagging_queues(&self) -> impl Iterator<Item = usize> {
-        let is_urgent =
-            self.bytes_before(u64::MAX) >= 2 * self.ring.settings.block_bytes() || self.lacks_room();
+        let is_urgent = self.bytes_before(u64::MAX) >= 2 * self.limits.block_bytes || self.lacks_room();
         let newest_ns = self
             .queues
             .iter()
@@ -142,9 +152,14 @@ impl<'a, R: Deref<Target = Run>> Writer<'a, R> {
         let until_ns = complete_ns + u64::from(self.first_from(complete_ns) == Some(complete_ns));
         // The last nanosecond is left for the final block.
         let before_ns = until_ns.saturating_sub(1);
-        while self.write_due(before_ns, before_ns) {}
-        self.block.is_final = true;
-        self.end_block(until_ns.max(self.block.until_ns));
+        let (began, mut is_due) = (Instant::now(), true);
+        while is_due && began.elapsed() < FINISH_TIMEOUT {
+            is_due = self.write_due(before_ns, before_ns);
+        }
+        if !is_due {
+            self.block.is_final = true;
+            self.end_block(until_ns.max(self.block.until_ns));
+        }
         self.appender.seal();
         // The next writer tries again, and reports the error.
         let _ = self.ring.save_outages();
@@ -189,7 +204,7 @@ impl<'a, R: Deref<Target = Run>> Writer<'a, R> {
         } else {
             complete_ns
         };
-        let (bytes, full) = (self.bytes_before(limit_ns), self.ring.settings.block_bytes());
+        let (bytes, full) = (self.bytes_before(limit_ns), self.limits.block_bytes);
         let has_frames = self.first_from(0).is_some_and(|ns| ns < limit_ns);
         let is_stuck =
             |queue: &Backlog<R>| queue.memory >= self.limits.memory && queue.complete_until_ns == complete_ns;

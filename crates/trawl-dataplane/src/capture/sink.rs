@@ -98,7 +98,7 @@ impl CaptureSink {
         self.state == SinkState::Open
     }
 
-    /// Index in the visit of the frame before which it was stopped.
+    /// Number of the frame before which it was stopped.
     pub fn blocked_at(&self) -> Option<u64> {
         match self.state {
             SinkState::Blocked(number) => Some(number),

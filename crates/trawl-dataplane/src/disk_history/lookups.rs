@@ -2,12 +2,12 @@
 
 use std::collections::VecDeque;
 
-use trawl_filter::flow_table::Tracked;
+use trawl_filter::flow_table::TrackedFrame;
 use trawl_history::{Cut, Settings};
 
 /// Without a cut, the lookups only save time. So many are enough while the disk keeps up.
 const MAX_OPTIONAL: u64 = 1 << 16;
-/// Ages of keys that stand for a cut. A real age is never 0, and no run has so many frames as the other.
+/// Ages of keys that stand for a cut. Neither can refer to an earlier frame of the same run.
 const BEYOND_CUT_OFF: u16 = 0;
 const ENCRYPTED_BULK: u16 = u16::MAX - 1;
 
@@ -37,7 +37,7 @@ impl Lookups {
 
     /// Notes consecutive frames, of which the first has this number. The frame that crosses the cut-off is stored whole.
     #[inline]
-    pub fn add(&mut self, first: u64, frames: &[Tracked]) {
+    pub fn add(&mut self, first: u64, frames: &[TrackedFrame]) {
         if first != self.first + self.ages.len() as u64 {
             self.ages.clear();
             self.first = first;
@@ -57,7 +57,7 @@ impl Lookups {
         }
     }
 
-    /// The [`Tracked::keys_age`] of a frame that is stored, or why it is not. A frame that was not looked up is stored.
+    /// The [`TrackedFrame::keys_age`] of a frame that is stored, or why it is not. A frame that was not looked up is stored.
     #[inline]
     pub fn get(&self, number: u64) -> Result<u16, Cut> {
         match self.ages.get(number.wrapping_sub(self.first) as usize).copied() {
@@ -89,7 +89,7 @@ mod tests {
             ages: VecDeque::new(),
             first: 0,
         };
-        let at = |offset| Tracked {
+        let at = |offset| TrackedFrame {
             offset,
             allowance: Allowance::Within,
             keys_age: ENCRYPTED_BULK,

@@ -99,7 +99,9 @@ impl DiskSink {
         let (mut at, mut next, from_ns) = (self.at, self.at.number, self.reached_ns);
         let visited = history.visit_while(&mut at, FRAMES_PER_POLL, &mut |place, frame| {
             // A run has consecutive frames.
-            if (place.number != next && self.run.frames() > 0) || self.run.bytes() >= limits.bytes {
+            if (place.number != next && (self.run.frames() > 0 || !may_cut))
+                || self.run.bytes() >= limits.bytes
+            {
                 return false;
             }
             match self.lookups.get(place.number) {
@@ -123,15 +125,24 @@ impl DiskSink {
             true
         });
         if visited.overrun > 0 {
-            if visited.frames == 0 {
-                self.flush(history, pool);
-            }
-            let loss = Loss {
+            let mut loss = Loss {
                 stage: Stage::Disk,
                 from_ns,
-                until_ns: history.state().complete_from_ns,
+                until_ns: self.reached_ns,
                 packets: Some(visited.overrun),
             };
+            if visited.frames == 0 {
+                self.flush(history, pool);
+                // Without a copy, the oldest frames would be recycled too before they are written, again and again.
+                let skipped = if may_cut {
+                    0
+                } else {
+                    (history.end().number - at.number) / 4
+                };
+                at = Position::of(at.number + skipped);
+                loss.until_ns = history.stamp_at(at);
+                loss.packets = Some(visited.overrun + skipped);
+            }
             self.send(FromQueue::Loss(loss), pool);
         }
         self.at = at;

@@ -51,8 +51,8 @@ pub(crate) enum FromQueue {
     /// No later frame has an earlier stamp.
     CompleteUntil(u64),
     Loss(Loss),
-    /// The last message: the interface was closed, or the clock was set back. Both discard the history, so it pins the
-    /// blocks that are still to be written.
+    /// The last message: the link is down, the interface was closed, or the clock was set back. The history may be
+    /// discarded then, so it pins the blocks that are still to be written.
     End(Vec<SharedBytes>),
 }
 
@@ -60,7 +60,7 @@ pub(crate) enum FromQueue {
 pub(crate) fn start(
     ring: Arc<DiskRing>,
     measured: MeasuredLosses,
-    queues: usize,
+    limits: RunLimits,
     request: RequestProgress,
 ) -> std::io::Result<(ToWriter, JoinHandle<()>)> {
     let (sender, messages) = channel();
@@ -68,7 +68,7 @@ pub(crate) fn start(
     let out = ToWriter {
         sender,
         waiting: Arc::clone(&waiting),
-        limits: RunLimits::new(&ring, queues),
+        limits,
     };
     let thread = std::thread::Builder::new()
         .name("trawl-history".into())
@@ -76,9 +76,9 @@ pub(crate) fn start(
             lower_priority();
             let MeasuredLosses { ring: of_ring, nic } = measured;
             let writer = DiskWriter {
-                writer: Writer::new(&ring, RingAndNic { ring: of_ring, nic }, queues),
+                writer: Writer::new(&ring, RingAndNic { ring: of_ring, nic }, limits),
                 request,
-                is_asked: vec![false; queues],
+                has_pending_request: vec![false; limits.queues],
                 asked_at: Instant::now(),
                 pinned: Vec::new(),
                 waiting,
@@ -98,8 +98,8 @@ fn lower_priority() {
 struct DiskWriter<'a> {
     writer: Writer<'a, Lent<Run>>,
     request: RequestProgress,
-    /// Whether a queue has yet to answer a request.
-    is_asked: Vec<bool>,
+    /// For each queue.
+    has_pending_request: Vec<bool>,
     asked_at: Instant,
     pinned: Vec<SharedBytes>,
     waiting: Arc<AtomicUsize>,
@@ -127,7 +127,7 @@ impl DiskWriter<'_> {
             FromQueue::Start(from_ns) => self.writer.start_at(from_ns),
             FromQueue::Run(run) => self.writer.add(queue, run),
             FromQueue::CompleteUntil(ns) => {
-                self.is_asked[queue] = false;
+                self.has_pending_request[queue] = false;
                 self.writer.complete_until(queue, ns);
             }
             FromQueue::Loss(loss) => self.writer.record_loss(loss),
@@ -143,7 +143,7 @@ impl DiskWriter<'_> {
         let lagging = Vec::from_iter(
             self.writer
                 .lagging_queues()
-                .filter(|queue| !self.is_asked[*queue]),
+                .filter(|queue| !self.has_pending_request[*queue]),
         );
         if lagging.is_empty() {
             return END_TIMEOUT;
@@ -153,7 +153,7 @@ impl DiskWriter<'_> {
         }
         self.asked_at = Instant::now();
         for queue in lagging {
-            self.is_asked[queue] = true;
+            self.has_pending_request[queue] = true;
             (self.request)(queue);
         }
         END_TIMEOUT

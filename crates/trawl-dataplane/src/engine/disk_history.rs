@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use trawl_history::DiskRing;
+use trawl_history::{DiskRing, RunLimits};
 
 use super::receive_loop::Command;
 use super::{Engine, EngineError};
@@ -37,8 +37,13 @@ impl Engine {
         }
         let id = self.new_id();
         let queues = self.receivers.len();
+        let budgets = self
+            .receivers
+            .iter()
+            .map(|queue| queue.totals.report().history.budget_bytes);
+        let limits = RunLimits::new(ring, queues, budgets.max().unwrap_or(0));
         let requests = self.progress_requests(id, (0..queues).collect());
-        let (out, thread) = writer::start(Arc::clone(ring), self.measured, queues, requests)?;
+        let (out, thread) = writer::start(Arc::clone(ring), self.measured, limits, requests)?;
         *running = Some(thread);
         let from_ns = self
             .link_down_ns

@@ -3,17 +3,16 @@
 use std::mem::take;
 use std::sync::Arc;
 
-use trawl_filter::flow_table::{Allowance, FlowPacket, FlowTable, Tracked};
+use trawl_filter::flow_table::{Allowance, FlowPacket, FlowTable, TrackedFrame};
 
 use crate::ring::flow_history::{Chunk, FlowHistory, Record};
 use crate::ring::history::{Position, QueueHistory, VisitTotals};
 use crate::ring::prefetch::prefetch_bytes;
 use crate::ring::queue::Frame;
-use crate::sys::heap;
 
 /// Frames whose entries are prefetched before the first one is used.
 const BATCH: u64 = 64;
-/// The tables of a tap take this fraction of the size of its history, within these bounds.
+/// The entries of all tables of a tap take this fraction of the size of its history, within these bounds.
 const TABLE_SHARE: u64 = 8;
 const MIN_TABLE_BYTES: u64 = 128 << 10;
 const MAX_TABLE_BYTES: u64 = 16 << 20;
@@ -22,7 +21,7 @@ pub(crate) struct FlowTracker {
     pub table: FlowTable,
     /// The frames of the last batch, of which the first has the number `first`.
     packets: Vec<FlowPacket>,
-    tracked: Vec<Tracked>,
+    tracked: Vec<TrackedFrame>,
     first: u64,
     flows: Arc<FlowHistory>,
     queue: usize,
@@ -35,7 +34,7 @@ impl FlowTracker {
         let state = history.state();
         let bytes = (state.budget_bytes / TABLE_SHARE).min(MAX_TABLE_BYTES) / queues as u64;
         Self {
-            table: FlowTable::new(bytes.max(MIN_TABLE_BYTES) as usize).with_advice(heap::prefer_huge_pages),
+            table: FlowTable::new(bytes.max(MIN_TABLE_BYTES) as usize),
             packets: Vec::new(),
             tracked: Vec::new(),
             first: 0,
@@ -50,7 +49,7 @@ impl FlowTracker {
     }
 
     /// Looks up a batch of frames, and moves the position behind them.
-    pub fn look_up(&mut self, history: &mut QueueHistory, at: &mut Position) -> &[Tracked] {
+    pub fn look_up(&mut self, history: &mut QueueHistory, at: &mut Position) -> &[TrackedFrame] {
         let (table, packets) = (&mut self.table, &mut self.packets);
         packets.clear();
         let decoded = history.visit(at, BATCH, &mut |frame| {
@@ -87,7 +86,7 @@ impl FlowTracker {
         history: &mut QueueHistory,
         at: &mut Position,
         end: u64,
-        mut each: impl FnMut(u64, &Frame<'_>, &Tracked, &mut FlowTable),
+        mut each: impl FnMut(u64, &Frame<'_>, &TrackedFrame, &mut FlowTable),
     ) -> VisitTotals {
         let (has_history, newest_ns) = (self.has_history(), history.newest_ns().unwrap_or(0));
         let visited = history.visit_while(at, end - at.number, &mut |place, frame| {

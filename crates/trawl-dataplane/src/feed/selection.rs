@@ -9,6 +9,8 @@ use crate::buffers::batch::{Batch, BatchedPacket};
 use crate::clock;
 use crate::ring::queue::Frame;
 
+const FIRST_FRAGMENTS: usize = 32;
+
 /// The part of the traffic that a feed delivers. The default is all of it.
 #[derive(Clone, Debug, Default)]
 pub struct Selection {
@@ -71,8 +73,8 @@ impl Selection {
 pub(super) struct Selector {
     selection: Selection,
     tzsp: TzspUnwrapper,
-    /// The mark of the last carrier with the headers of a mirrored frame. Later fragments have none.
-    carrier: FlowMark,
+    /// The marks of recent first fragments, by their route. The fragment that completes a mirrored frame has none.
+    first_fragments: [FlowMark; FIRST_FRAGMENTS],
 }
 
 impl Selector {
@@ -80,7 +82,7 @@ impl Selector {
         Self {
             selection: selection.clone(),
             tzsp: TzspUnwrapper::default(),
-            carrier: FlowMark::default(),
+            first_fragments: Default::default(),
         }
     }
 
@@ -105,12 +107,16 @@ impl Selector {
         if !self.selection.admits(before, frame, FlowMark::default(), report) {
             return [None, None];
         }
-        if mark.payload_offset > 0 || !mark.is_fragment {
-            self.carrier = mark;
+        if mark.payload_offset > 0 && mark.is_fragment {
+            self.first_fragments[mark.route as usize % FIRST_FRAGMENTS] = mark;
         }
         let unwrapped = self.tzsp.push(frame.bytes, frame.stamp_ns);
         let mirrored = unwrapped.mirrored.map(|mirrored| {
-            let (own, carrier) = (FlowMark::of(mirrored.bytes), std::mem::take(&mut self.carrier));
+            let own = FlowMark::of(mirrored.bytes);
+            let carrier = match mark.is_fragment {
+                true => std::mem::take(&mut self.first_fragments[own.route as usize % FIRST_FRAGMENTS]),
+                false => mark,
+            };
             let known = if carrier.route == own.route { carrier } else { own };
             let frame = Frame {
                 bytes: mirrored.bytes,
@@ -226,5 +232,46 @@ mod tests {
             let [_, mirrored] = selector.unwrap_tzsp(&frame, FlowMark::of(bytes), &mut SendReport::default());
             assert_eq!(mirrored.is_some(), is_delivered, "{text}");
         }
+    }
+
+    #[test]
+    fn cut_off_applies_to_the_frames_in_fragmented_tzsp() {
+        use trawl_filter::flow_table::{FlowTable, TrackingOptions};
+        use trawl_traffic::conversation::{Connection, Side, ethernet, fragments};
+
+        let mut selector = Selector::new(&Selection {
+            cut_off_bytes: Some(4000),
+            ..Selection::default()
+        });
+        let (mut table, mut report, mut delivered) = (FlowTable::new(0), SendReport::default(), 0);
+        table.prepare(TrackingOptions {
+            routes: true,
+            streams: true,
+            verdicts: false,
+        });
+        let (mut flow, mut router) = (
+            Connection::new(0),
+            Connection::to("192.0.2.1:37008".parse().unwrap(), 1),
+        );
+        for _ in 0..20 {
+            let tzsp = [
+                &[1, 0, 0, 1, 1],
+                &ethernet(&flow.send(Side::Server, &[0; 1460]).1)[..],
+            ]
+            .concat();
+            let mut packets = fragments(&router.datagram(Side::Client, &tzsp).1, 1480);
+            packets.insert(1, Connection::new(2).acknowledge(Side::Client).1);
+            for bytes in packets.iter().map(|packet| ethernet(packet)) {
+                let frame = Frame {
+                    bytes: &bytes,
+                    wire_length: bytes.len() as u32,
+                    stamp_ns: 1,
+                    unfinished_checksum: false,
+                };
+                let mark = table.track(&table.decode(&bytes, frame.wire_length, 1), 0).mark;
+                delivered += u32::from(selector.unwrap_tzsp(&frame, mark, &mut report)[1].is_some());
+            }
+        }
+        assert_eq!((delivered, report.cut_off), (3, 17));
     }
 }

@@ -3,7 +3,7 @@
 use std::hint::black_box;
 use std::time::Instant;
 
-use trawl_filter::flow_table::FlowTable;
+use trawl_filter::flow_table::{FlowTable, TrackingOptions};
 use trawl_filter::{Filter, FilterSet, compile};
 
 const ROUNDS: usize = 11;
@@ -40,11 +40,16 @@ pub fn measure() -> Vec<Row> {
                 let judge_each = |frame: &[u8]| all.iter().filter(|f| f.matches(frame, 1000)).count();
                 let each = time(&ring, &mut each_times, judge_each);
                 // The daemon looks up every frame, whether or not a capture runs.
-                let slot_of = |frame| table.track(&table.decode(frame, 1000, 1), 0).slot;
+                let slot_of = |frame| {
+                    table.prepare(TrackingOptions {
+                        verdicts: set.uses_cache(),
+                        ..TrackingOptions::default()
+                    });
+                    table.track(&table.decode(frame, 1000, 1), 0).slot
+                };
                 let mut slots = Vec::from_iter(ring.chunks_exact(FRAME_BYTES).map(slot_of)).into_iter();
                 let set = time(&ring, &mut set_times, |frame| {
-                    let slot = slots.next().filter(|_| set.uses_cache());
-                    set.matches(frame, 1000, slot.map(|slot| table.verdicts(slot)))
+                    set.matches(frame, 1000, slots.next().and_then(|slot| table.verdicts(slot)))
                         .count()
                 });
                 assert_eq!(each, set, "the same frames are kept");

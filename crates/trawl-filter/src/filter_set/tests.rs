@@ -3,7 +3,6 @@
 use proptest::prelude::*;
 
 use super::{CachedVerdicts, FilterSet, FrameShape};
-use crate::flow_table::FlowTable;
 use crate::test_support::{Fragment, Shape, gre, shapes};
 use crate::view::tests::trees;
 use crate::{Filter, Options, compile, compile_with};
@@ -140,18 +139,16 @@ fn packet(flow: u32, number: u8) -> Vec<u8> {
 
 #[test]
 fn packets_of_a_known_flow_are_not_judged_again() {
-    let (mut set, mut table) = (FilterSet::new(needles()), FlowTable::new(64 << 20));
+    let (mut set, mut cached) = (FilterSet::new(needles()), [CachedVerdicts::default(); 1000]);
     for number in 0..10 {
-        for flow in 0..1000 {
-            let frame = packet(flow, number);
-            let slot = table.track(&table.decode(&frame, 100, 1), 0).slot;
-            let mut matches = set.matches(&frame, 100, Some(table.verdicts(slot)));
-            assert_eq!(matches.any(|i| i == 1), flow == 1);
+        for (flow, cached) in (0..).zip(&mut cached) {
+            assert_eq!(
+                set.matches(&packet(flow, number), 100, Some(cached))
+                    .any(|i| i == 1),
+                flow == 1
+            );
         }
-        // The table grows in the first round, and then forgets its verdicts.
-        if number == 1 {
-            set.filters[1] = Filter::Everything;
-        }
+        set.filters[1] = Filter::Everything;
     }
 }
 

@@ -11,6 +11,9 @@ use super::handshake::{Content, Handshake, Protocol};
 use super::{ACK, FIN, FlowMark, FlowPacket, RST, SYN};
 use crate::Tcp;
 
+/// After a longer jump of the sequence number, all real data would pass for retransmissions and never be cut.
+const MAX_JUMP: u32 = 16 << 20;
+
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Stream {
     /// Payload of both directions, without retransmissions.
@@ -58,7 +61,12 @@ impl Stream {
                 .bulk_from
                 .is_some_and(|from| mark.payload_offset >= from.get())
         };
-        if payload > 0 {
+        let sender = &self.senders[direction];
+        let overtakes_hello = sender.handshake == Handshake::Awaited
+            && segment
+                .tcp
+                .is_some_and(|tcp| ahead(tcp.sequence, sender.unacknowledged) > 0);
+        if payload > 0 && !overtakes_hello {
             self.inspect(
                 direction,
                 packet.content,
@@ -66,7 +74,8 @@ impl Stream {
                 counted.is_one_way,
             );
         }
-        mark.is_encrypted_bulk = is_behind_handshake(self) && packet.content != Content::ShortText;
+        mark.is_encrypted_bulk =
+            is_behind_handshake(self) && !matches!(packet.content, Content::Text | Content::ShortText);
     }
 
     fn restart(&mut self, is_new_flow: bool) {
@@ -88,10 +97,12 @@ impl Stream {
 
     #[inline]
     fn add_tcp(&mut self, direction: usize, tcp: Tcp, payload: u32, is_one_way: bool) -> u32 {
+        let sequence = tcp.sequence.wrapping_add((tcp.flags & SYN != 0).into());
+        self.senders[direction].begin_at(sequence);
         let mut offset = match payload {
             0 if is_one_way => self.bytes.max(self.senders[1 - direction].offset),
             0 => self.bytes,
-            _ => self.add_data(direction, tcp.sequence, payload),
+            _ => self.add_data(direction, sequence, payload),
         };
         self.senders[direction].is_closing |= tcp.flags & FIN != 0;
         let has_closed = self.senders[direction].is_closing;
@@ -112,7 +123,6 @@ impl Stream {
     #[inline]
     fn add_data(&mut self, direction: usize, sequence: u32, payload: u32) -> u32 {
         let sender = &mut self.senders[direction];
-        sender.begin_at(sequence);
         if sender.unacknowledged == sender.end {
             sender.offset = self.bytes;
         }
@@ -122,7 +132,9 @@ impl Stream {
             .offset
             .saturating_add(ahead(sequence, sender.unacknowledged));
         let new = ahead(end, sender.end);
-        sender.end = sender.end.wrapping_add(new);
+        if new <= MAX_JUMP {
+            sender.end = sender.end.wrapping_add(new);
+        }
         let offset = self.count(new.min(payload));
         if is_repeated {
             offset.min(first_offset)

@@ -249,7 +249,7 @@ fn boot_with_a_wrong_clock_hides_no_earlier_recording() {
             ring: true,
             nic: false,
         },
-        1,
+        RunLimits::new(&ring, 1, 64 << 20),
     );
     writer.start_at(SECOND_NS);
     writer.idle_until(5 * SECOND_NS);

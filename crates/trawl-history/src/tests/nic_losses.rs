@@ -12,7 +12,7 @@ fn totals_with(losses: &[(Range<u64>, Option<u64>)]) -> Totals {
             ring: true,
             nic: true,
         },
-        1,
+        RunLimits::new(&ring, 1, 64 << 20),
     );
     writer.start_at(stamp(0));
     (0..100).for_each(|number| push_at(&mut writer, number * 100, stamp(number * 100)));

@@ -3,7 +3,11 @@
 use super::*;
 
 fn writer_of(ring: &DiskRing, queues: usize) -> Writer<'_> {
-    let mut writer = Writer::new(ring, RingAndNic::default(), queues);
+    let mut writer = Writer::new(
+        ring,
+        RingAndNic::default(),
+        RunLimits::new(ring, queues, 64 << 20),
+    );
     writer.start_at(stamp(0));
     writer
 }

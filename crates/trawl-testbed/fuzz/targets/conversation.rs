@@ -2,7 +2,7 @@
 //! The flow table takes it, and the frames that it has between separators. The first frame of a flow is never cut.
 #![no_main]
 
-use trawl_filter::flow_table::{FlowMark, FlowTable, Needs};
+use trawl_filter::flow_table::{FlowMark, FlowTable, TrackingOptions};
 use trawl_filter::{Conversation, Fragment, IndexKey};
 
 libfuzzer_sys::fuzz_target!(|frame: &[u8]| {
@@ -13,7 +13,7 @@ libfuzzer_sys::fuzz_target!(|frame: &[u8]| {
     assert!(conversation.hash([1, 2]).direction <= 1);
 
     let (mut table, mut keys) = (FlowTable::new(0), Vec::<Vec<IndexKey>>::new());
-    table.set_needs(Needs {
+    table.prepare(TrackingOptions {
         routes: true,
         streams: true,
         verdicts: false,

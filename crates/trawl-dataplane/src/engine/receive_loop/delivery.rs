@@ -1,6 +1,6 @@
 //! Passes new frames through the flow table to the flow history, live captures and feeds.
 
-use trawl_filter::flow_table::Needs;
+use trawl_filter::flow_table::TrackingOptions;
 
 use super::ReceiveLoop;
 use crate::engine::capture_set::BlockedCapture;
@@ -12,9 +12,9 @@ impl ReceiveLoop {
         if self.live.number == end.number {
             return;
         }
-        let needs = self.needs();
-        self.flows.table.set_needs(needs);
-        let has_readers = needs.routes || !self.captures.is_empty();
+        let options = self.tracking_options();
+        self.flows.table.prepare(options);
+        let has_readers = options.routes || !self.captures.is_empty();
         if !has_readers && self.disk.is_none() && !self.flows.has_history() {
             self.live = end;
         }
@@ -28,7 +28,7 @@ impl ReceiveLoop {
                 .then_some(ahead.number)
                 .or_else(|| self.flows.end_of_flow_starts());
             while let Some(until) = wanted.filter(|until| self.live.number < *until) {
-                self.deliver_consecutive(until, needs.verdicts);
+                self.deliver_consecutive(until);
             }
             if self.live.number < ahead.number {
                 self.live = ahead;
@@ -38,10 +38,10 @@ impl ReceiveLoop {
         self.history.mark_delivered();
     }
 
-    fn needs(&self) -> Needs {
+    fn tracking_options(&self) -> TrackingOptions {
         let direct = self.direct_feeds.iter().map(|direct| &direct.feed);
         let mut feeds = self.feeds.iter().map(|sink| &sink.feed).chain(direct);
-        Needs {
+        TrackingOptions {
             routes: !self.feeds.is_empty() || !self.direct_feeds.is_empty(),
             streams: feeds.any(|feed| feed.cuts_flows())
                 || self.disk.as_ref().is_some_and(|disk| disk.lookups.cuts_encrypted),
@@ -50,7 +50,7 @@ impl ReceiveLoop {
     }
 
     /// Delivers frames of the batch that was looked up, before the number `end`.
-    fn deliver_consecutive(&mut self, end: u64, caches_verdicts: bool) {
+    fn deliver_consecutive(&mut self, end: u64) {
         let (captures, feeds, pool) = (&mut self.captures, &mut self.feeds, &mut self.pool);
         let (direct_feeds, has_captures) = (&mut self.direct_feeds, !captures.is_empty());
         let visited = self.flows.visit(
@@ -59,12 +59,7 @@ impl ReceiveLoop {
             end,
             |number, frame, tracked, table| {
                 if has_captures {
-                    captures.offer(
-                        frame,
-                        number,
-                        caches_verdicts.then(|| table.verdicts(tracked.slot)),
-                        pool,
-                    );
+                    captures.offer(frame, number, table.verdicts(tracked.slot), pool);
                 }
                 for feed in feeds.iter_mut() {
                     feed.offer(frame, tracked.mark, pool);

@@ -165,6 +165,13 @@ impl QueueHistory {
         at
     }
 
+    /// The stamp of the next frame that a position can read, or else of the newest one.
+    pub(crate) fn stamp_at(&mut self, mut at: Position) -> u64 {
+        let mut stamp_ns = self.index.last_ns;
+        self.visit(&mut at, 1, &mut |frame| stamp_ns = frame.stamp_ns);
+        stamp_ns
+    }
+
     /// Passes up to `limit` consecutive frames to the visitor, and moves the position behind the last one. A position
     /// whose frames were recycled first moves to the oldest frame in the history. The visit ends early when another queue
     /// recycles its next frame; the next visit counts that.

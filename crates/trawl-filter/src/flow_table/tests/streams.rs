@@ -28,9 +28,9 @@ impl Link {
             ms: 0,
         };
         for table in &mut link.tables {
-            table.set_needs(Needs {
+            table.prepare(TrackingOptions {
                 streams: true,
-                ..Needs::default()
+                ..TrackingOptions::default()
             });
         }
         if is_tcp {
@@ -138,7 +138,12 @@ fn forged_numbers_and_doubled_frames_do_not_use_up_the_cut_off() {
         }
         link.segment(CLIENT, (ACK, 1 << 30, 1 << 30), &[0; 10]);
         let next = link.segment(CLIENT, (ACK, 101, link.next[1]), &[0; 100]);
-        assert_eq!(next.payload_offset, 100);
+        assert_eq!(next.payload_offset, 110);
+        link.uncut(CLIENT, &[]);
+        assert!(
+            link.send(CLIENT, &[], 10).payload_offset >= 100_000,
+            "nor do they turn it off"
+        );
     }
 }
 
@@ -222,4 +227,19 @@ fn new_quic_connection_on_the_same_ports_keeps_its_handshake() {
     link.uncut(SERVER, &[0x41]);
     assert!(!link.send(CLIENT, QUIC_INITIAL, 1200).is_encrypted_bulk);
     assert_eq!(link.uncut(SERVER, &[0x41]), 6);
+}
+
+#[test]
+fn first_segment_that_comes_late_is_delivered_and_recognised() {
+    let mut link = Link::new(1, true);
+    link.send(CLIENT, CLIENT_HELLO, 500);
+    let first = link.next[1];
+    link.next[1] += SERVER_HELLO.len() as u32;
+    link.uncut(SERVER, &[]);
+    assert_eq!(
+        link.segment(SERVER, (ACK, first, link.next[0]), SERVER_HELLO)
+            .payload_offset,
+        500
+    );
+    assert_eq!(link.uncut(SERVER, TLS_DATA), 6);
 }
