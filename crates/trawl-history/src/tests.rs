@@ -60,7 +60,7 @@ fn push(writer: &mut Writer<'_>, fill: impl FnOnce(&mut Run)) {
 
 fn push_at(writer: &mut Writer<'_>, number: u64, stamp_ns: u64) {
     push(writer, |run| {
-        run.add_copy(stamp_ns, &frame(number), 1000, u16::MAX)
+        run.add_copy(stamp_ns, &frame(number), 1000, u16::MAX);
     });
 }
 

@@ -172,6 +172,7 @@ impl Search {
     fn may_have_bulk(&self) -> bool {
         let contents = self.contents;
         contents.wire_bytes >= DiskPart::MIN_ENCRYPTED_FLOW_BYTES
+            || self.flow_start.is_none()
             || contents.lacks_handshake
             || contents.is_reverse_excluded
             || contents.is_partly_excluded

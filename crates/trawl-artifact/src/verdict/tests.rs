@@ -486,6 +486,14 @@ fn flow_is_not_whole_where_encrypted_bulk_may_be_cut() {
         &[
             (|s, m| cut(s, m, 9, 5000), NotChecked, "encrypted bulk"),
             (only_the_end, NotChecked, "encrypted bulk"),
+            (
+                |s, m| {
+                    cut(s, m, 9, 500);
+                    s.flow_start = None;
+                },
+                NotChecked,
+                "encrypted bulk",
+            ),
             (|s, m| cut(s, m, 9, 500), TriggerPacketFound, "in the file"),
             (|s, m| cut(s, m, 0, 5000), TriggerPacketFound, "in the file"),
         ],

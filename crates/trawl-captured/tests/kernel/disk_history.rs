@@ -3,6 +3,7 @@
 mod commands;
 mod events;
 mod faults;
+mod flows;
 mod windows;
 
 use std::path::{Path, PathBuf};

@@ -108,7 +108,7 @@ impl DiskSink {
                 Err(cut) => self.run.add_cut(frame.stamp_ns, cut),
                 Ok(keys_age) if may_cut => {
                     self.run
-                        .add_copy(frame.stamp_ns, frame.bytes, frame.wire_length, keys_age)
+                        .add_copy(frame.stamp_ns, frame.bytes, frame.wire_length, keys_age);
                 }
                 Ok(keys_age) => {
                     let Range { start, end } = place.record;

@@ -169,7 +169,7 @@ fn sends_multi_buffer_frames_that_af_xdp_received() {
     }
     receive(from, frames.len() as u64);
     let mut batch = Batch::default();
-    from.visit(&mut at, 100, &mut |frame| batch.push(frame));
+    from.visit(&mut at, 100, &mut |frame| batch.push(frame, FlowMark::default()));
     let sent = veth.send(&all(&batch));
     assert_eq!((sent.packets, sent.dropped, sent.problem), (6, 0, None));
     receive(to, frames.len() as u64);

@@ -22,7 +22,7 @@ fn write_and_find(frames: &[Vec<u8>], step: usize) -> (Vec<Vec<u8>>, Totals) {
     let mut writer = write(&ring, 0..10_000);
     for (number, bytes) in (10_000..).step_by(step).zip(frames) {
         push(&mut writer, |run| {
-            run.add_copy(stamp(number), bytes, bytes.len() as u32, u16::MAX)
+            run.add_copy(stamp(number), bytes, bytes.len() as u32, u16::MAX);
         });
     }
     let until_ns = stamp(20_000);

@@ -117,7 +117,7 @@ fn encrypted_bulk_is_counted_apart_in_open_and_sealed_segments() {
     });
     let mut writer = write(&ring, 0..10);
     push(&mut writer, |run| {
-        (10..5000).for_each(|number| run.add_cut(stamp(number), Cut::EncryptedBulk))
+        (10..5000).for_each(|number| run.add_cut(stamp(number), Cut::EncryptedBulk));
     });
     writer.idle_until(stamp(9000));
     assert_eq!(ring.status(0).encrypted, Some(4990));
