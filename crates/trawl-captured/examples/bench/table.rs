@@ -1,4 +1,4 @@
-//! The table of docs/performance.md.
+//! The table of `dev/bench packets`.
 
 use trawl_control::CaptureMode;
 
