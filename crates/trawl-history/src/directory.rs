@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
+use std::ops::Range;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,9 +12,11 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use trawl_control::Omission;
 
 use crate::encryption::EncryptionKey;
 use crate::file_system::create_private_file;
+use crate::outages;
 use crate::ring::{DiskRing, Settings};
 use crate::segment::{Segment, SegmentName};
 use crate::snapshot::Snapshot;
@@ -205,6 +208,14 @@ impl StoredRing {
         }
         rings.sort_by(|a, b| a.owner.cmp(&b.owner));
         Ok(rings)
+    }
+
+    /// The parts of its saved outages within a window.
+    ///
+    /// # Errors
+    /// Their file cannot be read.
+    pub fn outages(&self, window: &Range<u64>) -> io::Result<Vec<Omission>> {
+        Ok(outages::within(outages::read(&self.directory)?, window))
     }
 
     /// Whether its newest segment is encrypted.

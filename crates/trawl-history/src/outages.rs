@@ -3,6 +3,7 @@
 
 use std::io::{self, Write};
 use std::ops::Range;
+use std::path::Path;
 
 use trawl_control::Omission;
 
@@ -38,6 +39,22 @@ impl Outages {
     }
 }
 
+pub(crate) fn read(directory: &Path) -> io::Result<Vec<Omission>> {
+    match std::fs::read(directory.join(FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        bytes => Ok(serde_json::from_slice(&bytes?)?),
+    }
+}
+
+pub(crate) fn within(mut periods: Vec<Omission>, window: &Range<u64>) -> Vec<Omission> {
+    periods.retain_mut(|period| {
+        period.from_ns = period.from_ns.max(window.start);
+        period.until_ns = period.until_ns.min(window.end);
+        period.from_ns < period.until_ns
+    });
+    periods
+}
+
 impl DiskRing {
     /// Notes outages, which may overlap known ones. The writer saves them.
     pub fn add_outages(&self, outages: impl IntoIterator<Item = Omission>) {
@@ -49,22 +66,14 @@ impl DiskRing {
     /// The parts of all outages within a window, also of those that an earlier process has noted.
     #[must_use]
     pub fn outages(&self, window: &Range<u64>) -> Vec<Omission> {
-        let mut periods = self.state.lock().outages.periods.clone();
-        periods.retain_mut(|period| {
-            period.from_ns = period.from_ns.max(window.start);
-            period.until_ns = period.until_ns.min(window.end);
-            period.from_ns < period.until_ns
-        });
-        periods
+        within(self.state.lock().outages.periods.clone(), window)
     }
 
     pub(crate) fn load_outages(&self) {
-        let path = self.directory.join(FILE);
-        match std::fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice::<Vec<Omission>>(&bytes)?)) {
+        match read(&self.directory) {
             Ok(outages) => self.add_outages(outages),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
-                tracing::warn!(file = %path.display(), %error, "cannot read when the link was down");
+                tracing::warn!(directory = %self.directory.display(), %error, "cannot read when the link was down");
             }
         }
     }

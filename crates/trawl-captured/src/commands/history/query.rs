@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use trawl_dataplane::{clock, nic};
 use trawl_filter::Filter;
-use trawl_history::{LOSS_DELAY_NS, Snapshot};
+use trawl_history::{LOSS_DELAY_NS, Snapshot, StoredRing};
 
 use crate::attachment::interfaces;
 use crate::cli::history::QueryArgs;
@@ -74,12 +74,28 @@ impl Query {
                 format_time(from_ns)
             );
         }
+        warn_of_outages(ring, &(from_ns..until_ns));
         Ok(Self {
             interface,
             snapshot,
             window: from_ns..until_ns,
             filter: compiled.filter,
         })
+    }
+}
+
+/// The gaps of a window lack short outages, and the ends of longer ones.
+fn warn_of_outages(ring: &StoredRing, window: &Range<u64>) {
+    let outages = ring.outages(window).unwrap_or_else(|error| {
+        message!("warning: cannot read when the link was down: {error}");
+        Vec::new()
+    });
+    for outage in outages {
+        let (interface, period) = (
+            outage.interface.unwrap_or_default(),
+            format_period(outage.from_ns, outage.until_ns),
+        );
+        message!("warning: {interface} was down or silent from {period}");
     }
 }
 

@@ -380,4 +380,6 @@ async fn deleted_directory_and_link_down_leave_gaps_and_pass() {
         "{disk:?}"
     );
     assert_eq!(disk.packets, 2);
+    let (_, printed) = history(&host, &directory, &["find", "--from=-1m"]);
+    assert!(printed.contains("was down or silent from"), "{printed}");
 }
