@@ -490,6 +490,7 @@ fn flow_is_not_whole_where_encrypted_bulk_may_be_cut() {
                 |s, m| {
                     cut(s, m, 9, 500);
                     s.flow_start = None;
+                    m.disk.as_mut().unwrap().until = s.event;
                 },
                 NotChecked,
                 "encrypted bulk",

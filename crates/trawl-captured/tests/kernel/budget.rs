@@ -39,6 +39,10 @@ async fn memory_use_is_history_size_and_thirty_mebibytes() {
         let far = host.sender(FAR);
         for i in 0..100_000 {
             far.send(&frame(i, 53, 1000)).unwrap();
+            // The receive ring has room for so many, however slow the daemon is.
+            if i % 10_000 == 0 {
+                wait_for_frames(&client, i.into()).await;
+            }
         }
         let status = wait_for(&client, "the history is full", |s| s.counters.packets > 60_000).await;
         let history = status.history.unwrap();

@@ -109,8 +109,8 @@ async fn disk_smaller_than_the_ring_keeps_the_newest_packets() {
     let host = TestHost::alone();
     let disk = Mount::ext4(host.path("disk"), 48);
     let sensor = Sensor::start(&host, daemon_command(&host, &disk.0, &[]), 10_000).await;
-    wait_for_disk(&sensor.client, "the first segments are written", |disk| {
-        disk.bytes >= 16 << 20
+    wait_for_disk(&sensor.client, "the ring is larger than the memory", |disk| {
+        disk.bytes >= 20 << 20
     })
     .await;
     let hog = disk.0.join("hog");

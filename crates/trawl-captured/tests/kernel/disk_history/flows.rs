@@ -98,7 +98,7 @@ async fn real_tls_is_cut_by_content_and_counted_apart() {
 async fn flood_of_flows_costs_no_captured_packet_and_shortens_the_reported_past() {
     const BURST: u32 = 2000;
     const BURSTS: u32 = 50;
-    let host = TestHost::with_queues(2, 1500).exclusively();
+    let host = TestHost::with_queues(2, 1500);
     let _daemon = daemon(
         &host,
         &host.path("history"),
