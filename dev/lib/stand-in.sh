@@ -16,6 +16,7 @@ need_userland() {
   [ ! -d "$USERLAND" ] || return 0
   say "downloading a system of Debian unstable into $USERLAND"
   use_suite sid
+  mkdir -p "$VM_CACHE"
   work=$(mktemp -d "$VM_CACHE/.userland.XXXXXX")
   unpack "$work/tools" mmdebstrap
   PATH=$work/tools/usr/bin:$PATH mmdebstrap --quiet --variant=essential --format=directory --include="${USERLAND_PACKAGES[*]}" \
