@@ -226,10 +226,12 @@ async fn read_errors_and_damage_lose_only_their_blocks() {
     let damaged = fs::File::options().write(true).open(&files[0]).unwrap();
     damaged.write_all_at(b"damage", 100_000).unwrap();
     fs::remove_file(&files[1]).unwrap();
-    let _errors = Injection::attach(&sensor.daemon, "pread64:error=EIO:when=4+5", Some(&files[2]));
+    let _errors = Injection::attach(&sensor.daemon, "pread64:error=EIO", Some(&files[2]));
     let disk = sensor.finish(&host).await;
+    // The damaged block is lost. The deleted and the unreadable segment, of a second each, are one gap.
     assert!(
-        (700..3000).contains(&disk.lost) && disk.gaps.len() == 1,
+        (100..400).contains(&disk.lost)
+            && matches!(disk.gaps[..], [gap] if gap.until_ns - gap.from_ns > 1500 * MILLISECOND),
         "{disk:?}"
     );
 }
