@@ -50,6 +50,18 @@ pub struct CapturePolicySpec {
     pub retention: Option<GoDuration>,
     /// How often the policy may start captures.
     pub rate_limit: RateLimit,
+    /// Whether the sensor archives the flow of every matching event while the policy is armed, whatever rateLimit decides.
+    /// The flows obey retention and capture.snaplen, but not capture.filterTemplate. Absent: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive_flows: Option<bool>,
+    /// How much of a flow is archived for one event, as a quantity of whole bytes, 64Ki to 16Mi. A larger flow keeps its
+    /// start and the packets around the event. Absent: 4Mi.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_flow_size: Option<ByteSize>,
+    /// Whether matching events start CaptureJobs. With false, the policy only archives flows, and archiveFlows must be true.
+    /// Absent: true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub create_jobs: Option<bool>,
 }
 
 impl CapturePolicy {
@@ -251,4 +263,7 @@ pub struct Decisions {
     /// Events that matched and could not be captured.
     #[serde(default)]
     pub failed: i64,
+    /// Events that matched while createJobs was false.
+    #[serde(default)]
+    pub archive_only: i64,
 }

@@ -15,6 +15,7 @@ pub mod schema;
 pub mod validation;
 pub mod webhooks;
 
+mod archive_status;
 mod capture_job;
 mod capture_job_status;
 mod capture_policy;
@@ -28,6 +29,7 @@ mod port_mirror;
 #[cfg(test)]
 mod wire_name_tests;
 
+pub use archive_status::*;
 pub use capture_job::*;
 pub use capture_job_status::*;
 pub use capture_policy::*;

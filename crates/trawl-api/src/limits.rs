@@ -71,6 +71,10 @@ pub const RETENTION: DurationRange = DurationRange {
 pub const MIN_SIZE: u64 = 1 << 20;
 /// Largest `maxSize` in bytes.
 pub const MAX_SIZE: u64 = 1 << 30;
+/// Bytes that a policy may archive of a flow for one event.
+pub const FLOW_SIZE: std::ops::RangeInclusive<u64> = 64 << 10..=16 << 20;
+/// The same where the policy says nothing.
+pub const DEFAULT_FLOW_SIZE: u32 = 4 << 20;
 /// Smallest `snaplen` other than 0.
 pub const MIN_SNAPLEN: i32 = 64;
 /// Largest `snaplen`.

@@ -4,6 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::FlowArchive;
 use crate::common::LocalRef;
 
 /// State of the tap. Pending: the workload is not ready or no node has reported yet. Active: every node reports and
@@ -100,6 +101,9 @@ pub struct TargetStatus {
     /// The packet history on the node's disk. Absent: the node keeps none, or that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_history: Option<DiskHistory>,
+    /// The archive of alert flows on the node. Absent: no policy archives flows of this tap, and the node has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<FlowArchive>,
     /// The delivery of observations to the search engine. Absent: the installation has no search engine, or the sensor
     /// has not reached the worker yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 pub mod annex;
+pub mod archive;
 pub mod join;
 pub mod keys;
 pub mod manifest;

@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::archive::ArchivePart;
 use crate::omission::Omission;
 use crate::outcome::{Outcome, StopReason};
 
@@ -53,6 +54,9 @@ pub struct Manifest {
     /// Absent when no part of the window was read from the history on disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<DiskPart>,
+    /// Present for a flow from the archive. Its window is the flow's, whatever the times in `bounds` say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchivePart>,
     /// When a link was down, and what had no room before the event.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub omissions: Vec<Omission>,
@@ -338,6 +342,9 @@ impl Manifest {
 
     /// The end of the requested window.
     pub fn requested_until(&self) -> Timestamp {
+        if let Some(archive) = self.archive {
+            return archive.until;
+        }
         let Bounds {
             pre_trigger_ms,
             lead_ms,
@@ -450,6 +457,7 @@ pub(crate) mod tests {
             },
             signature: None,
             stored: StoredText::default(),
+            archive: None,
             omissions: Vec::new(),
         }
     }

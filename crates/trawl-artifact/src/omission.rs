@@ -35,6 +35,12 @@ pub enum OmissionCause {
     OnlyFlowStarts,
     /// The same, but the event's flow lacks nothing.
     OnlyOtherFlowStarts,
+    /// The archive's limit for the flow, or the size limit of the file, was reached.
+    FlowLimit,
+    /// This part of the flow was not stored, has left the archive, or is damaged.
+    NotArchived,
+    /// TCP's sequence numbers show data that the sensor never received.
+    SequenceGap,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,
@@ -107,6 +113,11 @@ fn describe_kind(periods: &[&Omission]) -> String {
         }
         OmissionCause::OnlyOtherFlowStarts => {
             format!("the history lacked the bulk of other flows for {time}")
+        }
+        OmissionCause::FlowLimit => format!("a size limit left out packets of the flow for {time}"),
+        OmissionCause::NotArchived => format!("the archive lacks the flow for {time}"),
+        OmissionCause::SequenceGap => {
+            format!("TCP data that the sensor never received is missing within {time}")
         }
         OmissionCause::Unknown => format!("packets are missing for {time}"),
     }

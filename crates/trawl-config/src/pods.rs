@@ -69,6 +69,9 @@ pub struct FlowDetails {
     /// The outermost first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vlans: Vec<u16>,
+    /// The fingerprint of the event, if its flow is to be taken from the archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archived: Option<String>,
 }
 
 /// What to capture, and what the file says about it.
@@ -109,6 +112,11 @@ pub struct RecordingSpec {
 }
 
 impl RecordingSpec {
+    /// The fingerprint of the event whose archived flow is recorded, in place of a window of the tap.
+    pub fn archived_event(&self) -> Option<&str> {
+        self.trigger_packet.as_ref()?.details.archived.as_deref()
+    }
+
     /// The time of the event that triggered the capture, or that it was requested for.
     pub fn event_ns(&self) -> Option<u64> {
         self.trigger_ns

@@ -12,8 +12,9 @@ use tokio::time::timeout;
 
 use crate::connection::{Connection, ConnectionError};
 use crate::messages::{
-    Attach, AttachmentStatus, Capture, Coverage, DaemonStatus, Detach, ErrorReply, Feed, FeedStatus, Join,
-    PROTOCOL_VERSION, Reply, Request, RequestBody, Reservation, SharedFeed, TapIdentity,
+    ArchiveFlows, ArchivePage, Attach, AttachmentStatus, Capture, Coverage, DaemonStatus, Detach, ErrorReply,
+    ExportFlow, Feed, FeedStatus, Join, ListArchive, PROTOCOL_VERSION, Receipt, Reply, Request, RequestBody,
+    Reservation, SharedFeed, TapIdentity,
 };
 
 /// Default timeout of one reply. Opening an interface may retry a busy queue for seconds.
@@ -161,9 +162,27 @@ impl Client {
         request: Capture,
         output: impl AsFd,
     ) -> Result<(Replies, CancelHandle), ClientError> {
-        let connection = self
-            .send_request_with_fds(RequestBody::Capture(request), &[output.as_fd()])
-            .await?;
+        self.fill(RequestBody::Capture(request), output).await
+    }
+
+    /// Writes an archived flow into `output`, with the replies of [`Self::capture`].
+    ///
+    /// # Errors
+    /// As for a capture.
+    pub async fn export_flow(
+        &self,
+        request: ExportFlow,
+        output: impl AsFd,
+    ) -> Result<(Replies, CancelHandle), ClientError> {
+        self.fill(RequestBody::ExportFlow(request), output).await
+    }
+
+    async fn fill(
+        &self,
+        body: RequestBody,
+        output: impl AsFd,
+    ) -> Result<(Replies, CancelHandle), ClientError> {
+        let connection = self.send_request_with_fds(body, &[output.as_fd()]).await?;
         let stream = connection
             .stream()
             .as_fd()
@@ -201,6 +220,30 @@ impl Client {
         let mut connection = self.send_request(RequestBody::Join(request)).await?;
         match self.receive_reply(&mut connection).await? {
             Reply::Coverage(coverage) => Ok(coverage),
+            _ => Err(ClientError::Unexpected),
+        }
+    }
+
+    /// Passes events to the archive, and returns the receipts that were issued since the last call.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn archive(&self, request: ArchiveFlows) -> Result<Vec<Receipt>, ClientError> {
+        let mut connection = self.send_request(RequestBody::ArchiveFlows(request)).await?;
+        match self.receive_reply(&mut connection).await? {
+            Reply::Receipts(receipts) => Ok(receipts),
+            _ => Err(ClientError::Unexpected),
+        }
+    }
+
+    /// Returns the next archived events of a tap.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn list_archive(&self, request: ListArchive) -> Result<ArchivePage, ClientError> {
+        let mut connection = self.send_request(RequestBody::ListArchive(request)).await?;
+        match self.receive_reply(&mut connection).await? {
+            Reply::ArchivePage(page) => Ok(page),
             _ => Err(ClientError::Unexpected),
         }
     }

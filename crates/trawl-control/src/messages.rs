@@ -1,5 +1,6 @@
 //! The messages. Names of fields and variants are the wire format: `camelCase` JSON; requests with unknown fields are refused.
 
+mod archive;
 mod disk_history;
 mod event;
 mod feed;
@@ -10,6 +11,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::checksum::{Checksum, ChecksumAlgorithm};
+pub use archive::*;
 pub use disk_history::*;
 pub use event::*;
 pub use feed::*;
@@ -80,6 +82,11 @@ pub enum RequestBody {
     SampleAddresses(TapIdentity),
     /// Only for daemons with [`Feature::EventFlow`].
     Join(Join),
+    /// Only for daemons with [`Feature::Archive`], as the next two.
+    ArchiveFlows(ArchiveFlows),
+    /// The output file is sent with this message, and the replies are those of a capture.
+    ExportFlow(ExportFlow),
+    ListArchive(ListArchive),
 }
 
 /// A capture whose packets wait in memory, so that the history may be recycled. The first `Capture` with the same filter,
@@ -262,6 +269,10 @@ pub enum Reply {
     Addresses(Vec<[std::net::IpAddr; 2]>),
     /// `None` when the tap has no capture of that name.
     Coverage(Option<Coverage>),
+    /// Answers `ArchiveFlows` with the receipts that the tap has not collected yet.
+    Receipts(Vec<Receipt>),
+    /// Answers `ListArchive`.
+    ArchivePage(ArchivePage),
     Error(ErrorReply),
 }
 
@@ -508,6 +519,7 @@ pub enum ErrorCode {
     MissingDescriptor,
     OutputFailed,
     FeedFailed,
+    NotArchived,
     Internal,
 }
 
@@ -529,6 +541,7 @@ impl ErrorCode {
             Self::MissingDescriptor => "MissingDescriptor",
             Self::OutputFailed => "OutputFailed",
             Self::FeedFailed => "FeedFailed",
+            Self::NotArchived => "NotArchived",
             Self::Internal => "Internal",
         }
     }

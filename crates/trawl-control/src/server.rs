@@ -245,14 +245,15 @@ pub async fn receive_request(
     let request = read_request(&body)?;
     let fds = connection.take_fds();
     match (&request, fds.len()) {
-        (RequestBody::Capture(_) | RequestBody::Feed(_), 1) | (RequestBody::SharedFeed(_), 2) => {
-            Ok(Some((request, fds)))
-        }
+        (RequestBody::Capture(_) | RequestBody::ExportFlow(_) | RequestBody::Feed(_), 1)
+        | (RequestBody::SharedFeed(_), 2) => Ok(Some((request, fds))),
         (RequestBody::SharedFeed(_), n) => Err(ErrorReply::new(
             ErrorCode::MissingDescriptor,
             format!("a shared feed carries exactly 2 descriptors of memory (SCM_RIGHTS); {n} came"),
         )),
-        (RequestBody::Capture(_), n) => Err(missing_descriptor("a capture", "output", n)),
+        (RequestBody::Capture(_) | RequestBody::ExportFlow(_), n) => {
+            Err(missing_descriptor("a capture", "output", n))
+        }
         (RequestBody::Feed(_), n) => Err(missing_descriptor("a feed", "network namespace", n)),
         (_, 0) => Ok(Some((request, fds))),
         (_, n) => Err(malformed(

@@ -1,6 +1,8 @@
 //! Validates requests. Clients validate before they send, and the daemon before it opens anything.
 
-use crate::messages::{Attach, Capture, ErrorCode, ErrorReply, FeedSelection, Join, Reservation};
+use crate::messages::{
+    ArchiveEvent, Attach, Capture, ErrorCode, ErrorReply, FeedSelection, Join, Reservation,
+};
 
 const MAX_DURATION_MS: u64 = 3_600_000;
 const MIN_SIZE: u64 = 1 << 20;
@@ -146,6 +148,48 @@ pub fn validate_join(join: &Join) -> Result<(), ErrorReply> {
         ));
     }
     Ok(())
+}
+
+/// Validates the bounds of an event for the archive.
+///
+/// # Errors
+/// The refusal of the first field that is out of bounds.
+pub fn validate_archive_event(event: &ArchiveEvent) -> Result<(), ErrorReply> {
+    let terms = event.terms;
+    let snaplen = if terms.snaplen == 0 {
+        MAX_SNAPLEN
+    } else {
+        terms.snaplen
+    };
+    let fields: [(&str, u64, std::ops::RangeInclusive<u64>); 8] = [
+        ("fingerprint.length", event.fingerprint.len() as u64, 1..=128),
+        ("description.length", event.description.len() as u64, 0..=8192),
+        ("timeNs", event.time_ns, 0..=u64::MAX / 2),
+        ("flow.vlans.length", event.flow.vlans.len() as u64, 0..=8),
+        ("terms.rule.severity", terms.rule.severity.into(), 1..=4),
+        (
+            "terms.retentionSeconds",
+            terms.retention_seconds.into(),
+            1..=30 * 86_400,
+        ),
+        (
+            "terms.snaplen",
+            snaplen.into(),
+            MIN_SNAPLEN.into()..=MAX_SNAPLEN.into(),
+        ),
+        (
+            "terms.maxFlowBytes",
+            terms.max_flow_bytes.into(),
+            64 << 10..=16 << 20,
+        ),
+    ];
+    let wrong = fields
+        .into_iter()
+        .find(|(_, value, allowed)| !allowed.contains(value));
+    wrong.map_or(Ok(()), |(field, _, allowed)| {
+        let message = format!("{field} must be {} to {}", allowed.start(), allowed.end());
+        Err(ErrorReply::for_field(ErrorCode::InvalidBounds, field, message))
+    })
 }
 
 /// Validates the trigger time against the local clock.

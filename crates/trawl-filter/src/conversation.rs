@@ -99,6 +99,14 @@ impl<'a> Conversation<'a> {
         Self::of_plain(frame).unwrap_or_else(|| Self::of_any(frame))
     }
 
+    /// The conversation of two hosts, without ports.
+    pub(crate) fn between(addresses: [&'a [u8]; 2]) -> Self {
+        Self {
+            addresses,
+            ..Self::default()
+        }
+    }
+
     /// A shortcut for most frames: TCP or UDP in a whole IPv4 packet with at most one tag, without options or tunnel.
     #[inline]
     pub(crate) fn of_plain(frame: &'a [u8]) -> Option<Self> {
@@ -145,10 +153,7 @@ impl<'a> Conversation<'a> {
             innermost = Some(packet);
         }
         let Some(packet) = innermost else {
-            return Self {
-                addresses: [6..12, 0..6].map(|place| frame.get(place).unwrap_or_default()),
-                ..Self::default()
-            };
+            return Self::between([6..12, 0..6].map(|place| frame.get(place).unwrap_or_default()));
         };
         let (protocol, ports) = packet.protocol().zip(packet.ports()).unwrap_or_default();
         let segment = Segment::of(&packet).filter(|_| !is_fragment || packet.fragment_id().is_none());

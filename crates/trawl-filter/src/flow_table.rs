@@ -13,9 +13,11 @@ mod tests;
 
 use std::hash::{BuildHasher, RandomState};
 use std::mem::take;
+use std::net::IpAddr;
+use std::sync::LazyLock;
 
 use crate::decode::Packets;
-use crate::{CachedVerdicts, Conversation, ConversationHash, Segment};
+use crate::{CachedVerdicts, Conversation, ConversationHash, Flow, Segment};
 use entry::{Entry, tick};
 use handshake::Content;
 use stream::Stream;
@@ -26,6 +28,8 @@ const MIN_SETS: usize = 128;
 const STEP_SETS: usize = 512;
 /// Fixed, so that a flow keeps its analyzer thread when the daemon restarts.
 const ROUTE_SEED: [u64; 2] = [0x9e37_79b9_7f4a_7c15, 0xbf58_476d_1ce4_e5b9];
+/// Secret, so that a sender cannot choose addresses that collide.
+static SEED: LazyLock<[u64; 2]> = LazyLock::new(secret_seed);
 const FIN: u8 = 0x01;
 const SYN: u8 = 0x02;
 const RST: u8 = 0x04;
@@ -45,7 +49,7 @@ pub struct TrackingOptions {
 /// What the table needs of a frame.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FlowPacket {
-    /// Identifies the flow within its table.
+    /// Identifies the flow within this process.
     pub hash: u64,
     tick: u32,
     wire_length: u32,
@@ -131,7 +135,6 @@ struct VerdictSet([CachedVerdicts; 2 * WAYS]);
 /// The flows of one receive queue.
 #[derive(Debug)]
 pub struct FlowTable {
-    /// Secret, so that a sender cannot choose addresses that collide.
     seed: [u64; 2],
     options: TrackingOptions,
     sets: Vec<FlowSet>,
@@ -150,7 +153,7 @@ impl FlowTable {
         let max_sets = (bytes / size_of::<FlowSet>()).max(MIN_SETS);
         let used_sets = max_sets >> (max_sets / MIN_SETS).ilog2();
         Self {
-            seed: secret_seed(),
+            seed: *SEED,
             options: TrackingOptions::default(),
             sets: vec![FlowSet::default(); used_sets],
             used_sets,
@@ -186,11 +189,9 @@ impl FlowTable {
         let portless = (!conversation.has_ports() && !conversation.is_fragment)
             .then(|| innermost_protocol(frame))
             .flatten();
-        // The hash of a conversation is the same for 10.0.0.1 and ::10.0.0.1, and for all protocols without ports.
-        let kind = (conversation.address_length() as u64) << 8 | u64::from(portless.unwrap_or(0));
         let inspected = conversation.segment.filter(|_| self.options.streams);
         FlowPacket {
-            hash: value.wrapping_add(self.seed[0].wrapping_mul(kind)),
+            hash: value.wrapping_add(kind_hash(&conversation, portless, self.seed)),
             tick: tick(stamp_ns),
             wire_length,
             route: if self.options.routes {
@@ -333,6 +334,30 @@ fn extend<T: Clone + Default>(sets: &mut Vec<T>, wanted: usize, most: usize) {
         sets.reserve_exact(most - sets.len());
         sets.resize(wanted.min(sets.len() + STEP_SETS), T::default());
     }
+}
+
+/// Tells apart what the hash of a conversation does not: 10.0.0.1 from ::10.0.0.1, and the protocols without ports.
+#[inline]
+fn kind_hash(conversation: &Conversation<'_>, portless: Option<u8>, seed: [u64; 2]) -> u64 {
+    seed[0].wrapping_mul((conversation.address_length() as u64) << 8 | u64::from(portless.unwrap_or(0)))
+}
+
+/// The [`FlowPacket::hash`] of the frames of a flow that are no fragments. The order of its endpoints does not matter.
+#[must_use]
+pub fn flow_hash(Flow { protocol, endpoints }: &Flow) -> u64 {
+    let [one, other] = endpoints.map(|end| match end.address {
+        IpAddr::V4(address) => address.octets().to_vec(),
+        IpAddr::V6(address) => address.octets().to_vec(),
+    });
+    let mut conversation = Conversation::between([&one, &other]);
+    if let [Some(first), Some(second)] = endpoints.map(|end| end.port) {
+        (conversation.protocol, conversation.ports) = (*protocol, [first, second]);
+    }
+    let portless = (!conversation.has_ports()).then_some(*protocol);
+    conversation
+        .hash(*SEED)
+        .value
+        .wrapping_add(kind_hash(&conversation, portless, *SEED))
 }
 
 pub(crate) fn secret_seed() -> [u64; 2] {

@@ -121,6 +121,7 @@ pub fn manifest(namespace: &str, name: &str, uid: &str, file: &[u8]) -> Manifest
         },
         signature: None,
         stored: StoredText::default(),
+        archive: None,
         omissions: Vec::new(),
     }
 }

@@ -9,7 +9,7 @@ use trawl_events::event::{Event, EventKind, REPLAY_BOUND};
 use super::history::DropCount;
 use super::job_record::JobRecord;
 use super::wanted::WantedCapture;
-use super::{DecisionHistory, Failure, Limit, Mismatch, Outcome, Policy, job};
+use super::{DecisionHistory, Failure, Limit, Mismatch, Outcome, Policy, ResolvedTap, job};
 
 /// What becomes of `event`. `None` when it is of another type or tap, or the policy is being deleted. `history` already
 /// counts the event towards the threshold.
@@ -56,6 +56,20 @@ pub(super) fn wanted_capture<'a>(
     policy: &'a Policy,
     history: &DecisionHistory,
 ) -> Result<WantedCapture<'a>, Outcome> {
+    let tap = armed_tap(event, policy, history)?;
+    let flow = event.flow.as_ref().ok_or(Outcome::Failed(Failure::NoAddresses))?;
+    if !policy.spec.creates_jobs() {
+        return Err(Outcome::ArchiveOnly);
+    }
+    Ok(WantedCapture::new(event, flow, policy, tap))
+}
+
+/// The tap of a policy that is armed and matches the event. The error is the outcome otherwise.
+pub(super) fn armed_tap<'a>(
+    event: &Event,
+    policy: &'a Policy,
+    history: &DecisionHistory,
+) -> Result<&'a ResolvedTap, Outcome> {
     if let Some(mismatch) = policy.mismatch(event) {
         return Err(Outcome::NotMatched(mismatch));
     }
@@ -83,10 +97,7 @@ pub(super) fn wanted_capture<'a>(
             interface.as_str().into(),
         )));
     }
-    let Some(flow) = &event.flow else {
-        return Err(Outcome::Failed(Failure::NoAddresses));
-    };
-    Ok(WantedCapture::new(event, flow, policy, tap))
+    Ok(tap)
 }
 
 /// The outcome if an existing job makes a new one needless.

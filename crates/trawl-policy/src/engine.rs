@@ -114,6 +114,7 @@ impl Engine {
         own.duplicate = own.duplicate.max(decisions.duplicate);
         own.cooldown = own.cooldown.max(decisions.cooldown);
         own.rate_limited = own.rate_limited.max(decisions.rate_limited);
+        own.archive_only = own.archive_only.max(decisions.archive_only);
         own.failed = own.failed.max(decisions.failed);
         counts.add_capture(
             decisions.matched,
@@ -214,6 +215,7 @@ impl Engine {
                 Outcome::NotMatched(_) => continue,
                 Outcome::Disarmed | Outcome::Created(_) => {}
                 Outcome::Duplicate { .. } => counts.decisions.duplicate += 1,
+                Outcome::ArchiveOnly => counts.decisions.archive_only += 1,
                 Outcome::Cooldown(_) => counts.decisions.cooldown += 1,
                 Outcome::RateLimited(_) => counts.decisions.rate_limited += 1,
                 Outcome::Failed(failure) => {

@@ -61,6 +61,7 @@ pub(super) fn build(wanted: &WantedCapture<'_>) -> Result<CaptureJob, Failure> {
         policy_ref: Some(policy.reference.clone()),
         trigger: Some(trigger_snapshot(event)),
         for_event: None,
+        from_archive: None,
         deduplication_key: Some(format!("sha256:{hash}")),
     };
     let mut problems = spec.validate();

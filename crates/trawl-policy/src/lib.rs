@@ -6,6 +6,7 @@
 //! Nothing here talks to a cluster, a store or a clock.
 #![forbid(unsafe_code)]
 
+pub mod archive;
 pub mod clock;
 mod completeness;
 mod decide;

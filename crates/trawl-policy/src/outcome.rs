@@ -22,6 +22,8 @@ pub enum Outcome {
     Cooldown(String),
     RateLimited(Limit),
     Failed(Failure),
+    /// The policy archives the flow, and creates no jobs.
+    ArchiveOnly,
 }
 
 /// Why a matching event is not captured. Repeats neither filter nor event.
@@ -58,7 +60,7 @@ pub enum Mismatch {
 
 impl Outcome {
     /// Every value of [`Self::name`].
-    pub const NAMES: [&str; 7] = [
+    pub const NAMES: [&str; 8] = [
         "NotMatched",
         "Disarmed",
         "Created",
@@ -66,6 +68,7 @@ impl Outcome {
         "Cooldown",
         "RateLimited",
         "Failed",
+        "ArchiveOnly",
     ];
 
     pub fn name(&self) -> &'static str {
@@ -77,6 +80,7 @@ impl Outcome {
             Self::Cooldown(_) => "Cooldown",
             Self::RateLimited(_) => "RateLimited",
             Self::Failed(_) => "Failed",
+            Self::ArchiveOnly => "ArchiveOnly",
         }
     }
 }
@@ -111,6 +115,7 @@ impl fmt::Display for Outcome {
             ),
             Self::RateLimited(limit) => limit.fmt(f),
             Self::Failed(failure) => failure.fmt(f),
+            Self::ArchiveOnly => f.write_str("the policy archives flows, and creates no jobs"),
         }
     }
 }

@@ -15,10 +15,11 @@ use trawl_config::pods::RecordingSpec;
 use trawl_control::codec::CodecError;
 use trawl_control::{
     CancelHandle, CaptureNotes, Client, ClientError, ConnectionError, DaemonStatus, Ended, ErrorCode,
-    Feature, InterfaceStatus, Replies, Reply, Started,
+    ExportFlow, Feature, InterfaceStatus, Replies, Reply, Started,
 };
 use trawl_text::{MAX_MESSAGE_BYTES, clean};
 
+use crate::archive::NO_ARCHIVE;
 use crate::run_record::RunRecord;
 use crate::{Failure, Progress, Recorder, SigtermTime, capture_file, request};
 
@@ -110,13 +111,30 @@ async fn attempt(
         .event
         .as_ref()
         .and_then(|event| event.others_pre_trigger_ms);
-    let (mut replies, cancel) = client.capture(request, file).await.map_err(|e| start_error(&e))?;
+    let requested = match job.archived_event() {
+        None => client.capture(request, file).await,
+        Some(event) if status.features.contains(&Feature::Archive) => {
+            let export = ExportFlow {
+                fingerprint: event.into(),
+                capture: request,
+            };
+            client.export_flow(export, file).await
+        }
+        Some(_) => {
+            return Err(StartError::Final(Failure::new(
+                FailureReason::CaptureFailed,
+                NO_ARCHIVE,
+            )));
+        }
+    };
+    let (mut replies, cancel) = requested.map_err(|e| start_error(&e))?;
     let mut started = wait_for_start(&mut replies, &cancel, recorder, progress, sigterm).await?;
     recorder.has_first_answer.send_replace(true);
     // The manifest shows the window of the job, so that a shortened one is seen as not covered.
     let trimmed_ns = job.pre_trigger_ms.saturating_sub(asked_ms) * 1_000_000;
     started.requested_from_ns = started.requested_from_ns.saturating_sub(trimmed_ns);
     let before_ms = match job.asked_ns {
+        _ if job.archived_event().is_some() => 0,
         // The window of a claimed reservation began when the sensor learnt of the request.
         Some(_) => started
             .started_at_ns

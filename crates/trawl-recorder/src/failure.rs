@@ -33,7 +33,9 @@ fn reason_of(code: ErrorCode) -> FailureReason {
         ErrorCode::InvalidBounds => FailureReason::InvalidBounds,
         ErrorCode::InvalidFilter | ErrorCode::FilterRejectsAll => FailureReason::InvalidFilter,
         ErrorCode::InterfaceUnavailable | ErrorCode::InterfaceConflict => FailureReason::InterfaceUnavailable,
-        ErrorCode::TooManyCaptures | ErrorCode::OutputFailed => FailureReason::CaptureFailed,
+        ErrorCode::TooManyCaptures | ErrorCode::OutputFailed | ErrorCode::NotArchived => {
+            FailureReason::CaptureFailed
+        }
         ErrorCode::MalformedRequest
         | ErrorCode::UnsupportedVersion
         | ErrorCode::MessageTooLarge

@@ -3,6 +3,7 @@
 //! The runner uploads the result; on one machine it stays in a directory.
 #![forbid(unsafe_code)]
 
+pub mod archive;
 mod capture;
 mod capture_file;
 mod check;

@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use trawl_artifact::Measured;
+use trawl_artifact::archive::ArchivePart;
 use trawl_artifact::manifest::{self, Bounds, FilterExpansion, MANIFEST_SCHEMA, Manifest, Versions};
 use trawl_artifact::omission::{Omission, OmissionCause};
 use trawl_artifact::outcome::{Outcome, StopReason};
@@ -74,6 +75,11 @@ pub(crate) fn build(
             .as_ref()
             .and_then(|summary| summary.disk.as_ref())
             .map(|disk| disk_part(disk, time)),
+        archive: run.notes.archive.map(|part| ArchivePart {
+            until: time(part.until_ns),
+            flow_ended: part.has_ended,
+            cut_bytes: part.cut_bytes,
+        }),
         omissions: run
             .notes
             .omissions
@@ -126,6 +132,9 @@ fn omission(noted: &trawl_control::Omission, time: impl Fn(u64) -> Timestamp) ->
             Noted::ReadTimedOut => OmissionCause::ReadTimedOut,
             Noted::OnlyFlowStarts => OmissionCause::OnlyFlowStarts,
             Noted::OnlyOtherFlowStarts => OmissionCause::OnlyOtherFlowStarts,
+            Noted::FlowLimit => OmissionCause::FlowLimit,
+            Noted::NotArchived => OmissionCause::NotArchived,
+            Noted::SequenceGap => OmissionCause::SequenceGap,
             Noted::Unknown => OmissionCause::Unknown,
         },
         from: time(noted.from_ns),

@@ -49,7 +49,9 @@ pub(crate) fn judge(
         || manifest.omissions.iter().any(|omission| {
             matches!(
                 omission.cause,
-                OmissionCause::NoRoomForEventFlow | OmissionCause::OnlyFlowStarts
+                OmissionCause::NoRoomForEventFlow
+                    | OmissionCause::OnlyFlowStarts
+                    | OmissionCause::NotArchived
             ) && omission.until > event - EVENT_DELAY
         });
     let (trigger, mark) = match &candidates {

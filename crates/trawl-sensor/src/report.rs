@@ -78,6 +78,7 @@ impl Reporter {
             ..
         } = interface;
         TargetStatus {
+            archive: None,
             node_name: self.node.clone(),
             interface: self.spec.interface.clone(),
             interfaces: attachment

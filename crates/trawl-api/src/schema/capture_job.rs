@@ -36,6 +36,13 @@ pub fn overlay(root: &mut SchemaNode<'_>) {
     for field in [".policyRef", ".trigger", ".deduplicationKey"] {
         shared::branch(&mut spec, "requestType", "Policy", field);
     }
+    spec.rule(
+        Rule::new(
+            "!has(self.fromArchive) || !self.fromArchive || (self.requestType == 'Manual' && has(self.forEvent) && has(self.forEvent.flow) && has(self.forEvent.flow.sourceIP) && has(self.forEvent.flow.destinationIP))",
+            messages::NEEDS_EVENT,
+        )
+        .names(".fromArchive"),
+    );
     immutable(&mut spec);
     status(&mut root.at("status"));
 }
@@ -51,6 +58,7 @@ fn immutable(spec: &mut SchemaNode<'_>) {
         ".policyRef",
         ".trigger",
         ".forEvent",
+        ".fromArchive",
         ".deduplicationKey",
     ] {
         shared::immutable(

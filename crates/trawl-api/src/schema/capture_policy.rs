@@ -19,6 +19,14 @@ pub fn overlay(root: &mut SchemaNode<'_>) {
         spec.at("rateLimit").at(limit).range(1, 100);
     }
     shared::duration(&mut spec.at("rateLimit.cooldown"), limits::COOLDOWN);
+    shared::size(&mut spec.at("maxFlowSize"), ["64Ki", "16Mi"], messages::FLOW_SIZE);
+    spec.rule(
+        Rule::new(
+            "!has(self.createJobs) || self.createJobs || (has(self.archiveFlows) && self.archiveFlows)",
+            messages::NEEDS_ARCHIVE,
+        )
+        .names(".createJobs"),
+    );
     for (source, other) in [("suricata", "HubbleDrop"), ("hubble", "SuricataAlert")] {
         spec.rule(
             Rule::new(
@@ -82,6 +90,7 @@ fn status(status: &mut SchemaNode<'_>) {
         "cooldown",
         "rateLimited",
         "failed",
+        "archiveOnly",
     ] {
         status.at("decisions").at(counter).counter();
     }

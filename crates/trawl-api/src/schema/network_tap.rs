@@ -113,7 +113,7 @@ fn analyzer(node: &mut SchemaNode<'_>) {
     }
     shared::local_ref(&mut node.at("configMap"));
     shared::filter(node, ".filter");
-    shared::size(&mut node.at("cutOff"), "1Ki", messages::CUT_OFF);
+    shared::size(&mut node.at("cutOff"), ["1Ki", "1Gi"], messages::CUT_OFF);
     node.at("extraLogs").items(0, limits::MAX_EXTRA_LOGS).is_set();
 }
 
@@ -224,13 +224,24 @@ fn status(status: &mut SchemaNode<'_>) {
         "diskHistory.lostPackets",
         "diskHistory.cutOffBytes",
         "diskHistory.packetsCutEncrypted",
+        "archive.bytes",
+        "archive.limitBytes",
+        "archive.events",
+        "archive.missedEvents",
+        "archive.losses.[].events",
         "search.storedObservations",
         "search.lostObservations",
         "search.waitingObservations",
     ] {
         target.at(counter).counter();
     }
-    for text in ["diskHistory.problem", "search.problem", "search.lastLossReason"] {
+    target.at("archive.losses").items(0, 8).is_atomic();
+    for text in [
+        "diskHistory.problem",
+        "archive.problem",
+        "search.problem",
+        "search.lastLossReason",
+    ] {
         target.at(text).length(0, 256);
     }
     let mut analyzers = target.at("analyzers");

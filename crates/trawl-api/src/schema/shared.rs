@@ -112,15 +112,15 @@ pub fn snaplen(node: &mut SchemaNode<'_>) {
 /// number is taken away instead. The pattern leaves out what could be finer than a quantity can hold and would be
 /// rounded: whatever is accepted here must be readable by [`crate::ByteSize`], or no watcher could read the kind.
 pub fn max_size(node: &mut SchemaNode<'_>) {
-    size(node, "1Mi", &messages::max_size());
+    size(node, ["1Mi", "1Gi"], &messages::max_size());
 }
 
-/// The same from another smallest size on.
-pub fn size(node: &mut SchemaNode<'_>, min: &str, message: &str) {
+/// The same within other bounds.
+pub fn size(node: &mut SchemaNode<'_>, [min, max]: [&str; 2], message: &str) {
     let value = cel::quantity("self");
     node.pattern(SIZE).rule(Rule::new(
         format!(
-            "isQuantity(string(self)) && {value}.compareTo(quantity('{min}')) >= 0 && {value}.compareTo(quantity('1Gi')) <= 0 && {value}.sub(int({value}.asApproximateFloat() + 0.5)).compareTo(quantity('0')) == 0"
+            "isQuantity(string(self)) && {value}.compareTo(quantity('{min}')) >= 0 && {value}.compareTo(quantity('{max}')) <= 0 && {value}.sub(int({value}.asApproximateFloat() + 0.5)).compareTo(quantity('0')) == 0"
         ),
         message,
     ));

@@ -58,6 +58,14 @@ impl CaptureJobSpec {
         ] {
             problems.branch(present, policy, field, "requestType", "Policy");
         }
+        let flow = self.for_event.as_ref().and_then(|event| event.flow.as_ref());
+        let has_addresses =
+            flow.is_some_and(|flow| flow.source_ip.is_some() && flow.destination_ip.is_some());
+        problems.require(
+            !self.is_from_archive() || (!policy && has_addresses),
+            "spec.fromArchive",
+            messages::NEEDS_EVENT,
+        );
         if let Some(policy) = &self.policy_ref {
             problems.name("spec.policyRef.name", &policy.name);
             problems.length("spec.policyRef.uid", &policy.uid, 1, limits::MAX_UID);
@@ -74,6 +82,11 @@ impl CaptureJobSpec {
         if let Some(trigger) = &self.trigger {
             snapshot(problems, trigger);
         }
+    }
+
+    /// Whether the capture is an archived flow, and not a window of the tap.
+    pub fn is_from_archive(&self) -> bool {
+        self.from_archive == Some(true)
     }
 
     /// How long the artifact is kept; the default where the spec says nothing.

@@ -41,7 +41,35 @@ impl CapturePolicySpec {
             &self.rate_limit.cooldown,
             limits::COOLDOWN,
         );
+        if let Some(size) = &self.max_flow_size {
+            let holds = limits::FLOW_SIZE.contains(&size.bytes());
+            problems.require_found(holds, "spec.maxFlowSize", size, messages::FLOW_SIZE);
+        }
+        problems.require(
+            self.creates_jobs() || self.archives_flows(),
+            "spec.createJobs",
+            messages::NEEDS_ARCHIVE,
+        );
         problems.into_vec()
+    }
+
+    /// Whether the flows of matching events are archived while the policy is armed.
+    pub fn archives_flows(&self) -> bool {
+        self.archive_flows == Some(true)
+    }
+
+    /// Whether matching events start CaptureJobs while the policy is armed.
+    pub fn creates_jobs(&self) -> bool {
+        self.create_jobs != Some(false)
+    }
+
+    /// How much of a flow is archived for one event; the default where the spec says nothing.
+    pub fn effective_max_flow_bytes(&self) -> u32 {
+        let stated = self
+            .max_flow_size
+            .as_ref()
+            .and_then(|size| size.bytes().try_into().ok());
+        stated.unwrap_or(limits::DEFAULT_FLOW_SIZE)
     }
 
     /// How long artifacts are kept; the default where the spec says nothing.

@@ -226,6 +226,12 @@ impl Search {
             let cause = format!("{}; raise --history", omission::describe([thin]).concat());
             return Some((Finding::HistoryTooShort, cause));
         }
+        let unarchived = manifest.omissions.iter().find(|gap| {
+            gap.cause == OmissionCause::NotArchived && (gap.from..gap.until).contains(&self.event)
+        });
+        if let Some(gap) = unarchived {
+            return Some((Finding::PacketsLost, omission::describe([gap]).concat()));
+        }
         if let Some(full_at) = manifest.full_at().filter(|at| *at < self.event) {
             let cause = format!(
                 "maxSize was reached {:.1} s before the event; raise it, narrow the filter, or shorten preTrigger",
@@ -257,6 +263,10 @@ impl Search {
     fn not_seen(&self, manifest: &Manifest) -> Cause {
         let seen = manifest.loss_balance.map(|balance| balance.seen);
         let (finding, cause) = match seen {
+            Some(0) if manifest.archive.is_some() => (
+                Finding::FlowNotOnTap,
+                "the sensor had no packet with the addresses and ports of the event; for a tunnel on an unusual port, set --tunnel-port".into(),
+            ),
             Some(0) => (
                 Finding::NoPacketsObserved,
                 "the tap saw no packets at all in the window; check the link and the mirror session".into(),

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 
 use super::judge::{Cause, Search, seconds};
 use super::{Finding, Verdict};
+use crate::archive::ArchivePart;
 use crate::manifest::{DiskPart, Manifest};
 use crate::omission::{self, Omission, OmissionCause};
 use crate::trigger_packet::EVENT_DELAY;
@@ -87,7 +88,12 @@ impl Search {
             self.missing_beginning(manifest).is_none() && self.first_hole(manifest) == Some(omission)
         };
         let omissions = omission::describe(manifest.omissions.iter().filter(|omission| !is_named(omission)));
-        facts.chain(omissions).map(|text| format!("; {text}")).collect()
+        let of_archive = manifest.archive.iter().flat_map(ArchivePart::shortfalls);
+        facts
+            .chain(of_archive)
+            .chain(omissions)
+            .map(|text| format!("; {text}"))
+            .collect()
     }
 
     fn missing_beginning(&self, manifest: &Manifest) -> Option<Cause> {
@@ -115,6 +121,9 @@ impl Search {
             OmissionCause::NoRoomForEventFlow
             | OmissionCause::ReadTimedOut
             | OmissionCause::OnlyFlowStarts => omission.until > self.flow_from(),
+            OmissionCause::FlowLimit | OmissionCause::NotArchived | OmissionCause::SequenceGap => {
+                omission.from <= self.event && omission.until > self.flow_from()
+            }
             OmissionCause::LinkDown => {
                 let surely_until = omission
                     .until
@@ -130,8 +139,10 @@ impl Search {
     pub(super) fn hole(&self, manifest: &Manifest) -> Option<Cause> {
         if let Some(hole) = self.first_hole(manifest) {
             let finding = match hole.cause {
-                OmissionCause::NoRoomForEventFlow => Finding::SizeLimitReached,
-                OmissionCause::LinkDown => Finding::PacketsLost,
+                OmissionCause::NoRoomForEventFlow | OmissionCause::FlowLimit => Finding::SizeLimitReached,
+                OmissionCause::LinkDown | OmissionCause::NotArchived | OmissionCause::SequenceGap => {
+                    Finding::PacketsLost
+                }
                 _ => Finding::HistoryTooShort,
             };
             return Some((finding, omission::describe([hole]).concat()));

@@ -35,6 +35,7 @@ impl Attachment {
                 .disk_history
                 .as_ref()
                 .map(|ring| ring.status(clock::realtime_ns())),
+            archive: None,
             traffic: self.engine.traffic(),
             nic: self.nic(),
             feeds: self.engine.feeds(),

@@ -317,6 +317,7 @@ mod tests {
             reservations: None,
             interfaces: vec![],
             disk_history: None,
+            archive: None,
         }
     }
 

@@ -60,6 +60,7 @@ async fn answer(
             send_reply(connection, &Reply::Addresses(addresses)).await;
             Ok(())
         }
+        RequestBody::ArchiveFlows(_) | RequestBody::ExportFlow(_) | RequestBody::ListArchive(_) => Ok(()),
         RequestBody::Feed(request) => feed::veth::serve(connection, registry, request, fds.pop()).await,
         RequestBody::SharedFeed(request) => feed::shared::serve(connection, registry, request, fds).await,
     }

@@ -69,6 +69,12 @@ pub struct DiskPart {
 impl DiskPart {
     /// The last of so many gaps includes all later ones.
     pub const MAX_GAPS: usize = 16;
+
+    /// The frames that were received and are not in the part, for any reason.
+    #[must_use]
+    pub fn missing(&self) -> u64 {
+        self.lost + self.cut_off + self.encrypted.unwrap_or(0)
+    }
 }
 
 impl fmt::Display for DiskPart {

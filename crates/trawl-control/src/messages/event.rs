@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::TapIdentity;
+use super::{ArchivePart, TapIdentity};
 
 /// The flow that a capture is about. Its past gets room in the file before other flows do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,12 +54,15 @@ pub struct CaptureNotes {
     pub omissions: Vec<Omission>,
     /// The comments of the events that have joined.
     pub joined: Vec<String>,
+    /// Present for a flow from the archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchivePart>,
 }
 
 impl CaptureNotes {
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.omissions.is_empty() && self.joined.is_empty()
+        self.omissions.is_empty() && self.joined.is_empty() && self.archive.is_none()
     }
 }
 
@@ -94,6 +97,12 @@ pub enum OmissionCause {
     OnlyFlowStarts,
     /// The same, but the event's flow lacks nothing.
     OnlyOtherFlowStarts,
+    /// The archive's limit for the flow, or the size limit of the file, was reached.
+    FlowLimit,
+    /// This part of the flow was not stored, has left the archive, or is damaged.
+    NotArchived,
+    /// TCP's sequence numbers show data that the sensor never received.
+    SequenceGap,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Attach, Capture, CaptureMode, DiskHistoryStatus, ErrorCode, ErrorReply, FeedStatus, Source, TapIdentity,
+    ArchiveStatus, Attach, Capture, CaptureMode, DiskHistoryStatus, ErrorCode, ErrorReply, FeedStatus,
+    Source, TapIdentity,
 };
 use crate::checksum::ChecksumAlgorithm;
 
@@ -50,6 +51,8 @@ pub enum Feature {
     FlowHistory,
     /// `cutEncrypted` in the `selection` of feeds.
     CutEncrypted,
+    /// The requests `ArchiveFlows`, `ExportFlow` and `ListArchive`.
+    Archive,
     /// A feature of a later version.
     #[serde(other)]
     Unknown,
@@ -144,6 +147,9 @@ pub struct AttachmentStatus {
     /// Absent when the daemon keeps no history on disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_history: Option<DiskHistoryStatus>,
+    /// Absent without [`Feature::Archive`]. Its `problem` matters only to a tap that archives flows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveStatus>,
     /// What was found in samples of the traffic; absent before the first one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traffic: Option<TrafficSample>,

@@ -49,10 +49,7 @@ impl Counts {
         Self {
             frames: self.frames + totals.frames,
             matched: self.matched + totals.matched,
-            lost_history: self.lost_history
-                + totals.part.lost
-                + totals.part.cut_off
-                + totals.part.encrypted.unwrap_or(0),
+            lost_history: self.lost_history + totals.part.missing(),
             duplicates: duplicates.map(|earlier| earlier + self.duplicates.unwrap_or(0)),
             lost_ring: lost.ring,
             lost_nic: lost.nic,

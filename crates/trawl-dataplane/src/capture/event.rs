@@ -185,6 +185,7 @@ impl EventCapture {
         CaptureNotes {
             omissions: self.omitted.list(),
             joined: self.state.lock().joined.clone(),
+            archive: None,
         }
     }
 }

@@ -150,10 +150,7 @@ impl Backfill {
                 .iter()
                 .map(|gap| gap.until_ns)
                 .fold(self.period.start, u64::max);
-            event.end_disk_part(
-                bytes,
-                (part.lost + part.cut_off + part.encrypted.unwrap_or(0) == 0).then_some(from_ns),
-            );
+            event.end_disk_part(bytes, (part.missing() == 0).then_some(from_ns));
         }
         destination.disk = Some(disk);
     }

@@ -92,6 +92,7 @@ impl Fixture {
             deduplication_key: None,
             filter_tunnels: None,
             for_event: None,
+            from_archive: None,
             other_flows_pre_trigger: None,
         };
         let mut fixture = Self {
@@ -203,6 +204,7 @@ impl Fixture {
             flow_history: None,
             interfaces: Vec::new(),
             disk_history: None,
+            archive: None,
             search: None,
             rejected_records: 0,
             analyzers: vec![],

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use trawl_api::names::REQUESTER_ANNOTATION;
-use trawl_api::{CaptureJob, FlowSnapshot, GoDuration, TriggerSnapshot};
+use trawl_api::{CaptureJob, CaptureJobSpec, FlowSnapshot, GoDuration, TriggerSnapshot};
 use trawl_config::installation::CaptureDefaults;
 use trawl_config::pods::{FlowDetails, ObjectIdentity, RecordingSpec, TriggerFlow, TriggerPacket};
 use trawl_policy::Protocol;
@@ -38,8 +38,7 @@ pub fn recording(job: &CaptureJob, tap: ObjectIdentity, defaults: CaptureDefault
             .into_iter()
             .chain(named.into_iter().flat_map(trigger::lines))
             .collect(),
-        trigger_packet: named
-            .and_then(|named| trigger_packet(named, event.and(spec.other_flows_pre_trigger.as_ref()))),
+        trigger_packet: named.and_then(|named| trigger_packet(named, spec)),
         requester: metadata
             .annotations
             .as_ref()
@@ -61,7 +60,8 @@ fn nanoseconds(time: Timestamp) -> Option<u64> {
     time.as_nanosecond().try_into().ok()
 }
 
-fn trigger_packet(event: &TriggerSnapshot, others_pre_trigger: Option<&GoDuration>) -> Option<TriggerPacket> {
+fn trigger_packet(event: &TriggerSnapshot, spec: &CaptureJobSpec) -> Option<TriggerPacket> {
+    let others_pre_trigger = spec.trigger.as_ref().and(spec.other_flows_pre_trigger.as_ref());
     let (flow, alert) = (event.flow.as_ref()?, event.suricata.as_ref());
     let address = |text: &Option<String>| text.as_ref()?.parse::<IpAddr>().ok();
     let addresses = [address(&flow.source_ip)?, address(&flow.destination_ip)?];
@@ -93,6 +93,7 @@ fn trigger_packet(event: &TriggerSnapshot, others_pre_trigger: Option<&GoDuratio
                 protocol: protocol.number(),
                 ports,
             }),
+            archived: spec.is_from_archive().then(|| event.fingerprint.clone()),
             is_late: alert.is_some_and(|alert| alert.late == Some(true)),
             flow_start_ns: alert.and_then(|alert| nanoseconds(alert.flow_start.as_ref()?.0)),
             event_ns: nanoseconds(event.event_time.0),
@@ -127,7 +128,7 @@ mod tests {
         let time = "2026-01-02T03:04:05Z";
         let event = json!({"source": "SuricataAlert", "fingerprint": "", "eventTime": time, "observedAt": time,
             "flow": flow, "suricata": alert});
-        let packet = trigger_packet(&serde_json::from_value(event).unwrap(), None).unwrap();
+        let packet = trigger_packet(&serde_json::from_value(event).unwrap(), &Fixture::new().spec).unwrap();
         for filter in [&packet.filter, packet.details.reverse_filter.as_ref().unwrap()] {
             trawl_filter::compile(filter).unwrap();
         }

@@ -71,6 +71,7 @@ fn target(node: &str, age: i64, healthy: bool) -> TargetStatus {
         flow_history: None,
         interfaces: Vec::new(),
         disk_history: None,
+        archive: None,
         search: None,
         rejected_records: 0,
         analyzers: vec![AnalyzerStatus {

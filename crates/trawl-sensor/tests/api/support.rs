@@ -132,6 +132,7 @@ fn attachment(script: &Script, tap: TapIdentity) -> AttachmentStatus {
         reservations: None,
         interfaces: Vec::new(),
         disk_history: None,
+        archive: None,
     }
 }
 

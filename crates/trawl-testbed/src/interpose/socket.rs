@@ -152,6 +152,9 @@ fn name_of(request: &RequestBody) -> &'static str {
         RequestBody::SampleAddresses(_) => "SampleAddresses",
         RequestBody::Reserve(_) => "Hold",
         RequestBody::Join(_) => "Join",
+        RequestBody::ArchiveFlows(_) => "ArchiveFlows",
+        RequestBody::ExportFlow(_) => "ExportFlow",
+        RequestBody::ListArchive(_) => "ListArchive",
     }
 }
 

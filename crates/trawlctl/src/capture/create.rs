@@ -213,6 +213,7 @@ async fn job_on_tap(args: &CreateArgs, client: &Client, namespace: &str) -> Resu
         trigger: None,
         deduplication_key: None,
         for_event: None,
+        from_archive: None,
         other_flows_pre_trigger: None,
     };
     Ok(CaptureJob {

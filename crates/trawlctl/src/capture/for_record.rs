@@ -169,6 +169,7 @@ pub fn plan_with(
         trigger: None,
         deduplication_key: None,
         for_event: None,
+        from_archive: None,
         other_flows_pre_trigger: None,
     };
     let unnamed = event::name_in(&mut spec, record).err();

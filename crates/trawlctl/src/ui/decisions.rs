@@ -11,7 +11,7 @@ use super::watch::CacheEntry;
 const MINUTES: i64 = 60;
 
 /// Name and meaning of each decision, in the order of [`counters`].
-pub const DECISIONS: [(&str, &str); 6] = [
+pub const DECISIONS: [(&str, &str); 7] = [
     ("Captured", "the event started a capture"),
     (
         "Not matched",
@@ -24,6 +24,7 @@ pub const DECISIONS: [(&str, &str); 6] = [
         "the hourly limit, or the share of its rule or source, was reached",
     ),
     ("Failed", "it matched, and no capture could be made"),
+    ("ArchiveOnly", "it matched a policy that only archives flows"),
 ];
 
 pub fn counters(policy: &CapturePolicy) -> Option<[i64; DECISIONS.len()]> {
@@ -34,8 +35,17 @@ pub fn counters(policy: &CapturePolicy) -> Option<[i64; DECISIONS.len()]> {
         cooldown,
         rate_limited,
         failed,
+        archive_only,
     } = policy.status.as_ref()?.decisions?;
-    Some([matched, not_matched, duplicate, cooldown, rate_limited, failed])
+    Some([
+        matched,
+        not_matched,
+        duplicate,
+        cooldown,
+        rate_limited,
+        failed,
+        archive_only,
+    ])
 }
 
 #[derive(Clone)]

@@ -1,0 +1,60 @@
+//! What a sensor reports of its archive of alert flows.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The archive of alert flows on a node.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FlowArchive {
+    /// Disk space that the archive takes for all taps of the node. Absent: not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<i64>,
+    /// The most disk space that it may take. Absent: not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit_bytes: Option<i64>,
+    /// Events of this tap whose flows it has. Absent: not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub events: Option<i64>,
+    /// Time of the oldest of these events. Absent: it has none, or that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oldest_event_time: Option<Time>,
+    /// Whether new flows are encrypted. Absent: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encrypted: Option<bool>,
+    /// Events since the sensor started whose packets had left the history, or could not be stored.
+    pub missed_events: i64,
+    /// Flows that have left the archive before their retention, the newest first; at most 8 entries. Absent: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<FlowArchiveLoss>,
+    /// What keeps it from storing, reading or deleting flows, at most 256 characters. Absent: nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+}
+
+/// Archived flows that are gone.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FlowArchiveLoss {
+    /// Why they are gone. Evicted: they gave way in a full archive. Damaged: their file is damaged, or was deleted.
+    pub cause: FlowArchiveLossCause,
+    /// Signature id of their alerts, or 0 for dropped flows. Absent: the entry sums up several rules.
+    #[serde(rename = "ruleID", default, skip_serializing_if = "Option::is_none")]
+    pub rule_id: Option<u32>,
+    /// Time of the earliest of their events, rounded down.
+    pub from: Time,
+    /// Time of the latest of their events, rounded up. Other events of this period may remain.
+    pub until: Time,
+    /// At least so many events have lost their flows.
+    pub events: i64,
+}
+
+/// Why archived flows are gone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum FlowArchiveLossCause {
+    /// They gave way in a full archive.
+    Evicted,
+    /// Their file is damaged, or was deleted.
+    Damaged,
+}

@@ -1,0 +1,74 @@
+//! What is asked of a sensor's archive of alert flows, and what a file from it states.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::trigger_flow::TriggerFlow;
+
+/// An event whose flow a policy wants archived.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchiveRequest {
+    /// The id of its observation.
+    pub id: String,
+    /// As in the jobs of the event.
+    pub fingerprint: String,
+    pub time: Timestamp,
+    /// Whether it was raised at the timeout of its flow.
+    pub is_late: bool,
+    /// `None` when the event names no addresses, or no protocol that Trawl knows.
+    pub flow: Option<TriggerFlow>,
+    pub flow_start: Option<Timestamp>,
+    pub vlans: Vec<u16>,
+    /// 0 for a dropped packet.
+    pub rule_id: u32,
+    pub severity: u8,
+    pub retention: Duration,
+    pub snaplen: u32,
+    pub max_flow_bytes: u32,
+    /// Stored with the flow, so that an export needs no other record of the event.
+    pub description: String,
+}
+
+/// What was archived of a flow from its start up to its event. The best comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum ArchiveOutcome {
+    Whole,
+    /// The packets at the event are there, but earlier ones are or may be missing.
+    Partial,
+    /// The history did not have the packets at the event.
+    Missing,
+    /// The disk was full, slow or failing, or the capture daemon did not confirm the flow.
+    #[serde(other)]
+    NotStored,
+}
+
+trawl_text::wire_names!(ArchiveOutcome: Whole Partial Missing NotStored);
+
+/// What a file from the archive has of the end of its flow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchivePart {
+    /// The end of the file's window.
+    pub until: Timestamp,
+    /// Whether the flow was closed or had timed out by then.
+    pub flow_ended: bool,
+    /// At least so many bytes on the wire were left out for a size limit.
+    pub cut_bytes: u64,
+}
+
+impl ArchivePart {
+    /// What the file lacks, as parts of a sentence.
+    pub fn shortfalls(&self) -> impl Iterator<Item = String> + use<> {
+        let cut = (self.cut_bytes > 0).then(|| format!("at least {} bytes were cut", self.cut_bytes));
+        let open = (!self.flow_ended).then(|| {
+            format!(
+                "the flow had not ended at {} UTC, where the file ends",
+                self.until.strftime("%T")
+            )
+        });
+        cut.into_iter().chain(open)
+    }
+}

@@ -1,0 +1,205 @@
+//! The archive of alert flows: what clients put into it, and what the daemon reports of it.
+
+use std::fmt;
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Capture, Period, TapIdentity};
+
+/// Asks the daemon to archive the flows of events, and collects the receipts of earlier requests.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ArchiveFlows {
+    pub tap: TapIdentity,
+    pub events: Vec<ArchiveEvent>,
+}
+
+/// An event whose flow is to be archived.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ArchiveEvent {
+    /// Chosen by the client, and repeated in the receipt.
+    pub serial: u64,
+    /// The name by which an export finds it.
+    pub fingerprint: String,
+    pub time_ns: u64,
+    /// Whether it was raised at the timeout of its flow, and so has no packet of its own.
+    pub is_late: bool,
+    pub flow: FlowIdentity,
+    pub terms: ArchiveTerms,
+    /// Any text. The daemon stores it, and returns it in lists.
+    pub description: String,
+}
+
+/// A flow as an analyzer names it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct FlowIdentity {
+    pub addresses: [IpAddr; 2],
+    pub protocol: u8,
+    pub ports: Option<[u16; 2]>,
+    /// Frames with other tags belong to another flow.
+    pub vlans: Vec<u16>,
+    pub start_ns: Option<u64>,
+}
+
+/// How much of a flow is kept, for how long, and when it gives way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ArchiveTerms {
+    pub rule: ArchiveRule,
+    pub retention_seconds: u32,
+    /// 0 for whole packets.
+    pub snaplen: u32,
+    pub max_flow_bytes: u32,
+}
+
+/// The rules share the archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchiveRule {
+    /// 1, the highest, to 4.
+    pub severity: u8,
+    /// 0 for dropped packets.
+    pub id: u32,
+}
+
+/// What the archive has of an event. It is issued when those packets are on disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Receipt {
+    pub serial: u64,
+    pub outcome: ArchiveOutcome,
+}
+
+/// What was archived of a flow from its start up to its event. The best comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum ArchiveOutcome {
+    Whole,
+    /// The packets at the event are there, but earlier ones are or may be missing.
+    Partial,
+    /// The history did not have the packets at the event.
+    Missing,
+    /// The disk was full, slow or failing.
+    #[serde(other)]
+    NotStored,
+}
+
+/// Writes the archived flow of an event into a file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ExportFlow {
+    pub fingerprint: String,
+    /// Its times are ignored, and its tap need not be attached.
+    pub capture: Capture,
+}
+
+/// Asks for the next archived events of a tap, in no order of time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ListArchive {
+    pub tap: TapIdentity,
+    /// Absent: all events.
+    pub fingerprint: Option<String>,
+    pub since_ns: u64,
+    /// [`ArchivePage::next`] of the previous answer, or 0.
+    pub cursor: u64,
+}
+
+/// Some archived events. An event that was archived twice is listed twice.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchivePage {
+    pub events: Vec<ListedEvent>,
+    /// Blocks and files that may have further events, and are damaged or have another key.
+    pub unreadable: u64,
+    /// Absent on the last page.
+    pub next: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ListedEvent {
+    pub fingerprint: String,
+    pub time_ns: u64,
+    pub description: String,
+}
+
+/// What a file from the archive has of the end of its flow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchivePart {
+    /// The archive knows the flow until this time.
+    pub until_ns: u64,
+    /// Whether the flow was closed or had timed out by then.
+    pub has_ended: bool,
+    /// At least so many bytes on the wire were left out for a size limit.
+    pub cut_bytes: u64,
+}
+
+/// The part of the archive that belongs to one tap.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchiveStatus {
+    /// Whether the files have been read. The numbers say nothing before that.
+    pub is_open: bool,
+    /// The disk space of all taps, and its limit.
+    pub bytes: u64,
+    pub budget_bytes: u64,
+    /// The memory of the index, for all taps.
+    pub index_bytes: u64,
+    pub events: u64,
+    /// The time of the oldest event. Absent without one.
+    pub oldest_ns: Option<u64>,
+    pub is_encrypted: bool,
+    /// What has left the archive before its retention, the newest first. At most [`Self::MAX_LOSSES`].
+    pub losses: Vec<ArchiveLoss>,
+    /// What keeps it from storing flows, from reaching its size, or from reading or deleting them.
+    pub problem: Option<String>,
+}
+
+impl ArchiveStatus {
+    pub const MAX_LOSSES: usize = 8;
+}
+
+/// Archived flows that are gone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchiveLoss {
+    pub cause: ArchiveLossCause,
+    /// Absent for the sum of several rules.
+    pub rule: Option<ArchiveRule>,
+    /// The times of their events. Other events of this period may remain.
+    pub period: Period,
+    /// At least so many.
+    pub events: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ArchiveLossCause {
+    /// They gave way in a full archive.
+    Evicted,
+    /// Their file is damaged, or was deleted.
+    #[serde(other)]
+    Damaged,
+}
+
+impl fmt::Display for ArchiveLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.events {
+            0 => f.write_str("packets of ")?,
+            1 => f.write_str("the packets of 1 event of ")?,
+            count => write!(f, "the packets of {count} events of ")?,
+        }
+        match self.rule {
+            Some(ArchiveRule { id: 0, .. }) => f.write_str("dropped flows")?,
+            Some(ArchiveRule { id, severity }) => write!(f, "rule {id} (severity {severity})")?,
+            None => f.write_str("several rules")?,
+        }
+        f.write_str(match self.cause {
+            ArchiveLossCause::Evicted => " gave way in the full archive",
+            ArchiveLossCause::Damaged => " are in a damaged or deleted file",
+        })
+    }
+}
