@@ -59,6 +59,9 @@ spec:
           image: localhost/trawl/captured
           imagePullPolicy: IfNotPresent
           args: [serve, --socket=/run/trawl/captured.sock, --socket-group=65532, --history=64Mi]
+          env:
+            # The kubelet evicts pods when less than 15 % is free. The disk history stops at 20 %, and so leaves the archive room.
+            - {name: TRAWL_ARCHIVE_KEEP_FREE, value: 17%}
           # Both probes ask over the socket, as every client does.
           livenessProbe:
             exec: {command: [/usr/bin/trawl-captured, status, --socket=/run/trawl/captured.sock]}
@@ -75,9 +78,9 @@ spec:
             requests: {cpu: "1", memory: 128Mi}
             # For each tap on the node its history, and 32Mi for each interface that the kernel receives into (64Mi with many
             # queues; in zero-copy mode up to a quarter of what is free); up to 32Mi more while its captures wait for the disk,
-            # and its history once more for reservations; 64Mi for the rest. This is enough for four taps. Raise it with --history. A tap
-            # that does not fit is refused, and the others go on.
-            limits: {memory: 768Mi}
+            # and its history once more for reservations; 128Mi for the archive in a storm of alerts; 64Mi for the rest. This is
+            # enough for four taps. Raise it with --history. A tap that does not fit is refused, and the others go on.
+            limits: {memory: 896Mi}
           securityContext:
             runAsUser: 0
             runAsGroup: 0
@@ -89,6 +92,10 @@ spec:
               add: [NET_RAW, NET_ADMIN, BPF, IPC_LOCK]
           volumeMounts:
             - {name: socket, mountPath: /run/trawl}
+            - {name: archive, mountPath: /var/lib/trawl/archive}
       volumes:
         - name: socket
           hostPath: {path: /run/trawl, type: DirectoryOrCreate}
+        # Stays empty until a policy sets archiveFlows: docs/archive.md.
+        - name: archive
+          hostPath: {path: /var/lib/trawl/archive, type: DirectoryOrCreate}

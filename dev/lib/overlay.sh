@@ -141,6 +141,9 @@ write_hubble() {
     -e 's|^secretGenerator:|&\n  - {name: trawl-hubble-tls, files: [hubble/ca.crt, hubble/tls.crt, hubble/tls.key]}|' "$1/kustomization.yaml"
 }
 
+# write_archive_reserve DIR: lets the archive store flows on a disk that is nearly full.
+write_archive_reserve() { sed -i '/TRAWL_ARCHIVE_KEEP_FREE/s/value: [^}]*/value: 1Gi/' "$1/../../base/captured.yaml"; }
+
 # write_disk_history DIR: adds the component, with a small ring that also fits a disk that is nearly full.
 write_disk_history() {
   sed -i -e 's/value: 10Gi/value: 256Mi/' -e 's/value: 20%/value: 1Gi/' "$1/../../components/disk-history/captured.yaml"

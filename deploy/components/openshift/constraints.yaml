@@ -47,4 +47,4 @@ fsGroup: {type: RunAsAny}
 supplementalGroups: {type: RunAsAny}
 seLinuxContext: {type: RunAsAny}
 seccompProfiles: ["*"]
-volumes: [hostPath]
+volumes: [hostPath, secret]
