@@ -9,8 +9,8 @@ images:
   registry: localhost/trawl
   pullSecrets: []
 
-# On each sensor node: the last good rules and the spools of taps, the disk history, and without store.s3 the captures, the ledger and
-# the search engine's data. The chart creates it. It must begin with /var/lib/trawl or /var/mnt/trawl.
+# On each sensor node: the last good rules and the spools of taps, the disk history, the archive, and without store.s3 the captures,
+# the ledger and the search engine's data. The chart creates it. It must begin with /var/lib/trawl or /var/mnt/trawl.
 dataDirectory: /var/lib/trawl
 
 store:
@@ -92,7 +92,7 @@ history:
   flowsSize: ""
   # How long packets stay, such as 30s, as far as the size allows. Empty: as long as there is room.
   time: ""
-  # The memory limit of the capture daemon. docs/requirements.md has the sum, which exceeds twice the size for each tap. Empty: 768Mi.
+  # The memory limit of the capture daemon. docs/requirements.md has the sum, which exceeds twice the size for each tap. Empty: 896Mi.
   memoryLimit: ""
 
 # The capture daemon: docs/requirements.md.
@@ -119,6 +119,17 @@ diskHistory:
   cutEncrypted: false
   # With a key that a reboot forgets.
   encrypted: false
+
+# The archive of alert flows on each sensor node. It stays empty until a policy sets archiveFlows: docs/archive.md.
+archive:
+  # For all taps of the node, such as 50Gi or 25%. "0" stores nothing. Empty: 10% of the file system.
+  size: ""
+  # Empty: 17%, because the kubelet evicts pods when less than 15% is free.
+  keepFree: ""
+  # A Secret whose entry `key` has the 32 bytes that encrypt new flows. Create it first: the capture daemon's pod waits for it.
+  keySecret: ""
+  # Empty: `archive` in dataDirectory, or /var/lib/trawl/archive with store.s3 and a dataDirectory in /var/mnt. Flows do not move.
+  directory: ""
 
 # Keeps observations in VictoriaLogs, for `trawlctl alerts` and `trawlctl search`: docs/search-engine.md.
 search:

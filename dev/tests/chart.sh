@@ -50,14 +50,14 @@ check "an image of the user's gets no rules and no second analyzer that were not
 
 render --set dataDirectory=/var/mnt/trawl,diskHistory.size=1Gi,config.sensor.stateDirectory=/var/mnt/trawl/sensor
 equal "dataDirectory moves every directory" "$(jq -c '[.. | .hostPath?.path // empty] | unique' "$WORK/objects.json")" \
-  '["/run/trawl","/var/mnt/trawl","/var/mnt/trawl/audit","/var/mnt/trawl/captures","/var/mnt/trawl/history"]'
+  '["/run/trawl","/var/mnt/trawl","/var/mnt/trawl/archive","/var/mnt/trawl/audit","/var/mnt/trawl/captures","/var/mnt/trawl/history"]'
 equal "captured creates them" "$(pod DaemonSet captured '.initContainers[0].args')" \
   '["directories","/var/mnt/trawl/captures","/var/mnt/trawl/sensor","/var/mnt/trawl/audit","/var/mnt/trawl/search"]'
 equal "the gateway finds the captures" "$(pod Deployment gateway '.containers[0].volumeMounts[] | select(.name == "store").mountPath')" /var/mnt/trawl/captures
 
 render --set-json 'patches={"DaemonSet/trawl-captured": {"spec": {"template": {"spec": {"initContainers": [{"name": "own"}], "volumes": [{"name": "socket"}]}}}}}'
-equal "patches that replace lists keep the creation of directories" "$(pod DaemonSet captured '[.initContainers[].name, .volumes[].name]')" \
-  '["own","directories","socket","data-directory"]'
+equal "patches that replace lists keep the archive and the creation of directories" "$(pod DaemonSet captured '[.initContainers[].name, .volumes[].name]')" \
+  '["own","directories","socket","archive","data-directory"]'
 
 render --set-json 'diskHistory.size=100000000000' --set images.registry=registry.example/trawl/
 equal "a number keeps its digits" "$(pod DaemonSet captured '.containers[0].env[0].value')" 100000000000
@@ -73,6 +73,27 @@ equal "tunnel ports reach the capture daemon" "$(pod DaemonSet captured '.contai
 render --set captured.cpuRequest=2,captured.busyPollMicroseconds=50,history.flowsSize=0
 equal "the flow history and busy polling are set" "$(pod DaemonSet captured '.containers[0].args[-2:]')" '["--flow-history=0","--busy-poll=50"]'
 equal "the CPU request is set" "$(pod DaemonSet captured '.containers[0].resources.requests.cpu == "2"')" true
+
+# archive: the directory of the node that captured has as its archive, and its settings.
+archive() {
+  # shellcheck disable=SC2016 # for jq
+  pod DaemonSet captured '. as $pod | .containers[] | select(.name == "captured")
+    | (.volumeMounts[] | select(.mountPath == "/var/lib/trawl/archive").name) as $name
+    | [($pod.volumes[] | select(.name == $name).hostPath.path), (.env[] | "\(.name | scan("(?<=ARCHIVE_).*"))=\(.value)")] | join(" ")'
+}
+RESERVE=KEEP_FREE=$(sed -n 's/.*TRAWL_ARCHIVE_KEEP_FREE, value: \(.*\)}/\1/p' "$DEV_DIR/../deploy/base/captured.yaml")
+equal "the archive needs no value, and has the same reserve as with kustomize" "$(archive)" "/var/lib/trawl/archive $RESERVE"
+empty "the chart brings no policy that would turn it on" "$(jq '.[] | select(.kind == "CapturePolicy")' "$WORK/objects.json")"
+render --set archive=null --set-json 'patches={"DaemonSet/trawl-captured": {"spec": {"template": {"spec": {"containers": [{"name": "own"}, {"name": "captured"}]}}}}}'
+equal "older values that replace the containers get it too" "$(archive)" "/var/lib/trawl/archive $RESERVE"
+render --set-json "${S3%,}" --set dataDirectory=/var/mnt/trawl
+equal "with S3 on Talos it needs no user volume" "$(archive)" "/var/lib/trawl/archive $RESERVE"
+render --set archive.size=50Gi,archive.keepFree=0,archive.keySecret=own,archive.directory=/var/mnt/trawl-flows,diskHistory.size=1Gi
+equal "its values reach the capture daemon" "$(archive)" '/var/mnt/trawl-flows KEEP_FREE=0 KEY=/etc/trawl/archive/key SIZE=50Gi'
+equal "only root can read its key" "$(pod DaemonSet captured '.volumes[].secret // empty | [.secretName, .defaultMode]')" '["own",256]'
+for size in 15Mi 50GB 100%; do check "an archive of $size is refused" 'archive.size: .* must be' template --set archive.size=$size; done
+check "a misspelt value does not leave it unencrypted" 'archive.encrypted is no value' template --set archive.encrypted=true
+check "its directory must pass the pod policy" 'archive.directory must begin with' template --set archive.directory=/srv/flows
 
 render --set audit.volume=true
 equal "a ledger on a volume stays there" "$(pod Deployment operator '.volumes[] | select(.name == "audit") | keys')" '["name","persistentVolumeClaim"]'

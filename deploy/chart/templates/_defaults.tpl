@@ -2,13 +2,19 @@
 
 {{- define "trawl.namespace" }}{{ .Values.namespace | default .Release.Namespace }}{{ end }}
 
-{{- define "trawl.dataDirectory" }}
-{{- $path := .Values.dataDirectory | default "/var/lib/trawl" | toString | trimSuffix "/" }}
+{{/* A path that the policy trawl-pods admits. Takes the name of a value, and the value. */}}
+{{- define "trawl.hostPath" }}
+{{- $path := last . | toString | trimSuffix "/" }}
 {{- if not (regexMatch "^/var/(lib|mnt)/trawl([-/][-a-z0-9/]*)?$" $path) }}
-  {{- fail "dataDirectory must begin with /var/lib/trawl or /var/mnt/trawl, and consist of a-z, 0-9, '-' and '/'" }}
+  {{- fail (printf "%s must begin with /var/lib/trawl or /var/mnt/trawl, and consist of a-z, 0-9, '-' and '/'" (first .)) }}
 {{- end }}
 {{- $path }}
 {{- end }}
+
+{{- define "trawl.dataDirectory" }}{{ include "trawl.hostPath" (list "dataDirectory" (.Values.dataDirectory | default "/var/lib/trawl")) }}{{ end }}
+
+{{/* Not empty with S3 on Talos. A node then need not have the volume of dataDirectory, and no pod that mounts it would start. */}}
+{{- define "trawl.mayLackDataVolume" }}{{ if and .Values.store.s3 (hasPrefix "/var/mnt/" (include "trawl.dataDirectory" .)) }}true{{ end }}{{ end }}
 
 {{/* Not empty when the operator generates the signing key. */}}
 {{- define "trawl.generatesKey" }}

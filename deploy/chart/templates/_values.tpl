@@ -20,9 +20,7 @@
 {{- $_ := set $config "store" (dict "profile" $v.store.profile "backend" $backend) }}
 {{- $config = mergeOverwrite (deepCopy $config) (deepCopy $v.config) }}
 {{- $sensor := $config.sensor | default dict }}
-{{- /* With S3, a node of Talos need not have the volume, and no pod that mounts it would start. */}}
-{{- $mayLackVolume := and $v.store.s3 (hasPrefix "/var/mnt/" (include "trawl.dataDirectory" .)) }}
-{{- if not (or (hasKey $sensor "stateDirectory") $mayLackVolume) }}
+{{- if not (or (hasKey $sensor "stateDirectory") (include "trawl.mayLackDataVolume" .)) }}
   {{- $_ := set $sensor "stateDirectory" (print (include "trawl.dataDirectory" .) "/sensor") }}
 {{- else if not $sensor.stateDirectory }}
   {{- $_ := unset $sensor "stateDirectory" }}

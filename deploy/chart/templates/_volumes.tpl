@@ -13,6 +13,7 @@
 
 {{- range $pod.volumes }}
   {{- with .hostPath }}{{ $_ := set . "path" (regexReplaceAll "^/var/lib/trawl/" .path (print $data "/")) }}{{ end }}
+  {{- if eq .name "archive" }}{{ $_ := set .hostPath "path" (include "trawl.archive.directory" $root) }}{{ end }}
   {{- if and (eq $name "Deployment/trawl-operator") (eq .name "audit") $ledger }}
     {{- $_ := set (unset . "emptyDir") "hostPath" (dict "path" $ledger "type" "Directory") }}
   {{- end }}

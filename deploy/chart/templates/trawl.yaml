@@ -33,13 +33,12 @@
       {{- if $pullSecrets }}{{ $_ := set $object.spec.template.spec "imagePullSecrets" $pullSecrets }}{{ end }}
       {{- include "trawl.volumes" (list $ $name $object.spec.template.spec) }}
     {{- end }}
-    {{- if and (eq $name "DaemonSet/trawl-captured") $v.diskHistory.size }}
-      {{- $_ := set (first $object.spec.template.spec.containers) "env" (include "trawl.diskHistory" $v.diskHistory | fromYamlArray) }}
-    {{- end }}
     {{- if eq $name "DaemonSet/trawl-captured" }}
       {{- /* `helm upgrade --reuse-values` from an older chart has no `history`. */}}
       {{- $history := $v.history | default dict }}
       {{- $captured := first $object.spec.template.spec.containers }}
+      {{- $_ := unset $captured "env" }}
+      {{- if $v.diskHistory.size }}{{ $_ := set $captured "env" (include "trawl.diskHistory" $v.diskHistory | fromYamlArray) }}{{ end }}
       {{- if or $history.size $history.time }}
         {{- $args := append (without $captured.args "--history=64Mi") (printf "--history=%v" ($history.size | default "auto")) }}
         {{- with $history.time }}{{ $args = append $args (printf "--history-time=%v" .) }}{{ end }}
@@ -72,7 +71,10 @@
     {{- end }}
     {{- $containers := dig "spec" "template" "spec" "containers" list $object }}
     {{- $object = mergeOverwrite $object (get $patches $name | default dict) (get $v.patches $name | default dict) }}
-    {{- if eq $name "DaemonSet/trawl-captured" }}{{ include "trawl.createDirectories" (list $ $object.spec.template.spec (first $containers)) }}{{ end }}
+    {{- if eq $name "DaemonSet/trawl-captured" }}
+      {{- include "trawl.archive.connect" (list $ $object.spec.template.spec) }}
+      {{- include "trawl.createDirectories" (list $ $object.spec.template.spec (first $containers)) }}
+    {{- end }}
     {{- if and $searchPlace (has $name (list "Deployment/trawl-worker" "Deployment/trawl-gateway")) }}{{ include "trawl.search.connect" (list $ $object) }}{{ end }}
     {{- if $isWanted }}
 ---
