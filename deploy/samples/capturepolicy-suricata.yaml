@@ -8,6 +8,7 @@ spec:
   tapRef:
     name: north-south-mirror
   armed: true
+  archiveFlows: true
   trigger:
     type: SuricataAlert
     suricataAlert:
