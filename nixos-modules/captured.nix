@@ -38,7 +38,10 @@ let
     TRAWL_HISTORY = if cfg.historyFromMemory then "auto" else "${toString cfg.historyMiB}Mi";
     TRAWL_DISK_HISTORY = if disk.size == null then "0" else escape disk.size;
     TRAWL_DISK_HISTORY_AGE = "${toString disk.maxAgeHours}h";
+    TRAWL_ARCHIVE_SIZE = escape cfg.archive.size;
+    TRAWL_ARCHIVE_KEEP_FREE = escape cfg.archive.keepFree;
   }
+  // lib.optionalAttrs (cfg.archive.keyFile != null) { TRAWL_ARCHIVE_KEY = cfg.archive.keyFile; }
   // lib.optionalAttrs (cfg.historySeconds != null) {
     TRAWL_HISTORY_TIME = "${toString cfg.historySeconds}s";
   }
@@ -77,6 +80,8 @@ let
       unitConfig.StartLimitIntervalSec = 0;
       serviceConfig = {
         EnvironmentFile = "-/run/trawl-node/captured.env";
+        # From archive.key of trawl.json.
+        ImportCredential = "trawl.archive-key";
         ExecStart = "${package}/bin/trawl-captured serve ${toString flags}";
         Restart = "always";
         RestartSec = 1;
@@ -88,7 +93,7 @@ let
         RuntimeDirectoryMode = "0755";
         # Pods have it mounted, and would not see a new one.
         RuntimeDirectoryPreserve = true;
-        StateDirectory = "trawl/history";
+        StateDirectory = "trawl/history trawl/archive";
         StateDirectoryMode = "0700";
 
         # A sibling of the kubelet's slice, so that its weight counts against all pods.

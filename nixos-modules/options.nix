@@ -117,11 +117,31 @@ in
           description = "Encrypts the disk history with a key that exists only in memory. After a reboot the history is empty.";
         };
       };
+      archive = {
+        size = mkOption {
+          type = diskSpace;
+          default = "10%";
+          example = "100Gi";
+          description = "Maximum size of the [archive of alert flows](archive.md) in `/var/lib/trawl/archive`, for all taps: 16Mi or more, or a percentage of the file system. It stays empty until a policy sets `archiveFlows`.";
+        };
+        keepFree = mkOption {
+          type = diskSpace;
+          default = "17%";
+          example = "10Gi";
+          description = "The archive stops growing when the file system has only this much free space left. Keep it below `diskHistory.keepFree`, so that the history leaves the archive room.";
+        };
+        keyFile = mkOption {
+          type = types.nullOr (types.strMatching "(/[A-Za-z0-9_.-]+)+");
+          default = null;
+          example = "/run/secrets/trawl-archive";
+          description = "A file with the 32 bytes that encrypt the archive. The user `trawl` must be able to read it. Keep it out of the Nix store.";
+        };
+      };
       memoryMaxMiB = mkOption {
         type = types.ints.between 128 1048576;
         default = 1536;
         example = 8192;
-        description = "Memory limit of the capture daemon. The kubelet reserves the same amount. Allow 64 MiB for the daemon, 64 MiB for each interface of a tap, and the size of each tap's history.";
+        description = "Memory limit of the capture daemon. The kubelet reserves the same amount. Allow 64 MiB for the daemon, 128 MiB for the archive, 64 MiB for each interface of a tap, and the size of each tap's history.";
       };
       hugePages = mkOption {
         type = types.ints.between 0 524288;

@@ -48,6 +48,7 @@ let
           3
         ];
         irqCpus = [ 0 ];
+        archive.keyFile = "/run/secrets/trawl-archive";
         historySeconds = 30;
         hugePages = 288;
         queues = 2;
@@ -83,6 +84,7 @@ let
     interface = image { captured.mirrorInterfaces = [ "eth0 eth1" ]; };
     history = image { captured.historyMiB = "256Mi"; };
     diskHistory = image { captured.diskHistory.size = "all"; };
+    archive = image { captured.archive.size = "all"; };
     mtu = image { captured.mtu = 100; };
     mode = image { cluster.mode = "server"; };
     url = image {
