@@ -345,6 +345,9 @@ spec:
                   message: "is allowed only when source is HubbleDrop: remove it or change source"
                   reason: FieldValueForbidden
                   rule: self.source == 'HubbleDrop' || !has(self.hubble)
+              fromArchive:
+                description: "Whether the capture is the flow of forEvent from the archive of the node. Its window is then that of the flow, and duration and preTrigger have no effect. It needs requestType Manual, and forEvent with both addresses. Absent: false. Immutable."
+                type: boolean
               maxSize:
                 anyOf:
                 - type: integer
@@ -717,6 +720,9 @@ spec:
               message: "is allowed only when requestType is Policy: remove it or change requestType"
               reason: FieldValueForbidden
               rule: self.requestType == 'Policy' || !has(self.deduplicationKey)
+            - fieldPath: .fromArchive
+              message: may be true only when requestType is Manual and forEvent.flow has both addresses
+              rule: "!has(self.fromArchive) || !self.fromArchive || (self.requestType == 'Manual' && has(self.forEvent) && has(self.forEvent.flow) && has(self.forEvent.flow.sourceIP) && has(self.forEvent.flow.destinationIP))"
             - fieldPath: .requestType
               message: "is immutable: leave it as it was and create another CaptureJob"
               rule: >-
@@ -762,6 +768,11 @@ spec:
               rule: >-
                 has(self.forEvent) == has(oldSelf.forEvent) && (!has(self.forEvent) ||
                 self.forEvent == oldSelf.forEvent)
+            - fieldPath: .fromArchive
+              message: "is immutable: leave it as it was and create another CaptureJob"
+              rule: >-
+                has(self.fromArchive) == has(oldSelf.fromArchive) && (!has(self.fromArchive) ||
+                self.fromArchive == oldSelf.fromArchive)
             - fieldPath: .deduplicationKey
               message: "is immutable: leave it as it was and create another CaptureJob"
               rule: >-

@@ -56,6 +56,9 @@ spec:
           spec:
             description: Which events start a capture on which tap, and how much is captured.
             properties:
+              archiveFlows:
+                description: "Whether the sensor archives the flow of every matching event while the policy is armed, whatever rateLimit decides. The flows obey retention and capture.snaplen, but not capture.filterTemplate. Absent: false."
+                type: boolean
               armed:
                 default: false
                 description: "Whether the policy may start captures. Absent: false."
@@ -129,6 +132,24 @@ spec:
                     {{source.port}}, {{destination.ip}}, {{destination.port}}, {{protocol}}, and for alerts
                     {{suricata.ruleID}}, {{suricata.severity}}
                   rule: "!has(self.filterTemplate) || self.filterTemplate.matches(r'^([^{}]|\\{\\{ *((source|destination)\\.(ip|port)|protocol|suricata\\.(ruleID|severity|category)|hubble\\.(dropReason|sourceNamespace|destinationNamespace)) *\\}\\})*$')"
+              createJobs:
+                description: "Whether matching events start CaptureJobs. With false, the policy only archives flows, and archiveFlows must be true. Absent: true."
+                type: boolean
+              maxFlowSize:
+                anyOf:
+                - type: integer
+                - type: string
+                description: "How much of a flow is archived for one event, as a quantity of whole bytes, 64Ki to 16Mi. A larger flow keeps its start and the packets around the event. Absent: 4Mi."
+                pattern: >-
+                  ^\+?([0-9]{1,16}(\.[0-9]{0,6})?|\.[0-9]{1,6})([KMGTPE]i|[mkMGTPE]|[eE]\+?[0-9]{1,2})?$
+                x-kubernetes-int-or-string: true
+                x-kubernetes-validations:
+                - message: must be a whole number of bytes from 64Ki to 16Mi, for example 4Mi
+                  rule: >-
+                    isQuantity(string(self)) && quantity(string(self)).compareTo(quantity('64Ki'))
+                    >= 0 && quantity(string(self)).compareTo(quantity('16Mi')) <= 0 &&
+                    quantity(string(self)).sub(int(quantity(string(self)).asApproximateFloat() +
+                    0.5)).compareTo(quantity('0')) == 0
               rateLimit:
                 description: How often the policy may start captures.
                 properties:
@@ -322,6 +343,9 @@ spec:
             - trigger
             type: object
             x-kubernetes-validations:
+            - fieldPath: .createJobs
+              message: may be false only when archiveFlows is true
+              rule: "!has(self.createJobs) || self.createJobs || (has(self.archiveFlows) && self.archiveFlows)"
             - fieldPath: .capture.filterTemplate
               message: "must not use suricata placeholders: a HubbleDrop event has no value for them"
               rule: >-
@@ -343,7 +367,7 @@ spec:
                 minimum: 0
                 type: integer
               conditions:
-                description: "Conditions: Accepted, TapResolved, SourceConnected, WithinRateLimit, HistorySufficient, CapturesComplete, Ready. A condition that is missing or of an older generation is stale."
+                description: "Conditions: Accepted, TapResolved, SourceConnected, WithinRateLimit, HistorySufficient, CapturesComplete, FlowsArchived, Ready. A condition that is missing or of an older generation is stale."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -399,6 +423,12 @@ spec:
               decisions:
                 description: Number of events by decision since the policy was created.
                 properties:
+                  archiveOnly:
+                    default: 0
+                    description: Events that matched while createJobs was false.
+                    format: int64
+                    minimum: 0
+                    type: integer
                   cooldown:
                     default: 0
                     description: >-

@@ -1106,6 +1106,86 @@ spec:
                       x-kubernetes-list-map-keys:
                       - name
                       x-kubernetes-list-type: map
+                    archive:
+                      description: "The archive of alert flows on the node. Absent: no policy archives flows of this tap, and the node has none."
+                      properties:
+                        bytes:
+                          description: "Disk space that the archive takes for all taps of the node. Absent: not known."
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        encrypted:
+                          description: "Whether new flows are encrypted. Absent: false."
+                          type: boolean
+                        events:
+                          description: "Events of this tap whose flows it has. Absent: not known."
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        limitBytes:
+                          description: "The most disk space that it may take. Absent: not known."
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        losses:
+                          description: "Flows that have left the archive before their retention, the newest first; at most 8 entries. Absent: none."
+                          items:
+                            description: Archived flows that are gone.
+                            properties:
+                              cause:
+                                description: "Why they are gone. Evicted: they gave way in a full archive. Damaged: their file is damaged, or was deleted."
+                                enum:
+                                - Evicted
+                                - Damaged
+                                type: string
+                              events:
+                                description: At least so many events have lost their flows.
+                                format: int64
+                                minimum: 0
+                                type: integer
+                              from:
+                                description: Time of the earliest of their events, rounded down.
+                                format: date-time
+                                type: string
+                              ruleID:
+                                description: "Signature id of their alerts, or 0 for dropped flows. Absent: the entry sums up several rules."
+                                format: int64
+                                maximum: 4294967295
+                                minimum: 0
+                                type: integer
+                              until:
+                                description: >-
+                                  Time of the latest of their events, rounded up. Other events of this period may
+                                  remain.
+                                format: date-time
+                                type: string
+                            required:
+                            - cause
+                            - events
+                            - from
+                            - until
+                            type: object
+                          maxItems: 8
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        missedEvents:
+                          description: >-
+                            Events since the sensor started whose packets had left the history, or could
+                            not be stored.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                        oldestEventTime:
+                          description: "Time of the oldest of these events. Absent: it has none, or that is not known."
+                          format: date-time
+                          type: string
+                        problem:
+                          description: "What keeps it from storing, reading or deleting flows, at most 256 characters. Absent: nothing."
+                          maxLength: 256
+                          type: string
+                      required:
+                      - missedEvents
+                      type: object
                     bytesObserved:
                       description: "Bytes of the packets observed. Absent: not measured."
                       format: int64

@@ -235,8 +235,8 @@ pub struct CapturePolicyStatus {
     /// Number of events by decision since the policy was created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decisions: Option<Decisions>,
-    /// Conditions: Accepted, TapResolved, SourceConnected, WithinRateLimit, HistorySufficient, CapturesComplete, Ready.
-    /// A condition that is missing or of an older generation is stale.
+    /// Conditions: Accepted, TapResolved, SourceConnected, WithinRateLimit, HistorySufficient, CapturesComplete,
+    /// FlowsArchived, Ready. A condition that is missing or of an older generation is stale.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

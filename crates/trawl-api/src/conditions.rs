@@ -46,12 +46,14 @@ words! {
     SourceConnected
     /// The policy can start another capture within its hourly limit. CapturePolicy.
     WithinRateLimit
-    /// A matching event would start a capture now. CapturePolicy.
+    /// A matching event would start a capture now, and be archived, as far as the policy asks for each. CapturePolicy.
     Ready
     /// The history of the tap reaches as far back as `preTrigger` on every node. CapturePolicy.
     HistorySufficient
     /// The recent captures of the policy contain the packets of their events. CapturePolicy.
     CapturesComplete
+    /// Every node of the tap archives the flows of matching events. CapturePolicy with `archiveFlows`.
+    FlowsArchived
     /// The node can capture. CaptureJob.
     TargetReady
     /// The filter compiles and can match packets. CaptureJob.
@@ -71,7 +73,7 @@ words! {
     /// policy, once it has ended.
     EventCaptured
     /// The file covers the time from the request on without loss. Manual CaptureJob, once its file is verified.
-    /// The CaptureJob of a policy has it only if a link was down.
+    /// The CaptureJob of a policy has it only if a link was down. With `fromArchive`, the file has the whole flow.
     WindowCovered
     /// The device responds and accepts the credential. PortMirror.
     DeviceReachable

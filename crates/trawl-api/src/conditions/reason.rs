@@ -116,6 +116,20 @@ words! {
     /// No capture of the policy has been checked for the packets of its event. Do: run `trawlctl policy drill` to test
     /// the policy.
     NoCaptures
+    /// The archive works on every node of the tap. Do: nothing.
+    FlowsArchived
+    /// The archive works, but flows have left it before their retention. Look: the message;
+    /// `status.targets[].archive.losses` of the tap. Do: silence noisy rules, or enlarge the archive: docs/archive.md.
+    FlowsLost
+    /// The flow of an event of the last 15 minutes was not archived. Look: the message names the node and the cause.
+    /// Do: raise `--history`; for drops, make sure that a current sensor of the tap runs on that node.
+    FlowsMissed
+    /// A node cannot archive flows. The policy still starts its captures. Look: the message;
+    /// `status.targets[].archive.problem` of the tap. Do: follow the steps for the alert `TrawlArchiveFailing`.
+    ArchiveFailing
+    /// A node does not report its archive. Look: the message; the versions of the operator and the sensor.
+    /// Do: wait a minute, then restore or upgrade the sensor of that node.
+    ArchiveUnknown
     /// The node can capture. Do: nothing.
     TargetReady
     /// The node cannot capture, or its sensor has not reported. Look: `status.targets[].heartbeatTime` of the tap;
@@ -182,7 +196,8 @@ words! {
     /// policy. Look: the message; `trawlctl tap describe`. Do: raise `--history`, or keep the history on disk: docs/history.md.
     HistoryTooShort
     /// `maxSize` left no room for a part of the event's flow, or was reached before the pod of a manual capture had
-    /// started. Look: the message. Do: raise `maxSize`, narrow the filter, or shorten `preTrigger`.
+    /// started. An archived flow is also cut at the policy's `maxFlowSize`.
+    /// Look: the message. Do: raise that limit, narrow the filter, or shorten `preTrigger`.
     SizeLimitReached
     /// Packets were lost in the window of the capture. Look: the losses by stage in `trawlctl capture view`.
     /// Do: for losses in the history, raise `--history` or narrow the filter; for the others, see docs/nic-check.md.
@@ -204,6 +219,9 @@ words! {
     /// The pod of a manual capture started more than two minutes after the request, so the file begins later than requested.
     /// Look: image pulls and load of the sensor node. Do: remove the cause, then capture again.
     StartedLate
+    /// The flow was still open where the file from the archive ends. Look: the message gives that time.
+    /// Do: if the flow is still being archived, create another capture after its end.
+    FlowNotEnded
     /// The device answers. Do: nothing.
     DeviceReachable
     /// The device is unreachable. Its mirror stays as it was. Look: address, port and firewall; `/ip/service` on it.

@@ -75,6 +75,11 @@ pub fn create() -> Vec<Case> {
     let reference = json!({"name": "p", "uid": "u", "generation": 1});
     let drop = json!({"dropReason": "POLICY_DENIED"});
     let mut cases = vec![
+        manual(json!({"fromArchive": true}), "spec.fromArchive"),
+        policy(
+            json!({"fromArchive": true, "forEvent": snapshot}),
+            "spec.fromArchive",
+        ),
         manual(json!({"requestType": "Cron"}), "spec.requestType"),
         manual(json!({"tapRef": null}), "spec.tapRef"),
         manual(json!({"tapRef": {"name": ""}}), "spec.tapRef.name"),
@@ -315,6 +320,7 @@ pub fn create() -> Vec<Case> {
 pub fn update() -> Vec<Case> {
     let snapshot = super::sample(POLICY)["spec"]["trigger"].clone();
     vec![
+        manual(json!({"fromArchive": false}), "spec.fromArchive"),
         manual(json!({"tapRef": {"name": "other"}}), "spec.tapRef"),
         manual(json!({"targetNode": "other"}), "spec.targetNode"),
         policy(json!({"targetNode": null}), "spec.targetNode"),
@@ -382,6 +388,10 @@ pub fn allowed() -> Vec<Case> {
 
 pub fn accepted() -> Vec<Case> {
     let mut cases = vec![
+        manual(
+            json!({"fromArchive": true, "forEvent": super::sample(POLICY)["spec"]["trigger"]}),
+            "",
+        ),
         manual(
             json!({"requestType": null, "filter": null, "snaplen": null, "retention": null}),
             "",

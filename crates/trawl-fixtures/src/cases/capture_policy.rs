@@ -36,6 +36,16 @@ pub fn create() -> Vec<Case> {
     let many: Vec<String> = (0..65).map(|n| format!("word-{n}")).collect();
     let rule_ids: Vec<u32> = (0..257).collect();
     let mut cases = vec![
+        policy(json!({"maxFlowSize": 65_535}), "spec.maxFlowSize"),
+        policy(json!({"maxFlowSize": "17Mi"}), "spec.maxFlowSize"),
+        policy(
+            json!({"createJobs": false, "archiveFlows": null}),
+            "spec.createJobs",
+        ),
+        policy(
+            json!({"createJobs": false, "archiveFlows": false}),
+            "spec.createJobs",
+        ),
         policy(json!({"tapRef": null}), "spec.tapRef"),
         policy(json!({"tapRef": {"name": ""}}), "spec.tapRef.name"),
         policy(json!({"tapRef": {"name": "Upper"}}), "spec.tapRef.name"),
@@ -262,6 +272,8 @@ pub fn accepted() -> Vec<Case> {
     let words: Vec<String> = (0..64).map(|n| format!("word-{n}")).collect();
     let rule_ids: Vec<u32> = (0..256).collect();
     let mut cases = vec![
+        policy(json!({"maxFlowSize": "64Ki", "createJobs": false}), ""),
+        policy(json!({"maxFlowSize": "16Mi"}), ""),
         policy(json!({"tapRef": {"name": "a".repeat(253)}}), ""),
         policy(json!({"armed": null, "retention": null}), ""),
         alert(json!({"severities": [4], "categories": null}), ""),
