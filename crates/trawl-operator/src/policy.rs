@@ -11,11 +11,11 @@ use kube::api::{Patch, PatchParams};
 use serde_json::json;
 use tokio::sync::Notify;
 use trawl_api::names::{OPERATOR_FIELD_MANAGER, TAP_UID_LABEL};
-use trawl_api::{CapturePolicy, Reason, TriggerType};
+use trawl_api::{CapturePolicy, Reason};
 use trawl_config::pods::tap_objects_name;
 use trawl_kube::apply::apply_status_at;
 use trawl_kube::watch::{self, cache};
-use trawl_policy::orders::{ArmedPolicies, POLICIES_KEY, for_sensors};
+use trawl_policy::orders::{ArmedPolicies, POLICIES_KEY};
 use trawl_policy::witness;
 
 use crate::context::Context;
@@ -24,8 +24,6 @@ use crate::context::Context;
 const INTERVAL: Duration = Duration::from_secs(10);
 /// Least time between two rounds, so that a burst of status writes causes few of them.
 const DEBOUNCE: Duration = Duration::from_millis(500);
-/// Half of what a ConfigMap holds. Further policies get their holds by order of the worker.
-const MAX_POLICY_BYTES: usize = 512 << 10;
 
 /// Runs until `stop`.
 pub async fn run(ctx: Arc<Context>, stop: impl Future<Output = ()>) {
@@ -106,18 +104,11 @@ async fn publish(ctx: &Context, config_map: &ConfigMap, armed: &[Arc<CapturePoli
     let Some(tap) = owner.filter(|tap| config_map.name_any() == tap_objects_name(&tap.uid)) else {
         return;
     };
-    let own = armed.iter().filter(|policy| {
-        policy.spec.tap_ref.name == tap.name && policy.spec.trigger.type_ == TriggerType::SuricataAlert
-    });
-    let mut bytes = 0;
-    let policies = own.map(|policy| for_sensors(policy)).take_while(|policy| {
-        bytes += json!(policy).to_string().len();
-        bytes <= MAX_POLICY_BYTES
-    });
-    let wanted = ArmedPolicies {
-        defaults: ctx.config.capture,
-        policies: policies.collect(),
-    };
+    let own = armed
+        .iter()
+        .map(Arc::as_ref)
+        .filter(|policy| policy.spec.tap_ref.name == tap.name);
+    let wanted = ArmedPolicies::new(own.collect(), ctx.config.capture, ctx.config.retention.ceiling());
     let text = (wanted != ArmedPolicies::default()).then(|| json!(wanted).to_string());
     if config_map.data.as_ref().and_then(|data| data.get(POLICIES_KEY)) == text.as_ref() {
         return;

@@ -14,6 +14,8 @@ use trawl_events::observation::Flow;
 use crate::decide::armed_tap;
 use crate::{DecisionHistory, Policy, job};
 
+/// Begins the problem of an archive that works, but has missed the packets of a recent event.
+pub const HISTORY_MISS: &str = "the history did not have the packets of a recent event";
 /// A dropped packet ranks after the most severe alerts.
 const DROP_SEVERITY: u8 = 2;
 

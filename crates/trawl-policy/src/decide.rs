@@ -58,7 +58,8 @@ pub(super) fn wanted_capture<'a>(
 ) -> Result<WantedCapture<'a>, Outcome> {
     let tap = armed_tap(event, policy, history)?;
     let flow = event.flow.as_ref().ok_or(Outcome::Failed(Failure::NoAddresses))?;
-    if !policy.spec.creates_jobs() {
+    // A drill proves the way of an event and of a file, which an export from the archive needs too.
+    if !policy.spec.creates_jobs() && event.drill.is_none() {
         return Err(Outcome::ArchiveOnly);
     }
     Ok(WantedCapture::new(event, flow, policy, tap))

@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 pub mod archive;
+mod archive_condition;
 pub mod clock;
 mod completeness;
 mod decide;

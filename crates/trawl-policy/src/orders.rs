@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use trawl_api::{CaptureJob, CapturePolicy};
+use trawl_api::{CaptureJob, CapturePolicy, TriggerType};
+use trawl_artifact::archive::ArchiveRequest;
 pub use trawl_artifact::join::{Coverage, JoinRequest};
 use trawl_config::installation::CaptureDefaults;
 use trawl_events::observation::Flow;
@@ -15,13 +16,61 @@ pub const POLICIES_KEY: &str = "_policies";
 pub const PATH: &str = "/v1/orders";
 /// How long the worker waits for an order before it answers with none.
 pub const POLL_TIME: Duration = Duration::from_secs(8);
+/// Half of what a ConfigMap holds. Further policies get their reservations by order of the worker.
+const MAX_POLICY_BYTES: usize = 512 << 10;
 
-/// What a sensor needs to place reservations without the worker.
+/// What a sensor needs to place reservations and to archive flows without the worker.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ArmedPolicies {
     pub defaults: CaptureDefaults,
     /// Those for the alerts of this tap.
     pub policies: Vec<CapturePolicy>,
+    /// Present if a policy on alerts or drops archives flows of this tap.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveSettings>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchiveSettings {
+    /// A stored policy keeps its longer retention when the ceiling is lowered.
+    pub retention_ceiling: Duration,
+    /// Policies that archive the flows of alerts, and do not fit into the ConfigMap.
+    pub omitted_policies: usize,
+}
+
+impl ArmedPolicies {
+    /// Takes the armed policies of one tap, in the order of their names.
+    pub fn new(
+        mut armed: Vec<&CapturePolicy>,
+        defaults: CaptureDefaults,
+        retention_ceiling: Duration,
+    ) -> Self {
+        let archives = armed.iter().any(|policy| policy.spec.archives_flows());
+        armed.retain(|policy| policy.spec.trigger.type_ == TriggerType::SuricataAlert);
+        // No order of the worker makes up for an archiving policy that is left out.
+        armed.sort_by_key(|policy| !policy.spec.archives_flows());
+        let mut bytes = 0;
+        let policies = Vec::from_iter(
+            armed
+                .iter()
+                .map(|policy| for_sensors(policy))
+                .take_while(|policy| {
+                    bytes += serde_json::json!(policy).to_string().len();
+                    bytes <= MAX_POLICY_BYTES
+                }),
+        );
+        let omitted = armed[policies.len()..].iter();
+        let settings = ArchiveSettings {
+            retention_ceiling,
+            omitted_policies: omitted.filter(|policy| policy.spec.archives_flows()).count(),
+        };
+        Self {
+            defaults,
+            policies,
+            archive: archives.then_some(settings),
+        }
+    }
 }
 
 /// A sensor's request for orders, which also shows that it reaches the worker.
@@ -37,6 +86,9 @@ pub struct Poll {
     /// list that has such an order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joins: Option<Vec<(u64, Option<Coverage>)>>,
+    /// Number of the last [`Order::Archive`] that it got, or 0. Absent from older sensors, which cannot read that order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive_after: Option<u64>,
 }
 
 /// An order and its number, which grows.
@@ -52,6 +104,8 @@ pub enum Order {
     Drill { id: String, policy: Box<CapturePolicy> },
     /// Ask the capture daemon, and answer in the next poll.
     Join(JoinRequest),
+    /// Archive the flow of a dropped packet. These orders have their own queue and numbers.
+    Archive(Box<ArchiveRequest>),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -57,6 +57,8 @@ pub struct Sources {
     pub hubble: Result<BTreeSet<String>, String>,
     sensors: HashMap<SensorKey, LastPoll>,
     gaps: BTreeMap<(Source, GapCause), RecentGaps>,
+    /// The drops whose orders have reached no sensor, by the UID of the tap. The message is the node of the last.
+    unarchived: HashMap<String, RecentGaps>,
 }
 
 impl Default for Sources {
@@ -67,6 +69,7 @@ impl Default for Sources {
             ),
             sensors: HashMap::new(),
             gaps: BTreeMap::new(),
+            unarchived: HashMap::new(),
         }
     }
 }
@@ -95,10 +98,34 @@ impl Sources {
         };
     }
 
+    /// Notes that the order to archive a drop has not reached the sensor of a node.
+    pub fn add_unarchived(&mut self, tap_uid: &str, node: &str, now: Timestamp) {
+        let latest = self.unarchived.entry(tap_uid.into()).or_default();
+        *latest = RecentGaps {
+            count: latest.count + 1,
+            at: now,
+            message: node.into(),
+        };
+    }
+
+    /// Describes the recent drops that no sensor of a tap was told to archive.
+    pub(super) fn unarchived(&self, tap_uid: &str) -> Option<String> {
+        let RecentGaps {
+            count,
+            at,
+            message: node,
+        } = self.unarchived.get(tap_uid)?;
+        Some(format!(
+            "drops that were not archived: {count}, last at {at:.0} on node {node}, where the sensor of the tap is \
+             absent, overloaded or too old"
+        ))
+    }
+
     /// Forgets sensors that are disconnected, and gaps that are no longer shown.
     pub fn expire(&mut self, now: Timestamp) {
         self.sensors.retain(|_, poll| poll.at > now - SENSOR_TIMEOUT);
         self.gaps.retain(|_, recent| recent.at > now - SHOWN_FOR);
+        self.unarchived.retain(|_, recent| recent.at > now - SHOWN_FOR);
     }
 
     /// Whether the sensor of a tap on a node is connected, and so still writes its reports.

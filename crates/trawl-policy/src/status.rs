@@ -12,7 +12,8 @@ use trawl_events::category::known_category;
 
 use super::sources::{SHOWN_FOR, Source, Sources};
 use super::{
-    Counts, Engine, FailedDecision, Limit, Policy, Problem, ResolvedTap, completeness, drill, limits, reach,
+    Counts, Engine, FailedDecision, Limit, Policy, Problem, ResolvedTap, archive_condition, completeness,
+    drill, limits, reach,
 };
 
 pub struct PolicyFacts<'a> {
@@ -42,10 +43,20 @@ pub fn derive(f: &PolicyFacts<'_>) -> CapturePolicyStatus {
         within_rate_limit(f, &policy),
     ];
 
-    let failing = conditions.iter().find(|condition| condition.status == False);
+    let archived = archive_condition::condition(f);
+    let failing = conditions
+        .iter()
+        .filter(|condition| condition.status == False)
+        .chain(
+            archived
+                .iter()
+                .filter(|condition| archive_condition::degrades(f, condition)),
+        )
+        // A reached limit must not hide a fault.
+        .min_by_key(|condition| condition.reason == Reason::RateLimited);
     let problem = failing
         .map(|condition| Problem::new(condition.reason, &condition.message))
-        .or_else(|| f.dependency.cloned());
+        .or_else(|| f.dependency.filter(|_| spec.creates_jobs()).cloned());
     let ready =
         |status, reason, message| ObservedCondition::new(ConditionType::Ready, status, reason, message);
     let (phase, ready) = match problem {
@@ -88,7 +99,8 @@ pub fn derive(f: &PolicyFacts<'_>) -> CapturePolicyStatus {
         decisions: Some(counts.decisions),
         conditions: conditions
             .iter()
-            .chain(&warnings)
+            .chain(warnings.iter().filter(|_| spec.creates_jobs()))
+            .chain(&archived)
             .chain([&ready])
             .map(|condition| merge(stored, condition, generation, f.now))
             .collect(),
@@ -198,6 +210,13 @@ fn within_rate_limit(f: &PolicyFacts<'_>, policy: &Result<Policy, Problem>) -> O
         Ok(policy) => policy,
         Err(problem) => return condition(Unknown, problem.reason, String::new()),
     };
+    if !policy.spec.creates_jobs() {
+        return condition(
+            True,
+            Reason::WithinRateLimit,
+            "no limit applies to archived flows".into(),
+        );
+    }
     if let Some(until) = Limit::PerHour.reached_until(policy, &f.engine.history, f.now) {
         let limit = policy.spec.rate_limit.max_captures_per_hour;
         return condition(
@@ -223,6 +242,9 @@ fn within_rate_limit(f: &PolicyFacts<'_>, policy: &Result<Policy, Problem>) -> O
 /// Describes the threshold, the last failure and the last drill of an armed policy.
 fn ready_message(f: &PolicyFacts<'_>, counts: &Counts) -> String {
     let mut parts = Vec::new();
+    if !f.policy.spec.creates_jobs() {
+        parts.push(crate::Outcome::ArchiveOnly.to_string());
+    }
     let threshold = f
         .policy
         .spec

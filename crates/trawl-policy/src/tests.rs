@@ -1,6 +1,7 @@
 //! The samples of the API as policies, and events for them.
 
 mod alerts;
+mod archive;
 mod cases;
 mod laws;
 mod noise;

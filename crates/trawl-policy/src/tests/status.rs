@@ -74,6 +74,12 @@ impl Scene {
         assert!(found.starts_with(expected), "{found}");
     }
 
+    fn set_archive(&mut self, changes: Value) {
+        self.policy.spec.archive_flows = Some(true);
+        let archive = merged(json!({"events": 1, "missedEvents": 0}), changes);
+        self.tap().status.as_mut().unwrap().targets[0].archive = serde_json::from_value(archive).unwrap();
+    }
+
     fn tap(&mut self) -> &mut NetworkTap {
         self.tap.as_mut().unwrap()
     }
@@ -314,5 +320,59 @@ fn spent_share_warns_and_leaves_the_policy_armed() {
     scene.shows(
         "WithinRateLimit",
         "Armed True ShareLimited: maxCapturesPerRule is reached for rule 7 until 2027-01-15T09:00:00Z",
+    );
+}
+
+#[test]
+fn policy_shows_what_its_archive_misses_and_loses() {
+    let mut scene = Scene::new(ON_ALERTS);
+    let loss = |rule, time| json!({"losses": [{"cause": "Evicted", "ruleID": rule, "from": time, "until": time, "events": 3}]});
+    for (archive, expected) in [
+        (json!({}), "Armed True FlowsArchived"),
+        (loss(7, at(0)), "Armed True FlowsLost"),
+        (loss(0, at(0)), "Armed True FlowsArchived"),
+        (loss(7, Timestamp::UNIX_EPOCH), "Armed True FlowsArchived"),
+        (json!({"events": null}), "Armed Unknown ArchiveUnknown"),
+        (
+            json!({"problem": crate::archive::HISTORY_MISS}),
+            "Armed False FlowsMissed",
+        ),
+        (
+            json!({"problem": "full"}),
+            "Degraded False ArchiveFailing: the archive on node sensor-1: full",
+        ),
+    ] {
+        scene.set_archive(archive);
+        scene.shows("FlowsArchived", expected);
+    }
+    jobs(&mut scene.engine, &alert(0, json!({})), at(0));
+    scene.shows("Ready", "Degraded False ArchiveFailing");
+}
+
+#[test]
+fn sensor_that_never_reports_an_archive_degrades_the_policy() {
+    let mut scene = Scene::new(ON_ALERTS);
+    scene.set_archive(Value::Null);
+    scene.policy.status = Some(scene.status());
+    scene.shows("FlowsArchived", "Armed Unknown ArchiveUnknown");
+    for condition in &mut scene.policy.status.as_mut().unwrap().conditions {
+        condition.last_transition_time.0 -= Duration::from_secs(60);
+    }
+    scene.shows("Ready", "Degraded False ArchiveUnknown: node sensor-1");
+}
+
+#[test]
+fn archive_only_policy_is_judged_by_its_archive_alone() {
+    let mut scene = Scene::new(ON_DROPS);
+    scene.sources.hubble = Ok([NODE.into()].into());
+    scene.set_archive(json!({}));
+    scene.policy.spec.create_jobs = Some(false);
+    scene.dependency = Some(Problem::new(Reason::AuditUnavailable, ""));
+    scene.shows("Ready", "Armed True Accepted: the policy archives flows");
+    assert!(scene.status().conditions.iter().all(|c| c.status == "True"));
+    scene.sources.add_unarchived(TAP, NODE, at(0));
+    scene.shows(
+        "Ready",
+        "Degraded False FlowsMissed: drops that were not archived: 1",
     );
 }

@@ -1,0 +1,145 @@
+//! Whether the flows of a policy are being archived, and which have left the archive early.
+
+use std::time::Duration;
+
+use trawl_api::conditions::ConditionStatus::{False, True, Unknown};
+use trawl_api::conditions::{ConditionStatus, ObservedCondition, find};
+use trawl_api::{ConditionType, FlowArchiveLoss, FlowArchiveLossCause, Reason, TargetStatus, TriggerType};
+
+use crate::archive::HISTORY_MISS;
+use crate::status::PolicyFacts;
+
+/// How long the sensors may take to learn of a policy and to report their archives.
+const REPORT_GRACE: Duration = Duration::from_secs(60);
+
+/// The condition `FlowsArchived` of a policy that archives flows.
+pub(super) fn condition(f: &PolicyFacts<'_>) -> Option<ObservedCondition> {
+    f.policy.spec.archives_flows().then(|| {
+        let (status, reason, message) = observe(f);
+        ObservedCondition::new(ConditionType::FlowsArchived, status, reason, message)
+    })
+}
+
+/// Whether the condition makes its policy Degraded.
+pub(super) fn degrades(f: &PolicyFacts<'_>, condition: &ObservedCondition) -> bool {
+    match condition.reason {
+        Reason::ArchiveFailing => true,
+        Reason::FlowsMissed => !f.policy.spec.creates_jobs(),
+        Reason::ArchiveUnknown => find(f.policy.conditions(), condition.type_).is_some_and(|stored| {
+            stored.status == Unknown.as_str() && stored.last_transition_time.0 <= f.now - REPORT_GRACE
+        }),
+        _ => false,
+    }
+}
+
+fn observe(f: &PolicyFacts<'_>) -> (ConditionStatus, Reason, String) {
+    if !f.policy.spec.armed {
+        return (False, Reason::Disarmed, "the policy is not armed".into());
+    }
+    let uid = f
+        .tap
+        .and_then(|tap| tap.metadata.uid.as_deref())
+        .unwrap_or_default();
+    let targets = f
+        .tap
+        .and_then(|tap| tap.status.as_ref())
+        .map_or(&[][..], |status| &status.targets);
+    let archives = || {
+        targets
+            .iter()
+            .filter_map(|target| Some((&target.node_name, target.archive.as_ref()?)))
+    };
+    let problem = |is_miss: bool| {
+        archives().find_map(|(node, archive)| {
+            let problem = archive.problem.as_ref()?;
+            (problem.starts_with(HISTORY_MISS) == is_miss)
+                .then(|| format!("the archive on node {node}: {problem}"))
+        })
+    };
+    if let Some(message) = problem(false) {
+        return (False, Reason::ArchiveFailing, message);
+    }
+    let is_silent = |target: &&TargetStatus| {
+        target
+            .archive
+            .as_ref()
+            .is_none_or(|archive| archive.events.is_none())
+            || !f.sources.is_polling(uid, &target.node_name)
+    };
+    if let Some(TargetStatus { node_name, .. }) = targets.iter().find(is_silent) {
+        let message = format!(
+            "node {node_name} does not report its archive; its sensor may be starting, stopped or too old"
+        );
+        return (Unknown, Reason::ArchiveUnknown, message);
+    }
+    if targets.is_empty() {
+        return (
+            Unknown,
+            Reason::ArchiveUnknown,
+            "no node of the tap reports its archive".into(),
+        );
+    }
+    let is_on_drops = f.policy.spec.trigger.type_ == TriggerType::HubbleDrop;
+    let undelivered = f.sources.unarchived(uid).filter(|_| is_on_drops);
+    if let Some(message) = undelivered.or_else(|| problem(true)) {
+        return (False, Reason::FlowsMissed, message);
+    }
+    let mut losses = Vec::from_iter(archives().flat_map(|(node, archive)| {
+        archive
+            .losses
+            .iter()
+            .filter(|loss| may_concern(f, loss))
+            .map(move |loss| (node, loss))
+    }));
+    losses.sort_by_key(|(_, loss)| loss.until.0);
+    let oldest = archives()
+        .filter_map(|(_, archive)| archive.oldest_event_time.as_ref())
+        .min();
+    let mut parts = vec![oldest.map_or_else(
+        || "the archive has no flow of the tap".into(),
+        |time| format!("the oldest archived event of the tap is from {:.0}", time.0),
+    )];
+    parts.extend(
+        losses
+            .iter()
+            .rev()
+            .take(2)
+            .map(|(node, loss)| describe(node, loss)),
+    );
+    parts.extend((losses.len() > 2).then(|| "the NetworkTap lists further losses".into()));
+    parts.extend(
+        is_on_drops.then(|| "drops at egress or within a node pass no tap, and are not archived".into()),
+    );
+    let reason = if losses.is_empty() {
+        Reason::FlowsArchived
+    } else {
+        Reason::FlowsLost
+    };
+    (True, reason, parts.join("; "))
+}
+
+/// Whether the policy may have archived these flows, and would still keep them.
+fn may_concern(f: &PolicyFacts<'_>, loss: &FlowArchiveLoss) -> bool {
+    let is_own = |rule| match &f.policy.spec.trigger.suricata_alert {
+        Some(alerts) => rule != 0 && (alerts.rule_ids.is_empty() || alerts.rule_ids.contains(&rule)),
+        None => rule == 0,
+    };
+    let age = Duration::try_from(f.now.duration_since(loss.until.0)).unwrap_or_default();
+    loss.rule_id.is_none_or(is_own) && age < f.policy.spec.effective_retention()
+}
+
+fn describe(node: &str, loss: &FlowArchiveLoss) -> String {
+    let rule = match loss.rule_id {
+        Some(0) => "drops".into(),
+        Some(id) => format!("rule {id}"),
+        None => "several rules".into(),
+    };
+    let cause = match loss.cause {
+        FlowArchiveLossCause::Evicted => "gave way in the full archive",
+        FlowArchiveLossCause::Damaged => "are in a damaged or deleted file",
+    };
+    format!(
+        "flows of {rule} from {:.0} to {:.0} {cause} on node {node}",
+        loss.from.0, loss.until.0
+    )
+}

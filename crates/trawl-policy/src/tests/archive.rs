@@ -1,0 +1,118 @@
+//! Which flows are archived, and what the sensors are told about it.
+
+use super::*;
+use crate::archive::{ArchiveRequest, ArchivedEvent, requests};
+use crate::orders::ArmedPolicies;
+
+fn archiving(name: &str, spec: Value) -> CapturePolicy {
+    object(ON_ALERTS, name, merged(json!({"archiveFlows": true}), spec))
+}
+
+fn requested(engine: &mut Engine, event: &Event) -> Vec<ArchiveRequest> {
+    let selected = engine.select(event).unwrap();
+    requests(event, &selected, &engine.history)
+}
+
+#[test]
+fn rate_limited_alert_is_archived_under_the_fingerprint_of_jobs() {
+    let mut engine = engine_of(&[archiving("p", json!({"rateLimit": {"maxCapturesPerHour": 1}}))]);
+    assert_eq!(jobs(&mut engine, &alert(0, json!({})), at(0)).len(), 1);
+    let event = alert(1, json!({"src_ip": "10.0.0.3", "vlan": [5]}));
+    let request = requested(&mut engine, &event).remove(0);
+    assert_eq!(engine.evaluate(&event, at(1)).unwrap()[0].1.name(), "RateLimited");
+    assert_eq!(request.fingerprint, trigger_snapshot(&event).fingerprint);
+    assert_eq!(
+        (request.rule_id, request.severity, request.max_flow_bytes),
+        (7, 1, 4 << 20)
+    );
+    assert_eq!(
+        (request.flow.unwrap().ports, request.vlans),
+        (Some([1000, 443]), vec![5])
+    );
+    let stored: ArchivedEvent = serde_json::from_str(&request.description).unwrap();
+    assert_eq!(
+        (stored.id, stored.trigger),
+        (request.id, trigger_snapshot(&event))
+    );
+}
+
+#[test]
+fn only_armed_matching_policies_with_the_field_archive() {
+    for spec in [
+        json!({"archiveFlows": null}),
+        json!({"archiveFlows": false}),
+        json!({"armed": false}),
+        json!({"trigger": {"suricataAlert": {"severities": [3]}}}),
+    ] {
+        let mut engine = engine_of(&[archiving("p", spec.clone())]);
+        assert_eq!(requested(&mut engine, &alert(0, json!({}))), [], "{spec}");
+    }
+}
+
+#[test]
+fn payload_never_gets_the_retention_of_a_header_policy() {
+    let policy = |name, retention, snaplen| {
+        archiving(
+            name,
+            json!({"retention": retention, "capture": {"snaplen": snaplen}}),
+        )
+    };
+    let mut engine = engine_of(&[
+        policy("a", "1h", 96),
+        policy("b", "2h", 0),
+        policy("c", "9h", 128),
+        policy("d", "2h", 0),
+    ]);
+    let found = requested(&mut engine, &alert(0, json!({})));
+    let terms = found
+        .iter()
+        .map(|request| (request.retention.as_secs() / 3600, request.snaplen));
+    assert_eq!(Vec::from_iter(terms), [(2, 0), (9, 128)]);
+}
+
+#[test]
+fn drops_are_archived_from_the_threshold_on() {
+    let spec =
+        json!({"archiveFlows": true, "trigger": {"hubbleDrop": {"threshold": {"count": 2, "window": "1m"}}}});
+    let mut engine = engine(ON_DROPS, spec);
+    let counts =
+        [0, 1].map(|millis| requested(&mut engine, &drop_between(millis, "10.0.0.1", "10.0.0.2")).len());
+    assert_eq!(counts, [0, 1]);
+}
+
+#[test]
+fn archive_only_policy_creates_a_job_only_for_its_drill() {
+    let mut policy = archiving("p", json!({"createJobs": false}));
+    policy.metadata.annotations = Some([(trawl_api::names::DRILL_ANNOTATION.into(), "1".into())].into());
+    let made_up = Event {
+        drill: drill::pending(&policy).map(Into::into),
+        ..alert(1, json!({}))
+    };
+    let mut engine = engine_of(&[policy]);
+    for (event, expected) in [(alert(0, json!({})), (1, 0)), (made_up, (0, 1))] {
+        assert_eq!(
+            (
+                requested(&mut engine, &event).len(),
+                jobs(&mut engine, &event, at(1)).len()
+            ),
+            expected
+        );
+    }
+    assert_eq!(engine.counts("p").decisions.archive_only, 1);
+}
+
+#[test]
+fn sensors_get_archiving_policies_first_and_learn_of_omitted_ones() {
+    let (plain, archives) = (
+        archiving("a", json!({"archiveFlows": false})),
+        archiving("z", json!({})),
+    );
+    let on_drops = object(ON_DROPS, "d", json!({"archiveFlows": true}));
+    let publish = |armed| ArmedPolicies::new(armed, ArmedPolicies::default().defaults, Duration::ZERO);
+    assert_eq!(publish(vec![&plain]).archive, None);
+    assert!(publish(vec![&on_drops]).archive.is_some());
+    let crowded = publish([vec![&plain; 2000], vec![&archives]].concat());
+    assert!(crowded.policies.len() < 2000 && crowded.policies[0].spec.archives_flows());
+    let cut = publish(vec![&archives; 2000]);
+    assert_eq!(cut.policies.len() + cut.archive.unwrap().omitted_policies, 2000);
+}
