@@ -70,13 +70,18 @@ fn creation(rules: &Rules, request: &Request, new: &CaptureJobSpec, findings: &m
     capture_settings::retention(rules, new.effective_retention(), findings);
     capture_settings::tap(request.tap, findings);
     capture_settings::snaplen("spec.snaplen", new.snaplen, findings);
-    capture_settings::pre_trigger("spec.preTrigger", new.effective_pre_trigger(), findings);
+    if !new.is_from_archive() {
+        capture_settings::pre_trigger("spec.preTrigger", new.effective_pre_trigger(), findings);
+    }
 }
 
 fn filter(rules: &Rules, new: &CaptureJobSpec, findings: &mut Findings) {
     let text = new.filter.as_deref().unwrap_or_default();
     if text.trim().is_empty() {
-        return capture_settings::empty_filter(FILTER, findings);
+        if !new.is_from_archive() {
+            capture_settings::empty_filter(FILTER, findings);
+        }
+        return;
     }
     if findings.has(FILTER) {
         return;
@@ -147,6 +152,7 @@ fn changed(new: &CaptureJobSpec, old: &CaptureJobSpec) -> Vec<&'static str> {
         ("policyRef", new.policy_ref != old.policy_ref),
         ("trigger", new.trigger != old.trigger),
         ("forEvent", new.for_event != old.for_event),
+        ("fromArchive", new.from_archive != old.from_archive),
         (
             "otherFlowsPreTrigger",
             new.other_flows_pre_trigger != old.other_flows_pre_trigger,

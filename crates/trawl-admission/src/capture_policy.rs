@@ -36,11 +36,17 @@ pub fn validate(rules: &Rules, request: &Request, object: &Value, findings: &mut
     template::check(rules, &new, findings);
     capture_settings::retention(rules, new.effective_retention(), findings);
     if new.armed && request.operation == Operation::Create {
+        let effect = if new.creates_jobs() {
+            "starts a capture"
+        } else {
+            "has its flow archived"
+        };
         findings.warn(
             "spec.armed",
-            "the policy is created armed: the next event that matches starts a capture",
+            &format!("the policy is created armed: the next event that matches {effect}"),
         );
     }
+    archive(&new, findings);
     for (field, share) in [
         (
             "spec.rateLimit.maxCapturesPerRule",
@@ -58,7 +64,9 @@ pub fn validate(rules: &Rules, request: &Request, object: &Value, findings: &mut
     capture_settings::tap(request.tap, findings);
     capture_settings::snaplen("spec.capture.snaplen", new.capture.snaplen, findings);
     let before = new.capture.effective_pre_trigger();
-    if GoDuration::parse(DEFAULT_PRE_TRIGGER).is_ok_and(|default| before.get() > default.get()) {
+    if new.creates_jobs()
+        && GoDuration::parse(DEFAULT_PRE_TRIGGER).is_ok_and(|default| before.get() > default.get())
+    {
         capture_settings::pre_trigger("spec.capture.preTrigger", before.get(), findings);
     }
     if let Some(alert) = &new.trigger.suricata_alert {
@@ -100,6 +108,20 @@ pub fn drills(rules: &Rules, request: &Request, findings: &mut Findings) {
         findings.problem(
             format!("metadata.annotations[{DRILL_RESULT_ANNOTATION}]"),
             "is reserved for the event worker of Trawl; remove it from the manifest, and run trawlctl policy drill",
+        );
+    }
+}
+
+/// Warns of settings that do not do to archived flows what they seem to.
+fn archive(spec: &CapturePolicySpec, findings: &mut Findings) {
+    if spec.max_flow_size.is_some() && !spec.archives_flows() {
+        findings.warn("spec.maxFlowSize", "has no effect: set archiveFlows to true");
+    }
+    let template = spec.capture.filter_template.as_deref().unwrap_or_default();
+    if !spec.creates_jobs() && !template.trim().is_empty() {
+        findings.warn(
+            "spec.capture.filterTemplate",
+            "applies only to drills while createJobs is false: the archive keeps the flow of every matching event",
         );
     }
 }

@@ -17,7 +17,10 @@ pub fn check(rules: &Rules, spec: &CapturePolicySpec, findings: &mut Findings) {
         Err(error) => return findings.replace(FIELD, error.to_string()),
     };
     if template.is_blank() {
-        return capture_settings::empty_filter(FIELD, findings);
+        if spec.creates_jobs() {
+            capture_settings::empty_filter(FIELD, findings);
+        }
+        return;
     }
     if findings.has(FIELD) {
         return;

@@ -1,6 +1,7 @@
 //! Life of a CaptureJob: Pending, Capturing, Storing, then Completed or Failed, and never back.
 
 mod adoption;
+mod archived;
 mod blocked;
 mod cleanup;
 mod content;
@@ -32,3 +33,4 @@ pub use facts::{
     VerifiedArtifact,
 };
 pub use recording::{manual_request_ns, recording};
+pub use trigger::why_not_on_interface;

@@ -172,6 +172,7 @@ fn every_field_but_retention_is_immutable_by_presence_and_value() {
         (MANUAL, json!({"filter": null}), "filter"),
         (MANUAL, json!({"filter": ""}), "filter"),
         (MANUAL, json!({"filterTunnels": true}), "filterTunnels"),
+        (MANUAL, json!({"fromArchive": true}), "fromArchive"),
         (MANUAL, json!({"duration": "2m1s"}), "duration"),
         (MANUAL, json!({"snaplen": 128}), "snaplen"),
         (MANUAL, json!({"maxSize": "51Mi"}), "maxSize"),

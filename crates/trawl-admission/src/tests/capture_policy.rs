@@ -383,3 +383,28 @@ fn share_that_reaches_the_hourly_limit_is_a_warning() {
         must_warn(&verdict, &format!("spec.rateLimit.{field}"), "has no effect");
     }
 }
+
+#[test]
+fn settings_without_effect_on_the_archive_are_warnings() {
+    for (spec, field, words) in [
+        (
+            json!({"archiveFlows": false, "maxFlowSize": "1Mi"}),
+            "spec.maxFlowSize",
+            "has no effect",
+        ),
+        (
+            json!({"createJobs": false}),
+            "spec.capture.filterTemplate",
+            "only to drills",
+        ),
+        (
+            json!({"createJobs": false, "armed": true}),
+            "spec.armed",
+            "has its flow archived",
+        ),
+    ] {
+        must_warn(&must_admit(&rules(), &create(policy(spec))), field, words);
+    }
+    let plain = json!({"createJobs": false, "armed": false, "capture": {"filterTemplate": null}});
+    assert!(must_admit(&rules(), &create(policy(plain))).warnings.is_empty());
+}

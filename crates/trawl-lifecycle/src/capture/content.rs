@@ -7,6 +7,7 @@ use trawl_api::{FailureReason, GoDuration, Outcome, TriggerSnapshot};
 use trawl_artifact::omission::{self, Omission};
 use trawl_artifact::verdict::{Finding, Verdict};
 
+use super::archived;
 use super::facts::{CaptureFacts, VerifiedArtifact};
 use super::trigger::{manual_shortfalls, why_not_on_interface};
 
@@ -27,6 +28,9 @@ pub(super) fn of_artifact(
         .or_else(|| artifact.verdict.clone());
     // The time of the request is not stored with the capture.
     let window = match f.spec.trigger.is_none() && !f.adopts {
+        _ if f.spec.is_from_archive() || artifact.archive.is_some() => {
+            Some(archived::window_covered(artifact))
+        }
         true => Some(window_covered(f, artifact)),
         false => outage(artifact),
     };
@@ -54,7 +58,7 @@ fn window_not_covered(reason: Reason, parts: &[String]) -> ObservedCondition {
 /// The condition of a capture for an event that has failed without a file.
 pub(super) fn of_failure(f: &CaptureFacts<'_>, failure: FailureReason) -> Option<ObservedCondition> {
     let message = format!("no file was stored: the capture failed with {failure}; see status.failure");
-    (f.spec.trigger.is_some() && !f.adopts)
+    ((f.spec.trigger.is_some() || f.spec.is_from_archive()) && !f.adopts)
         .then(|| event_captured(&Verdict::new(Finding::CaptureFailed, message)))
 }
 

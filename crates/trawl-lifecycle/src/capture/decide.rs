@@ -8,7 +8,7 @@ use super::decision::{After, Before, Decision, Transition};
 use super::facts::{ArtifactFact, CaptureFacts, JobFact, VerifiedArtifact};
 use super::failure::Failure;
 use super::status::{StatusBuilder, ever_created};
-use super::{adoption, cleanup, failure, start};
+use super::{adoption, archived, cleanup, failure, start};
 use crate::capture_status::{is_expired, operator_part, retention_deadline};
 
 /// What to write and do about a CaptureJob.
@@ -156,6 +156,14 @@ pub(super) fn verified(f: &CaptureFacts<'_>, artifact: &VerifiedArtifact) -> Dec
             "the stored artifact contains no packets",
         );
         status.fail(reason, &format!("no packet was captured: {why}"));
+    } else if let Some(why) = archived::why_not_the_flow(artifact).filter(|_| f.spec.is_from_archive()) {
+        status.set_condition(
+            ConditionType::Downloadable,
+            ConditionStatus::False,
+            Reason::NotDownloadable,
+            why,
+        );
+        status.fail(FailureReason::CaptureFailed, why);
     } else if artifact.outcome == Outcome::Succeeded {
         status.complete();
     } else {

@@ -7,6 +7,7 @@ use std::ops::Range;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use trawl_api::conditions::ObservedCondition;
 use trawl_api::{CaptureJobSpec, CaptureJobStatus, LegalHold, NetworkTapStatus, TapType};
+use trawl_artifact::archive::ArchivePart;
 use trawl_artifact::manifest::DiskPart;
 use trawl_artifact::omission::Omission;
 use trawl_artifact::outcome::Outcome;
@@ -143,6 +144,8 @@ pub struct VerifiedArtifact {
     pub lost: u64,
     /// From the manifest: the part that was read from the history on disk.
     pub disk: Option<DiskPart>,
+    /// From the manifest: present for a flow from the archive.
+    pub archive: Option<ArchivePart>,
     /// From the manifest: when a link was down, and what had no room.
     pub omissions: Vec<Omission>,
     /// From the manifest: when the file reached its size.

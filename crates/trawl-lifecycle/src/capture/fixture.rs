@@ -66,6 +66,7 @@ pub(crate) fn verified(outcome: Outcome) -> VerifiedArtifact {
         late_start: None,
         lost: 0,
         disk: None,
+        archive: None,
         full_at: None,
         window: Timestamp::UNIX_EPOCH..Timestamp::UNIX_EPOCH,
         run_period: Timestamp::UNIX_EPOCH..Timestamp::UNIX_EPOCH,

@@ -56,6 +56,10 @@ pub(super) fn readiness<'f>(f: &'f CaptureFacts<'_>, node: &str) -> Result<&'f T
             format!("NetworkTap {name} is being deleted"),
         ));
     }
+    // The archive is read without interface and sensor.
+    if f.spec.is_from_archive() {
+        return eligible_node(f, node).map(|()| tap);
+    }
     // A selected node without the sensor label must not stop captures on the others.
     let resolved = (tap.type_ == TapType::MirrorInterface).then_some(ConditionType::TargetsResolved);
     for type_ in [ConditionType::Accepted].into_iter().chain(resolved) {
@@ -75,18 +79,19 @@ pub(super) fn readiness<'f>(f: &'f CaptureFacts<'_>, node: &str) -> Result<&'f T
     Ok(tap)
 }
 
+fn eligible_node(f: &CaptureFacts<'_>, node: &str) -> Result<(), NotReady> {
+    let name = &f.spec.tap_ref.name;
+    Err(NotReady::target(match f.node {
+        NodeFact::Absent => format!("node {node} does not exist"),
+        NodeFact::NotReady => format!("node {node} is not Ready"),
+        NodeFact::NotSelected => format!("NetworkTap {name} does not watch node {node}"),
+        NodeFact::Eligible => return Ok(()),
+    }))
+}
+
 fn target(f: &CaptureFacts<'_>, tap: &TapView<'_>, node: &str) -> Result<(), NotReady> {
     let name = &f.spec.tap_ref.name;
-    match f.node {
-        NodeFact::Absent => return Err(NotReady::target(format!("node {node} does not exist"))),
-        NodeFact::NotReady => return Err(NotReady::target(format!("node {node} is not Ready"))),
-        NodeFact::NotSelected => {
-            return Err(NotReady::target(format!(
-                "NetworkTap {name} does not watch node {node}"
-            )));
-        }
-        NodeFact::Eligible => {}
-    }
+    eligible_node(f, node)?;
     let Some(report) = tap.status.targets.iter().find(|t| t.node_name == node) else {
         return Err(NotReady::tap(
             Reason::TapNotActive,

@@ -80,7 +80,7 @@ pub fn manual_shortfalls(artifact: &VerifiedArtifact) -> impl Iterator<Item = St
     late.into_iter().chain(full).chain(losses(artifact))
 }
 
-fn losses(artifact: &VerifiedArtifact) -> impl Iterator<Item = String> {
+pub(super) fn losses(artifact: &VerifiedArtifact) -> impl Iterator<Item = String> {
     let left_out = artifact.disk.as_ref().map_or(0, DiskPart::left_out);
     let lost = artifact.lost.saturating_sub(left_out);
     let lost = (lost > 0).then(|| format!("{lost} packets of the interface were lost; see the manifest"));

@@ -88,6 +88,7 @@ async fn read_back(
         late_start: (manifest.covered_from > manifest.requested_from).then_some(manifest.covered_from),
         lost: manifest.lost().unwrap_or(0),
         disk: manifest.disk.clone(),
+        archive: manifest.archive,
         omissions: manifest.omissions.clone(),
         full_at: manifest.full_at(),
         window: manifest.covered_from..manifest.covered_until(),

@@ -15,7 +15,7 @@ use super::gather::ObservedCapture;
 use super::job::RUNNER;
 use crate::context::Context;
 use crate::dependents::is_owned_by;
-use crate::pod::waiting_reason;
+use crate::pod::{SENSOR_KEY, waiting_reason};
 
 /// Facts that earlier rounds of the same reconciliation have established.
 #[derive(Debug, Default)]
@@ -103,6 +103,12 @@ impl ObservedCapture {
         };
         if !crate::pod::is_node_ready(node) {
             return NodeFact::NotReady;
+        }
+        // An export waits for no sensor, so only the label keeps its pod and credentials off other nodes.
+        if self.job.spec.is_from_archive()
+            && node.labels().get(SENSOR_KEY).is_none_or(|value| value != "true")
+        {
+            return NodeFact::NotSelected;
         }
         let selector = self
             .tap

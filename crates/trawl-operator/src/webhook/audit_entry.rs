@@ -130,5 +130,20 @@ fn allowed_message(
         (_, "DELETE") => "deleted",
         _ => "changed",
     };
-    format!("this {kind} may be {what}{hold}")
+    let archive = request
+        .object
+        .as_ref()
+        .map_or("", |object| archive_use(&object["spec"]));
+    format!("this {kind} may be {what}{archive}{hold}")
+}
+
+/// Names the fields by which payload enters or leaves the archive of a sensor.
+fn archive_use(spec: &Value) -> &'static str {
+    if spec["fromArchive"] == true {
+        ", with fromArchive"
+    } else if spec["archiveFlows"] == true {
+        ", with archiveFlows"
+    } else {
+        ""
+    }
 }

@@ -9,11 +9,11 @@ use trawl_api::{
 };
 
 use super::{capture_phase, ever_created, initial_conditions, reported_phase};
-use crate::capture::content;
 use crate::capture::facts::{CaptureFacts, JobFact, TapView, VerifiedArtifact};
 use crate::capture::failure::failed_phase;
 use crate::capture::readiness::{NotReady, readiness};
 use crate::capture::trigger::{manual_shortfalls, shortfalls};
+use crate::capture::{archived, content};
 use crate::capture_status::{kept_until, retention_deadline};
 
 /// The operator's part of the next status.
@@ -185,7 +185,9 @@ impl<'f, 'a> StatusBuilder<'f, 'a> {
         let mut parts = vec![format!(
             "{packets} packets, {bytes} bytes, read back and re-hashed"
         )];
-        if let Some(trigger) = &self.facts.spec.trigger {
+        if artifact.archive.is_some() {
+            parts.extend(archived::shortfalls(artifact));
+        } else if let Some(trigger) = &self.facts.spec.trigger {
             parts.extend(shortfalls(trigger, artifact));
         } else if self
             .facts

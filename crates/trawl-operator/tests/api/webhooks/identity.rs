@@ -242,6 +242,10 @@ async fn arming_and_disarming_are_acts_of_their_own() {
     stored["spec"]["rateLimit"]["cooldown"] = "2m".into();
     let stored = hooks.analyst().replace(&stored).await.unwrap();
     hooks.analyst().delete(&stored).await.unwrap();
+    assert_eq!(
+        hooks.records_of("watch")[1].entry.message,
+        "this CapturePolicy may be armed, with archiveFlows"
+    );
     let actions: Vec<_> = hooks.records_of("watch").iter().map(|r| r.entry.action).collect();
     assert_eq!(
         actions,

@@ -1,0 +1,75 @@
+//! What a capture from the archive holds of its flow.
+
+use trawl_api::Outcome;
+use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, Reason};
+use trawl_artifact::archive::ArchivePart;
+use trawl_artifact::omission::{Omission, OmissionCause};
+
+use super::facts::VerifiedArtifact;
+use super::trigger::losses;
+
+/// Why an export that has ended without an error is no success.
+pub(super) fn why_not_the_flow(artifact: &VerifiedArtifact) -> Option<&'static str> {
+    match (artifact.outcome, artifact.archive, artifact.packet_count) {
+        (Outcome::Succeeded, None, _) => {
+            Some("the file is not from the archive; upgrade the image of the runner")
+        }
+        (Outcome::Succeeded, _, 0) => Some("the archive has no packet of this flow that matches the filter"),
+        _ => None,
+    }
+}
+
+/// What the file lacks of its flow.
+pub(super) fn shortfalls(artifact: &VerifiedArtifact) -> impl Iterator<Item = String> {
+    let late = artifact
+        .late_start
+        .map(|start| format!("packets before {start:.3} may be missing"));
+    let full = artifact
+        .full_at
+        .map(|at| format!("maxSize was reached at {at:.3}"));
+    let failed = (artifact.outcome == Outcome::Failed).then_some("the export failed before its end");
+    let failed = failed.or(why_not_the_flow(artifact)).map(str::to_owned);
+    failed
+        .into_iter()
+        .chain(late)
+        .chain(full)
+        .chain(artifact.archive.iter().flat_map(ArchivePart::shortfalls))
+        .chain(losses(artifact))
+}
+
+/// The condition `WindowCovered`, whose window is the flow.
+pub(super) fn window_covered(artifact: &VerifiedArtifact) -> ObservedCondition {
+    let condition = |status, reason, message: String| {
+        ObservedCondition::new(ConditionType::WindowCovered, status, reason, message)
+    };
+    let parts = Vec::from_iter(shortfalls(artifact));
+    if parts.is_empty() {
+        let message = format!(
+            "the file covers the flow from {:.3} to its end",
+            artifact.window.start
+        );
+        return condition(ConditionStatus::True, Reason::WindowCovered, message);
+    }
+    let omits = |test: fn(&Omission) -> bool| artifact.omissions.iter().any(test);
+    let reason = if artifact.outcome == Outcome::Failed || why_not_the_flow(artifact).is_some() {
+        Reason::CaptureFailed
+    } else if omits(Omission::is_outage) {
+        Reason::LinkDown
+    } else if artifact.late_start.is_some() || omits(Omission::is_before_history) {
+        Reason::HistoryTooShort
+    } else if artifact.full_at.is_some()
+        || artifact.archive.is_some_and(|part| part.cut_bytes > 0)
+        || omits(|omission| omission.cause == OmissionCause::FlowLimit)
+    {
+        Reason::SizeLimitReached
+    } else if losses(artifact).next().is_some() {
+        Reason::PacketsLost
+    } else {
+        Reason::FlowNotEnded
+    };
+    let message = format!("the file may lack a part of the flow: {}", parts.join("; "));
+    condition(ConditionStatus::False, reason, message)
+}
+
+#[cfg(test)]
+mod tests;

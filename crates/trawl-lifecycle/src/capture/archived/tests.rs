@@ -1,0 +1,99 @@
+use serde_json::json;
+use trawl_api::NetworkTapStatus;
+use trawl_api::conditions::find;
+
+use super::*;
+use crate::capture::decision::Before;
+use crate::capture::facts::{ArtifactFact, NodeFact};
+use crate::capture::fixture::{Fixture, at, verified};
+
+fn export() -> Fixture {
+    let mut fixture = Fixture::new();
+    let event = json!({"source": "SuricataAlert", "fingerprint": format!("sha256:{}", "a".repeat(64)),
+        "eventTime": at(-900_000), "observedAt": at(-900_000), "suricata": {"ruleID": 1, "severity": 1},
+        "flow": {"sourceIP": "10.0.0.1", "destinationIP": "10.0.0.2"}});
+    fixture.spec.for_event = serde_json::from_value(event).unwrap();
+    fixture.spec.from_archive = Some(true);
+    fixture
+}
+
+fn gap(cause: OmissionCause) -> Omission {
+    Omission {
+        cause,
+        from: at(0),
+        until: at(1),
+        interface: None,
+        packets: None,
+    }
+}
+
+#[test]
+fn export_needs_its_tap_and_node_but_no_sensor() {
+    let starts = |change: fn(&mut Fixture)| {
+        let mut fixture = export();
+        fixture.tap.as_mut().unwrap().status = NetworkTapStatus::default();
+        change(&mut fixture);
+        matches!(fixture.decide().before, Some(Before::Create { job: true, .. }))
+    };
+    assert!(starts(|_| {}));
+    assert!(!starts(|f| f.spec.from_archive = None));
+    assert!(!starts(|f| f.tap = None));
+    assert!(!starts(|f| f.node = NodeFact::NotSelected));
+}
+
+#[test]
+fn only_a_whole_ended_flow_covers_its_window() {
+    type Change = fn(&mut VerifiedArtifact);
+    let table: [(Change, &str, &str); 9] = [
+        (|_| {}, "Completed True WindowCovered", "to its end"),
+        (
+            |a| a.archive.as_mut().unwrap().flow_ended = false,
+            "Completed False FlowNotEnded",
+            "had not ended",
+        ),
+        (
+            |a| a.archive.as_mut().unwrap().cut_bytes = 9,
+            "Completed False SizeLimitReached",
+            "9 bytes",
+        ),
+        (
+            |a| a.late_start = Some(at(0)),
+            "Completed False HistoryTooShort",
+            "packets before",
+        ),
+        (
+            |a| a.omissions.push(gap(OmissionCause::NotArchived)),
+            "Completed False PacketsLost",
+            "archive lacks",
+        ),
+        (
+            |a| a.omissions.push(gap(OmissionCause::SequenceGap)),
+            "Completed False PacketsLost",
+            "TCP data",
+        ),
+        (|a| a.packet_count = 0, "Failed False CaptureFailed", "no packet"),
+        (|a| a.archive = None, "Failed False CaptureFailed", "upgrade"),
+        (
+            |a| a.outcome = Outcome::Failed,
+            "Failed False CaptureFailed",
+            "before its end",
+        ),
+    ];
+    for (change, expected, words) in table {
+        let (mut fixture, mut artifact) = (export(), verified(Outcome::Succeeded));
+        artifact.archive = Some(ArchivePart {
+            until: at(0),
+            flow_ended: true,
+            cut_bytes: 0,
+        });
+        change(&mut artifact);
+        fixture.artifact = ArtifactFact::Verified(artifact.into());
+        let status = fixture.decide().status.unwrap();
+        let found = find(&status.conditions, ConditionType::WindowCovered).unwrap();
+        assert_eq!(
+            format!("{} {} {}", status.phase.unwrap(), found.status, found.reason),
+            expected
+        );
+        assert!(found.message.contains(words), "{}", found.message);
+    }
+}
