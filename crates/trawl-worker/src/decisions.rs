@@ -99,6 +99,7 @@ impl Decider<'_> {
         let Some(selected) = worker.state.lock().engine.select(event) else {
             return;
         };
+        worker.order_archiving(event, &selected);
         let mut outcomes = Vec::new();
         for policy in selected {
             let outcome = self.decide(event, policy.clone()).await;

@@ -20,6 +20,7 @@ use trawl_policy::orders::{self, NumberedOrder, Poll};
 use trawl_policy::sources::Source;
 use trawl_search::delivery;
 
+use crate::archive_orders::Recipient;
 use crate::authenticate::{Authenticator, SensorIdentity};
 use crate::decisions::{Batch, submit};
 use crate::{Refusal, Worker, batch};
@@ -96,8 +97,16 @@ async fn send_orders(
     for report in poll.drills {
         worker.report_drill_sample(&sensor, report);
     }
+    let recipient = Recipient {
+        tap_uid: tap_uid.into(),
+        node: sensor.node.clone(),
+    };
+    let archive_orders = worker.archive_orders.next(recipient, poll.archive_after);
     tokio::select! {
+        // Reservations go first.
+        biased;
         orders = tokio::time::timeout(worker.timing.poll_time, worker.orders.next(&sensor, poll.after)) => Ok(Json(orders.unwrap_or_default())),
+        orders = archive_orders => Ok(Json(orders)),
         () = batches.closed() => Err(Refusal::NotLeading),
     }
 }

@@ -25,6 +25,7 @@ type Labelled<M, const LABELS: usize = 1> = Family<[(&'static str, &'static str)
 pub struct WorkerMetrics {
     batches: Labelled<Counter>,
     pub rejected_alerts: Counter,
+    pub unarchived_drops: Counter,
     events: Labelled<Counter>,
     decisions: Labelled<Counter, 2>,
     lag: Labelled<Histogram>,
@@ -96,6 +97,11 @@ impl WorkerMetrics {
                 metrics,
                 "worker_rejected_alerts",
                 "Lines from sensors that are not valid alerts",
+            ),
+            unarchived_drops: add(
+                metrics,
+                "worker_unarchived_drops",
+                "Orders to archive the flow of a drop that no sensor has taken",
             ),
             events: add(metrics, "trigger_events", "Events that were decided"),
             decisions: add(

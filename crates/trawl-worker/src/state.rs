@@ -14,6 +14,7 @@ use trawl_policy::status::PolicyFacts;
 use trawl_policy::{Engine, Problem};
 use trawl_serve::metrics::Metrics;
 
+use crate::archive_orders::ArchiveOrders;
 use crate::decisions::Batch;
 use crate::drills::RunningDrill;
 use crate::metrics::WorkerMetrics;
@@ -28,6 +29,7 @@ pub struct Worker {
     pub(crate) timing: Timing,
     pub(crate) state: Mutex<State>,
     pub(crate) orders: Orders,
+    pub(crate) archive_orders: ArchiveOrders,
     pub(crate) reports: Reports,
     pub(crate) metrics: WorkerMetrics,
 }
@@ -66,6 +68,7 @@ impl Worker {
             timing,
             state: Mutex::default(),
             orders: Orders::new(timing.order_lifetime),
+            archive_orders: ArchiveOrders::default(),
             reports: Reports::default(),
             metrics: WorkerMetrics::register(metrics),
         })

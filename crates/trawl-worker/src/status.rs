@@ -42,6 +42,7 @@ pub enum Changes {
 /// Writes statuses that have changed. Returns whether every write succeeded.
 pub async fn flush(term: &Term, changes: Changes) -> bool {
     let all = changes == Changes::All;
+    term.worker.expire_archive_orders();
     let (mut statuses, cursor) = {
         let (mut state, now) = (term.worker.state.lock(), Timestamp::now());
         state.engine.update_counts();
@@ -105,7 +106,10 @@ async fn write(term: &Term, policy: Arc<CapturePolicy>, next: CapturePolicyStatu
                 policy.clone(),
                 EventType::Normal,
                 reason::ARMED,
-                "a matching event starts a capture".into(),
+                match policy.spec.creates_jobs() {
+                    true => "a matching event starts a capture".into(),
+                    false => "the flow of a matching event is archived".into(),
+                },
             ),
             (Some(ConditionType::Ready), _)
             | (
@@ -114,7 +118,9 @@ async fn write(term: &Term, policy: Arc<CapturePolicy>, next: CapturePolicyStatu
                     Reason::SourceGap
                     | Reason::ShareLimited
                     | Reason::HistoryTooShort
-                    | Reason::CapturesIncomplete,
+                    | Reason::CapturesIncomplete
+                    | Reason::FlowsMissed
+                    | Reason::FlowsLost,
                 ),
             ) => {
                 term.publish_event(policy.clone(), type_, &new.reason, new.message.clone());

@@ -93,7 +93,11 @@ async fn watch_jobs(term: &Term, listed: &Notify) {
 /// Orders the sensor to save the packets of a new manual capture while its pod starts.
 fn order_manual_reservation(term: &Term, job: &CaptureJob) {
     let is_new = job.status.is_none() && job.metadata.deletion_timestamp.is_none();
-    if !is_new || job.spec.trigger.is_some() || adopted_uid(&job.metadata).is_some() {
+    if !is_new
+        || job.spec.trigger.is_some()
+        || job.spec.is_from_archive()
+        || adopted_uid(&job.metadata).is_some()
+    {
         return;
     }
     let tap = term.worker.state.lock().taps.get(&job.spec.tap_ref.name).cloned();

@@ -117,13 +117,18 @@ async fn drill_is_ordered_and_its_failure_is_recorded() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn new_manual_job_gets_a_reservation_and_a_restored_one_does_not() -> Result<()> {
+async fn manual_job_gets_a_reservation_unless_restored_or_archived() -> Result<()> {
     let (site, sensor) = Site::new().await?;
     let worker = site.start_leader(&sensor, short_timers()).await?;
     worker.push(&sensor, &sensor.alert(1)).await?;
     let of_event = site.jobs().await?.remove(0).spec;
     let spec = serde_json::json!({"tapRef": of_event.tap_ref, "targetNode": of_event.target_node, "duration": "1s",
         "maxSize": "1Mi"});
+    let mut export = CaptureJob::new("export", serde_json::from_value(spec.clone())?);
+    (export.spec.from_archive, export.spec.for_event) = (Some(true), of_event.trigger.map(Box::new));
+    site.api::<CaptureJob>()
+        .create(&Default::default(), &export)
+        .await?;
     for (name, adopted) in [("restored", Some("earlier")), ("manual", None)] {
         let mut job = CaptureJob::new(name, serde_json::from_value(spec.clone())?);
         job.annotations_mut()

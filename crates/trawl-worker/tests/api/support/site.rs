@@ -100,6 +100,8 @@ impl Site {
             .await?;
         let sensor = site.add_tap(TAP).await?;
         let mut policy = sample("capturepolicy-suricata")?;
+        // These sensors report no archive.
+        policy["spec"]["archiveFlows"] = false.into();
         policy["spec"]["rateLimit"] = json!({"maxCapturesPerHour": 3, "cooldown": "10m"});
         site.create::<CapturePolicy>(policy).await?;
         Ok((site, sensor))
