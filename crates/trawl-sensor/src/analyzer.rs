@@ -126,7 +126,7 @@ pub async fn run(
         logs: spec.extra_logs.clone(),
         sensitive: spec.include_sensitive_fields,
     })
-    .with_reservations(reservations);
+    .with_policies(states.archiver.clone(), reservations);
     for number in spec.further_workers() {
         reader.add_worker(
             sensor.volumes.worker_logs(name, number),

@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use trawl_api::{AnalyzerState, AnalyzerStatus, TargetStatus};
+use trawl_api::{AnalyzerState, AnalyzerStatus, FlowArchive, TargetStatus};
 use trawl_lifecycle::tap::relay::Report;
 
 use crate::health::Health;
@@ -31,6 +31,8 @@ pub struct Heartbeat {
     timing: Timing,
     /// The entry of the sensor before this one.
     previous: Option<TargetStatus>,
+    /// The entry that the status has now.
+    stored: Option<TargetStatus>,
     started: Instant,
     /// How far the node's clock is ahead, if it is wrong.
     clock_skew: Option<SignedDuration>,
@@ -57,6 +59,7 @@ impl Heartbeat {
             states,
             timing: *timing,
             previous: None,
+            stored: None,
             started: Instant::now(),
             clock_skew: None,
             written_note: None,
@@ -77,6 +80,7 @@ impl Heartbeat {
             if let (Some(outbox), Some(previous)) = (&self.states.outbox, &self.previous) {
                 search::resume(outbox, previous, Timestamp::now());
             }
+            self.stored.clone_from(&self.previous);
             let _ = resume.send(self.previous.clone());
             loop {
                 self.report().await;
@@ -108,8 +112,41 @@ impl Heartbeat {
         if is_note_due {
             let note = self.reporter.note(&interface.health);
             let written = request("write the note for the operator", self.reporter.write_note(&note)).await;
-            self.written_note = written.map(|()| interface.health);
+            self.written_note = written.map(|()| interface.health.clone());
         }
+        if matches!(interface.health, Health::Failed(_)) {
+            self.report_archive(&interface).await;
+        }
+    }
+
+    /// Updates only the archive, which can be read without an interface. The heartbeat keeps its time, and so goes stale.
+    async fn report_archive(&mut self, interface: &InterfaceState) {
+        let archive = self.archive(interface);
+        let Some(stored) = self.stored.as_ref().filter(|stored| stored.archive != archive) else {
+            return;
+        };
+        let target = TargetStatus {
+            archive,
+            ..stored.clone()
+        };
+        if self.written.is_none() || self.is_due(&target) {
+            self.write(Report {
+                target,
+                urgent: false,
+            })
+            .await;
+        }
+    }
+
+    fn archive(&self, interface: &InterfaceState) -> Option<FlowArchive> {
+        let was_reported = self
+            .stored
+            .as_ref()
+            .is_some_and(|stored| stored.archive.is_some());
+        self.states
+            .archiver
+            .state()
+            .status(interface, was_reported, Timestamp::now())
     }
 
     /// Returns `None` when the request has failed.
@@ -129,6 +166,7 @@ impl Heartbeat {
         self.metrics.count_heartbeat(written.is_some());
         self.failures = written.map_or(self.failures.saturating_add(1), |_| 0);
         let server_time = written?;
+        self.stored = Some(report.target.clone());
         let skew = server_time.map(|time| Timestamp::now().duration_since(time));
         let skew = skew.filter(|skew| skew.abs() > MAX_CLOCK_SKEW);
         let step = skew.unwrap_or_default() - self.clock_skew.unwrap_or_default();
@@ -146,6 +184,7 @@ impl Heartbeat {
             .previous
             .as_ref()
             .map_or(0, |previous| previous.rejected_records);
+        target.archive = self.archive(interface);
         let outbox = self.states.outbox.as_ref();
         target.search = outbox.and_then(|outbox| search::status(&outbox.state()));
         for report in &self.states.analyzers {
@@ -193,6 +232,7 @@ impl Heartbeat {
         let pairs = || written.analyzers.iter().zip(&target.analyzers);
         let problems = |t: &TargetStatus| Vec::from_iter(t.interfaces.iter().map(|one| one.problem.clone()));
         problems(written) != problems(target)
+            || written.archive.is_some() != target.archive.is_some()
             || (written.packets_observed > 0) != (target.packets_observed > 0)
             || pairs().any(|(old, new)| significant_fields(old) != significant_fields(new))
     }
@@ -203,11 +243,20 @@ impl Heartbeat {
             let search = target.search.as_ref()?;
             Some((search.problem.is_some(), search.lost_observations > 0))
         };
+        let archive = |target: &TargetStatus| {
+            let archive = target.archive.as_ref()?;
+            Some((
+                archive.problem.is_some(),
+                archive.events.map(|events| events > 0),
+                archive.losses.is_empty(),
+            ))
+        };
         self.written.as_ref().is_some_and(|(at, written)| {
             let mut pairs = written.analyzers.iter().zip(&target.analyzers);
             at.elapsed() >= self.timing.heartbeat_interval
                 || at.elapsed() >= self.timing.reason_interval
                     && (delivery(written) != delivery(target)
+                        || archive(written) != archive(target)
                         || pairs.any(|(old, new)| old.reason != new.reason))
         })
     }

@@ -11,13 +11,16 @@
 //! | [`logs`] | turns its logs into observations on standard output |
 //! | [`alerts`] | pushes alerts from their spool to the worker |
 //! | [`search`] | delivers observations from their spool to the search engine |
+//! | `policies` | follows the armed policies of the tap, and stores them for a restart |
+//! | `archive` | passes the events whose flows are archived to the capture daemon |
 //! | `reservations` | places reservations at the capture daemon, for captures whose pods have not started |
-//! | `orders` | asks the worker for reservations and drills |
+//! | `orders` | asks the worker for reservations, drills and the drops to archive |
 //! | `heartbeat` | writes this node's entry in the status of the tap; on a large tap through the worker |
 #![forbid(unsafe_code)]
 
 pub mod alerts;
 mod analyzer;
+mod archive;
 pub mod cli;
 mod drill;
 mod health;
@@ -28,6 +31,7 @@ mod interface;
 pub mod logs;
 mod metrics;
 mod orders;
+mod policies;
 mod relay;
 mod report;
 mod reservations;

@@ -20,11 +20,13 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use trawl_config::pods::Analyzer;
 use trawl_events::details::ObservationType;
+use trawl_events::event::Event;
 use trawl_events::{Counters, Format, Normalized, Normalizer, Origin, Rejection, Retained};
 use trawl_search_engine::outbox::Outbox;
 use trawl_tail::Line;
 
 use crate::alerts::AlertQueue;
+use crate::archive::Archiver;
 use crate::incident::Incident;
 use crate::reservations::Reservations;
 use diagnostic::Report;
@@ -80,7 +82,10 @@ pub struct LogReader<W> {
 struct Records<W> {
     normalizer: Normalizer,
     output: Output<W>,
+    archiver: Option<Archiver>,
     reservations: Option<Reservations>,
+    /// The alerts of this read. Their jobs are built once the archive has them all.
+    unreserved: Vec<Event>,
     state: LogState,
 }
 
@@ -104,7 +109,9 @@ impl<W: Write> LogReader<W> {
             records: Records {
                 normalizer: Normalizer::new(origin),
                 output: Output::new(output, alerts),
+                archiver: None,
                 reservations: None,
+                unreserved: Vec::new(),
                 state,
             },
         }
@@ -135,8 +142,9 @@ impl<W: Write> LogReader<W> {
         self
     }
 
-    /// Passes alerts to `reservations` as well.
-    pub(crate) fn with_reservations(mut self, reservations: Reservations) -> Self {
+    /// Passes alerts to `archiver` and `reservations` as well.
+    pub(crate) fn with_policies(mut self, archiver: Archiver, reservations: Reservations) -> Self {
+        self.records.archiver = Some(archiver);
         self.records.reservations = Some(reservations);
         self
     }
@@ -173,6 +181,11 @@ impl<W: Write> LogReader<W> {
                 .tailer
                 .read(|format, line| self.records.process(format, line, now));
             read = read.and_then(|has_more| Ok(has_more | own?));
+        }
+        if let Some(reservations) = &self.records.reservations {
+            for event in self.records.unreserved.drain(..) {
+                reservations.add_alert(&event, now);
+            }
         }
         // In this order, a crash repeats records and loses none.
         self.records.output.flush()?;
@@ -231,12 +244,15 @@ impl<W: Write> Records<W> {
                 if !observation.is_drill() {
                     self.state.last_record = Some(now);
                 }
-                self.output.write(&observation);
-                if let (Some(reservations), ObservationType::Signature) =
-                    (&self.reservations, observation.observation_type)
+                // First: a write can wait for the disk, and a busy history covers less than a second.
+                if let (Some(archiver), ObservationType::Signature) =
+                    (&self.archiver, observation.observation_type)
+                    && let Some(event) = Event::from_observation(observation.clone())
                 {
-                    reservations.add_alert(observation, now);
+                    archiver.add_alert(&event);
+                    self.unreserved.push(event);
                 }
+                self.output.write(&observation);
             }
             Ok(Normalized::Statistics(statistics)) => {
                 self.state.statistics.add(statistics);

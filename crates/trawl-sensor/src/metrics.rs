@@ -3,6 +3,7 @@
 //! A value that is not measured is absent, never zero: without an attachment there are no queue counters and no history.
 
 mod analyzers;
+mod archive;
 
 use std::fmt;
 
@@ -71,6 +72,7 @@ impl Collector for States {
         if let Some(outbox) = &self.outbox {
             exporter.search(&outbox.state())?;
         }
+        exporter.archive(&self.archiver.state(), &latest)?;
         exporter.totals(latest.totals)?;
         let attached = latest
             .attachment
@@ -313,7 +315,13 @@ mod tests {
 
     use super::*;
     use crate::analyzer::AnalyzerReport;
+    use crate::archive::Archiver;
     use crate::interface::InterfaceState;
+
+    fn archiver() -> Archiver {
+        let tap = serde_json::from_value(serde_json::json!(attachment().tap)).unwrap();
+        Archiver::new(trawl_control::Client::new("unused"), &tap, None).0
+    }
 
     fn attachment() -> AttachmentStatus {
         serde_json::from_value(serde_json::json!({
@@ -347,6 +355,7 @@ mod tests {
         let (metrics, attachment) = (Metrics::default(), Some(attachment));
         let states = States {
             outbox: None,
+            archiver: archiver(),
             interface: watch::channel(InterfaceState {
                 attachment,
                 ..InterfaceState::default()
@@ -383,6 +392,7 @@ mod tests {
         report.status.packets_cut_encrypted = Some(5);
         let states = States {
             outbox: None,
+            archiver: archiver(),
             interface: watch::channel(interface).1,
             analyzers: vec![watch::channel(report).1],
             alerts: watch::channel(Default::default()).1,
@@ -409,6 +419,7 @@ mod tests {
         (report.status.feed_drops, report.records.by_severity[1]) = (Some(3), 5);
         let states = States {
             outbox: None,
+            archiver: archiver(),
             interface: interface.subscribe(),
             analyzers: vec![watch::channel(report).1],
             alerts: watch::channel(Default::default()).1,
@@ -455,6 +466,7 @@ mod tests {
             "flow_history",
             "encrypted",
             "oversize",
+            "archive",
             "socket",
             "mirror0",
         ] {

@@ -2,24 +2,24 @@
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use tokio::sync::watch;
 use trawl_policy::orders::{DrillReport, NumberedOrder, Order, PATH, Poll};
 use trawl_policy::sources::SHOWN_FOR;
 
 use crate::alerts::AlertState;
 use crate::drill;
 use crate::reservations::Reservations;
-use crate::sensor::Sensor;
+use crate::sensor::{Sensor, States};
 use crate::worker::WorkerClient;
 
 /// Runs until it is dropped.
-pub async fn run(sensor: &Sensor, reservations: &Reservations, alerts: &watch::Receiver<AlertState>) {
+pub async fn run(sensor: &Sensor, reservations: &Reservations, states: &States) {
     let mut worker = WorkerClient::new(&sensor.volumes.worker());
     let (mut poll, mut drills, mut last_error) = (Poll::default(), FuturesUnordered::new(), None);
     poll.joins = Some(Vec::new());
+    poll.archive_after = Some(0);
     let retry = sensor.timing.worker_retry;
     loop {
-        poll.lost_alerts = recent_losses(&alerts.borrow());
+        poll.lost_alerts = recent_losses(&states.alerts.borrow());
         let body = serde_json::json!(poll).to_string();
         let answer = tokio::select! {
             answer = worker.post::<Vec<NumberedOrder>>(PATH, body.as_bytes()) => answer,
@@ -45,8 +45,12 @@ pub async fn run(sensor: &Sensor, reservations: &Reservations, alerts: &watch::R
         poll.drills.clear();
         let joins = poll.joins.insert(Vec::new());
         for (number, order) in orders {
-            poll.after = number;
             match order {
+                Order::Archive(_) => poll.archive_after = Some(number),
+                _ => poll.after = number,
+            }
+            match order {
+                Order::Archive(request) => states.archiver.add_request(*request),
                 Order::Reserve(job) => reservations.add_job(job),
                 Order::Join(request) => joins.push((number, reservations.join(request).await)),
                 Order::Drill { id, policy } => drills.push(async move {

@@ -6,23 +6,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::ConfigMap;
-use kube::runtime::watcher;
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use trawl_api::CaptureJob;
 use trawl_config::installation::CaptureDefaults;
-use trawl_config::pods::tap_objects_name;
 use trawl_control::Reservation;
 use trawl_control::validation::{MAX_MANUAL_RESERVATIONS, MAX_RESERVATION_MS, MAX_RESERVATIONS};
-use trawl_events::Observation;
 use trawl_events::event::Event;
 use trawl_lifecycle::capture::{manual_request_ns, recording};
-use trawl_policy::orders::{ArmedPolicies, Coverage, JoinRequest, POLICIES_KEY};
-use trawl_policy::{Engine, Outcome, Policy, ResolvedTap};
+use trawl_policy::orders::{Coverage, JoinRequest};
+use trawl_policy::{Engine, Outcome, Policy};
 use trawl_recorder::request::{now_ns, request_for};
 
 use crate::sensor::Sensor;
@@ -34,6 +29,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_millis(2500);
 #[derive(Clone)]
 pub struct Reservations {
     engine: Arc<Mutex<Engine>>,
+    defaults: Arc<Mutex<CaptureDefaults>>,
     tasks: mpsc::Sender<Task>,
 }
 
@@ -49,18 +45,19 @@ impl Reservations {
         let (tasks, queue) = mpsc::channel((MAX_RESERVATIONS + MAX_MANUAL_RESERVATIONS) * 2);
         let reservations = Self {
             engine: Arc::default(),
+            defaults: Arc::default(),
             tasks,
         };
         (reservations.clone(), reservations.run(sensor, queue))
     }
 
     /// Places a reservation for each job that the worker will make of an alert.
-    pub fn add_alert(&self, alert: Observation, now: Timestamp) {
+    pub fn add_alert(&self, event: &Event, now: Timestamp) {
         let mut engine = self.engine.lock();
-        let Some(event) = Event::from_observation(alert).filter(|_| !engine.policies().is_empty()) else {
+        if engine.policies().is_empty() {
             return;
-        };
-        for (_, outcome) in engine.evaluate(&event, now).unwrap_or_default() {
+        }
+        for (_, outcome) in engine.evaluate(event, now).unwrap_or_default() {
             if let Outcome::Created(job) = outcome {
                 self.add_job(job);
                 engine.history.remove_old_jobs(now);
@@ -87,50 +84,27 @@ impl Reservations {
 
     async fn run(self, sensor: &Sensor, mut tasks: mpsc::Receiver<Task>) {
         let tap = &sensor.spec.tap;
-        let own = trawl_kube::watch::config_for(&tap_objects_name(&tap.uid));
-        let mut changes = trawl_kube::watch::events(
-            Api::<ConfigMap>::namespaced(sensor.client.clone(), &tap.namespace),
-            own,
-        );
-        let mut defaults = CaptureDefaults::default();
-        loop {
-            tokio::select! {
-                Some(change) = changes.next() => if let watcher::Event::Apply(config_map) | watcher::Event::InitApply(config_map) = change {
-                    defaults = self.set_policies(sensor, config_map);
-                },
-                Some(task) = tasks.recv() => match task {
-                    Task::Reserve(job) => place(sensor, &job, defaults).await,
-                    Task::Join(_, reply) if reply.is_closed() => {}
-                    Task::Join(request, reply) => {
-                        // The next reservation must not wait for the answer.
-                        let (daemon, tap) = (sensor.captured.clone(), tap.clone());
-                        tokio::spawn(async move { reply.send(trawl_recorder::join(&daemon, &tap, &request).await) });
-                    }
-                },
+        while let Some(task) = tasks.recv().await {
+            match task {
+                Task::Reserve(job) => {
+                    let defaults = *self.defaults.lock();
+                    place(sensor, &job, defaults).await;
+                }
+                Task::Join(_, reply) if reply.is_closed() => {}
+                Task::Join(request, reply) => {
+                    // The next reservation must not wait for the answer.
+                    let (daemon, tap) = (sensor.captured.clone(), tap.clone());
+                    tokio::spawn(
+                        async move { reply.send(trawl_recorder::join(&daemon, &tap, &request).await) },
+                    );
+                }
             }
         }
     }
 
-    fn set_policies(&self, sensor: &Sensor, config_map: ConfigMap) -> CaptureDefaults {
-        let parse = |text: &String| {
-            serde_json::from_str(text)
-                .inspect_err(|_| {
-                    tracing::warn!("cannot read the policies of the tap; reservations wait for the worker");
-                })
-                .ok()
-        };
-        let armed: ArmedPolicies = config_map
-            .data
-            .and_then(|data| parse(data.get(POLICIES_KEY)?))
-            .unwrap_or_default();
-        let tap = ResolvedTap::on_node(&sensor.spec.tap.uid, &sensor.node);
-        self.engine.lock().set_policies(
-            armed
-                .policies
-                .iter()
-                .filter_map(|policy| Policy::new(policy, Ok(tap.clone())).ok()),
-        );
-        armed.defaults
+    pub fn set_policies(&self, armed: &[Policy], defaults: CaptureDefaults) {
+        *self.defaults.lock() = defaults;
+        self.engine.lock().set_policies(armed.iter().cloned());
     }
 }
 

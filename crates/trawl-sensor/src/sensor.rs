@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{join, try_join_all};
+use futures::future::{join, join3, try_join_all};
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -17,12 +17,13 @@ use trawl_serve::metrics::Metrics;
 
 use crate::alerts::{AlertQueue, AlertState};
 use crate::analyzer::{self, AnalyzerReport};
+use crate::archive::Archiver;
 use crate::heartbeat::Heartbeat;
 use crate::init::state_directory;
 use crate::interface::{Interface, InterfaceState};
 use crate::reservations::Reservations;
 use crate::search::ThroughWorker;
-use crate::{Timing, orders};
+use crate::{Timing, orders, policies};
 
 /// Component of the sensor in its readiness. Analyzers are none: captures do not depend on them.
 pub const READY: &str = "interface";
@@ -47,6 +48,7 @@ pub(crate) struct States {
     pub interface: watch::Receiver<InterfaceState>,
     pub analyzers: Vec<watch::Receiver<AnalyzerReport>>,
     pub alerts: watch::Receiver<AlertState>,
+    pub archiver: Archiver,
     /// Absent in a simulated sensor, which has no observations.
     pub outbox: Option<Arc<Outbox>>,
 }
@@ -68,7 +70,9 @@ impl Sensor {
             .iter()
             .map(|a| watch::Sender::new(AnalyzerReport::new(a.name)))
             .collect();
+        let (archiver, archive) = Archiver::new(self.captured.clone(), &self.spec.tap, Some(outbox.clone()));
         let states = States {
+            archiver,
             interface: interface.subscribe(),
             analyzers: reports.iter().map(watch::Sender::subscribe).collect(),
             alerts: alerts.subscribe(),
@@ -79,9 +83,15 @@ impl Sensor {
 
         let [stopping, analyzers_stopped, ended] = [(); 3].map(|()| CancellationToken::new());
         let (reservations, place_reservations) = Reservations::new(&self);
-        let for_policies = join(
+        let for_policies = join3(
+            policies::follow(
+                &self,
+                Some(state.join("policies.json")),
+                &reservations,
+                &states.archiver,
+            ),
             place_reservations,
-            orders::run(&self, &reservations, &states.alerts),
+            orders::run(&self, &reservations, &states),
         );
         let analyzers = self.spec.analyzers.iter().zip(reports);
         let analyzers = analyzers.map(|(spec, report)| {
@@ -96,6 +106,13 @@ impl Sensor {
             )
         });
         let analyzers: Vec<_> = analyzers.collect();
+        // The archive needs the interface for the last alerts, and the outbox for their outcomes.
+        let analyze = async {
+            try_join_all(analyzers).await?;
+            states.archiver.drain(self.timing.drain_timeout).await;
+            anyhow::Ok(())
+        };
+        let stop_archiving = analyzers_stopped.clone();
         let (queue, worker, stop_pushing) =
             (alerts.clone(), self.volumes.worker(), analyzers_stopped.clone());
         let timing = self.timing;
@@ -106,7 +123,10 @@ impl Sensor {
         );
         tokio::try_join!(
             then_cancel(stop, &stopping),
-            async { then_cancel(try_join_all(analyzers), &analyzers_stopped).await? },
+            async { then_cancel(analyze, &analyzers_stopped).await? },
+            on_thread(async move || {
+                stop_archiving.run_until_cancelled(archive).await;
+            }),
             async { Ok(analyzers_stopped.run_until_cancelled(for_policies).await) },
             on_thread(async move || queue.push_to_worker(&worker, timing, &stop_pushing).await),
             // The last report says what is left in the spool.

@@ -11,13 +11,14 @@ use trawl_config::pods::Analyzer;
 
 use crate::alerts::AlertQueue;
 use crate::analyzer::{AnalyzerReport, site};
+use crate::archive::Archiver;
 use crate::health::Health;
 use crate::heartbeat::Heartbeat;
 use crate::interface::InterfaceState;
-use crate::orders;
 use crate::reservations::Reservations;
 use crate::sensor::{Sensor, States};
 use crate::totals::Totals;
+use crate::{orders, policies};
 
 impl Sensor {
     /// Runs every task that talks to the API server or the worker, for an interface with traffic and a healthy Suricata.
@@ -27,6 +28,7 @@ impl Sensor {
         let (interface, analyzer) = (watch::Sender::new(interface), watch::Sender::new(analyzer));
         let states = States {
             outbox: None,
+            archiver: Archiver::new(self.captured.clone(), &self.spec.tap, None).0,
             interface: interface.subscribe(),
             analyzers: vec![analyzer.subscribe()],
             alerts: alerts.subscribe(),
@@ -48,7 +50,8 @@ impl Sensor {
         tokio::join!(
             traffic,
             place_reservations,
-            orders::run(&self, &reservations, &states.alerts),
+            orders::run(&self, &reservations, &states),
+            policies::follow(&self, None, &reservations, &states.archiver),
             site::follow(&self, Analyzer::Suricata, &layer),
             alerts.push_to_worker(&worker, self.timing, &never),
             Heartbeat::new(&self, states.clone()).run(oneshot::channel().0, &never),

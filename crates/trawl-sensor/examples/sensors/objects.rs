@@ -38,6 +38,8 @@ pub async fn create_policies(client: &Client) -> Result<()> {
     let create = async |number| {
         let mut policy = sample("capturepolicy-suricata");
         policy["metadata"] = json!({"name": format!("policy-{number}")});
+        // A simulated sensor has no capture daemon.
+        policy["spec"]["archiveFlows"] = false.into();
         policy["spec"]["tapRef"]["name"] = tap_name(number % TAPS).into();
         policy["spec"]["trigger"]["suricataAlert"] = json!({"severities": [1], "ruleIDs": [rule_id(number)]});
         api.create(&Default::default(), &serde_json::from_value(policy)?)

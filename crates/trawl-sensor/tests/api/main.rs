@@ -1,5 +1,6 @@
 //! The sensor against a real API server and a scripted captured; `TRAWL_TEST_KUBECONFIG` names the server.
 
+mod archive;
 mod large_taps;
 mod support;
 

@@ -15,8 +15,8 @@ use trawl_config::pods::{
 };
 use trawl_control::server::{Listener, receive_request};
 use trawl_control::{
-    AttachmentStatus, CaptureMode, Counters, DaemonStatus, ErrorCode, ErrorReply, InterfaceSpec, Reply,
-    RequestBody, Source, TapIdentity,
+    ArchiveEvent, ArchiveOutcome, ArchiveStatus, AttachmentStatus, CaptureMode, Counters, DaemonStatus,
+    ErrorCode, ErrorReply, Feature, InterfaceSpec, Receipt, Reply, RequestBody, Source, TapIdentity,
 };
 use trawl_testbed::gateway::{TestNamespace, new_namespace};
 
@@ -33,6 +33,9 @@ pub struct Script {
     pub active_captures: u32,
     /// Requests for the status.
     pub polls: u32,
+    /// Absent in a daemon without an archive.
+    pub archive: Option<ArchiveStatus>,
+    pub archived: Vec<ArchiveEvent>,
     /// The tap that was attached last.
     pub tap: Option<TapIdentity>,
 }
@@ -92,12 +95,25 @@ fn answer(script: &mut Script, body: RequestBody) -> Reply {
                 daemon_version: "test".into(),
                 started_at_ns: script.started_ns,
                 attachments: Vec::from_iter(script.tap.clone().map(|tap| attachment(script, tap))),
-                features: vec![],
+                features: Vec::from_iter(script.archive.as_ref().map(|_| Feature::Archive)),
             })
         }
+        RequestBody::ArchiveFlows(request) => {
+            script.archived.extend(request.events.clone());
+            let receipt = |event: &ArchiveEvent| Receipt {
+                serial: event.serial,
+                outcome: ArchiveOutcome::Whole,
+            };
+            Reply::Receipts(request.events.iter().map(receipt).collect())
+        }
+        RequestBody::Feed(_) | RequestBody::SharedFeed(_) => Reply::Error(ErrorReply {
+            code: ErrorCode::FeedFailed,
+            field: None,
+            message: "no analyzer runs".into(),
+        }),
         RequestBody::Capture(_)
-        | RequestBody::Feed(_)
-        | RequestBody::SharedFeed(_)
+        | RequestBody::ExportFlow(_)
+        | RequestBody::ListArchive(_)
         | RequestBody::SampleAddresses(_)
         | RequestBody::Join(_)
         | RequestBody::Reserve(_) => {
@@ -132,7 +148,7 @@ fn attachment(script: &Script, tap: TapIdentity) -> AttachmentStatus {
         reservations: None,
         interfaces: Vec::new(),
         disk_history: None,
-        archive: None,
+        archive: script.archive.clone(),
     }
 }
 

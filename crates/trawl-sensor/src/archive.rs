@@ -1,0 +1,145 @@
+//! Has the capture daemon archive the flows of alerts, without the worker and the API server.
+
+mod status;
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use parking_lot::Mutex;
+use trawl_config::pods::ObjectIdentity;
+use trawl_control::Client;
+use trawl_events::event::Event;
+use trawl_policy::archive::{ArchiveOutcome, ArchiveRequest, requests};
+use trawl_policy::orders::ArchiveSettings;
+use trawl_policy::{Engine, Policy};
+use trawl_recorder::archive::ArchiveQueue;
+use trawl_search_engine::outbox::Outbox;
+
+pub use status::{ArchiveState, PolicyState};
+
+/// Alerts that may wait until the policies are known.
+const MAX_BACKLOG: usize = 4096;
+
+/// Takes alerts and orders from any thread, and does no I/O for them. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Archiver {
+    selector: Arc<Mutex<Selector>>,
+    queue: ArchiveQueue,
+}
+
+#[derive(Debug, Default)]
+struct Selector {
+    /// Has only the policies that archive flows.
+    engine: Engine,
+    backlog: VecDeque<Event>,
+    state: PolicyState,
+}
+
+impl Archiver {
+    /// The task delivers the requests, and writes their outcomes to `outbox`, until it is dropped.
+    pub fn new(
+        daemon: Client,
+        tap: &ObjectIdentity,
+        outbox: Option<Arc<Outbox>>,
+    ) -> (Self, impl Future<Output = ()> + use<>) {
+        let report = move |outcomes: &[(ArchiveRequest, ArchiveOutcome)]| {
+            if let Some(outbox) = outbox.as_ref().filter(|outbox| outbox.may_have_engine()) {
+                let mut rows = Vec::new();
+                for (request, outcome) in outcomes {
+                    trawl_search::row::write_archived(request, *outcome, &mut rows);
+                }
+                outbox.add(&rows);
+            }
+        };
+        let (queue, deliver) = ArchiveQueue::new(daemon, tap, report);
+        (
+            Self {
+                selector: Arc::default(),
+                queue,
+            },
+            deliver,
+        )
+    }
+
+    pub fn add_alert(&self, event: &Event) {
+        let mut selector = self.selector.lock();
+        if !selector.state.is_known {
+            if selector.backlog.len() == MAX_BACKLOG {
+                selector.backlog.pop_front();
+                selector.state.skipped += 1;
+                selector.state.last_skip = Some(Timestamp::now());
+            }
+            return selector.backlog.push_back(event.clone());
+        }
+        let selected = selector.engine.select(event).unwrap_or_default();
+        let wanted = requests(event, &selected, &selector.engine.history);
+        drop(selector);
+        for request in wanted {
+            self.add_request(request);
+        }
+    }
+
+    pub fn add_request(&self, mut request: ArchiveRequest) {
+        if let Some(settings) = self.selector.lock().state.settings {
+            request.retention = request.retention.min(settings.retention_ceiling);
+        }
+        self.queue.add(request);
+    }
+
+    /// Replaces the policies, and applies the first ones to the alerts that have waited for them.
+    pub fn set_policies(&self, armed: &[Policy], settings: Option<ArchiveSettings>) {
+        let mut selector = self.selector.lock();
+        selector.engine.set_policies(
+            armed
+                .iter()
+                .filter(|policy| policy.spec.archives_flows())
+                .cloned(),
+        );
+        if !selector.state.is_known && selector.engine.policies().is_empty() {
+            // No policy wanted the skipped alerts.
+            selector.state = PolicyState::default();
+        }
+        selector.state = PolicyState {
+            is_known: true,
+            is_unreadable: false,
+            settings,
+            ..selector.state
+        };
+        let backlog = std::mem::take(&mut selector.backlog);
+        drop(selector);
+        for event in &backlog {
+            self.add_alert(event);
+        }
+    }
+
+    /// Reports a problem until the next [`Self::set_policies`].
+    pub fn report_unreadable_policies(&self) {
+        self.selector.lock().state.is_unreadable = true;
+    }
+
+    pub fn state(&self) -> ArchiveState {
+        let policies = self.selector.lock().state;
+        ArchiveState {
+            policies,
+            delivery: self.queue.subscribe().borrow().clone(),
+        }
+    }
+
+    /// Waits until the flows of the last events are on disk, at most for `limit`.
+    pub async fn drain(&self, limit: Duration) {
+        self.queue.drain(limit).await;
+        let unconfirmed = self.state().delivery.pending;
+        let without_policies = self.selector.lock().backlog.len();
+        if unconfirmed > 0 || without_policies > 0 {
+            tracing::warn!(
+                unconfirmed,
+                without_policies,
+                "stopping with events whose flows may not be archived"
+            );
+        }
+    }
+}

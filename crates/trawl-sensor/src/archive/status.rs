@@ -1,0 +1,108 @@
+//! The field `archive` of the sensor's report.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use trawl_api::{FlowArchive, FlowArchiveLoss, FlowArchiveLossCause};
+use trawl_control::{ArchiveLoss, ArchiveLossCause, ArchiveStatus, Feature};
+use trawl_policy::archive::{ArchiveOutcome, HISTORY_MISS};
+use trawl_policy::orders::ArchiveSettings;
+use trawl_policy::sources::SHOWN_FOR;
+use trawl_recorder::archive::{ArchiveDelivery, NO_ARCHIVE};
+
+use crate::health::Health;
+use crate::interface::InterfaceState;
+use crate::report::counter;
+
+const SECOND_NS: u64 = 1_000_000_000;
+
+/// What the sensor knows of the policies of its tap.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PolicyState {
+    pub is_known: bool,
+    pub is_unreadable: bool,
+    /// Present while a policy archives flows.
+    pub settings: Option<ArchiveSettings>,
+    /// Alerts that could not wait until the policies were known.
+    pub skipped: u64,
+    pub last_skip: Option<Timestamp>,
+}
+
+/// The sensor's side of the archive.
+#[derive(Clone, Debug, Default)]
+pub struct ArchiveState {
+    pub policies: PolicyState,
+    pub delivery: ArchiveDelivery,
+}
+
+impl ArchiveState {
+    /// `None` where nothing is archived or wanted. An archive that `was_reported` stays until the daemon says that it is empty.
+    pub fn status(
+        &self,
+        interface: &InterfaceState,
+        was_reported: bool,
+        now: Timestamp,
+    ) -> Option<FlowArchive> {
+        let daemon = interface.attachment.as_ref().and_then(|own| own.archive.as_ref());
+        let open = daemon.filter(|status| status.is_open);
+        let has_flows = match open {
+            Some(status) => status.events > 0 || !status.losses.is_empty(),
+            None => was_reported && interface.has(Feature::Archive) != Some(false),
+        };
+        let is_wanted =
+            self.policies.settings.is_some() || (!self.policies.is_known && self.policies.skipped > 0);
+        let problem = match &interface.health {
+            _ if interface.has(Feature::Archive) == Some(false) => Some(NO_ARCHIVE.into()),
+            Health::Failed(problem) if is_wanted => Some(format!("no packets arrive: {}", problem.message)),
+            _ => self.delivery.problem.clone().or_else(|| self.own_problem(now)),
+        };
+        let problem = daemon.and_then(|status| status.problem.clone()).or(problem);
+        let losses = open.into_iter().flat_map(|status| &status.losses);
+        (is_wanted || has_flows).then(|| FlowArchive {
+            bytes: open.map(|status| counter(status.bytes)),
+            limit_bytes: open.map(|status| counter(status.budget_bytes)),
+            events: open.map(|status| counter(status.events)),
+            oldest_event_time: open.and_then(|status| time(status.oldest_ns? / SECOND_NS)),
+            encrypted: daemon.and_then(|status| status.is_encrypted.then_some(true)),
+            missed_events: counter(self.delivery.missed() + self.policies.skipped),
+            losses: losses.filter_map(loss).take(ArchiveStatus::MAX_LOSSES).collect(),
+            problem: problem.map(|problem| trawl_api::clean(&problem, 256)),
+        })
+    }
+
+    /// The texts have no counts or times of events, so that a storm does not change the report.
+    fn own_problem(&self, now: Timestamp) -> Option<String> {
+        let is_recent = |at: Timestamp| now.duration_since(at).unsigned_abs() < SHOWN_FOR;
+        let omitted = self
+            .policies
+            .settings
+            .map_or(0, |settings| settings.omitted_policies);
+        Some(if self.policies.is_unreadable {
+            "the sensor cannot read all policies; operator and sensor must have the same version".into()
+        } else if omitted > 0 {
+            format!("the tap has too many archiving policies, and the sensor lacks {omitted}; merge some")
+        } else if self.policies.last_skip.is_some_and(is_recent) {
+            "alerts were not archived while the sensor waited for its policies from the API server".into()
+        } else if self.delivery.last_miss.filter(|(at, _)| is_recent(*at))?.1 == ArchiveOutcome::Missing {
+            format!("{HISTORY_MISS}; check the delay of the event source, or raise --history")
+        } else {
+            "the flow of a recent event was not stored; check the disk and the log of trawl-captured".into()
+        })
+    }
+}
+
+fn loss(loss: &ArchiveLoss) -> Option<FlowArchiveLoss> {
+    Some(FlowArchiveLoss {
+        cause: match loss.cause {
+            ArchiveLossCause::Evicted => FlowArchiveLossCause::Evicted,
+            ArchiveLossCause::Damaged => FlowArchiveLossCause::Damaged,
+        },
+        rule_id: loss.rule.map(|rule| rule.id),
+        from: time(loss.period.from_ns / SECOND_NS)?,
+        until: time(loss.period.until_ns.div_ceil(SECOND_NS))?,
+        events: counter(loss.events),
+    })
+}
+
+fn time(second: u64) -> Option<Time> {
+    Timestamp::from_second(counter(second)).ok().map(Time)
+}
