@@ -41,6 +41,19 @@ impl Default for Bloom {
 }
 
 impl Bloom {
+    /// With up to so many hashes, [`Self::of`] takes one other hash in a thousand for one of them.
+    pub const SPARSE_KEYS: usize = 2 * MAX_WORDS;
+
+    /// A filter with a word for every two of these hashes.
+    pub fn of(hashes: &[u64]) -> Self {
+        let mut bloom = Self(vec![
+            0;
+            hashes.len().div_ceil(2).next_power_of_two().min(MAX_WORDS)
+        ]);
+        hashes.iter().for_each(|hash| bloom.insert_hash(*hash));
+        bloom
+    }
+
     /// An empty filter for a writer that indexes every packet of a frame.
     pub fn of_all_encapsulations() -> Self {
         let mut bloom = Self::default();
@@ -75,7 +88,7 @@ impl Bloom {
         self.contains(hash(IndexKey::Fragment))
     }
 
-    fn contains(&self, hash: u64) -> bool {
+    pub fn contains(&self, hash: u64) -> bool {
         let KeyBits { word, bits } = self.locate(hash);
         self.0.get(word).is_none_or(|found| found & bits == bits)
     }

@@ -1,12 +1,30 @@
 //! Size and type of a file system, and creation of private files.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// `statfs` types of tmpfs and ramfs.
 const IN_MEMORY: [u32; 2] = [0x0102_1994, 0x8584_58f6];
+
+/// Room on a file system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskSpace {
+    Bytes(u64),
+    Percent(u8),
+}
+
+impl DiskSpace {
+    /// On a file system of this size.
+    #[must_use]
+    pub fn bytes(self, capacity: u64) -> u64 {
+        match self {
+            Self::Bytes(bytes) => bytes,
+            Self::Percent(percent) => capacity / 100 * u64::from(percent),
+        }
+    }
+}
 
 #[derive(Clone, Copy, Debug)]
 pub struct FileSystem {
@@ -40,4 +58,12 @@ pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
         .truncate(true)
         .mode(0o600)
         .open(path)
+}
+
+/// Writes a private file, which after a crash has the old bytes or the new ones.
+pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut file = create_private_file(&path.with_extension("new"))?;
+    file.write_all(bytes)?;
+    file.sync_data()?;
+    std::fs::rename(path.with_extension("new"), path)
 }

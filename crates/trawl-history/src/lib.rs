@@ -3,9 +3,11 @@
 //! A [`Writer`] packs the [`Run`]s of all queues into blocks, and appends them to the newest segment of a [`DiskRing`]. Each block says which
 //! period it covers, what was lost, and in a Bloom filter which addresses, ports and protocols it has. A [`Reader`]
 //! reads a [`Snapshot`] of the ring, and skips the segments and blocks that its filter cannot match.
+//! The [`archive`] keeps the flows of alerts in the same segments.
 //! `docs/contributing/history.md` describes the files. Times are nanoseconds since the epoch.
 #![forbid(unsafe_code)]
 
+pub mod archive;
 mod block;
 mod bloom;
 mod directory;
@@ -31,7 +33,7 @@ mod writer;
 pub use block::Packet;
 pub use directory::{Directory, RingOwner, StoredRing};
 pub use encryption::EncryptionKey;
-pub use file_system::FileSystem;
+pub use file_system::{DiskSpace, FileSystem};
 pub use huge_pages::HugePages;
 pub use loss::{Loss, Stage};
 pub use pages::PAGE;

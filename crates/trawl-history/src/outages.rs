@@ -1,13 +1,13 @@
 //! The times at which an interface of the tap could not receive. They are known only afterwards, when the blocks of those
 //! times are written, so they have a file of their own.
 
-use std::io::{self, Write};
+use std::io;
 use std::ops::Range;
 use std::path::Path;
 
 use trawl_control::Omission;
 
-use crate::file_system::create_private_file;
+use crate::file_system::replace_file;
 use crate::ring::DiskRing;
 
 const FILE: &str = "outages.json";
@@ -93,11 +93,7 @@ impl DiskRing {
         }
         let periods = state.outages.periods.clone();
         drop(state);
-        let path = self.directory.join(FILE);
-        let mut file = create_private_file(&path.with_extension("new"))?;
-        file.write_all(&serde_json::to_vec(&periods)?)?;
-        file.sync_data()?;
-        std::fs::rename(path.with_extension("new"), path)?;
+        replace_file(&self.directory.join(FILE), &serde_json::to_vec(&periods)?)?;
         self.state.lock().outages.saved = periods;
         Ok(())
     }

@@ -107,7 +107,8 @@ impl Segment {
         summary.has_gaps |= all.until_ns != block.from_ns;
         summary.blocks += 1;
         summary.end = entry.offset + entry.header.length;
-        (all.until_ns, all.is_final) = (block.until_ns, block.is_final);
+        (all.from_ns, all.until_ns) = (all.from_ns.min(block.from_ns), all.until_ns.max(block.until_ns));
+        all.is_final = block.is_final;
         all.packets += block.packets;
         all.cut_off += block.cut_off;
         all.extension.encrypted = optional_sum(all.extension.encrypted, block.extension.encrypted);
@@ -118,12 +119,17 @@ impl Segment {
 
     /// Writes index and summary, and frees the room that is left. Returns the segment without its index in memory.
     pub(crate) fn seal(&self, file: &EnvelopeFile) -> io::Result<Self> {
+        self.seal_with(file, self.summary.contents.keys.folded())
+    }
+
+    /// The same with this filter in the summary.
+    pub(crate) fn seal_with(&self, file: &EnvelopeFile, keys: Bloom) -> io::Result<Self> {
         let entries: Vec<&IndexEntry> = self.index.iter().flatten().map(Arc::as_ref).collect();
         let mut sealed = Self {
             index: None,
             ..self.clone()
         };
-        sealed.summary.contents.keys = self.summary.contents.keys.folded();
+        sealed.summary.contents.keys = keys;
         let extensions = Vec::from_iter(entries.iter().map(|entry| entry.header.contents.extension));
         let mut index = envelope::encode(&entries, &extensions)?;
         let needed = self.summary.end + envelope::padded_length(&index) + SUMMARY_BYTES;

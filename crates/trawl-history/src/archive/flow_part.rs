@@ -1,0 +1,205 @@
+//! A part of a flow, and its form in a block. Any change of these types needs a new format version.
+
+use std::io;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use trawl_control::{CaptureMode, FlowIdentity, OmissionCause};
+
+use crate::{Packet, RecordHeader};
+
+/// Frames, one behind the other.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Records(Vec<u8>);
+
+impl Records {
+    /// Appends a frame without its queue.
+    pub fn push(&mut self, packet: &Packet<'_>) {
+        let header = RecordHeader {
+            stamp_ns: packet.stamp_ns,
+            wire_length: packet.wire_length,
+            length: packet.bytes.len(),
+            padding: 0,
+            unfinished_checksum: false,
+        };
+        self.0.extend_from_slice(&header.to_bytes());
+        self.0.extend_from_slice(packet.bytes);
+    }
+
+    /// Ends at the first incomplete record.
+    pub fn packets(&self) -> impl Iterator<Item = Packet<'_>> {
+        let mut rest = &self.0[..];
+        std::iter::from_fn(move || {
+            let header = RecordHeader::from_bytes(*rest.first_chunk()?);
+            let record = rest.split_off(..RecordHeader::BYTES + header.length)?;
+            Some(Packet {
+                stamp_ns: header.stamp_ns,
+                wire_length: header.wire_length,
+                queue: None,
+                bytes: &record[RecordHeader::BYTES..],
+            })
+        })
+    }
+
+    /// The packets in the order of their stamps.
+    #[must_use]
+    pub fn sorted(&self) -> Vec<Packet<'_>> {
+        let mut packets = Vec::from_iter(self.packets());
+        packets.sort_by_key(|packet| packet.stamp_ns);
+        packets
+    }
+
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.0.len()
+    }
+}
+
+impl From<&[Packet<'_>]> for Records {
+    fn from(packets: &[Packet<'_>]) -> Self {
+        let bytes = packets
+            .iter()
+            .map(|packet| RecordHeader::BYTES + packet.bytes.len());
+        let mut records = Self(Vec::with_capacity(bytes.sum()));
+        packets.iter().for_each(|packet| records.push(packet));
+        records
+    }
+}
+
+/// What the parts of one flow have in common, whichever rule archived them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FlowKey([u8; 16]);
+
+impl FlowKey {
+    /// A flow that does not state its start is told from others by the time of its first event.
+    #[must_use]
+    pub fn new(flow: &FlowIdentity, event_ns: u64) -> Self {
+        let mut ends = [0, 1].map(|side| (flow.addresses[side], flow.ports.map(|ports| ports[side])));
+        ends.sort();
+        let identity = (
+            ends,
+            flow.protocol,
+            &flow.vlans,
+            flow.start_ns.unwrap_or(event_ns),
+        );
+        Self(digest(&postcard::to_allocvec(&identity).unwrap_or_default()))
+    }
+
+    pub(super) fn index_key(self) -> u64 {
+        u128::from_le_bytes(self.0) as u64
+    }
+}
+
+pub(super) fn digest<const N: usize>(bytes: &[u8]) -> [u8; N] {
+    let hash = Sha256::digest(bytes);
+    std::array::from_fn(|at| hash[at])
+}
+
+pub(super) fn event_key(fingerprint: &str) -> u64 {
+    u64::from_le_bytes(digest(fingerprint.as_bytes()))
+}
+
+/// An event, and how its flow was received.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredEvent {
+    pub fingerprint: String,
+    pub time_ns: u64,
+    pub description: String,
+    /// Where the first part of its flow begins.
+    pub flow_from_ns: u64,
+    pub interface: String,
+    pub mode: CaptureMode,
+}
+
+/// A period in which a part lacks packets, or may.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gap {
+    pub cause: OmissionCause,
+    pub period: Range<u64>,
+    /// The interface that received nothing.
+    pub interface: Option<String>,
+    /// What is known to be left out, with its length on the wire.
+    pub packets: u64,
+    pub bytes: u64,
+}
+
+impl Gap {
+    #[must_use]
+    pub fn new(cause: OmissionCause, period: Range<u64>) -> Self {
+        Self {
+            cause,
+            period,
+            interface: None,
+            packets: 0,
+            bytes: 0,
+        }
+    }
+}
+
+/// All received packets of a flow in one period, except those in its gaps.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FlowPart {
+    pub flow: FlowKey,
+    pub period: Range<u64>,
+    pub gaps: Vec<Gap>,
+    /// The frames of any flow that were lost in the period. `None`: not measured.
+    pub lost_ring: Option<u64>,
+    pub lost_nic: Option<u64>,
+    /// Whether the flow was closed, or had timed out, at the end of the period.
+    pub has_ended: bool,
+    pub events: Vec<StoredEvent>,
+    /// The time of the newest event for which it is kept. That event may be in another part.
+    pub event_ns: u64,
+    #[serde(skip)]
+    pub records: Records,
+}
+
+impl FlowPart {
+    /// Damage costs whole blocks, so a part and a block end at about this size.
+    pub const FULL_BYTES: usize = 256 << 10;
+
+    /// About the memory that it takes.
+    pub(super) fn bytes(&self) -> usize {
+        let events = self
+            .events
+            .iter()
+            .map(|event| size_of_val(event) + event.fingerprint.len() + event.description.len());
+        size_of::<Self>() + self.records.bytes() + events.sum::<usize>()
+    }
+
+    pub(super) fn index_keys(&self) -> impl Iterator<Item = u64> {
+        self.events
+            .iter()
+            .map(|event| event_key(&event.fingerprint))
+            .chain([self.flow.index_key()])
+    }
+
+    /// Appends it to a block, with the second of the retention clock at which it expires.
+    pub(super) fn encode(&self, expires_at: u64, block: &mut Vec<u8>) -> io::Result<()> {
+        block.extend(
+            postcard::to_allocvec(&(expires_at, self, self.records.bytes())).map_err(io::Error::other)?,
+        );
+        block.extend_from_slice(&self.records.0);
+        Ok(())
+    }
+
+    /// The parts of a block that have not expired at this second. `None` when the block is invalid.
+    #[must_use]
+    pub fn decode(mut block: &[u8], now: u64) -> Option<Vec<Self>> {
+        let mut parts = Vec::new();
+        while !block.is_empty() {
+            let ((expires_at, part, bytes), rest) =
+                postcard::take_from_bytes::<(u64, Self, usize)>(block).ok()?;
+            let (records, rest) = rest.split_at_checked(bytes)?;
+            if now < expires_at {
+                parts.push(Self {
+                    records: Records(records.into()),
+                    ..part
+                });
+            }
+            block = rest;
+        }
+        Some(parts)
+    }
+}

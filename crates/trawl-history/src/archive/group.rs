@@ -1,0 +1,95 @@
+//! A group: the segments of one tap and rule that expire together. The name of its directory says all that expiry and
+//! eviction need, so both work on files that are damaged or have another key.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use trawl_control::{ArchiveRule, ArchiveTerms, TapIdentity};
+
+use super::flow_part::digest;
+
+/// Flows stay on disk for up to this fraction of their retention after they have expired.
+const GROUPS_PER_RETENTION: u64 = 30;
+
+/// A tap by its namespace and name, so that a tap that is created again finds its flows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct TapKey(u64);
+
+impl From<&TapIdentity> for TapKey {
+    fn from(tap: &TapIdentity) -> Self {
+        Self(u64::from_be_bytes(digest(
+            format!("{}/{}", tap.namespace, tap.name).as_bytes(),
+        )))
+    }
+}
+
+/// What gets a fair share of the archive.
+pub(super) type TapRule = (TapKey, ArchiveRule);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Group {
+    pub tap: TapKey,
+    pub rule: ArchiveRule,
+    /// The second of the retention clock at which all of its flows have expired.
+    pub deadline: u64,
+    pub retention_seconds: u64,
+}
+
+impl Group {
+    pub fn new(tap: TapKey, terms: ArchiveTerms, expires_at: u64) -> Self {
+        let retention_seconds = u64::from(terms.retention_seconds);
+        let deadline = expires_at.next_multiple_of(span(retention_seconds));
+        Self {
+            tap,
+            rule: terms.rule,
+            deadline,
+            retention_seconds,
+        }
+    }
+
+    pub fn tap_rule(self) -> TapRule {
+        (self.tap, self.rule)
+    }
+
+    /// The earliest second at which it can have been written.
+    pub fn begun_at(self) -> u64 {
+        self.deadline
+            .saturating_sub(self.retention_seconds + span(self.retention_seconds))
+    }
+
+    /// For how long it is written.
+    pub fn span_ns(self) -> u64 {
+        span(self.retention_seconds) * crate::SECOND_NS
+    }
+
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut parts = text.split('-');
+        let tap = TapKey(u64::from_str_radix(parts.next()?, 16).ok()?);
+        let mut number = || parts.next()?.parse::<u32>().ok();
+        let group = Self {
+            tap,
+            rule: ArchiveRule {
+                severity: number()?.try_into().ok()?,
+                id: number()?,
+            },
+            retention_seconds: number()?.into(),
+            deadline: number()?.into(),
+        };
+        (group.to_string() == text).then_some(group)
+    }
+}
+
+fn span(retention_seconds: u64) -> u64 {
+    (retention_seconds / GROUPS_PER_RETENTION).max(1)
+}
+
+impl fmt::Display for Group {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ArchiveRule { severity, id } = self.rule;
+        write!(
+            f,
+            "{:016x}-{severity}-{id}-{}-{}",
+            self.tap.0, self.retention_seconds, self.deadline
+        )
+    }
+}

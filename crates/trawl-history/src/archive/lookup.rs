@@ -1,0 +1,276 @@
+//! Finds events and their flows. Only the blocks whose Bloom filter has the key are read.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use trawl_control::{ArchiveLossCause, ArchivePage, ListArchive, ListedEvent};
+
+use super::flow_part::event_key;
+use super::segment::{FlowSegment, events_in, read_block};
+use super::{Archive, FlowPart, State, StoredEvent, TapKey};
+use crate::block::{Contents, IndexEntry};
+
+/// How long a request waits for the files to be read after a start.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
+/// A flow with many events can be of any size. So much of it is read.
+const MAX_FLOW_BYTES: usize = 64 << 20;
+/// A page ends when so much was read, or when its events have so many bytes.
+const PAGE_READ_BYTES: u64 = 64 << 20;
+const PAGE_BYTES: usize = 256 << 10;
+
+/// What the archive has of the flow of an event.
+#[derive(Clone, Debug)]
+pub struct StoredFlow {
+    pub event: StoredEvent,
+    /// In no order. Those of different rules overlap.
+    pub parts: Vec<FlowPart>,
+    /// Whether parts far from the event were not read.
+    pub is_cut: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LookupError {
+    /// With the reason.
+    NotOpen(String),
+    NotFound,
+    /// It may be in a block or file that cannot be read.
+    Unreadable,
+}
+
+impl fmt::Display for LookupError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotOpen(reason) => write!(f, "the archive is unavailable: {reason}"),
+            Self::NotFound => f.write_str(
+                "the archive does not have this event: no policy archived it, it has expired, or the archive's status names it as lost",
+            ),
+            Self::Unreadable => f.write_str("this event is not in the readable part of the archive: a file is damaged, or has another key"),
+        }
+    }
+}
+
+/// A block that may have what is searched for.
+struct Candidate {
+    segment: Arc<FlowSegment>,
+    entry: Arc<IndexEntry>,
+}
+
+impl Candidate {
+    /// Its place among all blocks.
+    fn cursor(&self) -> u64 {
+        self.segment.file.sequence() << 32 | self.entry.offset
+    }
+}
+
+/// One search in the segments that a tap had when it began.
+struct Search<'a> {
+    archive: &'a Archive,
+    now: u64,
+    unreadable: u64,
+}
+
+impl Search<'_> {
+    fn candidates(
+        &mut self,
+        segment: &Arc<FlowSegment>,
+        is_wanted: impl Fn(&Contents) -> bool,
+    ) -> Vec<Candidate> {
+        self.unreadable += u64::from(!segment.is_readable);
+        if !segment.may_have(&is_wanted) {
+            return Vec::new();
+        }
+        let file = segment.open(false, self.archive.settings.key());
+        let index = file
+            .and_then(|file| segment.file.read_index(&file))
+            .unwrap_or_default();
+        if (index.len() as u64) < segment.file.summary.blocks {
+            let (all, left) = (
+                &segment.file.summary.contents,
+                index.iter().map(|entry| entry.header.contents.packets),
+            );
+            self.note_damage(
+                segment,
+                &Contents {
+                    packets: all.packets.saturating_sub(left.sum()),
+                    ..all.clone()
+                },
+            );
+        }
+        let wanted = index
+            .into_iter()
+            .filter(|entry| is_wanted(&entry.header.contents));
+        wanted
+            .map(|entry| Candidate {
+                segment: Arc::clone(segment),
+                entry,
+            })
+            .collect()
+    }
+
+    fn with_key(&mut self, segments: &[Arc<FlowSegment>], key: u64) -> Vec<Candidate> {
+        segments
+            .iter()
+            .flat_map(|segment| self.candidates(segment, |contents| contents.keys.contains(key)))
+            .collect()
+    }
+
+    fn read(&mut self, Candidate { segment, entry }: &Candidate) -> Vec<FlowPart> {
+        let file = segment.open(false, self.archive.settings.key()).ok();
+        file.and_then(|file| read_block(&file, entry, self.now))
+            .unwrap_or_else(|| {
+                self.note_damage(segment, &entry.header.contents);
+                Vec::new()
+            })
+    }
+
+    fn note_damage(&mut self, segment: &FlowSegment, contents: &Contents) {
+        let mut state = self.archive.state.lock();
+        // The writer may have deleted it meanwhile.
+        if state.segments.contains_key(&segment.file.name) {
+            self.unreadable += 1;
+            state
+                .saved
+                .losses
+                .add(segment.group, ArchiveLossCause::Damaged, events_in(contents));
+        }
+    }
+}
+
+impl Archive {
+    fn search(&self, tap: TapKey) -> Result<(Search<'_>, Vec<Arc<FlowSegment>>), LookupError> {
+        let mut state = self.state.lock();
+        let is_opening = |state: &mut State| !state.is_open && state.problem.is_none();
+        self.changed.wait_while_for(&mut state, is_opening, OPEN_TIMEOUT);
+        if !state.is_open {
+            let reason = state
+                .problem
+                .as_deref()
+                .unwrap_or("its files are still being read");
+            return Err(LookupError::NotOpen(reason.into()));
+        }
+        let search = Search {
+            archive: self,
+            now: state.saved.clock.now(),
+            unreadable: 0,
+        };
+        Ok((
+            search,
+            state
+                .segments
+                .values()
+                .filter(|segment| segment.group.tap == tap)
+                .cloned()
+                .collect(),
+        ))
+    }
+
+    /// Reads the flow of an event. Blocks.
+    ///
+    /// # Errors
+    /// See [`LookupError`].
+    pub fn flow_of(&self, tap: TapKey, fingerprint: &str) -> Result<StoredFlow, LookupError> {
+        let (mut search, segments) = self.search(tap)?;
+        let found = search
+            .with_key(&segments, event_key(fingerprint))
+            .into_iter()
+            .find_map(|block| {
+                search.read(&block).into_iter().find_map(|part| {
+                    let event = part
+                        .events
+                        .into_iter()
+                        .find(|event| event.fingerprint == fingerprint)?;
+                    Some((event, part.flow, block.segment.group.rule))
+                })
+            });
+        let error = if search.unreadable > 0 {
+            LookupError::Unreadable
+        } else {
+            LookupError::NotFound
+        };
+        let (event, flow, rule) = found.ok_or(error)?;
+        let mut blocks = search.with_key(&segments, flow.index_key());
+        // The first block has the start of the flow.
+        blocks.get_mut(1..).unwrap_or_default().sort_by_key(|block| {
+            let Contents {
+                from_ns, until_ns, ..
+            } = block.entry.header.contents;
+            let distance = from_ns
+                .saturating_sub(event.time_ns)
+                .max(event.time_ns.saturating_sub(until_ns));
+            (block.segment.group.rule != rule, distance)
+        });
+        let (mut blocks, mut parts, mut bytes) = (blocks.iter(), Vec::new(), 0);
+        while bytes < MAX_FLOW_BYTES
+            && let Some(block) = blocks.next()
+        {
+            parts.extend(
+                search
+                    .read(block)
+                    .into_iter()
+                    .filter(|part| part.flow == flow)
+                    .inspect(|part| bytes += part.bytes()),
+            );
+        }
+        Ok(StoredFlow {
+            event,
+            parts,
+            is_cut: blocks.next().is_some(),
+        })
+    }
+
+    /// Reads the next page of events. Blocks.
+    ///
+    /// # Errors
+    /// The archive is not open.
+    pub fn list(&self, request: &ListArchive) -> Result<ArchivePage, LookupError> {
+        let (mut search, segments) = self.search((&request.tap).into())?;
+        let key = request.fingerprint.as_deref().map(event_key);
+        let may_have = |contents: &Contents| {
+            contents.packets > 0
+                && contents.until_ns > request.since_ns
+                && key.is_none_or(|key| contents.keys.contains(key))
+        };
+        let is_wanted = |event: &StoredEvent| {
+            event.time_ns >= request.since_ns
+                && request
+                    .fingerprint
+                    .as_ref()
+                    .is_none_or(|own| *own == event.fingerprint)
+        };
+        let (mut page, mut read_bytes, mut bytes) = (ArchivePage::default(), 0, 0);
+        'page: for segment in segments
+            .iter()
+            .filter(|segment| segment.file.sequence() >= request.cursor >> 32)
+        {
+            for block in search
+                .candidates(segment, may_have)
+                .iter()
+                .filter(|block| block.cursor() >= request.cursor)
+            {
+                if read_bytes >= PAGE_READ_BYTES || bytes >= PAGE_BYTES {
+                    page.next = Some(block.cursor());
+                    break 'page;
+                }
+                read_bytes += block.entry.header.length;
+                for event in search
+                    .read(block)
+                    .into_iter()
+                    .flat_map(|part| part.events)
+                    .filter(is_wanted)
+                {
+                    bytes += size_of_val(&event) + event.description.len();
+                    page.events.push(ListedEvent {
+                        fingerprint: event.fingerprint,
+                        time_ns: event.time_ns,
+                        description: event.description,
+                    });
+                }
+            }
+        }
+        Ok(ArchivePage {
+            unreadable: search.unreadable,
+            ..page
+        })
+    }
+}

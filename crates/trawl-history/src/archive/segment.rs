@@ -1,0 +1,275 @@
+//! A segment of the archive. Its file grows with each block.
+//!
+//! The period in the header of a block is that of the events for which its parts are kept, and the header counts events
+//! where a ring counts packets.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use super::FlowPart;
+use super::group::Group;
+use super::losses::EventRange;
+use crate::block::{BlockHeader, Contents, IndexEntry};
+use crate::bloom::Bloom;
+use crate::envelope::{self, EnvelopeFile, Kind};
+use crate::file_system::create_private_file;
+use crate::gather::{Gather, Part};
+use crate::pages::{PAGE, Pages};
+use crate::segment::{Segment, SegmentName};
+use crate::{Directory, EncryptionKey};
+
+/// Bounds the index in memory for a rule whose blocks are small.
+const MAX_BLOCKS: u64 = 1024;
+
+#[derive(Clone, Debug)]
+pub(super) struct FlowSegment {
+    pub group: Group,
+    pub file: Segment,
+    /// False when it has another key, or reading it failed.
+    pub is_readable: bool,
+    pub memory_bytes: u64,
+    /// The index keys of its blocks, while it takes more.
+    open_keys: Option<Vec<u64>>,
+}
+
+/// Parts that are ready to be written.
+pub(super) struct Block {
+    header: BlockHeader,
+    keys: Vec<u64>,
+    payload: Vec<u8>,
+}
+
+impl Block {
+    /// Takes parts until it is full. `None` when none is left.
+    pub fn fill<'a>(
+        parts: &mut impl Iterator<Item = &'a FlowPart>,
+        expires_at: u64,
+    ) -> io::Result<Option<Self>> {
+        let (mut keys, mut payload) = (Vec::new(), Vec::new());
+        let mut contents = Contents {
+            from_ns: u64::MAX,
+            ..Contents::default()
+        };
+        while payload.len() < FlowPart::FULL_BYTES
+            && let Some(part) = parts.next()
+        {
+            part.encode(expires_at, &mut payload)?;
+            keys.extend(part.index_keys());
+            contents.packets += part.events.len() as u64;
+            for time_ns in part
+                .events
+                .iter()
+                .map(|event| event.time_ns)
+                .chain([part.event_ns])
+            {
+                contents.from_ns = contents.from_ns.min(time_ns);
+                contents.until_ns = contents.until_ns.max(time_ns + 1);
+            }
+        }
+        contents.keys = Bloom::of(&keys);
+        let header = BlockHeader {
+            contents,
+            length: gather(&payload).padded_length(),
+        };
+        Ok((!payload.is_empty()).then_some(Self {
+            header,
+            keys,
+            payload,
+        }))
+    }
+
+    /// The room that it takes in a file.
+    pub fn bytes(&self) -> io::Result<u64> {
+        block_bytes(&self.header)
+    }
+}
+
+fn gather(payload: &[u8]) -> Gather<'_> {
+    Gather {
+        parts: vec![Part::borrowed(payload, None)],
+        bytes: payload.len(),
+    }
+}
+
+fn block_bytes(header: &BlockHeader) -> io::Result<u64> {
+    Ok(envelope::padded_length(&envelope::encode(header, &[])?) + header.length)
+}
+
+pub(super) fn events_in(contents: &Contents) -> EventRange {
+    EventRange {
+        period: contents.from_ns..contents.until_ns,
+        count: contents.packets,
+    }
+}
+
+/// The parts of a block that have not expired at this second. `None` when it is damaged or cannot be read.
+pub(super) fn read_block(file: &EnvelopeFile, entry: &IndexEntry, now: u64) -> Option<Vec<FlowPart>> {
+    let mut buffer = Pages::default();
+    FlowPart::decode(
+        file.read(Kind::Packets, entry.offset, entry.header.length, &mut buffer)
+            .ok()??,
+        now,
+    )
+}
+
+impl FlowSegment {
+    fn new(group: Group, mut file: Segment, open_keys: Option<Vec<u64>>) -> Self {
+        if file.index.is_some() {
+            // Thousands of rules may have an open segment. The filters of its blocks serve until it is sealed.
+            file.summary.contents.keys = Bloom::of(&[]);
+        }
+        let memory_bytes = file.index_bytes() + open_keys.as_deref().map_or(0, size_of_val) as u64;
+        Self {
+            group,
+            file,
+            is_readable: true,
+            memory_bytes,
+            open_keys,
+        }
+    }
+
+    /// Creates an empty file.
+    pub fn create(archive: &Path, group: Group, name: SegmentName) -> io::Result<Self> {
+        let directory = archive.join(group.to_string());
+        Directory::create(&directory)?;
+        let file = Segment::empty(&directory, name, 0);
+        create_private_file(&file.path)?;
+        File::open(directory)?.sync_all()?;
+        File::open(archive)?.sync_all()?;
+        Ok(Self::new(group, file, Some(Vec::new())))
+    }
+
+    /// Reads the summary, or all blocks of a segment that is not sealed. Also returns the damage that this shows.
+    pub fn load(
+        archive: &Path,
+        group: Group,
+        name: SegmentName,
+        key: Option<&EncryptionKey>,
+    ) -> (Self, Vec<EventRange>) {
+        let (directory, key) = (archive.join(group.to_string()), name.key_id.and(key));
+        let read = || Self::check(group, Segment::load(&directory, name, key).ok()?, key).ok();
+        (name.key_id == key.map(EncryptionKey::id))
+            .then(read)
+            .flatten()
+            .unwrap_or_else(|| {
+                let mut file = Segment::empty(&directory, name, 0).dated_by_file();
+                file.bytes = file.path.metadata().map_or(0, |found| found.len());
+                (
+                    Self {
+                        is_readable: false,
+                        ..Self::new(group, file, None)
+                    },
+                    Vec::new(),
+                )
+            })
+    }
+
+    fn check(
+        group: Group,
+        segment: Segment,
+        key: Option<&EncryptionKey>,
+    ) -> io::Result<(Self, Vec<EventRange>)> {
+        let Some(index) = &segment.index else {
+            return Ok((Self::new(group, segment, None), Vec::new()));
+        };
+        let (file, mut keys, mut damage) = (segment.open(false, key)?, Vec::new(), Vec::new());
+        let between = |one: u64, other: u64| EventRange {
+            period: one.min(other)..one.max(other),
+            count: 0,
+        };
+        let changed_ns = segment.clone().dated_by_file().period().end;
+        let (mut end, mut until_ns) = (0, changed_ns.saturating_sub(group.span_ns()));
+        for entry in index {
+            let events = events_in(&entry.header.contents);
+            if end + block_bytes(&entry.header)? != entry.offset + entry.header.length {
+                damage.push(between(until_ns, events.period.end));
+            }
+            (end, until_ns) = (entry.offset + entry.header.length, events.period.end);
+            match read_block(&file, entry, 0) {
+                Some(parts) => keys.extend(parts.iter().flat_map(FlowPart::index_keys)),
+                None => damage.push(events),
+            }
+        }
+        if segment.bytes > end && file.decode::<Vec<IndexEntry>>(Kind::Index, end)?.is_none() {
+            damage.push(between(until_ns, changed_ns));
+        }
+        let open_keys = (damage.is_empty() && segment.bytes == end).then_some(keys);
+        Ok((Self::new(group, segment, open_keys), damage))
+    }
+
+    /// A segment from before the archive had a key stays readable.
+    pub fn open(&self, to_write: bool, key: Option<&EncryptionKey>) -> io::Result<EnvelopeFile> {
+        self.file.open(to_write, self.file.name.key_id.and(key))
+    }
+
+    pub fn is_open(&self) -> bool {
+        self.open_keys.is_some()
+    }
+
+    pub fn has_room(&self, block: &Block, max_bytes: u64) -> bool {
+        let keys = self.open_keys.as_ref().map(|keys| keys.len() + block.keys.len());
+        keys.is_some_and(|keys| keys <= Bloom::SPARSE_KEYS)
+            && self.file.summary.blocks < MAX_BLOCKS
+            && self.file.bytes < max_bytes
+    }
+
+    /// Writes a block, and returns the segment with it.
+    pub fn append(&self, file: &EnvelopeFile, block: Block, buffer: &mut Pages) -> io::Result<Self> {
+        let (mut segment, header) = (self.file.clone(), envelope::encode(&block.header, &[])?);
+        let offset = segment.bytes + envelope::padded_length(&header);
+        // The rest of a failed write would look like damage.
+        file.write_block(segment.bytes, header, gather(&block.payload), buffer)
+            .inspect_err(|_| drop(file.file.set_len(segment.bytes)))?;
+        let entry = Arc::new(IndexEntry {
+            offset,
+            header: block.header,
+        });
+        segment.add(Arc::clone(&entry), &entry.header.contents.keys);
+        segment.bytes = segment.summary.end;
+        Ok(Self::new(
+            self.group,
+            segment,
+            self.open_keys
+                .as_ref()
+                .map(|keys| [&keys[..], &block.keys].concat()),
+        ))
+    }
+
+    /// Writes index and summary. If that fails, it keeps its index in memory.
+    pub fn sealed(&self, key: Option<&EncryptionKey>) -> Self {
+        let keys = Bloom::of(self.open_keys.as_deref().unwrap_or_default());
+        let sealed = self.open(true, key).and_then(|file| {
+            self.file
+                .seal_with(&file, keys)
+                .inspect_err(|_| drop(file.file.set_len(self.file.bytes)))
+        });
+        Self::new(self.group, sealed.unwrap_or_else(|_| self.file.clone()), None)
+    }
+
+    /// The segment as it is, but without room for more.
+    pub fn closed(&self) -> Self {
+        Self {
+            open_keys: None,
+            ..self.clone()
+        }
+    }
+
+    /// Whether a block may fulfil a condition that holds for the summary if it holds for a block.
+    pub fn may_have(&self, is_wanted: impl Fn(&Contents) -> bool) -> bool {
+        match &self.file.index {
+            Some(index) => index.iter().any(|entry| is_wanted(&entry.header.contents)),
+            None => is_wanted(&self.file.summary.contents),
+        }
+    }
+
+    pub fn events(&self) -> u64 {
+        self.file.summary.contents.packets
+    }
+
+    /// With a page for its directory.
+    pub fn disk_bytes(&self) -> u64 {
+        self.file.bytes + PAGE as u64
+    }
+}

@@ -1,0 +1,43 @@
+//! `archive.json`: the format version, the retention clock, and the losses.
+
+use std::path::Path;
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::clock::RetentionClock;
+use super::losses::Losses;
+use crate::file_system::replace_file;
+
+const FILE: &str = "archive.json";
+/// Of all files of the archive.
+const FORMAT_VERSION: u64 = 1;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct SavedState {
+    pub clock: RetentionClock,
+    pub losses: Losses,
+}
+
+impl SavedState {
+    /// `None` when the file is missing or damaged. Fails for an unknown version, whose files must stay as they are.
+    pub fn read(directory: &Path) -> io::Result<Option<Self>> {
+        let file: Value = match fs::read(directory.join(FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            bytes => serde_json::from_slice(&bytes?).unwrap_or_default(),
+        };
+        match file.get("version") {
+            Some(version) if *version != FORMAT_VERSION => Err(io::Error::other(format!(
+                "it has format version {version}, and this trawl-captured supports only version {FORMAT_VERSION}"
+            ))),
+            _ => Ok(serde_json::from_value(file).ok()),
+        }
+    }
+
+    pub fn write(&self, directory: &Path) -> io::Result<()> {
+        let mut file = serde_json::to_value(self)?;
+        file["version"] = FORMAT_VERSION.into();
+        replace_file(&directory.join(FILE), &serde_json::to_vec(&file)?)
+    }
+}

@@ -1,0 +1,178 @@
+//! Keeps the state in memory and the directory alike: opens the directory, deletes files, and saves the state.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use trawl_control::ArchiveLossCause;
+
+use super::Writer;
+use crate::Directory;
+use crate::archive::clock::RetentionClock;
+use crate::archive::group::Group;
+use crate::archive::segment::{FlowSegment, events_in};
+use crate::archive::state_file::SavedState;
+use crate::segment::SegmentName;
+
+/// Seconds between two searches for files that another program has deleted or truncated.
+const CHECK_INTERVAL: u64 = 60;
+const SAVE_INTERVAL: u64 = 600;
+
+/// False for a file that is known to be deleted or truncated.
+pub(super) fn has_its_length(segment: &FlowSegment) -> bool {
+    match segment.file.path.metadata() {
+        Ok(found) => found.len() >= segment.file.bytes,
+        Err(error) => error.kind() != io::ErrorKind::NotFound,
+    }
+}
+
+impl Writer {
+    /// Locks and reads the directory as soon as it exists.
+    pub(super) fn open(&mut self, creates: bool, wall: Duration) -> io::Result<()> {
+        let archive = Arc::clone(&self.archive);
+        let path = &archive.settings.directory;
+        if self
+            .lock
+            .take_if(|lock| lock.metadata().is_ok_and(|found| found.nlink() == 0))
+            .is_some()
+        {
+            self.check_files();
+        }
+        if self.lock.is_none() && (creates || path.try_exists()?) {
+            archive.state.lock().is_open = false;
+            Directory::create(path)?;
+            let lock = File::open(path)?;
+            lock.try_lock()
+                .map_err(|_| io::Error::other("another trawl-captured keeps its archive there"))?;
+            archive.state.lock().problem = None;
+            self.recover(wall)?;
+            (self.lock, self.saved) = (Some(lock), None);
+        }
+        archive.state.lock().is_open = true;
+        Ok(())
+    }
+
+    fn recover(&mut self, wall: Duration) -> io::Result<()> {
+        let path = &self.archive.settings.directory;
+        let (saved, mut groups) = (SavedState::read(path)?, Vec::new());
+        for entry in fs::read_dir(path)? {
+            let entry = entry?;
+            groups.extend(
+                entry
+                    .file_name()
+                    .to_str()
+                    .and_then(Group::parse)
+                    .filter(|_| entry.path().is_dir()),
+            );
+        }
+        if let Some(mut saved) = saved {
+            saved.clock.resume(wall);
+            self.archive.state.lock().saved = saved;
+        } else if let Some(newest) = groups.iter().map(|group| group.begun_at()).max() {
+            tracing::warn!(directory = %path.display(), "archive.json is missing or damaged; flows may expire late, and earlier losses are not listed");
+            self.archive.state.lock().saved.clock = RetentionClock::new(newest, wall);
+        }
+        for group in groups {
+            for name in SegmentName::list(&path.join(group.to_string()))? {
+                self.load(group, name);
+                self.next_sequence = self.next_sequence.max(name.sequence + 1);
+            }
+        }
+        Ok(())
+    }
+
+    fn load(&self, group: Group, name: SegmentName) -> Arc<FlowSegment> {
+        let settings = &self.archive.settings;
+        let (segment, damage) = FlowSegment::load(&settings.directory, group, name, settings.key());
+        for events in damage {
+            self.archive
+                .state
+                .lock()
+                .saved
+                .losses
+                .add(group, ArchiveLossCause::Damaged, events);
+        }
+        self.publish(segment)
+    }
+
+    fn segments_where(&self, is_wanted: impl Fn(&FlowSegment) -> bool) -> Vec<Arc<FlowSegment>> {
+        self.archive
+            .state
+            .lock()
+            .segments
+            .values()
+            .filter(|segment| is_wanted(segment))
+            .cloned()
+            .collect()
+    }
+
+    /// Reports the files that were deleted or truncated, and keeps what is left of them.
+    fn check_files(&self) {
+        for segment in self
+            .segments_where(|_| true)
+            .iter()
+            .filter(|segment| !has_its_length(segment))
+        {
+            let mut events = events_in(&segment.file.summary.contents);
+            self.archive.state.lock().segments.remove(&segment.file.name);
+            if segment.file.path.exists() {
+                events.count = events
+                    .count
+                    .saturating_sub(self.load(segment.group, segment.file.name).events());
+            }
+            self.archive
+                .state
+                .lock()
+                .saved
+                .losses
+                .add(segment.group, ArchiveLossCause::Damaged, events);
+        }
+    }
+
+    /// Deletes the segments whose deadline has passed. Returns the first error.
+    pub(super) fn expire(&mut self) -> io::Result<()> {
+        let (now, mut result) = (self.now(), Ok(()));
+        for segment in self.segments_where(|segment| segment.group.deadline <= now) {
+            result = result.and(self.delete(&segment));
+            self.peak_bytes = self.peak_bytes.saturating_sub(segment.disk_bytes());
+        }
+        self.archive.state.lock().saved.losses.expire(now);
+        if now.abs_diff(self.checked_at) >= CHECK_INTERVAL {
+            self.checked_at = now;
+            self.check_files();
+        }
+        result
+    }
+
+    pub(super) fn delete(&self, segment: &FlowSegment) -> io::Result<()> {
+        // In this order, a reader does not take the missing file for damage.
+        self.archive.state.lock().segments.remove(&segment.file.name);
+        if let Err(error) = fs::remove_file(&segment.file.path)
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            self.publish(segment.clone());
+            return Err(error);
+        }
+        // Fails until the last segment of the group is gone.
+        let _ = segment.file.path.parent().map(fs::remove_dir);
+        Ok(())
+    }
+
+    /// Writes the state file if that is due. An archive that has nothing needs none.
+    pub(super) fn save(&mut self) -> io::Result<()> {
+        let state = self.archive.state.lock();
+        let is_current = |saved: &SavedState| {
+            saved.losses == state.saved.losses && saved.clock.now() + SAVE_INTERVAL > state.saved.clock.now()
+        };
+        if self.lock.is_none() || self.next_sequence == 0 || self.saved.as_ref().is_some_and(is_current) {
+            return Ok(());
+        }
+        let current = state.saved.clone();
+        drop(state);
+        current.write(&self.archive.settings.directory)?;
+        self.saved = Some(current);
+        Ok(())
+    }
+}
