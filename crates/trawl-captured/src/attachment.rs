@@ -207,6 +207,15 @@ impl Attachment {
         ring.outages(window)
     }
 
+    /// Passes the outages to the archiver, if there is one.
+    pub fn report_outages(&self) {
+        let own = self
+            .links
+            .iter()
+            .flat_map(|link| link.omissions(&(0..u64::MAX), self.links.len() == 1));
+        self.engine.set_outages(|| own.collect());
+    }
+
     /// Brings the outages up to date, which otherwise lag by up to a second.
     pub fn poll_links(&self) {
         for link in &self.links {

@@ -1,5 +1,6 @@
 //! The command line. Its help is also the manual page, so every command has examples.
 
+pub(crate) mod archive;
 pub(crate) mod feed;
 pub(crate) mod history;
 mod memory;
@@ -349,6 +350,8 @@ pub(crate) struct ServeArgs {
     pub ring: RingArgs,
     #[command(flatten)]
     pub disk: DiskArgs,
+    #[command(flatten)]
+    pub archive: archive::ArchiveArgs,
 }
 
 #[derive(Debug, Args)]

@@ -3,6 +3,7 @@
 //! [`serve`] accepts connections, and [`session`] reads the request of each. The other modules serve one kind of request,
 //! with the attachments of the [`registry`].
 
+mod archive;
 mod capture;
 pub(crate) mod disk_history;
 mod feed;

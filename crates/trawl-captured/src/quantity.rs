@@ -5,6 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use trawl_control::validation::MAX_HISTORY_BYTES;
 use trawl_dataplane::clock;
+use trawl_history::DiskSpace;
 
 /// Parses `500ms`, `10s`, `1m30s`, `1h`.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
@@ -59,23 +60,6 @@ pub(crate) fn parse_history_size(text: &str) -> Result<u64, String> {
     match parse_size(text)? {
         bytes if bytes <= MAX_HISTORY_BYTES => Ok(bytes),
         _ => Err("at most 4Gi for each tap".into()),
-    }
-}
-
-/// Room on a file system.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DiskSpace {
-    Bytes(u64),
-    Percent(u8),
-}
-
-impl DiskSpace {
-    /// On a file system of this size.
-    pub fn bytes(self, capacity: u64) -> u64 {
-        match self {
-            Self::Bytes(bytes) => bytes,
-            Self::Percent(percent) => capacity / 100 * u64::from(percent),
-        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! The engine of one attached interface: its receive threads, and the captures and feeds that they serve.
 
+mod archive;
 mod capture_set;
 mod disk_history;
 mod events;
@@ -35,6 +36,7 @@ use trawl_control::{CaptureMode, ReservationStatus, StopReason};
 pub use self::feeds::FeedHandle;
 use self::receive_loop::{CaptureStart, Command};
 use self::receiver::{ReceiverHandle, refresh};
+use crate::archive::archiver::ArchiverHandle;
 use crate::buffers::merged_queues::RequestProgress;
 use crate::buffers::pool::QueuePosition;
 use crate::capture::destination::Destination;
@@ -78,6 +80,9 @@ pub enum EngineError {
         "the tap has reached its limit of {MAX_RESERVATIONS} reservations for events or {MAX_MANUAL_RESERVATIONS} for manual captures; the capture will get what is left of the history"
     )]
     TooManyReservations,
+    /// The archiver takes no events now.
+    #[error("too many flows are on their way to the archive; try again")]
+    ArchiverBusy,
     /// The trigger lies in the future.
     #[error("the trigger is {ahead_ms} ms in the future; use a time in the past, or omit it to start now")]
     Future {
@@ -110,6 +115,7 @@ pub struct Engine {
     reservations: Arc<Reservations>,
     flows: Arc<FlowHistory>,
     feeds: Mutex<Vec<Arc<Feed>>>,
+    archiver: Mutex<Option<ArchiverHandle>>,
     disk_writer: Mutex<Option<JoinHandle<()>>>,
     /// When the link was last seen down, until the next writer has started.
     link_down_ns: AtomicU64,
@@ -152,6 +158,7 @@ impl Engine {
             reservations: Arc::default(),
             flows: Arc::clone(&history.flows),
             feeds: Mutex::default(),
+            archiver: Mutex::default(),
             disk_writer: Mutex::default(),
             link_down_ns: AtomicU64::new(0),
         };
@@ -354,8 +361,11 @@ impl Engine {
     }
 
     /// Stops the receive threads and closes the rings. Captures end with [`StopReason::Error`] and this message.
-    /// Waits for the receive threads, but not for the writers.
+    /// Waits for the receive threads and the archiver, but not for the writers.
     pub fn stop(&self, message: &str) {
+        if let Some(archiver) = &*self.archiver.lock() {
+            archiver.stop_at(clock::realtime_ns());
+        }
         drop(self.guard.lock().take());
         self.reservations.clear();
         for receiver in self.receivers.iter() {
@@ -363,6 +373,9 @@ impl Engine {
         }
         for thread in self.threads.lock().drain(..) {
             let _ = thread.join();
+        }
+        if let Some(archiver) = self.archiver.lock().take() {
+            let _ = archiver.thread.join();
         }
     }
 }

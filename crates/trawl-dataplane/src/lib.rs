@@ -5,10 +5,11 @@
 //! share. An [`Engine`] runs a receive thread for each queue, up to one per core. It applies each distinct filter once per frame and
 //! passes copies of the matches to the writers of captures and the senders of feeds. It never waits for a disk or an analyzer.
 //!
-//! Modules use only those below them: [`Engine`], captures, feeds and the history on disk, [`buffers`], [`ring`], [`sys`]. `unsafe` is
+//! Modules use only those below them: [`Engine`], captures, feeds, the archive and the history on disk, [`buffers`], [`ring`], [`sys`]. `unsafe` is
 //! allowed in [`ring`] and [`sys`] alone.
 #![deny(unsafe_code)]
 
+mod archive;
 pub mod automatic_size;
 pub mod buffers;
 mod capture;
@@ -24,6 +25,7 @@ pub mod ring;
 #[allow(unsafe_code, reason = "system calls that no safe library offers")]
 pub mod sys;
 
+pub use archive::{ArchiveTarget, ExportedFlow, export_flow};
 pub use capture::event::EventSpec;
 pub use capture::reservation::ReservationLimits;
 pub use capture::{CaptureSpec, OnEnd, RunningCapture, Written};

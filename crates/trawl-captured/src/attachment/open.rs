@@ -231,7 +231,7 @@ pub(crate) fn engine_error(error: &EngineError) -> ErrorReply {
         EngineError::NoRoom { .. } => (ErrorCode::InvalidBounds, "maxSizeBytes"),
         EngineError::Start(_) => (ErrorCode::Internal, "source"),
         EngineError::Future { .. } => (ErrorCode::InvalidBounds, "triggerNs"),
-        EngineError::TooManyReservations => (ErrorCode::TooManyCaptures, "tap"),
+        EngineError::TooManyReservations | EngineError::ArchiverBusy => (ErrorCode::TooManyCaptures, "tap"),
         EngineError::Gone => (ErrorCode::InterfaceUnavailable, "tap"),
     };
     ErrorReply::for_field(code, field, error.to_string())

@@ -80,6 +80,7 @@ impl Attachment {
         let links = self.links.iter().map(|link| link.check_open(&self.engine));
         let links = links.collect::<io::Result<Vec<_>>>()?;
         self.engine.fit_flow_history();
+        self.report_outages();
         // One direction on disk is better than none.
         self.check_disk_history(links.iter().any(|link| link.is_up));
         let actions = links

@@ -4,8 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use trawl_history::DiskSpace;
 
-use crate::quantity::{self, DiskSpace};
+use crate::quantity;
 
 const DEFAULT_DIRECTORY: &str = "/var/lib/trawl/history";
 

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use serde::Serialize;
-use trawl_control::{AttachmentStatus, DiskHistoryStatus, HistoryStatus, QueueStatus};
+use trawl_control::{ArchiveStatus, AttachmentStatus, DiskHistoryStatus, HistoryStatus, QueueStatus};
 
 use crate::attachment::interfaces;
 use crate::commands::check;
@@ -166,6 +166,9 @@ fn write_row(text: &mut String, row: &Row) {
     if let Some(history) = &s.history {
         write_memory(text, history);
     }
+    if let Some(archive) = s.archive.as_ref().filter(|archive| archive.bytes > 0) {
+        write_archive(text, archive, row.time_ns);
+    }
     for one in &s.interfaces {
         let (link, c) = (if one.link_up { "up" } else { "down" }, &one.counters);
         let _ = writeln!(
@@ -219,6 +222,26 @@ fn write_row(text: &mut String, row: &Row) {
             "  NIC       {} {found}: {}",
             verdict.item, verdict.consequence
         );
+    }
+}
+
+fn write_archive(text: &mut String, archive: &ArchiveStatus, now_ns: u64) {
+    let (bytes, budget) = (format_bytes(archive.bytes), format_bytes(archive.budget_bytes));
+    let reach = archive
+        .oldest_ns
+        .map(|ns| format!(", the oldest {} ago", format_seconds(now_ns.saturating_sub(ns))));
+    let _ = writeln!(
+        text,
+        "  archive   {} events{}; {bytes} of {budget}",
+        archive.events,
+        reach.unwrap_or_default()
+    );
+    let problem = archive
+        .problem
+        .iter()
+        .map(|problem| format!("PROBLEM: {problem}"));
+    for line in problem.chain(archive.losses.iter().map(ToString::to_string)) {
+        let _ = writeln!(text, "  archive   {line}");
     }
 }
 

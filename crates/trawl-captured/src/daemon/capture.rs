@@ -1,6 +1,6 @@
 //! Serves capture requests: starts the capture, reports its progress, sends its summary.
 
-mod output;
+pub(crate) mod output;
 pub(crate) mod request;
 mod slots;
 

@@ -7,11 +7,10 @@ use std::time::{Duration, Instant};
 use anyhow::bail;
 use trawl_control::DiskHistoryStatus;
 use trawl_dataplane::clock;
-use trawl_history::{Directory, DiskRing, EncryptionKey, FileSystem, RingOwner, Settings};
+use trawl_history::{Directory, DiskRing, DiskSpace, EncryptionKey, FileSystem, RingOwner, Settings};
 
 use crate::WrongUsage;
 use crate::cli::history::DiskArgs;
-use crate::quantity::DiskSpace;
 
 /// How long a disk that hangs may delay the start.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);

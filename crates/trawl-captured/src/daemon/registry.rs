@@ -13,6 +13,7 @@ use trawl_control::{
 use trawl_dataplane::clock;
 use trawl_dataplane::ring::RingOptions;
 use trawl_history::RingOwner;
+use trawl_history::archive::Archive;
 
 use crate::attachment::history_limits::HistoryLimits;
 use crate::attachment::interfaces::Interfaces;
@@ -39,10 +40,16 @@ pub(crate) struct Registry {
     /// For what a request leaves open.
     default_limits: HistoryLimits,
     history: DiskHistory,
+    pub archive: Arc<Archive>,
 }
 
 impl Registry {
-    pub fn new(ring: RingOptions, default_limits: HistoryLimits, history: DiskHistory) -> Self {
+    pub fn new(
+        ring: RingOptions,
+        default_limits: HistoryLimits,
+        history: DiskHistory,
+        archive: Arc<Archive>,
+    ) -> Self {
         Self {
             entries: Mutex::default(),
             opening: tokio::sync::Mutex::default(),
@@ -50,6 +57,7 @@ impl Registry {
             ring,
             default_limits,
             history,
+            archive,
         }
     }
 
@@ -135,6 +143,7 @@ impl Registry {
     pub fn status_of(&self, attachment: &Attachment) -> AttachmentStatus {
         let mut status = attachment.status();
         status.disk_history = status.disk_history.or_else(|| self.history.status_without_ring());
+        status.archive = Some(self.archive.status((&attachment.tap).into()));
         status
     }
 
@@ -160,6 +169,7 @@ impl Registry {
                 Feature::Priority,
                 Feature::FlowHistory,
                 Feature::CutEncrypted,
+                Feature::Archive,
             ],
         }
     }

@@ -16,7 +16,7 @@ use crate::cli::ServeArgs;
 use crate::daemon::disk_history::DiskHistory;
 use crate::daemon::registry::Registry;
 use crate::daemon::reply::send_reply;
-use crate::daemon::{capture, session};
+use crate::daemon::{archive, capture, session};
 use crate::privileges;
 
 const MAX_CONNECTIONS: usize = 256;
@@ -24,6 +24,8 @@ const LINK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const NIC_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long clients of captures may take to receive their summaries at shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
+/// How long the last flows may take to reach the archive.
+const ARCHIVE_GRACE: Duration = Duration::from_secs(3);
 
 /// Creates the socket, which may need more capabilities than serving it, and then drops those. Must run before the first
 /// thread, because threads inherit capabilities.
@@ -56,6 +58,7 @@ pub(crate) async fn run(
         args.ring.ring_options(),
         args.ring.history_limits(),
         history.clone(),
+        archive::start(&args.archive).context("cannot start the archive")?,
     ));
     tokio::spawn(history.clone().expire());
     let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
@@ -77,7 +80,8 @@ pub(crate) async fn run(
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     registry.close_all().await;
-    history.finish().await;
+    let flushed = tokio::task::spawn_blocking(move || registry.archive.flush(ARCHIVE_GRACE));
+    let _ = tokio::join!(history.finish(), flushed);
     tracing::info!("stopped");
     Ok(ExitCode::SUCCESS)
 }

@@ -7,7 +7,7 @@ use trawl_control::{Attach, Connection, ErrorReply, PeerFd, Reply, RequestBody};
 
 use crate::daemon::registry::Registry;
 use crate::daemon::reply::send_reply;
-use crate::daemon::{capture, feed, reservation};
+use crate::daemon::{archive, capture, feed, reservation};
 
 /// Serves one client until its request is done or it disconnects.
 pub(crate) async fn serve(mut connection: Connection, registry: Arc<Registry>) {
@@ -60,7 +60,23 @@ async fn answer(
             send_reply(connection, &Reply::Addresses(addresses)).await;
             Ok(())
         }
-        RequestBody::ArchiveFlows(_) | RequestBody::ExportFlow(_) | RequestBody::ListArchive(_) => Ok(()),
+        RequestBody::ArchiveFlows(request) => {
+            send_reply(
+                connection,
+                &Reply::Receipts(archive::add(registry, request).await?),
+            )
+            .await;
+            Ok(())
+        }
+        RequestBody::ListArchive(request) => {
+            send_reply(
+                connection,
+                &Reply::ArchivePage(archive::list(registry, request).await?),
+            )
+            .await;
+            Ok(())
+        }
+        RequestBody::ExportFlow(request) => archive::export(connection, registry, request, fds.pop()).await,
         RequestBody::Feed(request) => feed::veth::serve(connection, registry, request, fds.pop()).await,
         RequestBody::SharedFeed(request) => feed::shared::serve(connection, registry, request, fds).await,
     }

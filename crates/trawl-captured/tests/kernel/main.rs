@@ -1,5 +1,6 @@
 //! captured on a real kernel: network namespaces, veth, real rings. Needs root; `dev/test kernel` runs it.
 
+mod archive;
 mod attach;
 mod balance;
 mod bounds;

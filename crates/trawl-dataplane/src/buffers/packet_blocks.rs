@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use trawl_history::Packet;
 use trawl_pcapng::write;
 
 use super::merge::Run;
@@ -25,6 +26,15 @@ impl PacketSummary {
         self.truncated += u64::from(truncated);
         self.first_ns.get_or_insert(stamp_ns);
         self.last_ns = Some(stamp_ns);
+    }
+
+    /// Appends the block of a packet, and counts it.
+    pub fn encode(&mut self, packet: &Packet<'_>, blocks: &mut Vec<u8>) {
+        let (length, queue) = (packet.bytes.len(), packet.queue.map(u32::from));
+        write::packet_head(blocks, packet.stamp_ns, length, packet.wire_length, queue);
+        blocks.extend_from_slice(packet.bytes);
+        write::packet_tail(blocks, length, queue);
+        self.count(packet.stamp_ns, length < packet.wire_length as usize);
     }
 
     /// Adds the totals of later packets. The stamps of several queues interleave.

@@ -77,6 +77,11 @@ impl Destination {
         }
     }
 
+    /// The bytes that are left for packets.
+    pub fn room(&self) -> u64 {
+        self.room
+    }
+
     /// Makes room for the statistics of a part from disk. Returns the bytes that are left for packets.
     pub fn reserve_disk_note(&mut self) -> u64 {
         self.room = self.room.saturating_sub(statistics::DISK_NOTE_BYTES as u64);

@@ -9,6 +9,7 @@ use std::ops::Range;
 
 use trawl_control::{Omission, OmissionCause};
 use trawl_filter::Selection;
+use trawl_history::Packet;
 use trawl_pcapng::write;
 
 use super::CaptureSpec;
@@ -228,28 +229,23 @@ impl<'a> Collector<'a> {
         frames.sort_unstable();
         let mut recent = self.spec.drop_duplicates.then(|| RecentFrames::new(RECENT_BYTES));
         for kept in frames {
-            let frame = Frame {
-                bytes: &kept.bytes,
-                wire_length: kept.wire_length,
+            let packet = Packet {
                 stamp_ns: kept.stamp_ns,
-                unfinished_checksum: false,
+                wire_length: kept.wire_length,
+                queue: kept.queue.map(|queue| queue as u16),
+                bytes: &kept.bytes,
             };
-            let (length, is_cut) = (kept.bytes.len(), kept.bytes.len() < kept.wire_length as usize);
+            let is_cut = kept.bytes.len() < kept.wire_length as usize;
             // Frames that snaplen has cut may differ further on.
-            if !is_cut && recent.as_mut().is_some_and(|recent| recent.is_duplicate(&frame)) {
+            if !is_cut
+                && recent
+                    .as_mut()
+                    .is_some_and(|recent| recent.is_duplicate(&Frame::from(&packet)))
+            {
                 part.duplicates += 1;
                 continue;
             }
-            write::packet_head(
-                &mut part.blocks,
-                kept.stamp_ns,
-                length,
-                kept.wire_length,
-                kept.queue,
-            );
-            part.blocks.extend_from_slice(&kept.bytes);
-            write::packet_tail(&mut part.blocks, length, kept.queue);
-            part.packets.count(kept.stamp_ns, is_cut);
+            part.packets.encode(&packet, &mut part.blocks);
         }
         (part.packets.packets > 0).then_some(part)
     }

@@ -55,6 +55,14 @@ impl LossSamples {
         self.samples.push_back(LossSample { at_ns, losses });
     }
 
+    /// The samples, without the captures that wait.
+    pub fn copy(&self) -> Self {
+        Self {
+            samples: self.samples.clone(),
+            pending: Vec::new(),
+        }
+    }
+
     /// The latest totals.
     pub fn now(&self) -> Losses {
         self.samples

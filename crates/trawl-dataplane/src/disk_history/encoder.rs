@@ -12,7 +12,6 @@ use crate::capture::destination::DiskTotals;
 use crate::capture::event::EventCapture;
 use crate::capture::past::{PastFilter, Plan};
 use crate::capture::recent_frames::RecentFrames;
-use crate::ring::queue::Frame;
 
 /// Memory for finding duplicates: 5 ms at 3 Gbit/s, as for live frames.
 const RECENT_BYTES: usize = 2 << 20;
@@ -117,14 +116,14 @@ impl Encoder {
             if self
                 .past
                 .as_mut()
-                .is_some_and(|past| !past.keeps(&frame(packet), length))
+                .is_some_and(|past| !past.keeps(&packet.into(), length))
             {
                 return ControlFlow::Continue(());
             }
             if self
                 .recent
                 .as_mut()
-                .is_some_and(|recent| recent.is_duplicate(&frame(packet)))
+                .is_some_and(|recent| recent.is_duplicate(&packet.into()))
             {
                 self.duplicates += 1;
                 return ControlFlow::Continue(());
@@ -134,10 +133,13 @@ impl Encoder {
                 return ControlFlow::Break(());
             };
             self.room = room;
-            write::packet_head(&mut blocks, packet.stamp_ns, kept, packet.wire_length, queue);
-            blocks.extend_from_slice(&packet.bytes[..kept]);
-            write::packet_tail(&mut blocks, kept, queue);
-            packets.count(packet.stamp_ns, kept < packet.wire_length as usize);
+            packets.encode(
+                &Packet {
+                    bytes: &packet.bytes[..kept],
+                    ..*packet
+                },
+                &mut blocks,
+            );
             ControlFlow::Continue(())
         });
         (has_read || self.is_full != was_full).then(|| Chunk {
@@ -145,14 +147,5 @@ impl Encoder {
             packets,
             state: self.state(),
         })
-    }
-}
-
-pub(super) fn frame<'a>(packet: &Packet<'a>) -> Frame<'a> {
-    Frame {
-        bytes: packet.bytes,
-        wire_length: packet.wire_length,
-        stamp_ns: packet.stamp_ns,
-        unfinished_checksum: false,
     }
 }

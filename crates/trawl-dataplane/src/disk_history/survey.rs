@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use trawl_history::{Interest, Reader, Snapshot};
 use trawl_pcapng::write;
 
-use super::encoder::frame;
 use crate::capture::CaptureSpec;
 use crate::capture::event::EventCapture;
 use crate::capture::past::{Plan, Survey};
@@ -49,7 +48,7 @@ pub(super) fn plan(
                 packet.bytes.len().min(spec.max_kept()),
                 packet.queue.map(u32::from),
             );
-            part.add(&frame(packet), bytes as u64);
+            part.add(&packet.into(), bytes as u64);
             ControlFlow::Continue(())
         }) {
             if length_ns > FIRST_PERIOD_NS && began.elapsed() > TIME_LIMIT {

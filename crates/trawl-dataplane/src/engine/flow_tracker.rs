@@ -1,10 +1,11 @@
-//! Looks each frame of a queue up in its flow table, and fills the flow history.
+//! Looks each frame of a queue up in its flow table, and fills the flow history and the frame index.
 
 use std::mem::take;
 use std::sync::Arc;
 
 use trawl_filter::flow_table::{Allowance, FlowPacket, FlowTable, TrackedFrame};
 
+use crate::archive::frame_index::FrameIndex;
 use crate::ring::flow_history::{Chunk, FlowHistory, Record};
 use crate::ring::history::{Position, QueueHistory, VisitTotals};
 use crate::ring::prefetch::prefetch_bytes;
@@ -19,6 +20,7 @@ const MAX_TABLE_BYTES: u64 = 16 << 20;
 
 pub(crate) struct FlowTracker {
     pub table: FlowTable,
+    pub index: FrameIndex,
     /// The frames of the last batch, of which the first has the number `first`.
     packets: Vec<FlowPacket>,
     tracked: Vec<TrackedFrame>,
@@ -35,6 +37,7 @@ impl FlowTracker {
         let bytes = (state.budget_bytes / TABLE_SHARE).min(MAX_TABLE_BYTES) / queues as u64;
         Self {
             table: FlowTable::new(bytes.max(MIN_TABLE_BYTES) as usize),
+            index: FrameIndex::new(state.budget_bytes),
             packets: Vec::new(),
             tracked: Vec::new(),
             first: 0,
@@ -44,7 +47,7 @@ impl FlowTracker {
         }
     }
 
-    pub fn has_history(&self) -> bool {
+    fn has_flow_history(&self) -> bool {
         self.flows.is_on()
     }
 
@@ -52,16 +55,31 @@ impl FlowTracker {
     pub fn look_up(&mut self, history: &mut QueueHistory, at: &mut Position) -> &[TrackedFrame] {
         let (table, packets) = (&mut self.table, &mut self.packets);
         packets.clear();
-        let decoded = history.visit(at, BATCH, &mut |frame| {
+        let mut fragment_at = *at;
+        let decoded = history.visit_while(at, BATCH, &mut |place, frame| {
             let packet = table.decode(frame.bytes, frame.wire_length, frame.stamp_ns);
             table.visit_memory(packet.hash, prefetch_bytes);
+            self.index.push(place.number, packet.hash, frame.wire_length);
             packets.push(packet);
+            true
         });
         self.first = at.number - decoded.frames;
         self.tracked.clear();
         let numbered = packets.iter().zip(self.first..at.number);
         self.tracked
             .extend(numbered.map(|(packet, number)| table.track(packet, number)));
+        for (place, _) in self
+            .tracked
+            .iter()
+            .enumerate()
+            .filter(|(_, tracked)| tracked.mark.is_fragment)
+        {
+            // The flow history keeps a fragment under its flow too.
+            let (number, hash) = (self.first + place as u64, &mut packets[place].hash);
+            history.read(&mut fragment_at, number, |frame| {
+                *hash = self.index.add_fragment(number, frame.bytes).unwrap_or(*hash)
+            });
+        }
         if decoded.overrun > 0 {
             self.note_loss(history.newest_ns().unwrap_or(0));
         }
@@ -74,7 +92,7 @@ impl FlowTracker {
             .tracked
             .iter()
             .rposition(|tracked| tracked.allowance != Allowance::Beyond);
-        last.filter(|_| self.has_history())
+        last.filter(|_| self.has_flow_history())
             .map(|last| self.first + last as u64 + 1)
     }
 
@@ -88,13 +106,13 @@ impl FlowTracker {
         end: u64,
         mut each: impl FnMut(u64, &Frame<'_>, &TrackedFrame, &mut FlowTable),
     ) -> VisitTotals {
-        let (has_history, newest_ns) = (self.has_history(), history.newest_ns().unwrap_or(0));
+        let (has_flow_history, newest_ns) = (self.has_flow_history(), history.newest_ns().unwrap_or(0));
         let visited = history.visit_while(at, end - at.number, &mut |place, frame| {
             let index = (place.number - self.first) as usize;
             let Some(tracked) = self.tracked.get(index) else {
                 return false;
             };
-            if tracked.allowance != Allowance::Beyond && has_history {
+            if tracked.allowance != Allowance::Beyond && has_flow_history {
                 self.chunk.push(&Record {
                     hash: self.packets[index].hash,
                     frame: *frame,

@@ -20,6 +20,8 @@ use super::history_cursor::{CompleteFrom, HistoryCursor, readable_from_ns, seek_
 use super::history_survey::HistorySurvey;
 use super::totals::QueueTotals;
 use super::traffic_sample::TrafficSampler;
+use crate::archive::messages::ToSink;
+use crate::archive::sink::ArchiveSink;
 use crate::buffers::pool::{BufferPool, Buffers, QueuePosition, ReturnedBuffers};
 use crate::buffers::returns::Returns;
 use crate::capture::loss_samples::{LossSample, LossSamples};
@@ -67,6 +69,9 @@ pub(crate) enum Command {
         out: ToWriter,
     },
     EndDiskHistory,
+    /// Starts serving the archiver.
+    Archive(Box<ArchiveSink>),
+    ArchiveOrder(ToSink),
     /// The writer or sender of the capture or feed with this id waits for earlier frames than it has.
     ReportProgress(u64),
     /// A window or feed has changed: checks all of them at once.
@@ -74,6 +79,9 @@ pub(crate) enum Command {
     /// Blocks the thread until the other end is dropped.
     Pause(Receiver<()>),
     Stop(String),
+    /// Pretends that the clock has shown this time.
+    #[cfg(test)]
+    ReadClock(u64),
 }
 
 pub(crate) struct CaptureStart {
@@ -114,6 +122,7 @@ pub(crate) struct ReceiveLoop {
     feeds: Vec<FeedSink>,
     direct_feeds: Vec<DirectFeed>,
     disk: Option<DiskSink>,
+    archive: Option<Box<ArchiveSink>>,
     samples: LossSamples,
     traffic: TrafficSampler,
     last_tick_ns: u64,
@@ -157,6 +166,7 @@ impl ReceiveLoop {
             feeds: Vec::new(),
             direct_feeds: Vec::new(),
             disk: None,
+            archive: None,
             last_tick_ns: 0,
             latest_clock_ns: 0,
             has_problem: false,
@@ -211,6 +221,7 @@ impl ReceiveLoop {
             self.latest_clock_ns,
         );
         self.end_disk_history(self.latest_clock_ns);
+        self.end_archive(self.latest_clock_ns);
         self.ring.follow_clock();
         self.history.reset(now);
         self.live = self.history.end();
@@ -240,11 +251,16 @@ impl ReceiveLoop {
         }
         let drained = arrived.frames == 0 && !is_throttled;
         let is_surveying = self.advance_survey(SURVEY_SPEED * catch_up, now, drained);
+        let is_looking_back = self.look_back();
         self.close_due(now, drained);
         self.report_progress(now, drained);
         self.force_flushes();
         let is_disk_behind = self.disk.as_ref().is_some_and(|disk| disk.can_advance(self.live));
-        drained && !is_disk_behind && !is_surveying && !self.cursors.iter().any(|c| c.can_advance(self.live))
+        drained
+            && !is_disk_behind
+            && !is_surveying
+            && !is_looking_back
+            && !self.cursors.iter().any(|c| c.can_advance(self.live))
     }
 
     fn receive(&mut self) -> ReceivedTotals {
@@ -297,6 +313,14 @@ impl ReceiveLoop {
         self.surveys
             .front()
             .is_some_and(|first| first.can_advance(self.live))
+    }
+
+    /// Works on the pasts that the archiver wants. Returns whether work is left.
+    fn look_back(&mut self) -> bool {
+        let (history, flows) = (&mut self.history, &self.flows);
+        self.archive
+            .as_mut()
+            .is_some_and(|sink| sink.look_back(history, &flows.index, &flows.table))
     }
 
     /// Recycles buffers that writers and senders returned. Returns whether there were any.
@@ -373,6 +397,14 @@ impl ReceiveLoop {
                 };
                 self.disk = Some(DiskSink::new(id, out, at, sample, lookups, &mut self.pool));
             }
+            Command::Archive(sink) => self.archive.insert(sink).open(&self.history, self.samples.copy()),
+            Command::ArchiveOrder(order) => {
+                if let Some(sink) = &mut self.archive {
+                    sink.handle(order);
+                }
+            }
+            #[cfg(test)]
+            Command::ReadClock(ns) => self.check_clock_step(ns),
             Command::Pause(resumed) => resumed.recv().unwrap_or_default(),
             Command::ReportProgress(reader) => self.requests.push(reader),
             Command::Refresh | Command::Stop(_) => self.last_tick_ns = 0,

@@ -1,5 +1,6 @@
 //! Laws of the engine, on a queue in memory.
 
+mod archive;
 mod captures;
 mod disk_history;
 mod flow_history;

@@ -249,6 +249,11 @@ impl FlowHistory {
         }
     }
 
+    /// See [`Snapshot::sure_from_ns`].
+    pub fn sure_from_ns(&self) -> u64 {
+        self.state.lock().sure_from_ns
+    }
+
     /// `None` when it is turned off.
     pub fn status(&self) -> Option<FlowHistoryStatus> {
         let state = self.state.lock();

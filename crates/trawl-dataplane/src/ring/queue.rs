@@ -4,6 +4,8 @@ use std::io;
 use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
+use trawl_history::Packet;
+
 use super::history::QueueHistory;
 pub use crate::sys::nic_losses::NicReading;
 
@@ -18,6 +20,29 @@ pub struct Frame<'a> {
     pub stamp_ns: u64,
     /// The checksum of TCP or UDP was left to the NIC, and contains the pseudo-header alone.
     pub unfinished_checksum: bool,
+}
+
+impl<'a> Frame<'a> {
+    /// At most so many of its bytes, in the form for a disk.
+    pub(crate) fn packet(&self, snaplen: usize) -> Packet<'a> {
+        Packet {
+            stamp_ns: self.stamp_ns,
+            wire_length: self.wire_length,
+            queue: None,
+            bytes: &self.bytes[..self.bytes.len().min(snaplen)],
+        }
+    }
+}
+
+impl<'a> From<&Packet<'a>> for Frame<'a> {
+    fn from(packet: &Packet<'a>) -> Self {
+        Self {
+            bytes: packet.bytes,
+            wire_length: packet.wire_length,
+            stamp_ns: packet.stamp_ns,
+            unfinished_checksum: false,
+        }
+    }
 }
 
 /// Result of [`Ring::receive`].

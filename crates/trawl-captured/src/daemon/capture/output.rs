@@ -7,7 +7,7 @@ use trawl_control::{ErrorCode, ErrorReply, PeerFd};
 ///
 /// Runs on a blocking thread, because a file system that does not answer (a dead NFS server) blocks every call. There is
 /// no deadline: the connection keeps its permit, which limits how many threads can hang.
-pub(super) async fn check(fd: Option<PeerFd>) -> Result<PeerFd, ErrorReply> {
+pub(crate) async fn check(fd: Option<PeerFd>) -> Result<PeerFd, ErrorReply> {
     let checked = tokio::task::spawn_blocking(move || check_blocking(fd)).await;
     checked.unwrap_or_else(|_| {
         Err(ErrorReply::for_field(

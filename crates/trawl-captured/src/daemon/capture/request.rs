@@ -46,6 +46,11 @@ impl CompiledRequest {
     }
 
     pub fn spec(&self, attachment: &Attachment) -> CaptureSpec {
+        self.spec_on(attachment.interfaces.to_string(), attachment.interfaces.speed())
+    }
+
+    /// The same for an interface that need not be attached.
+    pub fn spec_on(&self, interface: String, speed: Option<u64>) -> CaptureSpec {
         let request = &self.request;
         CaptureSpec {
             filter: self.filter.filter.clone(),
@@ -55,9 +60,9 @@ impl CompiledRequest {
             snaplen: request.snaplen,
             drop_duplicates: request.drop_duplicates,
             comments: request.comments.clone(),
-            interface: attachment.interfaces.to_string(),
+            interface,
             application: APPLICATION.into(),
-            speed: attachment.interfaces.speed(),
+            speed,
             trigger_ns: request.trigger_ns,
             pre_trigger_ns: request.pre_trigger_ms * 1_000_000,
             checksum: request.checksum,

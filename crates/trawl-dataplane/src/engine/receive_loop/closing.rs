@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use trawl_control::StopReason;
 
 use super::ReceiveLoop;
+use crate::capture::loss_samples::LossSample;
 use crate::clock;
 use crate::disk_history::sink::DiskSink;
 use crate::feed::direct::DirectFeed;
@@ -41,9 +42,38 @@ impl ReceiveLoop {
             let live_ns = self.live_until_ns(now, drained);
             self.tick(now);
             // After the tick, which has read the losses of that time.
-            self.flows.complete_until(live_ns);
+            self.complete_flows(live_ns, now);
+            if self.archive.as_ref().is_some_and(|sink| sink.is_closing()) {
+                self.end_archive(now);
+            }
         }
         self.finish_closed(now);
+    }
+
+    /// Tells the flow history, and then the archiver, that they have all frames until a time.
+    fn complete_flows(&mut self, until_ns: u64, now: u64) {
+        self.flows.complete_until(until_ns);
+        if let Some(sink) = &mut self.archive {
+            sink.report(
+                until_ns,
+                LossSample {
+                    at_ns: now,
+                    losses: self.samples.now(),
+                },
+            );
+        }
+    }
+
+    /// Sends the archiver what it still waits for.
+    pub(super) fn end_archive(&mut self, now: u64) {
+        if self.archive.is_some() {
+            while self.look_back() {}
+            let is_drained = self.receive().frames == 0;
+            self.deliver_arrived();
+            let live_ns = self.live_until_ns(now, is_drained);
+            self.complete_flows(live_ns + u64::from(is_drained), now);
+            self.archive = None;
+        }
     }
 
     fn tick(&mut self, now: u64) {
@@ -88,6 +118,9 @@ impl ReceiveLoop {
         let mut report = self.totals.report();
         report.at_ns = now;
         report.history = history;
+        self.flows
+            .index
+            .forget_before(self.history.end().number - history.packets);
         match losses {
             Ok(losses) => {
                 self.samples.add(now, losses);
@@ -140,6 +173,7 @@ impl ReceiveLoop {
         let now = clock::realtime_ns();
         self.end_captures(message, now);
         self.end_disk_history(now);
+        self.end_archive(now);
         self.feeds.iter_mut().for_each(|f| f.flush(&mut self.pool));
         self.direct_feeds.drain(..).for_each(DirectFeed::close);
     }

@@ -1,4 +1,4 @@
-//! Passes new frames through the flow table to the flow history, live captures and feeds.
+//! Passes new frames through the flow table to the flow history, live captures, feeds and the archiver.
 
 use trawl_filter::flow_table::TrackingOptions;
 
@@ -15,9 +15,6 @@ impl ReceiveLoop {
         let options = self.tracking_options();
         self.flows.table.prepare(options);
         let has_readers = options.routes || !self.captures.is_empty();
-        if !has_readers && self.disk.is_none() && !self.flows.has_history() {
-            self.live = end;
-        }
         while self.live.number < end.number {
             let mut ahead = self.live;
             let tracked = self.flows.look_up(&mut self.history, &mut ahead);
@@ -35,6 +32,10 @@ impl ReceiveLoop {
             }
         }
         self.direct_feeds.iter_mut().for_each(|feed| feed.publish(0));
+        if let Some(sink) = &mut self.archive {
+            sink.deliver(&mut self.history, &self.flows.index);
+        }
+        self.flows.index.retagged.clear();
         self.history.mark_delivered();
     }
 

@@ -91,6 +91,7 @@ impl ReceiveLoop {
             || !self.feeds.is_empty()
             || !self.direct_feeds.is_empty()
             || !self.surveys.is_empty()
+            || self.archive.is_some()
             || self.disk.is_some();
         !has_others && !self.cursors.is_empty() && self.cursors.iter().all(HistoryCursor::is_starved)
     }

@@ -6,8 +6,8 @@ use crate::ring::queue::Frame;
 
 /// A chunk is passed on when it has so many bytes.
 const FULL_BYTES: usize = 60 << 10;
-/// Hash, stamp, length on the wire, and length with flag.
-const HEADER_BYTES: usize = 24;
+/// Stamp, length on the wire, and length with flag.
+const HEADER_BYTES: usize = 16;
 const BULK_FLAG: u32 = 1 << 31;
 /// Enough for the headers of a frame in tunnels.
 const BULK_HEAD_BYTES: usize = 256;
@@ -24,7 +24,7 @@ pub(crate) fn whole_second(ns: u64) -> Range<u64> {
 /// A frame in a chunk.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Record<'a> {
-    /// Of its flow, in the flow table of its queue.
+    /// Of its flow, as the flow tables have it.
     pub hash: u64,
     pub frame: Frame<'a>,
     /// It has only its headers, and says that its flow lacks frames from here to the end of the second.
@@ -34,6 +34,8 @@ pub(crate) struct Record<'a> {
 #[derive(Debug, Default)]
 pub(crate) struct Chunk {
     bytes: Vec<u8>,
+    /// Apart from the frames, so that a search for a flow reads little memory.
+    hashes: Vec<u64>,
     pub first_ns: u64,
     pub last_ns: u64,
     pub has_only_open_flows: bool,
@@ -51,6 +53,7 @@ impl Chunk {
     ) {
         if self.bytes.is_empty() {
             self.bytes.reserve(FULL_BYTES + (2 << 10));
+            self.hashes.reserve(FULL_BYTES / 256);
             self.first_ns = frame.stamp_ns;
         }
         self.last_ns = frame.stamp_ns;
@@ -59,20 +62,17 @@ impl Chunk {
             false => (frame.bytes.len(), 0),
         };
         let lengths = u64::from(frame.wire_length) << 32 | u64::from(length as u32 | flag);
-        let header = [
-            hash.to_ne_bytes(),
-            frame.stamp_ns.to_ne_bytes(),
-            lengths.to_ne_bytes(),
-        ];
+        let header = [frame.stamp_ns.to_ne_bytes(), lengths.to_ne_bytes()];
+        self.hashes.push(*hash);
         self.bytes.extend_from_slice(header.as_flattened());
         self.bytes.extend_from_slice(&frame.bytes[..length]);
     }
 
     pub fn records(&self) -> impl Iterator<Item = Record<'_>> {
         let mut rest = &self.bytes[..];
-        std::iter::from_fn(move || {
+        self.hashes.iter().map_while(move |&hash| {
             let words = rest.split_off(..HEADER_BYTES)?.as_chunks().0;
-            let [hash, stamp_ns, lengths] = [0, 1, 2].map(|word| u64::from_ne_bytes(words[word]));
+            let [stamp_ns, lengths] = [0, 1].map(|word| u64::from_ne_bytes(words[word]));
             let frame = Frame {
                 bytes: rest.split_off(..(lengths as u32 & !BULK_FLAG) as usize)?,
                 wire_length: (lengths >> 32) as u32,
@@ -87,6 +87,10 @@ impl Chunk {
         })
     }
 
+    pub fn hashes(&self) -> &[u64] {
+        &self.hashes
+    }
+
     pub fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }
@@ -97,14 +101,14 @@ impl Chunk {
     }
 
     /// The memory that it takes.
-    pub(super) fn size(&self) -> u64 {
-        self.bytes.capacity() as u64 + OVERHEAD_BYTES
+    pub fn size(&self) -> u64 {
+        (self.bytes.capacity() + self.hashes.capacity() * size_of::<u64>()) as u64 + OVERHEAD_BYTES
     }
 
     /// Frees the room of a chunk that is not full. Full chunks keep one size, so that each reuses the memory of another.
     pub(super) fn compact(mut self) -> Self {
         if !self.is_full() {
-            self.bytes = self.bytes.clone();
+            (self.bytes, self.hashes) = (self.bytes.clone(), self.hashes.clone());
         }
         self
     }

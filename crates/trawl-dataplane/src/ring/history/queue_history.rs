@@ -172,6 +172,29 @@ impl QueueHistory {
         stamp_ns
     }
 
+    /// Passes the frame with this number to `each`, unless it has left the history, and returns whether it did. `at` saves
+    /// the search if it is shortly before the frame.
+    pub(crate) fn read(&mut self, at: &mut Position, number: u64, mut each: impl FnMut(&Frame<'_>)) -> bool {
+        const MAX_SKIPPED: u64 = 32;
+        if number
+            .checked_sub(at.number)
+            .is_none_or(|skipped| skipped > MAX_SKIPPED)
+        {
+            *at = Position::of(number);
+        }
+        let (mut is_found, end) = (false, self.index.end_frame.min(number + 1));
+        while at.number < end {
+            self.visit_while(at, end - at.number, &mut |place, frame| {
+                if place.number == number {
+                    is_found = true;
+                    each(frame);
+                }
+                place.number <= number
+            });
+        }
+        is_found
+    }
+
     /// Passes up to `limit` consecutive frames to the visitor, and moves the position behind the last one. A position
     /// whose frames were recycled first moves to the oldest frame in the history. The visit ends early when another queue
     /// recycles its next frame; the next visit counts that.

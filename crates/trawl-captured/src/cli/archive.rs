@@ -1,0 +1,39 @@
+//! Options of the archive of alert flows.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use trawl_history::DiskSpace;
+use trawl_history::archive::ArchiveSettings;
+
+use crate::quantity;
+
+/// Where `serve` keeps the flows that policies archive.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Archive of alert flows")]
+pub(crate) struct ArchiveArgs {
+    /// Directory of the archive. Nothing is written until a policy with archiveFlows matches an event.
+    #[arg(
+        long,
+        env = "TRAWL_ARCHIVE_DIR",
+        value_name = "DIR",
+        default_value = "/var/lib/trawl/archive"
+    )]
+    pub archive_dir: PathBuf,
+    /// Disk space for all taps: 16Mi or more, or a share of the file system. With 0, no flow is stored.
+    #[arg(long, env = "TRAWL_ARCHIVE_SIZE", value_name = "SIZE", default_value = "10%", value_parser = parse_size)]
+    pub archive_size: DiskSpace,
+    /// Stop growing when the file system has only this much room left: a size or a share [default: 10%, at most 10Gi].
+    #[arg(long, env = "TRAWL_ARCHIVE_KEEP_FREE", value_name = "SIZE", value_parser = quantity::parse_disk_space)]
+    pub archive_keep_free: Option<DiskSpace>,
+    /// Encrypt new flows with the 32 random bytes in this file. Keep it on another disk than the archive.
+    #[arg(long, env = "TRAWL_ARCHIVE_KEY", value_name = "FILE")]
+    pub archive_key: Option<PathBuf>,
+}
+
+fn parse_size(text: &str) -> Result<DiskSpace, String> {
+    match quantity::parse_disk_space(text)? {
+        DiskSpace::Bytes(1..ArchiveSettings::MIN_BYTES) => Err("must be 16Mi or more, or 0".into()),
+        size => Ok(size),
+    }
+}

@@ -1,0 +1,158 @@
+//! Serves the archive of alert flows: takes events, lists them, and exports their flows.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout};
+use trawl_control::validation::{validate_archive_event, validate_capture};
+use trawl_control::{
+    ArchiveFlows, ArchivePage, Connection, ErrorCode, ErrorReply, ExportFlow, ListArchive, PeerFd, Receipt,
+    Reply, Started,
+};
+use trawl_dataplane::{ArchiveTarget, clock, export_flow};
+use trawl_history::EncryptionKey;
+use trawl_history::archive::{Archive, ArchiveSettings, LookupError};
+
+use crate::attachment::open;
+use crate::cli::archive::ArchiveArgs;
+use crate::daemon::capture::output;
+use crate::daemon::capture::request::CompiledRequest;
+use crate::daemon::registry::Registry;
+use crate::daemon::reply::send_reply;
+use crate::filter;
+
+/// Less than a client waits for a reply.
+const READ_TIMEOUT: Duration = Duration::from_secs(25);
+/// How long an export waits for an event that may be on its way to the disk.
+const ARRIVAL_TIME: Duration = Duration::from_secs(1);
+/// Bounds the memory of exports, and the threads that a hanging disk can block.
+static READERS: Semaphore = Semaphore::const_new(2);
+
+/// Starts the archive. A wrong directory or key is a problem in its status, so that it does not end live captures.
+pub(crate) fn start(args: &ArchiveArgs) -> io::Result<Arc<Archive>> {
+    Archive::start(ArchiveSettings {
+        directory: args.archive_dir.clone(),
+        size: args.archive_size,
+        keep_free: args.archive_keep_free,
+        key: args.archive_key.as_deref().map(read_key).transpose(),
+    })
+}
+
+fn read_key(path: &Path) -> Result<EncryptionKey, String> {
+    let key = path.metadata().and_then(|found| match found.len() {
+        32 => EncryptionKey::read(path),
+        bytes => Err(io::Error::other(format!("it has {bytes} bytes, not 32"))),
+    });
+    key.map_err(|error| {
+        format!(
+            "its key {}: {error}; repair that, and restart trawl-captured",
+            path.display()
+        )
+    })
+    .inspect_err(|problem| tracing::error!(problem, "the archive stores no flows"))
+}
+
+/// Takes all events of a request or none, and returns the tap's new receipts.
+pub(crate) async fn add(registry: &Registry, request: ArchiveFlows) -> Result<Vec<Receipt>, ErrorReply> {
+    request.events.iter().try_for_each(validate_archive_event)?;
+    let tap = (&request.tap).into();
+    if !request.events.is_empty() {
+        let (attachment, _kept_open) = registry.available(&request.tap).await?;
+        let target = ArchiveTarget {
+            archive: Arc::clone(&registry.archive),
+            tap,
+            interface: attachment.interfaces.to_string(),
+        };
+        attachment
+            .engine
+            .archive(target, request.events)
+            .map_err(|error| open::engine_error(&error))?;
+        attachment.report_outages();
+    }
+    Ok(registry.archive.take_receipts(tap))
+}
+
+pub(crate) async fn list(registry: &Registry, request: ListArchive) -> Result<ArchivePage, ErrorReply> {
+    read(registry, move |archive| archive.list(&request))
+        .await?
+        .map_err(|error| refusal(&error))
+}
+
+/// Writes the file, and then sends the replies of a capture.
+pub(crate) async fn export(
+    connection: &Connection,
+    registry: &Registry,
+    ExportFlow { fingerprint, capture }: ExportFlow,
+    fd: Option<PeerFd>,
+) -> Result<(), ErrorReply> {
+    validate_capture(&capture)?;
+    let output = output::check(fd).await?;
+    let compiled = CompiledRequest::new(capture).await?;
+    send_reply(connection, &Reply::FilterAccepted).await;
+    let (tap, job) = (
+        compiled.request.tap.clone(),
+        compiled.request.comments.first().cloned(),
+    );
+    wait_for_event(
+        registry,
+        ListArchive {
+            tap: tap.clone(),
+            fingerprint: Some(fingerprint.clone()),
+            since_ns: 0,
+            cursor: 0,
+        },
+    )
+    .await?;
+    let write = move |archive: &Archive| {
+        let flow = archive.flow_of((&compiled.request.tap).into(), &fingerprint)?;
+        let spec = compiled.spec_on(flow.event.interface.clone(), None);
+        let exported = export_flow(&flow, &spec, File::from(output.take()), clock::realtime_ns());
+        let started = Started {
+            interface: flow.event.interface.split('+').next().unwrap_or_default().into(),
+            mode: flow.event.mode,
+            started_at_ns: exported.ended.started_at_ns,
+            requested_from_ns: exported.requested_from_ns,
+            covered_from_ns: exported.covered_from_ns,
+            omissions: exported.ended.notes.omissions.clone(),
+            filter: filter::effective(compiled.filter),
+        };
+        Ok((started, exported.ended))
+    };
+    let (started, ended) = read(registry, write).await?.map_err(|error| refusal(&error))?;
+    tracing::info!(tap = %tap.name, job, packets = ended.packets, bytes = ended.bytes, "exported an archived flow");
+    if send_reply(connection, &Reply::Started(started)).await {
+        send_reply(connection, &Reply::Ended(ended)).await;
+    }
+    Ok(())
+}
+
+async fn wait_for_event(registry: &Registry, event: ListArchive) -> Result<(), ErrorReply> {
+    let deadline = Instant::now() + ARRIVAL_TIME;
+    while Instant::now() < deadline && list(registry, event.clone()).await?.events.is_empty() {
+        sleep(ARRIVAL_TIME / 5).await;
+    }
+    Ok(())
+}
+
+async fn read<T: Send + 'static>(
+    registry: &Registry,
+    work: impl FnOnce(&Archive) -> T + Send + 'static,
+) -> Result<T, ErrorReply> {
+    let archive = Arc::clone(&registry.archive);
+    let done = timeout(READ_TIMEOUT, async {
+        let permit = READERS.acquire().await;
+        tokio::task::spawn_blocking(move || (work(&archive), permit).0).await
+    });
+    let done = done
+        .await
+        .map_err(|_| refusal(&LookupError::NotOpen("its disk is slow or hangs".into())))?;
+    done.map_err(|_| ErrorReply::new(ErrorCode::Internal, "reading the archive failed unexpectedly"))
+}
+
+fn refusal(error: &LookupError) -> ErrorReply {
+    ErrorReply::new(ErrorCode::NotArchived, error.to_string())
+}

@@ -1,0 +1,28 @@
+//! The way of alert flows into the archive, and out of it.
+//!
+//! A capture for each alert would filter the whole history each time. Instead, each queue notes the flow table's hash of
+//! every frame in its [`frame_index`], where one pass finds the past of many flows without touching a packet. The queue's
+//! [`sink`] copies those frames, and the later ones of the flows that are followed. One [`archiver`] thread for each tap merges
+//! the queues, adds the flow history, and passes parts of flows to the archive.
+
+pub(crate) mod archiver;
+mod assembly;
+mod export;
+mod flow_starts;
+mod follower;
+mod followers;
+pub(crate) mod frame_index;
+mod gaps;
+mod limit;
+mod look_back;
+pub(crate) mod messages;
+pub(crate) mod sink;
+mod tcp;
+#[cfg(test)]
+mod tests;
+
+pub use archiver::ArchiveTarget;
+pub use export::{ExportedFlow, export_flow};
+
+/// Two stamps of one packet, ours and that of an analyzer with a socket of its own, differ by less than this.
+const SAME_STAMP_NS: u64 = 100_000;

@@ -1,0 +1,213 @@
+//! The thread between the queues of a tap and the archive. It touches no file, so it keeps up while a disk hangs.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use trawl_control::{ArchiveEvent, CaptureMode, Omission, OmissionCause};
+use trawl_history::archive::{Archive, Gap, TapKey};
+
+use super::follower::{Now, TapState};
+use super::followers::Followers;
+use super::gaps;
+use super::messages::{SharedState, ToArchiver, ToSink, bytes_of};
+use super::sink::ArchiveSink;
+use crate::capture::loss_samples::LossSamples;
+use crate::capture::statistics::MeasuredLosses;
+use crate::clock;
+use crate::ring::flow_history::FlowHistory;
+use crate::ring::queue::Losses;
+
+/// A little less than the interval at which the queues report.
+const MIN_TICK: Duration = Duration::from_millis(150);
+/// Drops are remembered for longer than any follower waits with a part, and joined when they are so close.
+const DROPS_KEPT_NS: u64 = 3600 * DROPS_JOINED_NS;
+const DROPS_JOINED_NS: u64 = 1_000_000_000;
+
+/// Where the flows of a tap are archived.
+#[derive(Clone, Debug)]
+pub struct ArchiveTarget {
+    pub archive: Arc<Archive>,
+    pub tap: TapKey,
+    /// The names of its interfaces, for exported files.
+    pub interface: String,
+}
+
+/// What an archiver needs of its engine.
+pub(crate) struct ArchiverConfig {
+    pub target: ArchiveTarget,
+    pub mode: CaptureMode,
+    pub measured: MeasuredLosses,
+    pub queues: usize,
+    pub flows: Arc<FlowHistory>,
+    /// Passes an order to every queue.
+    pub order: Box<dyn Fn(ToSink) + Send>,
+}
+
+/// The archiver ends when all of its sinks are dropped.
+pub(crate) struct ArchiverHandle {
+    out: Sender<ToArchiver>,
+    shared: Arc<SharedState>,
+    pub thread: JoinHandle<()>,
+}
+
+impl ArchiverHandle {
+    /// Also returns a sink for each queue.
+    pub fn start(config: ArchiverConfig) -> io::Result<(Self, Vec<ArchiveSink>)> {
+        let ((out, inbox), shared) = (channel(), Arc::<SharedState>::default());
+        let sinks = (0..config.queues)
+            .map(|queue| ArchiveSink::new(queue, out.clone(), Arc::clone(&shared)))
+            .collect();
+        let archiver = Archiver {
+            tap: TapState {
+                key: config.target.tap,
+                interface: config.target.interface.clone(),
+                mode: config.mode,
+                measured: config.measured,
+                samples: (0..config.queues)
+                    .map(|_| LossSamples::new(0, Losses::default()))
+                    .collect(),
+                outages: Vec::new(),
+                drops: Vec::new(),
+                reached_ns: 0,
+            },
+            followers: Followers::new(config.queues),
+            reached_ns: vec![0; config.queues],
+            stop_ns: u64::MAX,
+            open_queues: config.queues,
+            ticked_at: Instant::now(),
+            shared: Arc::clone(&shared),
+            config,
+        };
+        let thread = std::thread::Builder::new()
+            .name("trawl-archiver".into())
+            .spawn(move || archiver.run(&inbox))?;
+        Ok((Self { out, shared, thread }, sinks))
+    }
+
+    /// Returns false, and takes none, while it is ending or has no memory left.
+    pub fn add_events(&self, events: Vec<ArchiveEvent>) -> bool {
+        if self.shared.is_full() || self.shared.is_closing.load(Ordering::Relaxed) {
+            return false;
+        }
+        self.shared
+            .buffered
+            .fetch_add(bytes_of(&events), Ordering::Relaxed);
+        self.out.send(ToArchiver::Events(events)).is_ok()
+    }
+
+    /// Must be called before the rings stop receiving.
+    pub fn stop_at(&self, ns: u64) {
+        let _ = self.out.send(ToArchiver::StopAt(ns));
+    }
+
+    pub fn set_outages(&self, outages: Vec<Omission>) {
+        let _ = self.out.send(ToArchiver::Outages(outages));
+    }
+}
+
+struct Archiver {
+    config: ArchiverConfig,
+    shared: Arc<SharedState>,
+    tap: TapState,
+    followers: Followers,
+    /// For each queue.
+    reached_ns: Vec<u64>,
+    stop_ns: u64,
+    open_queues: usize,
+    ticked_at: Instant,
+}
+
+impl Archiver {
+    fn run(mut self, inbox: &Receiver<ToArchiver>) {
+        while self.open_queues > 0
+            && let Ok(message) = inbox.recv()
+        {
+            let before = self.followers.buffered_bytes + message_bytes(&message);
+            self.handle(
+                message,
+                Now {
+                    wall_ns: clock::realtime_ns(),
+                    at: Instant::now(),
+                },
+            );
+            self.shared.buffered.fetch_add(
+                self.followers.buffered_bytes.wrapping_sub(before),
+                Ordering::Relaxed,
+            );
+            self.followers.orders.drain(..).for_each(&self.config.order);
+        }
+        self.followers.finish_pasts(&self.config.flows, u64::MAX);
+        self.config
+            .target
+            .archive
+            .deposit(self.followers.close(&self.tap));
+    }
+
+    fn handle(&mut self, message: ToArchiver, now: Now) {
+        match message {
+            ToArchiver::Events(events) => {
+                self.followers.buffered_bytes += bytes_of(&events);
+                self.followers.add_events(events, now);
+            }
+            ToArchiver::Outages(outages) => {
+                let gap = |outage: Omission| Gap {
+                    interface: outage.interface,
+                    ..Gap::new(outage.cause, outage.from_ns..outage.until_ns)
+                };
+                self.tap.outages = outages.into_iter().map(gap).collect();
+            }
+            ToArchiver::Opened { queue, samples } => self.tap.samples[queue] = samples,
+            ToArchiver::Live { newest, chunk } => self.followers.add_live(newest, &chunk, now.at),
+            ToArchiver::Past(follower, past) => self.followers.add_past(follower, past, now),
+            ToArchiver::Dropped(period) => {
+                self.tap
+                    .drops
+                    .retain(|gap| gap.period.end + DROPS_KEPT_NS > period.end);
+                self.tap.drops.push(Gap::new(OmissionCause::NotArchived, period));
+                gaps::join(&mut self.tap.drops, DROPS_JOINED_NS);
+            }
+            ToArchiver::Progress {
+                queue,
+                until_ns,
+                sample,
+            } => {
+                self.tap.samples[queue].add(sample.at_ns, sample.losses);
+                self.reached_ns[queue] = until_ns.max(self.reached_ns[queue]);
+                self.tap.reached_ns = self.reached_ns.iter().copied().fold(self.stop_ns, u64::min);
+                if now.at - self.ticked_at >= MIN_TICK {
+                    self.tick(now.at);
+                }
+            }
+            ToArchiver::StopAt(ns) => self.stop_ns = ns,
+            ToArchiver::Closed => self.open_queues -= 1,
+        }
+    }
+
+    fn tick(&mut self, now: Instant) {
+        let archive = &self.config.target.archive;
+        self.ticked_at = now;
+        self.shared
+            .backlog
+            .store(archive.backlog_bytes(), Ordering::Relaxed);
+        self.followers
+            .finish_pasts(&self.config.flows, self.tap.reached_ns);
+        let deposits = self.followers.take_deposits(&self.tap, now);
+        if !deposits.is_empty() {
+            archive.deposit(deposits);
+        }
+    }
+}
+
+/// What its sender has added to [`SharedState::buffered`].
+fn message_bytes(message: &ToArchiver) -> usize {
+    match message {
+        ToArchiver::Events(events) => bytes_of(events),
+        ToArchiver::Live { chunk, .. } => chunk.size() as usize,
+        ToArchiver::Past(_, past) => past.records.bytes(),
+        _ => 0,
+    }
+}

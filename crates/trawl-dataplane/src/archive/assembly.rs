@@ -1,0 +1,155 @@
+//! Joins the stored parts of a flow. A time counts as complete only if a part that was read says so, and thus a part that
+//! has expired, given way or been damaged is a gap without any record of its own.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use trawl_control::OmissionCause;
+use trawl_history::archive::{FlowPart, Gap, StoredFlow};
+use trawl_history::{Packet, RingAndNic};
+
+use super::gaps::{self, Periods};
+use super::{SAME_STAMP_NS, tcp};
+
+/// The least that a snaplen keeps of a frame.
+const COMPARED_BYTES: usize = 64;
+
+pub(super) struct AssembledFlow<'a> {
+    pub window: Range<u64>,
+    /// In the order of their stamps.
+    pub packets: Vec<Packet<'a>>,
+    pub gaps: Vec<Gap>,
+    pub lost: RingAndNic<Option<u64>>,
+    pub has_ended: bool,
+}
+
+pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
+    let mut parts = Vec::from_iter(
+        flow.parts
+            .iter()
+            .filter(|part| !part.period.is_empty() || part.records.bytes() > 0),
+    );
+    parts.sort_by_key(|part| part.period.start);
+    let (packets, stated_ns) = (distinct_packets(&parts), flow.event.flow_from_ns);
+    let last_ns = packets.last().map_or(0, |last| last.stamp_ns);
+    let is_final = |part: &&&FlowPart| part.has_ended && part.period.end > last_ns;
+    let ended_ns = parts
+        .iter()
+        .filter(is_final)
+        .map(|part| part.period.end)
+        .min()
+        .filter(|_| !flow.is_cut);
+    // An event that was read again after a restart has parts that know nothing of its flow, and they must not lengthen it.
+    let until_ns = ended_ns
+        .or(parts.iter().map(|part| part.period.end).max())
+        .unwrap_or(0);
+    let from_ns = packets
+        .first()
+        .map_or(stated_ns, |first| first.stamp_ns.min(stated_ns));
+    let window = from_ns..until_ns.max(from_ns.saturating_add(1));
+    parts.retain(|part| part.period.start < window.end);
+
+    let mut gaps = gaps::within(&remaining_gaps(&parts), &window);
+    let cause = if flow.is_cut {
+        OmissionCause::FlowLimit
+    } else {
+        OmissionCause::NotArchived
+    };
+    let stored = Periods::from_iter(parts.iter().map(|part| part.period.clone()));
+    let needed =
+        from_ns..ended_ns.unwrap_or(window.end.max(flow.event.time_ns.saturating_add(SAME_STAMP_NS)));
+    gaps.extend(
+        stored
+            .missing_in(&needed)
+            .into_iter()
+            .map(|period| Gap::new(cause, period)),
+    );
+    let explained = Periods::of(&gaps);
+    let holes = tcp::holes(&packets)
+        .unwrap_or_default()
+        .into_iter()
+        .filter(|hole| !explained.overlaps(hole));
+    gaps.extend(holes.map(|hole| Gap::new(OmissionCause::SequenceGap, hole)));
+    let lost = RingAndNic {
+        ring: lost(&parts, |part| part.lost_ring),
+        nic: lost(&parts, |part| part.lost_nic),
+    };
+    AssembledFlow {
+        window,
+        packets,
+        gaps,
+        lost,
+        has_ended: ended_ns.is_some(),
+    }
+}
+
+/// The packets of all parts. A packet that several parts have is taken once, from the part that kept most of it.
+fn distinct_packets<'a>(parts: &[&'a FlowPart]) -> Vec<Packet<'a>> {
+    let numbered = parts
+        .iter()
+        .enumerate()
+        .flat_map(|(number, part)| part.records.packets().map(move |packet| (number, packet)));
+    let (mut all, mut distinct) = (Vec::from_iter(numbered), Vec::new());
+    all.sort_by_key(|(_, packet)| packet.stamp_ns);
+    for simultaneous in all.chunk_by(|(_, one), (_, other)| one.stamp_ns == other.stamp_ns) {
+        if let [(_, only)] = simultaneous {
+            distinct.push(*only);
+            continue;
+        }
+        // The wire itself may have carried a frame twice.
+        let (mut repeats, mut places) = (HashMap::new(), HashMap::new());
+        for (part, packet) in simultaneous {
+            let identity = (
+                packet.wire_length,
+                &packet.bytes[..packet.bytes.len().min(COMPARED_BYTES)],
+            );
+            let repeat = *repeats
+                .entry((part, identity))
+                .and_modify(|count| *count += 1)
+                .or_insert(0usize);
+            let place = *places.entry((identity, repeat)).or_insert(distinct.len());
+            match distinct.get_mut(place) {
+                Some(known) if known.bytes.len() < packet.bytes.len() => *known = *packet,
+                Some(_) => {}
+                None => distinct.push(*packet),
+            }
+        }
+    }
+    distinct
+}
+
+/// The gaps of the parts that no other part fills. Counts stay only where they cannot be too high.
+fn remaining_gaps(parts: &[&FlowPart]) -> Vec<Gap> {
+    let complete = Periods::from_iter(
+        parts
+            .iter()
+            .flat_map(|part| Periods::of(&part.gaps).missing_in(&part.period)),
+    );
+    let mut stated = Vec::from_iter(parts.iter().flat_map(|part| &part.gaps));
+    stated.sort_by_key(|gap| gap.period.start);
+    let (mut remaining, mut counted_until_ns) = (Vec::new(), 0);
+    for gap in stated {
+        if gap.packets > 0 && gap.period.start >= counted_until_ns && !complete.overlaps(&gap.period) {
+            counted_until_ns = gap.period.end;
+            remaining.push(gap.clone());
+        } else {
+            let periods = complete.missing_in(&gap.period).into_iter();
+            remaining.extend(periods.map(|period| Gap {
+                period,
+                packets: 0,
+                bytes: 0,
+                ..gap.clone()
+            }));
+        }
+    }
+    remaining
+}
+
+/// The sum of a loss counter, which is too high where parts overlap. 0 only if every part has measured that.
+fn lost(parts: &[&FlowPart], count: fn(&FlowPart) -> Option<u64>) -> Option<u64> {
+    let known = parts
+        .iter()
+        .filter_map(|part| count(part))
+        .reduce(u64::saturating_add)?;
+    (known > 0 || parts.iter().all(|part| count(part).is_some())).then_some(known)
+}

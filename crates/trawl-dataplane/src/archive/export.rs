@@ -1,0 +1,152 @@
+//! Writes an archived flow into a capture file, without an engine.
+
+use std::fs::File;
+
+use trawl_control::{ArchivePart, Ended, Omission, OmissionCause, StopReason};
+use trawl_filter::Selection;
+use trawl_history::Packet;
+use trawl_history::archive::{Gap, StoredFlow};
+use trawl_pcapng::write;
+
+use super::assembly::{AssembledFlow, assemble};
+use super::{gaps, limit};
+use crate::buffers::packet_blocks::PacketSummary;
+use crate::capture::CaptureSpec;
+use crate::capture::balance::Counts;
+use crate::capture::destination::{CaptureTimes, Destination};
+use crate::capture::recent_frames::RecentFrames;
+use crate::capture::statistics::MeasuredLosses;
+use crate::capture::window::Ending;
+
+/// Memory for finding duplicates.
+const RECENT_BYTES: usize = 256 << 10;
+const PACKETS_PER_WRITE: usize = 1024;
+/// Beyond this, the gaps that are closest to each other become one.
+const MAX_GAPS: usize = 32;
+
+/// A finished file.
+#[derive(Clone, Debug)]
+pub struct ExportedFlow {
+    /// The start of the flow, and the time from which the file has packets of it.
+    pub requested_from_ns: u64,
+    pub covered_from_ns: u64,
+    pub ended: Ended,
+}
+
+/// Ignores the times of `spec`. `now_ns` becomes the start and the end of the capture's run.
+#[must_use]
+pub fn export_flow(flow: &StoredFlow, spec: &CaptureSpec, file: File, now_ns: u64) -> ExportedFlow {
+    let AssembledFlow {
+        window,
+        mut packets,
+        mut gaps,
+        lost,
+        has_ended,
+    } = assemble(flow);
+    let first_ns = packets.first().map_or(window.end, |first| first.stamp_ns);
+    let before_history = gaps
+        .iter()
+        .filter(|gap| gap.cause == OmissionCause::OnlyFlowStarts && gap.period.start == window.start);
+    let covered_from_ns = before_history
+        .map(|gap| gap.period.end.min(first_ns))
+        .max()
+        .unwrap_or(window.start);
+
+    let mut destination = Destination::new(
+        spec,
+        file,
+        MeasuredLosses {
+            ring: true,
+            nic: true,
+        },
+        Box::new(drop),
+    );
+    let frames = packets.len() as u64;
+    let duplicates = select(&mut packets, spec);
+    let size = |packet: &Packet<'_>| write::packet_length(packet.bytes.len(), None);
+    gaps.extend(limit::apply(
+        &mut packets,
+        flow.event.time_ns,
+        destination.room() as usize,
+        size,
+    ));
+    destination.write_header();
+    for some in packets.chunks(PACKETS_PER_WRITE) {
+        let (mut blocks, mut summary) = (Vec::new(), PacketSummary::default());
+        some.iter().for_each(|packet| summary.encode(packet, &mut blocks));
+        destination.append(&blocks, summary);
+    }
+
+    let matched = packets.len() as u64 + duplicates.unwrap_or(0);
+    let counts = Counts {
+        frames,
+        matched,
+        duplicates,
+        lost_ring: lost.ring,
+        lost_nic: lost.nic,
+        ..Counts::default()
+    };
+    let ending = Ending {
+        reason: StopReason::Duration,
+        at_ns: window.end,
+        message: None,
+    };
+    let (mut ended, _) = destination.finish(
+        counts,
+        CaptureTimes {
+            from_ns: covered_from_ns,
+            begun_ns: now_ns,
+        },
+        ending,
+        "as recorded",
+    );
+    let cut_bytes = gaps.iter().map(|gap| gap.bytes).fold(0, u64::saturating_add);
+    ended.notes.archive = Some(ArchivePart {
+        until_ns: window.end,
+        has_ended,
+        cut_bytes,
+    });
+    ended.notes.omissions = omissions(gaps::within(&gaps, &(covered_from_ns..u64::MAX)));
+    ExportedFlow {
+        requested_from_ns: window.start,
+        covered_from_ns,
+        ended,
+    }
+}
+
+/// Applies the filter and the snaplen. Returns the number of duplicates, if they are dropped.
+fn select(packets: &mut Vec<Packet<'_>>, spec: &CaptureSpec) -> Option<u64> {
+    // A frame that the policy's snaplen has cut may lack the headers that the filter tests, and may differ further on.
+    let is_cut = |packet: &Packet<'_>| packet.bytes.len() < packet.wire_length as usize;
+    let mut selection = Selection::from(spec.filter.clone());
+    packets.retain(|packet| {
+        let lacks_headers = || trawl_filter::decode::problem(packet.bytes, packet.wire_length).is_some();
+        selection.keeps(packet.bytes, packet.wire_length) || (is_cut(packet) && lacks_headers())
+    });
+    let duplicates = spec.drop_duplicates.then(|| {
+        let (mut recent, matched) = (RecentFrames::new(RECENT_BYTES), packets.len());
+        packets.retain(|packet| is_cut(packet) || !recent.is_duplicate(&packet.into()));
+        (matched - packets.len()) as u64
+    });
+    for packet in packets {
+        packet.bytes = &packet.bytes[..packet.bytes.len().min(spec.max_kept())];
+    }
+    duplicates
+}
+
+fn omissions(mut gaps: Vec<Gap>) -> Vec<Omission> {
+    for distance_ns in (0..u64::BITS).map(|bits| (1 << bits) - 1) {
+        gaps::join(&mut gaps, distance_ns);
+        if gaps.len() <= MAX_GAPS {
+            break;
+        }
+    }
+    let omission = |gap: Gap| Omission {
+        cause: gap.cause,
+        from_ns: gap.period.start,
+        until_ns: gap.period.end,
+        interface: gap.interface,
+        packets: Some(gap.packets).filter(|count| *count > 0),
+    };
+    gaps.into_iter().map(omission).collect()
+}

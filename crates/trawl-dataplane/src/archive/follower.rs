@@ -1,0 +1,234 @@
+//! Follows one flow for one rule: takes its frames within the limit, and lets further events of that rule join.
+
+mod parts;
+mod past;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+
+use trawl_control::{ArchiveEvent, ArchiveTerms, FlowIdentity};
+use trawl_filter::flow_table::flow_hash;
+use trawl_filter::{Endpoint, Flow, decode};
+use trawl_history::Packet;
+use trawl_history::archive::{FlowKey, Gap, Records};
+
+use super::frame_index::FlowTag;
+use super::messages::{FollowerId, WantedPast};
+use super::{SAME_STAMP_NS, gaps, limit, tcp};
+use crate::ring::queue::Frame;
+pub(super) use parts::TapState;
+use past::PendingPast;
+
+/// An analyzer that reads a veth feed stamps a packet up to this much later.
+const STAMP_DELAY_NS: u64 = 500_000_000;
+/// How long before its event a flow is taken to begin when nothing shows its start.
+const ASSUMED_AGE_NS: u64 = 60_000_000_000;
+
+/// Both clocks at one moment. Timeouts use the monotonic one, so that a step of the other ends no flow.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Now {
+    pub wall_ns: u64,
+    pub at: Instant,
+}
+
+pub(super) fn hash_of(flow: &FlowIdentity) -> u64 {
+    let endpoints = [0, 1].map(|side| Endpoint {
+        address: flow.addresses[side],
+        port: flow.ports.map(|ports| ports[side]),
+    });
+    flow_hash(&Flow {
+        protocol: flow.protocol,
+        endpoints,
+    })
+}
+
+pub(super) struct Follower {
+    pub tag: FlowTag,
+    pub terms: ArchiveTerms,
+    flow: FlowIdentity,
+    key: FlowKey,
+    /// Until the frames from before it began are all there.
+    past: Option<Box<PendingPast>>,
+    /// Where the flow begins, and where its next part does.
+    start_ns: u64,
+    from_ns: u64,
+    /// It takes no frame from this time on.
+    end_ns: u64,
+    /// These three are not deposited yet. The time of an event is not in the future.
+    records: Records,
+    gaps: Vec<Gap>,
+    events: Vec<(u64, ArchiveEvent)>,
+    /// The bytes that it may still take. `None` once a frame had no room.
+    room: Option<usize>,
+    /// Between these times, around its first event, the limit has cut nothing.
+    uncut_from_ns: u64,
+    uncut_until_ns: u64,
+    /// The stamp of the flow's first frame, and the time from which the flow may lack frames.
+    first_ns: u64,
+    incomplete_from_ns: u64,
+    connection: tcp::Connection,
+    last_event: Now,
+    pub last_frame_at: Instant,
+    deposited_at: Instant,
+    has_failed: Arc<AtomicBool>,
+}
+
+impl Follower {
+    pub fn new(event: ArchiveEvent, queues: usize, now: Now) -> Self {
+        let event_ns = event.time_ns.min(now.wall_ns);
+        let from_ns = match event.flow.start_ns {
+            Some(start_ns) => start_ns.min(event_ns).saturating_sub(STAMP_DELAY_NS),
+            None if event.is_late || event.flow.protocol == tcp::PROTOCOL => 0,
+            None => event_ns.saturating_sub(ASSUMED_AGE_NS),
+        };
+        Self {
+            tag: FlowTag::of(hash_of(&event.flow)),
+            terms: event.terms,
+            flow: event.flow.clone(),
+            key: FlowKey::new(&event.flow, event.time_ns),
+            past: Some(Box::new(PendingPast::new(queues, event_ns))),
+            start_ns: from_ns,
+            from_ns,
+            end_ns: u64::MAX,
+            records: Records::default(),
+            gaps: Vec::new(),
+            room: Some(event.terms.max_flow_bytes as usize),
+            events: vec![(event_ns, event)],
+            uncut_from_ns: 0,
+            uncut_until_ns: u64::MAX,
+            first_ns: u64::MAX,
+            incomplete_from_ns: u64::MAX,
+            connection: tcp::Connection::default(),
+            last_event: Now {
+                wall_ns: event_ns,
+                at: now.at,
+            },
+            last_frame_at: now.at,
+            deposited_at: now.at,
+            has_failed: Arc::default(),
+        }
+    }
+
+    /// Takes the place of a follower that lacks the packets of this one's event. Does not archive again what that has.
+    pub fn succeed(&mut self, earlier: &mut Self, now: Now) {
+        earlier.end_at(now.wall_ns);
+        self.key = earlier.key;
+        let cut_ns = earlier.uncut_until_ns;
+        if !earlier.has_failed.load(Ordering::Relaxed)
+            && (self.from_ns + 1..=self.last_event.wall_ns).contains(&cut_ns)
+        {
+            self.start_ns = if earlier.past.is_some() {
+                self.stated_start_ns().min(cut_ns - 1)
+            } else {
+                earlier.start_ns
+            };
+            (self.from_ns, self.incomplete_from_ns, self.connection) = (cut_ns, 0, earlier.connection);
+        }
+    }
+
+    /// Where the flow begins if its frames do not show that.
+    fn stated_start_ns(&self) -> u64 {
+        let event_ns = self.last_event.wall_ns;
+        self.flow
+            .start_ns
+            .map_or(event_ns.saturating_sub(ASSUMED_AGE_NS), |start_ns| {
+                start_ns.min(event_ns)
+            })
+    }
+
+    pub fn wanted_past(&self, follower: FollowerId) -> WantedPast {
+        WantedPast {
+            follower,
+            hash: hash_of(&self.flow),
+            from_ns: self.from_ns,
+            event_ns: self.last_event.wall_ns,
+            max_bytes: self.max_bytes(),
+            snaplen: self.snaplen(),
+            severity: self.terms.rule.severity,
+        }
+    }
+
+    fn max_bytes(&self) -> usize {
+        self.terms.max_flow_bytes as usize
+    }
+
+    fn snaplen(&self) -> usize {
+        if self.terms.snaplen == 0 {
+            usize::MAX
+        } else {
+            self.terms.snaplen as usize
+        }
+    }
+
+    pub fn end_at(&mut self, ns: u64) {
+        self.end_ns = self
+            .end_ns
+            .min(ns.max(self.last_event.wall_ns + SAME_STAMP_NS + 1));
+    }
+
+    pub fn is_ending(&self) -> bool {
+        self.end_ns < u64::MAX
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.room.is_none()
+    }
+
+    pub fn buffered_bytes(&self) -> usize {
+        self.records.bytes()
+    }
+
+    /// Whether it follows the flow of an event with its tag, on the same terms. Only TCP shows where a new flow begins.
+    pub fn is_for(&self, ArchiveEvent { flow, terms, .. }: &ArchiveEvent) -> bool {
+        let is_same_flow = flow.start_ns == self.flow.start_ns
+            || (flow.protocol != tcp::PROTOCOL && flow.start_ns > self.flow.start_ns);
+        !self.is_ending() && *terms == self.terms && flow.vlans == self.flow.vlans && is_same_flow
+    }
+
+    /// Takes a further event, or returns it if its packets may be missing. An event renews the room for what follows it.
+    pub fn join(&mut self, event: ArchiveEvent, now: Now) -> Option<ArchiveEvent> {
+        if let Some(past) = self.past.as_mut().filter(|past| past.awaits_queues()) {
+            past.deferred.push(event);
+            return None;
+        }
+        let event_ns = event.time_ns.min(now.wall_ns);
+        let is_covered = self.uncut_from_ns.max(self.start_ns) <= event_ns
+            && event_ns + SAME_STAMP_NS < self.uncut_until_ns;
+        if !is_covered || self.has_failed.load(Ordering::Relaxed) {
+            return Some(event);
+        }
+        self.room = self.room.map(|room| room.max(self.max_bytes() / 4));
+        self.last_event = Now {
+            wall_ns: self.last_event.wall_ns.max(event_ns),
+            at: now.at,
+        };
+        self.events.push((event_ns, event));
+        None
+    }
+
+    fn has(&self, packet: &Packet<'_>) -> bool {
+        packet.stamp_ns < self.end_ns && !decode::is_in_other_vlan(packet.bytes, &self.flow.vlans, None)
+    }
+
+    /// Takes a live frame, or counts it.
+    pub fn add(&mut self, frame: &Frame<'_>, now: Instant) {
+        let packet = frame.packet(self.snaplen());
+        if !self.has(&packet) {
+            return;
+        }
+        self.last_frame_at = now;
+        self.room = self.room.and_then(|room| room.checked_sub(packet.bytes.len()));
+        if self.room.is_some() {
+            return self.records.push(&packet);
+        }
+        self.connection.add(&packet);
+        self.uncut_until_ns = self.uncut_until_ns.min(packet.stamp_ns);
+        match (self.gaps.last_mut(), limit::gap_of(&[packet])) {
+            (Some(last), Some(gap)) if last.cause == gap.cause && last.period.end > self.uncut_until_ns => {
+                gaps::widen(last, &gap)
+            }
+            (_, gap) => self.gaps.extend(gap),
+        }
+    }
+}

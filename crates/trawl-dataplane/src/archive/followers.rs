@@ -1,0 +1,185 @@
+//! All flows that a tap follows, within a bounded number.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+use std::time::Instant;
+
+use trawl_control::{ArchiveEvent, ArchiveRule};
+use trawl_history::archive::{Deposit, weight};
+
+use super::flow_starts::FlowStarts;
+use super::follower::{Follower, Now, TapState, hash_of};
+use super::frame_index::{FlowTag, TagMap};
+use super::messages::{FollowerId, QueuePast, ToSink};
+use crate::ring::flow_history::{Chunk, FlowHistory};
+
+const MAX_FOLLOWERS: usize = 32_768;
+/// Each follower of a flow has its own copy.
+const MAX_PER_FLOW: usize = 32;
+/// With more bytes in all followers, none waits with its deposit.
+const MAX_WAITING_BYTES: usize = 8 << 20;
+
+#[derive(Default)]
+pub(super) struct Followers {
+    queues: usize,
+    newest: FollowerId,
+    all: BTreeMap<FollowerId, Box<Follower>>,
+    /// The oldest first.
+    by_tag: TagMap<Vec<FollowerId>>,
+    /// What all queues must be told next.
+    pub orders: Vec<ToSink>,
+    /// The frames in all followers, and the events since the last deposits.
+    pub buffered_bytes: usize,
+}
+
+impl Followers {
+    pub fn new(queues: usize) -> Self {
+        Self {
+            queues,
+            ..Self::default()
+        }
+    }
+
+    /// Lets each event join the follower of its flow, or begins one.
+    pub fn add_events(&mut self, events: Vec<ArchiveEvent>, now: Now) {
+        let mut wanted = Vec::new();
+        for event in events {
+            let ids = self.by_tag.entry(FlowTag::of(hash_of(&event.flow))).or_default();
+            let own = ids.iter().rfind(|id| self.all[*id].is_for(&event));
+            let follower = match own.and_then(|id| self.all.get_mut(id)) {
+                None => Follower::new(event, self.queues, now),
+                Some(earlier) => {
+                    let Some(event) = earlier.join(event, now) else {
+                        continue;
+                    };
+                    let mut follower = Follower::new(event, self.queues, now);
+                    follower.succeed(earlier, now);
+                    follower
+                }
+            };
+            let active = || ids.iter().filter(|id| !self.all[*id].is_ending());
+            let least_severe = active().min_by_key(|id| Reverse(self.all[*id].terms.rule.severity));
+            if let Some(surplus) = least_severe
+                .filter(|_| active().count() >= MAX_PER_FLOW)
+                .and_then(|id| self.all.get_mut(id))
+            {
+                surplus.end_at(now.wall_ns);
+            }
+            self.newest += 1;
+            ids.push(self.newest);
+            wanted.push(follower.wanted_past(self.newest));
+            self.all.insert(self.newest, Box::new(follower));
+        }
+        if !wanted.is_empty() {
+            self.orders.push(ToSink::Follow(wanted));
+        }
+    }
+
+    pub fn add_past(&mut self, id: FollowerId, past: QueuePast, now: Now) {
+        let Some(follower) = self.all.get_mut(&id) else {
+            return;
+        };
+        self.buffered_bytes += past.records.bytes();
+        let (tag, deferred) = (follower.tag, follower.add_past(past));
+        self.add_events(deferred, now);
+        self.count_only_if_full(tag);
+    }
+
+    /// Passes live frames to the followers up to `newest`.
+    pub fn add_live(&mut self, newest: FollowerId, chunk: &Chunk, now: Instant) {
+        for record in chunk.records() {
+            let (tag, mut has_filled) = (FlowTag::of(record.hash), false);
+            for id in self
+                .by_tag
+                .get(&tag)
+                .into_iter()
+                .flatten()
+                .take_while(|id| **id <= newest)
+            {
+                let Some(follower) = self.all.get_mut(id) else {
+                    continue;
+                };
+                let (bytes, was_full) = (follower.buffered_bytes(), follower.is_full());
+                follower.add(&record.frame, now);
+                self.buffered_bytes += follower.buffered_bytes() - bytes;
+                has_filled |= follower.is_full() && !was_full;
+            }
+            if has_filled {
+                self.count_only_if_full(tag);
+            }
+        }
+    }
+
+    fn count_only_if_full(&mut self, tag: FlowTag) {
+        if self.by_tag[&tag].iter().all(|id| self.all[id].is_full()) {
+            self.orders.push(ToSink::CountOnly(tag));
+        }
+    }
+
+    /// Finishes the pasts for which all queues have come far enough.
+    pub fn finish_pasts(&mut self, history: &FlowHistory, reached_ns: u64) {
+        let due = self
+            .all
+            .values_mut()
+            .filter_map(|follower| Some((follower.wanted_flow_start(reached_ns)?, follower)));
+        let due = Vec::from_iter(due);
+        let wanted = due.iter().filter(|(period, _)| !period.is_empty());
+        let starts = FlowStarts::read(
+            history,
+            wanted.map(|(period, follower)| (follower.tag, period.clone())),
+        );
+        due.into_iter()
+            .for_each(|(_, follower)| follower.finish_past(&starts));
+    }
+
+    /// Returns the deposits that are due, and forgets the flows that have ended.
+    pub fn take_deposits(&mut self, tap: &TapState, now: Instant) -> Vec<Deposit> {
+        self.end_surplus(tap.reached_ns);
+        let hurries = std::mem::take(&mut self.buffered_bytes) > MAX_WAITING_BYTES;
+        let (mut deposits, mut forgotten) = (Vec::new(), Vec::new());
+        self.all.retain(|id, follower| {
+            let goes_on = follower.deposit_due(tap, now, hurries, &mut deposits);
+            if goes_on {
+                self.buffered_bytes += follower.buffered_bytes();
+            } else if let Some(ids) = self.by_tag.get_mut(&follower.tag) {
+                ids.retain(|other| other != id);
+                if ids.is_empty() {
+                    self.by_tag.remove(&follower.tag);
+                    forgotten.push(follower.tag);
+                }
+            }
+            goes_on
+        });
+        if !forgotten.is_empty() {
+            self.orders.push(ToSink::Forget(forgotten));
+        }
+        deposits
+    }
+
+    /// Ends the flows of the noisiest rules that have been silent longest, if there are too many.
+    fn end_surplus(&mut self, at_ns: u64) {
+        if self.all.len() <= MAX_FOLLOWERS {
+            return;
+        }
+        let mut followers = Vec::from_iter(self.all.values_mut());
+        followers.sort_by_cached_key(|follower| Reverse(follower.last_frame_at));
+        let mut counts = HashMap::<ArchiveRule, u64>::new();
+        let mut weighted = Vec::from_iter(followers.into_iter().map(|follower| {
+            let count = counts.entry(follower.terms.rule).or_default();
+            *count += 1;
+            (weight(follower.terms.rule, *count), follower)
+        }));
+        // An eighth at once, so that a storm does not repeat this at every tick.
+        let (.., surplus) = weighted.select_nth_unstable_by_key(MAX_FOLLOWERS / 8 * 7, |(weight, _)| *weight);
+        surplus
+            .iter_mut()
+            .for_each(|(_, follower)| follower.end_at(at_ns));
+    }
+
+    pub fn close(self, tap: &TapState) -> Vec<Deposit> {
+        self.all
+            .into_values()
+            .filter_map(|follower| follower.close(tap))
+            .collect()
+    }
+}

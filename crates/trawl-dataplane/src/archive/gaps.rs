@@ -1,0 +1,92 @@
+//! Arithmetic on periods, and on the gaps of a flow.
+
+use std::ops::Range;
+
+use trawl_history::archive::Gap;
+
+pub(super) fn overlap(one: &Range<u64>, other: &Range<u64>) -> Option<Range<u64>> {
+    Some(one.start.max(other.start)..one.end.min(other.end)).filter(|both| !both.is_empty())
+}
+
+/// Periods that neither overlap nor touch, the oldest first.
+pub(super) struct Periods(Vec<Range<u64>>);
+
+impl FromIterator<Range<u64>> for Periods {
+    fn from_iter<I: IntoIterator<Item = Range<u64>>>(periods: I) -> Self {
+        let mut periods = Vec::from_iter(periods.into_iter().filter(|period| !period.is_empty()));
+        periods.sort_by_key(|period| period.start);
+        periods.dedup_by(|later, earlier| {
+            let touches = later.start <= earlier.end;
+            if touches {
+                earlier.end = earlier.end.max(later.end);
+            }
+            touches
+        });
+        Self(periods)
+    }
+}
+
+impl Periods {
+    pub fn of(gaps: &[Gap]) -> Self {
+        gaps.iter().map(|gap| gap.period.clone()).collect()
+    }
+
+    /// The parts of a window that lie outside of them.
+    pub fn missing_in(&self, window: &Range<u64>) -> Vec<Range<u64>> {
+        let (mut missing, mut from_ns) = (Vec::new(), window.start);
+        let first = self.0.partition_point(|period| period.end <= window.start);
+        for period in self.0[first..]
+            .iter()
+            .take_while(|period| period.start < window.end)
+        {
+            missing.push(std::mem::replace(&mut from_ns, period.end)..period.start);
+        }
+        missing.push(from_ns..window.end);
+        missing.retain(|period| !period.is_empty());
+        missing
+    }
+
+    pub fn overlaps(&self, window: &Range<u64>) -> bool {
+        self.missing_in(window).first() != Some(window)
+    }
+}
+
+/// Makes a gap include another.
+pub(super) fn widen(gap: &mut Gap, more: &Gap) {
+    gap.period = gap.period.start.min(more.period.start)..gap.period.end.max(more.period.end);
+    gap.packets = gap.packets.saturating_add(more.packets);
+    gap.bytes = gap.bytes.saturating_add(more.bytes);
+}
+
+/// Sorts gaps by their kind, and joins those of one kind that are at most so far apart.
+pub(super) fn join(gaps: &mut Vec<Gap>, max_distance_ns: u64) {
+    gaps.retain(|gap| !gap.period.is_empty());
+    gaps.sort_by_cached_key(|gap| (gap.cause as u8, gap.interface.clone(), gap.period.start));
+    gaps.dedup_by(|later, earlier| {
+        let is_near = (later.cause, &later.interface) == (earlier.cause, &earlier.interface)
+            && later.period.start.saturating_sub(earlier.period.end) <= max_distance_ns;
+        if is_near {
+            widen(earlier, later);
+        }
+        is_near
+    });
+}
+
+/// The parts of gaps within a window. The counts of a gap go with its beginning.
+pub(super) fn within<'a>(gaps: impl IntoIterator<Item = &'a Gap>, window: &Range<u64>) -> Vec<Gap> {
+    let part = |gap: &Gap| {
+        let period = overlap(&gap.period, window)?;
+        let (packets, bytes) = if period.start == gap.period.start {
+            (gap.packets, gap.bytes)
+        } else {
+            (0, 0)
+        };
+        Some(Gap {
+            period,
+            packets,
+            bytes,
+            ..gap.clone()
+        })
+    };
+    gaps.into_iter().filter_map(part).collect()
+}

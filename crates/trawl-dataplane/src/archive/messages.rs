@@ -1,0 +1,110 @@
+//! What the archiver and the receive threads tell each other.
+
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use trawl_control::{ArchiveEvent, Omission};
+use trawl_history::archive::{Gap, Records};
+
+use super::frame_index::FlowTag;
+use crate::capture::loss_samples::{LossSample, LossSamples};
+use crate::ring::flow_history::Chunk;
+
+/// The number of a follower. Later ones have higher numbers.
+pub(crate) type FollowerId = u64;
+
+#[derive(Clone, Debug)]
+pub(crate) enum ToSink {
+    /// Follows these flows from now on, and sends their past.
+    Follow(Vec<WantedPast>),
+    /// Sends only the headers of this flow.
+    CountOnly(FlowTag),
+    Forget(Vec<FlowTag>),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WantedPast {
+    pub follower: FollowerId,
+    pub hash: u64,
+    pub from_ns: u64,
+    pub event_ns: u64,
+    pub max_bytes: usize,
+    /// The most bytes that are kept of a frame.
+    pub snaplen: usize,
+    pub severity: u8,
+}
+
+/// What the complete history of one queue had of a flow.
+#[derive(Debug, Default)]
+pub(crate) struct QueuePast {
+    pub queue: usize,
+    /// From this time on it has every frame, except those in its gaps. It may have earlier ones.
+    pub from_ns: u64,
+    pub records: Records,
+    pub gaps: Vec<Gap>,
+    /// Whether the flow table has the flow as open.
+    pub is_open: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum ToArchiver {
+    Events(Vec<ArchiveEvent>),
+    Outages(Vec<Omission>),
+    /// The rings receive nothing from this time on, whatever their queues report.
+    StopAt(u64),
+    /// The first message of a queue.
+    Opened {
+        queue: usize,
+        samples: LossSamples,
+    },
+    /// New frames for the followers up to `newest`. Later followers get them with their past.
+    Live {
+        newest: FollowerId,
+        chunk: Chunk,
+    },
+    Past(FollowerId, QueuePast),
+    /// Live frames of this period were dropped.
+    Dropped(Range<u64>),
+    /// The queue has sent its live frames, and filled the flow history, until this time.
+    Progress {
+        queue: usize,
+        until_ns: u64,
+        sample: LossSample,
+    },
+    /// The last message of a queue.
+    Closed,
+}
+
+/// What the archiver and the receive threads share.
+#[derive(Debug, Default)]
+pub(crate) struct SharedState {
+    /// The bytes in messages and in followers.
+    pub buffered: AtomicUsize,
+    /// The bytes that wait for the disk.
+    pub backlog: AtomicUsize,
+    /// One queue has ended, so all must.
+    pub is_closing: AtomicBool,
+}
+
+impl SharedState {
+    const MAX_BYTES: usize = 64 << 20;
+
+    pub fn is_full(&self) -> bool {
+        self.buffered.load(Ordering::Relaxed) > Self::MAX_BYTES
+    }
+
+    /// The most bytes for the past of one flow. In a storm, many events with their nearest packets are worth more than
+    /// a few with all.
+    pub fn max_past_bytes(&self) -> usize {
+        match self.buffered.load(Ordering::Relaxed) + self.backlog.load(Ordering::Relaxed) {
+            bytes if bytes <= Self::MAX_BYTES / 2 => usize::MAX,
+            _ if self.is_full() => 16 << 10,
+            _ => 256 << 10,
+        }
+    }
+}
+
+/// About the memory that events take until they are deposited.
+pub(crate) fn bytes_of(events: &[ArchiveEvent]) -> usize {
+    events.iter().map(|event| 1024 + event.description.len()).sum()
+}

@@ -1,0 +1,186 @@
+//! Timeouts and bounds, by a clock that the test moves. The engine's tests have the way of the packets.
+
+use std::time::{Duration, Instant};
+
+use proptest::prelude::*;
+use trawl_control::{ArchiveEvent, ArchiveRule, ArchiveTerms, CaptureMode, FlowIdentity, TapIdentity};
+use trawl_fixtures::encapsulations::Conversation;
+use trawl_history::Packet;
+use trawl_history::archive::Deposit;
+
+use super::follower::{Now, TapState, hash_of};
+use super::followers::Followers;
+use super::frame_index::FlowTag;
+use super::messages::{QueuePast, ToSink};
+use super::{limit, tcp};
+use crate::capture::statistics::MeasuredLosses;
+use crate::ring::flow_history::FlowHistory;
+
+const EVENT_NS: u64 = 1 << 60;
+
+fn packets(frames: &[Vec<u8>]) -> Vec<Packet<'_>> {
+    let stamped = (EVENT_NS..).zip(frames);
+    stamped
+        .map(|(stamp_ns, bytes)| Packet {
+            stamp_ns,
+            wire_length: bytes.len() as u32,
+            queue: None,
+            bytes,
+        })
+        .collect()
+}
+
+fn event(port: u16, rule: u32) -> ArchiveEvent {
+    let Conversation { client, server } = Conversation::IP4;
+    ArchiveEvent {
+        serial: 0,
+        fingerprint: String::new(),
+        time_ns: EVENT_NS,
+        is_late: false,
+        flow: FlowIdentity {
+            addresses: [client.ip(), server.ip()],
+            protocol: 6,
+            ports: Some([port, server.port()]),
+            vlans: vec![],
+            start_ns: Some(EVENT_NS),
+        },
+        terms: ArchiveTerms {
+            rule: ArchiveRule {
+                severity: 1,
+                id: rule,
+            },
+            retention_seconds: 3600,
+            snaplen: 0,
+            max_flow_bytes: 1 << 20,
+        },
+        description: String::new(),
+    }
+}
+
+struct Harness {
+    followers: Followers,
+    tap: TapState,
+    at: Instant,
+}
+
+impl Harness {
+    /// Each event has these frames as its past.
+    fn new(events: Vec<ArchiveEvent>, past: &[Vec<u8>]) -> Self {
+        let (mut followers, now, count) = (
+            Followers::new(1),
+            Now {
+                wall_ns: EVENT_NS,
+                at: Instant::now(),
+            },
+            events.len(),
+        );
+        followers.add_events(events, now);
+        for id in 1..=count as u64 {
+            followers.add_past(
+                id,
+                QueuePast {
+                    records: packets(past)[..].into(),
+                    ..QueuePast::default()
+                },
+                now,
+            );
+        }
+        followers.finish_pasts(&FlowHistory::default(), u64::MAX);
+        let tap = TapState {
+            key: (&TapIdentity {
+                namespace: String::new(),
+                name: String::new(),
+                uid: String::new(),
+            })
+                .into(),
+            interface: String::new(),
+            mode: CaptureMode::Copy,
+            measured: MeasuredLosses {
+                ring: true,
+                nic: false,
+            },
+            samples: vec![],
+            outages: vec![],
+            drops: vec![],
+            reached_ns: EVENT_NS,
+        };
+        Self {
+            followers,
+            tap,
+            at: now.at,
+        }
+    }
+
+    fn pass(&mut self, seconds: u64) -> Vec<Deposit> {
+        self.at += Duration::from_secs(seconds);
+        self.tap.reached_ns += seconds * 1_000_000_000;
+        self.followers.take_deposits(&self.tap, self.at)
+    }
+
+    fn forgotten(&self) -> &[FlowTag] {
+        match self.followers.orders.last() {
+            Some(ToSink::Forget(tags)) => tags,
+            _ => &[],
+        }
+    }
+}
+
+#[test]
+fn silence_ends_a_flow_and_a_forward_clock_step_does_not() {
+    for (sent, seconds) in [(1, 60), (4, 660), (8, 10)] {
+        let mut harness = Harness::new(vec![event(40_000, 1)], &Conversation::IP4.frames(&[])[..sent]);
+        let mut deposits = harness.pass(1);
+        assert_eq!(deposits[0].parts[0].has_ended, sent == 8);
+        harness.tap.reached_ns += 1 << 55;
+        assert!(harness.pass(seconds - 2).is_empty() && harness.forgotten().is_empty());
+        deposits.extend(harness.pass(1));
+        assert!(deposits.last().unwrap().parts[0].has_ended && harness.forgotten().len() == 1);
+    }
+}
+
+#[test]
+fn scan_is_archived_but_displaces_no_other_rule_from_being_followed() {
+    let events = [event(0, 1)]
+        .into_iter()
+        .chain((1..40_000).map(|port| event(port, 2)));
+    let mut harness = Harness::new(events.collect(), &Conversation::IP4.frames(&[])[..1]);
+    let deposits = harness.pass(1);
+    assert!(deposits.len() == 40_000 && deposits.iter().all(|deposit| !deposit.parts[0].has_ended));
+    assert!(harness.forgotten().len() > 8000);
+    assert!(
+        !harness
+            .forgotten()
+            .contains(&FlowTag::of(hash_of(&event(0, 1).flow)))
+    );
+}
+
+proptest! {
+    #[test]
+    fn limit_keeps_the_trigger_and_cuts_only_what_is_too_large(
+        sizes in prop::collection::vec(1..1500usize, 1..100), past in 1..100usize, max_bytes in 2000..80_000usize,
+    ) {
+        let past = past.min(sizes.len());
+        let [earlier, later] = limit::cuts(&sizes, past, max_bytes, |size| *size);
+        let (all, cut): (usize, usize) = (sizes.iter().sum(), earlier.clone().chain(later.clone()).map(|at| sizes[at]).sum());
+        prop_assert!(all - cut <= max_bytes && (cut > 0) == (all > max_bytes));
+        prop_assert!(!earlier.contains(&(past - 1)) && later.start >= past);
+    }
+
+    #[test]
+    fn missing_data_is_a_hole_wherever_the_numbers_wrap(offset in prop_oneof![any::<u32>(), u32::MAX - 520..], missing in 2..5usize) {
+        let mut frames = Conversation::IP4.frames(&[]);
+        for number in frames.iter_mut().flat_map(|frame| frame[38..46].as_chunks_mut().0) {
+            *number = u32::from_be_bytes(*number).wrapping_add(offset).to_be_bytes();
+        }
+        frames.remove(missing);
+        prop_assert_eq!(tcp::holes(&packets(&frames)).unwrap().len(), usize::from(missing > 2));
+    }
+
+    #[test]
+    fn any_headers_are_archived_whole(changes in prop::collection::vec((0..8usize, 12..54usize, any::<u8>()), 0..40)) {
+        let mut frames = Conversation::IP4.frames(&[]);
+        changes.into_iter().for_each(|(frame, at, byte)| frames[frame][at] = byte);
+        let deposits = Harness::new(vec![event(40_000, 1)], &frames).pass(1);
+        prop_assert!(deposits[0].parts[0].records.packets().eq(packets(&frames)));
+    }
+}
