@@ -56,7 +56,7 @@ packages_of() {
       # Filters are compared with tcpdump and captures with tshark and capinfos.
       hostile) printf '%s\n' "${PACKAGES_content[@]}" bsdutils openssh-client openssh-server suricata ;;&
       cilium) echo clang-19 ;;&
-      kernel | all) echo suricata ;;&
+      kernel | test-cluster | all) echo suricata ;;&
       kernel | hostile | cilium) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" ;;
       bench) printf '%s\n' "${PACKAGES_base[@]}" "${PACKAGES_build[@]}" "${PACKAGES_kernel[@]}" "${PACKAGES_peers[@]}" python3 suricata ;;
       bench-link) printf '%s\n' "${PACKAGES_link[@]}"; packages_of bench ;;
