@@ -210,6 +210,20 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations: {summary: "the history on disk has lost 7 packets in 15 minutes"}
+  - name: a failing archive and undelivered drops fire
+    interval: 1m
+    input_series:
+      - {series: 'trawl_sensor_archive_healthy{pod="tap"}', values: '1x5 0x15'}
+      - {series: 'trawl_worker_unarchived_drops_total{pod="worker"}', values: '0x5 1x15'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: TrawlArchiveFailing, exp_alerts: []}
+      - eval_time: 12m
+        alertname: TrawlArchiveFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, pod: tap}
+            exp_annotations: {summary: "the flows of alerts on a tap are not archived, or some were missed"}
+          - exp_labels: {severity: warning, pod: worker}
+            exp_annotations: {summary: "the flows of alerts on a tap are not archived, or some were missed"}
   - name: lost observations fire for sensors and for the worker
     interval: 1m
     input_series:

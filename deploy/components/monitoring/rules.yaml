@@ -78,6 +78,12 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "the history on disk has lost {{ $value | humanize }} packets in 15 minutes"
+        - alert: TrawlArchiveFailing
+          expr: trawl_sensor_archive_healthy == 0 or increase(trawl_worker_unarchived_drops_total[15m]) > 0
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: "the flows of alerts on a tap are not archived, or some were missed"
         - alert: TrawlQueueStalls
           expr: increase(trawl_sensor_queue_rebinds_total[15m]) > 2
           labels: {severity: warning}
