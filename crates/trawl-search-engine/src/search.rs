@@ -4,6 +4,7 @@ mod alerts;
 mod context;
 mod follow;
 mod host;
+mod packets;
 
 use std::collections::HashSet;
 use std::str::FromStr;
@@ -57,6 +58,7 @@ impl<'a> Search<'a> {
         let matching = logsql::observations(filter);
         let (newest, coverage) = tokio::try_join!(self.newest(&matching, limit), self.coverage(filter))?;
         Ok(Records {
+            packets: self.packets(&matching, &newest.items).await?,
             observations: newest.items,
             truncated: newest.truncated,
             coverage: self.finish(coverage),

@@ -1,9 +1,11 @@
 //! The answers of the gateway's search API, as JSON. All text in them comes from the network or from rules.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use trawl_artifact::archive::ArchiveOutcome;
 use trawl_events::Observation;
 use trawl_events::details::ObservationType;
 use trawl_events::text::Text;
@@ -32,12 +34,49 @@ pub struct Gap {
     pub cause: Text,
 }
 
+/// Where the packets of the listed alerts and drops were stored, by `id`. Nothing is known of an event without an entry.
+pub type PacketIndex = BTreeMap<String, StoredPackets>;
+
+/// Where the packets of an event were stored at its time. They may be gone since.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredPackets {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<Archived>,
+    /// Whether an armed policy matched it. Absent: no decision is stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub matched: Option<bool>,
+    /// The CaptureJobs that policies created for it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub captures: Vec<Text>,
+    /// The CaptureJobs that had its flow already.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub joined: Vec<Text>,
+}
+
+/// What a sensor has archived of the flow of an event.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Archived {
+    /// The tap on the event's node whose archive it is. The record of a drop names none.
+    pub tap: Text,
+    pub outcome: ArchiveOutcome,
+    pub expires_at: Timestamp,
+}
+
+impl Archived {
+    /// Whether the packets at the event reached the disk.
+    pub fn was_stored(&self) -> bool {
+        self.outcome <= ArchiveOutcome::Partial
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Records {
     /// The newest first, and each `id` once.
     pub observations: Vec<Observation>,
     /// Whether older observations were cut off.
     pub truncated: bool,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub packets: PacketIndex,
     pub coverage: Coverage,
 }
 
@@ -57,6 +96,8 @@ pub struct AlertSummary {
     pub hosts: Vec<HostCount>,
     /// The newest alerts.
     pub newest: Vec<Observation>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub packets: PacketIndex,
     pub coverage: Coverage,
 }
 
@@ -91,6 +132,8 @@ pub struct Context {
     pub truncated: bool,
     /// What the policies decided on an alert or a drop. Absent: no decision is stored, which does not mean that none was made.
     pub decision: Option<Decision>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub packets: BTreeMap<String, StoredPackets>,
     pub coverage: Coverage,
 }
 
@@ -122,7 +165,7 @@ pub struct Decision {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PolicyOutcome {
     pub policy: Text,
-    /// Created, Duplicate, RateLimited, Disarmed, NotMatched or Failed.
+    /// Created, Duplicate, Cooldown, RateLimited, ArchiveOnly, Disarmed, NotMatched or Failed.
     pub outcome: Text<32>,
     pub message: Text<512>,
     /// The CaptureJob that was created, or that had the flow already.
@@ -144,6 +187,8 @@ pub struct HostSummary {
     pub alerts: Ranking<Observation>,
     /// Its connections, the newest first.
     pub connections: Ranking<Observation>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub packets: PacketIndex,
     pub coverage: Coverage,
 }
 

@@ -9,11 +9,12 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Value, json};
+use trawl_artifact::archive::{ArchiveOutcome, ArchiveRequest};
 use trawl_events::Observation;
 use trawl_events::details::{Details, Log, ObservationType};
 use trawl_events::observation::{Duplication, Flow, SchemaVersion, Source, Tap};
 
-use crate::answer::Decision;
+use crate::answer::{Archived, Decision};
 use crate::delivery::Span;
 use crate::filter::{Id, Name};
 
@@ -21,6 +22,7 @@ use crate::filter::{Id, Name};
 pub const FORMAT: &str = "trawl.search/v1";
 /// The `observation_type` of the rows that are no observations.
 pub const DECISION: &str = "decision";
+pub const ARCHIVED: &str = "archived";
 pub const GAP: &str = "gap";
 
 /// A row as the engine returns it.
@@ -61,6 +63,15 @@ struct DecisionRow {
     observation_type: &'static str,
     id: String,
     _msg: String,
+}
+
+#[derive(Serialize)]
+struct ArchivedRow<'a> {
+    _time: Timestamp,
+    observation_type: &'static str,
+    id: &'a str,
+    expires_at: Timestamp,
+    _msg: ArchiveOutcome,
 }
 
 #[derive(Serialize)]
@@ -132,6 +143,30 @@ pub fn write_decision(id: Id, event_time: Timestamp, decision: &Decision, output
         _msg: to_json(decision),
     };
     write(&row, output);
+}
+
+/// Appends the row that says what a sensor has archived for an event. The worker sets its tap and node.
+pub fn write_archived(request: &ArchiveRequest, outcome: ArchiveOutcome, output: &mut Vec<u8>) {
+    let row = ArchivedRow {
+        _time: request.time,
+        observation_type: ARCHIVED,
+        id: &request.id,
+        expires_at: request
+            .time
+            .checked_add(request.retention)
+            .unwrap_or(Timestamp::MAX),
+        _msg: outcome,
+    };
+    write(&row, output);
+}
+
+/// The content of such a row; `None` when it is invalid.
+pub fn read_archived(fields: &Fields) -> Option<Archived> {
+    Some(Archived {
+        tap: fields.get("tap.name")?.as_str().into(),
+        outcome: serde_json::from_value(json!(fields.get("_msg")?)).ok()?,
+        expires_at: fields.get("expires_at")?.parse().ok()?,
+    })
 }
 
 /// Appends the row that tells searches of `count` lost observations. Its time tells it from the sender's other gaps.
@@ -222,7 +257,7 @@ pub fn read_observation(fields: &Fields) -> Option<Observation> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Head {
     pub time: Timestamp,
-    /// Whether it is an alert or a decision, for which a spool keeps a reserve.
+    /// Whether it is an alert, a decision or an archive outcome, for which a spool keeps a reserve.
     pub is_essential: bool,
 }
 
@@ -234,9 +269,10 @@ impl Head {
             .filter(|_| line.ends_with(b"}\n"))?;
         let (time, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'"')?);
         let type_ = rest.strip_prefix(br#"","observation_type":""#)?;
+        let type_ = str::from_utf8(type_.split(|byte| *byte == b'"').next()?).ok()?;
         Some(Self {
             time: str::from_utf8(time).ok()?.parse().ok()?,
-            is_essential: type_.starts_with(b"signature\"") || type_.starts_with(b"decision\""),
+            is_essential: matches!(type_, "signature" | DECISION | ARCHIVED),
         })
     }
 }

@@ -57,6 +57,7 @@ impl Search<'_> {
             rules: rules.items,
             rules_truncated: rules.truncated,
             hosts,
+            packets: self.packets(&matching, &newest.items).await?,
             newest: newest.items,
             coverage: self.finish(coverage),
         })

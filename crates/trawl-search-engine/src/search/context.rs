@@ -25,11 +25,8 @@ impl Search<'_> {
     /// # Errors
     /// A query failed.
     pub async fn context(self, id: Id) -> Result<Option<Context>, EngineError> {
-        let query = format!(
-            "{}{} | limit 1",
-            logsql::of_types(ObservationType::ALL),
-            logsql::one_of("id", &[id])
-        );
+        let matching = logsql::of_types(ObservationType::ALL) + &logsql::one_of("id", &[id]);
+        let query = format!("{matching} | limit 1");
         let Some(observation) = self.rows(&query).await?.first().and_then(row::read_observation) else {
             return Ok(None);
         };
@@ -43,9 +40,10 @@ impl Search<'_> {
             until: Some(around.last),
             ..Filter::default()
         };
-        let (candidates, decision, coverage) = tokio::try_join!(
+        let (candidates, decision, packets, coverage) = tokio::try_join!(
             self.candidates(&observation, around),
             self.decision(id, &observation),
+            self.packets(&matching, std::slice::from_ref(&observation)),
             self.coverage(&filter),
         )?;
         Ok(Some(Context {
@@ -53,6 +51,7 @@ impl Search<'_> {
             truncated: candidates.truncated,
             observation,
             decision,
+            packets,
             coverage: self.finish(coverage),
         }))
     }

@@ -61,6 +61,7 @@ impl Search<'_> {
             outbound,
             inbound,
             names,
+            packets: self.packets(&own_alerts, &alerts.items).await?,
             alerts,
             connections,
             coverage: self.finish(coverage),

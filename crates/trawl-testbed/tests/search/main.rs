@@ -3,6 +3,7 @@
 mod engines;
 mod faults;
 mod filters;
+mod packets;
 mod pages;
 mod stored;
 
