@@ -1,6 +1,7 @@
 //! What is known of a capture file, in words: the same for the terminal and the browser.
 
 use jiff::Timestamp;
+use trawl_artifact::archive::ArchivePart;
 use trawl_artifact::manifest::{LossBalance, Manifest};
 use trawl_artifact::verify::timestamp;
 use trawl_artifact::{join, omission};
@@ -74,7 +75,7 @@ impl View {
 
 /// Time of the event or of the request, in nanoseconds since the epoch.
 pub fn event_time_ns(view: &View) -> Option<u64> {
-    if is_requested_for_event(view) {
+    if is_requested_for_event(view) || view.manifest().is_some_and(|manifest| manifest.archive.is_some()) {
         return u64::try_from(stated_event_time(view)?.as_nanosecond()).ok();
     }
     let manifest = &view.claim.as_ref()?.manifest;
@@ -112,7 +113,7 @@ pub fn other_flows_from(manifest: &Manifest) -> Option<Timestamp> {
         .requested_from
         .checked_add(std::time::Duration::from_millis(later_ms))
         .ok()?;
-    (from > manifest.covered_from).then_some(from)
+    (from > manifest.covered_from && manifest.archive.is_none()).then_some(from)
 }
 
 /// Adds a field with the first of `values`, unless there are none. `place` says where the others are.
@@ -164,6 +165,10 @@ fn with_manifest(fields: &mut Vec<Field>, view: &View, manifest: &Manifest) {
         ),
     );
     field(fields, "Filter", filter(manifest));
+    if let Some(archive) = manifest.archive {
+        archived_window(fields, manifest, archive);
+        return shortfalls(fields, manifest);
+    }
     let asked = Timestamp::as_nanosecond(manifest.requested_from);
     let covered = Timestamp::as_nanosecond(manifest.covered_from);
     let late = match u64::try_from(covered - asked) {
@@ -219,6 +224,53 @@ fn with_manifest(fields: &mut Vec<Field>, view: &View, manifest: &Manifest) {
         ),
     );
     shortfalls(fields, manifest);
+}
+
+/// The window of a file from the archive is its flow's, and the times in the bounds mean nothing.
+fn archived_window(fields: &mut Vec<Field>, manifest: &Manifest, archive: ArchivePart) {
+    let (from, until) = (manifest.covered_from, manifest.covered_until());
+    let between = |from, until: Timestamp| u64::try_from(until.duration_since(from).as_nanos()).unwrap_or(0);
+    field(
+        fields,
+        "Window",
+        format!(
+            "the event's flow, exported from the archive at {:.0}; {}",
+            manifest.ended_at, manifest.outcome
+        ),
+    );
+    let except = match manifest.omissions.is_empty() {
+        true => "",
+        false => ", except what is missing below",
+    };
+    field(
+        fields,
+        "",
+        format!(
+            "covered from {from} until {until}, {} in all{except}",
+            duration_ns(between(from, until))
+        ),
+    );
+    for (side, missing) in [
+        ("first", between(manifest.requested_from, from)),
+        ("last", between(until, archive.until)),
+    ] {
+        if missing >= 1_000_000 {
+            field(
+                fields,
+                "",
+                format!(
+                    "the {side} {} of the flow's window are not covered",
+                    duration_ns(missing)
+                ),
+            );
+        }
+    }
+    if archive.flow_ended && until == archive.until {
+        field(fields, "", "the flow had ended by then");
+    }
+    archive
+        .shortfalls()
+        .for_each(|shortfall| field(fields, "", shortfall));
 }
 
 /// What the file lacks within the covered time.
@@ -503,6 +555,31 @@ mod tests {
         let mut comments = ["trawl joined rule 7 at noon"; 30];
         comments[29] = "trawl joined rule 8 at noon";
         assert!(with_comments(&comments).text(1, true).contains("rule 8"));
+    }
+
+    #[test]
+    fn archived_flow_states_its_end_and_what_it_lacks() {
+        let mut manifest = trawl_fixtures::capture::manifest("ns", "x", "uid", &[]);
+        let at = |second| Timestamp::constant(second, 0);
+        for (is_whole, from, cut_bytes) in [(true, 0, 0), (false, 2, 9)] {
+            (manifest.requested_from, manifest.covered_from) = (at(0), at(from));
+            manifest.archive = Some(ArchivePart {
+                until: at(7),
+                flow_ended: is_whole,
+                cut_bytes,
+            });
+            let mut fields = Vec::new();
+            with_manifest(&mut fields, &with_comments(&[]), &manifest);
+            let window = fields.last().unwrap().values.join("\n");
+            assert!(window.contains("until 1970-01-01T00:00:07Z"), "{window}");
+            for words in ["first 2.0s", "9 bytes were cut", "had not ended"] {
+                assert_eq!(window.contains(words), !is_whole, "{window}");
+            }
+            assert_eq!(
+                crate::content_warnings(None, Some(&manifest)).len(),
+                if is_whole { 0 } else { 2 }
+            );
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Whether the capture of an event holds the packets of that event.
 
+use trawl_artifact::archive::ArchivePart;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::omission;
 use trawl_artifact::verdict::{COMMENT_PREFIX, Finding, Verdict};
@@ -15,11 +16,19 @@ pub fn content_warnings(verdict: Option<&Verdict>, manifest: Option<&Manifest>) 
         .filter(|manifest| manifest.truncated)
         .map(|_| "the file was salvaged from an interrupted capture".to_owned());
     let omissions = omission::describe(manifest.iter().flat_map(|manifest| &manifest.omissions));
+    let archive = manifest.and_then(|manifest| manifest.archive.as_ref());
+    let of_archive = archive.into_iter().flat_map(ArchivePart::shortfalls);
     let is_new = |text: &String| stated.as_ref().is_none_or(|stated| !stated.contains(text));
     stated
         .iter()
         .cloned()
-        .chain(salvaged.into_iter().chain(omissions).filter(is_new))
+        .chain(
+            salvaged
+                .into_iter()
+                .chain(of_archive)
+                .chain(omissions)
+                .filter(is_new),
+        )
         .collect()
 }
 
