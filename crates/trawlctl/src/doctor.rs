@@ -1,5 +1,6 @@
 //! `trawlctl doctor`: checks an installation and gives advice. Changes nothing.
 
+mod archive;
 mod check;
 mod cluster;
 mod gateway;

@@ -17,7 +17,7 @@ use crate::cli::ClusterArgs;
 use crate::connect::{Connected, api_failure, connect};
 use crate::resource::{self, Description, Printable};
 use crate::{Failure, output};
-use trawl_view::table::{age, or_dash};
+use trawl_view::table::{age, bytes, or_dash};
 
 /// Field manager of changes.
 const FIELD_MANAGER: &str = "trawlctl";
@@ -56,18 +56,27 @@ pub fn is_share_limited(condition: &Condition) -> bool {
     condition.reason == Reason::ShareLimited.as_str()
 }
 
-/// Which limit an armed policy has reached, and why its captures lack packets.
+/// Whether a condition says that flows are not known to be archived, or have left the archive early.
+pub fn is_archive_warning(condition: &Condition) -> bool {
+    condition.type_ == ConditionType::FlowsArchived.as_str()
+        && condition.reason != Reason::FlowsArchived.as_str()
+}
+
+/// Which limit an armed policy has reached, and why its captures or its archive lack packets.
 pub fn warnings(policy: &CapturePolicy) -> impl Iterator<Item = &Condition> {
     let types = [
         ConditionType::WithinRateLimit,
         ConditionType::CapturesComplete,
         ConditionType::HistorySufficient,
+        ConditionType::FlowsArchived,
     ];
     let conditions = types
         .into_iter()
         .filter_map(|type_| find(policy.conditions(), type_));
-    conditions
-        .filter(|condition| policy.spec.armed && (condition.status == "False" || is_share_limited(condition)))
+    conditions.filter(|condition| {
+        policy.spec.armed
+            && (condition.status == "False" || is_share_limited(condition) || is_archive_warning(condition))
+    })
 }
 
 impl Printable for CapturePolicy {
@@ -134,6 +143,7 @@ impl Printable for CapturePolicy {
         let filter = spec.capture.filter_template.clone();
         description
             .section("Capture")
+            .field("Archive", archive(self))
             .field("Duration", &spec.capture.duration)
             .field("Pre-trigger", spec.capture.effective_pre_trigger())
             .optional(
@@ -169,10 +179,21 @@ impl Printable for CapturePolicy {
                 .field("Duplicate", d.duplicate)
                 .field("In cooldown", d.cooldown)
                 .field("Rate limited", d.rate_limited)
+                .field("Archive only", d.archive_only)
                 .field("Failed", d.failed);
         }
         description.conditions(&status.conditions, self.metadata.generation);
         description
+    }
+}
+
+fn archive(policy: &CapturePolicy) -> String {
+    let spec = &policy.spec;
+    let size = bytes(spec.effective_max_flow_bytes().into());
+    match (spec.archives_flows(), spec.creates_jobs()) {
+        (false, _) => "off".into(),
+        (true, true) => format!("up to {size} of the flow of every matching event"),
+        (true, false) => format!("up to {size} of the flow of every matching event; no jobs are created"),
     }
 }
 
@@ -211,6 +232,22 @@ fn trigger(description: &mut Description, policy: &CapturePolicy) {
 pub mod tests {
     use super::*;
     use crate::resource::tests::assert_columns;
+
+    #[test]
+    fn archive_warns_unless_it_is_known_to_keep_every_flow() {
+        let mut policy: CapturePolicy =
+            serde_json::from_value(trawl_fixtures::cases::sample("capturepolicy-suricata")).unwrap();
+        for (status, reason, count) in [
+            ("True", "FlowsArchived", 0),
+            ("True", "FlowsLost", 1),
+            ("Unknown", "ArchiveUnknown", 1),
+        ] {
+            let condition = json!({"type": "FlowsArchived", "status": status, "reason": reason, "message": "",
+                "lastTransitionTime": "2026-03-01T12:00:00Z"});
+            policy.status = serde_json::from_value(json!({"conditions": [condition]})).unwrap();
+            assert_eq!(warnings(&policy).count(), count, "{reason}");
+        }
+    }
 
     #[test]
     fn list_and_description_warn_of_missing_packets() {

@@ -7,6 +7,7 @@ pub mod describe;
 #[cfg(test)]
 pub mod fixture;
 mod follow;
+pub mod packets;
 mod print;
 mod time;
 

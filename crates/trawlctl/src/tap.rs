@@ -1,5 +1,7 @@
 //! `trawlctl tap`: where captures can be made.
 
+pub mod archive;
+
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use trawl_api::{AnalyzerName, AnalyzerStatus, DiskHistory, NetworkTap, TargetStatus};
@@ -85,6 +87,15 @@ pub fn stale_targets(tap: &NetworkTap, now: Timestamp) -> Vec<&TargetStatus> {
     targets.filter(|target| is_stale(target, now)).collect()
 }
 
+/// The last report of a node.
+pub fn report_of<'a>(tap: &'a NetworkTap, node: &str) -> Option<&'a TargetStatus> {
+    tap.status
+        .as_ref()?
+        .targets
+        .iter()
+        .find(|target| target.node_name == node)
+}
+
 /// Whether the last report of a node is too old to rely on.
 pub fn is_stale(target: &TargetStatus, now: Timestamp) -> bool {
     now.duration_since(target.heartbeat_time.0) > STALE
@@ -136,6 +147,16 @@ fn report(description: &mut Description, target: &TargetStatus, now: Timestamp) 
             "Rejected",
             format!("{} analyzer records", target.rejected_records),
         );
+    match &target.archive {
+        Some(found) => archive::describe(
+            description.section(&format!("Archive on {node}{stale}")),
+            found,
+            now,
+        ),
+        None => {
+            description.field("Archive", "none reported");
+        }
+    }
     for analyzer in &target.analyzers {
         description.section(&format!("{} on {node}", analyzer.name));
         analyzer_report(description, analyzer, is_stale(target, now));

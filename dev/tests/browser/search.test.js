@@ -80,6 +80,20 @@ test("an alert leads to its host, to a connection that raised none, and to its p
   await see(section(page, "Packets"), cuts[0].metadata.name);
 });
 
+test("an archived alert leads to a verified file of its flow", async (t) => {
+  const page = await openAlerts(t, link);
+  await section(page, "By rule").getByRole("link", { name: LOG4J }).click();
+  await page.waitForURL(/rule=/);
+  const row = await reloadUntil(page, section(page, "Newest alerts").getByRole("row").filter({ hasText: "archived" }));
+  await follow(page, row.getByRole("link", { name: LOG4J }), `Alert: ${LOG4J}`);
+  await page.getByRole("button", { name: "Get the packets from the archive" }).click();
+  await see(page.locator("main > p"), "Completed");
+  await page.getByRole("button", { name: "Read the packets" }).click();
+  await see(page, "The file matches its manifest, and a trusted key signed the manifest.");
+  await see(section(page, "Timeline"), "The file is from the archive.");
+  assert.equal(await section(page, "Largest flows").locator("tbody tr").count(), 1);
+});
+
 test("without scripts, a bar and a rule narrow the alerts", async (t) => {
   const page = await openAlerts(t, link, { javaScriptEnabled: false });
   await page.locator("svg.severities a").first().click();

@@ -1,4 +1,5 @@
 use std::path::Path;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use kube::api::{ObjectMeta, PostParams};
@@ -9,7 +10,7 @@ use trawl_search::filter::Id;
 use super::for_record::{self, Overrides, Plan, Reach};
 use super::watch::follow;
 use crate::admission::retrying;
-use crate::cli::{ClusterArgs, CreateArgs, GatewayArgs, ObjectFormat};
+use crate::cli::{ClusterArgs, CreateArgs, GatewayArgs, ObjectFormat, PacketSource};
 use crate::connect::{Cluster, api_failure};
 use crate::download::{self, CaptureRef, Destination, TokenSource};
 use crate::resource::{Printable, print_name};
@@ -150,20 +151,32 @@ fn check_filter(text: &str, tunnels: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Plans the capture of the flow of an observation, and says what the history has of it.
+/// The source that the flags demand. Only a capture from the history goes on into the future.
+fn demanded_source(args: &CreateArgs) -> Result<Option<PacketSource>, Failure> {
+    let needs_history = args.force || args.duration.get() != Duration::from_secs(1);
+    match args.source {
+        Some(PacketSource::Archive) if needs_history => Err(Failure::usage(
+            "--source archive cannot be used with --duration or --force",
+        )
+        .hint("a file from the archive ends with its flow")),
+        source => Ok(source.or(needs_history.then_some(PacketSource::History))),
+    }
+}
+
+/// Plans the capture of the flow of an observation, and says what the archive or the history has of it.
 async fn plan_for(
     id: Id,
     args: &CreateArgs,
     cluster: &Cluster,
     tokens: &TokenSource,
 ) -> Result<Plan, Failure> {
-    let namespace = &cluster.namespace;
+    let (namespace, source) = (&cluster.namespace, demanded_source(args)?);
     let gateway = search::Client::new(&args.gateway, tokens, Some(cluster), namespace).await?;
     let context = gateway.context(id).await?.ok_or_else(|| search::unknown_id(id))?;
     let client = cluster.client().await?;
     let taps = resource::all::<NetworkTap>(&client, namespace).await;
     let taps = taps.map_err(|error| api_failure("cannot list the taps", namespace, &error))?;
-    let tap = for_record::choose_tap(&context.observation, &taps, args.tap.as_deref())?;
+    let tap = for_record::tap_of(&context, &taps, args.tap.as_deref())?;
     let node = match args.node.clone() {
         None if !for_record::is_on_node_of(tap, &context.observation) => {
             Some(only_node(&client, namespace, &tap.name_any()).await?)
@@ -173,18 +186,25 @@ async fn plan_for(
     let overrides = Overrides {
         node: node.as_deref(),
         max_size: args.max_size.as_ref(),
+        source,
     };
     let plan = for_record::plan_with(&context, tap, overrides, Timestamp::now())?;
     match plan.reach {
         Reach::Whole => output::note(&plan.verdict),
-        Reach::Gone if !args.force => {
+        Reach::Gone if !args.force && !plan.job.spec.is_from_archive() => {
             return Err(Failure::new(format!("no capture was created: {}", plan.verdict))
-                .hint("--force captures anyway, for a flow that may still go on; docs/history.md says how to keep more"));
+                .hint("--force captures anyway, for a flow that may still go on; docs/archive.md and docs/history.md say how to keep more"));
         }
         Reach::Part | Reach::Gone | Reach::Unknown => {}
     }
     for warning in plan.warnings_beforehand() {
         output::note(&format!("warning: {warning}"));
+    }
+    if plan.job.spec.is_from_archive()
+        && plan.history_reach != Reach::Gone
+        && !plan.warnings_beforehand().is_empty()
+    {
+        output::note("The packet history may have more of the flow; try --source history.");
     }
     Ok(plan)
 }

@@ -1,5 +1,6 @@
-//! Plans the manual capture that cuts the flow of an observation from the history of its tap.
+//! Plans the manual capture that cuts the flow of an observation from the archive or the history of its tap.
 
+mod archive;
 mod caveats;
 mod event;
 mod reach;
@@ -12,9 +13,7 @@ use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use trawl_api::limits::PRE_TRIGGER;
 use trawl_api::names::OBSERVATION_ANNOTATION;
-use trawl_api::{
-    ByteSize, CaptureJob, CaptureJobSpec, GoDuration, LocalRef, NetworkTap, RequestType, TargetStatus,
-};
+use trawl_api::{ByteSize, CaptureJob, CaptureJobSpec, GoDuration, LocalRef, NetworkTap, RequestType};
 use trawl_events::Observation;
 use trawl_events::details::{Connection, Details};
 use trawl_events::observation::Flow;
@@ -24,7 +23,9 @@ use trawl_search::delivery::Span;
 use trawl_search::join::{self, shift};
 
 use crate::Failure;
+use crate::cli::PacketSource;
 use crate::search::describe::visible;
+use crate::tap::report_of;
 
 pub use reach::Reach;
 use size::FlowSize;
@@ -38,7 +39,9 @@ const ASSUMED_LEAD: SignedDuration = SignedDuration::from_secs(50);
 #[derive(Debug)]
 pub struct Plan {
     pub job: CaptureJob,
+    /// Of the archive if the job is `fromArchive`, and otherwise of the history.
     pub reach: Reach,
+    pub history_reach: Reach,
     /// Says `reach` to the user.
     pub verdict: String,
     /// Why the file may have other packets too, or only the start of the flow, whatever the history has.
@@ -54,6 +57,7 @@ pub struct Plan {
 pub struct Overrides<'a> {
     pub node: Option<&'a str>,
     pub max_size: Option<&'a ByteSize>,
+    pub source: Option<PacketSource>,
 }
 
 /// What the records say about the time of a flow.
@@ -65,8 +69,19 @@ struct FlowTimes {
     has_end: bool,
 }
 
+/// The named tap, or the tap that has archived a drop, or the tap of the record.
+pub fn tap_of<'a>(
+    context: &Context,
+    taps: &'a [NetworkTap],
+    named: Option<&str>,
+) -> Result<&'a NetworkTap, Failure> {
+    let archiving =
+        archive::archiving_tap(context).filter(|name| taps.iter().any(|tap| tap.name_any() == *name));
+    choose_tap(&context.observation, taps, named.or(archiving))
+}
+
 /// The tap of an observation. A drop of Hubble has none, and takes the only tap on its node.
-pub fn choose_tap<'a>(
+fn choose_tap<'a>(
     observation: &Observation,
     taps: &'a [NetworkTap],
     named: Option<&str>,
@@ -112,20 +127,12 @@ pub fn is_on_node_of(tap: &NetworkTap, observation: &Observation) -> bool {
         || report_of(tap, observation.target.node.as_str()).is_some()
 }
 
-fn report_of<'a>(tap: &'a NetworkTap, node: &str) -> Option<&'a TargetStatus> {
-    tap.status
-        .as_ref()?
-        .targets
-        .iter()
-        .find(|target| target.node_name == node)
-}
-
 /// Plans the capture on the node of the record. Its `preTrigger` counts from `now`, so create the job at once.
 pub fn plan(context: &Context, tap: &NetworkTap, now: Timestamp) -> Result<Plan, Failure> {
     plan_with(context, tap, Overrides::default(), now)
 }
 
-/// Like [`plan`], on another node of the tap or with another size limit.
+/// Like [`plan`], with the choices of the user.
 pub fn plan_with(
     context: &Context,
     tap: &NetworkTap,
@@ -179,22 +186,24 @@ pub fn plan_with(
         ..ObjectMeta::default()
     };
     let verdict = reach::judge(record, &times, size, tap, node, now);
-    Ok(Plan {
+    let history = Plan {
         job: CaptureJob {
             metadata,
             spec,
             status: None,
         },
         reach: verdict.reach,
+        history_reach: verdict.reach,
         verdict: visible(&verdict.text),
         caveats: caveats.into_iter().flatten().chain(unnamed).collect(),
         may_be_open: !times.has_end,
         start: times.span.first.max(reach::earliest_request(now)),
-    })
+    };
+    archive::prefer(history, context, tap, overrides, size, now)
 }
 
 impl Plan {
-    /// The verdict unless the history has the whole flow, and the caveats.
+    /// The verdict unless the source has the whole flow, and the caveats.
     pub fn warnings_beforehand(&self) -> Vec<String> {
         let verdict = (self.reach != Reach::Whole).then_some(&self.verdict);
         verdict.into_iter().chain(&self.caveats).cloned().collect()
@@ -202,6 +211,9 @@ impl Plan {
 
     /// What the job that the API server has created will miss although the plan has it.
     pub fn warnings(&self, created: &CaptureJob) -> Vec<String> {
+        if self.job.spec.is_from_archive() {
+            return Vec::from_iter(archive::pruned_warning(created));
+        }
         let back = created.spec.effective_pre_trigger();
         let begins = created
             .creation_timestamp()

@@ -1,7 +1,7 @@
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::names::{OBSERVATION_ANNOTATION, REQUESTER_ANNOTATION};
-use trawl_api::{CaptureJob, LegalHold, adopted_uid};
+use trawl_api::{CaptureJob, LegalHold, StopReason, adopted_uid};
 
 use super::watch::{NO_PACKETS, is_empty};
 use crate::resource::{Description, Printable};
@@ -85,11 +85,16 @@ impl Parts for CaptureJob {
             .optional("By", self.annotations().get(REQUESTER_ANNOTATION))
             .field("Tap", &spec.tap_ref.name)
             .optional("Node", spec.target_node.clone())
-            .field("Filter", filter.unwrap_or_else(|| "none: everything".into()))
-            .field("Duration", &spec.duration)
+            .field("Filter", filter.unwrap_or_else(|| "none: everything".into()));
+        match spec.is_from_archive() {
+            true => description.field("Window", "the flow of the event, from the archive"),
+            false => description
+                .field("Duration", &spec.duration)
+                .optional("Pre-trigger", spec.pre_trigger.clone()),
+        };
+        description
             .field("Max size", &spec.max_size)
             .field("Snaplen", snaplen)
-            .optional("Pre-trigger", spec.pre_trigger.clone())
             .optional("Retention", spec.retention.clone());
         if let (Some(time), Some(_)) = (&spec.other_flows_pre_trigger, &spec.trigger) {
             description.field("Other flows", format!("from {time} before the event"));
@@ -166,7 +171,10 @@ impl Parts for CaptureJob {
             .runner_result
             .as_ref()
             .and_then(|result| result.stop_reason);
-        if let Some(reason) = stop {
+        // An export has no duration that could stop it.
+        if let Some(reason) =
+            stop.filter(|reason| !self.spec.is_from_archive() || *reason != StopReason::Duration)
+        {
             description.field("Stopped by", reason);
         }
         if let Some(LegalHold { by, reason, until }) = LegalHold::of(&self.metadata) {

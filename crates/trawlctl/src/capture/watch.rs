@@ -68,7 +68,7 @@ pub async fn follow(
         // Only a capture for a record must have packets. Any other may be meant to show that there is no such traffic.
         if is_for_record && is_empty(&status) {
             return Err(Failure::new(format!("capture \"{name}\" has no packet of the flow")).hint(format!(
-                "the history no longer had it, or the tap never saw it; see: trawlctl capture describe {name}"
+                "the sensor no longer had it, or the tap never saw it; see: trawlctl capture describe {name}"
             )));
         }
         if let Some(end) = end(name, &status) {

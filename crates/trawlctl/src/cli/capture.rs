@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::builder::{ArgPredicate, PossibleValuesParser};
-use clap::{ArgGroup, Args, Subcommand, ValueHint};
+use clap::{ArgGroup, Args, Subcommand, ValueEnum, ValueHint};
 use jiff::Timestamp;
 use trawl_api::{ByteSize, GoDuration, JobPhase};
 use trawl_search::filter::Id;
@@ -15,7 +15,7 @@ use super::{
 
 #[derive(Debug, Subcommand)]
 pub enum CaptureCommand {
-    /// Start a packet capture on a tap, or extract past packets from its packet history
+    /// Start a packet capture on a tap, or extract past packets from its archive or packet history
     #[command(after_help = "Examples:
   # Capture all packets for 30 seconds, up to 50Mi, on a tap with one node
   trawlctl capture create --tap north-south --duration 30s
@@ -219,11 +219,15 @@ pub struct AdoptArgs {
 pub struct CreateArgs {
     /// Name of the capture. Default: a generated name that begins with "manual-"
     pub name: Option<String>,
-    /// Extract the flow of this alert or other record from the packet history; trawlctl alerts and search print the
-    /// IDs. Sets the tap, node, filter, start time, size and --tunnels, and a duration of 1s
+    /// Extract the flow of this alert or other record from the archive or the packet history; trawlctl alerts and search
+    /// print the IDs. Sets the tap, node, filter, start time, size and --tunnels, and a duration of 1s
     #[arg(long = "for", value_name = "ID", conflicts_with_all = ["filter", "pre_trigger", "from"])]
     pub record: Option<Id>,
-    /// With --for: create the capture even if the flow is no longer in the packet history
+    /// With --for: where to get the packets. Default: the archive if it has the flow, and otherwise the history. With
+    /// --force or a longer --duration, the default is the history
+    #[arg(long, value_enum, requires = "record")]
+    pub source: Option<PacketSource>,
+    /// With --for: capture from the packet history even if the flow is no longer in it
     #[arg(long, requires = "record")]
     pub force: bool,
     /// Tap to capture on (see trawlctl tap list); required without --for
@@ -270,6 +274,14 @@ pub struct CreateArgs {
     pub output: Option<ObjectFormat>,
     #[command(flatten)]
     pub gateway: GatewayArgs,
+}
+
+/// Where the packets of a record come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum PacketSource {
+    Archive,
+    History,
 }
 
 #[derive(Debug, Args)]

@@ -12,7 +12,7 @@ use trawl_policy::drill;
 
 use super::CheckContext;
 use super::check::Check;
-use crate::policy::{current_phase, warnings};
+use crate::policy::{current_phase, is_archive_warning, warnings};
 use crate::{resource, tap};
 
 const TAPS: &str = "taps";
@@ -33,6 +33,7 @@ pub async fn check_all(context: &CheckContext) -> Vec<Check> {
         Ok(taps) => [
             Some(check_taps(&taps, now)),
             super::history::check(&taps, now),
+            super::archive::check(&taps, now),
             super::search::check(&taps, super::search::has_engine(context).await, now),
         ]
         .into_iter()
@@ -78,7 +79,10 @@ fn check_policies(policies: &[CapturePolicy]) -> Check {
         .map(ResourceExt::name_any)
         .collect();
     let warned = armed().filter_map(|policy| {
-        let message = trawl_api::clean(&warnings(policy).next()?.message, 512);
+        // A limit is often reached, and must not hide a failing archive.
+        let warning = warnings(policy)
+            .min_by_key(|warning| !(is_archive_warning(warning) && warning.status == "False"))?;
+        let message = trawl_api::clean(&warning.message, 512);
         Some(format!("{}: {message}", policy.name_any()))
     });
     let failed = (!failing.is_empty()).then(|| {

@@ -17,7 +17,7 @@ use trawl_events::observation::Flow;
 use trawl_events::{
     AddresslessAlert, Format, Normalized, Normalizer, Observation, Origin, Rejection, without_prefix,
 };
-use trawl_policy::{Engine, Outcome, Policy, ResolvedTap, file};
+use trawl_policy::{Engine, Outcome, Policy, ResolvedTap, archive, file};
 
 use super::log_text;
 use crate::cli::DryRunArgs;
@@ -51,6 +51,9 @@ pub struct Decision {
     /// How long before the event the capture begins, where the start of its flow makes that longer than the policy's.
     #[serde(rename = "preTrigger", skip_serializing_if = "Option::is_none")]
     pub pre_trigger: Option<GoDuration>,
+    /// Whether the policy would archive the flow.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub archived: bool,
     #[serde(skip)]
     pub is_captured: bool,
 }
@@ -198,6 +201,7 @@ impl Finding {
         };
         let filter = match decision.is_captured {
             true => format!(", filter: {}", decision.filter.as_deref().unwrap_or("none")),
+            false if decision.archived => "; its flow would be archived".into(),
             false => String::new(),
         };
         let flow = decision.flow_text();
@@ -324,10 +328,12 @@ impl DryRun<'_> {
             if matches!(outcome, Outcome::Created(_)) {
                 self.engine.history.remove_old_jobs(self.now);
             }
+            let requests = archive::requests(&event, std::slice::from_ref(&policy), &self.engine.history);
+            let archived = requests.iter().any(|request| request.flow.is_some());
             self.add(
                 outcome.name(),
                 outcome.to_string(),
-                Some(decision(&event, &policy, &outcome)),
+                Some(decision(&event, &policy, &outcome, archived)),
             )?;
         }
         Ok(())
@@ -353,7 +359,7 @@ impl DryRun<'_> {
     }
 }
 
-fn decision(event: &Event, policy: &Policy, outcome: &Outcome) -> Decision {
+fn decision(event: &Event, policy: &Policy, outcome: &Outcome, archived: bool) -> Decision {
     let job = match outcome {
         Outcome::Created(job) => Some(&job.spec),
         _ => None,
@@ -379,6 +385,7 @@ fn decision(event: &Event, policy: &Policy, outcome: &Outcome) -> Decision {
         pre_trigger: job
             .and_then(|job| job.pre_trigger.clone())
             .filter(|time| time.get() > policy.spec.capture.effective_pre_trigger().get()),
+        archived,
         is_captured: job.is_some(),
     }
 }
@@ -388,6 +395,27 @@ mod tests {
     use trawl_fixtures::{cases, observations};
 
     use super::*;
+
+    #[test]
+    fn findings_say_whose_flows_would_be_archived() {
+        let mut policy = cases::sample("capturepolicy-suricata");
+        (policy["spec"]["archiveFlows"], policy["spec"]["createJobs"]) = (true.into(), false.into());
+        let events = String::from_iter([1_u8, 4].map(|severity| {
+            let mut alert = observations::alert(severity.into(), crate::search::fixture::ago(0));
+            alert["details"]["signature"]["severity"] = severity.into();
+            format!("{alert}\n")
+        }));
+        let mut found = Vec::new();
+        let mut report = |finding: Finding| {
+            found.push((finding.outcome, finding.text().ends_with("would be archived")));
+            Ok(())
+        };
+        Policies::new(vec![policy])
+            .unwrap()
+            .evaluate(events.as_bytes(), |error| panic!("{error}"), &mut report)
+            .unwrap();
+        assert_eq!(found, [("ArchiveOnly", true), ("NotMatched", false)]);
+    }
 
     #[test]
     fn packaged_policy_joins_probes_and_limits_a_noisy_rule() {

@@ -1,17 +1,20 @@
 //! `trawlctl alerts` and `trawlctl search`.
 
+use std::ops::ControlFlow;
+
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use trawl_api::{CapturePolicy, ConditionType, NetworkTap};
 use trawl_events::details::ObservationType;
 use trawl_search::Filter;
-use trawl_search::answer::{Coverage, Records};
+use trawl_search::answer::{Coverage, PacketIndex, Records};
 use trawl_search::filter::Id;
 use trawl_search::join::shift;
 use trawl_search::request::MAX_LIMIT;
 
 use super::completeness::{self, SearchOutcome};
 use super::describe::visible;
+use super::packets::{CaptureState, Captures, PacketJudge};
 use super::print::{self, Printer};
 use super::{Client, follow, unknown_id};
 use crate::cli::{AlertsArgs, ClusterArgs, GatewayArgs, QueryArgs, ReportFormat, SearchArgs};
@@ -19,9 +22,9 @@ use crate::connect::Cluster;
 use crate::download::{Installation, TokenSource};
 use crate::output::{self, note};
 use crate::resource::{self, Printable};
-use crate::{Failure, policy};
+use crate::{Failure, capture, policy};
 
-/// Time for a list of taps or policies. A search with a token does not need the API server.
+/// Time for a list of taps, policies or captures. A search with a token does not need the API server.
 const LIST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// `trawlctl alerts`.
@@ -62,7 +65,7 @@ async fn run(
         return follow::run(&session, &filter, query.limit, &mut printer).await;
     }
     let records = session.client.records(&filter, query.limit).await?;
-    if printer.print(records.observations.iter().rev())?.is_continue() {
+    if session.print(&records, &mut printer).await?.is_continue() {
         session.print_warnings(&filter, &records).await;
     }
     Ok(())
@@ -83,6 +86,41 @@ impl Session<'_> {
                 .ok()
         };
         tokio::time::timeout(LIST_TIMEOUT, list).await.ok()?
+    }
+
+    /// Lists the captures only if `index` names one.
+    async fn captures(&self, index: &PacketIndex) -> Option<Captures> {
+        index
+            .values()
+            .flat_map(|stored| stored.captures.iter().chain(&stored.joined))
+            .next()?;
+        let cluster = self.cluster?;
+        let list = async {
+            capture::summaries(&cluster.client().await.ok()?, &cluster.namespace, "")
+                .await
+                .ok()
+        };
+        let jobs = tokio::time::timeout(LIST_TIMEOUT, list).await.ok()??.into_iter();
+        Some(
+            jobs.map(|job| (job.name_any(), CaptureState::of(&job.status.unwrap_or_default())))
+                .collect(),
+        )
+    }
+
+    /// Prints the oldest first. `Break` when the reader has closed the pipe.
+    pub async fn print(&self, records: &Records, printer: &mut Printer) -> Result<ControlFlow<()>, Failure> {
+        let index = &records.packets;
+        let (taps, captures) = match printer.shows_packets() && !index.is_empty() {
+            true => tokio::join!(self.list::<NetworkTap>(), self.captures(index)),
+            false => (None, None),
+        };
+        let judge = PacketJudge {
+            index,
+            taps: taps.as_deref(),
+            captures: captures.as_ref(),
+            now: Timestamp::now(),
+        };
+        printer.print(records.observations.iter().rev(), &judge)
     }
 
     /// What an answer with this coverage may lack, by the present status of the taps. A search for alerts also names the
@@ -127,7 +165,16 @@ impl Session<'_> {
         let (taps, now) = (self.list::<NetworkTap>().await, Timestamp::now());
         output::line(&match format {
             Some(ReportFormat::Json) => print::json_line(&context),
-            None => print::context(&context, taps.as_deref(), now),
+            None => {
+                let captures = self.captures(&context.packets).await;
+                let judge = PacketJudge {
+                    index: &context.packets,
+                    taps: taps.as_deref(),
+                    captures: captures.as_ref(),
+                    now,
+                };
+                print::context(&context, &judge)
+            }
         })?;
         if context.truncated {
             note(
@@ -155,8 +202,12 @@ fn limit_warning(policy: &CapturePolicy) -> Option<String> {
     policy.spec.trigger.suricata_alert.as_ref()?;
     let limit =
         policy::warnings(policy).find(|warning| warning.type_ == ConditionType::WithinRateLimit.as_str())?;
+    let consequence = match policy.spec.archives_flows() {
+        true => "archives flows, but does not start a capture for",
+        false => "does not capture",
+    };
     Some(visible(&format!(
-        "the policy {} does not capture every matching alert: {}",
+        "the policy {} {consequence} every matching alert: {}",
         policy.name_any(),
         limit.message
     )))

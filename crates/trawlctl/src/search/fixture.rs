@@ -31,6 +31,28 @@ pub fn delivery(changes: Value) -> Value {
     delivery
 }
 
+/// The part of a report with an archive that reaches a week back, and has these fields.
+pub fn archive(changes: Value) -> Value {
+    let mut archive = json!({"bytes": 1 << 20, "limitBytes": 1 << 30, "events": 9, "oldestEventTime": ago(7 * 86_400), "missedEvents": 0});
+    merge(&mut archive, changes);
+    json!({"archive": archive})
+}
+
+/// What the gateway says of an event that was archived with this outcome, and expires in an hour.
+pub fn archived(outcome: &str) -> Value {
+    json!({"matched": true, "archive": {"tap": "north-south", "outcome": outcome, "expires_at": ago(-3600)}})
+}
+
+/// An alert of so many seconds ago, and where its packets were stored.
+pub fn stored_alert(seconds: i64, stored: Value) -> Context {
+    let mut alert = context(trawl_fixtures::observations::alert(1, ago(seconds)), &[]);
+    alert.packets.insert(
+        alert.observation.id.clone(),
+        serde_json::from_value(stored).unwrap(),
+    );
+    alert
+}
+
 fn merge(object: &mut Value, changes: Value) {
     for (name, value) in changes.as_object().unwrap() {
         object[name] = value.clone();

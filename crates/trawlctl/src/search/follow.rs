@@ -9,11 +9,12 @@ use jiff::Timestamp;
 use tokio::time::{Instant, sleep, sleep_until};
 use trawl_events::Observation;
 use trawl_search::Filter;
-use trawl_search::answer::{Coverage, Update};
+use trawl_search::answer::{Coverage, PacketIndex, Update};
 use trawl_search::filter::Id;
 
 use super::Updates;
 use super::command::{Session, warn};
+use super::packets::PacketJudge;
 use super::print::Printer;
 use crate::Failure;
 use crate::download::TransferError;
@@ -37,16 +38,10 @@ pub async fn run(
     let mut stream = Stream::open(session, filter, None).await?;
     let records = session.client.records(filter, limit).await?;
     let mut seen = RecentIds::new(REMEMBERED_IDS);
-    if printer
-        .print(
-            records
-                .observations
-                .iter()
-                .rev()
-                .filter(|record| seen.insert(record)),
-        )?
-        .is_break()
-    {
+    for record in records.observations.iter().rev() {
+        seen.insert(record);
+    }
+    if session.print(&records, printer).await?.is_break() {
         return Ok(());
     }
     let printed = session.print_warnings(filter, &records).await;
@@ -79,7 +74,17 @@ fn print(update: &Update, seen: &mut RecentIds, printer: &mut Printer) -> Result
             update.skipped
         ));
     }
-    printer.print(update.observations.iter().filter(|record| seen.insert(record)))
+    // An alert arrives before its outcomes do.
+    let judge = PacketJudge {
+        index: &PacketIndex::new(),
+        taps: None,
+        captures: None,
+        now: Timestamp::now(),
+    };
+    printer.print(
+        update.observations.iter().filter(|record| seen.insert(record)),
+        &judge,
+    )
 }
 
 /// Reports the problems of sensors and policies that are not in `known`, and returns all.

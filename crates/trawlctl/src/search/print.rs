@@ -8,16 +8,17 @@ use serde::Serialize;
 use trawl_api::NetworkTap;
 use trawl_events::Observation;
 use trawl_events::details::{Details, ObservationType};
-use trawl_search::answer::{Context, Join, PolicyOutcome};
+use trawl_search::answer::{Archived, Context, Join, PolicyOutcome};
 use trawl_view::table::{self, or_dash};
 
 use super::describe::{summary, visible, visible_json};
+use super::packets::PacketJudge;
 use crate::capture::for_record::{self, Reach};
 use crate::cli::ReportFormat;
 use crate::resource::Description;
 use crate::{Failure, output};
 
-const COLUMNS: [&str; 6] = ["TIME", "ID", "SENSOR", "TYPE", "FLOW", "SUMMARY"];
+const COLUMNS: [&str; 7] = ["TIME", "ID", "SENSOR", "TYPE", "FLOW", "PACKETS", "SUMMARY"];
 
 /// Prints observations in batches.
 pub struct Printer {
@@ -31,14 +32,20 @@ impl Printer {
         Self { format, widths: None }
     }
 
+    /// JSON lines are plain observations.
+    pub fn shows_packets(&self) -> bool {
+        self.format.is_none()
+    }
+
     /// `Break` when the reader has closed the pipe.
     pub fn print<'a>(
         &mut self,
         records: impl Iterator<Item = &'a Observation>,
+        judge: &PacketJudge<'_>,
     ) -> Result<ControlFlow<()>, Failure> {
         let lines = match self.format {
             Some(ReportFormat::Json) => records.map(json_line).collect(),
-            None => self.table_lines(records),
+            None => self.table_lines(records, judge),
         };
         match lines.is_empty() {
             true => Ok(ControlFlow::Continue(())),
@@ -46,8 +53,16 @@ impl Printer {
         }
     }
 
-    fn table_lines<'a>(&mut self, records: impl Iterator<Item = &'a Observation>) -> Vec<String> {
-        let mut rows = Vec::from_iter(records.map(row));
+    fn table_lines<'a>(
+        &mut self,
+        records: impl Iterator<Item = &'a Observation>,
+        judge: &PacketJudge<'_>,
+    ) -> Vec<String> {
+        let mut rows = Vec::from_iter(records.map(|record| {
+            let [time, id, sensor, type_, flow, summary] = row(record);
+            let packets = or_dash(judge.judge(record).map(|found| found.presence));
+            [time, id, sensor, type_, flow, packets, summary]
+        }));
         if rows.is_empty() {
             return Vec::new();
         }
@@ -73,7 +88,8 @@ pub fn json_line(value: &impl Serialize) -> String {
     visible_json(&serde_json::to_string(value).expect("all keys are strings"))
 }
 
-fn row(record: &Observation) -> [String; COLUMNS.len()] {
+/// All columns but `PACKETS`.
+fn row(record: &Observation) -> [String; COLUMNS.len() - 1] {
     let tap = Some(record.tap.name.as_str()).filter(|name| !name.is_empty());
     let type_ = match record.observation_type {
         ObservationType::Signature => "alert",
@@ -93,8 +109,8 @@ fn row(record: &Observation) -> [String; COLUMNS.len()] {
 }
 
 /// One observation with the decision of the policies, the verdict on its packets, and its related records.
-pub fn context(context: &Context, taps: Option<&[NetworkTap]>, now: Timestamp) -> String {
-    let record = &context.observation;
+pub fn context(context: &Context, judge: &PacketJudge<'_>) -> String {
+    let (record, now) = (&context.observation, judge.now);
     let [_, id, sensor, type_, flow, summary] = row(record);
     let community_id = record.flow.as_ref().and_then(|flow| flow.community_id.as_ref());
     let mut sheet = Description::new(now);
@@ -114,11 +130,22 @@ pub fn context(context: &Context, taps: Option<&[NetworkTap]>, now: Timestamp) -
     for decision in decisions(context) {
         sheet.field("Policy", visible(&decision));
     }
-    sheet.field("Packets", packets(context, taps, now));
+    let stored = judge.judge(record);
+    if let Some(found) = &stored {
+        sheet.field("Stored", format!("{}: {}", found.presence, found.reason));
+    }
+    let offer = packets(context, judge.taps, now);
+    let unsaid = stored.and_then(|found| offer.strip_prefix(&format!("{}; ", found.reason)));
+    sheet.field("Packets", unsaid.unwrap_or(&offer));
     format!("{}\n\n{}", sheet.text().trim_end(), related(context))
 }
 
 fn decisions(context: &Context) -> Vec<String> {
+    let archived = context
+        .packets
+        .get(&context.observation.id)
+        .and_then(|stored| stored.archive.as_ref());
+    let was_archived = archived.is_some_and(Archived::was_stored);
     let outcome = |outcome: &PolicyOutcome| {
         let capture = outcome
             .capture
@@ -126,7 +153,7 @@ fn decisions(context: &Context) -> Vec<String> {
             .map(|name| format!(", capture {}", name.as_str()));
         let message = Some(outcome.message.as_str()).filter(|text| !text.is_empty());
         let warning = match outcome.outcome.as_str() {
-            "RateLimited" => "; warning: this policy did not capture the event",
+            "RateLimited" if !was_archived => "; warning: this policy did not capture the event",
             _ => "",
         };
         format!(
@@ -156,7 +183,7 @@ fn packets(context: &Context, taps: Option<&[NetworkTap]>, now: Timestamp) -> St
     let Some(taps) = taps else {
         return "unknown: the taps cannot be listed".into();
     };
-    let tap = for_record::choose_tap(&context.observation, taps, None);
+    let tap = for_record::tap_of(context, taps, None);
     match tap.and_then(|tap| for_record::plan(context, tap, now)) {
         Ok(plan) if plan.reach == Reach::Gone && !plan.may_be_open => plan.verdict,
         Ok(plan) => format!(
@@ -180,22 +207,37 @@ fn related(context: &Context) -> String {
         };
         [&[join.to_owned()][..], &row(&related.observation)].concat()
     });
-    table::render(&[&["JOIN"][..], &COLUMNS].concat(), &Vec::from_iter(rows))
+    let columns = ["JOIN"]
+        .into_iter()
+        .chain(COLUMNS)
+        .filter(|name| *name != "PACKETS");
+    table::render(&Vec::from_iter(columns), &Vec::from_iter(rows))
 }
 
 #[cfg(test)]
 mod tests {
     use serde_json::json;
     use trawl_fixtures::observations::{alert, observation};
+    use trawl_search::answer::PacketIndex;
 
     use super::*;
     use crate::search::fixture::{self, ago, tap};
+
+    fn judge(taps: Option<&[NetworkTap]>) -> PacketJudge<'_> {
+        static NOTHING: PacketIndex = PacketIndex::new();
+        PacketJudge {
+            index: &NOTHING,
+            taps,
+            captures: None,
+            now: ago(0),
+        }
+    }
 
     #[test]
     fn later_batches_keep_the_columns_and_have_no_head() {
         let record = |value| serde_json::from_value::<Observation>(value).unwrap();
         let mut printer = Printer::new(None);
-        assert_eq!(printer.table_lines([].iter()), [""; 0]);
+        assert_eq!(printer.table_lines([].iter(), &judge(None)), [""; 0]);
         let first = printer.table_lines(
             [record(observation(
                 1,
@@ -203,8 +245,9 @@ mod tests {
                 json!({"connection": {"state": "SF"}}),
             ))]
             .iter(),
+            &judge(None),
         );
-        let second = printer.table_lines([record(alert(2, ago(0)))].iter());
+        let second = printer.table_lines([record(alert(2, ago(0)))].iter(), &judge(None));
         assert_eq!((first.len(), second.len()), (2, 1));
         assert_eq!(first[0].find("SUMMARY"), second[0].find("rule 2019401"));
         assert!(second[0].contains(&format!("{:032x}", 2)), "{second:?}");
@@ -217,7 +260,7 @@ mod tests {
         let mut subject = fixture::context(record, &[]);
         let decision = json!({"decided_at": ago(8), "outcomes": [], "not_matched": 0});
         subject.decision = serde_json::from_value(decision).unwrap();
-        let text = context(&subject, None, ago(0));
+        let text = context(&subject, &judge(None));
         assert!(
             text.contains("(suspected duplicate)") && text.contains("no policy looked"),
             "{text}"
@@ -230,7 +273,7 @@ mod tests {
             alert(1, ago(9)),
             &[observation(2, ago(9), json!({"connection": {}}))],
         );
-        let text = context(&subject, None, ago(0));
+        let text = context(&subject, &judge(None));
         assert!(
             text.contains("no decision is stored") && text.contains("cannot be listed"),
             "{text}"
@@ -239,7 +282,7 @@ mod tests {
             json!({"policy": "severe\u{202e}", "outcome": "Created", "message": "", "capture": "auto-1"});
         let decision = json!({"decided_at": ago(8), "outcomes": [outcome], "not_matched": 0});
         subject.decision = serde_json::from_value(decision).unwrap();
-        let text = context(&subject, Some(&[tap(json!({}))]), ago(0));
+        let text = context(&subject, &judge(Some(&[tap(json!({}))])));
         for words in [
             r"severe\u{202e}: Created, capture auto-1",
             "reaches back to the start",

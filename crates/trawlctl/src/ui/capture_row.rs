@@ -12,6 +12,7 @@ use trawl_policy::drill;
 
 use super::watch::{CacheEntry, Preview};
 use crate::capture::{NO_PACKETS, event_of, is_empty, waiting_for};
+use crate::search::packets::CaptureState;
 
 /// Captures on one page.
 pub const PAGE_SIZE: usize = 50;
@@ -43,6 +44,7 @@ pub struct CaptureRow {
     /// What the switch lost.
     pub mirror: Option<Box<Condition>>,
     pub origin: Origin,
+    pub state: CaptureState,
     /// All that can be searched for, in lower case.
     search_text: String,
 }
@@ -78,6 +80,7 @@ impl CacheEntry for CaptureRow {
         );
         let origin = Origin::of(&job);
         let (spec, status) = (job.spec, job.status.unwrap_or_default());
+        let is_from_archive = spec.is_from_archive();
         let flow = event_of(&spec).and_then(|event| event.flow.clone());
         let policy = spec.policy_ref;
         let failure = status.failure.as_ref().map(|failure| failure.reason.to_string());
@@ -88,6 +91,7 @@ impl CacheEntry for CaptureRow {
         let moment = spec
             .trigger
             .as_ref()
+            .or(spec.for_event.as_deref().filter(|_| is_from_archive))
             .map(|trigger| &trigger.event_time)
             .or(status.requested_at.as_ref());
         let trigger_time = moment.map_or(created, |time| time.0);
@@ -97,7 +101,10 @@ impl CacheEntry for CaptureRow {
             .unwrap_or_default();
         let (time, window) = (
             trigger_time.to_string(),
-            format!("{before}{} after", spec.duration),
+            match is_from_archive {
+                true => "its flow, from the archive".into(),
+                false => format!("{before}{} after", spec.duration),
+            },
         );
         let words = [
             Some(time.as_str()),
@@ -141,6 +148,7 @@ impl CacheEntry for CaptureRow {
             warning,
             is_empty,
             origin,
+            state: CaptureState::of(&status),
             search_text,
         }
     }

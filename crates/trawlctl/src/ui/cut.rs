@@ -1,4 +1,4 @@
-//! Cuts the flow of a record from the history of its tap: the only change that the pages make in a cluster.
+//! Cuts the flow of a record from the archive or the history of its tap: the only change that the pages make in a cluster.
 
 use std::collections::VecDeque;
 
@@ -17,7 +17,8 @@ use super::cluster::LiveCluster;
 use super::connection::{Connection, NoData};
 use crate::Failure;
 use crate::admission::retrying;
-use crate::capture::for_record::{self, Plan, Reach};
+use crate::capture::for_record::{self, Overrides, Plan, Reach};
+use crate::cli::PacketSource;
 use crate::connect::api_failure;
 
 /// Captures whose warnings are kept.
@@ -50,17 +51,22 @@ impl CutWarnings {
     }
 }
 
-pub fn plan(cluster: &LiveCluster, context: &Context, now: Timestamp) -> Result<Plan, Failure> {
+pub fn plan(
+    cluster: &LiveCluster,
+    context: &Context,
+    source: Option<PacketSource>,
+    now: Timestamp,
+) -> Result<Plan, Failure> {
     let taps = cluster.tap_objects().map_err(|why| match why {
         NoData::Loading => Failure::new("the taps are still loading").hint("try again"),
         NoData::Denied(message) => Failure::new("you may not see the taps").hint(message),
         NoData::Failed(failure) => failure,
     })?;
-    for_record::plan(
-        context,
-        for_record::choose_tap(&context.observation, &taps, None)?,
-        now,
-    )
+    let overrides = Overrides {
+        source,
+        ..Overrides::default()
+    };
+    for_record::plan_with(context, for_record::tap_of(context, &taps, None)?, overrides, now)
 }
 
 /// False only if the API server says so. Without an answer, the attempt to create the job decides.
@@ -77,10 +83,15 @@ pub async fn may_create(connection: &Connection) -> bool {
 
 /// Creates the job, and returns its name. That follows from `id` and `nonce`, so the API server refuses the second of a
 /// double click.
-pub async fn create(cluster: &LiveCluster, id: Id, nonce: u32) -> Result<String, Failure> {
+pub async fn create(
+    cluster: &LiveCluster,
+    id: Id,
+    nonce: u32,
+    source: Option<PacketSource>,
+) -> Result<String, Failure> {
     let context = cluster.search(async |client| client.context(id).await).await?;
     let context = context.ok_or_else(|| crate::search::unknown_id(id))?;
-    let mut plan = plan(cluster, &context, Timestamp::now())?;
+    let mut plan = plan(cluster, &context, source, Timestamp::now())?;
     if matches!(plan.reach, Reach::Gone) {
         return Err(Failure::new(plan.verdict));
     }

@@ -24,7 +24,7 @@ pub const DECISIONS: [(&str, &str); 7] = [
         "the hourly limit, or the share of its rule or source, was reached",
     ),
     ("Failed", "it matched, and no capture could be made"),
-    ("ArchiveOnly", "it matched a policy that only archives flows"),
+    ("Archive only", "it matched a policy that only archives flows"),
 ];
 
 pub fn counters(policy: &CapturePolicy) -> Option<[i64; DECISIONS.len()]> {

@@ -12,6 +12,9 @@ use trawl_api::NetworkTap;
 use trawl_audit::Decision;
 use trawl_fixtures::observations::{CLIENT, COMMUNITY_ID, alert, observation};
 use trawl_fixtures::wait;
+use trawl_search::filter::Id;
+use trawl_search::row;
+use trawl_search_engine::Sender;
 use trawl_testbed::command::{self, Finished};
 use trawl_testbed::gateway::{Run, Site, TestEngine};
 use trawl_testbed::tcp_proxy::{Link, TcpProxy};
@@ -60,10 +63,14 @@ impl Desk {
     }
 
     async fn report(&self, problem: Option<&str>) {
+        self.report_with(problem, Value::Null).await;
+    }
+
+    async fn report_with(&self, problem: Option<&str>, archive: Value) {
         let search = json!({"storedObservations": 1, "lostObservations": 0, "waitingObservations": 0, "problem": problem});
         let target = json!({"nodeName": "sensor-01", "interface": "mirror0", "reporterInstance": "r", "packetsObserved": 7,
             "heartbeatTime": format!("{:.0}", ago(0)), "historyFrom": format!("{:.0}", ago(600)), "duplication": "Unknown",
-            "rejectedRecords": 0, "search": search});
+            "rejectedRecords": 0, "search": search, "archive": archive});
         status::<NetworkTap>(&self.site, "north-south", json!({"targets": [target]})).await;
     }
 
@@ -387,5 +394,76 @@ async fn captures_the_flow_of_a_record_that_the_history_still_has() {
         json!([plain["filterTunnels"], plain["duration"], plain["maxSize"]]),
         json!([true, "30s", "50Mi"])
     );
+    desk.site.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn old_alert_is_exported_while_the_archive_has_it() {
+    let (engine, time, mut rows) = (TestEngine::start(), ago(3 * 86_400), Vec::new());
+    let desk = Desk::new(Some(&engine)).await;
+    let archive = |oldest: Timestamp| json!({"events": 1, "oldestEventTime": format!("{oldest:.0}"), "missedEvents": 0});
+    let says = async |line: &str, code, words: &str| {
+        let done = desk.run(&line.replace("ID", &id(1))).await;
+        assert!(
+            done.code == code && (done.out.contains(words) || done.err.contains(words)),
+            "{line}: {done:?}"
+        );
+    };
+    engine.add_archived(alert(1, time)).await;
+    says("alerts --since 7d", 0, "  unknown  ").await;
+    desk.report_with(None, archive(time)).await;
+    says("alerts --since 7d", 0, "  archived  ").await;
+    says("search --id ID", 0, "archived: the archive of tap north-south").await;
+    let json = desk.run("alerts --since 7d -o json").await.out;
+    assert_eq!(
+        serde_json::from_str::<Value>(&json).expect("JSON"),
+        alert(1, time)
+    );
+
+    says("capture create export --for ID", 0, "has the flow from its start").await;
+    says("capture describe export", 0, "from the archive").await;
+    says("capture create --for ID --source history", 1, "at most 24h").await;
+    says(
+        "capture create --for ID --source archive --duration 9s",
+        2,
+        "--duration",
+    )
+    .await;
+    says(
+        "capture create live --for ID --force --duration 9s",
+        0,
+        "at most 24h",
+    )
+    .await;
+
+    desk.report_with(None, archive(ago(9))).await;
+    says("alerts --since 7d", 0, "  lost  ").await;
+    says("capture create --for ID", 1, "no longer reaches back").await;
+    says(
+        "capture create anyway --for ID --source archive",
+        0,
+        "warning: the archive",
+    )
+    .await;
+    for (name, is_export) in [("export", true), ("live", false), ("anyway", true)] {
+        let spec = desk.site.jobs().get(name).await.expect("job").spec;
+        assert_eq!(spec.is_from_archive(), is_export, "{name}");
+        assert_eq!(
+            spec.for_event.expect("event").fingerprint,
+            trawl_policy::fingerprint(&id(1))
+        );
+    }
+
+    let outcome = json!({"policy": "p", "outcome": "Created", "message": "", "capture": "live"});
+    let decision =
+        serde_json::from_value(json!({"decided_at": time, "outcomes": [outcome], "not_matched": 0}));
+    row::write_decision(Id(1), time, &decision.expect("decision"), &mut rows);
+    engine.add_rows(&Sender::Worker, &rows).await;
+    let verdict = json!({"type": "EventCaptured", "status": "True", "reason": "TriggerPacketFound", "message": "",
+        "lastTransitionTime": format!("{time:.0}")});
+    desk.site
+        .status("live", json!({"phase": "Completed", "conditions": [verdict]}))
+        .await;
+    says("alerts --since 7d", 0, "  captured  ").await;
     desk.site.end().await;
 }

@@ -18,7 +18,7 @@ use crate::tap::is_stale;
 /// The time that a capture pod takes to start.
 const START_DELAY: SignedDuration = SignedDuration::from_secs(3);
 
-/// How much of a flow the history has.
+/// How much of a flow the history or the archive has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
     /// It reaches back to the start of the flow.

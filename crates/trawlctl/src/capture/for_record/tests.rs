@@ -112,7 +112,10 @@ fn of_size(bytes: Option<u64>) -> Value {
 #[test]
 fn names_a_flow_that_exceeds_the_size_limit() {
     let caveats = |bytes, max_size| {
-        let overrides = Overrides { node: None, max_size };
+        let overrides = Overrides {
+            max_size,
+            ..Overrides::default()
+        };
         let plan = plan_with(
             &context(of_size(Some(bytes)), &[]),
             &tap(json!({})),

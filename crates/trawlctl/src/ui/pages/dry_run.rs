@@ -104,6 +104,7 @@ impl Rows {
                             Some(decision) => code { (decision.filter.as_deref().unwrap_or("none: all packets")) },
                             None => { (finding.outcome) ": " (finding.reason) }
                         }
+                        @if decision.is_some_and(|decision| decision.archived) { small { "Its flow would be archived." } }
                     }
                 }
             }

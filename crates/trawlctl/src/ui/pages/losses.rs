@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use trawl_api::{CaptureJob, ConditionType, conditions};
 use trawl_artifact::annex::MirrorLoss;
 use trawl_artifact::manifest::{DiskPart, Manifest};
+use trawl_artifact::omission::{self, OmissionCause};
 use trawl_view::View;
 
 use crate::ui::html::{self, Level, badge, number};
@@ -64,7 +65,17 @@ pub fn content(view: &View, manifest: Option<&Manifest>, job: Option<&CaptureJob
 }
 
 fn shortfalls(manifest: &Manifest) -> impl Iterator<Item = String> {
-    manifest.disk.iter().flat_map(DiskPart::shortfalls)
+    let uncounted = manifest.omissions.iter().filter(|period| {
+        matches!(
+            period.cause,
+            OmissionCause::NotArchived | OmissionCause::SequenceGap
+        )
+    });
+    manifest
+        .disk
+        .iter()
+        .flat_map(DiskPart::shortfalls)
+        .chain(omission::describe(uncounted))
 }
 
 fn count(lost: Option<u64>) -> Markup {

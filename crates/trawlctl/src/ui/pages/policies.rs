@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use trawl_api::{CapturePolicy, PolicyPhase, Reason};
 use trawl_policy::drill;
 
-use crate::policy::{current_phase, is_share_limited, warnings};
+use crate::policy::{current_phase, is_archive_warning, is_share_limited, warnings};
 use crate::resource::Printable;
 use crate::ui::capture_row::CaptureRow;
 use crate::ui::chart;
@@ -57,6 +57,9 @@ pub fn phase(policy: &CapturePolicy) -> Markup {
         Some(PolicyPhase::Armed) if warnings(policy).any(is_share_limited) => {
             badge(Level::Warn, "Armed, but a rule or source is limited")
         }
+        Some(PolicyPhase::Armed) if warnings(policy).any(is_archive_warning) => {
+            badge(Level::Warn, "Armed, but the archive needs attention")
+        }
         Some(PolicyPhase::Armed) if warnings(policy).next().is_some() => {
             badge(Level::Warn, "Armed, but captures lack packets")
         }
@@ -91,6 +94,9 @@ fn card(history: &PolicyHistory, captures: &Snapshot<CaptureRow>, now: Timestamp
             div {
                 @if let Some(share) = warnings(policy).find(|condition| is_share_limited(condition)) {
                     (html::notice(Level::Warn, "Some events start no capture:", html! { (share.message) }))
+                }
+                @if let Some(lost) = warnings(policy).find(|condition| is_archive_warning(condition) && condition.status == "True") {
+                    (html::notice(Level::Warn, "The archive has lost flows:", html! { (lost.message) }))
                 }
                 @for condition in obstacles {
                     (html::notice(Level::Warn, &format!("{} is {}:", condition.type_, condition.status), html! { (condition.message) }))

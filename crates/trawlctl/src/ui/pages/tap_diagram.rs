@@ -196,8 +196,12 @@ fn lane(interval: Interval<'_>, now: Timestamp) -> (Level, Markup) {
         .disk_history
         .as_ref()
         .filter(|disk| disk.problem.is_some() || disk.lost_packets > 0);
+    let archive_warning = target
+        .archive
+        .as_ref()
+        .and_then(|archive| tap::archive::warnings(archive).next());
     let is_duplicated = target.duplication == Duplication::Suspected;
-    let level = if is_stale || is_duplicated || disk_problem.is_some() {
+    let level = if is_stale || is_duplicated || disk_problem.is_some() || archive_warning.is_some() {
         Level::Warn
     } else {
         Level::Good
@@ -210,6 +214,8 @@ fn lane(interval: Interval<'_>, now: Timestamp) -> (Level, Markup) {
         }
         @if let Some(reach) = tap::history(target).filter(|_| !is_stale) { small { "History: " (reach) } }
         @if let Some(reach) = tap::flow_history(target).filter(|_| !is_stale) { small { "Flow starts: " (reach) } }
+        @if let Some(archive) = target.archive.as_ref().filter(|_| !is_stale) { small { "Archive: " (tap::archive::reach(archive, now)) } }
+        @if let Some(warning) = archive_warning { (badge(Level::Warn, "archive needs attention")) small { (warning) } }
         @if is_duplicated { (badge(Level::Warn, "duplicates suspected")) }
         @if let Some(disk) = disk_problem { (badge(Level::Warn, html! { "on disk " (tap::disk_history(disk)) })) }
     };

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use jiff::Timestamp;
 use maud::{Markup, html};
+use trawl_artifact::archive::ArchivePart;
 use trawl_artifact::manifest::Manifest;
 use trawl_artifact::omission::{Omission, OmissionCause};
 use trawl_view::table::{duration_ns, si};
@@ -60,10 +61,12 @@ impl Window {
             .iter()
             .flat_map(|disk| &disk.gaps)
             .map(|gap| between(gap.from, gap.until));
-        let (blind, partial): (Vec<_>, Vec<_>) = manifest
-            .omissions
-            .iter()
-            .partition(|omission| matches!(omission.cause, OmissionCause::LinkDown | OmissionCause::Unknown));
+        let (blind, partial): (Vec<_>, Vec<_>) = manifest.omissions.iter().partition(|omission| {
+            matches!(
+                omission.cause,
+                OmissionCause::LinkDown | OmissionCause::NotArchived | OmissionCause::Unknown
+            )
+        });
         let whole = between(manifest.covered_from, manifest.covered_until());
         let gaps = Vec::from_iter(disk_gaps.chain(blind.into_iter().map(period)));
         let covered = subtract(
@@ -125,17 +128,22 @@ pub fn coverage(manifest: Option<&Manifest>) -> Markup {
     // Ignores less than a millisecond, which is the resolution of a requested window.
     let is_short = missing >= 1_000_000;
     let has_omissions = manifest.is_some_and(|manifest| !manifest.omissions.is_empty());
+    let archive = manifest.and_then(|manifest| manifest.archive);
+    let shortfalls = Vec::from_iter(archive.iter().flat_map(ArchivePart::shortfalls));
     if covered + partial == 0 {
         return badge(Level::Bad, "nothing");
     }
     html! {
         @if is_short || has_omissions {
             (badge(Level::Warn, html! { (duration(covered)) " of " (duration(requested)) }))
+        } @else if !shortfalls.is_empty() {
+            (badge(Level::Warn, html! { (duration(covered)) " of the flow" }))
         } @else {
             (badge(Level::Good, html! { "all " (duration(requested)) }))
         }
         @if is_short { small { (duration(missing)) " missing" } }
         @if partial > 0 { small { (duration(partial)) " incomplete" } }
+        @for shortfall in &shortfalls { small { (shortfall) } }
         @if let Some(part) = &window.one_flow { small { "only the event's flow in the first " (duration(length(part))) } }
     }
 }
@@ -183,12 +191,14 @@ pub fn content(view: &View, manifest: Option<&Manifest>) -> Markup {
         (chart(whole).figure())
         @if let Some(zoom) = zoom { h3 { "From the first packet to the last" } (chart(zoom).figure()) }
         @if untimed > 0 { p { (badge(Level::Warn, html! { (number(untimed)) " packets have no usable time, and are not drawn." })) } }
-        @if let Some(lead) = manifest.map(|manifest| manifest.bounds.lead_ms).filter(|lead| *lead > 0) {
+        @if manifest.is_some_and(|manifest| manifest.archive.is_some()) {
+            small { "The file is from the archive. It has only the event's flow, and its window is the time of that flow." }
+        } @else if let Some(lead) = manifest.map(|manifest| manifest.bounds.lead_ms).filter(|lead| *lead > 0) {
             small { "The window is " (duration(i128::from(lead) * 1_000_000)) " longer than its bounds: the delay between request and start, or between packet and event." }
         }
         @if let Some(window) = &window {
             small { "Shaded time is not covered: the file says nothing about it." }
-            @if !window.partial.is_empty() { small { "Time in amber is incomplete: one NIC received nothing, or packets were left out to fit maxSize." } }
+            @if !window.partial.is_empty() { small { "Time in amber is incomplete: one NIC received nothing, or packets were lost or left out for a size limit." } }
             @if let Some(part) = &window.one_flow { small { "The first " (duration(length(part))) " of the file are tinted: they have only the event's flow." } }
         } @else {
             small { "Without a manifest that the file matches, the requested and the covered window are not known." }
@@ -442,6 +452,27 @@ mod tests {
         manifest.bounds.pre_trigger_ms = 40_000;
         manifest.bounds.other_flows_pre_trigger_ms = Some(10_000);
         assert!(coverage(Some(&manifest)).0.contains("flow in the first 25.0s"));
+    }
+
+    #[test]
+    fn archived_flow_is_complete_only_if_ended_and_uncut() {
+        for (flow_ended, cut_bytes, words) in [
+            (true, 0, "all 7.0s"),
+            (false, 0, "had not ended"),
+            (true, 9, "9 bytes were cut"),
+        ] {
+            let (mut manifest, until) = (covering(0, 900_000, &[]), Timestamp::constant(7, 0));
+            manifest.archive = Some(ArchivePart {
+                until,
+                flow_ended,
+                cut_bytes,
+            });
+            let tile = coverage(Some(&manifest)).0;
+            assert!(
+                tile.contains(words) && tile.contains("good") == words.starts_with("all"),
+                "{tile}"
+            );
+        }
     }
 
     proptest! {

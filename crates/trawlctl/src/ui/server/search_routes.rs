@@ -10,15 +10,18 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use maud::{Markup, html};
 use serde::Deserialize;
+use trawl_api::NetworkTap;
 use trawl_events::details::ObservationType;
-use trawl_search::answer::Coverage;
+use trawl_search::answer::{Coverage, PacketIndex};
 use trawl_search::filter::Id;
 use trawl_search::{Filter, Request};
 
 use super::cluster_routes::{AppState, page, to_capture};
 use super::respond;
 use crate::Failure;
+use crate::cli::PacketSource;
 use crate::search::completeness::{self, SearchOutcome};
+use crate::search::packets::{Captures, PacketJudge};
 use crate::ui::cluster::LiveCluster;
 use crate::ui::cut;
 use crate::ui::html::{Level, Page, Tab, notice};
@@ -41,6 +44,41 @@ struct PageAnswer {
 struct CutQuery {
     id: String,
     nonce: u32,
+    source: Option<PacketSource>,
+}
+
+/// The taps and captures in the caches, where they are complete.
+struct CachedState {
+    taps: Option<Vec<NetworkTap>>,
+    captures: Option<Captures>,
+}
+
+impl CachedState {
+    fn of(cluster: &LiveCluster) -> Self {
+        let captures = cluster
+            .captures
+            .snapshot()
+            .ok()
+            .filter(|all| all.total_while_loading.is_none());
+        Self {
+            taps: cluster.tap_objects().ok(),
+            captures: captures.map(|all| {
+                all.items
+                    .iter()
+                    .map(|row| (row.name.clone(), row.state))
+                    .collect()
+            }),
+        }
+    }
+
+    fn judge<'a>(&'a self, index: &'a PacketIndex, now: Timestamp) -> PacketJudge<'a> {
+        PacketJudge {
+            index,
+            taps: self.taps.as_deref(),
+            captures: self.captures.as_ref(),
+            now,
+        }
+    }
 }
 
 pub fn routes() -> Router<AppState> {
@@ -130,7 +168,11 @@ async fn find(
                 .await?;
             PageAnswer {
                 title: None,
-                content: alerts::content(&summary, form),
+                content: alerts::content(
+                    &summary,
+                    &CachedState::of(cluster).judge(&summary.packets, now),
+                    form,
+                ),
                 is_empty: summary.total == 0,
                 coverage: summary.coverage,
                 filter: Filter {
@@ -145,7 +187,7 @@ async fn find(
                 .await?;
             PageAnswer {
                 title: None,
-                content: records::content(&found, form),
+                content: records::content(&found, &CachedState::of(cluster).judge(&found.packets, now), form),
                 is_empty: found.observations.is_empty(),
                 coverage: found.coverage,
                 filter,
@@ -161,7 +203,11 @@ async fn find(
                 .await?;
             PageAnswer {
                 title: None,
-                content: host::content(&summary, form),
+                content: host::content(
+                    &summary,
+                    &CachedState::of(cluster).judge(&summary.packets, now),
+                    form,
+                ),
                 is_empty: summary.connections.items.is_empty() && summary.alerts.items.is_empty(),
                 coverage: summary.coverage,
                 filter: Filter {
@@ -186,8 +232,11 @@ async fn find_record(cluster: &LiveCluster, id: Id, now: Timestamp) -> Result<Op
         return Ok(None);
     };
     let packets = Packets {
+        stored: CachedState::of(cluster)
+            .judge(&context.packets, now)
+            .judge(&context.observation),
         captures: &cluster.captures.snapshot(),
-        plan: &cut::plan(cluster, &context, Timestamp::now()),
+        plan: &cut::plan(cluster, &context, None, Timestamp::now()),
         may_create,
         nonce: getrandom::u32().unwrap_or(now.subsec_nanosecond().unsigned_abs()),
     };
@@ -203,7 +252,7 @@ async fn find_record(cluster: &LiveCluster, id: Id, now: Timestamp) -> Result<Op
 async fn cut(State(cluster): State<AppState>, Query(query): Query<CutQuery>) -> Response {
     cluster.wait_until_loaded().await;
     let created = match query.id.parse() {
-        Ok(id) => cut::create(&cluster, id, query.nonce).await,
+        Ok(id) => cut::create(&cluster, id, query.nonce, query.source).await,
         Err(error) => Err(Failure::new(format!("id: {error}"))),
     };
     let page = match created {

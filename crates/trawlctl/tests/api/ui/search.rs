@@ -85,9 +85,14 @@ impl Scene {
 }
 
 async fn set_history(site: &Site, from: Timestamp) {
+    set_report(site, from, Value::Null).await;
+}
+
+async fn set_report(site: &Site, from: Timestamp, archive: Value) {
     let mut report = super::report(Timestamp::now(), 1000, Some(0));
     let target = &mut report["targets"][0];
     (target["nodeName"], target["historyFrom"]) = ("sensor-01".into(), format!("{from:.0}").into());
+    target["archive"] = archive;
     target["search"] = json!({"storedObservations": 9, "lostObservations": 0, "waitingObservations": 0});
     status::<NetworkTap>(site, "north-south", report).await;
 }
@@ -372,5 +377,45 @@ async fn hostile_names_and_messages_stay_text_and_can_be_searched() -> Result<()
     }
     let by_name = address(&scene.ui.page(&record(2)).await?, "records?name=")?;
     scene.shows(&by_name, 200, &["1 record<", &record(2)]).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn archived_alert_has_a_button_for_each_source() -> Result<()> {
+    let engine = TestEngine::start();
+    let scene = Scene::new(Some(&engine)).await?;
+    engine.add_archived(alert(1, ago(60))).await;
+    engine.add_archived(alert(2, ago(3 * 86_400))).await;
+    scene.shows("alerts", 200, &[">unknown<"]).await?;
+    let archive =
+        json!({"events": 2, "oldestEventTime": format!("{:.0}", ago(4 * 86_400)), "missedEvents": 5});
+    set_report(&scene.site, ago(600), archive).await;
+    scene
+        .ui
+        .live("")
+        .await?
+        .until(&["Archive: 2 events", "5 events were not archived"], &[])
+        .await?;
+    for page in ["alerts", "records", &format!("host?address={CLIENT}")] {
+        scene.shows(page, 200, &[">archived<"]).await?;
+    }
+    let old = scene.shows(&record(2), 200, &["In the archive."]).await?;
+    assert!(!old.contains("from the history"), "{old}");
+    let new = scene.shows(&record(1), 200, &["In the archive."]).await?;
+    let (first, second) = new.split_once("formaction").context("no second button")?;
+    for (part, is_export) in [(old.as_str(), true), (first, true), (second, false)] {
+        let response = scene
+            .ui
+            .request(Method::POST, &address(part, "cut?")?)
+            .send()
+            .await?;
+        let name = response.headers()["location"]
+            .to_str()?
+            .trim_start_matches("capture?name=");
+        assert_eq!(
+            scene.site.jobs().get(name).await?.spec.is_from_archive(),
+            is_export
+        );
+    }
     Ok(())
 }

@@ -5,11 +5,12 @@ use trawl_events::details::Details;
 use trawl_search::answer::AlertSummary;
 
 use super::{nothing_stored, observation, timeline};
+use crate::search::packets::PacketJudge;
 use crate::ui::chart;
 use crate::ui::html::{self, number, section};
 use crate::ui::search_form::{Input, SearchForm, SearchPage};
 
-pub fn content(summary: &AlertSummary, form: &SearchForm) -> Markup {
+pub fn content(summary: &AlertSummary, judge: &PacketJudge<'_>, form: &SearchForm) -> Markup {
     let title = match summary.total {
         0 => "No stored alert matches".into(),
         1 => "1 alert".into(),
@@ -24,7 +25,7 @@ pub fn content(summary: &AlertSummary, form: &SearchForm) -> Markup {
         @if summary.total > 0 {
             div.columns.unequal { (section("By rule", rules(summary, form))) (section("Top hosts", hosts(summary, form))) }
             (section("Newest alerts", html! {
-                (observation::table("Newest alerts", &summary.newest, form))
+                (observation::table("Newest alerts", &summary.newest, judge, form))
                 @if summary.total > summary.newest.len() as u64 {
                     p { "These are the newest " (summary.newest.len()) " of " (number(summary.total)) ". " a href=(all.link()) { "More alerts" } }
                 }

@@ -5,10 +5,11 @@ use trawl_search::answer::{HostSummary, NameCount, Peer, Ranking};
 use trawl_view::table::bytes;
 
 use super::{nothing_stored, observation};
+use crate::search::packets::PacketJudge;
 use crate::ui::html::{self, number, section};
 use crate::ui::search_form::{Input, SearchForm, SearchPage};
 
-pub fn content(host: &HostSummary, form: &SearchForm) -> Markup {
+pub fn content(host: &HostSummary, judge: &PacketJudge<'_>, form: &SearchForm) -> Markup {
     let own = form.on(SearchPage::Records).with(Input::Address, host.address);
     let of_type = |type_| own.clone().with(Input::Type, type_);
     let connections = of_type("connection");
@@ -25,7 +26,7 @@ pub fn content(host: &HostSummary, form: &SearchForm) -> Markup {
             title,
             ranking,
             more,
-            observation::table(title, &ranking.items, form),
+            observation::table(title, &ranking.items, judge, form),
         )
     };
     html! {

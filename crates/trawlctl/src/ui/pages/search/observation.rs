@@ -9,7 +9,9 @@ use trawl_events::Observation;
 use trawl_events::details::{Details, ObservationType};
 use trawl_events::observation::{Endpoint, Flow};
 
+use super::packets::presence;
 use crate::search::describe;
+use crate::search::packets::PacketJudge;
 use crate::ui::html::{self, Level, badge, number};
 use crate::ui::search_form::{Input, SearchForm, SearchPage};
 
@@ -91,19 +93,29 @@ pub fn summary(observation: &Observation) -> Markup {
     }
 }
 
-pub fn table(label: &str, observations: &[Observation], form: &SearchForm) -> Markup {
+pub fn table(
+    label: &str,
+    observations: &[Observation],
+    judge: &PacketJudge<'_>,
+    form: &SearchForm,
+) -> Markup {
+    let stored = Vec::from_iter(observations.iter().map(|observation| judge.judge(observation)));
+    let has_events = stored.iter().any(Option::is_some);
     let rows = html! {
-        @for observation in observations {
+        @for (observation, stored) in observations.iter().zip(&stored) {
             tr {
                 td { (precise_time(observation.event_time)) }
                 td { (kind(observation)) }
                 th.prose.wide scope="row" { (summary(observation)) }
                 td { (flow(observation.flow.as_ref(), form)) }
                 td { (observation.tap.name.as_str()) }
+                @if has_events { td { @if let Some(found) = stored { span title=(found.reason) { (presence(found.presence)) } } } }
             }
         }
     };
-    html::table("", label, &["Time (UTC)", "Type", "Record", "Flow", "Tap"], rows)
+    let mut columns = vec!["Time (UTC)", "Type", "Record", "Flow", "Tap"];
+    columns.extend(has_events.then_some("Packets"));
+    html::table("", label, &columns, rows)
 }
 
 /// The fields of a JSON object as terms and definitions, except those in `shown`.

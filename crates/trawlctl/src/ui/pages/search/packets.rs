@@ -1,4 +1,4 @@
-//! The packets of a record: the captures that exist, and the button that cuts its flow from the history.
+//! The packets of a record: the captures that exist, and the buttons that get its flow from the archive or the history.
 
 use maud::{Markup, html};
 use trawl_policy::fingerprint;
@@ -7,12 +7,17 @@ use trawl_search::join::{TOLERANCE, joint_lifetime, shift};
 
 use crate::Failure;
 use crate::capture::for_record::{Plan, Reach};
+use crate::search::packets::{Judgement, Presence};
 use crate::ui::capture_row::CaptureRow;
-use crate::ui::html::{self, Level, capitalized, notice};
+use crate::ui::html::{self, Level, badge, capitalized, notice};
 use crate::ui::pages::captures;
 use crate::ui::watch::{Listing, Snapshot};
 
+const FROM_HISTORY: &str = "Cut the packets from the history";
+
 pub struct Packets<'a> {
+    /// `None` for a record that is neither an alert nor a drop.
+    pub stored: Option<Judgement>,
     pub captures: &'a Snapshot<CaptureRow>,
     pub plan: &'a Result<Plan, Failure>,
     /// False if RBAC denies it.
@@ -23,14 +28,16 @@ pub struct Packets<'a> {
 
 impl Packets<'_> {
     pub fn content(&self, context: &Context) -> Markup {
+        let is_new = |found: &&Judgement| !self.plan.as_ref().is_ok_and(|plan| plan.verdict == found.reason);
         html! {
+            @if let Some(found) = self.stored.as_ref().filter(is_new) { p { (presence(found.presence)) " " (capitalized(&found.reason)) "." } }
             @match self.captures {
                 Ok(listing) => (existing(listing, context)),
                 Err(why) => (html::placeholder("captures", why)),
             }
             @match self.plan {
                 Ok(plan) => (self.offer(plan, &context.observation.id)),
-                Err(failure) => (notice(Level::Unknown, "The packets cannot be cut from the history.", html! {
+                Err(failure) => (notice(Level::Unknown, "The packets cannot be fetched from the sensor.", html! {
                     (capitalized(&failure.to_string())) "."
                     @if let Some(advice) = failure.advice() { p { (capitalized(advice)) } }
                     @if context.observation.flow.is_some() {
@@ -42,7 +49,12 @@ impl Packets<'_> {
     }
 
     fn offer(&self, plan: &Plan, id: &str) -> Markup {
+        let is_export = plan.job.spec.is_from_archive();
+        let action = |nonce: u32| format!("cut?id={}&nonce={nonce}", html::encode(id));
         let (level, title) = match plan.reach {
+            Reach::Whole if is_export => (Level::Good, "In the archive."),
+            Reach::Part if is_export => (Level::Warn, "Partly in the archive."),
+            _ if is_export => (Level::Unknown, "Not known to be in the archive."),
             Reach::Whole => (Level::Good, "In the history."),
             Reach::Part => (Level::Warn, "Partly in the history."),
             Reach::Gone => (Level::Bad, "No longer in the history."),
@@ -59,8 +71,12 @@ impl Packets<'_> {
                 }
             } @else if self.may_create {
                 @for caveat in &plan.caveats { (notice(Level::Warn, "Not exactly this flow.", html! { (capitalized(caveat)) "." })) }
-                form.actions method="post" action={ "cut?id=" (html::encode(id)) "&nonce=" (self.nonce) } {
-                    button.primary aria-describedby="verdict" { "Cut the packets from the history" }
+                form.actions method="post" action=(action(self.nonce)) {
+                    button.primary aria-describedby="verdict" { @if is_export { "Get the packets from the archive" } @else { (FROM_HISTORY) } }
+                    @if is_export && plan.history_reach != Reach::Gone {
+                        // Another nonce gives this job another name.
+                        button formaction={ (action(!self.nonce)) "&source=history" } { (FROM_HISTORY) }
+                    }
                     span.muted { "Creates a CaptureJob in your name" @if let Some(filter) = &plan.job.spec.filter { ", with the filter " code { (filter) } } }
                 }
             } @else {
@@ -68,6 +84,17 @@ impl Packets<'_> {
             }
         }
     }
+}
+
+pub fn presence(presence: Presence) -> Markup {
+    let level = match presence {
+        Presence::Archived | Presence::Captured => Level::Good,
+        Presence::Partial | Presence::MaybeGone => Level::Warn,
+        Presence::Pending | Presence::Unknown => Level::Unknown,
+        Presence::Evicted | Presence::Lost | Presence::Missed => Level::Bad,
+        Presence::Joined | Presence::Expired | Presence::NotKept => Level::Info,
+    };
+    badge(level, presence.as_str())
 }
 
 fn existing(listing: &Listing<CaptureRow>, context: &Context) -> Markup {

@@ -6,10 +6,11 @@ use trawl_search::answer::Records;
 use trawl_search::join::shift;
 
 use super::{nothing_stored, observation};
+use crate::search::packets::PacketJudge;
 use crate::ui::html::{Level, notice, number, section};
 use crate::ui::search_form::SearchForm;
 
-pub fn content(records: &Records, form: &SearchForm) -> Markup {
+pub fn content(records: &Records, judge: &PacketJudge<'_>, form: &SearchForm) -> Markup {
     let count = number(records.observations.len());
     let title = match records.observations.len() {
         _ if records.truncated => format!("The newest {count} records"),
@@ -30,7 +31,7 @@ pub fn content(records: &Records, form: &SearchForm) -> Markup {
         @if records.observations.is_empty() {
             (nothing_stored("record for this search"))
         } @else {
-            (observation::table("Records", &records.observations, form))
+            (observation::table("Records", &records.observations, judge, form))
         }
     };
     section(&title, content)

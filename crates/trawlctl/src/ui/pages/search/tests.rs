@@ -6,6 +6,7 @@ use trawl_search::answer::{AlertSummary, Context};
 
 use super::packets::Packets;
 use super::*;
+use crate::search::packets::PacketJudge;
 use crate::ui::capture_row::CaptureRow;
 use crate::ui::connection::NoData;
 use crate::ui::search_form::SearchPage;
@@ -38,6 +39,7 @@ fn alert_page(fields: Value, captures: &Snapshot<CaptureRow>) -> String {
     }
     let context: Context = serde_json::from_value(context).unwrap();
     let packets = Packets {
+        stored: None,
         captures,
         plan: &Err(Failure::new("the tap was deleted")),
         may_create: true,
@@ -55,7 +57,13 @@ fn alerts_page(coverage: Value) -> String {
     let summary = json!({"since": ago(600), "until": NOW, "total": 0, "step_seconds": 300, "timeline": timeline,
         "rules": [], "rules_truncated": false, "hosts": [], "newest": [], "coverage": coverage});
     let summary: AlertSummary = serde_json::from_value(summary).unwrap();
-    alerts::content(&summary, &SearchForm::new(SearchPage::Alerts)).0
+    let judge = PacketJudge {
+        index: &summary.packets,
+        taps: None,
+        captures: None,
+        now: NOW,
+    };
+    alerts::content(&summary, &judge, &SearchForm::new(SearchPage::Alerts)).0
 }
 
 #[test]
@@ -175,6 +183,7 @@ fn offer_names_caveats_and_the_command_for_a_flow_that_may_be_open() {
     let offer = |record: Value| {
         let context = context(record, &[]);
         let packets = Packets {
+            stored: None,
             captures: &listing(Vec::new()),
             plan: &crate::capture::for_record::plan(&context, &tap(json!({})), ago(0)),
             may_create: true,
