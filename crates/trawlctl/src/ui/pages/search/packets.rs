@@ -28,7 +28,12 @@ pub struct Packets<'a> {
 
 impl Packets<'_> {
     pub fn content(&self, context: &Context) -> Markup {
-        let is_new = |found: &&Judgement| !self.plan.as_ref().is_ok_and(|plan| plan.verdict == found.reason);
+        let is_new = |found: &&Judgement| {
+            !self
+                .plan
+                .as_ref()
+                .is_ok_and(|plan| plan.verdict.ends_with(&found.reason))
+        };
         html! {
             @if let Some(found) = self.stored.as_ref().filter(is_new) { p { (presence(found.presence)) " " (capitalized(&found.reason)) "." } }
             @match self.captures {
