@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicBool;
 
 use trawl_control::{ArchiveTerms, Receipt};
 
-use super::fairness::weight;
+use super::fairness::noisiest;
 use super::group::TapRule;
 use super::{FlowPart, TapKey};
 
@@ -68,11 +68,11 @@ impl Backlog {
         if self.bytes <= MAX_BYTES {
             return None;
         }
-        let (key, _) = self
+        let shares = self
             .queues
             .iter()
-            .max_by_key(|(((_, rule), _), queue)| weight(*rule, queue.bytes as u64))?;
-        self.pop(*key, VecDeque::pop_back)
+            .map(|(&key @ ((_, rule), _), queue)| (key, rule, queue.bytes as u64));
+        self.pop(noisiest(shares)?, VecDeque::pop_back)
     }
 
     /// Takes the oldest deposits of the next rule.

@@ -105,6 +105,8 @@ pub(super) fn event_key(fingerprint: &str) -> u64 {
 pub struct StoredEvent {
     pub fingerprint: String,
     pub time_ns: u64,
+    /// Whether it may have been raised after the end of its flow.
+    pub is_late: bool,
     pub description: String,
     /// Where the first part of its flow begins.
     pub flow_from_ns: u64,

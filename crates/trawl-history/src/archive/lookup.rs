@@ -13,8 +13,9 @@ use crate::block::{Contents, IndexEntry};
 
 /// How long a request waits for the files to be read after a start.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
-/// A flow with many events can be of any size. So much of it is read.
+/// A flow with many events can be of any size. So much of it is read, from at most so many blocks.
 const MAX_FLOW_BYTES: usize = 64 << 20;
+const MAX_FLOW_BLOCKS: usize = 2048;
 /// A page ends when so much was read, or when its events have so many bytes.
 const PAGE_READ_BYTES: u64 = 64 << 20;
 const PAGE_BYTES: usize = 256 << 10;
@@ -200,7 +201,8 @@ impl Archive {
                 .max(event.time_ns.saturating_sub(until_ns));
             (block.segment.group.rule != rule, distance)
         });
-        let (mut blocks, mut parts, mut bytes) = (blocks.iter(), Vec::new(), 0);
+        let has_more = blocks.len() > MAX_FLOW_BLOCKS;
+        let (mut blocks, mut parts, mut bytes) = (blocks.iter().take(MAX_FLOW_BLOCKS), Vec::new(), 0);
         while bytes < MAX_FLOW_BYTES
             && let Some(block) = blocks.next()
         {
@@ -215,7 +217,7 @@ impl Archive {
         Ok(StoredFlow {
             event,
             parts,
-            is_cut: blocks.next().is_some(),
+            is_cut: has_more || blocks.next().is_some(),
         })
     }
 

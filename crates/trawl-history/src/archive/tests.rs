@@ -48,6 +48,7 @@ fn part(number: u64, bytes: usize) -> FlowPart {
     let event = StoredEvent {
         fingerprint: number.to_string(),
         time_ns: number,
+        is_late: false,
         description: "secret".into(),
         flow_from_ns: number,
         interface: "mirror0".into(),
@@ -272,6 +273,30 @@ fn many_minor_rules_give_way_before_a_larger_severe_one() {
     assert!((0..40).all(|number| node.has(number)));
     let losses = node.status().losses;
     assert!(losses.len() <= ArchiveStatus::MAX_LOSSES && losses.last().unwrap().rule.is_none());
+}
+
+#[test]
+fn scan_that_is_spread_over_many_rules_gives_way() {
+    let group = |rule| group::Group::new(key(), deposit(rule, 0, 0).terms, 1);
+    let scan = (0..200).map(|id| (group(ArchiveRule { id, ..MINOR }), 5));
+    let victim = fairness::victim(scan.chain([(group(SEVERE), 400)]), ((key(), MINOR), 0));
+    assert_eq!(victim.unwrap().rule.severity, MINOR.severity);
+}
+
+#[test]
+fn segment_of_a_rule_that_fell_silent_is_sealed() {
+    let mut node = Node::new();
+    node.store(SEVERE, 1..2, 60);
+    node.pass(2 * DAY);
+    assert!(
+        node.archive
+            .state
+            .lock()
+            .segments
+            .values()
+            .all(|segment| segment.file.index.is_none())
+    );
+    assert!(node.has(1));
 }
 
 #[test]

@@ -12,6 +12,7 @@ use super::Writer;
 use crate::Directory;
 use crate::archive::clock::RetentionClock;
 use crate::archive::group::Group;
+use crate::archive::losses::EventRange;
 use crate::archive::segment::{FlowSegment, events_in};
 use crate::archive::state_file::SavedState;
 use crate::segment::SegmentName;
@@ -19,6 +20,8 @@ use crate::segment::SegmentName;
 /// Seconds between two searches for files that another program has deleted or truncated.
 const CHECK_INTERVAL: u64 = 60;
 const SAVE_INTERVAL: u64 = 600;
+/// Segments that are sealed after one search. New flows wait meanwhile.
+const MAX_SEALED: usize = 32;
 
 /// False for a file that is known to be deleted or truncated.
 pub(super) fn has_its_length(segment: &FlowSegment) -> bool {
@@ -75,7 +78,13 @@ impl Writer {
             self.archive.state.lock().saved.clock = RetentionClock::new(newest, wall);
         }
         for group in groups {
-            for name in SegmentName::list(&path.join(group.to_string()))? {
+            let names = SegmentName::list(&path.join(group.to_string())).unwrap_or_else(|error| {
+                tracing::error!(%group, %error, "cannot read a directory of the archive; its flows will not expire");
+                let events = EventRange { period: 0..wall.as_nanos() as u64, count: 0 };
+                self.archive.state.lock().saved.losses.add(group, ArchiveLossCause::Damaged, events);
+                Vec::new()
+            });
+            for name in names {
                 self.load(group, name);
                 self.next_sequence = self.next_sequence.max(name.sequence + 1);
             }
@@ -142,8 +151,19 @@ impl Writer {
         if now.abs_diff(self.checked_at) >= CHECK_INTERVAL {
             self.checked_at = now;
             self.check_files();
+            self.seal_finished(now);
         }
         result
+    }
+
+    /// Seals open segments that no further flow will go to, because a start reads every block of an open one.
+    fn seal_finished(&self, now: u64) {
+        let finished = self.segments_where(|segment| {
+            segment.is_open() && segment.group.deadline < now + segment.group.retention_seconds
+        });
+        for segment in finished.iter().take(MAX_SEALED) {
+            self.publish(segment.sealed(self.archive.settings.key()));
+        }
     }
 
     pub(super) fn delete(&self, segment: &FlowSegment) -> io::Result<()> {
