@@ -5,6 +5,8 @@ use rustix::time::{ClockId, clock_gettime};
 /// Smaller backward steps of the clock are hidden: stamps stand still until the clock has caught up. A larger step
 /// ends captures and resets the history.
 pub const STEP_NS: u64 = 1_000_000_000;
+/// The time of an event has whole microseconds, so it can precede the stamp of its packet.
+pub(crate) const EVENT_PRECISION_NS: u64 = 1000;
 
 fn read(clock: ClockId) -> u64 {
     let now = clock_gettime(clock);

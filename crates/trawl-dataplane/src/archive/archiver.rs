@@ -169,6 +169,8 @@ impl Archiver {
                     .retain(|gap| gap.period.end + DROPS_KEPT_NS > period.end);
                 self.tap.drops.push(Gap::new(OmissionCause::NotArchived, period));
                 gaps::join(&mut self.tap.drops, DROPS_JOINED_NS);
+                self.followers
+                    .note_drop(self.tap.drops.last().map_or(0, |gap| gap.period.start));
             }
             ToArchiver::Progress {
                 queue,

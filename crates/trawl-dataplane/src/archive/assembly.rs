@@ -32,6 +32,7 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
     parts.sort_by_key(|part| part.period.start);
     let (packets, stated_ns) = (distinct_packets(&parts), flow.event.flow_from_ns);
     let last_ns = packets.last().map_or(0, |last| last.stamp_ns);
+    let last_ns = last_ns.max(if flow.event.is_late { 0 } else { flow.event.time_ns });
     let is_final = |part: &&&FlowPart| part.has_ended && part.period.end > last_ns;
     let ended_ns = parts
         .iter()
@@ -70,9 +71,12 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
         .into_iter()
         .filter(|hole| !explained.overlaps(hole));
     gaps.extend(holes.map(|hole| Gap::new(OmissionCause::SequenceGap, hole)));
+    // The counts of a deposit are in its first part, which may be the one that is gone.
+    let has_all = stored.missing_in(&window).is_empty();
+    let sum = |count| lost(&parts, count).filter(|sum| *sum > 0 || has_all);
     let lost = RingAndNic {
-        ring: lost(&parts, |part| part.lost_ring),
-        nic: lost(&parts, |part| part.lost_nic),
+        ring: sum(|part| part.lost_ring),
+        nic: sum(|part| part.lost_nic),
     };
     AssembledFlow {
         window,

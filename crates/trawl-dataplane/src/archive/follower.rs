@@ -14,7 +14,7 @@ use trawl_history::Packet;
 use trawl_history::archive::{FlowKey, Gap, Records};
 
 use super::frame_index::FlowTag;
-use super::messages::{FollowerId, WantedPast};
+use super::messages::{FollowerId, WantedPast, bytes_of};
 use super::{SAME_STAMP_NS, gaps, limit, tcp};
 use crate::ring::queue::Frame;
 pub(super) use parts::TapState;
@@ -68,6 +68,8 @@ pub(super) struct Follower {
     first_ns: u64,
     incomplete_from_ns: u64,
     connection: tcp::Connection,
+    progress: tcp::Progress,
+    begun_at: Instant,
     last_event: Now,
     pub last_frame_at: Instant,
     deposited_at: Instant,
@@ -100,6 +102,8 @@ impl Follower {
             first_ns: u64::MAX,
             incomplete_from_ns: u64::MAX,
             connection: tcp::Connection::default(),
+            progress: tcp::Progress::default(),
+            begun_at: now.at,
             last_event: Now {
                 wall_ns: event_ns,
                 at: now.at,
@@ -110,14 +114,16 @@ impl Follower {
         }
     }
 
-    /// Takes the place of a follower that lacks the packets of this one's event. Does not archive again what that has.
+    /// Adds what a follower lacks for this one's event, and takes its place if that event is the newer one.
     pub fn succeed(&mut self, earlier: &mut Self, now: Now) {
-        earlier.end_at(now.wall_ns);
         self.key = earlier.key;
+        let covered_from_ns = earlier.uncut_from_ns.max(earlier.start_ns);
+        if self.last_event.wall_ns < covered_from_ns {
+            return self.end_at(covered_from_ns);
+        }
+        earlier.end_at(now.wall_ns);
         let cut_ns = earlier.uncut_until_ns;
-        if !earlier.has_failed.load(Ordering::Relaxed)
-            && (self.from_ns + 1..=self.last_event.wall_ns).contains(&cut_ns)
-        {
+        if earlier.is_dependable(now) && (self.from_ns + 1..=self.last_event.wall_ns).contains(&cut_ns) {
             self.start_ns = if earlier.past.is_some() {
                 self.stated_start_ns().min(cut_ns - 1)
             } else {
@@ -125,6 +131,17 @@ impl Follower {
             };
             (self.from_ns, self.incomplete_from_ns, self.connection) = (cut_ns, 0, earlier.connection);
         }
+    }
+
+    /// Whether a new event can rely on its parts: all were stored, and none expires much earlier than that event.
+    fn is_dependable(&self, now: Now) -> bool {
+        !self.has_failed.load(Ordering::Relaxed)
+            && (now.at - self.begun_at).as_secs() <= u64::from(self.terms.retention_seconds) / 8
+    }
+
+    /// Keeps events from joining that come after live frames were dropped at this time.
+    pub fn note_drop(&mut self, ns: u64) {
+        self.uncut_until_ns = self.uncut_until_ns.min(ns);
     }
 
     /// Where the flow begins if its frames do not show that.
@@ -176,7 +193,7 @@ impl Follower {
     }
 
     pub fn buffered_bytes(&self) -> usize {
-        self.records.bytes()
+        self.records.bytes() + self.past.as_ref().map_or(0, |past| bytes_of(&past.deferred))
     }
 
     /// Whether it follows the flow of an event with its tag, on the same terms. Only TCP shows where a new flow begins.
@@ -195,7 +212,7 @@ impl Follower {
         let event_ns = event.time_ns.min(now.wall_ns);
         let is_covered = self.uncut_from_ns.max(self.start_ns) <= event_ns
             && event_ns + SAME_STAMP_NS < self.uncut_until_ns;
-        if !is_covered || self.has_failed.load(Ordering::Relaxed) {
+        if !is_covered || !self.is_dependable(now) {
             return Some(event);
         }
         self.room = self.room.map(|room| room.max(self.max_bytes() / 4));
@@ -226,7 +243,7 @@ impl Follower {
         self.uncut_until_ns = self.uncut_until_ns.min(packet.stamp_ns);
         match (self.gaps.last_mut(), limit::gap_of(&[packet])) {
             (Some(last), Some(gap)) if last.cause == gap.cause && last.period.end > self.uncut_until_ns => {
-                gaps::widen(last, &gap)
+                gaps::widen(last, &gap);
             }
             (_, gap) => self.gaps.extend(gap),
         }

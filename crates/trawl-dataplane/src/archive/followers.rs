@@ -26,6 +26,9 @@ pub(super) struct Followers {
     all: BTreeMap<FollowerId, Box<Follower>>,
     /// The oldest first.
     by_tag: TagMap<Vec<FollowerId>>,
+    /// When the last drops of live frames began, and the newest follower that they concern.
+    dropped_ns: u64,
+    dropped_for: FollowerId,
     /// What all queues must be told next.
     pub orders: Vec<ToSink>,
     /// The frames in all followers, and the events since the last deposits.
@@ -49,6 +52,9 @@ impl Followers {
             let follower = match own.and_then(|id| self.all.get_mut(id)) {
                 None => Follower::new(event, self.queues, now),
                 Some(earlier) => {
+                    if own <= Some(&self.dropped_for) {
+                        earlier.note_drop(self.dropped_ns);
+                    }
                     let Some(event) = earlier.join(event, now) else {
                         continue;
                     };
@@ -73,6 +79,11 @@ impl Followers {
         if !wanted.is_empty() {
             self.orders.push(ToSink::Follow(wanted));
         }
+    }
+
+    /// Lets the next event of each flow look back for the live frames that were dropped since this time.
+    pub fn note_drop(&mut self, from_ns: u64) {
+        (self.dropped_ns, self.dropped_for) = (from_ns, self.newest);
     }
 
     pub fn add_past(&mut self, id: FollowerId, past: QueuePast, now: Now) {

@@ -6,7 +6,7 @@ use trawl_control::OmissionCause;
 use trawl_history::Packet;
 use trawl_history::archive::Gap;
 
-use super::SAME_STAMP_NS;
+use crate::clock::EVENT_PRECISION_NS;
 
 /// The frames to leave out before the event, and after it. The first `past` frames are those up to the event.
 ///
@@ -52,7 +52,8 @@ pub(super) fn apply(
     max_bytes: usize,
     size: impl Fn(&Packet<'_>) -> usize,
 ) -> Vec<Gap> {
-    let past = packets.partition_point(|packet| packet.stamp_ns <= event_ns.saturating_add(SAME_STAMP_NS));
+    let past =
+        packets.partition_point(|packet| packet.stamp_ns < event_ns.saturating_add(EVENT_PRECISION_NS));
     let cuts = cuts(packets, past, max_bytes, size).into_iter().rev();
     cuts.filter_map(|cut| gap_of(packets.drain(cut).as_slice()))
         .collect()

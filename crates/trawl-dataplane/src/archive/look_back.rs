@@ -7,8 +7,9 @@ use trawl_control::OmissionCause;
 use trawl_history::archive::Gap;
 
 use super::frame_index::{FlowTag, FrameIndex, TagFilter, TagMap};
-use super::messages::{FollowerId, QueuePast, WantedPast};
-use super::{SAME_STAMP_NS, limit};
+use super::limit;
+use super::messages::{FollowerId, QueuePast, SharedState, WantedPast};
+use crate::clock::EVENT_PRECISION_NS;
 use crate::ring::history::{Position, QueueHistory};
 
 /// The work of one step: entries of the index, and frames to copy.
@@ -78,11 +79,12 @@ impl LookBack {
         &mut self,
         history: &mut QueueHistory,
         index: &FrameIndex,
-        max_bytes: usize,
+        shared: &SharedState,
     ) -> Option<(WantedPast, QueuePast)> {
         self.advance_scan(history, index);
         if self.copy.is_none() {
             let (_, (request, found)) = self.scanned.pop_first()?;
+            let max_bytes = shared.max_past_bytes(request.wanted.severity);
             self.copy = Some(PastCopy::plan(&request, &found, history, index, max_bytes));
         }
         self.copy
@@ -169,7 +171,7 @@ impl PastCopy {
             |frames: &[FoundFrame], number: u64| frames.partition_point(|frame| frame.number() < number);
         let found = &found[..before(found, request.live_from)];
         let found = &found[before(found, first)..];
-        let until_event = before(found, history.seek(wanted.event_ns + SAME_STAMP_NS + 1).number);
+        let until_event = before(found, history.seek(wanted.event_ns + EVENT_PRECISION_NS).number);
         let size = |frame: &FoundFrame| wanted.snaplen.min(frame.length().into());
         let [earlier, later] = limit::cuts(found, until_event, wanted.max_bytes.min(max_bytes), size);
         let kept = found[..earlier.start]
@@ -200,7 +202,7 @@ impl PastCopy {
     fn advance(&mut self, history: &mut QueueHistory) -> bool {
         for number in self.numbers.by_ref().take(COPY_FRAMES) {
             if !history.read(&mut self.at, number, |frame| {
-                self.past.records.push(&frame.packet(self.wanted.snaplen))
+                self.past.records.push(&frame.packet(self.wanted.snaplen));
             }) {
                 self.past.from_ns = self.past.from_ns.max(history.state().complete_from_ns);
             }

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use trawl_control::validation::TOP_PRIORITY;
 use trawl_control::{ArchiveEvent, Omission};
 use trawl_history::archive::{Gap, Records};
 
@@ -95,8 +96,14 @@ impl SharedState {
 
     /// The most bytes for the past of one flow. In a storm, many events with their nearest packets are worth more than
     /// a few with all.
-    pub fn max_past_bytes(&self) -> usize {
-        match self.buffered.load(Ordering::Relaxed) + self.backlog.load(Ordering::Relaxed) {
+    pub fn max_past_bytes(&self, severity: u8) -> usize {
+        // A full backlog makes room for a severe event itself.
+        let backlog = if severity == TOP_PRIORITY {
+            0
+        } else {
+            self.backlog.load(Ordering::Relaxed)
+        };
+        match self.buffered.load(Ordering::Relaxed) + backlog {
             bytes if bytes <= Self::MAX_BYTES / 2 => usize::MAX,
             _ if self.is_full() => 16 << 10,
             _ => 256 << 10,
@@ -106,5 +113,5 @@ impl SharedState {
 
 /// About the memory that events take until they are deposited.
 pub(crate) fn bytes_of(events: &[ArchiveEvent]) -> usize {
-    events.iter().map(|event| 1024 + event.description.len()).sum()
+    events.len() * 2048
 }

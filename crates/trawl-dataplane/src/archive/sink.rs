@@ -99,7 +99,7 @@ impl ArchiveSink {
     /// Returns false when a followed frame has left the history.
     #[inline]
     fn offer(&mut self, history: &mut QueueHistory, number: u64, tag: FlowTag) -> bool {
-        let Some(&marks_bulk) = self.followed.get(&tag) else {
+        let Some(&only_headers) = self.followed.get(&tag) else {
             return true;
         };
         if self.chunk.is_full() {
@@ -109,8 +109,8 @@ impl ArchiveSink {
             self.chunk.push(&Record {
                 hash: tag.bits(),
                 frame: *frame,
-                marks_bulk,
-            })
+                marks_bulk: only_headers,
+            });
         })
     }
 
@@ -136,10 +136,7 @@ impl ArchiveSink {
         if self.look_back.is_idle() {
             return false;
         }
-        if let Some((wanted, mut past)) = self
-            .look_back
-            .advance(history, index, self.shared.max_past_bytes())
-        {
+        if let Some((wanted, mut past)) = self.look_back.advance(history, index, &self.shared) {
             (past.queue, past.is_open) = (
                 self.queue,
                 table.is_open(wanted.hash, history.newest_ns().unwrap_or(0)),

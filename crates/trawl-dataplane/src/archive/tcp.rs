@@ -46,12 +46,19 @@ impl TcpPacket {
 pub(super) struct Connection {
     opening: Option<u32>,
     is_finished: [bool; 2],
+    /// Whether the last packet of each direction was a reset. If more follows, the reset was forged or ignored.
+    is_reset: [bool; 2],
     /// Whether it got beyond its handshake's first two packets.
     pub is_established: bool,
 }
 
 impl Connection {
     pub fn is_closed(self) -> bool {
+        self.is_finished() || self.is_reset.contains(&true)
+    }
+
+    /// Whether both sides have sent FIN.
+    pub fn is_finished(self) -> bool {
         self.is_finished == [true; 2]
     }
 
@@ -64,17 +71,15 @@ impl Connection {
         // A forged SYN within a connection must not hide the rest of it.
         let is_new = opening.is_some()
             && opening != self.opening
-            && (self.is_finished != [false; 2] || !self.is_established);
+            && (self.is_closed() || self.is_finished.contains(&true) || !self.is_established);
         if is_new {
             *self = Self {
                 opening,
                 ..Self::default()
             };
-        } else if packet.has(RST) {
-            self.is_finished = [true; 2];
-        } else if packet.has(FIN) {
-            self.is_finished[packet.direction] = true;
         }
+        self.is_finished[packet.direction] |= packet.has(FIN);
+        self.is_reset[packet.direction] = packet.has(RST);
         self.is_established |= !packet.has(SYN | RST);
         is_new
     }
@@ -96,10 +101,32 @@ struct Span {
     end: i64,
 }
 
+/// How far the data of a connection has come.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Progress {
+    connection: Connection,
+    furthest: [Option<Span>; 2],
+}
+
 /// The periods in which data was sent that these packets lack. `None` when one of them is no readable TCP segment.
 pub(super) fn holes(packets: &[Packet<'_>]) -> Option<Vec<Range<u64>>> {
-    let (mut connection, mut directions, mut holes) =
-        (Connection::default(), [Vec::new(), Vec::new()], Vec::new());
+    next_holes(&mut Progress::default(), packets)
+}
+
+/// The same for packets that follow earlier ones.
+pub(super) fn next_holes(progress: &mut Progress, packets: &[Packet<'_>]) -> Option<Vec<Range<u64>>> {
+    let Progress {
+        mut connection,
+        furthest,
+    } = std::mem::take(progress);
+    // The data before the furthest span was checked already, and may be sent again.
+    let mut directions = furthest.map(|span| {
+        Vec::from_iter(span.map(|span| Span {
+            start: i64::MIN,
+            ..span
+        }))
+    });
+    let mut holes = Vec::new();
     for packet in packets {
         let tcp = TcpPacket::of(packet)?;
         if connection.add(packet) {
@@ -107,7 +134,7 @@ pub(super) fn holes(packets: &[Packet<'_>]) -> Option<Vec<Range<u64>>> {
         }
         let mut add = |direction: usize, sequence: u32, length: u32| {
             // Counts on from the last number, because they wrap.
-            let last = directions[direction].last().map_or(0, |span: &Span| span.start);
+            let last = directions[direction].last().map_or(0, |span: &Span| span.end);
             let start = last + i64::from(sequence.wrapping_sub(last as u32).cast_signed());
             directions[direction].push(Span {
                 start,
@@ -126,6 +153,10 @@ pub(super) fn holes(packets: &[Packet<'_>]) -> Option<Vec<Range<u64>>> {
             }
         }
     }
+    let furthest = directions
+        .each_ref()
+        .map(|spans| spans.iter().copied().max_by_key(|span| span.end));
+    *progress = Progress { connection, furthest };
     holes.extend(directions.iter_mut().flat_map(take_holes));
     Some(holes)
 }

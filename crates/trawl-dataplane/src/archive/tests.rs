@@ -154,6 +154,45 @@ fn scan_is_archived_but_displaces_no_other_rule_from_being_followed() {
     );
 }
 
+#[test]
+fn limit_keeps_the_trigger_within_a_burst() {
+    let frames = vec![vec![0; 1500]; 200];
+    let mut burst = packets(&frames);
+    burst
+        .iter_mut()
+        .for_each(|packet| packet.stamp_ns = (packet.stamp_ns - EVENT_NS) * 1200);
+    limit::apply(&mut burst, 120_000, 16 << 10, |packet| packet.bytes.len());
+    assert!(burst.iter().any(|packet| packet.stamp_ns == 120_000));
+}
+
+#[test]
+fn event_looks_back_again_after_a_drop_or_a_long_time() {
+    for (is_dropped, seconds, looks_back) in [(false, 1, false), (true, 1, true), (false, 600, true)] {
+        let mut harness = Harness::new(vec![event(40_000, 1)], &Conversation::IP4.frames(&[])[..4]);
+        harness.pass(1);
+        harness.pass(seconds);
+        harness.followers.orders.clear();
+        let time_ns = harness.tap.reached_ns;
+        if is_dropped {
+            harness.followers.note_drop(time_ns);
+        }
+        harness.followers.add_events(
+            vec![ArchiveEvent {
+                time_ns,
+                ..event(40_000, 1)
+            }],
+            Now {
+                wall_ns: time_ns,
+                at: harness.at,
+            },
+        );
+        assert_eq!(
+            matches!(harness.followers.orders[..], [ToSink::Follow(_)]),
+            looks_back
+        );
+    }
+}
+
 proptest! {
     #[test]
     fn limit_keeps_the_trigger_and_cuts_only_what_is_too_large(

@@ -39,7 +39,7 @@ impl Engine {
             order: Box::new(move |order| {
                 receivers
                     .iter()
-                    .for_each(|queue| drop(queue.send(Command::ArchiveOrder(order.clone()))))
+                    .for_each(|queue| drop(queue.send(Command::ArchiveOrder(order.clone()))));
             }),
         })?;
         for (receiver, sink) in self.receivers.iter().zip(sinks) {

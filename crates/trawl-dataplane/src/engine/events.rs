@@ -16,12 +16,10 @@ use crate::capture::output::Output;
 use crate::capture::past::{Budget, Past, Survey};
 use crate::capture::statistics::DISK_NOTE_BYTES;
 use crate::capture::window::Window;
-use crate::clock;
+use crate::clock::{self, EVENT_PRECISION_NS};
 
 /// Less than a client waits for a reply.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(20);
-/// The time of an event has whole microseconds, so it can precede the stamp of its packet.
-const EVENT_PRECISION_NS: u64 = 1000;
 /// How long a capture may take to reach an event that wants to join it.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(1);
 const JOIN_POLL_INTERVAL: Duration = Duration::from_millis(2);

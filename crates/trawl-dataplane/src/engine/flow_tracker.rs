@@ -77,7 +77,7 @@ impl FlowTracker {
             // The flow history keeps a fragment under its flow too.
             let (number, hash) = (self.first + place as u64, &mut packets[place].hash);
             history.read(&mut fragment_at, number, |frame| {
-                *hash = self.index.add_fragment(number, frame.bytes).unwrap_or(*hash)
+                *hash = self.index.add_fragment(number, frame.bytes).unwrap_or(*hash);
             });
         }
         if decoded.overrun > 0 {

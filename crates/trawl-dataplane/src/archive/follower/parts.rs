@@ -10,11 +10,11 @@ use trawl_history::archive::{Deposit, FlowPart, Gap, StoredEvent, TapKey};
 use trawl_history::{Packet, RingAndNic};
 
 use super::Follower;
-use crate::archive::{SAME_STAMP_NS, gaps};
+use crate::archive::{SAME_STAMP_NS, gaps, tcp};
 use crate::capture::loss_samples::LossSamples;
 use crate::capture::statistics::MeasuredLosses;
 
-/// How long a silent flow is followed: a closed connection, an established one, and any other flow.
+/// How long a silent flow is followed: a connection that both sides have closed, an open one, and any other flow.
 const CLOSED_TIMEOUT: Duration = Duration::from_secs(10);
 const ESTABLISHED_TIMEOUT: Duration = Duration::from_secs(660);
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -74,8 +74,8 @@ impl Follower {
             return true;
         }
         let timeout = match self.connection {
-            connection if connection.is_closed() => CLOSED_TIMEOUT,
-            connection if connection.is_established => ESTABLISHED_TIMEOUT,
+            connection if connection.is_finished() => CLOSED_TIMEOUT,
+            connection if connection.is_established && !connection.is_closed() => ESTABLISHED_TIMEOUT,
             _ => TIMEOUT,
         };
         let (is_silent, age) = (now - self.last_frame_at >= timeout, now - self.last_event.at);
@@ -119,10 +119,17 @@ impl Follower {
         let mut parts = self.divide(packets, &period, &gaps);
         let (lost, last) = (tap.losses(&period), parts.len() - 1);
         (parts[0].lost_ring, parts[0].lost_nic) = (lost.ring, lost.nic);
-        parts[last].has_ended =
-            has_timed_out || is_replaced || (self.connection.is_closed() && later.is_empty());
+        parts[last].has_ended = has_timed_out
+            || is_replaced
+            || (self.connection.is_closed() && later.is_empty() && self.gaps.is_empty());
         let losses_from_ns = (lost.ring > Some(0) || lost.nic > Some(0)).then_some(period.start);
-        let gaps_from_ns = gaps.iter().map(|gap| gap.period.start).chain(losses_from_ns);
+        let holes = tcp::next_holes(&mut self.progress, packets).unwrap_or_default();
+        let gaps_from_ns = gaps
+            .iter()
+            .map(|gap| &gap.period)
+            .chain(&holes)
+            .map(|period| period.start)
+            .chain(losses_from_ns);
         self.incomplete_from_ns = gaps_from_ns.fold(self.incomplete_from_ns, u64::min);
 
         let is_last = self.end_ns <= tap.reached_ns;
@@ -204,7 +211,8 @@ impl Follower {
             };
             list.push(StoredEvent {
                 fingerprint: event.fingerprint,
-                time_ns: event.time_ns,
+                time_ns: event_ns,
+                is_late: event.is_late,
                 description: event.description,
                 flow_from_ns: self.start_ns,
                 interface: tap.interface.clone(),

@@ -12,6 +12,7 @@ use super::Follower;
 use crate::archive::flow_starts::FlowStarts;
 use crate::archive::messages::QueuePast;
 use crate::archive::{SAME_STAMP_NS, gaps, limit, tcp};
+use crate::clock::EVENT_PRECISION_NS;
 use crate::ring::flow_history::whole_second;
 
 /// What the flow history may add when the later frames have taken all the room. The start of a flow is smaller.
@@ -75,14 +76,24 @@ impl Follower {
             self.records = packets[..].into();
             self.gaps.extend(cuts);
         }
-        for Gap { period, .. } in &self.gaps {
-            match period.start > event_ns + SAME_STAMP_NS {
+        self.note_cuts(event_ns);
+        // Much room is left when only a storm has cut the past.
+        let goes_on = self.uncut_until_ns == u64::MAX || room > self.max_bytes() / 2;
+        self.room = self.room.and(goes_on.then_some(room));
+        deferred
+    }
+
+    fn note_cuts(&mut self, event_ns: u64) {
+        for Gap { period, .. } in self
+            .gaps
+            .iter()
+            .filter(|gap| gap.cause == OmissionCause::FlowLimit)
+        {
+            match period.start >= event_ns + EVENT_PRECISION_NS {
                 true => self.uncut_until_ns = self.uncut_until_ns.min(period.start),
                 false => self.uncut_from_ns = self.uncut_from_ns.max(period.end.min(event_ns)),
             }
         }
-        self.room = (self.uncut_until_ns == u64::MAX).then_some(room);
-        deferred
     }
 
     /// The period that it needs from the flow history, which may be empty. `None` unless its past can be finished now
@@ -121,7 +132,7 @@ impl Follower {
             ));
         }
         gaps::join(&mut self.gaps, 0);
-        self.incomplete_from_ns = self.incomplete_from_ns.min(first_hole_ns.unwrap_or(u64::MAX));
+        self.note_cuts(past.event_ns);
         self.records = packets[..].into();
     }
 

@@ -219,6 +219,50 @@ fn losses_before_the_sensor_and_in_its_ring_are_stated() {
 }
 
 #[test]
+fn data_that_is_lost_between_two_events_makes_the_second_partial() {
+    let (sensor, frames) = (Sensor::new(), Conversation::IP4.frames(&[]));
+    let first = send_alert(&sensor, &frames[..3]);
+    assert_eq!(sensor.archive(&first), Whole);
+    let second = event(
+        &frames[0],
+        first[0].flow.start_ns.unwrap(),
+        sensor.send(&frames[4..5])[0],
+    );
+    assert_eq!(sensor.archive(&[second]), Partial);
+}
+
+#[test]
+fn reset_that_the_hosts_ignore_does_not_end_the_flow() {
+    let (sensor, mut frames) = (Sensor::new(), Conversation::IP4.frames(&[]));
+    frames[2][47] |= 0x04;
+    let alert = send_alert(&sensor, &frames[..5]);
+    sensor.archive(&alert);
+    assert!(!sensor.export(&alert[0]).has_ended);
+}
+
+#[test]
+fn end_of_a_flow_before_its_event_is_not_believed() {
+    let sensor = Sensor::new();
+    let alert = send_alert(&sensor, &Conversation::IP4.frames(&[]));
+    sensor.archive(&alert);
+    let mut stored = sensor.stored(&alert[0]);
+    stored.event.time_ns += 200_000_000_000;
+    let export = Export::of(&stored, &spec(""));
+    assert_eq!((export.has_ended, export.causes), (false, vec![NotArchived]));
+}
+
+#[test]
+fn older_event_does_not_cost_a_newer_one_its_later_packets() {
+    let (sensor, frames) = (Sensor::new(), datagrams(80, 0..510));
+    let stamps = sensor.send(&frames[..500]);
+    let alerts = [499, 200].map(|number| event(&frames[0], stamps[0], stamps[number]));
+    assert_eq!(sensor.archive(&alerts), Partial);
+    sensor.send(&frames[500..]);
+    let export = sensor.export(&alerts[0]);
+    assert!(export.frames.contains(&frames[200]) && export.frames.ends_with(&frames[490..]));
+}
+
+#[test]
 fn lost_part_is_a_gap_and_a_small_file_keeps_the_event() {
     let (sensor, frames) = (Sensor::new(), datagrams(80, 0..800));
     let stamps = sensor.send(&frames);
