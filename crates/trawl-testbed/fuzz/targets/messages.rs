@@ -5,7 +5,9 @@
 use libfuzzer_sys::fuzz_target;
 use trawl_control::codec::{Decoder, encode, parse};
 use trawl_control::server::read_request;
-use trawl_control::validation::{validate_attach, validate_capture, validate_trigger};
+use trawl_control::validation::{
+    validate_archive_event, validate_attach, validate_capture, validate_trigger,
+};
 use trawl_control::{ErrorReply, MAX_MESSAGE_BYTES, PROTOCOL_VERSION, Reply, Request, RequestBody};
 
 /// A word that no message of ours contains.
@@ -43,6 +45,11 @@ fn request(body: &[u8]) {
         }
         RequestBody::Attach(attach) => {
             if let Err(refusal) = validate_attach(attach) {
+                silent(&refusal);
+            }
+        }
+        RequestBody::ArchiveFlows(flows) => {
+            if let Err(refusal) = flows.events.iter().try_for_each(validate_archive_event) {
                 silent(&refusal);
             }
         }
