@@ -44,6 +44,9 @@ lose_history() {
   echo "  Bulk traffic has overwritten the history, and the capture daemon has restarted."
 }
 
+# is_listed_as_archived ID: fails until the sensor has reported the archive of the new daemon.
+is_listed_as_archived() { as_analyst alerts --port 7000 | grep "$1 .* archived "; }
+
 # fires_again CAPTURE: fails unless it has only the second conversation, and Suricata raises the alert on it.
 fires_again() {
   [ "$(grep -aoE 'FIELD-MARK (first|second)' "$1" | sort -u)" = 'FIELD-MARK second' ] || die "the file is not the second conversation"
