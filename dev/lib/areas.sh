@@ -24,7 +24,7 @@ SLOW_TESTS=(
 # Parts of the areas that are too long for 'ci' in one piece. With SHORT set, only the area of the part's name runs it.
 KERNEL_LOAD='package(trawl-captured) & test(/^(balance|cpu|direct_io|disk_history|modes|selftest)::/)'
 API_TOOLS='package(trawlctl) | package(trawl-mirror)'
-CLUSTER_FAULTS='test(/^network::|^search::outage|::refresh_reloads_|::alert_in_every_encapsulation|_in_a_flood$/)'
+CLUSTER_FAULTS='test(/^archive::|^network::|^search::outage|::refresh_reloads_|::alert_in_every_encapsulation|_in_a_flood$/)'
 
 # The tests of the area 'store' that hold for every S3 server. The others need the files of versitygw, or its policies.
 S3_CONFORMANCE=(on_s3:: parts:: permissions:: versions:: commits:: locks::

@@ -19,7 +19,7 @@ use crate::support::OTHER_PORT;
 const TRAWLCTL: &str = "\"$TRAWLCTL\" -n trawl-system";
 
 /// Sends more than the memory of a tap holds, whichever way it is received.
-fn displace_memory(tap: &TestTap<'_>) -> Result<()> {
+pub fn displace_memory(tap: &TestTap<'_>) -> Result<()> {
     Sender::open(&tap.peer())?.send_numbered(0..60_000, OTHER_PORT, 1400, Duration::from_micros(100))
 }
 

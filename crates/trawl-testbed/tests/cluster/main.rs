@@ -4,6 +4,7 @@
 //! shares something with others needs a group in `.config/nextest.toml`.
 
 mod analyzers;
+mod archive;
 mod bounds;
 mod content;
 mod disk_history;

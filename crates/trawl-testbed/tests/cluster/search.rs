@@ -18,7 +18,7 @@ use trawl_testbed::policy::{TestPolicy, completed_file, frame_from};
 use trawl_testbed::tap::{ALERT_PORT, TRUE_WITHIN, TestTap};
 use trawl_testbed::traffic::Sender;
 
-async fn trawlctl(cluster: &Cluster, arguments: &str) -> Result<String> {
+pub async fn trawlctl(cluster: &Cluster, arguments: &str) -> Result<String> {
     shell(&format!(
         "{} --kubeconfig {} -n {NAMESPACE} {arguments} --gateway {} --gateway-ca {}",
         cluster.trawlctl.display(),
@@ -29,7 +29,7 @@ async fn trawlctl(cluster: &Cluster, arguments: &str) -> Result<String> {
     .await
 }
 
-async fn wait_found(cluster: &Cluster, search: &str, count: usize) -> Result<Vec<Value>> {
+pub async fn wait_found(cluster: &Cluster, search: &str, count: usize) -> Result<Vec<Value>> {
     let read = async || -> Result<Vec<Value>> {
         // Below the limit of two searches a second.
         tokio::time::sleep(Duration::from_millis(500)).await;
