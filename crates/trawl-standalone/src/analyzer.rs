@@ -8,8 +8,8 @@ use anyhow::{Context as _, anyhow};
 use tokio::process::Child;
 use tokio::time::timeout;
 
-use crate::captured::{captured_program, terminate};
 use crate::eve_log::LogPattern;
+use crate::own_daemon::{captured_program, terminate};
 use crate::{Args, open_files};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);

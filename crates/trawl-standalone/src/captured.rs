@@ -1,22 +1,20 @@
 //! Has captured attach the interface, and starts a daemon where none runs.
 
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow, ensure};
 use jiff::Timestamp;
-use rustix::process::{Pid, Signal, kill_process};
-use tempfile::TempDir;
-use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::{Attach, Attachment, AttachmentStatus, Client, DEFAULT_SOCKET, InterfaceSpec, Source};
 use trawl_recorder::request::tap_identity;
 
-use crate::Args;
+use crate::archive_warnings::StatusWarnings;
+use crate::directory::STATE;
+use crate::own_daemon::{ARCHIVE, ArchivePaths, OwnDaemon, is_absent, wait_for_daemon};
+use crate::{Args, PolicyNeeds};
 
-const START_TIMEOUT: Duration = Duration::from_secs(10);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const REACH_WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
@@ -27,34 +25,18 @@ pub struct Captured {
     /// The longest of the armed policies.
     pre_trigger: Duration,
     warned_of_reach_at: Option<Instant>,
-    /// Our own daemon, and the directory of its socket.
-    daemon: Option<(Child, TempDir)>,
+    /// `None` unless a policy archives flows.
+    archive_warnings: Option<StatusWarnings>,
+    daemon: Option<OwnDaemon>,
 }
 
 impl Captured {
-    pub async fn attach(args: &Args, tap: &ObjectIdentity, pre_trigger: Duration) -> anyhow::Result<Self> {
+    pub async fn attach(args: &Args, tap: &ObjectIdentity, needs: PolicyNeeds) -> anyhow::Result<Self> {
+        let pre_trigger = needs.pre_trigger;
         let (first, additional) = args.interfaces.split_first().context("--interface is required")?;
-        let (mut client, mut daemon) = (
-            Client::new(args.socket.as_deref().unwrap_or(DEFAULT_SOCKET.as_ref())),
-            None,
-        );
-        let is_absent =
-            async |client: &Client| client.status().await.is_err_and(|error| error.is_not_running());
-        if args.socket.is_none() && is_absent(&client).await {
-            let directory = TempDir::with_prefix("trawl-")?;
-            client = Client::new(directory.path().join("captured.sock"));
-            daemon = Some((start_daemon(client.socket(), &args.tunnel_ports)?, directory));
-        } else if !args.tunnel_ports.is_empty() {
-            tracing::warn!(
-                "--tunnel-port does not change a trawl-captured that runs separately; start it with the same flag"
-            );
-        }
+        let (client, daemon) = find_or_start_daemon(args).await?;
         // The verdict of a capture must find the packets that the daemon has matched.
         trawl_filter::decode::configure_ports(&args.tunnel_ports);
-        let began = Instant::now();
-        while began.elapsed() < START_TIMEOUT && is_absent(&client).await {
-            sleep(Duration::from_millis(50)).await;
-        }
         let interface = InterfaceSpec {
             interface: first.clone(),
             promiscuous: true,
@@ -89,12 +71,18 @@ impl Captured {
             attachment,
             pre_trigger,
             warned_of_reach_at: None,
+            archive_warnings: needs.archives_flows.then(StatusWarnings::default),
             daemon,
         })
     }
 
     pub fn socket(&self) -> &Path {
         self.client.socket()
+    }
+
+    /// `None` when the daemon runs separately.
+    pub fn own_archive(&self) -> Option<ArchivePaths> {
+        self.daemon.as_ref().map(|daemon| daemon.archive.clone())
     }
 
     /// Reports problems of the interface, and attaches it again when the daemon restarts. Returns when our own has ended.
@@ -133,6 +121,11 @@ impl Captured {
             .find(|other| other.tap == self.request.tap)
             .context("the interface is not attached; retrying")?;
         self.warn_of_short_reach(&own);
+        if let Some(warnings) = &mut self.archive_warnings {
+            for warning in warnings.update(own.archive.as_ref(), Instant::now()) {
+                tracing::warn!("{warning}");
+            }
+        }
         own.problem.map_or(Ok(()), |problem| Err(anyhow!(problem)))?;
         ensure!(own.link_up, "the link is down");
         let is_taken = matches!(own.source, Source::MirrorInterface(_));
@@ -171,41 +164,34 @@ impl Captured {
 
     /// Stops our own daemon. Another one keeps the history for a restart.
     pub async fn stop(self) {
-        if let Some((daemon, _directory)) = self.daemon {
-            terminate(daemon).await;
+        if let Some(daemon) = self.daemon {
+            daemon.stop().await;
         }
     }
 }
 
-pub async fn terminate(mut child: Child) {
-    if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
-        let _ = kill_process(pid, Signal::TERM);
-        let _ = child.wait().await;
+async fn find_or_start_daemon(args: &Args) -> anyhow::Result<(Client, Option<OwnDaemon>)> {
+    let client = Client::new(args.socket.as_deref().unwrap_or(DEFAULT_SOCKET.as_ref()));
+    let state = args.output.join(STATE);
+    if args.socket.is_none() && is_absent(&client).await {
+        ensure!(
+            rustix::process::geteuid().is_root(),
+            "no trawl-captured listens at {DEFAULT_SOCKET}; start it, or run this as root"
+        );
+        let daemon = OwnDaemon::start(&state, ArchivePaths::default(), &args.tunnel_ports).await?;
+        return Ok((daemon.client.clone(), Some(daemon)));
     }
-}
-
-pub fn captured_program() -> std::io::Result<PathBuf> {
-    Ok(std::env::current_exe()?.with_file_name("trawl-captured"))
-}
-
-fn start_daemon(socket: &Path, tunnel_ports: &[u16]) -> anyhow::Result<Child> {
-    ensure!(
-        rustix::process::geteuid().is_root(),
-        "no trawl-captured listens at {DEFAULT_SOCKET}; start it, or run this as root"
-    );
-    let program = captured_program()?;
-    let mut command = Command::new(&program);
-    command
-        .args([
-            "serve",
-            "--log-level=warn",
-            "--stop-with-parent",
-            "--socket-group=0",
-            "--socket",
-        ])
-        .arg(socket)
-        .args(tunnel_ports.iter().map(|port| format!("--tunnel-port={port}")));
-    // In a group of its own, so that Ctrl-C ends it only after the captures are finished.
-    let started = command.stdin(Stdio::null()).process_group(0).spawn();
-    started.with_context(|| format!("cannot start {}", program.display()))
+    if !args.tunnel_ports.is_empty() {
+        tracing::warn!(
+            "--tunnel-port does not change a trawl-captured that runs separately; start it with the same flag"
+        );
+    }
+    if state.join(ARCHIVE).exists() {
+        tracing::warn!(
+            directory = %state.join(ARCHIVE).display(),
+            "the archive of an earlier run is neither exported nor expired, unless it is the --archive-dir of a trawl-captured"
+        );
+    }
+    wait_for_daemon(&client).await;
+    Ok((client, None))
 }

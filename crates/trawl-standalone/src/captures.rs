@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 use trawl_api::CaptureJob;
 use trawl_config::installation::CaptureDefaults;
 use trawl_config::pods::ObjectIdentity;
@@ -18,12 +18,13 @@ use trawl_lifecycle::capture::recording;
 use trawl_policy::{Engine, Failure, Outcome, Policy};
 use trawl_recorder::{Recorder, SigtermTime};
 
+use crate::alert_reader::LogEntry;
 use crate::directory::{self, Directory};
-use crate::eve_log::EveLog;
+use crate::eve_log::CursorFile;
 use crate::other_interfaces::OtherInterfaces;
 use crate::print;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const CURSOR_INTERVAL: Duration = Duration::from_secs(1);
 const RETENTION_INTERVAL: Duration = Duration::from_secs(60);
 const START_BUDGET: Duration = Duration::from_secs(60);
 /// For so long after a capture was created, an alert that may join it waits for the daemon's first answer.
@@ -33,6 +34,7 @@ pub struct Captures {
     engine: Engine,
     other_interfaces: OtherInterfaces,
     directory: Arc<Directory>,
+    cursor: CursorFile,
     socket: PathBuf,
     tap: ObjectIdentity,
     defaults: CaptureDefaults,
@@ -57,6 +59,7 @@ impl Captures {
         Self {
             engine,
             other_interfaces: OtherInterfaces::new(interfaces.to_vec()),
+            cursor: CursorFile::new(directory.cursor_file()),
             directory: Arc::new(directory),
             socket: socket.into(),
             tap,
@@ -80,35 +83,51 @@ impl Captures {
     }
 
     /// Cancels the running captures, and waits for their files.
-    pub async fn stop(self) {
+    pub async fn stop(mut self) {
+        self.cursor.save();
         self.sigterm.send_replace(Some(Instant::now()));
         self.running.join_all().await;
     }
 
-    pub async fn follow(&mut self, log: &mut EveLog) {
-        let mut retention_due = Instant::now();
+    /// Returns when the reader of the log has ended.
+    pub async fn follow(&mut self, mut entries: mpsc::Receiver<LogEntry>) {
+        let [mut cursor_due, mut retention_due] = [CURSOR_INTERVAL, RETENTION_INTERVAL].map(|period| {
+            let mut timer = interval(period);
+            timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            timer
+        });
+        let mut must_save = false;
         loop {
-            let mut alerts = Vec::new();
-            let has_more = log.read(Instant::now().into(), |alert| alerts.push(alert));
-            for alert in &alerts {
-                self.process(alert).await;
-            }
-            log.commit(Instant::now().into());
-            self.collect_ended();
-            if Instant::now() >= retention_due {
-                retention_due = Instant::now() + RETENTION_INTERVAL;
-                self.refused.clear();
-                self.engine.history.remove_old_jobs(Timestamp::now());
-                let directory = self.directory.clone();
-                self.running.spawn_blocking(move || {
-                    if let Err(error) = directory.delete_expired(Timestamp::now()) {
-                        tracing::error!(%error, "cannot delete expired captures; retrying in a minute");
+            tokio::select! {
+                entry = entries.recv() => match entry {
+                    Some(LogEntry::Alert { event, goes_to_archive }) => {
+                        must_save |= self.process(&event, goes_to_archive).await;
                     }
-                    None
-                });
+                    Some(LogEntry::Position(cursors)) => {
+                        self.cursor.advance(cursors);
+                        if std::mem::take(&mut must_save) {
+                            self.cursor.save();
+                        }
+                    }
+                    None => return,
+                },
+                _ = cursor_due.tick() => self.cursor.save(),
+                _ = retention_due.tick() => self.expire(),
             }
-            tokio::time::sleep(if has_more { Duration::ZERO } else { POLL_INTERVAL }).await;
         }
+    }
+
+    fn expire(&mut self) {
+        self.collect_ended();
+        self.refused.clear();
+        self.engine.history.remove_old_jobs(Timestamp::now());
+        let directory = self.directory.clone();
+        self.running.spawn_blocking(move || {
+            if let Err(error) = directory.delete_expired(Timestamp::now()) {
+                tracing::error!(%error, "cannot delete expired captures; retrying in a minute");
+            }
+            None
+        });
     }
 
     /// Tells the engine how captures have ended.
@@ -121,10 +140,12 @@ impl Captures {
         }
     }
 
-    async fn process(&mut self, event: &Event) {
+    /// Returns whether a capture has the alert, which a restart should then not read again.
+    async fn process(&mut self, event: &Event, goes_to_archive: bool) -> bool {
+        self.collect_ended();
         self.other_interfaces.refresh(&mut self.engine);
         let Some(selected) = self.engine.select(event) else {
-            return;
+            return false;
         };
         let mut outcomes = Vec::new();
         for policy in selected {
@@ -136,8 +157,11 @@ impl Captures {
         self.other_interfaces
             .count(outcomes.iter().map(|(_, outcome)| outcome));
         for (policy, outcome) in &outcomes {
-            self.log_decision(event, &policy.reference.name, outcome);
+            self.log_decision(event, &policy.reference.name, outcome, goes_to_archive);
         }
+        outcomes
+            .iter()
+            .any(|(_, outcome)| matches!(outcome, Outcome::Created(_) | Outcome::Duplicate { .. }))
     }
 
     async fn decide(&mut self, event: &Event, policy: &Policy) -> Option<Outcome> {
@@ -167,7 +191,7 @@ impl Captures {
         Some(outcome)
     }
 
-    fn log_decision(&mut self, event: &Event, policy: &str, outcome: &Outcome) {
+    fn log_decision(&mut self, event: &Event, policy: &str, outcome: &Outcome, goes_to_archive: bool) {
         let rule_id = match &event.kind {
             EventKind::Alert { signature, .. } => Some(signature.rule_id),
             EventKind::Drop(_) => None,
@@ -182,7 +206,11 @@ impl Captures {
             _ => None,
         };
         if matches!(outcome, Outcome::Failed(_)) || refused_in_minute.is_some_and(u64::is_power_of_two) {
-            tracing::warn!(event, event_time, rule_id, policy, failure = %outcome, refused_in_minute, "an alert was not captured");
+            let warning = match goes_to_archive {
+                true => "an alert started no capture; its flow goes to the archive",
+                false => "an alert was not captured",
+            };
+            tracing::warn!(event, event_time, rule_id, policy, failure = %outcome, refused_in_minute, "{warning}");
         }
         tracing::info!(event, event_time, rule_id, policy, outcome = outcome.name(), reason = %outcome, "decision");
     }

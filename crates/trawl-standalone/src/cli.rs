@@ -4,6 +4,8 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::CommandFactory;
+use jiff::Timestamp;
 use trawl_control::validation::{HISTORY_MS, MAX_HISTORY_BYTES};
 use trawl_serve::logs::LogArgs;
 
@@ -12,6 +14,9 @@ use trawl_serve::logs::LogArgs;
 #[command(
     name = "trawl-standalone",
     version,
+    subcommands = [ExportArgs::command()],
+    args_conflicts_with_subcommands = true,
+    disable_help_subcommand = true,
     after_help = "\
 Each capture is NAME.pcapng with a signed NAME.pcapng.manifest.json, and is deleted after the
 retention of its policy. Without a running trawl-captured it starts one, and then needs root.
@@ -19,6 +24,7 @@ retention of its policy. Without a running trawl-captured it starts one, and the
 Examples:
   trawl-standalone -f policy.yaml -i enp5s0 -o captures
   trawl-standalone -f policy.yaml -i enp5s0 -o captures --mirror -- suricata --pcap=trawl0 --runmode single
+  trawl-standalone export -o captures --since 2h
   trawlctl capture view captures/NAME.pcapng --manifest-key \"$(cat captures/public-key)\""
 )]
 pub struct Args {
@@ -94,6 +100,59 @@ pub struct FeedArgs {
     /// Suricata with its arguments. It must capture on trawl0, and write the log of --eve
     #[arg(last = true, value_name = "PROGRAM")]
     pub program: Vec<OsString>,
+}
+
+/// Writes the archived flows of alerts into the output directory, as signed files
+#[derive(Debug, clap::Parser)]
+#[command(
+    name = "export",
+    group = clap::ArgGroup::new("alerts").required(true),
+    after_help = "\
+Each alert gives alert-ID.pcapng with a signed manifest, which is deleted after the retention of
+its policy. A repeated export replaces a file only with a more complete one.
+
+Examples:
+  trawl-standalone export -o captures --since 3d --list
+  trawl-standalone export -o captures --for 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b
+
+Exit codes: 0 done, 1 failed, 2 wrong usage, 3 no such alert, 4 some alerts failed, have a warning
+or are unreadable."
+)]
+pub struct ExportArgs {
+    /// The output directory of the trawl-standalone that has archived the flows
+    #[arg(short, long, value_name = "DIR")]
+    pub output: PathBuf,
+    /// Selects one alert. --list shows the IDs, and the log has them in the field "event"
+    #[arg(long = "for", value_name = "ID", group = "alerts", value_parser = alert_id)]
+    pub id: Option<String>,
+    /// Selects all alerts from this time on: an age such as 2h or 3d, or a time such as 2026-08-29T19:30:00Z
+    #[arg(long, value_name = "TIME", group = "alerts", value_parser = past_time)]
+    pub since: Option<Timestamp>,
+    /// Prints the ID, time, flow and rule of each alert, and writes no file
+    #[arg(long)]
+    pub list: bool,
+    /// Socket of the trawl-captured that has the archive, if trawl-standalone has last used another one
+    #[arg(long, value_name = "PATH")]
+    pub socket: Option<PathBuf>,
+    #[command(flatten)]
+    pub logs: LogArgs,
+}
+
+pub fn alert_id(text: &str) -> Result<String, &'static str> {
+    (text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit()))
+        .then(|| text.to_ascii_lowercase())
+        .ok_or("must be 32 hexadecimal digits; --since 1d --list shows the IDs")
+}
+
+fn past_time(text: &str) -> Result<Timestamp, &'static str> {
+    let now = Timestamp::now();
+    let time = match trawl_api::GoDuration::parse(text) {
+        Ok(age) => now.checked_sub(age.get()),
+        Err(_) => text.parse(),
+    };
+    time.ok()
+        .filter(|time| *time <= now)
+        .ok_or("must be an age such as 2h or 3d, or a past time with its zone, such as 2026-08-29T19:30:00Z")
 }
 
 fn history_bytes(text: &str) -> Result<u64, &'static str> {

@@ -1,5 +1,8 @@
 //! The output directory: captures with their manifests, and in `.state` what a cluster would remember.
 
+mod exports;
+mod source;
+
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -16,8 +19,10 @@ use trawl_lifecycle::capture::event_captured;
 use trawl_recorder::{Failure, Recording, run_record_path};
 
 use crate::{print, summary};
+pub use exports::Exports;
+pub use source::ArchiveSource;
 
-const STATE: &str = ".state";
+pub const STATE: &str = ".state";
 const JOBS: &str = ".state/jobs";
 /// Extensions of the files of a job.
 const PART: &str = "pcapng.part";
@@ -45,17 +50,12 @@ impl Directory {
             .create(path.join(JOBS))?;
         let lock = File::open(path.join(STATE))?;
         lock.try_lock().ok().context("another trawl-standalone uses it")?;
-        let key_file = path.join(STATE).join(trawl_config::signing::PRIVATE_KEY_FILE);
+        let key_file = key_file(path);
         if !key_file.exists() {
             write_durably(&key_file, SigningKey::generate()?.1.as_bytes())?;
         }
-        let key = SigningKey::from_pem(&fs::read_to_string(&key_file)?)
-            .with_context(|| key_file.display().to_string())?;
-        // Not written again, so that a full disk lets it start and delete what has expired.
-        let (public_file, public) = (path.join("public-key"), key.public_key() + "\n");
-        if fs::read_to_string(&public_file).ok().as_ref() != Some(&public) {
-            write_durably(&public_file, public.as_bytes())?;
-        }
+        let key = read_key(path)?;
+        write_if_changed(&path.join("public-key"), (key.public_key() + "\n").as_bytes())?;
         Ok(Self {
             path: path.into(),
             key,
@@ -77,13 +77,7 @@ impl Directory {
 
     /// Those without a status have not ended.
     pub fn jobs(&self) -> io::Result<impl Iterator<Item = CaptureJob> + use<>> {
-        let files = fs::read_dir(self.path.join(JOBS))?
-            .flatten()
-            .map(|entry| entry.path());
-        Ok(files.filter(|path| path.extension().is_some_and(|extension| extension == "json")).filter_map(|path| {
-            let job = fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
-            job.inspect_err(|error| tracing::warn!(file = %path.display(), %error, "cannot read a job; its capture will not expire or count towards a limit")).ok()
-        }))
+        read_jobs(&self.path.join(JOBS))
     }
 
     pub fn create_job(&self, mut job: CaptureJob, now: Timestamp) -> io::Result<CaptureJob> {
@@ -213,20 +207,7 @@ impl Directory {
 
     pub fn delete_expired(&self, now: Timestamp) -> io::Result<()> {
         for job in self.jobs()? {
-            let completed = job
-                .status
-                .as_ref()
-                .and_then(|status| status.completed_at.as_ref());
-            // A full disk can leave a job without its status.
-            let ended = completed.map(|time| time.0).or_else(|| {
-                job.metadata
-                    .creation_timestamp
-                    .as_ref()?
-                    .0
-                    .checked_add(job.spec.duration.get())
-                    .ok()
-            });
-            if ended.is_some_and(|ended| ended <= now - job.spec.effective_retention()) {
+            if is_expired(&job, now) {
                 let captures = self.interrupted_files(&job).chain([self.file(&job, CAPTURE)]);
                 let part = self.file(&job, PART);
                 for file in captures
@@ -239,8 +220,48 @@ impl Directory {
                 tracing::info!(capture = name(&job), "deleted after its retention");
             }
         }
+        if Exports::exist_in(&self.path)
+            && let Some(exports) = Exports::try_open(&self.path)?
+        {
+            exports.delete_expired(now)?;
+        }
         Ok(())
     }
+}
+
+fn key_file(output: &Path) -> PathBuf {
+    output.join(STATE).join(trawl_config::signing::PRIVATE_KEY_FILE)
+}
+
+pub fn read_key(output: &Path) -> anyhow::Result<SigningKey> {
+    let file = key_file(output);
+    let name = || file.display().to_string();
+    SigningKey::from_pem(&fs::read_to_string(&file).with_context(name)?).with_context(name)
+}
+
+fn read_jobs(directory: &Path) -> io::Result<impl Iterator<Item = CaptureJob> + use<>> {
+    let files = fs::read_dir(directory)?.flatten().map(|entry| entry.path());
+    Ok(files.filter(|path| path.extension().is_some_and(|extension| extension == "json")).filter_map(|path| {
+        let job = fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+        job.inspect_err(|error| tracing::warn!(file = %path.display(), %error, "cannot read a job; its capture will not expire or count towards a limit")).ok()
+    }))
+}
+
+fn is_expired(job: &CaptureJob, now: Timestamp) -> bool {
+    let completed = job
+        .status
+        .as_ref()
+        .and_then(|status| status.completed_at.as_ref());
+    // An export has no status, and a full disk can leave any job without one.
+    let ended = completed.map(|time| time.0).or_else(|| {
+        job.metadata
+            .creation_timestamp
+            .as_ref()?
+            .0
+            .checked_add(job.spec.duration.get())
+            .ok()
+    });
+    ended.is_some_and(|ended| ended <= now - job.spec.effective_retention())
 }
 
 fn manifest_of(capture: &Path) -> PathBuf {
@@ -257,15 +278,27 @@ fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
     })
 }
 
-/// After a crash or a power loss the file is whole or absent.
-fn write_durably(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let partial = path.with_extension("partial");
-    let mut file = File::options()
+fn create_private(path: &Path) -> io::Result<File> {
+    File::options()
         .write(true)
         .create(true)
         .truncate(true)
         .mode(0o600)
-        .open(&partial)?;
+        .open(path)
+}
+
+/// Leaves an equal file alone, so that a full disk lets the program start and delete what has expired.
+fn write_if_changed(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    match fs::read(path) {
+        Ok(old) if old == bytes => Ok(()),
+        _ => write_durably(path, bytes),
+    }
+}
+
+/// After a crash or a power loss the file is whole or absent.
+fn write_durably(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let partial = path.with_extension("partial");
+    let mut file = create_private(&partial)?;
     file.write_all(bytes)
         .and_then(|()| file.sync_all())
         .inspect_err(|_| drop(fs::remove_file(&partial)))?;

@@ -1,5 +1,6 @@
 //! Follows Suricata's logs through rotation and restarts, and never changes them.
 
+mod cursor_file;
 mod file_name;
 mod health;
 mod pattern;
@@ -16,6 +17,7 @@ use trawl_events::event::{Event, REPLAY_BOUND};
 use trawl_events::{Format, Normalized, Normalizer, Origin, Rejection};
 use trawl_tail::{Cursor, FileSet, Line};
 
+pub use cursor_file::CursorFile;
 use health::{CHECK_INTERVAL, Health, Problem, Report};
 pub use pattern::LogPattern;
 
@@ -35,8 +37,6 @@ pub struct EveLog {
     /// From when on it is a problem that no log was ever found.
     expected_at: Instant,
     normalizer: Normalizer,
-    cursor_file: PathBuf,
-    saved: Option<Vec<Cursor>>,
     problem: Option<String>,
 }
 
@@ -57,19 +57,17 @@ impl EveLog {
             check_due: now,
             expected_at: if is_to_come { now + START_TIMEOUT } else { now },
             normalizer: Normalizer::new(origin),
-            cursor_file,
-            saved,
             problem: None,
         };
         log.list(now);
-        let (is_first_start, horizon) = (log.saved.is_none(), horizon());
+        let (is_first_start, horizon) = (saved.is_none(), horizon());
         log.files
             .skip_unread(|modified| is_first_start || modified < horizon);
         log.add_rotated();
         log.files.open_latest();
         log.check_start(is_to_come)?;
         // A full disk must not prevent the start. The first read tries again, and warns.
-        let _ = log.save_cursors();
+        let _ = cursor_file::write(&cursor_file, &log.cursors());
         Ok(log)
     }
 
@@ -128,15 +126,16 @@ impl EveLog {
         })
     }
 
-    /// Saves the cursors, and checks the log. Call it when the alerts that were read are decided.
-    pub fn commit(&mut self, now: Instant) {
-        let error = self.save_cursors().err().map(|error| error.to_string());
-        let problem = error.or_else(|| self.unreadable());
+    /// The position after the alerts that were read. Save it when they are decided.
+    pub fn cursors(&self) -> Vec<Cursor> {
+        self.files.cursors(horizon())
+    }
+
+    /// Warns when the log is unreadable, gone or superseded.
+    pub fn check(&mut self, now: Instant) {
+        let problem = self.unreadable();
         if problem.is_some() && problem != self.problem {
-            tracing::warn!(
-                problem,
-                "cannot read the log of Suricata, or save the position in it; retrying"
-            );
+            tracing::warn!(problem, "cannot read the log of Suricata; retrying");
         }
         self.problem = problem;
         if now >= self.check_due {
@@ -175,17 +174,6 @@ impl EveLog {
             Some(Report::Recovered) => tracing::info!("the log of --eve is followed again"),
             None => {}
         }
-    }
-
-    fn save_cursors(&mut self) -> std::io::Result<()> {
-        let cursors = self.files.cursors(horizon());
-        if self.saved.as_ref() != Some(&cursors) {
-            let partial = self.cursor_file.with_extension("partial");
-            fs::write(&partial, serde_json::to_vec(&cursors)?)?;
-            fs::rename(partial, &self.cursor_file)?;
-            self.saved = Some(cursors);
-        }
-        Ok(())
     }
 }
 

@@ -2,15 +2,23 @@
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
+use trawl_standalone::{Args, ExportArgs};
 
+/// One thread, because `export` changes the user of the calling thread and of those that it starts.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    match trawl_standalone::run(trawl_standalone::Args::parse()).await {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("error: {error:#}");
-            ExitCode::FAILURE
-        }
+    run().await.unwrap_or_else(|error| {
+        eprintln!("error: {error:#}");
+        ExitCode::FAILURE
+    })
+}
+
+async fn run() -> anyhow::Result<ExitCode> {
+    let matches = Args::command().get_matches();
+    if let Some(matches) = matches.subcommand_matches("export") {
+        return trawl_standalone::export(ExportArgs::from_arg_matches(matches)?).await;
     }
+    trawl_standalone::run(Args::from_arg_matches(&matches)?).await?;
+    Ok(ExitCode::SUCCESS)
 }

@@ -37,6 +37,12 @@ fn summarize(
         manifest, problem, ..
     }: &Recording,
 ) -> String {
+    let state = problem
+        .as_ref()
+        .map_or_else(|| "completed".into(), |problem| format!("partial ({problem})"));
+    if job.spec.is_from_archive() {
+        return format!("{state}, packets {}", manifest.packet_count);
+    }
     if manifest.covers_nothing() {
         return "failed, the capture window ended before the start of the packet history".into();
     }
@@ -63,9 +69,6 @@ fn summarize(
         Some(_) => " until maxSize",
         None => "",
     };
-    let state = problem
-        .as_ref()
-        .map_or_else(|| "completed".into(), |problem| format!("partial ({problem})"));
     format!(
         "{state}, from {:.1} s {side} the alert{short}{full}, packets {}, lost {lost}",
         before.abs(),

@@ -17,6 +17,8 @@ use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace};
 
 #[path = "kernel/alerts.rs"]
 mod alerts;
+#[path = "kernel/archive.rs"]
+mod archive;
 #[path = "kernel/logs.rs"]
 mod logs;
 #[path = "kernel/passive_tap.rs"]
@@ -70,6 +72,49 @@ impl Machine {
         );
         self.wait_printed("watching");
         running
+    }
+
+    /// Starts a separate daemon. Also returns the command of the systemd unit, which has no privileges.
+    fn service(&self) -> (Running, Command) {
+        fs::set_permissions(
+            self.root.path(),
+            std::os::unix::fs::PermissionsExt::from_mode(0o777),
+        )
+        .unwrap();
+        let mut daemon = self.namespace.command(
+            Path::new(PROGRAM)
+                .with_file_name("trawl-captured")
+                .to_str()
+                .unwrap(),
+        );
+        let daemon = Running(
+            daemon
+                .args(["serve", "--log-level=warn", "--socket"])
+                .arg(self.path("captured.sock"))
+                .env("TRAWL_ARCHIVE_DIR", self.path("archive"))
+                .spawn()
+                .unwrap(),
+        );
+        // By another process, so that no child of this one inherits the file while it is open for writing.
+        assert!(
+            Command::new("cp")
+                .arg(PROGRAM)
+                .arg(self.root.path())
+                .status()
+                .unwrap()
+                .success()
+        );
+        let unit = include_str!("../../../deploy/systemd/trawl-standalone@.service")
+            .replace("%i", NEAR)
+            .replace("$OPTIONS", "--eve eve.json");
+        let line = unit
+            .lines()
+            .find_map(|line| line.strip_prefix("ExecStart="))
+            .unwrap();
+        let mut words = line.split(' ').map(|word| word.rsplit('/').next().unwrap());
+        let mut command = Command::new(self.path(words.next().unwrap()));
+        command.args(words).uid(USER).gid(USER);
+        (daemon, command)
     }
 
     fn wait_printed(&self, words: &str) {
@@ -181,44 +226,7 @@ fn program_that_does_not_write_the_log_is_reported() {
 #[test]
 fn unit_without_privileges_survives_kill_with_one_capture() {
     let machine = Machine::new();
-    fs::set_permissions(
-        machine.root.path(),
-        std::os::unix::fs::PermissionsExt::from_mode(0o777),
-    )
-    .unwrap();
-    let mut daemon = machine.namespace.command(
-        Path::new(PROGRAM)
-            .with_file_name("trawl-captured")
-            .to_str()
-            .unwrap(),
-    );
-    let _daemon = Running(
-        daemon
-            .args(["serve", "--log-level=warn", "--socket"])
-            .arg(machine.path("captured.sock"))
-            .spawn()
-            .unwrap(),
-    );
-    // By another process, so that no child of this one inherits the file while it is open for writing.
-    assert!(
-        Command::new("cp")
-            .arg(PROGRAM)
-            .arg(machine.root.path())
-            .status()
-            .unwrap()
-            .success()
-    );
-    let unit = include_str!("../../../deploy/systemd/trawl-standalone@.service")
-        .replace("%i", NEAR)
-        .replace("$OPTIONS", "--eve eve.json");
-    let line = unit
-        .lines()
-        .find_map(|line| line.strip_prefix("ExecStart="))
-        .unwrap();
-    let mut words = line.split(' ').map(|word| word.rsplit('/').next().unwrap());
-    let mut command = Command::new(machine.path(words.next().unwrap()));
-    command.args(words).uid(USER).gid(USER);
-
+    let (_daemon, mut command) = machine.service();
     let running = machine.start(&mut command);
     machine.raise_alert(1);
     machine.wait_printed("capturing");

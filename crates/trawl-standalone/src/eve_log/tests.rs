@@ -56,7 +56,8 @@ impl Machine {
         while log.read(self.now, |alert| {
             ports.extend(alert.flow.unwrap().source.port.map(Port::get));
         }) {}
-        log.commit(self.now);
+        cursor_file::write(&self.path("cursor"), &log.cursors()).unwrap();
+        log.check(self.now);
         ports.sort_unstable();
         ports
     }

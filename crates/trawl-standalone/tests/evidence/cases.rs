@@ -8,7 +8,7 @@ use trawl_artifact::verdict::Finding;
 use crate::sensor::{SHIPPED_POLICY, Sensor, case};
 
 /// The rules of `field.rules`.
-const BODY: u64 = 1;
+pub const BODY: u64 = 1;
 const PROBE: u64 = 2;
 pub const IMPLANT: u64 = 3;
 pub const BEACON: u64 = 5;
@@ -175,7 +175,7 @@ fn shipped_policy_captures_command_and_control_after_a_severe_sweep() {
         );
     }
     let warns = |line: &str| {
-        line.contains("an alert was not captured")
+        line.contains("an alert started no capture; its flow goes to the archive")
             && line.contains("maxCapturesPerRule is reached for rule 4")
     };
     assert!(sensor.log().lines().any(warns));

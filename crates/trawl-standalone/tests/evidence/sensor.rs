@@ -105,6 +105,7 @@ impl Sensor {
         let program = Path::new(PROGRAM).with_file_name("trawl-captured");
         let mut daemon = self.namespace.command(program.to_str().unwrap());
         daemon.args(["serve", "--socket"]).arg(self.path("captured.sock"));
+        daemon.env("TRAWL_ARCHIVE_DIR", self.path("archive"));
         self.spawn("daemon", daemon, "captured.sock");
     }
 
@@ -124,6 +125,16 @@ impl Sensor {
             self.history,
         ]);
         self.spawn("standalone", command, "watching");
+    }
+
+    /// Exports all archived flows.
+    pub fn export(&self) {
+        let mut command = Command::new(PROGRAM);
+        command
+            .args(["export", "--since=1h", "-o"])
+            .arg(self.path("captures"));
+        let run = command.output().unwrap();
+        assert!(run.status.success(), "{run:?}");
     }
 
     pub fn spawn(&mut self, name: &'static str, mut command: Command, words_when_ready: &str) {

@@ -1,0 +1,162 @@
+//! Reads the alerts of the log, sends their flows to the archive, and passes them on for a decision.
+//!
+//! A decision may wait seconds for the daemon or the disk, while a busy link overwrites the history in less. So the reader
+//! has its own thread and its own copy of the policies, and writes no file.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use jiff::Timestamp;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
+use trawl_config::pods::ObjectIdentity;
+use trawl_control::Client;
+use trawl_events::event::Event;
+use trawl_policy::archive::{self, ArchiveOutcome, ArchiveRequest};
+use trawl_policy::{Engine, Policy};
+use trawl_recorder::archive::ArchiveQueue;
+use trawl_tail::Cursor;
+
+use crate::archive_warnings::MissWarnings;
+use crate::eve_log::EveLog;
+use crate::other_interfaces::OtherInterfaces;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The reader pauses when it is so far ahead of the decisions: a minute of 1,000 alerts a second.
+const MAX_UNDECIDED: usize = 65_536;
+/// At shutdown: the time for the rest of the log, and then again for the receipts of the archive.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub enum LogEntry {
+    Alert {
+        event: Box<Event>,
+        goes_to_archive: bool,
+    },
+    /// The position in the log after the preceding alerts.
+    Position(Vec<Cursor>),
+}
+
+pub struct AlertReader {
+    stop: oneshot::Sender<()>,
+    thread: JoinHandle<std::io::Result<()>>,
+}
+
+impl AlertReader {
+    pub fn start(
+        log: EveLog,
+        policies: &Engine,
+        interfaces: &[String],
+        daemon: Client,
+        tap: &ObjectIdentity,
+    ) -> (Self, mpsc::Receiver<LogEntry>) {
+        let mut engine = Engine::default();
+        engine.set_policies(policies.policies().iter().map(|policy| Policy::clone(policy)));
+        let ((stop, stopped), (entries, inbox)) = (oneshot::channel(), mpsc::channel(MAX_UNDECIDED));
+        let (queue, delivery) = ArchiveQueue::new(daemon, tap, log_outcomes);
+        let reader = ReaderThread {
+            log,
+            engine,
+            other_interfaces: OtherInterfaces::new(interfaces.to_vec()),
+            queue,
+            entries,
+            position: None,
+        };
+        let thread = tokio::task::spawn_blocking(move || {
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()?;
+            runtime.block_on(async {
+                tokio::select! {
+                    () = reader.run(stopped) => Ok(()),
+                    () = delivery => Ok(()),
+                }
+            })
+        });
+        (Self { stop, thread }, inbox)
+    }
+
+    /// Archives the flows of the remaining alerts, and waits until they are on disk.
+    pub async fn stop(self) -> anyhow::Result<()> {
+        drop(self.stop);
+        self.thread.await?.context("cannot start the reader of the log")
+    }
+}
+
+struct ReaderThread {
+    log: EveLog,
+    engine: Engine,
+    other_interfaces: OtherInterfaces,
+    queue: ArchiveQueue,
+    entries: mpsc::Sender<LogEntry>,
+    /// The last one that was passed on.
+    position: Option<Vec<Cursor>>,
+}
+
+impl ReaderThread {
+    async fn run(mut self, mut stopped: oneshot::Receiver<()>) {
+        let (delivery, mut misses) = (self.queue.subscribe(), MissWarnings::default());
+        loop {
+            let pause = if self.read().await {
+                Duration::ZERO
+            } else {
+                POLL_INTERVAL
+            };
+            if let Some(warning) = misses.update(&delivery.borrow(), Instant::now()) {
+                tracing::warn!("{warning}");
+            }
+            if tokio::time::timeout(pause, &mut stopped).await.is_ok() {
+                break;
+            }
+        }
+        let began = Instant::now();
+        while self.read().await && began.elapsed() < DRAIN_TIMEOUT {
+            tokio::task::yield_now().await;
+        }
+        self.queue.drain(DRAIN_TIMEOUT).await;
+        if let Some(warning) = misses.finish(&delivery.borrow()) {
+            tracing::warn!("{warning}");
+        }
+    }
+
+    /// Returns whether more lines are waiting.
+    async fn read(&mut self) -> bool {
+        let mut alerts = Vec::new();
+        let has_more = self
+            .log
+            .read(Instant::now(), |alert| alerts.push(Box::new(alert)));
+        let mut entries = Vec::from_iter(alerts.into_iter().map(|event| LogEntry::Alert {
+            goes_to_archive: self.archive(&event),
+            event,
+        }));
+        let position = self.log.cursors();
+        if self.position.as_ref() != Some(&position) {
+            self.position = Some(position.clone());
+            entries.push(LogEntry::Position(position));
+        }
+        for entry in entries {
+            // Fails at shutdown. The next start reads those alerts again.
+            let _ = self.entries.send(entry).await;
+        }
+        self.log.check(Instant::now());
+        has_more
+    }
+
+    /// Returns whether a policy wants the flow archived.
+    fn archive(&mut self, event: &Event) -> bool {
+        self.other_interfaces.refresh(&mut self.engine);
+        let selected = self.engine.select(event).unwrap_or_default();
+        let requests = archive::requests(event, &selected, &self.engine.history);
+        if !requests.is_empty() {
+            self.engine.finish(event, &[], Timestamp::now());
+        }
+        let has_flow = requests.iter().any(|request| request.flow.is_some());
+        requests.into_iter().for_each(|request| self.queue.add(request));
+        has_flow
+    }
+}
+
+fn log_outcomes(outcomes: &[(ArchiveRequest, ArchiveOutcome)]) {
+    for (request, outcome) in outcomes {
+        tracing::info!(event = request.id, archived = outcome.as_str(), "archive");
+    }
+}

@@ -1,0 +1,130 @@
+//! `trawl-standalone export`: writes archived flows into the output directory as signed files.
+
+mod job;
+mod listing;
+mod replacement;
+mod writer;
+
+use std::fs;
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::process::ExitCode;
+
+use anyhow::{Context as _, bail, ensure};
+use rustix::process::{Gid, Uid, geteuid};
+use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
+use trawl_control::{Client, Feature};
+use trawl_recorder::archive::NO_ARCHIVE;
+use trawl_serve::signals::ShutdownSignals;
+
+use crate::directory::{ArchiveSource, STATE};
+use crate::own_daemon::{OwnDaemon, is_absent};
+use crate::{ExportArgs, print};
+use listing::Listing;
+use writer::ExportWriter;
+
+const EXIT_NOT_FOUND: u8 = 3;
+const EXIT_INCOMPLETE: u8 = 4;
+
+/// Exports or lists the selected alerts. Call it before the process has a second thread.
+///
+/// # Errors
+/// The directory or the archive cannot be used, or no alert could be exported.
+pub async fn export(args: ExportArgs) -> anyhow::Result<ExitCode> {
+    args.logs.init();
+    let mut signals = ShutdownSignals::new()?;
+    let mut source = become_owner(&args.output)
+        .and_then(|()| ArchiveSource::load(&args.output))
+        .with_context(|| format!("--output {}", args.output.display()))?;
+    trawl_filter::decode::configure_ports(&source.tunnel_ports);
+    let mut daemon = None;
+    if let Some(socket) = &args.socket {
+        source.socket.clone_from(socket);
+    } else if let Some(archive) = source.own_archive.take()
+        && !is_own_daemon_running(&source.socket).await
+    {
+        let started = OwnDaemon::start(&args.output.join(STATE), archive, &source.tunnel_ports).await?;
+        source.socket = daemon.insert(started).client.socket().into();
+    }
+    let result = tokio::select! {
+        result = export_from(source, &args) => result,
+        () = signals.recv() => Err(anyhow::anyhow!("interrupted; repeat the command to export the rest")),
+    };
+    if let Some(daemon) = daemon {
+        daemon.stop().await;
+    }
+    result
+}
+
+/// Continues as the user who owns the directory. The service can then read and delete the exports, and root follows no path
+/// that the service has written.
+fn become_owner(output: &Path) -> anyhow::Result<()> {
+    const DENIED: &str = "it belongs to another user; run this with sudo";
+    let state = match fs::symlink_metadata(output.join(STATE)) {
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => bail!(DENIED),
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            bail!("not an output directory of trawl-standalone; the service uses /var/lib/trawl/INTERFACE")
+        }
+        other => other?,
+    };
+    let (user, group) = (Uid::from_raw(state.uid()), Gid::from_raw(state.gid()));
+    if user == geteuid() {
+        return Ok(());
+    }
+    ensure!(geteuid().is_root(), DENIED);
+    set_thread_groups(&[])
+        .and_then(|()| set_thread_res_gid(group, group, group))
+        .and_then(|()| set_thread_res_uid(user, user, user))
+        .context("cannot become its owner")
+}
+
+/// The socket was in a temporary directory, whose name another user may have taken since.
+async fn is_own_daemon_running(socket: &Path) -> bool {
+    let directory = socket.parent().and_then(|path| path.symlink_metadata().ok());
+    directory.is_some_and(|directory| directory.uid() == geteuid().as_raw())
+        && !is_absent(&Client::new(socket)).await
+}
+
+async fn export_from(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result<ExitCode> {
+    let daemon = Client::new(&source.socket);
+    let status = daemon.status().await.context("the archive is unavailable")?;
+    ensure!(status.features.contains(&Feature::Archive), NO_ARCHIVE);
+    let listing = Listing::read(&daemon, &source.tap, args)
+        .await
+        .context("cannot read the archive")?;
+    if listing.alerts.is_empty() || args.since.is_some() {
+        for warning in listing::status_warnings(&status, &source.tap, args) {
+            eprintln!("warning: {warning}");
+        }
+    }
+    if listing.unreadable > 0 {
+        eprintln!(
+            "warning: alerts may be missing, because blocks of the archive are damaged or have another key: {}",
+            listing.unreadable
+        );
+    }
+    if listing.alerts.is_empty() {
+        ensure!(
+            listing.unreadable == 0,
+            "the readable part of the archive has no such alert"
+        );
+        eprintln!("error: {}", listing::not_found(&source.tap, args));
+        return Ok(EXIT_NOT_FOUND.into());
+    }
+    let mut is_complete = listing.unreadable == 0;
+    if args.list {
+        listing.lines().for_each(|line| print(&line));
+    } else {
+        let writer = ExportWriter::open(&args.output, source).await?;
+        let counts = writer.write_all(listing.alerts.into_values()).await?;
+        print(&counts.to_string());
+        ensure!(counts.written + counts.kept > 0, "no alert was exported");
+        is_complete &= counts.failed + counts.with_warning == 0;
+    }
+    Ok(if is_complete {
+        ExitCode::SUCCESS
+    } else {
+        EXIT_INCOMPLETE.into()
+    })
+}

@@ -1,0 +1,68 @@
+//! The CaptureJob that exports the flow of an archived alert.
+
+use anyhow::{Context as _, anyhow};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde_json::json;
+use trawl_api::{ByteSize, CaptureJob, CaptureJobSpec, GoDuration, LocalRef, RequestType};
+use trawl_events::details::Signature;
+use trawl_events::observation::Flow;
+use trawl_policy::archive::ArchivedEvent;
+use trawl_policy::flow_filter;
+
+use crate::directory::ArchiveSource;
+
+/// The most that the daemon exports of a flow.
+const MAX_BYTES: u64 = 64 << 20;
+
+pub fn name(alert: &ArchivedEvent) -> String {
+    format!("alert-{}", alert.id)
+}
+
+pub fn build(alert: &ArchivedEvent, source: &ArchiveSource, now: Timestamp) -> anyhow::Result<CaptureJob> {
+    let flow = flow(alert).context("the alert names no flow")?;
+    let filter = flow_filter(&flow, signature(alert)?.as_ref()).map_err(|failure| anyhow!("{failure}"))?;
+    let spec = CaptureJobSpec {
+        request_type: RequestType::Manual,
+        tap_ref: LocalRef::new(source.tap.name.clone()),
+        target_node: Some(source.node.clone()),
+        filter: Some(filter),
+        filter_tunnels: Some(true),
+        duration: GoDuration::parse("1s")?,
+        snaplen: 0,
+        max_size: ByteSize::from_bytes(MAX_BYTES),
+        pre_trigger: None,
+        other_flows_pre_trigger: None,
+        retention: alert.retention.clone(),
+        policy_ref: None,
+        trigger: None,
+        for_event: Some(Box::new(alert.trigger.clone())),
+        from_archive: Some(true),
+        deduplication_key: None,
+    };
+    let mut job = CaptureJob::new(&name(alert), spec);
+    job.metadata.uid = Some(name(alert));
+    job.metadata.creation_timestamp = Some(Time(now));
+    Ok(job)
+}
+
+pub fn flow(alert: &ArchivedEvent) -> Option<Flow> {
+    let flow = alert.trigger.flow.as_ref()?;
+    let flow = json!({
+        "source": {"ip": flow.source_ip, "port": flow.source_port},
+        "destination": {"ip": flow.destination_ip, "port": flow.destination_port},
+        "protocol": flow.protocol.as_deref().map(str::to_ascii_lowercase),
+    });
+    serde_json::from_value(flow).ok()
+}
+
+/// The fields of the alert on which its filter depends.
+fn signature(alert: &ArchivedEvent) -> serde_json::Result<Option<Signature>> {
+    let signature = alert.trigger.suricata.as_ref().map(|rule| {
+        serde_json::from_value(json!({
+            "rule_id": rule.rule_id, "severity": rule.severity, "category": "", "message": "",
+            "ipv4_mapped": alert.ipv4_mapped, "unverified_ip": rule.unverified_ip, "tunnel_port": rule.tunnel_port,
+        }))
+    });
+    signature.transpose()
+}

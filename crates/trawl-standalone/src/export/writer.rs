@@ -1,0 +1,187 @@
+//! Records, signs and stores the files of many alerts.
+
+use std::fmt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use jiff::Timestamp;
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+use trawl_artifact::signature::SigningKey;
+use trawl_artifact::verdict::Verdict;
+use trawl_config::installation::CaptureDefaults;
+use trawl_control::Client;
+use trawl_lifecycle::capture::recording;
+use trawl_policy::archive::ArchivedEvent;
+use trawl_recorder::Recorder;
+
+use super::job;
+use super::replacement::{Comparison, compare};
+use crate::directory::{ArchiveSource, Exports, read_key};
+use crate::own_daemon::START_TIMEOUT;
+use crate::{print, summary};
+
+/// The files that share one sync.
+const BATCH_FILES: usize = 256;
+const PARALLEL_FILES: usize = 4;
+const LOCK_RETRY: Duration = Duration::from_millis(100);
+
+#[derive(Default)]
+pub struct ExportCounts {
+    pub written: usize,
+    pub kept: usize,
+    pub failed: usize,
+    /// Written or kept files that may lack the packets of their alert.
+    pub with_warning: usize,
+}
+
+impl fmt::Display for ExportCounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            written,
+            kept,
+            failed,
+            with_warning,
+        } = self;
+        write!(
+            f,
+            "{written} written, {kept} kept, {failed} failed, {with_warning} with a warning"
+        )
+    }
+}
+
+struct ExportedFile {
+    is_new: bool,
+    has_warning: bool,
+    lines: String,
+}
+
+pub struct ExportWriter {
+    exports: Exports,
+    key: SigningKey,
+    source: ArchiveSource,
+    slots: Semaphore,
+}
+
+impl ExportWriter {
+    /// Waits for the end of another export into the directory, and deletes the expired exports.
+    pub async fn open(output: &Path, source: ArchiveSource) -> anyhow::Result<Arc<Self>> {
+        let mut is_waiting = false;
+        let exports = loop {
+            if let Some(exports) =
+                Exports::try_open(output).context("cannot write into the output directory")?
+            {
+                break exports;
+            }
+            if !std::mem::replace(&mut is_waiting, true) {
+                eprintln!("waiting for another process that writes or deletes exports in this directory");
+            }
+            tokio::time::sleep(LOCK_RETRY).await;
+        };
+        exports
+            .delete_expired(Timestamp::now())
+            .context("cannot delete expired exports")?;
+        Ok(Arc::new(Self {
+            exports,
+            key: read_key(output)?,
+            source,
+            slots: Semaphore::new(PARALLEL_FILES),
+        }))
+    }
+
+    /// Prints the result for each alert when its file is in place.
+    pub async fn write_all(
+        self: Arc<Self>,
+        mut alerts: impl ExactSizeIterator<Item = ArchivedEvent>,
+    ) -> anyhow::Result<ExportCounts> {
+        let mut counts = ExportCounts::default();
+        while alerts.len() > 0 {
+            let batch = self.write_batch(alerts.by_ref().take(BATCH_FILES)).await;
+            for (name, result) in batch.context("the export has stopped")? {
+                match result {
+                    Ok(file) => {
+                        counts.written += usize::from(file.is_new);
+                        counts.kept += usize::from(!file.is_new);
+                        counts.with_warning += usize::from(file.has_warning);
+                        print(&format!("{name}: {}", file.lines));
+                    }
+                    Err(error) => {
+                        counts.failed += 1;
+                        eprintln!("{name}: failed: {error:#}");
+                    }
+                }
+            }
+        }
+        Ok(counts)
+    }
+
+    async fn write_batch(
+        self: &Arc<Self>,
+        alerts: impl Iterator<Item = ArchivedEvent>,
+    ) -> anyhow::Result<Vec<(String, anyhow::Result<ExportedFile>)>> {
+        self.exports.begin_batch()?;
+        let mut running = JoinSet::from_iter(alerts.map(|alert| {
+            let writer = self.clone();
+            async move { (job::name(&alert), writer.write(&alert).await) }
+        }));
+        let mut results = Vec::new();
+        while let Some((name, result)) = running.join_next().await.transpose()? {
+            if result.is_err() {
+                // Without a daemon, each further alert would wait for its own timeout.
+                Client::new(&self.source.socket).status().await?;
+            }
+            results.push((name, result));
+        }
+        self.exports.commit_batch()?;
+        Ok(results)
+    }
+
+    async fn write(&self, alert: &ArchivedEvent) -> anyhow::Result<ExportedFile> {
+        let _slot = self.slots.acquire().await?;
+        let job = job::build(alert, &self.source, Timestamp::now())?;
+        let defaults = CaptureDefaults {
+            drop_duplicates: self.source.drop_duplicates,
+            ..CaptureDefaults::default()
+        };
+        let spec = recording(&job, self.source.tap.clone(), defaults);
+        let recorder = Recorder {
+            socket: self.source.socket.clone(),
+            start_budget: START_TIMEOUT,
+            has_first_answer: watch::Sender::default(),
+        };
+        let (staged, no_sigterm) = (self.exports.staged_file(&job), watch::Sender::default());
+        let mut new = recorder
+            .record(&spec, &staged, &drop, no_sigterm.subscribe())
+            .await?;
+        let warning = new
+            .problem
+            .clone()
+            .or(new.verdict.as_ref().and_then(Verdict::warning));
+        ensure!(
+            new.manifest.packet_count > 0,
+            "the archive has no packet of its flow: {}",
+            warning.unwrap_or_default()
+        );
+        let (file, earlier) = (self.exports.file(&job), self.exports.earlier(&job));
+        let comparison = earlier.map_or(Comparison::Better, |earlier| compare(&new.manifest, &earlier));
+        let lines = match comparison {
+            Comparison::Better => {
+                self.key.sign(&mut new.manifest)?;
+                self.exports.add_to_batch(&job, &new.manifest)?;
+                summary::report(&job, &new, &file)
+            }
+            Comparison::Same => format!("kept, {}", summary::report(&job, &new, &file)),
+            Comparison::Worse => format!(
+                "warning: kept, because the archive no longer has all of it: {}",
+                file.display()
+            ),
+        };
+        Ok(ExportedFile {
+            is_new: comparison == Comparison::Better,
+            has_warning: warning.is_some() || comparison == Comparison::Worse,
+            lines,
+        })
+    }
+}

@@ -1,0 +1,221 @@
+//! The archive of alert flows, and `export`.
+
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::*;
+
+/// The alerts do not say when their flows began, which may have been before the history.
+const ARCHIVED: &str = r#""archived":"Partial""#;
+
+impl Running {
+    fn terminate(mut self) {
+        kill_process(Pid::from_child(&self.0), Signal::TERM).unwrap();
+        assert!(self.0.wait().unwrap().success());
+    }
+}
+
+impl Machine {
+    fn archiving_only() -> Self {
+        let machine = Self::new();
+        let policy = fs::read_to_string(machine.path("policy.yaml")).unwrap();
+        fs::write(machine.path("policy.yaml"), policy + "  createJobs: false\n").unwrap();
+        machine
+    }
+
+    fn with_own_daemon(&self) -> Command {
+        let mut command = self.namespace.command(PROGRAM);
+        command.args([
+            "-f",
+            "policy.yaml",
+            "-i",
+            NEAR,
+            "--eve",
+            "eve.json",
+            "-o",
+            NEAR,
+            "--history=8Mi",
+        ]);
+        command
+    }
+
+    fn printed(&self) -> String {
+        fs::read_to_string(self.path("log")).unwrap()
+    }
+
+    /// Fails unless the command has this exit code and prints these words. Returns all that it printed.
+    #[track_caller]
+    fn export(&self, arguments: &str, code: i32, words: &str) -> String {
+        let mut command = self.namespace.command(PROGRAM);
+        command
+            .args(["export", "-o", NEAR])
+            .args(arguments.split_whitespace());
+        let output = command.current_dir(self.root.path()).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(
+            output.status.code() == Some(code) && text.contains(words),
+            "{}: {text}",
+            output.status
+        );
+        text
+    }
+}
+
+#[test]
+fn alert_just_before_shutdown_is_exported_without_a_daemon() {
+    let machine = Machine::archiving_only();
+    // As under sudo in a private home directory.
+    chown(machine.root.path(), Some(USER), Some(USER)).unwrap();
+    fs::set_permissions(machine.root.path(), PermissionsExt::from_mode(0o700)).unwrap();
+    let running = machine.start(&mut machine.with_own_daemon());
+    machine.raise_alert(1);
+    running.terminate();
+    let listed = machine.export("--since 1h --list", 0, "udp 10.9.0.1:1 -> 10.9.0.2:53  rule 1");
+    let id = &listed[..32];
+    assert!(
+        machine
+            .printed()
+            .contains(&format!(r#""event":"{id}",{ARCHIVED}"#))
+    );
+    assert_eq!(machine.files("", ".pcapng"), [""; 0]);
+    machine.export(&format!("--for {id}"), 0, &format!("alert-{id}.pcapng"));
+    machine.check_only_capture();
+}
+
+#[test]
+fn repeated_export_replaces_only_a_shorter_or_damaged_file() {
+    let machine = Machine::archiving_only();
+    let running = machine.start(&mut machine.with_own_daemon());
+    let sender = machine.namespace.sender(FAR);
+    let send = |number| sender.send(&frame_from(1, number, 53)).unwrap();
+    (0..5).for_each(send);
+    machine.log_alert(1);
+    machine.wait_printed(ARCHIVED);
+    machine.wait_printed("ArchiveOnly");
+    machine.export("--since 1h", 0, "the flow had not ended");
+    machine.export("--since 1h", 0, "0 written, 1 kept");
+    let state = machine.path(NEAR).join(".state");
+    let in_state = |script| {
+        machine
+            .namespace
+            .shell(&format!("cd {}; {script}", state.display()))
+    };
+    in_state("cp -a archive shorter");
+
+    (5..10).for_each(send);
+    blocking::until_true("the rest of the flow", || {
+        machine.export("--since 1h", 0, "").contains("packets 10")
+    });
+    fs::write(&machine.files("", ".pcapng")[0], "damaged").unwrap();
+    machine.export("--since 1h", 0, "1 written");
+    running.terminate();
+
+    in_state("rm -r archive; mv shorter archive");
+    machine.export("--since 1h", 4, "the archive no longer has all of it");
+    machine.check_only_capture();
+}
+
+#[test]
+fn export_by_root_belongs_to_the_service_and_expires() {
+    let machine = Machine::archiving_only();
+    let (daemon, mut service) = machine.service();
+    let running = machine.start(&mut service);
+    machine.raise_alert(1);
+    machine.wait_printed(ARCHIVED);
+    machine.export("--since 1h", 0, "1 written");
+    machine.check_only_capture();
+    for file in ["", ".state", ".state/exports"]
+        .map(|name| machine.files(name, ""))
+        .concat()
+    {
+        let found = fs::metadata(&file).unwrap();
+        assert_eq!((found.uid(), found.mode() & 0o77), (USER, 0), "{file}");
+    }
+    let mut stranger = Command::new(service.get_program());
+    stranger
+        .args(["export", "--since=1h", "-o"])
+        .arg(machine.path(NEAR));
+    let refused = stranger.uid(USER - 1).output().unwrap();
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("belongs to another user"));
+    running.terminate();
+    machine.export("--since 1h", 0, "packets 10");
+
+    let path = machine.files(".state/exports", ".json").remove(0);
+    let mut job: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    job["metadata"]["creationTimestamp"] =
+        json!(Timestamp::now() - jiff::SignedDuration::from_hours(31 * 24));
+    fs::write(path, job.to_string()).unwrap();
+    let _running = machine.start(&mut service);
+    machine.wait_printed("deleted after its retention");
+    assert_eq!(
+        [machine.files("", ".pcapng"), machine.files("", ".json")].concat(),
+        [""; 0]
+    );
+    assert!(!machine.printed().contains("capturing"));
+    drop(daemon);
+    machine.export("--since 1h", 1, "the archive is unavailable");
+}
+
+#[test]
+fn flows_are_archived_while_decisions_wait_for_the_disk() {
+    let machine = Machine::new();
+    let _running = machine.start(machine.with_own_daemon().env("TMPDIR", machine.root.path()));
+    // Writing the position in the log blocks for ever.
+    let partial = machine.path(NEAR).join(".state/cursor.partial");
+    blocking::until_true("the pipe", || {
+        Command::new("mkfifo").arg(&partial).status().unwrap().success()
+    });
+    machine.raise_alert(1);
+    machine.wait_printed(ARCHIVED);
+    let sender = machine.namespace.sender(FAR);
+    for port in 2..=300 {
+        sender.send(&frame_from(port, 0, 53)).unwrap();
+        machine.log_alert(port);
+    }
+    blocking::until(
+        "all flows",
+        || machine.printed().matches(ARCHIVED).count(),
+        |count| *count == 300,
+    );
+    assert!(machine.printed().matches(r#""decision""#).count() <= 1);
+    machine.export("--since 1h", 0, "300 written");
+    assert_eq!(machine.files("", ".pcapng").len(), 300);
+}
+
+#[test]
+fn export_says_why_it_found_nothing() {
+    let machine = Machine::archiving_only();
+    machine.export("--since 1h", 1, "not an output directory");
+    assert!(!machine.path(NEAR).exists());
+    machine.export("", 2, "--for <ID>|--since <TIME>");
+    machine.export("--for ../x", 2, "32 hexadecimal digits");
+    machine.export("--since yesterday", 2, "must be an age");
+
+    fs::write(machine.path("key"), [1; 32]).unwrap();
+    let running = machine.start(machine.with_own_daemon().env("TRAWL_ARCHIVE_KEY", "key"));
+    machine.export("--since 1h", 3, "has no alert since");
+    machine.raise_alert(1);
+    running.terminate();
+    machine.export(&format!("--since {}", Timestamp::now()), 3, "has no alert since");
+    machine.export(&format!("--for {:032x}", 7), 3, "has no alert 0000");
+    machine.export("--since 1h", 0, "1 written");
+    fs::write(machine.path("key"), [2; 32]).unwrap();
+    machine.export("--since 1h", 1, "damaged or have another key");
+    machine.check_only_capture();
+}
+
+#[test]
+fn unusable_archive_gives_few_warnings() {
+    let machine = Machine::archiving_only();
+    let running = machine.start(
+        machine
+            .with_own_daemon()
+            .env("TRAWL_ARCHIVE_DIR", "policy.yaml/archive"),
+    );
+    (1..=20).for_each(|port| machine.raise_alert(port));
+    machine.wait_printed("not stored (check the disk");
+    machine.wait_printed("the archive has a problem");
+    running.terminate();
+    assert!(machine.printed().matches("were not archived").count() <= 2);
+}
