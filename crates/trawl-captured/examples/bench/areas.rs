@@ -24,6 +24,7 @@ pub enum Area {
     Feed,
     Reach,
     Link,
+    Evidence,
 }
 
 impl Area {
@@ -38,6 +39,7 @@ impl Area {
             Self::Feed => "feed",
             Self::Reach => "reach",
             Self::Link => "link",
+            Self::Evidence => "evidence",
         }
     }
 }
@@ -142,7 +144,13 @@ pub fn comparisons(arguments: &Arguments) -> Vec<Comparison> {
                 })
                 .collect(),
             // The other areas have no comparisons of this kind.
-            Area::Packets | Area::Ladder | Area::Resources | Area::Feed | Area::Reach | Area::Link => vec![],
+            Area::Packets
+            | Area::Ladder
+            | Area::Resources
+            | Area::Feed
+            | Area::Reach
+            | Area::Link
+            | Area::Evidence => vec![],
         }
     };
     match arguments.area {

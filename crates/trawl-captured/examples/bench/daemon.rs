@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use trawl_control::{
-    Attach, Attachment, AttachmentStatus, CancelHandle, Capture, ChecksumAlgorithm, Client, InterfaceSpec,
-    Replies, Reply, Source, Started, StopReason, TapIdentity,
+    Attach, Attachment, AttachmentStatus, CancelHandle, Capture, ChecksumAlgorithm, Client, ExportFlow,
+    InterfaceSpec, Replies, Reply, Source, Started, StopReason, TapIdentity,
 };
 
 use crate::Outcome;
@@ -27,7 +27,7 @@ pub struct Daemon {
     pub child: Child,
     client: Client,
     runtime: tokio::runtime::Runtime,
-    _attachment: Attachment,
+    attachment: Option<Attachment>,
     captures: Vec<Running>,
 }
 
@@ -37,11 +37,31 @@ struct Running {
     file: PathBuf,
 }
 
-fn tap() -> TapIdentity {
+pub fn tap() -> TapIdentity {
     TapIdentity {
         namespace: "trawl-system".into(),
         name: "bench".into(),
         uid: "bench".into(),
+    }
+}
+
+fn capture_request(filter: &str, pre_trigger_ms: u64) -> Capture {
+    Capture {
+        tap: tap(),
+        filter: Some(filter.to_owned()).filter(|filter| !filter.is_empty()),
+        filter_tunnels: false,
+        drop_duplicates: false,
+        duration_ms: 3_600_000,
+        max_size_bytes: 1 << 30,
+        snaplen: 0,
+        trigger_ns: None,
+        pre_trigger_ms,
+        comments: vec![],
+        checksum: ChecksumAlgorithm::Crc32,
+        event: None,
+        tunnel_port: None,
+        flow_starts: false,
+        priority: None,
     }
 }
 
@@ -65,6 +85,13 @@ impl Daemon {
         listen: Listen,
         options: &[String],
     ) -> Outcome<Self> {
+        let mut daemon = Self::serve(network, captured, options)?;
+        daemon.attach(network, listen)?;
+        Ok(daemon)
+    }
+
+    /// Starts the daemon without an interface.
+    pub fn serve(network: &BenchNetwork, captured: &Path, options: &[String]) -> Outcome<Self> {
         let socket = network.path("captured.sock");
         let _ = std::fs::remove_file(&socket);
         let mut command = network.command();
@@ -84,7 +111,16 @@ impl Daemon {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
-        let client = Client::new(&socket);
+        Ok(Self {
+            child,
+            client: Client::new(&socket),
+            runtime,
+            attachment: None,
+            captures: vec![],
+        })
+    }
+
+    pub fn attach(&mut self, network: &BenchNetwork, listen: Listen) -> Outcome<()> {
         let interface = InterfaceSpec {
             interface: network.near.clone(),
             promiscuous: true,
@@ -94,13 +130,29 @@ impl Daemon {
             Listen::Node => Source::NodeInterface(interface),
         };
         let attach = Attach::new(tap(), source);
-        let _attachment = runtime.block_on(client.attach(attach))?;
-        Ok(Self {
-            child,
-            client,
-            runtime,
-            _attachment,
-            captures: vec![],
+        self.attachment = Some(self.runtime.block_on(self.client.attach(attach))?);
+        Ok(())
+    }
+
+    pub fn request<T>(&self, request: impl AsyncFnOnce(&Client) -> T) -> T {
+        self.runtime.block_on(request(&self.client))
+    }
+
+    /// Writes the archived flow of an event into a file.
+    pub fn export(&self, fingerprint: String, path: &Path) -> Outcome<()> {
+        let capture = Capture {
+            max_size_bytes: 64 << 20,
+            ..capture_request("", 0)
+        };
+        self.request(async |client| {
+            let request = ExportFlow { fingerprint, capture };
+            let (mut replies, _cancel) = client.export_flow(request, File::create(path)?).await?;
+            while let Some(reply) = replies.next().await? {
+                if matches!(reply, Reply::Ended(_)) {
+                    return Ok(());
+                }
+            }
+            Err("an export ended without a summary".into())
         })
     }
 
@@ -120,23 +172,7 @@ impl Daemon {
             .create(true)
             .truncate(true)
             .open(&path)?;
-        let request = Capture {
-            tap: tap(),
-            filter: Some(filter.to_owned()).filter(|filter| !filter.is_empty()),
-            filter_tunnels: false,
-            drop_duplicates: false,
-            duration_ms: 3_600_000,
-            max_size_bytes: 1 << 30,
-            snaplen: 0,
-            trigger_ns: None,
-            pre_trigger_ms,
-            comments: vec![],
-            checksum: ChecksumAlgorithm::Crc32,
-            event: None,
-            tunnel_port: None,
-            flow_starts: false,
-            priority: None,
-        };
+        let request = capture_request(filter, pre_trigger_ms);
         let running = self.runtime.block_on(async {
             let (mut replies, cancel) = self.client.capture(request, &file).await?;
             loop {

@@ -15,9 +15,13 @@ mod write_back;
 use crate::report::{self, Conditions};
 use crate::{Arguments, Outcome};
 use results::Results;
+pub use results::{Round, print_header};
+pub use sender::{Sender, Traffic};
+pub use sensor::background_rules;
+pub use setup::{SETTLING_TIME, Setup, at_rate};
 
 /// About 1 Gbit/s of the mix.
-const RATE: u64 = 130_000;
+pub const RATE: u64 = 130_000;
 const DISK: &str = "--disk-history=2Gi";
 const BUSY_POLL: &str = "--busy-poll=50";
 

@@ -1,6 +1,6 @@
 //! `dev/bench packets|capture|needle|queues|ladder`: compares captured with tcpdump, dumpcap and netsniff-ng, in interleaved
 //! rounds of one run. `dev/bench resources`: what captured alone needs. `dev/bench reach`: how far back its history reaches.
-//! `dev/bench link`: what recording costs on traffic that resembles a link.
+//! `dev/bench link`: what recording costs on traffic that resembles a link. `dev/bench evidence`: which alerts get their packets.
 //!
 //! Frames go through a veth pair whose receiving end has NAPI threads of its own. These threads and the receiver share
 //! one core, the generator has another. Counted are the packets in the files that were written, and without a capture what
@@ -8,6 +8,7 @@
 
 mod areas;
 mod daemon;
+mod evidence;
 mod feed;
 mod ladder;
 mod link;
@@ -52,10 +53,10 @@ struct Arguments {
         default_value = "reach,cost,peers,sensor,lossless"
     )]
     parts: Vec<link::Part>,
-    /// link: the program Suricata.
+    /// link and evidence: the program Suricata.
     #[arg(long, default_value = "suricata")]
     suricata: String,
-    /// link: a file with rules for Suricata, instead of generated rules.
+    /// link and evidence: a file with rules for Suricata, instead of generated rules.
     #[arg(long)]
     rules: Option<PathBuf>,
     /// JSON file to write.
@@ -79,6 +80,8 @@ struct Arguments {
     /// Frames sent per second; without it as many as the generator can send.
     #[arg(long)]
     rate: Option<u64>,
+    #[command(flatten)]
+    evidence: evidence::Options,
 }
 
 fn main() -> Outcome<()> {
@@ -106,6 +109,9 @@ fn main() -> Outcome<()> {
     }
     if arguments.area == areas::Area::Link {
         return link::run(&arguments, &conditions);
+    }
+    if arguments.area == areas::Area::Evidence {
+        return evidence::run(&arguments, &conditions);
     }
     let (mut rows, mut failed) = (vec![], 0);
     for comparison in areas::comparisons(&arguments) {

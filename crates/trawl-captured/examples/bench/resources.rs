@@ -73,7 +73,7 @@ fn measure(
     })
 }
 
-fn resident_bytes(process: u32) -> Outcome<u64> {
+pub fn resident_bytes(process: u32) -> Outcome<u64> {
     let status = std::fs::read_to_string(format!("/proc/{process}/status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let kib = line.and_then(|line| line.trim().strip_suffix(" kB")?.parse::<u64>().ok());

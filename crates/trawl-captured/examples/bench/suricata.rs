@@ -37,7 +37,7 @@ impl Drop for Program {
 }
 
 pub struct Suricata {
-    /// Suricata, or `trawl-captured feed` with Suricata as its child.
+    /// Suricata, or the program that runs it on a feed.
     program: Program,
     pub id: u32,
 }
@@ -90,6 +90,18 @@ impl Suricata {
     /// The process of the command, which on a feed is not Suricata itself.
     pub fn command_id(&self) -> u32 {
         self.program.0.id()
+    }
+
+    /// Suricata, and its ancestors up to the process of the command.
+    pub fn processes(&self) -> Outcome<Vec<u32>> {
+        let (mut processes, mut id) = (vec![self.id], self.id);
+        while id != self.command_id() {
+            let status = fs::read_to_string(format!("/proc/{id}/status"))?;
+            let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"));
+            id = parent.unwrap_or_default().trim().parse()?;
+            processes.push(id);
+        }
+        Ok(processes)
     }
 
     /// Stops it, and returns the records of its EVE log.

@@ -4,6 +4,7 @@
 //! queue by the sending core. So for two queues, the sender divides the flows as RSS would, and moves between two cores.
 
 use std::io;
+use std::iter::Peekable;
 use std::time::{Duration, Instant};
 
 use trawl_traffic::frame::{Shape, Template};
@@ -50,9 +51,13 @@ enum Socket {
     Packet(PacketSender),
 }
 
+/// Frames, each with the number of frames that precede it.
+type PlantedFrames = Box<dyn Iterator<Item = (u64, Vec<u8>)> + Send>;
+
 pub struct Sender {
     socket: Socket,
     frames: Box<dyn Iterator<Item = Vec<u8>> + Send>,
+    planted: Option<Peekable<PlantedFrames>>,
     /// The cores that send, the current one first.
     cores: Vec<usize>,
     pub opening_frames: u64,
@@ -89,10 +94,24 @@ impl Sender {
         Ok(Self {
             socket,
             frames,
+            planted: None,
             cores,
             opening_frames,
             total: 0,
         })
+    }
+
+    /// Inserts frames into the traffic of the next plan, at these rising positions.
+    pub fn plant(&mut self, frames: impl Iterator<Item = (u64, Vec<u8>)> + Send + 'static) {
+        self.planted = Some((Box::new(frames) as PlantedFrames).peekable());
+    }
+
+    fn frame_at(&mut self, position: u64) -> Option<Vec<u8>> {
+        let planted = self
+            .planted
+            .as_mut()
+            .and_then(|frames| frames.next_if(|(due, _)| *due <= position));
+        planted.map(|(_, frame)| frame).or_else(|| self.frames.next())
     }
 
     pub fn burst_frames(&self) -> u64 {
@@ -110,7 +129,7 @@ impl Sender {
         let (began, count, mut sent) = (Instant::now(), plan.count.unwrap_or(u64::MAX), Sent::default());
         while sent.frames < count && plan.duration.is_none_or(|time| began.elapsed() < time) {
             let length = (count - sent.frames).min(self.burst_frames());
-            let burst = Vec::from_iter(self.frames.by_ref().take(length as usize));
+            let burst = Vec::from_iter((0..length).filter_map(|at| self.frame_at(sent.frames + at)));
             self.send_burst(&burst)?;
             sent.frames += length;
             sent.bytes += burst.iter().map(|frame| frame.len() as u64).sum::<u64>();

@@ -17,6 +17,9 @@ use crate::{Arguments, Outcome};
 /// Low enough for Suricata on one core, since a lost packet can change the alerts.
 const RATE: u64 = 50_000;
 const GENERATED_RULES: u64 = 2000;
+/// The protocol and the buffer of a rule.
+const HTTP: (&str, &str) = ("http", "http.uri; ");
+const DNS: (&str, &str) = ("dns", "dns.query; ");
 const BYPASS: [&str; 3] = [
     "--set=stream.bypass=yes",
     "--set=app-layer.protocols.tls.encryption-handling=bypass",
@@ -52,7 +55,12 @@ pub struct Analysis {
 }
 
 pub fn run(arguments: &Arguments, results: &mut Results) -> Outcome<()> {
-    let rules = rules(arguments)?;
+    let rules = [
+        rule(HTTP, NEEDLE_PATH, 0),
+        rule(DNS, NEEDLE_NAME, 1),
+        background_rules(arguments)?,
+    ]
+    .concat();
     let started = SENSORS
         .iter()
         .map(|(sensor, _)| start(*sensor, &rules, arguments));
@@ -102,23 +110,22 @@ pub fn run(arguments: &Arguments, results: &mut Results) -> Outcome<()> {
     Ok(())
 }
 
-/// The rules for the needles, and `--rules` or patterns that match nothing.
-fn rules(arguments: &Arguments) -> Outcome<String> {
-    let rule = |(protocol, buffer): (&str, &str), content: &str, number: u64| {
-        let sid = 1_900_000 + number;
-        format!("alert {protocol} any any -> any any ({buffer}content:\"{content}\"; sid:{sid};)\n")
-    };
-    let (http, dns) = (("http", "http.uri; "), ("dns", "dns.query; "));
-    let kinds = [http, dns, ("tls", "tls.sni; "), ("tcp", ""), ("udp", "")];
+fn rule((protocol, buffer): (&str, &str), content: &str, number: u64) -> String {
+    let sid = 1_900_000 + number;
+    format!("alert {protocol} any any -> any any ({buffer}content:\"{content}\"; sid:{sid};)\n")
+}
+
+/// `--rules`, or patterns that match nothing.
+pub fn background_rules(arguments: &Arguments) -> Outcome<String> {
+    let kinds = [HTTP, DNS, ("tls", "tls.sni; "), ("tcp", ""), ("udp", "")];
     let pattern = |number: u64| format!("{:x}", number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-    let others = match &arguments.rules {
+    Ok(match &arguments.rules {
         Some(file) => std::fs::read_to_string(file)
             .map_err(|error| format!("cannot read {}: {error}", file.display()))?,
         None => (2..GENERATED_RULES)
             .map(|number| rule(kinds[number as usize % kinds.len()], &pattern(number), number))
             .collect(),
-    };
-    Ok([rule(http, NEEDLE_PATH, 0), rule(dns, NEEDLE_NAME, 1), others].concat())
+    })
 }
 
 fn start(sensor: Sensor, rules: &str, arguments: &Arguments) -> Outcome<(Setup, Suricata)> {
@@ -158,7 +165,7 @@ fn on_feed(has_cut_off: bool, rules: &str, arguments: &Arguments) -> Outcome<(Se
     command.extend(["-i", &setup.network.near, "--", &arguments.suricata]);
     command.extend(ON_FEED);
     let suricata = Suricata::start(&setup.network, &command, rules, None)?;
-    setup.programs.extend([suricata.id, suricata.command_id()]);
+    setup.programs.extend(suricata.processes()?);
     Ok((setup, suricata))
 }
 

@@ -63,6 +63,16 @@ impl Setup {
         Ok(setup)
     }
 
+    /// A link with the mix, and the daemon that `serve` starts on it.
+    pub fn served_by(
+        serve: impl FnOnce(&BenchNetwork) -> Outcome<Daemon>,
+        arguments: &Arguments,
+    ) -> Outcome<Self> {
+        let mut setup = Self::new(1, Traffic::Mix, arguments)?;
+        setup.daemon = Some(serve(&setup.network)?);
+        Ok(setup)
+    }
+
     /// A link with the mix, for a program that receives by AF_PACKET.
     pub fn without_daemon(queues: usize, arguments: &Arguments) -> Outcome<Self> {
         let setup = Self::new(queues, Traffic::Mix, arguments)?;
