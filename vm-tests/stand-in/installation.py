@@ -86,6 +86,9 @@ def disks(directory: Path, image: str) -> None:
             "systemctl is-active trawl-captured; findmnt /var/lib/trawl/history | grep vdb"
         )
         sensor.succeed("echo kept | tee /var/lib/trawl/captures/file /var/lib/file")
+        sensor.succeed(
+            "findmnt /var/lib/trawl/archive | grep vdb && touch /var/lib/trawl/archive/file"
+        )
 
         sensor.shut_down()
         plug_stick(
@@ -117,4 +120,5 @@ def disks(directory: Path, image: str) -> None:
         sensor.succeed(
             "[ ! -e /var/lib/file ] && [ ! -e /var/lib/trawl/captures/file ]"
         )
+        sensor.succeed("[ ! -e /var/lib/trawl/archive/file ]")
         sensor.wait_until("test -s /run/trawl/history.key")

@@ -19,6 +19,7 @@ pub const CLOCK: &str = "clock";
 pub const DISK: &str = "disk";
 pub const VERSION: &str = "version";
 
+const ARCHIVE: &str = "archive";
 const LIMITS: &str = "limits";
 const TAPS: &str = "taps";
 const MIN_FREE_BYTES: u64 = 1 << 30;
@@ -40,7 +41,7 @@ impl Check {
 
     /// A warning depends on the traffic, so it affects neither the exit code nor the trial of a new version.
     pub fn is_warning(&self) -> bool {
-        self.name == LIMITS
+        [LIMITS, ARCHIVE].contains(&self.name)
     }
 }
 
@@ -97,6 +98,12 @@ fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
                 .as_ref()
                 .ok()
                 .and_then(workloads::reached_limits)
+                .map(Ok),
+        ),
+        (
+            ARCHIVE,
+            (facts.objects.as_ref().ok())
+                .and_then(workloads::archive_problem)
                 .map(Ok),
         ),
         (

@@ -13,8 +13,8 @@ use serde_json::{Map, Value};
 use trawl_config::names::{is_dns_label, is_dns_subdomain};
 
 use self::site::{
-    BucketStore, Captured, DiskHistory, InstallTarget, MemoryHistory, Rules, Search, StarterPolicy,
-    StarterTap, UpdateSource,
+    BucketStore, Captured, DiskHistory, FlowArchive, InstallTarget, MemoryHistory, Rules, Search,
+    StarterPolicy, StarterTap, UpdateSource,
 };
 use crate::token::Token;
 
@@ -24,7 +24,8 @@ pub(crate) mod syntax;
 mod unusable;
 
 const MAX_BYTES: usize = 65_536;
-const OBJECTS: [&str; 10] = [
+const OBJECTS: [&str; 11] = [
+    "archive",
     "captured",
     "history",
     "install",
@@ -66,6 +67,8 @@ pub struct Configuration {
     pub(crate) store: Option<BucketStore>,
     #[serde(default)]
     pub(crate) history: DiskHistory,
+    #[serde(default)]
+    pub(crate) archive: FlowArchive,
     #[serde(default)]
     pub(crate) memory_history: MemoryHistory,
     #[serde(default)]

@@ -13,6 +13,7 @@ use crate::configuration::{self, Configuration, Management, Mode, is_mac_address
 use crate::settings::Settings;
 use crate::{installation, restore, state, usb};
 
+mod archive;
 mod cpu;
 mod memory;
 
@@ -26,18 +27,19 @@ const CAPTURED: &str = "captured.env";
 const NODE_NAME: &str = "node-name";
 /// The fields of `trawl.json` that every version knows, and those that this one knows besides.
 const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
-const LATER_FIELDS: &str = "tap policy rules retention search store history memoryHistory captured dataDisk proxy update install usb";
+const LATER_FIELDS: &str = "tap policy rules retention search store history archive memoryHistory captured dataDisk proxy update install usb";
 /// Fields that are younger than the object that has them.
-const INNER_FIELDS: [&str; 4] = [
+const INNER_FIELDS: [&str; 5] = [
     "tap.additionalInterfaces",
     "store.s3.proxy",
     "policy.maxCapturesPerRule",
     "policy.maxCapturesPerSource",
+    "policy.archiveFlows",
 ];
 
 pub fn run(settings: &Settings) -> anyhow::Result<()> {
-    // Without a valid file, the size and age of the image would delete a longer history.
-    turn_off_disk_history()?;
+    // Without a valid file, the limits of the image would shrink a larger history or archive.
+    keep_packets_off_disk()?;
     restore::finish_state();
     let credential = std::env::var_os("CREDENTIALS_DIRECTORY")
         .map(|directory| PathBuf::from(directory).join("trawl.config"))
@@ -60,12 +62,14 @@ pub fn run(settings: &Settings) -> anyhow::Result<()> {
     if let Some(storage) = usb::Storage::of(&configuration) {
         remember(usb::STORAGE, &serde_json::to_string(&storage)?);
     }
+    archive::write_key(&configuration.archive)?;
     let memory = &configuration.memory_history;
     for (name, text) in [
         ("authorized_keys", configuration.ssh_keys.join("\n")),
         (
             CAPTURED,
             captured_environment(&configuration.history)
+                + &archive::environment(&configuration.archive)
                 + &memory::environment(memory)
                 + &cpu::environment(&configuration.captured),
         ),
@@ -149,12 +153,12 @@ fn known_fields() -> String {
     format!("{LATER_FIELDS} {}", INNER_FIELDS.join(" "))
 }
 
-/// For this boot.
-pub fn turn_off_disk_history() -> anyhow::Result<()> {
+/// Turns off the disk history and the archive for this boot.
+pub fn keep_packets_off_disk() -> anyhow::Result<()> {
     write(
         &Path::new(DIRECTORY).join(CAPTURED),
         0o600,
-        b"TRAWL_DISK_HISTORY=0\n",
+        b"TRAWL_DISK_HISTORY=0\nTRAWL_ARCHIVE_SIZE=0\n",
     )
 }
 

@@ -1,4 +1,4 @@
-//! A second disk for history and captures. Both keep their paths, on which its directories are mounted.
+//! A second disk for history, archive and captures. They keep their paths, on which its directories are mounted.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -16,9 +16,10 @@ pub const CAPTURES: &str = "/var/lib/trawl/captures";
 pub const RESET_MARK: &str = "reset";
 
 const HISTORY: &str = "/var/lib/trawl/history";
+const ARCHIVE: &str = "/var/lib/trawl/archive";
 const MIN_GIB: u64 = 1;
 
-/// Without its data disk the sensor stores captures on the state partition, and keeps its history in memory only.
+/// Without its data disk the sensor stores captures on the state partition, and keeps no other packets on disk.
 pub fn prepare(settings: &Settings) -> Result<()> {
     let file = configure::applied(settings).and_then(Result::ok);
     // A stick that installs must leave the disk to the sensor that it makes.
@@ -37,12 +38,12 @@ pub fn prepare(settings: &Settings) -> Result<()> {
             &Ok(format!("{} has history and captures", path.display())),
         ),
         Err(error) => {
-            let effect = "until then captures go to the state partition, and the history stays in memory";
+            let effect = "until then captures go to the state partition, the history stays in memory, and no flow is archived";
             notes::put(
                 notes::DATA_DISK,
                 &Err(format!("{error:#}\ncorrect that, and reboot; {effect}")),
             );
-            configure::turn_off_disk_history()?;
+            configure::keep_packets_off_disk()?;
         }
     }
     Ok(())
@@ -110,6 +111,7 @@ fn mount(settings: &Settings, name: &Path) -> Result<PathBuf> {
     let places = [
         (Path::new(HISTORY), root.join("history")),
         (Path::new(CAPTURES), root.join("captures")),
+        (Path::new(ARCHIVE), root.join("archive")),
     ];
     if root.join(RESET_MARK).exists() {
         places
@@ -119,7 +121,7 @@ fn mount(settings: &Settings, name: &Path) -> Result<PathBuf> {
         files::remove(&root.join(RESET_MARK))?;
     }
     for (place, on_disk) in &places {
-        // Two rings of one name cannot be merged, so only the first history moves.
+        // Two histories or archives cannot be merged, so only the first one moves.
         let is_merged = *place == Path::new(CAPTURES);
         take_over(settings, place, on_disk, is_merged)
             .with_context(|| format!("cannot move {}", place.display()))?;

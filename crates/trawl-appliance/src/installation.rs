@@ -11,6 +11,7 @@ use crate::rules;
 
 pub const TAP: &str = "mirror";
 pub const POLICY: &str = "alerts";
+const ARCHIVE_POLICY: &str = "archive-other-alerts";
 
 /// Rules from a file are in use at most so long after they were copied.
 const FILE_REFRESH_SECONDS: u32 = 300;
@@ -20,6 +21,7 @@ pub fn describe(file: &Configuration, node_name: &str) -> Value {
     let store = file.store.as_ref();
     let tap = file.tap.as_ref().map(|tap| network_tap(tap, node_name));
     let policy = file.policy.as_ref().map(capture_policy);
+    let archive = file.policy.as_ref().and_then(archive_policy);
     json!({
         "fields": fields(file),
         "backend": store.map(|store| json!({"s3": store.s3})),
@@ -27,7 +29,7 @@ pub fn describe(file: &Configuration, node_name: &str) -> Value {
         "objects": Vec::from_iter(store.into_iter().flat_map(secrets).chain(network_policies(file))),
         "patches": Vec::from_iter(store.into_iter().flat_map(|_| ["operator", "gateway"].map(credentials_patch))),
         "search": search(file),
-        "starter": Vec::from_iter(tap.into_iter().chain(policy)),
+        "starter": Vec::from_iter(tap.into_iter().chain(policy).chain(archive)),
     })
 }
 
@@ -184,7 +186,22 @@ fn capture_policy(policy: &StarterPolicy) -> Value {
             spec["rateLimit"][field] = share.into();
         }
     }
+    if policy.archive_flows {
+        spec["archiveFlows"] = true.into();
+    }
     object("trawl.cloud/v1alpha1", "CapturePolicy", POLICY, "spec", spec)
+}
+
+/// Archives the flows of the severities that start no capture.
+fn archive_policy(policy: &StarterPolicy) -> Option<Value> {
+    let others = Vec::from_iter((1..=4).filter(|severity| !policy.severities.contains(severity)));
+    (policy.archive_flows && !others.is_empty()).then(|| {
+        let mut object = capture_policy(policy);
+        object["metadata"]["name"] = ARCHIVE_POLICY.into();
+        object["spec"]["createJobs"] = false.into();
+        object["spec"]["trigger"]["suricataAlert"]["severities"] = others.into();
+        object
+    })
 }
 
 #[cfg(test)]
@@ -272,6 +289,31 @@ mod tests {
         let objects = found["objects"].as_array_mut().expect("objects");
         objects.retain(|object| object["kind"] != "Secret");
         assert!(!found.to_string().contains("hunter2"));
+    }
+
+    #[test]
+    fn sample_archives_the_same_alerts_as_the_sample_policies() {
+        let file: Value =
+            serde_json::from_str(include_str!("../../../images/examples/embedded.json")).unwrap();
+        let found = of(&json!({"tap": file["tap"], "policy": file["policy"]}));
+        for (index, name) in [(1, "capturepolicy-suricata"), (2, "capturepolicy-low-severity")] {
+            let (spec, sample) = (
+                &found["starter"][index]["spec"],
+                trawl_fixtures::cases::sample(name),
+            );
+            assert_eq!(spec["archiveFlows"], true);
+            for field in ["archiveFlows", "createJobs", "trigger"] {
+                assert_eq!(spec[field], sample["spec"][field], "{name}: {field}");
+            }
+        }
+    }
+
+    #[test]
+    fn policy_for_all_severities_needs_no_second_one() {
+        let policy = json!({"archiveFlows": true, "severities": [1, 2, 3, 4]});
+        let found = of(&json!({"tap": {"interface": "enp5s0"}, "policy": policy}));
+        assert_eq!(found["starter"][1]["spec"]["archiveFlows"], true);
+        assert_eq!(found["starter"][2], Value::Null);
     }
 
     #[test]

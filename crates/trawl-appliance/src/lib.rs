@@ -113,8 +113,8 @@ pub enum Cli {
         #[arg(long)]
         replace: bool,
     },
-    /// Erase the captures, packet history, audit ledger, keys and cluster state of this sensor, and reboot; trawl.json
-    /// is kept
+    /// Erase the captures, packet history, archived flows, audit ledger, keys and cluster state of this sensor, and
+    /// reboot; trawl.json is kept
     #[command(after_help = "Example:\n  trawl-appliance reset sensor-1")]
     Reset {
         /// Name of this sensor, as a confirmation

@@ -55,6 +55,8 @@ pub fn run(settings: &Settings, name: &str) -> Result<()> {
         "sfdisk",
         flags.into_iter().chain([&*disk.path, Path::new(number)]),
     )?;
-    println!("{name} reboots without its captures, history, ledger and keys; its SSH host key will be new");
+    println!(
+        "{name} reboots without its captures, history, archive, ledger and keys; its SSH host key will be new"
+    );
     settings.reboot()
 }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::configuration::site::DiskHistory;
 use crate::configuration::{self, Configuration, Mode};
@@ -27,6 +28,16 @@ pub struct Storage {
     history: DiskHistory,
     data_disk: Option<String>,
     bucket: Option<String>,
+    #[serde(default)]
+    archive: ArchiveStorage,
+}
+
+#[derive(Default, PartialEq, Eq, Serialize, Deserialize)]
+struct ArchiveStorage {
+    size: Option<String>,
+    keep_free: Option<String>,
+    /// The state must not have the key itself.
+    key_hash: Option<Vec<u8>>,
 }
 
 impl Storage {
@@ -36,6 +47,11 @@ impl Storage {
             history: file.history.clone(),
             data_disk: file.data_disk.clone(),
             bucket: file.store.as_ref().map(|store| store.s3.bucket.clone()),
+            archive: ArchiveStorage {
+                size: file.archive.size.clone(),
+                keep_free: file.archive.keep_free.clone(),
+                key_hash: file.archive.key_bytes().map(|key| Sha256::digest(key).to_vec()),
+            },
         })
     }
 
@@ -46,6 +62,7 @@ impl Storage {
         };
         let changes = [
             ("history", new.history != self.history),
+            ("archive", new.archive != self.archive),
             (
                 "dataDisk",
                 new.data_disk != self.data_disk && self.data_disk.is_some(),
@@ -250,6 +267,14 @@ mod tests {
             (
                 &[&file(&json!({"history": {"size": "0"}}))],
                 "field history could erase",
+            ),
+            (
+                &[&file(&json!({"archive": {"size": "64Mi"}}))],
+                "field archive could erase",
+            ),
+            (
+                &[&file(&json!({"archive": {"key": "A".repeat(43) + "="}}))],
+                "field archive could erase",
             ),
         ] {
             assert!(decision(Some(&own), files).contains(words), "{words}");

@@ -68,6 +68,18 @@ pub fn reached_limits(objects: &Objects) -> Option<String> {
     (!lines.is_empty()).then(|| lines.join("\n"))
 }
 
+/// Names the first tap whose archive reports a problem. All taps of a node share one archive.
+pub fn archive_problem(objects: &Objects) -> Option<String> {
+    let tap = objects.taps.iter().find(|tap| {
+        let mut targets = tap["status"]["targets"].as_array().into_iter().flatten();
+        targets.any(|target| target["archive"]["problem"].is_string())
+    })?;
+    let name = tap["metadata"]["name"].as_str()?;
+    Some(format!(
+        "cannot store, read or delete some flows; see trawlctl tap describe {name}"
+    ))
+}
+
 /// `None` when the manifests of this boot have no engine. One that lacks disk space is ready, and only sensors notice.
 pub fn search(objects: &Objects) -> Option<Outcome> {
     let targets = (objects.taps.iter()).filter_map(|tap| tap["status"]["targets"].as_array());

@@ -42,6 +42,8 @@ pub(crate) struct StarterPolicy {
     /// The shares have no default, because an update must not change the policy of an existing file.
     pub max_captures_per_rule: Option<u32>,
     pub max_captures_per_source: Option<u32>,
+    /// Off by default, because an update must not begin to store payload.
+    pub archive_flows: bool,
 }
 
 impl Default for StarterPolicy {
@@ -52,6 +54,7 @@ impl Default for StarterPolicy {
             max_captures_per_hour: 10,
             max_captures_per_rule: None,
             max_captures_per_source: None,
+            archive_flows: false,
         }
     }
 }
@@ -63,6 +66,23 @@ pub(crate) struct DiskHistory {
     pub size: Option<String>,
     pub max_age_hours: Option<u32>,
     pub encrypted: bool,
+}
+
+/// The archive of alert flows. What is absent stays as the image has it.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub(crate) struct FlowArchive {
+    pub size: Option<String>,
+    pub keep_free: Option<String>,
+    /// In base64.
+    pub key: Option<String>,
+}
+
+impl FlowArchive {
+    /// `None` without a valid key.
+    pub fn key_bytes(&self) -> Option<[u8; 32]> {
+        STANDARD.decode(self.key.as_ref()?).ok()?.try_into().ok()
+    }
 }
 
 /// The history in memory of each tap. What is absent stays as the image has it.
@@ -189,6 +209,7 @@ pub(super) fn problems(file: &Configuration, mode: Option<Mode>) -> Vec<String> 
     let requirements = [
         detection_rules(file),
         storage_rules(file),
+        archive_rules(&file.archive),
         captured_rules(&file.captured),
         source_rules(file),
     ];
@@ -266,6 +287,23 @@ fn detection_rules(file: &Configuration) -> Vec<Requirement> {
     ]
 }
 
+fn archive_rules(archive: &FlowArchive) -> Vec<Requirement> {
+    vec![
+        require(
+            archive.size.as_deref().is_none_or(is_disk_space),
+            "archive.size: must be \"0\" for none, a share from 1% to 99%, or 64Mi or more, such as 50Gi",
+        ),
+        require(
+            archive.keep_free.as_deref().is_none_or(is_disk_space),
+            "archive.keepFree: must be \"0\", a share from 1% to 99%, or 64Mi or more, such as 10Gi",
+        ),
+        require(
+            archive.key.is_none() || archive.key_bytes().is_some(),
+            "archive.key: must be the output of `openssl rand -base64 32`",
+        ),
+    ]
+}
+
 fn captured_rules(captured: &Captured) -> Vec<Requirement> {
     vec![
         require(
@@ -301,7 +339,7 @@ fn storage_rules(file: &Configuration) -> Vec<Requirement> {
             "retention: must be whole hours or days from 1h to 30d, such as 12h or 14d",
         ),
         require(
-            file.history.size.as_deref().is_none_or(is_history_size),
+            file.history.size.as_deref().is_none_or(is_disk_space),
             "history.size: must be \"0\" for none, a share from 1% to 99%, or 64Mi or more as a whole number with M, Mi, G, Gi, T or Ti, such as 500Gi",
         ),
         require(
@@ -412,7 +450,7 @@ fn is_capture_duration(text: &str) -> bool {
     )
 }
 
-fn is_history_size(text: &str) -> bool {
+fn is_disk_space(text: &str) -> bool {
     matches!(
         number_and_unit(text),
         Some(

@@ -243,6 +243,9 @@ fn each_wrong_setting_is_named_by_field_without_its_value() {
         (json!({"retention": "31d"}), "retention: must"),
         (json!({"history": {"size": "63Mi"}}), "history.size"),
         (json!({"history": {"size": "1Gi\nA=hunter2"}}), "history.size"),
+        (json!({"archive": {"size": "1Gi\nA=hunter2"}}), "archive.size"),
+        (json!({"archive": {"keepFree": "100%"}}), "archive.keepFree"),
+        (json!({"archive": {"key": "hunter2A"}}), "archive.key"),
         (json!({"history": {"maxAgeHours": 0}}), "history.maxAgeHours"),
         (json!({"dataDisk": "hunter2"}), "dataDisk: must be the path"),
         (

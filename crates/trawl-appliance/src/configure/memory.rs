@@ -3,7 +3,7 @@
 use crate::configuration::site::MemoryHistory;
 use crate::settings::Settings;
 
-/// For the receive buffers of a tap with several interfaces, and for the daemon itself.
+/// For the receive buffers of a tap with several interfaces, for the archive, and for the daemon itself.
 const OVERHEAD_MIB: u64 = 512;
 
 /// Variables of captured.

@@ -110,3 +110,17 @@ fn rollback_notices_shares_that_the_older_version_would_refuse() {
     );
     assert!(unknown_fields(file, &known_fields()).is_empty());
 }
+
+#[test]
+fn update_does_not_turn_on_the_archive() {
+    let file = parse("801334b0/trawl-embedded.json", Mode::Embedded);
+    let starter = installation::describe(&file, &file.name)["starter"].to_string();
+    assert!(starter.contains("CapturePolicy") && !starter.contains("archiveFlows"));
+}
+
+#[test]
+fn rollback_notices_the_fields_of_the_archive() {
+    let file = br#"{"archive": {}, "policy": {"archiveFlows": true}}"#;
+    assert_eq!(unknown_fields(file, "policy"), ["archive", "policy.archiveFlows"]);
+    assert!(unknown_fields(file, &known_fields()).is_empty());
+}
