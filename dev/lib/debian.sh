@@ -39,7 +39,8 @@ fill_trawl() {
   add_standalone_help "$1"
   install -D -m 0644 -t "$1/lib/systemd/system" deploy/systemd/*.service
   install -D -m 0644 deploy/systemd/trawl.sysusers "$1/usr/lib/sysusers.d/trawl.conf"
-  install -D -m 0644 deploy/samples/capturepolicy-suricata.yaml "$1/usr/share/trawl/policy.yaml"
+  cat deploy/samples/capturepolicy-suricata.yaml - deploy/samples/capturepolicy-low-severity.yaml <<<--- |
+    install -D -m 0644 /dev/stdin "$1/usr/share/trawl/policy.yaml"
   mkdir -p "$1/etc/trawl"
 }
 

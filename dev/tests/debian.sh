@@ -12,7 +12,8 @@ done
 need_root
 PROGRAMS=${TRAWL_PROGRAMS:-$(target_directory)/debug}
 UNITS=(trawl-captured "$SERVICE" trawl-attach@eth0)
-S=$(mktemp -d)
+ARCHIVE=/var/lib/trawl/archive
+S=$(mktemp -d -p /var/tmp)
 trap remove_machine EXIT
 
 release() { DPKG_DEB_COMPRESSOR_LEVEL=0 "$DEV_DIR/release" --debian --binaries "$PROGRAMS" --out "$1"; }
@@ -45,6 +46,26 @@ test_installation() {
   # shellcheck disable=SC2016 # for the inner shell
   check "bash completes commands" '^record$' machine_shell '. /usr/share/bash-completion/completions/trawl-captured
     COMP_WORDS=(trawl-captured rec) COMP_CWORD=1; _trawl__captured trawl-captured rec trawl-captured; echo "${COMPREPLY[@]}"'
+}
+
+# test_archive: of an alert of severity 3, which the packaged policies archive without a capture.
+test_archive() {
+  local file
+  on_machine tee -a /var/lib/suricata/rules/suricata.rules >/dev/null \
+    <<<'alert udp any any -> any 7777 (msg:"low severity"; content:"alert"; priority:3; sid:1000077;)'
+  succeeds "Suricata loads a rule of low severity" on_machine suricatasc -c reload-rules
+  on_machine ip netns exec far bash -c 'exec >/dev/udp/192.0.2.1/7777; echo before-low; echo alert-low'
+  succeeds "the confined daemon archives its flow" eventually 30 on_machine grep -rqa alert-low $ARCHIVE
+  equal "only the user trawl can read the archive" "$(on_machine stat -c '%U %a' $ARCHIVE)" 'trawl 700'
+  refuses "the alert has started no capture" on_machine grep -rqa alert-low "$SERVICE_OUTPUT"
+  on_machine systemctl restart trawl-captured
+  eventually 30 on_machine trawl-captured status
+  succeeds "the flows are exported after a restart" machine_shell "sudo trawl-standalone export -o $SERVICE_OUTPUT --since 1h"
+  file=$(on_machine grep -rla --include '*.pcapng' alert-low "$SERVICE_OUTPUT") || true
+  equal "one file holds that flow from its start" "$(payloads "$file" -low)" 'before-low alert-low'
+  succeeds "the key of the service has signed it" on_machine trawlctl capture verify "$file" \
+    --manifest "$file.manifest.json" --manifest-key "$(on_machine cat "$SERVICE_OUTPUT/public-key")"
+  empty "the export leaves nothing that the service does not own" "$(on_machine find "$SERVICE_OUTPUT" ! -user trawl)"
 }
 
 test_log_of_a_group() {
@@ -93,6 +114,7 @@ test_upgrade() {
 
 test_removal() {
   succeeds "the package is removed" on_machine dpkg --remove trawl
+  succeeds "archived flows outlive upgrade and removal" on_machine grep -rqa alert-low $ARCHIVE
   empty "its services have stopped" "$(running_units)"
   empty "the interfaces are released" "$(on_machine ip -details link | grep -E 'xdp|promiscuity [1-9]')"
   check "the policy stays" 'preTrigger: 5s' on_machine cat /etc/trawl/policy.yaml
@@ -103,7 +125,7 @@ test_removal() {
   empty "no service stays enabled" "$(on_machine find /etc/systemd/system -name 'trawl*')"
 }
 
-# Earlier packages have another policy, as a conffile.
+# The package of 801334b0 has the policy of this sample, as a conffile.
 test_upgrade_from_conffile() {
   local old=$S/old policy=$DEV_DIR/../deploy/samples/capturepolicy-categories.yaml
   install -D -m 0644 "$policy" "$old/etc/trawl/policy.yaml"
@@ -114,6 +136,7 @@ test_upgrade_from_conffile() {
   on_machine tee old.deb <"$S/old.deb" >/dev/null
   succeeds "a package with the conffile is upgraded" machine_shell 'dpkg --install old.deb && dpkg --install trawl_*.deb'
   equal "its unedited policy stays" "$(on_machine cat /etc/trawl/policy.yaml)" "$(cat "$policy")"
+  refuses "so the upgrade turns on no archive" on_machine grep -r archiveFlows /etc/trawl
   succeeds "the package is removed and installed again" machine_shell 'dpkg --remove trawl && dpkg --install trawl_*.deb'
   equal "that policy still stays" "$(on_machine cat /etc/trawl/policy.yaml)" "$(cat "$policy")"
   succeeds "the upgraded package is purged" on_machine dpkg --purge trawl
@@ -129,6 +152,7 @@ test_foreground
 test_feed
 start_suricata
 test_service
+test_archive
 kept=$(evidence)
 check "the service has a private key" '/\.state/' echo "$kept"
 test_log_of_a_group
