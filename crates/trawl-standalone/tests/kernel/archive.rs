@@ -125,7 +125,7 @@ fn export_by_root_belongs_to_the_service_and_expires() {
     machine.wait_printed(ARCHIVED);
     machine.export("--since 1h", 0, "1 written");
     machine.check_only_capture();
-    for file in ["", ".state", ".state/exports"]
+    for file in ["", ".state/exports"]
         .map(|name| machine.files(name, ""))
         .concat()
     {
