@@ -294,7 +294,7 @@ fn steps_apply_in_their_order() {
     engine.update_counts();
     assert_eq!(
         json!(engine.counts("p").decisions),
-        json!({"matched": 1, "notMatched": 0, "duplicate": 1, "cooldown": 0, "rateLimited": 1, "failed": 1})
+        json!({"matched": 1, "notMatched": 0, "duplicate": 1, "cooldown": 0, "rateLimited": 1, "archiveOnly": 0, "failed": 1})
     );
 }
 
