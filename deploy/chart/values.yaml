@@ -126,7 +126,7 @@ archive:
   size: ""
   # Empty: 17%, because the kubelet evicts pods when less than 15% is free.
   keepFree: ""
-  # A Secret whose entry `key` has the 32 bytes that encrypt new flows. Create it first: the capture daemon's pod waits for it.
+  # A Secret whose entry `key` has the 32 bytes that encrypt new flows. The capture daemon reads it when it starts.
   keySecret: ""
   # Empty: `archive` in dataDirectory, or /var/lib/trawl/archive with store.s3 and a dataDirectory in /var/mnt. Flows do not move.
   directory: ""

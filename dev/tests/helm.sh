@@ -124,8 +124,10 @@ upgrades() {
   keys=$(public_keys) authority=$(gateway_authority) password=$(search_password) connection=$(connections | sed -n 1p) || true
   succeeds "the upgrade command runs" as_printed Upgrading
   write_content
+  head -c 32 /dev/urandom | kube create secret generic archive-key --from-file=key=/dev/stdin >/dev/null
   echo "alert udp \$HOME_NET any -> any 9999 (msg:\"LOCAL datagram from home\"; dsize:>0; priority:2; sid:$HOME_RULE; rev:1;)" >>"$DATA_DIR/rules/local.rules"
   succeeds "an upgrade with local rules replaces operator, gateway and search engine" upgrade --set search.retention=7d \
+    --set archive.keySecret=archive-key,archive.keepFree=256Mi \
     --set config.sensor.stateDirectory=/var/lib/trawl/sensor,config.analyzers.suricata.upstream.directory.path=/var/lib/trawl/rules
   equal "the signing key stays" "$(public_keys)" "$keys"
   equal "so does the gateway's authority" "$(gateway_authority)" "$authority"
@@ -165,15 +167,20 @@ policy_and_troubleshooting() {
   succeeds "a rule about them fires" patiently 30 sends_and_alerts
   succeeds "the tap is described" step_as_printed 'Set the home networks' 'tap describe'
 
+  empty "installation and upgrades have archived nothing" "$(ls -A "$DATA_DIR/archive" 2>&1)"
   cp "$DEV_DIR/../deploy/samples/capturepolicy-suricata.yaml" policy.yaml
+  cp "$DEV_DIR/../deploy/samples/capturepolicy-low-severity.yaml" .
+  succeeds "the policy for low severities is applied" step_as_printed 'Apply a policy' 'apply -f capturepolicy-low'
   succeeds "the sample policy is applied" step_as_printed 'Apply a policy' 'kubectl apply'
   succeeds "and becomes ready" kube wait capturepolicy/$POLICY --for=condition=Ready --timeout=90s
   succeeds "its drill passes" with_traffic step_as_printed 'Apply a policy' 'policy drill'
+  succeeds "an alert of low severity is archived, and encrypted" patiently 30 sends_and_archives
 
   troubleshooting
   succeeds "the policy and its captures are deleted" delete_policy
 }
-delete_policy() { kube delete capturepolicy $POLICY && kube delete capturejobs -l trawl.cloud/policy-uid --timeout=60s; }
+sends_and_archives() { sends_and_alerts && kube get networktap $TAP -o json | jq -e '.status.targets[0].archive | debug | .events > 0 and .encrypted'; }
+delete_policy() { kube delete capturepolicies --all && kube delete capturejobs -l trawl.cloud/policy-uid --timeout=60s; }
 
 # Runs each block of docs/troubleshooting.md, without the commands that start a capture or need a machine without a cluster.
 troubleshooting() {

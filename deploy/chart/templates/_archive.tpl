@@ -42,7 +42,8 @@ sets itself stays. Takes the root context and the pod's spec.
 {{- $variables := dict "SIZE" (include "trawl.text" (get $archive "size"))
       "KEEP_FREE" (include "trawl.text" (get $archive "keepFree") | default "17%") }}
 {{- with $archive.keySecret }}
-  {{- $secret := dict "secretName" (toString .) "defaultMode" 0400 "items" (list (dict "key" "key" "path" "key")) }}
+  {{- /* Without its key, the daemon archives nothing and says so, but still captures. */}}
+  {{- $secret := dict "secretName" (toString .) "defaultMode" 0400 "optional" true }}
   {{- include "trawl.archive.add" (list $pod "volumes" "name" (dict "name" "archive-key" "secret" $secret)) }}
   {{- include "trawl.archive.add" (list $captured "volumeMounts" "name" (dict "name" "archive-key" "mountPath" "/etc/trawl/archive" "readOnly" true)) }}
   {{- $_ := set $variables "KEY" "/etc/trawl/archive/key" }}
