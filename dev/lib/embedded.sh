@@ -51,7 +51,8 @@ sensor_configuration() {
   "name": "$SENSOR",
   "management": {"interface": "enp1s0", "address": "$SENSOR_ADDRESS/24", "gateway": "$LAPTOP"},
   "tap": {"interface": "$MIRROR", "homeNetworks": ["192.0.2.0/24"]},
-  "policy": {"duration": "3s", "maxCapturesPerHour": 100},
+  "policy": {"archiveFlows": true, "duration": "3s", "maxCapturesPerHour": 100},
+  "archive": {"keepFree": "1Gi"},
   "rules": {"source": "file"},
   "retention": "7d"
 }
@@ -70,7 +71,7 @@ add_rules() { in_container "$1" trawl-appliance rules -; }
 add_tap() {
   sed -e "s/talos-sensor-01/$1/; s/name: north-south-mirror/name: mirror/; s/cpu: 500m/cpu: 100m/; /^    zeek:/,\$d" \
     "$DEV_DIR/../deploy/samples/networktap-mirror.yaml" | kube apply -f - &&
-    sed 's/around-severe-alerts/alerts/; s/office-mirror/mirror/' "$DEV_DIR/analyzers/policy.yaml" | kube apply -f -
+    sed 's/around-severe-alerts/alerts/; s/office-mirror/mirror/; /archiveFlows/d' "$DEV_DIR/analyzers/policy.yaml" | kube apply -f -
 }
 
 # is_detecting SINCE: whether the tap has had a packet since this time, and policy and gateway are ready. The status
@@ -82,7 +83,7 @@ is_detecting() {
     .items | (map(select(.kind == "Pod" and .metadata.ownerReferences[0].kind != "Job")) | length >= 4
         and all(has("Ready") and all(.status.containerStatuses[]; .state.running.startedAt | is_new)))
       and any(.kind == "NetworkTap" and .status.phase == "Active" and (.status.lastPacketTime | is_new))
-      and any(.kind == "CapturePolicy" and has("Ready"))'
+      and (map(select(.kind == "CapturePolicy")) | length > 0 and all(has("Ready") or .status.phase == "RateLimited"))'
 }
 
 # connect_laptop: types the command that the status shows.

@@ -87,6 +87,57 @@ test_first_boot() {
   [ -z "$(in_container "$SENSOR" systemctl --failed --no-legend)" ] || die "a unit has failed"
 }
 
+# The capture of the first boot has used up an hourly limit of 1. The history is small, and only in memory.
+test_archive() {
+  local job
+  shut_down
+  sensor_configuration ".policy.maxCapturesPerHour = 1 | .history.size = \"0\" | .memoryHistory.size = \"8Mi\"
+    | .archive.key = \"$(openssl rand -base64 32)\"" | configure_container "$SENSOR"
+  boot embedded up
+  wait_for 120 "the hourly limit" "$SENSOR" kube wait capturepolicy/alerts --for='jsonpath={.status.phase}=RateLimited' --timeout=5s
+  job=$(last_capture) MARK=$(openssl rand -hex 16)
+  in_office desk socat -u - "UDP-SENDTO:$WEB:6666" <<<"$MARK"
+  wait_for 120 "trawlctl alerts to list the alert as RateLimited" "$SENSOR" lists_limited_alert
+  wait_for 120 "the archive to have this alert and the one from before the reboot" "$SENSOR" archive_has '.events == 2 and .encrypted'
+  [ "$(last_capture)" = "$job" ] || die "the policy has captured the alert"
+  ! grep -rqaF "$MARK" "$S/$SENSOR/var/lib/trawl/archive" || die "the archive has the datagram in plain text"
+
+  head -c 8M /dev/urandom >"$S/bulk"
+  wait_for 120 "bulk traffic to overwrite the history" "$SENSOR" overwrites_history "$(date +%s)"
+  in_container "$SENSOR" systemctl restart trawl-captured
+  wait_for 300 "the tap and the policy" "$SENSOR" is_detecting 0
+  trawlctl capture create --for "$ALERT" --download "$S/archived.pcapng"
+  jq -e .archive "$S/archived.pcapng.manifest.json" >/dev/null || die "the capture does not come from the archive"
+  grep -qaF "$MARK" "$S/archived.pcapng" || die "the capture lacks the datagram that raised its alert"
+  fires_again "$S/archived.pcapng" || die "the rule does not fire on the capture"
+
+  # The other cases do not have the key.
+  shut_down
+  rm -r "$S/$SENSOR/var/lib/trawl/archive"
+  sensor_configuration | configure_container "$SENSOR"
+  boot embedded up
+  wait_for 120 "the former limit" "$SENSOR" kube wait capturepolicy/alerts --for='jsonpath={.status.phase}=Armed' --timeout=5s
+}
+overwrites_history() {
+  office_transfer "$S/bulk" 9001 && in_container "$SENSOR" trawl-captured status | jq -e ".attachments[0].history.completeFromNs / 1e9 > $1"
+}
+archive_has() { kube get networktap/mirror -o json | jq -e ".status.targets[0].archive | $1"; }
+lists_limited_alert() {
+  sleep 2
+  ALERT=$(trawlctl alerts --rule 1000002 -o json | jq -er --arg first "$FIRST_ALERT" '.id | select(. != $first)') &&
+    trawlctl search --id "$ALERT" | grep RateLimited
+}
+
+# fires_again FILE: whether Suricata raises the test's alert from the file alone.
+fires_again() {
+  mkdir "$S/replay"
+  echo "$RULE" >"$S/replay/rules"
+  printf '%s\n' '%YAML 1.1' --- 'outputs: [{fast: {enabled: yes, filename: fast.log}}]' \
+    {"classification-file: $SURICATA_ROOT/etc/suricata/classification","reference-config-file: $SURICATA_ROOT/etc/suricata/reference"}.config >"$S/replay/yaml"
+  with_loader_of "$SURICATA_ROOT" "$SURICATA_ROOT/usr/bin/suricata" -c "$S/replay/yaml" -S "$S/replay/rules" -l "$S/replay" --runmode single -r "$1" &&
+    grep -F '[1:1000002:1]' "$S/replay/fast.log"
+}
+
 test_link_down() {
   management_link "$SENSOR" down
   wait_for 30 "the loss of the management address" "$SENSOR" has_no_address
@@ -292,6 +343,7 @@ test_released_state() {
   JOB=$earlier verify
   alert; verify
   wait_for 120 "trawlctl alerts to list the alert" "$SENSOR" lists_alert
+  [ -z "$(ls -A "$S/$SENSOR/var/lib/trawl/archive")" ] || die "the update has turned on the archive"
 }
 
 on_exit() {
@@ -315,6 +367,6 @@ trap 'exit 130' INT TERM
 
 step "the stand-in"; prepare_stand_in; build_system embedded >/dev/null; site_up
 step "the first boot"; test_first_boot
-[ $# -gt 0 ] || set -- link_down renewal start_without_link dhcp_without_router rollback restore proxy join released_state
+[ $# -gt 0 ] || set -- archive link_down renewal start_without_link dhcp_without_router rollback restore proxy join released_state
 for name; do step "${name//_/ }"; "test_$name"; done
 end_step
