@@ -1,5 +1,8 @@
 //! Passes events to the capture daemon's archive in batches, and reports what became of each.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -33,8 +36,11 @@ pub struct ArchiveDelivery {
     pub outcomes: BTreeMap<ArchiveOutcome, u64>,
     /// Requests that have no outcome yet.
     pub pending: u64,
-    /// When a request last ended as `Missing` or `NotStored`, and which of the two.
-    pub last_miss: Option<(Timestamp, ArchiveOutcome)>,
+    /// The `Missing` requests whose event has no usable addresses or protocol. They are no fault of the sensor.
+    pub without_flow: u64,
+    /// When a request with a flow last ended as `Missing`.
+    pub last_missing: Option<Timestamp>,
+    pub last_not_stored: Option<Timestamp>,
     /// Why the daemon does not take the pending requests.
     pub problem: Option<String>,
 }
@@ -48,11 +54,14 @@ impl ArchiveDelivery {
             .sum()
     }
 
-    fn count(&mut self, outcome: ArchiveOutcome) {
+    fn count(&mut self, request: &ArchiveRequest, outcome: ArchiveOutcome) {
         self.pending -= 1;
         *self.outcomes.entry(outcome).or_default() += 1;
-        if outcome >= ArchiveOutcome::Missing {
-            self.last_miss = Some((Timestamp::now(), outcome));
+        match outcome {
+            ArchiveOutcome::Missing if request.flow.is_none() => self.without_flow += 1,
+            ArchiveOutcome::Missing => self.last_missing = Some(Timestamp::now()),
+            ArchiveOutcome::NotStored => self.last_not_stored = Some(Timestamp::now()),
+            ArchiveOutcome::Whole | ArchiveOutcome::Partial => {}
         }
     }
 }
@@ -89,8 +98,8 @@ impl ArchiveQueue {
     pub fn add(&self, request: ArchiveRequest) {
         self.delivery.send_modify(|delivery| {
             delivery.pending += 1;
-            if self.requests.try_send(request).is_err() {
-                delivery.count(ArchiveOutcome::NotStored);
+            if let Err(refused) = self.requests.try_send(request) {
+                delivery.count(&refused.into_inner(), ArchiveOutcome::NotStored);
             }
         });
     }
@@ -146,7 +155,7 @@ impl BatchSender {
             self.delivery.send_modify(|delivery| {
                 self.finished
                     .drain(..)
-                    .for_each(|(_, outcome)| delivery.count(outcome));
+                    .for_each(|(request, outcome)| delivery.count(&request, outcome));
                 if problem.is_some() && problem != delivery.problem {
                     tracing::warn!(problem, "cannot archive the flows of events; retrying");
                 }
@@ -178,9 +187,20 @@ impl BatchSender {
             bytes <= MAX_MESSAGE_BYTES
         };
         let events = Vec::from_iter(self.unsent.iter().take_while(fits).cloned());
-        let (count, tap) = (events.len(), self.tap.clone());
+        let count = events.len();
+        let sent = self.send(events).await;
+        match sent {
+            Ok(()) => drop(self.unsent.drain(..count)),
+            // A daemon that takes no events still has the receipts of earlier ones.
+            Err(ClientError::Refused(_)) => self.send(Vec::new()).await?,
+            Err(_) => {}
+        }
+        sent
+    }
+
+    async fn send(&mut self, events: Vec<ArchiveEvent>) -> Result<(), ClientError> {
+        let tap = self.tap.clone();
         let receipts = self.daemon.archive(ArchiveFlows { tap, events }).await?;
-        self.unsent.drain(..count);
         for receipt in receipts {
             let outcome = match receipt.outcome {
                 trawl_control::ArchiveOutcome::Whole => ArchiveOutcome::Whole,

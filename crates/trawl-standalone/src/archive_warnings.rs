@@ -51,9 +51,11 @@ impl MissWarnings {
             let count = |delivery: &ArchiveDelivery| *delivery.outcomes.get(&outcome).unwrap_or(&0);
             count(delivery) - count(&self.reported)
         };
+        let without_flow = delivery.without_flow - self.reported.without_flow;
         let causes = [
+            (without_flow, "without usable addresses or protocol"),
             (
-                new(ArchiveOutcome::Missing),
+                new(ArchiveOutcome::Missing) - without_flow,
                 "not in the history (check the interface, or raise --history)",
             ),
             (
@@ -104,6 +106,17 @@ mod tests {
     use trawl_control::{ArchiveLossCause, Period};
 
     use super::*;
+
+    #[test]
+    fn alert_without_a_flow_is_not_blamed_on_the_history() {
+        let delivery = ArchiveDelivery {
+            outcomes: [(ArchiveOutcome::Missing, 1)].into(),
+            without_flow: 1,
+            ..ArchiveDelivery::default()
+        };
+        let warning = MissWarnings::default().finish(&delivery).unwrap();
+        assert!(warning.ends_with(": 1 without usable addresses or protocol"));
+    }
 
     #[test]
     fn every_miss_is_reported_once_in_few_warnings() {

@@ -94,7 +94,7 @@ async fn export_from(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result
         .await
         .context("cannot read the archive")?;
     if listing.alerts.is_empty() || args.since.is_some() {
-        for warning in listing::status_warnings(&status, &source.tap, args) {
+        for warning in listing::status_warnings(&status, &source.tap, listing::since_ns(args)) {
             eprintln!("warning: {warning}");
         }
     }

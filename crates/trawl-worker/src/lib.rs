@@ -15,10 +15,10 @@
 //! The decisions themselves are [`trawl_policy`].
 #![forbid(unsafe_code)]
 
-pub mod archive;
+mod archive;
 mod archive_orders;
 pub mod authenticate;
-mod batch;
+pub mod batch;
 mod create_error;
 mod decisions;
 mod drills;

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use trawl_api::{FlowArchive, FlowArchiveLoss, FlowArchiveLossCause};
 use trawl_control::{ArchiveLoss, ArchiveLossCause, ArchiveStatus, Feature};
-use trawl_policy::archive::{ArchiveOutcome, HISTORY_MISS};
+use trawl_policy::archive::HISTORY_MISS;
 use trawl_policy::orders::ArchiveSettings;
 use trawl_policy::sources::SHOWN_FOR;
 use trawl_recorder::archive::{ArchiveDelivery, NO_ARCHIVE};
@@ -82,10 +82,12 @@ impl ArchiveState {
             format!("the tap has too many archiving policies, and the sensor lacks {omitted}; merge some")
         } else if self.policies.last_skip.is_some_and(is_recent) {
             "alerts were not archived while the sensor waited for its policies from the API server".into()
-        } else if self.delivery.last_miss.filter(|(at, _)| is_recent(*at))?.1 == ArchiveOutcome::Missing {
+        } else if self.delivery.last_not_stored.is_some_and(is_recent) {
+            "the flow of a recent event was not stored; check the disk and the log of trawl-captured".into()
+        } else if self.delivery.last_missing.is_some_and(is_recent) {
             format!("{HISTORY_MISS}; check the delay of the event source, or raise --history")
         } else {
-            "the flow of a recent event was not stored; check the disk and the log of trawl-captured".into()
+            return None;
         })
     }
 }

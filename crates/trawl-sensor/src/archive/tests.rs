@@ -51,11 +51,9 @@ fn alerts_before_the_first_policies_are_archived_or_counted() {
 fn miss_is_a_problem_for_fifteen_minutes() {
     let (mut state, now) = (ArchiveState::default(), Timestamp::now());
     state.policies.settings = SETTINGS;
-    for (outcome, words) in [
-        (ArchiveOutcome::Missing, "--history"),
-        (ArchiveOutcome::NotStored, "disk"),
-    ] {
-        state.delivery.last_miss = Some((now, outcome));
+    state.delivery.last_missing = Some(now);
+    for (not_stored, words) in [(None, "--history"), (Some(now - Duration::from_secs(1)), "disk")] {
+        state.delivery.last_not_stored = not_stored;
         let after = |minutes| {
             state
                 .status(

@@ -82,25 +82,28 @@ impl Listing {
     }
 }
 
-fn since_ns(args: &ExportArgs) -> u64 {
+pub fn since_ns(args: &ExportArgs) -> u64 {
     args.since
         .and_then(|time| time.as_nanosecond().try_into().ok())
         .unwrap_or(0)
 }
 
 /// Why selected alerts may be absent. The daemon knows that only of an attached tap.
-pub fn status_warnings(status: &DaemonStatus, tap: &ObjectIdentity, args: &ExportArgs) -> Vec<String> {
+pub fn status_warnings(status: &DaemonStatus, tap: &ObjectIdentity, since_ns: u64) -> Vec<String> {
     let own = status
         .attachments
         .iter()
         .find(|attachment| attachment.tap.uid == tap.uid);
     let Some(archive) = own.and_then(|own| own.archive.as_ref()) else {
-        return Vec::new();
+        return vec![format!(
+            "it is unknown whether flows gave way or were damaged, because trawl-standalone is not attached to {}",
+            tap.name
+        )];
     };
     let losses = archive
         .losses
         .iter()
-        .filter(|loss| loss.period.until_ns >= since_ns(args));
+        .filter(|loss| loss.period.until_ns >= since_ns);
     losses.map(describe_loss).chain(archive.problem.clone()).collect()
 }
 
@@ -113,4 +116,25 @@ pub fn not_found(tap: &ObjectIdentity, args: &ExportArgs) -> String {
         "the archive of {} has no alert {selection}; it has only the alerts of policies with archiveFlows, until they expire or give way",
         tap.name
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn losses_of_a_detached_tap_are_unknown() {
+        let status = DaemonStatus {
+            daemon_version: String::new(),
+            started_at_ns: 0,
+            attachments: Vec::new(),
+            features: Vec::new(),
+        };
+        let tap = ObjectIdentity {
+            namespace: "n".into(),
+            name: "eth0".into(),
+            uid: "u".into(),
+        };
+        assert!(status_warnings(&status, &tap, 0)[0].contains("unknown whether flows gave way"));
+    }
 }
