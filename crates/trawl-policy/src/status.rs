@@ -54,9 +54,12 @@ pub fn derive(f: &PolicyFacts<'_>) -> CapturePolicyStatus {
         )
         // A reached limit must not hide a fault.
         .min_by_key(|condition| condition.reason == Reason::RateLimited);
+    let dependency = f.dependency.filter(|_| spec.creates_jobs());
     let problem = failing
+        // A fault of the archive must not hide that no capture can start.
+        .filter(|condition| condition.type_ != ConditionType::FlowsArchived || dependency.is_none())
         .map(|condition| Problem::new(condition.reason, &condition.message))
-        .or_else(|| f.dependency.filter(|_| spec.creates_jobs()).cloned());
+        .or_else(|| dependency.cloned());
     let ready =
         |status, reason, message| ObservedCondition::new(ConditionType::Ready, status, reason, message);
     let (phase, ready) = match problem {

@@ -110,10 +110,23 @@ fn phase(objects: &[Value], noun: &str, name: &str, wanted: &str) -> Outcome {
     match phase.unwrap_or("Pending") {
         // A policy at its hourly limit works, and must not fail the trial of a new version.
         phase if phase == wanted || phase == "RateLimited" => Ok(format!("the {noun} {name} is {phase}")),
+        "Degraded" if is_degraded_by_archive(object) => Ok(format!(
+            "the {noun} {name} starts captures, but may not archive flows; see trawlctl {noun} describe {name}"
+        )),
         phase => Err(format!(
             "the {noun} {name} is {phase}; see trawlctl {noun} describe {name}"
         )),
     }
+}
+
+/// `Ready` has a reason of the archive only if the policy has no other fault.
+fn is_degraded_by_archive(policy: &Value) -> bool {
+    let mut conditions = policy["status"]["conditions"].as_array().into_iter().flatten();
+    let ready = conditions.find(|condition| condition["type"] == "Ready");
+    matches!(
+        ready.and_then(|ready| ready["reason"].as_str()),
+        Some("ArchiveFailing" | "FlowsMissed" | "ArchiveUnknown")
+    )
 }
 
 fn find<'a>(objects: &'a [Value], name: &str) -> Option<&'a Value> {

@@ -156,3 +156,19 @@ fn problem_of_the_archive_names_its_tap() {
             .ends_with("tap describe mirror")
     );
 }
+
+#[test]
+fn fault_of_the_archive_alone_does_not_fail_detection() {
+    for (reason, passes) in [
+        ("ArchiveFailing", true),
+        ("FlowsMissed", true),
+        ("ArchiveUnknown", true),
+        ("SourceDisconnected", false),
+    ] {
+        let mut objects = healthy();
+        let status = &mut objects.policies[0]["status"];
+        status["phase"] = json!("Degraded");
+        status["conditions"] = json!([{"type": "FlowsArchived", "reason": "ArchiveFailing"}, {"type": "Ready", "reason": reason}]);
+        assert_eq!(detect(Ok(&objects)).is_ok(), passes, "{reason}");
+    }
+}
