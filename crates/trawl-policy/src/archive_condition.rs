@@ -104,7 +104,7 @@ fn observe(f: &PolicyFacts<'_>) -> (ConditionStatus, Reason, String) {
             .iter()
             .rev()
             .take(2)
-            .map(|(node, loss)| describe(node, loss)),
+            .map(|(node, loss)| format!("{} on node {node}", describe_loss(loss))),
     );
     parts.extend((losses.len() > 2).then(|| "the NetworkTap lists further losses".into()));
     parts.extend(
@@ -128,9 +128,15 @@ fn may_concern(f: &PolicyFacts<'_>, loss: &FlowArchiveLoss) -> bool {
     loss.rule_id.is_none_or(is_own) && age < f.policy.spec.effective_retention()
 }
 
-fn describe(node: &str, loss: &FlowArchiveLoss) -> String {
+/// Says which flows have left the archive early, and why.
+pub fn describe_loss(loss: &FlowArchiveLoss) -> String {
+    let amount = match loss.events {
+        0 => "packets".into(),
+        1 => "the packets of at least 1 event".into(),
+        count => format!("the packets of at least {count} events"),
+    };
     let rule = match loss.rule_id {
-        Some(0) => "drops".into(),
+        Some(0) => "dropped flows".into(),
         Some(id) => format!("rule {id}"),
         None => "several rules".into(),
     };
@@ -139,7 +145,7 @@ fn describe(node: &str, loss: &FlowArchiveLoss) -> String {
         FlowArchiveLossCause::Damaged => "are in a damaged or deleted file",
     };
     format!(
-        "flows of {rule} from {:.0} to {:.0} {cause} on node {node}",
+        "{amount} of {rule} from {:.0} to {:.0} {cause}",
         loss.from.0, loss.until.0
     )
 }

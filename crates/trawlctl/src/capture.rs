@@ -7,6 +7,7 @@ mod delete;
 pub mod for_record;
 mod legal_hold;
 mod list;
+mod observation_file;
 mod printable;
 mod watch;
 

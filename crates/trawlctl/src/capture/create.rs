@@ -8,6 +8,7 @@ use trawl_api::{CaptureJob, CaptureJobSpec, LocalRef, NetworkTap, RequestType, T
 use trawl_search::filter::Id;
 
 use super::for_record::{self, Overrides, Plan, Reach};
+use super::observation_file;
 use super::watch::follow;
 use crate::admission::retrying;
 use crate::cli::{ClusterArgs, CreateArgs, GatewayArgs, ObjectFormat, PacketSource};
@@ -21,6 +22,16 @@ use crate::{Failure, output, resource, search, tap, trust, warnings};
 pub async fn create(cluster_args: &ClusterArgs, args: CreateArgs) -> Result<(), Failure> {
     if let Some(text) = &args.filter {
         check_filter(text, args.tunnels)?;
+    }
+    if args.gateway.token_stdin
+        && args
+            .observations
+            .as_deref()
+            .is_some_and(observation_file::is_stdin)
+    {
+        return Err(Failure::usage(
+            "--observations - and --token-stdin cannot both read standard input",
+        ));
     }
     let download = args
         .download
@@ -171,8 +182,13 @@ async fn plan_for(
     tokens: &TokenSource,
 ) -> Result<Plan, Failure> {
     let (namespace, source) = (&cluster.namespace, demanded_source(args)?);
-    let gateway = search::Client::new(&args.gateway, tokens, Some(cluster), namespace).await?;
-    let context = gateway.context(id).await?.ok_or_else(|| search::unknown_id(id))?;
+    let context = match &args.observations {
+        Some(path) => observation_file::context(path, id)?,
+        None => {
+            let gateway = search::Client::new(&args.gateway, tokens, Some(cluster), namespace).await?;
+            gateway.context(id).await?.ok_or_else(|| search::unknown_id(id))?
+        }
+    };
     let client = cluster.client().await?;
     let taps = resource::all::<NetworkTap>(&client, namespace).await;
     let taps = taps.map_err(|error| api_failure("cannot list the taps", namespace, &error))?;
@@ -205,6 +221,13 @@ async fn plan_for(
         && !plan.warnings_beforehand().is_empty()
     {
         output::note("The packet history may have more of the flow; try --source history.");
+    }
+    if args.observations.is_some()
+        && source.is_none()
+        && !plan.job.spec.is_from_archive()
+        && plan.reach != Reach::Whole
+    {
+        output::note("If a policy has archived the flow, try --source archive.");
     }
     Ok(plan)
 }

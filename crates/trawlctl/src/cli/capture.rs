@@ -223,6 +223,9 @@ pub struct CreateArgs {
     /// print the IDs. Sets the tap, node, filter, start time, size and --tunnels, and a duration of 1s
     #[arg(long = "for", value_name = "ID", conflicts_with_all = ["filter", "pre_trigger", "from"])]
     pub record: Option<Id>,
+    /// With --for: read the record from this log of a sensor instead of the search engine; - is standard input
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "record")]
+    pub observations: Option<PathBuf>,
     /// With --for: where to get the packets. Default: the archive if it has the flow, and otherwise the history. With
     /// --force or a longer --duration, the default is the history
     #[arg(long, value_enum, requires = "record")]

@@ -19,11 +19,10 @@ use trawl_events::{
 };
 use trawl_policy::{Engine, Outcome, Policy, ResolvedTap, archive, file};
 
-use super::log_text;
+use super::log_text::{self, MAX_LINE_BYTES};
 use crate::cli::DryRunArgs;
 use crate::{Failure, output};
 
-const MAX_LINE_BYTES: u64 = 1 << 20;
 /// All events count as those of one tap on one node, both with this name.
 const TAP: &str = "recorded";
 const OUT_OF_ORDER: &str = "out of order";

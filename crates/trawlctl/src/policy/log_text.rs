@@ -6,6 +6,9 @@ use encoding_rs::{UTF_16BE, UTF_16LE};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use trawl_decompress::Decompressor;
 
+/// Readers skip longer lines.
+pub const MAX_LINE_BYTES: u64 = 1 << 20;
+
 /// The text of `log`. Its memory does not grow with the size of the log.
 pub fn open(log: impl Read) -> io::Result<impl BufRead> {
     let (mut bytes, mut head) = (Decompressor::new(log)?, Vec::new());

@@ -1,7 +1,8 @@
 //! The status of an archive of alert flows, in words.
 
 use jiff::Timestamp;
-use trawl_api::{FlowArchive, FlowArchiveLoss, FlowArchiveLossCause, clean};
+use trawl_api::{FlowArchive, clean};
+use trawl_policy::describe_loss;
 use trawl_view::table::{age, bytes, or_dash};
 
 use crate::resource::Description;
@@ -43,27 +44,7 @@ pub fn warnings(archive: &FlowArchive) -> impl Iterator<Item = String> {
         .or(silence)
         .into_iter()
         .chain(missed)
-        .chain(archive.losses.iter().map(loss))
-}
-
-fn loss(loss: &FlowArchiveLoss) -> String {
-    let amount = match loss.events {
-        0 => "packets".into(),
-        count => format!("the packets of at least {}", events(count)),
-    };
-    let rule = match loss.rule_id {
-        Some(0) => "dropped flows".into(),
-        Some(id) => format!("rule {id}"),
-        None => "several rules".into(),
-    };
-    let cause = match loss.cause {
-        FlowArchiveLossCause::Evicted => "gave way in the full archive",
-        FlowArchiveLossCause::Damaged => "are in a damaged or deleted file",
-    };
-    format!(
-        "{amount} of {rule} from {:.0} to {:.0} {cause}",
-        loss.from.0, loss.until.0
-    )
+        .chain(archive.losses.iter().map(describe_loss))
 }
 
 fn events(count: i64) -> String {

@@ -43,7 +43,7 @@ async fn lint_accepts_every_sample() {
     let directory = samples();
     let done = call(&["lint", directory.to_str().expect("path")]).await;
     assert_eq!(done.code, 0, "{done:?}");
-    assert!(done.out.contains("8 checked, all valid"), "{}", done.out);
+    assert!(done.out.contains("9 checked, all valid"), "{}", done.out);
     assert!(
         done.err
             .contains("CapturePolicy/on-high-severity-alert: spec.armed: "),

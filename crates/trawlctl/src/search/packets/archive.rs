@@ -24,7 +24,7 @@ pub fn judge(
     };
     let expiry = archived.expires_at;
     match archived.outcome {
-        ArchiveOutcome::Missing => Presence::Missed.because("the flow was not archived, because the history did not have its packets"),
+        ArchiveOutcome::Missing => Presence::Missed.because("the flow was not archived, because the history did not have its packets, or the event names no usable flow"),
         ArchiveOutcome::NotStored => Presence::Missed.because("the flow was not confirmed as archived, because the disk or the capture daemon failed or was too slow"),
         _ if expiry <= now => Presence::Expired.because(format!("the archived flow expired at {expiry:.0}")),
         _ => fresh_report(record, archived.tap.as_str(), taps, now)
@@ -88,7 +88,7 @@ fn by_report(record: &Observation, archived: &Archived, report: &TargetStatus) -
     );
     let archive = report.archive.as_ref();
     let loss = archive.and_then(|archive| loss_around(record, archive));
-    let problem = archive.and_then(|archive| archive.problem.as_ref());
+    let problem = archive.and_then(reading_problem);
     let (presence, what) = match (predates_archive(record, report), loss, problem) {
         (true, Some(Evicted), _) => (Presence::Evicted, "was full, and the flow gave way".into()),
         (true, Some(Damaged), _) => (
@@ -103,7 +103,7 @@ fn by_report(record: &Observation, archived: &Archived, report: &TargetStatus) -
             Presence::MaybeGone,
             "lost flows of this time in a damaged or deleted file; this one may be among them".into(),
         ),
-        (_, None, Some(problem)) => return Err(problem.clone()),
+        (_, None, Some(problem)) => return Err(problem.into()),
         (true, None, None) => (Presence::Lost, "no longer reaches back to the event".into()),
         _ if is_later(report, record)
             && archive.is_none_or(|archive| archive.oldest_event_time.is_none()) =>
@@ -120,6 +120,13 @@ fn by_report(record: &Observation, archived: &Archived, report: &TargetStatus) -
         ),
     };
     Ok(presence.because(format!("{place} {what}")))
+}
+
+/// The problem, if it puts stored flows in doubt. Most problems concern only new flows.
+fn reading_problem(archive: &FlowArchive) -> Option<&str> {
+    let problem = archive.problem.as_deref()?;
+    (archive.events.is_none() || problem.contains("cannot be read") || problem.contains("hangs"))
+        .then_some(problem)
 }
 
 /// Whether the report must know of the event. Otherwise the stored outcome is the more recent statement.
