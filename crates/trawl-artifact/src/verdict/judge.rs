@@ -229,7 +229,7 @@ impl Search {
         let unarchived = manifest.omissions.iter().find(|gap| {
             gap.cause == OmissionCause::NotArchived && (gap.from..gap.until).contains(&self.event)
         });
-        if let Some(gap) = unarchived {
+        if let Some(gap) = unarchived.filter(|_| self.trigger != TriggerMatch::ByStamp) {
             return Some((Finding::PacketsLost, omission::describe([gap]).concat()));
         }
         if let Some(full_at) = manifest.full_at().filter(|at| *at < self.event) {

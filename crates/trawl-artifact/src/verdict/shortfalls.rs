@@ -24,8 +24,9 @@ impl Search {
         let beginning = self.missing_beginning(manifest);
         // The rule has matched earlier packets then, and nothing says which.
         let hole_end = self
-            .first_hole(manifest)
+            .holes(manifest)
             .map(|hole| hole.until)
+            .max()
             .max(self.hole_on_disk(manifest).map(|(_, until)| until));
         let is_unknown =
             (beginning.is_some() || contents.last_payload < hole_end) && contents.ends_without_payload;
@@ -117,7 +118,11 @@ impl Search {
     }
 
     fn first_hole<'a>(&self, manifest: &'a Manifest) -> Option<&'a Omission> {
-        manifest.omissions.iter().find(|omission| match omission.cause {
+        self.holes(manifest).next()
+    }
+
+    fn holes<'a>(&self, manifest: &'a Manifest) -> impl Iterator<Item = &'a Omission> {
+        manifest.omissions.iter().filter(|omission| match omission.cause {
             OmissionCause::NoRoomForEventFlow
             | OmissionCause::ReadTimedOut
             | OmissionCause::OnlyFlowStarts => omission.until > self.flow_from(),

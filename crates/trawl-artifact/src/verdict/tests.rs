@@ -297,6 +297,36 @@ fn omit(manifest: &mut Manifest, cause: OmissionCause, from: i64, until: i64) {
 }
 
 #[test]
+fn gaps_of_an_archived_flow_count_only_before_its_event() {
+    let last_payload_missing: Change = |s, m| {
+        (
+            s.flow_start,
+            s.contents.last_payload,
+            s.contents.ends_without_payload,
+        ) = (Some(at(90)), Some(at(95)), true);
+        omit(m, FlowLimit, 91, 92);
+        omit(m, SequenceGap, 96, 99);
+    };
+    let around_the_event: Change = |_, m| omit(m, NotArchived, 99, 101);
+    check(
+        TriggerMatch::ByStamp,
+        &[
+            (last_payload_missing, NotChecked, "never received"),
+            (around_the_event, TriggerPacketFound, "may not fire"),
+            (
+                |_, m| omit(m, FlowLimit, 101, 102),
+                TriggerPacketFound,
+                "in the file; a size limit",
+            ),
+        ],
+    );
+    check(
+        TriggerMatch::ByTime,
+        &[(around_the_event, PacketsLost, "the archive lacks")],
+    );
+}
+
+#[test]
 fn closing_packets_alone_are_no_evidence() {
     check(
         TriggerMatch::Exact,
