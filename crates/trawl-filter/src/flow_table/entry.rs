@@ -1,7 +1,8 @@
 //! The entry of a flow: it counts bytes, and tells bulk from the start of the flow.
 //!
 //! Each direction has an allowance that refills with time, and all of its frames are charged. So a transfer has none left
-//! until it pauses, while a slow flow always has some.
+//! until it pauses, while a slow flow always has some. A dialogue is too fast for that and still small, so each of its turns
+//! gets a new allowance.
 
 use super::{ACK, Allowance, FIN, FlowPacket, RST, SYN};
 
@@ -16,7 +17,11 @@ const CLOSED_TICKS: u32 = 2 * TICKS_PER_SECOND;
 /// A probe and its answer are no open flow.
 const MIN_OPEN_PACKETS: u8 = 3;
 /// A longer frame needs only so much allowance.
-const MAX_COST: u16 = 1514;
+const MAX_COST: i16 = 1514;
+/// What a turn may send beyond a full bucket.
+const TURN_CREDIT: i16 = 16 << 10;
+/// Turns count only in this many bytes of a flow, because some transfers are acknowledged with payload.
+const DIALOGUE_BYTES: u32 = 1 << 20;
 /// For frames with payload, and for empty TCP segments. The acknowledgments of a download must not use up the allowance
 /// of the next request.
 const BUCKETS: [Bucket; 2] = [
@@ -32,10 +37,12 @@ const BUCKETS: [Bucket; 2] = [
 const IS_TCP: u8 = 1;
 /// It has had a frame beyond the allowance in the second of its last frame.
 const IS_BULK: u8 = 2;
+/// For each direction: it has sent the last TCP payload.
+const HAS_TURN: [u8; 2] = [4, 8];
 
 /// The size of a token bucket, and how fast it refills.
 struct Bucket {
-    bytes: u16,
+    bytes: i16,
     bytes_per_tick: u32,
 }
 
@@ -52,8 +59,8 @@ pub(super) struct Entry {
     pub hash: u64,
     last_tick: u32,
     bytes: u32,
-    /// What each direction has taken from each bucket.
-    spent: [[u16; 2]; 2],
+    /// What each direction has taken from each bucket. Credit is negative.
+    spent: [[i16; 2]; 2],
     /// The low bits of the number of its last frame.
     last_frame: u32,
     packets: u8,
@@ -125,6 +132,9 @@ impl Entry {
             DirectionState::Open.max(*state)
         };
         let is_empty = tcp.is_some() & packet.segment.is_some_and(|segment| segment.payload_bytes == 0);
+        if offset < DIALOGUE_BYTES && tcp.is_some() && !is_empty {
+            self.take_turn(direction);
+        }
         let allowance = if self.charge(direction, is_empty.into(), packet.wire_length) || closes {
             Allowance::Within
         } else if self.flags & IS_BULK == 0 {
@@ -141,6 +151,16 @@ impl Entry {
         }
     }
 
+    /// Renews the allowances for the data of this direction and its acknowledgments, if it answers the other.
+    #[inline]
+    fn take_turn(&mut self, direction: usize) {
+        let other = 1 - direction;
+        if self.flags & HAS_TURN[other] != 0 {
+            (self.spent[direction][0], self.spent[other][1]) = (-TURN_CREDIT, 0);
+        }
+        self.flags = self.flags & !HAS_TURN[other] | HAS_TURN[direction];
+    }
+
     /// Notes the number of a frame, and returns how many frames ago the last one came. A frame that may be cut counts as
     /// long ago.
     #[inline]
@@ -155,8 +175,8 @@ impl Entry {
         let ticks = now.wrapping_sub(self.last_tick);
         for direction in &mut self.spent {
             for (spent, bucket) in direction.iter_mut().zip(&BUCKETS) {
-                *spent =
-                    u32::from(*spent).saturating_sub(ticks.min(IDLE_TICKS) * bucket.bytes_per_tick) as u16;
+                let regained = (ticks.min(IDLE_TICKS) * bucket.bytes_per_tick).cast_signed();
+                *spent = (*spent).min((i32::from(*spent) - regained).max(0) as i16);
             }
         }
         if ticks > IDLE_TICKS {
@@ -172,8 +192,8 @@ impl Entry {
     #[inline]
     fn charge(&mut self, direction: usize, bucket: usize, bytes: u32) -> bool {
         let (spent, size) = (&mut self.spent[direction][bucket], BUCKETS[bucket].bytes);
-        let cost = u16::try_from(bytes).unwrap_or(u16::MAX);
-        let had_enough = size - *spent >= cost.min(MAX_COST);
+        let cost = i16::try_from(bytes).unwrap_or(i16::MAX);
+        let had_enough = *spent <= size - cost.min(MAX_COST);
         *spent = spent.saturating_add(cost).min(size);
         had_enough
     }

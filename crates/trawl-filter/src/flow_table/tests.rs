@@ -62,11 +62,22 @@ fn download_keeps_its_start_its_end_and_every_later_request() {
         within += u32::from(send(table, ms, 1, true, ACK, 1460).allowance == Within);
         send(table, ms, 1, false, ACK, 0);
     }
-    assert_eq!(within, 10);
+    assert_eq!(within, 7 * 21, "32 KiB after each request in the first MiB");
     for is_reply in [true, false] {
         assert_eq!(send(table, 5000, 1, is_reply, FIN | ACK, 0).allowance, Within);
     }
     assert_ne!(send(table, 5000, 1, false, FIN | ACK, 0).allowance, Within);
+}
+
+#[test]
+fn fast_dialogue_is_within_as_long_as_it_is_small() {
+    let table = &mut FlowTable::new(1 << 16);
+    let mut is_whole = |ms: &u64| {
+        let response = [(true, 1460), (false, 0)].repeat(10);
+        let mut exchange = [(false, 300)].into_iter().chain(response);
+        exchange.all(|(is_reply, payload)| send(table, *ms, 1, is_reply, ACK, payload).allowance == Within)
+    };
+    assert_eq!((0..100).take_while(&mut is_whole).count(), 67);
 }
 
 #[test]
