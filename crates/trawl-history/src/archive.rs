@@ -183,7 +183,10 @@ impl Archive {
                 .min(),
             is_encrypted: self.settings.key().is_some(),
             losses: state.saved.losses.of(tap),
-            problem: stalled.or_else(|| state.problem.clone()).or(unreadable),
+            problem: [stalled, unreadable, state.problem.clone()]
+                .into_iter()
+                .flatten()
+                .reduce(|all, next| all + "; " + &next),
         }
     }
 }

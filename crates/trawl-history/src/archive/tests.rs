@@ -444,7 +444,7 @@ fn wrong_key_hides_flows_and_deletes_none() {
         node.settings.key = wrong;
         node.restart();
         assert_eq!(node.find(2), Err(LookupError::Unreadable));
-        assert!(node.status().problem.is_some());
+        assert!(node.problem().contains("cannot be read"));
     }
     assert_eq!(node.store(SEVERE, 3..4, 60), ArchiveOutcome::NotStored);
     node.settings.key = right;
