@@ -22,6 +22,8 @@ use past::PendingPast;
 
 /// An analyzer that reads a veth feed stamps a packet up to this much later.
 const STAMP_DELAY_NS: u64 = 500_000_000;
+/// The analyzer may have missed the first packets of a flow. Where no SYN shows the start, so much earlier counts too.
+const UNSEEN_START_NS: u64 = 5_000_000_000;
 /// How long before its event a flow is taken to begin when nothing shows its start.
 const ASSUMED_AGE_NS: u64 = 60_000_000_000;
 
@@ -53,6 +55,8 @@ pub(super) struct Follower {
     /// Where the flow begins, and where its next part does.
     start_ns: u64,
     from_ns: u64,
+    /// How long before its next part the losses of the tap concern it.
+    loss_lead_ns: u64,
     /// It takes no frame from this time on.
     end_ns: u64,
     /// These three are not deposited yet. The time of an event is not in the future.
@@ -80,7 +84,10 @@ impl Follower {
     pub fn new(event: ArchiveEvent, queues: usize, now: Now) -> Self {
         let event_ns = event.time_ns.min(now.wall_ns);
         let from_ns = match event.flow.start_ns {
-            Some(start_ns) => start_ns.min(event_ns).saturating_sub(STAMP_DELAY_NS),
+            Some(start_ns) if event.flow.protocol == tcp::PROTOCOL => {
+                start_ns.min(event_ns).saturating_sub(STAMP_DELAY_NS)
+            }
+            Some(start_ns) => start_ns.min(event_ns).saturating_sub(UNSEEN_START_NS),
             None if event.is_late || event.flow.protocol == tcp::PROTOCOL => 0,
             None => event_ns.saturating_sub(ASSUMED_AGE_NS),
         };
@@ -92,6 +99,7 @@ impl Follower {
             past: Some(Box::new(PendingPast::new(queues, event_ns))),
             start_ns: from_ns,
             from_ns,
+            loss_lead_ns: 0,
             end_ns: u64::MAX,
             records: Records::default(),
             gaps: Vec::new(),
@@ -186,6 +194,11 @@ impl Follower {
 
     pub fn is_ending(&self) -> bool {
         self.end_ns < u64::MAX
+    }
+
+    /// Whether only a timeout can give it anything to do.
+    pub fn is_idle(&self) -> bool {
+        self.past.is_none() && self.records.bytes() == 0 && self.gaps.is_empty() && self.events.is_empty()
     }
 
     pub fn is_full(&self) -> bool {

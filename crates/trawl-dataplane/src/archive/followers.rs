@@ -1,8 +1,8 @@
 //! All flows that a tap follows, within a bounded number.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
-use std::time::Instant;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::{Duration, Instant};
 
 use trawl_control::{ArchiveEvent, ArchiveRule};
 use trawl_history::archive::{Deposit, weight};
@@ -18,12 +18,17 @@ const MAX_FOLLOWERS: usize = 32_768;
 const MAX_PER_FLOW: usize = 32;
 /// With more bytes in all followers, none waits with its deposit.
 const MAX_WAITING_BYTES: usize = 8 << 20;
+/// How often idle followers are checked for their timeouts.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct Followers {
     queues: usize,
     newest: FollowerId,
     all: BTreeMap<FollowerId, Box<Follower>>,
+    /// Those that are not idle. After a scan, nearly all are idle.
+    busy: BTreeSet<FollowerId>,
+    swept_at: Option<Instant>,
     /// The oldest first.
     by_tag: TagMap<Vec<FollowerId>>,
     /// When the last drops of live frames began, and the newest follower that they concern.
@@ -49,6 +54,7 @@ impl Followers {
         for event in events {
             let ids = self.by_tag.entry(FlowTag::of(hash_of(&event.flow))).or_default();
             let own = ids.iter().rfind(|id| self.all[*id].is_for(&event));
+            self.busy.extend(own);
             let follower = match own.and_then(|id| self.all.get_mut(id)) {
                 None => Follower::new(event, self.queues, now),
                 Some(earlier) => {
@@ -73,6 +79,7 @@ impl Followers {
             }
             self.newest += 1;
             ids.push(self.newest);
+            self.busy.insert(self.newest);
             wanted.push(follower.wanted_past(self.newest));
             self.all.insert(self.newest, Box::new(follower));
         }
@@ -111,6 +118,9 @@ impl Followers {
                     continue;
                 };
                 let (bytes, was_full) = (follower.buffered_bytes(), follower.is_full());
+                if follower.is_idle() {
+                    self.busy.insert(*id);
+                }
                 follower.add(&record.frame, now);
                 self.buffered_bytes += follower.buffered_bytes() - bytes;
                 has_filled |= follower.is_full() && !was_full;
@@ -129,38 +139,49 @@ impl Followers {
 
     /// Finishes the pasts for which all queues have come far enough.
     pub fn finish_pasts(&mut self, history: &FlowHistory, reached_ns: u64) {
-        let due = self
-            .all
-            .values_mut()
-            .filter_map(|follower| Some((follower.wanted_flow_start(reached_ns)?, follower)));
-        let due = Vec::from_iter(due);
-        let wanted = due.iter().filter(|(period, _)| !period.is_empty());
+        let due = Vec::from_iter(
+            self.busy
+                .iter()
+                .filter_map(|id| Some((id, self.all[id].wanted_flow_start(reached_ns)?))),
+        );
+        let wanted = due.iter().filter(|(_, period)| !period.is_empty());
         let starts = FlowStarts::read(
             history,
-            wanted.map(|(period, follower)| (follower.tag, period.clone())),
+            wanted.map(|(id, period)| (self.all[*id].tag, period.clone())),
         );
-        due.into_iter()
-            .for_each(|(_, follower)| follower.finish_past(&starts));
+        for (id, _) in due {
+            self.all
+                .entry(*id)
+                .and_modify(|follower| follower.finish_past(&starts));
+        }
     }
 
     /// Returns the deposits that are due, and forgets the flows that have ended.
     pub fn take_deposits(&mut self, tap: &TapState, now: Instant) -> Vec<Deposit> {
-        self.end_surplus(tap.reached_ns);
+        let mut due = Vec::from_iter(std::mem::take(&mut self.busy));
+        if self.swept_at.is_none_or(|at| now - at >= SWEEP_INTERVAL) {
+            self.end_surplus(tap.reached_ns);
+            (self.swept_at, due) = (Some(now), self.all.keys().copied().collect());
+        }
         let hurries = std::mem::take(&mut self.buffered_bytes) > MAX_WAITING_BYTES;
         let (mut deposits, mut forgotten) = (Vec::new(), Vec::new());
-        self.all.retain(|id, follower| {
-            let goes_on = follower.deposit_due(tap, now, hurries, &mut deposits);
-            if goes_on {
+        for id in due {
+            let Some(follower) = self.all.get_mut(&id) else {
+                continue;
+            };
+            if follower.deposit_due(tap, now, hurries, &mut deposits) {
                 self.buffered_bytes += follower.buffered_bytes();
-            } else if let Some(ids) = self.by_tag.get_mut(&follower.tag) {
-                ids.retain(|other| other != id);
+                self.busy.extend((!follower.is_idle()).then_some(id));
+            } else if let Some(follower) = self.all.remove(&id)
+                && let Some(ids) = self.by_tag.get_mut(&follower.tag)
+            {
+                ids.retain(|other| *other != id);
                 if ids.is_empty() {
                     self.by_tag.remove(&follower.tag);
                     forgotten.push(follower.tag);
                 }
             }
-            goes_on
-        });
+        }
         if !forgotten.is_empty() {
             self.orders.push(ToSink::Forget(forgotten));
         }
@@ -180,7 +201,7 @@ impl Followers {
             *count += 1;
             (weight(follower.terms.rule, *count), follower)
         }));
-        // An eighth at once, so that a storm does not repeat this at every tick.
+        // An eighth at once, so that a storm does not repeat this at every sweep.
         let (.., surplus) = weighted.select_nth_unstable_by_key(MAX_FOLLOWERS / 8 * 7, |(weight, _)| *weight);
         surplus
             .iter_mut()

@@ -1,4 +1,4 @@
-//! The flow and the length of each frame in the history of a queue, in eight bytes a frame.
+//! The flow, the length and the place of each frame in the history of a queue, in twelve bytes a frame.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, Hasher};
@@ -7,7 +7,10 @@ use std::ops::Range;
 use trawl_filter::flow_table::flow_hash;
 use trawl_filter::{Datagram, Flow, Fragment};
 
-const PAGE_FRAMES: usize = 4096;
+use crate::ring::history::{Position, QueueHistory};
+use crate::ring::queue::Frame;
+
+const PAGE_FRAMES: usize = 1024;
 /// It has an entry for so many bytes of the history, up to [`MAX_FRAMES`].
 const BYTES_PER_FRAME: u64 = 128;
 const MAX_FRAMES: u64 = 4 << 20;
@@ -48,28 +51,46 @@ impl Hasher for TagHasher {
 pub(crate) type TagMap<V> = HashMap<FlowTag, V, BuildHasherDefault<TagHasher>>;
 
 /// Rejects most hashes that are not among some tags, several times faster than a map.
-pub(super) struct TagFilter(Box<[bool; 1 << Self::BITS]>);
+#[derive(Debug)]
+pub(super) struct TagFilter([u64; Self::WORDS]);
 
 impl TagFilter {
-    const BITS: u32 = 13;
+    const WORDS: usize = 64;
+    const EMPTY: Self = Self([0; Self::WORDS]);
 
     pub fn of<V>(map: &TagMap<V>) -> Self {
-        let mut places = Box::new([false; 1 << Self::BITS]);
-        map.keys()
-            .for_each(|tag| places[(tag.0 >> (u64::BITS - Self::BITS)) as usize] = true);
-        Self(places)
+        let mut filter = Self::EMPTY;
+        map.keys().for_each(|tag| filter.insert(tag.0));
+        filter
+    }
+
+    #[inline]
+    fn insert(&mut self, hash: u64) {
+        self.0[(hash >> 58) as usize] |= 1 << (hash >> 52 & 63);
     }
 
     #[inline]
     pub fn may_have(&self, hash: u64) -> bool {
-        self.0[(hash >> (u64::BITS - Self::BITS)) as usize]
+        self.0[(hash >> 58) as usize] & 1 << (hash >> 52 & 63) != 0
+    }
+
+    fn intersects(&self, other: &Self) -> bool {
+        self.0.iter().zip(&other.0).any(|(own, other)| own & other != 0)
     }
 }
 
 #[derive(Debug)]
+struct Page {
+    /// For each frame its tag, with its length on the wire in the lower bits, and the place of its record.
+    entries: Vec<u64>,
+    records: Vec<u32>,
+    tags: TagFilter,
+}
+
+#[derive(Debug)]
 pub(crate) struct FrameIndex {
-    /// An entry is a tag, with the length on the wire in its lower bits. All pages but the last are full.
-    pages: VecDeque<Vec<u64>>,
+    /// All but the last are full.
+    pages: VecDeque<Page>,
     max_pages: usize,
     /// The numbers of its frames.
     pub frames: Range<u64>,
@@ -94,24 +115,35 @@ impl FrameIndex {
 
     /// Adds a frame. After a jump in the numbers, the earlier frames have left the history.
     #[inline]
-    pub fn push(&mut self, number: u64, hash: u64, wire_length: u32) {
-        let entry = FlowTag::of(hash).0 | u64::from(wire_length.min(0xffff));
-        match self.pages.back_mut() {
-            Some(page) if page.len() < PAGE_FRAMES && number == self.frames.end => page.push(entry),
-            _ => self.begin_page(number, entry),
+    pub fn push(&mut self, number: u64, record: u32, hash: u64, wire_length: u32) {
+        if number != self.frames.end
+            || self
+                .pages
+                .back()
+                .is_none_or(|page| page.entries.len() == PAGE_FRAMES)
+        {
+            self.begin_page(number);
+        }
+        if let Some(page) = self.pages.back_mut() {
+            page.entries
+                .push(FlowTag::of(hash).0 | u64::from(wire_length.min(0xffff)));
+            page.records.push(record);
+            page.tags.insert(hash);
         }
         self.frames.end = number + 1;
     }
 
     #[cold]
-    fn begin_page(&mut self, number: u64, entry: u64) {
+    fn begin_page(&mut self, number: u64) {
         if number != self.frames.end {
             (self.pages, self.frames) = (VecDeque::new(), number..number);
         }
         self.forget_before(number.saturating_sub(((self.max_pages - 1) * PAGE_FRAMES) as u64));
-        let mut page = Vec::with_capacity(PAGE_FRAMES);
-        page.push(entry);
-        self.pages.push_back(page);
+        self.pages.push_back(Page {
+            entries: Vec::with_capacity(PAGE_FRAMES),
+            records: Vec::with_capacity(PAGE_FRAMES),
+            tags: TagFilter::EMPTY,
+        });
     }
 
     pub fn forget_before(&mut self, number: u64) {
@@ -123,10 +155,13 @@ impl FrameIndex {
 
     /// Gives a fragment the hash of its flow, which only the first fragment of its datagram shows. Returns that hash.
     #[cold]
-    pub fn add_fragment(&mut self, number: u64, frame: &[u8]) -> Option<u64> {
-        let mut hash = Flow::of(frame).map(|(flow, _)| flow_hash(&flow))?;
-        let mut fragments = Vec::new();
-        Fragment::visit(frame, |fragment| fragments.push(fragment));
+    pub fn add_fragment(&mut self, history: &mut QueueHistory, number: u64) -> Option<u64> {
+        let (mut flow, mut fragments) = (None, Vec::new());
+        self.read(history, number, |frame| {
+            flow = Flow::of(frame.bytes);
+            Fragment::visit(frame.bytes, |fragment| fragments.push(fragment));
+        });
+        let mut hash = flow_hash(&flow?.0);
         for Fragment { datagram, is_first } in fragments.into_iter().rev() {
             if is_first {
                 remember(&mut self.first_fragments, datagram, hash);
@@ -155,26 +190,59 @@ impl FrameIndex {
     fn set_tag(&mut self, number: u64, hash: u64) -> bool {
         self.frames.contains(&number) && {
             let place = (number - self.frames.start) as usize;
-            let entry = &mut self.pages[place / PAGE_FRAMES][place % PAGE_FRAMES];
+            let page = &mut self.pages[place / PAGE_FRAMES];
+            page.tags.insert(hash);
+            let entry = &mut page.entries[place % PAGE_FRAMES];
             let new = FlowTag::of(hash).0 | *entry & 0xffff;
             std::mem::replace(entry, new) != new
         }
     }
 
-    /// Passes the number, the tag and the length of each of these frames that it has.
+    /// Passes a frame to `each`. Returns false when it has left the index or the history.
+    pub fn read(&self, history: &mut QueueHistory, number: u64, each: impl FnMut(&Frame<'_>)) -> bool {
+        self.frames.contains(&number) && {
+            let place = (number - self.frames.start) as usize;
+            history.read(
+                number,
+                self.pages[place / PAGE_FRAMES].records[place % PAGE_FRAMES],
+                each,
+            )
+        }
+    }
+
+    /// The time from which the index and the history have every frame.
+    pub fn complete_from_ns(&self, history: &mut QueueHistory) -> u64 {
+        let state = history.state();
+        match history.end().number - state.packets < self.frames.start {
+            true => history.stamp_at(Position::of(self.frames.start - 1)) + 1,
+            false => state.complete_from_ns,
+        }
+    }
+
+    /// Passes the number, the tag and the length of each of these frames that it has, and that the filter may have.
     #[inline]
-    pub fn visit(&self, frames: Range<u64>, mut each: impl FnMut(u64, FlowTag, u16)) {
-        let (mut number, end) = (
+    pub(super) fn visit(
+        &self,
+        frames: Range<u64>,
+        filter: Option<&TagFilter>,
+        mut each: impl FnMut(u64, FlowTag, u16),
+    ) {
+        let (mut first, end) = (
             frames.start.max(self.frames.start),
             frames.end.min(self.frames.end),
         );
-        while number < end {
-            let place = (number - self.frames.start) as usize;
-            let rest = &self.pages[place / PAGE_FRAMES][place % PAGE_FRAMES..];
-            for entry in &rest[..rest.len().min((end - number) as usize)] {
-                each(number, FlowTag::of(*entry), *entry as u16);
-                number += 1;
+        while first < end {
+            let place = (first - self.frames.start) as usize;
+            let page = &self.pages[place / PAGE_FRAMES];
+            let entries = &page.entries[place % PAGE_FRAMES..];
+            if filter.is_none_or(|filter| filter.intersects(&page.tags)) {
+                for (number, entry) in (first..end).zip(entries) {
+                    if filter.is_none_or(|filter| filter.may_have(*entry)) {
+                        each(number, FlowTag::of(*entry), *entry as u16);
+                    }
+                }
             }
+            first += entries.len() as u64;
         }
     }
 }

@@ -52,7 +52,6 @@ type ScannedRequest = (Request, Arc<Vec<FoundFrame>>);
 struct PastCopy {
     wanted: WantedPast,
     numbers: std::vec::IntoIter<u64>,
-    at: Position,
     past: QueuePast,
 }
 
@@ -88,7 +87,7 @@ impl LookBack {
             self.copy = Some(PastCopy::plan(&request, &found, history, index, max_bytes));
         }
         self.copy
-            .take_if(|copy| copy.advance(history))
+            .take_if(|copy| copy.advance(history, index))
             .map(|copy| (copy.wanted, copy.past))
     }
 
@@ -138,10 +137,9 @@ impl Scan {
         let until = self.end.min(self.next + SCAN_FRAMES);
         index.visit(
             std::mem::replace(&mut self.next, until)..until,
+            Some(&self.filter),
             |number, tag, length| {
-                if self.filter.may_have(tag.bits())
-                    && let Some(frames) = self.found.get_mut(&tag)
-                {
+                if let Some(frames) = self.found.get_mut(&tag) {
                     frames.push(FoundFrame(number << 16 | u64::from(length)));
                 }
             },
@@ -161,12 +159,9 @@ impl PastCopy {
         let wanted = request.wanted;
         let first = history.seek(wanted.from_ns).number;
         let mut past = QueuePast {
-            from_ns: history.state().complete_from_ns,
+            from_ns: index.complete_from_ns(history),
             ..QueuePast::default()
         };
-        if first < index.frames.start {
-            past.from_ns = history.stamp_at(Position::of(index.frames.start - 1)) + 1;
-        }
         let before =
             |frames: &[FoundFrame], number: u64| frames.partition_point(|frame| frame.number() < number);
         let found = &found[..before(found, request.live_from)];
@@ -193,18 +188,17 @@ impl PastCopy {
         Self {
             wanted,
             numbers,
-            at: Position::default(),
             past,
         }
     }
 
     /// Returns whether it is done.
-    fn advance(&mut self, history: &mut QueueHistory) -> bool {
+    fn advance(&mut self, history: &mut QueueHistory, index: &FrameIndex) -> bool {
         for number in self.numbers.by_ref().take(COPY_FRAMES) {
-            if !history.read(&mut self.at, number, |frame| {
+            if !index.read(history, number, |frame| {
                 self.past.records.push(&frame.packet(self.wanted.snaplen));
             }) {
-                self.past.from_ns = self.past.from_ns.max(history.state().complete_from_ns);
+                self.past.from_ns = self.past.from_ns.max(index.complete_from_ns(history));
             }
         }
         self.numbers.len() == 0

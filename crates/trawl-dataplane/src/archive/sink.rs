@@ -12,7 +12,7 @@ use super::look_back::LookBack;
 use super::messages::{FollowerId, SharedState, ToArchiver, ToSink};
 use crate::capture::loss_samples::{LossSample, LossSamples};
 use crate::ring::flow_history::{Chunk, Record};
-use crate::ring::history::{Position, QueueHistory};
+use crate::ring::history::QueueHistory;
 
 pub(crate) struct ArchiveSink {
     queue: usize,
@@ -23,7 +23,6 @@ pub(crate) struct ArchiveSink {
     newest: FollowerId,
     /// The number of the next live frame.
     next: u64,
-    at: Position,
     chunk: Chunk,
     reported_ns: u64,
     look_back: LookBack,
@@ -38,7 +37,6 @@ impl ArchiveSink {
             followed: TagMap::default(),
             newest: 0,
             next: 0,
-            at: Position::default(),
             chunk: Chunk::default(),
             reported_ns: 0,
             look_back: LookBack::default(),
@@ -86,9 +84,11 @@ impl ArchiveSink {
         }
         let mut is_whole = index.frames.start <= new.start;
         for (number, tag) in index.retagged.iter().filter(|(number, _)| *number < new.start) {
-            is_whole &= self.offer(history, *number, *tag);
+            is_whole &= self.offer(history, index, *number, *tag);
         }
-        index.visit(new, |number, tag, _| is_whole &= self.offer(history, number, tag));
+        index.visit(new, None, |number, tag, _| {
+            is_whole &= self.offer(history, index, number, tag);
+        });
         if !is_whole {
             self.send(ToArchiver::Dropped(
                 self.reported_ns..history.newest_ns().unwrap_or(0) + 1,
@@ -98,14 +98,14 @@ impl ArchiveSink {
 
     /// Returns false when a followed frame has left the history.
     #[inline]
-    fn offer(&mut self, history: &mut QueueHistory, number: u64, tag: FlowTag) -> bool {
+    fn offer(&mut self, history: &mut QueueHistory, index: &FrameIndex, number: u64, tag: FlowTag) -> bool {
         let Some(&only_headers) = self.followed.get(&tag) else {
             return true;
         };
         if self.chunk.is_full() {
             self.flush();
         }
-        history.read(&mut self.at, number, |frame| {
+        index.read(history, number, |frame| {
             self.chunk.push(&Record {
                 hash: tag.bits(),
                 frame: *frame,

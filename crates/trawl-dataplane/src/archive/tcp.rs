@@ -46,6 +46,8 @@ impl TcpPacket {
 pub(super) struct Connection {
     opening: Option<u32>,
     is_finished: [bool; 2],
+    /// Whether a packet has followed both FINs.
+    has_last_ack: bool,
     /// Whether the last packet of each direction was a reset. If more follows, the reset was forged or ignored.
     is_reset: [bool; 2],
     /// Whether it got beyond its handshake's first two packets.
@@ -54,7 +56,7 @@ pub(super) struct Connection {
 
 impl Connection {
     pub fn is_closed(self) -> bool {
-        self.is_finished() || self.is_reset.contains(&true)
+        self.has_last_ack || self.is_reset.contains(&true)
     }
 
     /// Whether both sides have sent FIN.
@@ -78,6 +80,7 @@ impl Connection {
                 ..Self::default()
             };
         }
+        self.has_last_ack = self.is_finished();
         self.is_finished[packet.direction] |= packet.has(FIN);
         self.is_reset[packet.direction] = packet.has(RST);
         self.is_established |= !packet.has(SYN | RST);

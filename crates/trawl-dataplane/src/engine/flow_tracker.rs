@@ -55,11 +55,15 @@ impl FlowTracker {
     pub fn look_up(&mut self, history: &mut QueueHistory, at: &mut Position) -> &[TrackedFrame] {
         let (table, packets) = (&mut self.table, &mut self.packets);
         packets.clear();
-        let mut fragment_at = *at;
         let decoded = history.visit_while(at, BATCH, &mut |place, frame| {
             let packet = table.decode(frame.bytes, frame.wire_length, frame.stamp_ns);
             table.visit_memory(packet.hash, prefetch_bytes);
-            self.index.push(place.number, packet.hash, frame.wire_length);
+            self.index.push(
+                place.number,
+                place.record.start as u32,
+                packet.hash,
+                frame.wire_length,
+            );
             packets.push(packet);
             true
         });
@@ -76,9 +80,7 @@ impl FlowTracker {
         {
             // The flow history keeps a fragment under its flow too.
             let (number, hash) = (self.first + place as u64, &mut packets[place].hash);
-            history.read(&mut fragment_at, number, |frame| {
-                *hash = self.index.add_fragment(number, frame.bytes).unwrap_or(*hash);
-            });
+            *hash = self.index.add_fragment(history, number).unwrap_or(*hash);
         }
         if decoded.overrun > 0 {
             self.note_loss(history.newest_ns().unwrap_or(0));

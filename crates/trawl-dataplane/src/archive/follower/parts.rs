@@ -84,10 +84,10 @@ impl Follower {
         }
         let is_last = self.end_ns <= tap.reached_ns;
         let has_timed_out = is_last && is_silent && !self.connection.is_closed();
-        let has_news = self.records.bytes() > 0 || !self.gaps.is_empty();
         let has_waited = self.records.bytes() >= FlowPart::FULL_BYTES
             || now - self.deposited_at >= (age / 4).min(MAX_DELAY);
-        if !self.events.is_empty() || has_timed_out || (has_news && (has_waited || is_last || hurries)) {
+        if !self.events.is_empty() || has_timed_out || (!self.is_idle() && (has_waited || is_last || hurries))
+        {
             self.deposited_at = now;
             deposits.push(self.deposit(tap, has_timed_out));
         }
@@ -97,8 +97,7 @@ impl Follower {
     /// The last deposit, when the tap closes.
     pub fn close(mut self, tap: &TapState) -> Option<Deposit> {
         self.end_ns = self.end_ns.min(tap.reached_ns);
-        let has_news = self.records.bytes() > 0 || !self.gaps.is_empty() || !self.events.is_empty();
-        (has_news && self.past.is_none()).then(|| self.deposit(tap, false))
+        (!self.is_idle() && self.past.is_none()).then(|| self.deposit(tap, false))
     }
 
     fn deposit(&mut self, tap: &TapState, has_timed_out: bool) -> Deposit {
@@ -117,7 +116,8 @@ impl Follower {
         );
 
         let mut parts = self.divide(packets, &period, &gaps);
-        let (lost, last) = (tap.losses(&period), parts.len() - 1);
+        let concerned = period.start.saturating_sub(take(&mut self.loss_lead_ns))..period.end;
+        let (lost, last) = (tap.losses(&concerned), parts.len() - 1);
         (parts[0].lost_ring, parts[0].lost_nic) = (lost.ring, lost.nic);
         parts[last].has_ended = has_timed_out
             || is_replaced

@@ -8,7 +8,7 @@ use trawl_filter::Conversation;
 use trawl_history::Packet;
 use trawl_history::archive::Gap;
 
-use super::Follower;
+use super::{Follower, STAMP_DELAY_NS, UNSEEN_START_NS};
 use crate::archive::flow_starts::FlowStarts;
 use crate::archive::messages::QueuePast;
 use crate::archive::{SAME_STAMP_NS, gaps, limit, tcp};
@@ -54,11 +54,15 @@ fn size(packet: &Packet<'_>) -> usize {
 impl Follower {
     /// Takes the answer of a queue. After the last one, returns the events that have waited for it.
     pub fn add_past(&mut self, answer: QueuePast) -> Vec<ArchiveEvent> {
-        for packet in answer.records.packets() {
-            if packet.stamp_ns >= answer.from_ns && self.has(&packet) {
-                self.records.push(&packet);
-            }
-        }
+        let is_own = |packet: &Packet<'_>| packet.stamp_ns >= answer.from_ns && self.has(packet);
+        let are_all_own = answer.records.packets().all(|packet| is_own(&packet));
+        let own = match are_all_own {
+            true => answer.records,
+            false => Vec::from_iter(answer.records.packets().filter(is_own))[..].into(),
+        };
+        // The live frames so far are few, and must follow past frames with the same stamp.
+        let live = std::mem::replace(&mut self.records, own);
+        live.packets().for_each(|packet| self.records.push(&packet));
         self.gaps.extend(answer.gaps);
         let Some(past) = &mut self.past else {
             return Vec::new();
@@ -170,7 +174,7 @@ impl Follower {
         let opening_ns = tcp::last_opening_ns(earlier);
         let otherwise_ns = match earlier.first() {
             Some(first) => first.stamp_ns.min(self.stated_start_ns()),
-            None if self.flow.start_ns.is_some() => self.from_ns,
+            None if self.flow.start_ns.is_some() => latest_ns.saturating_sub(STAMP_DELAY_NS),
             None => self.stated_start_ns(),
         };
         self.start_ns = opening_ns
@@ -178,6 +182,7 @@ impl Follower {
             .min(latest_ns)
             .max(self.from_ns);
         self.from_ns = self.start_ns;
+        self.loss_lead_ns = opening_ns.map_or(UNSEEN_START_NS, |_| 0);
         opening_ns.is_some()
     }
 }

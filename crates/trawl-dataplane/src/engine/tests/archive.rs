@@ -263,6 +263,21 @@ fn older_event_does_not_cost_a_newer_one_its_later_packets() {
 }
 
 #[test]
+fn start_that_the_analyzer_has_missed_is_kept_or_counted_as_lost() {
+    let (sensor, frames) = (Sensor::new(), datagrams(80, 0..3));
+    sensor.queues[0].lost.store(1, Ordering::Relaxed);
+    blocking::until_true("the loss is counted", || {
+        sensor.engine.counters().dropped_ring == Some(1)
+    });
+    sensor.send(&frames[..1]);
+    std::thread::sleep(Duration::from_millis(600));
+    let alert = send_alert(&sensor, &frames[1..]);
+    assert_eq!(sensor.archive(&alert), Partial);
+    let export = sensor.export(&alert[0]);
+    assert!(export.frames == frames && export.flow.ended.balance.lost_ring == Some(1));
+}
+
+#[test]
 fn lost_part_is_a_gap_and_a_small_file_keeps_the_event() {
     let (sensor, frames) = (Sensor::new(), datagrams(80, 0..800));
     let stamps = sensor.send(&frames);

@@ -172,27 +172,23 @@ impl QueueHistory {
         stamp_ns
     }
 
-    /// Passes the frame with this number to `each`, unless it has left the history, and returns whether it did. `at` saves
-    /// the search if it is shortly before the frame.
-    pub(crate) fn read(&mut self, at: &mut Position, number: u64, mut each: impl FnMut(&Frame<'_>)) -> bool {
-        const MAX_SKIPPED: u64 = 32;
-        if number
-            .checked_sub(at.number)
-            .is_none_or(|skipped| skipped > MAX_SKIPPED)
-        {
-            *at = Position::of(number);
-        }
-        let (mut is_found, end) = (false, self.index.end_frame.min(number + 1));
-        while at.number < end {
-            self.visit_while(at, end - at.number, &mut |place, frame| {
-                if place.number == number {
-                    is_found = true;
-                    each(frame);
-                }
-                place.number <= number
-            });
-        }
-        is_found
+    /// Passes a frame to `each` unless it has left the history, and returns whether it did. `record` has the low bits of
+    /// the start of [`FramePlace::record`], which saves a walk through headers that have left the cache.
+    pub(crate) fn read(&mut self, number: u64, record: u32, mut each: impl FnMut(&Frame<'_>)) -> bool {
+        let size = self.open.len() as u64;
+        let end = (self.index.number + 1) * size;
+        let start = end.saturating_sub((end as u32).wrapping_sub(record).into());
+        let place = Some(Place {
+            block: start / size,
+            offset: (start % size) as usize,
+        });
+        let visited = self.visit_while(&mut Position { number, place }, 1, &mut |found, frame| {
+            if found.number == number {
+                each(frame);
+            }
+            found.number == number
+        });
+        visited.frames == 1
     }
 
     /// Passes up to `limit` consecutive frames to the visitor, and moves the position behind the last one. A position
