@@ -146,7 +146,7 @@ fn detection_needs_an_active_tap_and_an_armed_policy() {
 fn problem_of_the_archive_names_its_tap() {
     let of = |archive: Value| {
         archive_problem(&with(|o| {
-            o.taps[0]["status"]["targets"] = json!([{"archive": archive}])
+            o.taps[0]["status"]["targets"] = json!([{"archive": archive}]);
         }))
     };
     assert_eq!(of(json!({"events": 1})), None);
