@@ -56,7 +56,7 @@ impl MissWarnings {
             (without_flow, "without usable addresses or protocol"),
             (
                 new(ArchiveOutcome::Missing) - without_flow,
-                "not in the history (check the interface, or raise --history)",
+                "not in the history (unless trawl-captured has just started, check the interface, or raise --history)",
             ),
             (
                 new(ArchiveOutcome::NotStored),

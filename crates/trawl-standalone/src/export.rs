@@ -14,10 +14,11 @@ use std::process::ExitCode;
 use anyhow::{Context as _, bail, ensure};
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
-use trawl_control::{Client, Feature};
+use trawl_control::{ArchiveLossCause, ArchiveStatus, Client, Feature};
 use trawl_recorder::archive::NO_ARCHIVE;
 use trawl_serve::signals::ShutdownSignals;
 
+use crate::archive_warnings::describe_loss;
 use crate::directory::{ArchiveSource, STATE};
 use crate::own_daemon::{OwnDaemon, is_absent};
 use crate::{ExportArgs, print};
@@ -93,32 +94,22 @@ async fn export_from(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result
     let listing = Listing::read(&daemon, &source.tap, args)
         .await
         .context("cannot read the archive")?;
-    if listing.alerts.is_empty() || args.since.is_some() {
-        for warning in listing::status_warnings(&status, &source.tap, listing::since_ns(args)) {
-            eprintln!("warning: {warning}");
-        }
-    }
-    if listing.unreadable > 0 {
-        eprintln!(
-            "warning: alerts may be missing, because blocks of the archive are damaged or have another key: {}",
-            listing.unreadable
-        );
-    }
-    if listing.alerts.is_empty() {
-        ensure!(
-            listing.unreadable == 0,
-            "the readable part of the archive has no such alert"
-        );
-        eprintln!("error: {}", listing::not_found(&source.tap, args));
-        return Ok(EXIT_NOT_FOUND.into());
-    }
-    let mut is_complete = listing.unreadable == 0;
+    let (tap, mut counts) = (source.tap.clone(), None);
     if args.list {
         listing.lines().for_each(|line| print(&line));
-    } else {
+    } else if !listing.alerts.is_empty() {
         let writer = ExportWriter::open(&args.output, source).await?;
-        let counts = writer.write_all(listing.alerts.into_values()).await?;
-        print(&counts.to_string());
+        let written = writer.write_all(listing.alerts.values().cloned()).await?;
+        print(&counts.insert(written).to_string());
+    }
+    // Damage becomes known when its block is read, so this comes last.
+    let mut is_complete = warn_of_losses(listing::archive_status(&daemon, &tap).await?, &listing, args);
+    if listing.alerts.is_empty() {
+        ensure!(is_complete, "the readable part of the archive has no such alert");
+        eprintln!("error: {}", listing::not_found(&tap, args));
+        return Ok(EXIT_NOT_FOUND.into());
+    }
+    if let Some(counts) = counts {
         ensure!(counts.written + counts.kept > 0, "no alert was exported");
         is_complete &= counts.failed + counts.with_warning == 0;
     }
@@ -127,4 +118,23 @@ async fn export_from(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result
     } else {
         EXIT_INCOMPLETE.into()
     })
+}
+
+/// Says why selected alerts may be absent. Returns whether their part of the archive is undamaged.
+fn warn_of_losses(mut status: ArchiveStatus, listing: &Listing, args: &ExportArgs) -> bool {
+    status.losses.retain(|loss| listing.is_affected_by(loss, args));
+    for warning in status.losses.iter().map(describe_loss).chain(status.problem) {
+        eprintln!("warning: {warning}");
+    }
+    if listing.unreadable > 0 {
+        eprintln!(
+            "warning: alerts may be missing, because blocks of the archive are damaged or have another key: {}",
+            listing.unreadable
+        );
+    }
+    listing.unreadable == 0
+        && status
+            .losses
+            .iter()
+            .all(|loss| loss.cause != ArchiveLossCause::Damaged)
 }

@@ -205,9 +205,13 @@ impl Search {
             format!("the alert was raised {age:.1} s after its flow began, and ")
         });
         let late = late.unwrap_or_default();
-        let cause = format!(
-            "{late}{reach}; raise --history, or keep the history on disk, unless the interface was only just attached"
-        );
+        let remedy = match manifest.archive {
+            Some(_) => "raise --history, unless the capture daemon or the tap had only just started",
+            None => {
+                "raise --history, or keep the history on disk, unless the interface was only just attached"
+            }
+        };
+        let cause = format!("{late}{reach}; {remedy}");
         Some((Finding::HistoryTooShort, cause))
     }
 

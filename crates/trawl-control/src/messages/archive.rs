@@ -114,6 +114,8 @@ pub struct ArchivePage {
     pub events: Vec<ListedEvent>,
     /// Blocks and files that may have further events, and are damaged or have another key.
     pub unreadable: u64,
+    /// After this page was read.
+    pub status: ArchiveStatus,
     /// Absent on the last page.
     pub next: Option<u64>,
 }
@@ -124,6 +126,8 @@ pub struct ListedEvent {
     pub fingerprint: String,
     pub time_ns: u64,
     pub description: String,
+    /// False when its outcome was [`ArchiveOutcome::Missing`].
+    pub has_packets: bool,
 }
 
 /// What a file from the archive has of the end of its flow.

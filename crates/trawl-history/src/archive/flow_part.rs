@@ -112,6 +112,8 @@ pub struct StoredEvent {
     pub flow_from_ns: u64,
     pub interface: String,
     pub mode: CaptureMode,
+    /// False when the history did not have the packets at the event.
+    pub has_packets: bool,
 }
 
 /// A period in which a part lacks packets, or may.

@@ -266,12 +266,14 @@ impl Archive {
                         fingerprint: event.fingerprint,
                         time_ns: event.time_ns,
                         description: event.description,
+                        has_packets: event.has_packets,
                     });
                 }
             }
         }
         Ok(ArchivePage {
             unreadable: search.unreadable,
+            status: self.status((&request.tap).into()),
             ..page
         })
     }

@@ -192,7 +192,9 @@ impl FlowSegment {
                 None => damage.push(events),
             }
         }
-        if segment.bytes > end && file.decode::<Vec<IndexEntry>>(Kind::Index, end)?.is_none() {
+        if segment.bytes < end
+            || segment.bytes > end && file.decode::<Vec<IndexEntry>>(Kind::Index, end)?.is_none()
+        {
             damage.push(between(until_ns, changed_ns));
         }
         let open_keys = (damage.is_empty() && segment.bytes == end).then_some(keys);

@@ -53,6 +53,7 @@ fn part(number: u64, bytes: usize) -> FlowPart {
         flow_from_ns: number,
         interface: "mirror0".into(),
         mode: CaptureMode::Copy,
+        has_packets: true,
     };
     FlowPart {
         flow: FlowKey::new(&flow, number),
@@ -389,6 +390,32 @@ fn damage_costs_one_block_and_is_reported() {
         let losses = node.status().losses;
         assert_eq!((losses.len(), losses[0].cause), (1, ArchiveLossCause::Damaged));
         assert!(!node.has(lost) && node.status().losses == losses);
+    }
+}
+
+#[test]
+fn truncation_is_listed_for_every_event_that_it_costs() {
+    for length in [40, 4096, 4136, 3 * 4096 + 40] {
+        let mut node = Node::new();
+        let start = std::time::UNIX_EPOCH.elapsed().unwrap().as_nanos() as u64 - 1_000_000_000;
+        for number in start..start + 3 {
+            node.store(SEVERE, number..number + 1, 60);
+        }
+        let file = File::options().write(true).open(&node.segments()[0]);
+        file.unwrap().set_len(length).unwrap();
+        node.restart();
+        let request = ListArchive {
+            tap: tap(),
+            fingerprint: None,
+            since_ns: 0,
+            cursor: 0,
+        };
+        let period = node.archive.list(&request).unwrap().status.losses[0].period;
+        let is_listed = |number| (period.from_ns..period.until_ns).contains(&number);
+        assert!(
+            (start..start + 3).all(|number| node.has(number) || is_listed(number)),
+            "{length}"
+        );
     }
 }
 

@@ -1,23 +1,26 @@
 //! The archived alerts that the command line selects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use trawl_api::GoDuration;
 use trawl_config::pods::ObjectIdentity;
-use trawl_control::{Client, ClientError, DaemonStatus, ListArchive, ListedEvent};
+use trawl_control::{
+    ArchiveLoss, ArchiveLossCause, ArchiveStatus, Client, ClientError, ListArchive, ListedEvent,
+};
 use trawl_policy::archive::ArchivedEvent;
 use trawl_policy::fingerprint;
 use trawl_recorder::request::tap_identity;
 
 use super::job;
 use crate::ExportArgs;
-use crate::archive_warnings::describe_loss;
 use crate::cli::alert_id;
 
 #[derive(Default)]
 pub struct Listing {
     /// By time and ID.
     pub alerts: BTreeMap<(u64, String), ArchivedEvent>,
+    /// The IDs of those whose packets were archived.
+    with_packets: BTreeSet<String>,
     /// Blocks and descriptions that may hide further alerts.
     pub unreadable: u64,
 }
@@ -48,6 +51,9 @@ impl Listing {
             self.unreadable += 1;
             return;
         };
+        if listed.has_packets {
+            self.with_packets.insert(alert.id.clone());
+        }
         let retention = |alert: &ArchivedEvent| {
             alert
                 .retention
@@ -72,39 +78,47 @@ impl Listing {
                 let message = rule.message.as_deref().unwrap_or_default();
                 format!("rule {} severity {} {message:?}", rule.rule_id, rule.severity)
             });
+            let mark = if self.with_packets.contains(&alert.id) {
+                ""
+            } else {
+                "  (packets missing)"
+            };
             format!(
-                "{}  {:.6}  {flow}  {}",
+                "{}  {:.6}  {flow}  {}{mark}",
                 alert.id,
                 alert.trigger.event_time.0,
                 rule.unwrap_or_default()
             )
         })
     }
+
+    /// Whether the loss may have cost selected alerts, or a part of their flows.
+    pub fn is_affected_by(&self, loss: &ArchiveLoss, args: &ExportArgs) -> bool {
+        let Some(((time_ns, _), alert)) = self.alerts.first_key_value().filter(|_| args.id.is_some()) else {
+            return loss.period.until_ns > since_ns(args);
+        };
+        let rules = loss.rule.zip(alert.trigger.suricata.as_ref());
+        loss.cause == ArchiveLossCause::Damaged
+            && rules.is_none_or(|(lost, own)| lost.id == own.rule_id)
+            && (loss.period.from_ns..loss.period.until_ns).contains(time_ns)
+    }
 }
 
-pub fn since_ns(args: &ExportArgs) -> u64 {
+fn since_ns(args: &ExportArgs) -> u64 {
     args.since
         .and_then(|time| time.as_nanosecond().try_into().ok())
         .unwrap_or(0)
 }
 
-/// Why selected alerts may be absent. The daemon knows that only of an attached tap.
-pub fn status_warnings(status: &DaemonStatus, tap: &ObjectIdentity, since_ns: u64) -> Vec<String> {
-    let own = status
-        .attachments
-        .iter()
-        .find(|attachment| attachment.tap.uid == tap.uid);
-    let Some(archive) = own.and_then(|own| own.archive.as_ref()) else {
-        return vec![format!(
-            "it is unknown whether flows gave way or were damaged, because trawl-standalone is not attached to {}",
-            tap.name
-        )];
+/// The tap need not be attached.
+pub async fn archive_status(daemon: &Client, tap: &ObjectIdentity) -> Result<ArchiveStatus, ClientError> {
+    let no_events = ListArchive {
+        tap: tap_identity(tap),
+        fingerprint: None,
+        since_ns: u64::MAX,
+        cursor: 0,
     };
-    let losses = archive
-        .losses
-        .iter()
-        .filter(|loss| loss.period.until_ns >= since_ns);
-    losses.map(describe_loss).chain(archive.problem.clone()).collect()
+    Ok(daemon.list_archive(no_events).await?.status)
 }
 
 pub fn not_found(tap: &ObjectIdentity, args: &ExportArgs) -> String {
@@ -116,25 +130,4 @@ pub fn not_found(tap: &ObjectIdentity, args: &ExportArgs) -> String {
         "the archive of {} has no alert {selection}; it has only the alerts of policies with archiveFlows, until they expire or give way",
         tap.name
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn losses_of_a_detached_tap_are_unknown() {
-        let status = DaemonStatus {
-            daemon_version: String::new(),
-            started_at_ns: 0,
-            attachments: Vec::new(),
-            features: Vec::new(),
-        };
-        let tap = ObjectIdentity {
-            namespace: "n".into(),
-            name: "eth0".into(),
-            uid: "u".into(),
-        };
-        assert!(status_warnings(&status, &tap, 0)[0].contains("unknown whether flows gave way"));
-    }
 }

@@ -206,6 +206,32 @@ fn export_says_why_it_found_nothing() {
 }
 
 #[test]
+fn export_names_missing_packets_and_damage() {
+    let machine = Machine::archiving_only();
+    let running = machine.start(&mut machine.with_own_daemon());
+    machine.raise_alert(1);
+    machine.wait_printed(ARCHIVED);
+    machine.log_alert(2);
+    machine.wait_printed(r#""archived":"Missing""#);
+    running.terminate();
+    let listed = machine.export("--since 1h --list", 0, "");
+    let lines = Vec::from_iter(listed.lines().take(2));
+    assert!(!lines[0].ends_with("(packets missing)") && lines[1].ends_with("(packets missing)"));
+
+    // The first block has two pages.
+    let archive = machine.path(NEAR).join(".state/archive");
+    machine
+        .namespace
+        .shell(&format!("truncate -s 8200 {}/*/*.segment", archive.display()));
+    machine.export("--since 1h", 4, "in a damaged or deleted file");
+    machine.export(
+        &format!("--for {}", &lines[1][..32]),
+        1,
+        "in a damaged or deleted file",
+    );
+}
+
+#[test]
 fn unusable_archive_gives_few_warnings() {
     let machine = Machine::archiving_only();
     let running = machine.start(

@@ -141,8 +141,8 @@ impl Follower {
             serial: event.serial,
             outcome: self.outcome(*event_ns, event.is_late, packets, &gaps),
         };
-        let receipts = due.iter().map(receipt).collect();
-        self.add_events(due, tap, &mut parts);
+        let receipts = Vec::from_iter(due.iter().map(receipt));
+        self.add_events(due, &receipts, tap, &mut parts);
         Deposit {
             tap: tap.key,
             terms: self.terms,
@@ -197,9 +197,15 @@ impl Follower {
     }
 
     /// Puts each event into the part that has its packets, or into a further part without a period if that is full.
-    fn add_events(&self, events: Vec<(u64, ArchiveEvent)>, tap: &TapState, parts: &mut Vec<FlowPart>) {
+    fn add_events(
+        &self,
+        events: Vec<(u64, ArchiveEvent)>,
+        receipts: &[Receipt],
+        tap: &TapState,
+        parts: &mut Vec<FlowPart>,
+    ) {
         let mut overflow = Vec::new();
-        for (event_ns, event) in events {
+        for ((event_ns, event), receipt) in events.into_iter().zip(receipts) {
             let place = parts
                 .partition_point(|part| part.period.start <= event_ns)
                 .saturating_sub(1);
@@ -217,6 +223,7 @@ impl Follower {
                 flow_from_ns: self.start_ns,
                 interface: tap.interface.clone(),
                 mode: tap.mode,
+                has_packets: receipt.outcome != ArchiveOutcome::Missing,
             });
         }
         let further = overflow.chunks(MAX_PART_EVENTS);
