@@ -7,6 +7,7 @@
 pub mod common;
 pub mod conditions;
 pub mod crds;
+pub mod drill;
 pub mod limits;
 pub mod names;
 pub mod quantities;

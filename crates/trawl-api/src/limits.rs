@@ -32,6 +32,16 @@ pub const CAPTURE_DURATION: DurationRange = DurationRange {
 };
 /// Time between two captures of one flow.
 pub const COOLDOWN: DurationRange = CAPTURE_DURATION;
+/// How long a link may be silent.
+pub const MAX_SILENCE: DurationRange = DurationRange {
+    min: Duration::from_secs(10),
+    min_text: "10s",
+    max: Duration::from_hours(8760),
+    max_text: "8760h",
+    examples: "5m or 72h",
+};
+/// Problems in the report of one node.
+pub const MAX_PROBLEMS: usize = 16;
 /// Window of a threshold.
 pub const WINDOW: DurationRange = DurationRange {
     min: SECOND,

@@ -6,7 +6,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{ByteSize, LocalRef, NetworkTapStatus};
+use crate::{ByteSize, GoDuration, LocalRef, NetworkTapStatus};
 
 /// Where to observe traffic, and which analyzers process it. Observation is passive: no field can change, delay or drop
 /// the traffic.
@@ -52,6 +52,10 @@ pub struct NetworkTapSpec {
     /// restarts the pods of the tap, unless it concerns only homeNetworks, externalNetworks, disabledRules, thresholds or
     /// configMap.
     pub analyzers: AnalyzerSelection,
+    /// How long the link may carry no unicast frame before the tap counts as blind, as a Go duration from 10s to 8760h.
+    /// Raise it for a quiet link. A change restarts the pods of the tap. Absent: 5m.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_silence: Option<GoDuration>,
 }
 
 /// Mode of a tap.

@@ -8,8 +8,8 @@ use crate::FlowArchive;
 use crate::common::LocalRef;
 
 /// State of the tap. Pending: the workload is not ready or no node has reported yet. Active: every node reports and
-/// every analyzer is healthy. Degraded: a node or an analyzer is unhealthy or does not report. Error: the tap cannot
-/// work as specified. Written by the operator.
+/// every analyzer is healthy. Degraded: a node or an analyzer is unhealthy or does not report, or a link is down or
+/// silent. Error: the tap cannot work as specified. Written by the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum TapPhase {
     /// The workload is not ready, or no target reported yet.
@@ -113,6 +113,27 @@ pub struct TargetStatus {
     /// Health of each analyzer on this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub analyzers: Vec<AnalyzerStatus>,
+    /// The present problems of this node, the gravest first; at most 16. Empty: it is watching. Absent: the sensor is too
+    /// old to list them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problems: Option<Vec<TargetProblem>>,
+}
+
+/// A problem of one node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TargetProblem {
+    /// Kind of problem, such as LinkDown, Silent or NoRules. Later versions may add kinds.
+    pub kind: String,
+    /// The analyzer that has the problem, Suricata or Zeek. Absent: it is no problem of an analyzer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub analyzer: Option<AnalyzerName>,
+    /// What was found, at most 256 characters. Absent: the field analyzers, diskHistory, archive or search of this report
+    /// says it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// When the problem began, or when the sensor first found it.
+    pub since: Time,
 }
 
 /// One of several interfaces of a tap on a node.

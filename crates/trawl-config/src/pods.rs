@@ -138,6 +138,8 @@ pub struct SensorSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub additional_interfaces: Vec<String>,
     pub promiscuous: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_silence_seconds: Option<u64>,
     /// The analyzers that the tap enables; the sensor reports on each of them.
     pub analyzers: Vec<AnalyzerSpec>,
     pub content: ContentSettings,

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use trawl_api::conditions::ConditionStatus::{False, True, Unknown};
 use trawl_api::conditions::{ConditionStatus, ObservedCondition, find};
-use trawl_api::{ConditionType, FlowArchiveLoss, FlowArchiveLossCause, Reason, TargetStatus, TriggerType};
+use trawl_api::{ConditionType, FlowArchiveLoss, Reason, TargetStatus, TriggerType};
+use trawl_coverage::storage::describe_loss;
 
 use crate::archive::HISTORY_MISS;
 use crate::status::PolicyFacts;
@@ -126,26 +127,4 @@ fn may_concern(f: &PolicyFacts<'_>, loss: &FlowArchiveLoss) -> bool {
     };
     let age = Duration::try_from(f.now.duration_since(loss.until.0)).unwrap_or_default();
     loss.rule_id.is_none_or(is_own) && age < f.policy.spec.effective_retention()
-}
-
-/// Says which flows have left the archive early, and why.
-pub fn describe_loss(loss: &FlowArchiveLoss) -> String {
-    let amount = match loss.events {
-        0 => "packets".into(),
-        1 => "the packets of at least 1 event".into(),
-        count => format!("the packets of at least {count} events"),
-    };
-    let rule = match loss.rule_id {
-        Some(0) => "dropped flows".into(),
-        Some(id) => format!("rule {id}"),
-        None => "several rules".into(),
-    };
-    let cause = match loss.cause {
-        FlowArchiveLossCause::Evicted => "gave way in the full archive",
-        FlowArchiveLossCause::Damaged => "are in a damaged or deleted file",
-    };
-    format!(
-        "{amount} of {rule} from {:.0} to {:.0} {cause}",
-        loss.from.0, loss.until.0
-    )
 }

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
-use serde::{Deserialize, Serialize};
+pub use trawl_api::drill::{DrillResult, Proof, last_result};
 use trawl_api::limits::{DRILL_INTERVAL, MIN_SIZE};
-use trawl_api::names::{DRILL_ANNOTATION, DRILL_EVERY_ANNOTATION, DRILL_RESULT_ANNOTATION};
+use trawl_api::names::{DRILL_ANNOTATION, DRILL_EVERY_ANNOTATION};
 use trawl_api::{ByteSize, CaptureJob, CaptureJobSpec, CapturePolicy, GoDuration, JobPhase};
 
 use super::job::sha256;
@@ -16,51 +16,8 @@ pub const TIMEOUT: Duration = Duration::from_secs(120);
 /// The name marks the job of a drill, because it cannot be changed.
 const JOB_PREFIX: &str = "drill-";
 
-/// How the last drill ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct DrillResult {
-    /// A copy of the policy does not inherit its proof.
-    #[serde(rename = "policyUID")]
-    pub policy_uid: String,
-    pub id: String,
-    pub finished_at: Timestamp,
-    /// Why it failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem: Option<String>,
-    /// Of this drill or an earlier one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub last_proof: Option<Proof>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Proof {
-    pub at: Timestamp,
-    /// Of the policy.
-    pub generation: i64,
-    pub capture: String,
-    pub packets: i64,
-    #[serde(rename = "tapUID")]
-    pub tap_uid: Option<String>,
-}
-
-impl Proof {
-    fn is_current(&self, policy: &CapturePolicy) -> bool {
-        let tap_uid = policy
-            .status
-            .as_ref()
-            .and_then(|status| status.resolved_tap_uid.as_ref());
-        Some(self.generation) == policy.metadata.generation && self.tap_uid.as_ref() == tap_uid
-    }
-}
-
 fn annotation<'a>(policy: &'a CapturePolicy, name: &str) -> Option<&'a String> {
     policy.metadata.annotations.as_ref()?.get(name)
-}
-
-pub fn last_result(policy: &CapturePolicy) -> Option<DrillResult> {
-    let result: DrillResult = serde_json::from_str(annotation(policy, DRILL_RESULT_ANNOTATION)?).ok()?;
-    (Some(&result.policy_uid) == policy.metadata.uid.as_ref()).then_some(result)
 }
 
 /// Whether the last drill passed with the current spec and tap.

@@ -36,7 +36,6 @@ mod wanted;
 mod window;
 pub mod witness;
 
-pub use archive_condition::describe_loss;
 pub use decide::decide;
 pub use engine::{Counts, Engine, FailedDecision};
 pub use filter::{RenderedFilter, flow_filter, selects_by_ports};

@@ -7,8 +7,7 @@ use trawl_control::client::ClientError;
 use trawl_control::{
     Attach, AttachmentStatus, ErrorCode, InterfaceSpec, NicState, NicVerdict, Source, TapIdentity,
 };
-
-use crate::traffic;
+use trawl_coverage::mirror;
 
 /// State of the interface.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,7 +38,7 @@ impl Health {
                 mode: status.mode.as_str().into(),
                 refusals: status.mode_refusals.clone(),
                 nic: status.nic.iter().filter_map(describe_wrong).collect(),
-                erspan: status.traffic.as_ref().is_some_and(traffic::is_erspan),
+                erspan: status.traffic.as_ref().is_some_and(mirror::is_erspan),
             },
         }
     }

@@ -40,7 +40,6 @@ pub mod sensor;
 mod simulation;
 mod timing;
 mod totals;
-mod traffic;
 mod worker;
 
 pub use analyzer::content::open as open_content;

@@ -15,7 +15,6 @@ use trawl_lifecycle::tap::relay::is_relayed;
 
 use crate::health::Health;
 use crate::interface::InterfaceState;
-use crate::traffic;
 
 /// Shared by all sensors, so that the managed fields of the notes do not grow with the nodes.
 const NOTES_FIELD_MANAGER: &str = "trawl-sensor";
@@ -93,7 +92,9 @@ impl Reporter {
             packets_observed: counter(totals.packets),
             kernel_drops: totals.drops.map(counter),
             bytes_observed: totals.bytes.map(counter),
-            duplication: traffic::duplication(attachment.as_ref().and_then(|own| own.traffic.as_ref())),
+            duplication: trawl_coverage::mirror::duplication(
+                attachment.as_ref().and_then(|own| own.traffic.as_ref()),
+            ),
             history_from: attachment
                 .as_ref()
                 .and_then(|own| timestamp(own.history_from_ns()?))
@@ -109,6 +110,7 @@ impl Reporter {
             search: None,
             rejected_records: 0,
             analyzers: Vec::new(),
+            problems: None,
         }
     }
 

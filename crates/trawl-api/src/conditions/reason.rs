@@ -55,9 +55,8 @@ words! {
     ProbeUnavailable
     /// Packets arrive. Do: nothing.
     PacketsObserved
-    /// No packet has arrived, or none on one of several interfaces, which the message names. Look: `trawl-captured watch` on the
-    /// node; the mirror session of the switch.
-    /// Do: check the cable, the SPAN session and its VLANs.
+    /// No packet has arrived, a link is down, or a mirror sends only broadcasts. Look: the message; `trawl-captured watch`
+    /// on the node. Do: check the cable, the SPAN session and its VLANs, or raise `maxSilence` for a quiet link.
     NoPacketsObserved
     /// The node has no interface of this name, or `trawl-captured` cannot open it. Look: the message; `ip link` on the
     /// node. Do: restore the NIC, which `trawl-captured` then attaches again, or create a tap with the right
@@ -80,8 +79,8 @@ words! {
     TapNotActive
     /// The event source is connected. Do: nothing.
     SourceConnected
-    /// The event source of at least one node is disconnected or unhealthy, so events may be missed. Events that do
-    /// arrive still start captures. Look: the message; the log of the worker.
+    /// The event source of at least one node is disconnected or unhealthy, or the node gets no packets, so events may be
+    /// missed. Events that do arrive still start captures. Look: the message; the log of the worker.
     /// Do: restore the source; events that were missed are reported as `SourceGap`.
     SourceDisconnected
     /// Events may have been missed for a time. Look: the message gives the period and the cause. Do: if the period

@@ -16,6 +16,7 @@ pub fn overlay(root: &mut SchemaNode<'_>) {
         self::analyzer(&mut spec.at("analyzers").at(analyzer));
     }
     site_settings(&mut spec.at("analyzers"));
+    shared::duration(&mut spec.at("maxSilence"), limits::MAX_SILENCE);
     shared::branch(&mut spec, "type", "MirrorInterface", ".mirrorInterface");
     shared::branch(&mut spec, "type", "NodeInterface", ".nodeInterface");
     spec.at("analyzers").rule(Rule::new(
@@ -236,7 +237,10 @@ fn status(status: &mut SchemaNode<'_>) {
         target.at(counter).counter();
     }
     target.at("archive.losses").items(0, 8).is_atomic();
+    target.at("problems").items(0, limits::MAX_PROBLEMS).is_atomic();
+    target.at("problems.[].kind").length(1, 64);
     for text in [
+        "problems.[].message",
         "diskHistory.problem",
         "archive.problem",
         "search.problem",

@@ -29,6 +29,9 @@ impl NetworkTapSpec {
                 interface_source(&mut problems, field, source);
             }
         }
+        if let Some(silence) = &self.max_silence {
+            problems.duration("spec.maxSilence", silence, limits::MAX_SILENCE);
+        }
         let (suricata, zeek) = (&self.analyzers.suricata, &self.analyzers.zeek);
         problems.require(
             suricata.enabled || zeek.enabled,

@@ -186,6 +186,7 @@ impl TestCluster {
             .await
             .expect("the notes");
         let spec = SensorSpec {
+            max_silence_seconds: None,
             tap: ObjectIdentity {
                 namespace: namespace.clone(),
                 name: "mirror".into(),

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use trawl_api::{FlowArchive, clean};
-use trawl_policy::describe_loss;
+use trawl_coverage::storage::describe_loss;
 use trawl_view::table::{age, bytes, or_dash};
 
 use crate::resource::Description;

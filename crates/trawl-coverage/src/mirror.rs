@@ -1,7 +1,9 @@
 //! What captured's samples of the traffic mean.
 
 use trawl_api::Duplication;
-use trawl_control::TrafficSample;
+use trawl_control::{AttachmentStatus, TrafficSample};
+
+use crate::{Kind, Problem};
 
 /// Sampled frames below which nothing can be said.
 const MIN_FRAMES: u64 = 1000;
@@ -10,6 +12,20 @@ const MIN_FRAMES: u64 = 1000;
 const SUSPICIOUS_PERCENT: u64 = 5;
 /// Percentage of frames in ERSPAN from which on it is reported.
 const ERSPAN_PERCENT: u64 = 10;
+
+/// What is wrong with the frames that arrive.
+pub(crate) fn faults(status: &AttachmentStatus) -> Vec<Problem> {
+    Vec::from_iter((duplication(status.traffic.as_ref()) == Duplication::Suspected).then(doubled))
+}
+
+/// The time of the last frame that proves a mirror. With a daemon that cannot tell, every frame does.
+pub(crate) fn last_unicast_ns(status: &AttachmentStatus) -> Option<u64> {
+    status.last_packet_ns
+}
+
+pub(crate) fn doubled() -> Problem {
+    Problem::new(Kind::FramesDoubled, "frames arrive more than once")
+}
 
 /// Whether frames arrive more than once. Unknown without enough traffic.
 pub fn duplication(traffic: Option<&TrafficSample>) -> Duplication {

@@ -1,0 +1,100 @@
+//! The problems in the report of one node.
+//!
+//! A report lists the problems of its link, whose facts only the node has. Other problems follow from its fields, which
+//! older sensors report too, so the list has only their starts.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use trawl_api::{AnalyzerState, AnalyzerStatus, Duplication, TargetProblem, TargetStatus};
+
+use crate::{Area, DEFAULT_MAX_SILENCE, Kind, Problem, link, mirror, sort, storage};
+
+/// The gravest problem of an analyzer.
+pub fn of_analyzer(analyzer: &AnalyzerStatus) -> Option<Problem> {
+    let kind = match analyzer.state {
+        _ if analyzer.healthy => analyzer.reason.as_ref().map(|_| Kind::AnalyzerWarning)?,
+        Some(AnalyzerState::Failed) | None => Kind::AnalyzerDown,
+        Some(AnalyzerState::Starting) => Kind::AnalyzerStarting,
+        Some(AnalyzerState::ContentStale) if analyzer.rules_loaded == Some(0) => Kind::NoRules,
+        Some(AnalyzerState::ContentStale) => Kind::ContentIncomplete,
+        Some(AnalyzerState::Degraded | AnalyzerState::Running) => Kind::AnalyzerDegraded,
+    };
+    let message = analyzer.reason.as_deref().unwrap_or("unhealthy");
+    Some(Problem::new(kind, message).about(analyzer.name.as_str()))
+}
+
+/// The problems at the time of a report, the gravest first.
+pub fn of_report(report: &TargetStatus) -> Vec<Problem> {
+    let mut problems = Vec::from_iter(report.analyzers.iter().filter_map(of_analyzer));
+    problems.extend(
+        report
+            .disk_history
+            .as_ref()
+            .and_then(|disk| storage::of_history(disk.problem.as_deref())),
+    );
+    problems.extend(report.archive.iter().flat_map(storage::of_archive));
+    problems.extend(
+        report
+            .search
+            .iter()
+            .flat_map(|search| storage::of_search(search, report.heartbeat_time.0)),
+    );
+    if report.problems.is_none() {
+        problems.extend(of_older_link(report));
+    }
+    for entry in report.problems.iter().flatten() {
+        let mut listed = Problem::new(
+            Kind::from_wire(&entry.kind),
+            entry.message.as_ref().unwrap_or(&entry.kind),
+        )
+        .since(entry.since.0);
+        listed.subject = entry.analyzer.map(|name| name.as_str().into());
+        match problems.iter_mut().find(|found| found.is_same(&listed)) {
+            Some(found) => found.since = listed.since,
+            None => problems.push(listed),
+        }
+    }
+    sort(&mut problems);
+    problems
+        .into_iter()
+        .map(|problem| problem.on_node(&report.node_name))
+        .collect()
+}
+
+/// For a sensor that lists no problems.
+fn of_older_link(report: &TargetStatus) -> impl Iterator<Item = Problem> {
+    let down = report.interfaces.iter().find_map(|one| one.problem.as_ref());
+    let last_packet = report.last_packet_time.as_ref().map(|time| time.0);
+    let is_overdue = |last: &Timestamp| {
+        report.heartbeat_time.0.duration_since(*last).as_secs_f64() > DEFAULT_MAX_SILENCE.as_secs_f64()
+    };
+    [
+        down.map(|problem| Problem::new(Kind::InterfaceDown, problem)),
+        last_packet
+            .filter(is_overdue)
+            .map(|last| link::silent().since(last)),
+        (report.duplication == Duplication::Suspected).then(mirror::doubled),
+    ]
+    .into_iter()
+    .flatten()
+}
+
+/// The field `problems` of a report.
+pub fn to_report(problems: &[Problem]) -> Vec<TargetProblem> {
+    let entry = |problem: &Problem| {
+        Some(TargetProblem {
+            kind: problem.kind.as_str().into(),
+            analyzer: trawl_api::AnalyzerName::ALL
+                .iter()
+                .copied()
+                .find(|name| problem.is_of_analyzer(*name)),
+            message: (problem.kind.area() == Area::Link).then(|| trawl_api::clean(&problem.message, 256)),
+            since: Time(Timestamp::from_second(problem.since?.as_second()).ok()?),
+        })
+    };
+    problems
+        .iter()
+        .filter_map(entry)
+        .take(trawl_api::limits::MAX_PROBLEMS)
+        .collect()
+}

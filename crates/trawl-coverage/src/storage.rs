@@ -1,0 +1,110 @@
+//! Whether packets and observations are stored.
+
+use jiff::{SignedDuration, Timestamp};
+use trawl_api::{FlowArchive, FlowArchiveLoss, FlowArchiveLossCause, SearchDelivery};
+
+use crate::{Kind, Problem};
+
+/// Observations that wait longer than this in a spool are late.
+const MAX_DELAY: SignedDuration = SignedDuration::from_secs(15);
+/// An older loss of observations is no problem, although its count stays until the sensor restarts.
+const RECENT: SignedDuration = SignedDuration::from_hours(24);
+
+/// Takes what the daemon says of its history on disk.
+pub fn of_history(problem: Option<&str>) -> Option<Problem> {
+    problem.map(|problem| Problem::new(Kind::HistoryFailing, problem))
+}
+
+pub fn of_archive(archive: &FlowArchive) -> Vec<Problem> {
+    let unknown = archive
+        .events
+        .is_none()
+        .then_some("the sensor does not report what the archive has");
+    let failing = archive
+        .problem
+        .as_deref()
+        .or(unknown)
+        .map(|message| Problem::new(Kind::ArchiveFailing, message));
+    let losses = Vec::from_iter(archive_losses(archive));
+    let lost = (!losses.is_empty()).then(|| Problem::new(Kind::FlowsLost, losses.join("; ")));
+    failing.into_iter().chain(lost).collect()
+}
+
+/// The flows that an archive never stored, and then those that it has lost.
+pub fn archive_losses(archive: &FlowArchive) -> impl Iterator<Item = String> {
+    let count = archive.missed_events;
+    let noun = if count == 1 { "event" } else { "events" };
+    let missed = (count > 0)
+        .then(|| format!("the packets of {count} {noun} were not archived since the sensor started"));
+    missed.into_iter().chain(archive.losses.iter().map(describe_loss))
+}
+
+/// Says which flows have left the archive early, and why.
+pub fn describe_loss(loss: &FlowArchiveLoss) -> String {
+    let amount = match loss.events {
+        0 => "packets".into(),
+        1 => "the packets of at least 1 event".into(),
+        count => format!("the packets of at least {count} events"),
+    };
+    let rule = match loss.rule_id {
+        Some(0) => "dropped flows".into(),
+        Some(id) => format!("rule {id}"),
+        None => "several rules".into(),
+    };
+    let cause = match loss.cause {
+        FlowArchiveLossCause::Evicted => "gave way in the full archive",
+        FlowArchiveLossCause::Damaged => "are in a damaged or deleted file",
+    };
+    format!(
+        "{amount} of {rule} from {:.0} to {:.0} {cause}",
+        loss.from.0, loss.until.0
+    )
+}
+
+/// `reported` is the time of the report.
+pub fn of_search(delivery: &SearchDelivery, reported: Timestamp) -> Vec<Problem> {
+    let (waiting, since) = (
+        delivery.waiting_observations,
+        delivery.waiting_since.as_ref().map(|time| time.0),
+    );
+    let delay = match &delivery.problem {
+        Some(problem) => Some(format!(
+            "delivery fails, and {waiting} observations wait: {problem}"
+        )),
+        None => since
+            .filter(|since| reported.duration_since(*since) > MAX_DELAY)
+            .map(|_| format!("delivery is behind, and {waiting} observations wait")),
+    };
+    let is_recent = delivery
+        .last_loss_time
+        .as_ref()
+        .is_none_or(|time| reported.duration_since(time.0) <= RECENT);
+    let delay = delay.map(|message| Problem::new(Kind::SearchDelayed, message).since(since));
+    delay
+        .into_iter()
+        .chain(lost_observations(delivery).filter(|_| is_recent))
+        .collect()
+}
+
+/// What a sensor has lost since it started, however long ago.
+pub fn lost_observations(delivery: &SearchDelivery) -> Option<Problem> {
+    let when = delivery
+        .last_loss_time
+        .as_ref()
+        .map(|time| format!(", last at {:.0}", time.0));
+    let why = delivery
+        .last_loss_reason
+        .as_ref()
+        .map(|reason| format!(": {reason}"));
+    let (lost, when, why) = (
+        delivery.lost_observations,
+        when.unwrap_or_default(),
+        why.unwrap_or_default(),
+    );
+    (lost > 0).then(|| {
+        Problem::new(
+            Kind::ObservationsLost,
+            format!("{lost} observations were lost{when}{why}"),
+        )
+    })
+}
