@@ -32,7 +32,7 @@ declare -A WHOLE_BUDGET=(
 # The manifest of any crate can turn on a feature for all.
 COMMON_INPUTS='Cargo.lock *Cargo.toml rust-toolchain.toml .config dev/lib dev/test dev/tool dev/toolchain dev/tests/checks.sh'
 # What the crates include or read from outside their own directories.
-INCLUDED='crds deploy/base deploy/samples images/examples crates/trawl-sensor/config'
+INCLUDED='crds deploy/base deploy/samples images/examples crates/trawl-analyzer/config'
 INSTALLATION="bin:* $INCLUDED deploy images dev/analyzers dev/cluster"
 CLUSTER_INPUTS="$INSTALLATION :!deploy/chart test:cluster dev/manifests dev/s3 dev/hubble docs/metrics.md"
 HELM_INPUTS="$INSTALLATION dev/release dev/sbom dev/tests/helm.sh docs/install.md docs/troubleshooting.md"

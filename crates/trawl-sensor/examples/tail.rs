@@ -7,9 +7,19 @@ use std::sync::Arc;
 
 use anyhow::{bail, ensure};
 use serde_json::{from_value, json};
+use trawl_analyzer::logs::{LogReader, Sink};
 use trawl_events::Origin;
 use trawl_sensor::alerts::AlertQueue;
-use trawl_sensor::logs::LogReader;
+
+struct Spooled(Arc<AlertQueue>);
+
+impl Sink for Spooled {
+    fn store(&mut self, alerts: &[u8]) {
+        if !alerts.is_empty() {
+            self.0.add(alerts);
+        }
+    }
+}
 
 fn main() -> anyhow::Result<()> {
     let [_, analyzer, logs, state] = &std::env::args().collect::<Vec<_>>()[..] else {
@@ -30,7 +40,7 @@ fn main() -> anyhow::Result<()> {
         cursors,
         origin,
         std::io::stdout(),
-        alerts.clone(),
+        Box::new(Spooled(alerts.clone())),
     );
     while reader.read()? {}
     ensure!(

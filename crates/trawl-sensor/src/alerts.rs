@@ -9,24 +9,13 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use trawl_analyzer::incident::Incident;
+pub use trawl_analyzer::managed::AlertState;
 use trawl_events::push::{Acknowledgement, MAX_BATCH_BYTES, PATH, count_lines};
 use trawl_spool::Spool;
 
 use crate::Timing;
-use crate::incident::Incident;
 use crate::worker::WorkerClient;
-
-/// What became of the alerts since the sensor started.
-#[derive(Clone, Debug, Default)]
-pub struct AlertState {
-    pub acknowledged: u64,
-    /// Alerts that the worker will never have. They are on standard output all the same.
-    pub lost: u64,
-    pub last_loss: Option<Incident>,
-    pub spool_bytes: u64,
-    /// Since when pushing fails, and why.
-    pub failing: Option<Incident>,
-}
 
 /// The alerts that wait for the worker.
 pub struct AlertQueue {

@@ -17,7 +17,7 @@ use trawl_serve::signals::ShutdownSignals;
 use trawl_serve::tasks::Tasks;
 
 use crate::Timing;
-use crate::sensor::{READY, Sensor};
+use crate::context::{READY, Sensor};
 
 /// Time after SIGTERM for the analyzers to exit, and for their last records and the last report.
 const STOP_TIMEOUT: Duration = Duration::from_secs(28);
@@ -121,7 +121,7 @@ pub fn main(cli: Cli) -> anyhow::Result<()> {
             } else {
                 Analyzer::Suricata
             };
-            crate::analyzer::image_check::run(name, &directory)
+            trawl_analyzer::managed::image_check::run(name, &directory)
         }
     };
     // A thread can be blocked on standard output.

@@ -9,6 +9,7 @@ use anyhow::{Context as _, anyhow, bail};
 use jiff::Timestamp;
 use rustix::fs::{MemfdFlags, Mode, OFlags, memfd_create};
 use serde_json::json;
+use trawl_analyzer::logs::DRILL_LOG;
 use trawl_api::{CapturePolicy, SuricataAlertTrigger};
 use trawl_config::pods::Analyzer;
 use trawl_control::{Capture, ChecksumAlgorithm};
@@ -20,8 +21,7 @@ use trawl_policy::orders::FlowSample;
 use trawl_policy::{Policy, ResolvedTap};
 use trawl_recorder::request::tap_identity;
 
-use crate::logs::DRILL_LOG;
-use crate::sensor::Sensor;
+use crate::context::Sensor;
 
 const SEARCH_TIME: Duration = Duration::from_secs(15);
 const SAMPLE_MS: u64 = 250;

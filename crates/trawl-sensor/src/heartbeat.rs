@@ -10,12 +10,13 @@ use tokio_util::sync::CancellationToken;
 use trawl_api::{AnalyzerState, AnalyzerStatus, FlowArchive, TargetStatus};
 use trawl_lifecycle::tap::relay::Report;
 
+use crate::context::Sensor;
 use crate::health::Health;
 use crate::interface::InterfaceState;
 use crate::metrics::SensorMetrics;
 use crate::relay::{Relay, Relayed};
 use crate::report::Reporter;
-use crate::sensor::{Sensor, States};
+use crate::states::States;
 use crate::{Timing, search};
 
 const API_TIMEOUT: Duration = Duration::from_secs(10);

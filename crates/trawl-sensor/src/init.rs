@@ -6,28 +6,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use trawl_analyzer::managed::content;
+use trawl_analyzer::managed::state::state_directory;
 use trawl_config::pods::{SensorSpec, tap_objects_name};
 use trawl_config::volumes::{HOSTS_SUBPATH, Volumes};
 
-use crate::analyzer::content;
-
 /// A running sensor changes its directory every few seconds.
 const ABANDONED_AFTER: Duration = Duration::from_secs(7 * 86_400);
-
-/// Where the sensor of this tap keeps cursors, alerts and content.
-pub fn state_directory(spec: &SensorSpec, volumes: &Volumes) -> PathBuf {
-    let volume = match is_state_temporary(spec, volumes) {
-        true => volumes.temporary_state(),
-        false => volumes.state(),
-    };
-    volume.join(tap_objects_name(&spec.tap.uid))
-}
-
-/// Whether the init container could not write to the directory of the node.
-pub fn is_state_temporary(spec: &SensorSpec, volumes: &Volumes) -> bool {
-    let name = tap_objects_name(&spec.tap.uid);
-    volumes.temporary_state().join(name).exists()
-}
 
 /// The directory of the node is a default of the chart, and must not stop a tap. It belongs to root if the kubelet has
 /// created it, as on a node whose capture daemon is upgraded later or runs outside the cluster.
@@ -92,6 +77,8 @@ fn remove_abandoned_siblings(own: &Path) {
 
 #[cfg(test)]
 mod tests {
+    use trawl_analyzer::managed::state::is_state_temporary;
+
     use super::*;
 
     #[test]

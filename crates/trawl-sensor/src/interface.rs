@@ -10,8 +10,8 @@ use trawl_api::TargetStatus;
 use trawl_control::client::{Attachment, ClientError};
 use trawl_control::{AttachmentStatus, Feature};
 
+use crate::context::{READY, Sensor};
 use crate::health::{Health, attach_request, identity};
-use crate::sensor::{READY, Sensor};
 use crate::totals::{CounterEpoch, RunningTotals, Totals};
 
 /// The result of the last poll.

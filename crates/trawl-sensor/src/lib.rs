@@ -5,10 +5,8 @@
 //! | module | what its task does |
 //! |---|---|
 //! | `interface` | keeps the interface attached in captured, and reads its counters |
-//! | `analyzer::site` | follows the settings of the tap that change while it runs |
-//! | `analyzer::content` | refreshes the rules or scripts of an analyzer |
-//! | `analyzer::control` | gives it a feed, starts and restarts it, and judges its health |
-//! | [`logs`] | turns its logs into observations on standard output |
+//! | `site` | follows the settings of the tap that change while it runs |
+//! | `analyzer` | runs an analyzer through [`trawl_analyzer`], whose observations go to standard output and to `destinations` |
 //! | [`alerts`] | pushes alerts from their spool to the worker |
 //! | [`search`] | delivers observations from their spool to the search engine |
 //! | `policies` | follows the armed policies of the tap, and stores them for a restart |
@@ -22,13 +20,13 @@ pub mod alerts;
 mod analyzer;
 mod archive;
 pub mod cli;
+mod context;
+mod destinations;
 mod drill;
 mod health;
 mod heartbeat;
-pub mod incident;
 mod init;
 mod interface;
-pub mod logs;
 mod metrics;
 mod orders;
 mod policies;
@@ -38,9 +36,10 @@ mod reservations;
 pub mod search;
 pub mod sensor;
 mod simulation;
+mod site;
+mod states;
 mod timing;
 mod totals;
 mod worker;
 
-pub use analyzer::content::open as open_content;
 pub use timing::Timing;

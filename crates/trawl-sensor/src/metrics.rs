@@ -16,7 +16,7 @@ use trawl_serve::metrics::metrics::MetricType;
 use trawl_serve::metrics::metrics::counter::Counter;
 use trawl_serve::metrics::metrics::family::Family;
 
-use crate::sensor::States;
+use crate::states::States;
 use crate::totals::Totals;
 
 const MODES: [CaptureMode; 4] = [

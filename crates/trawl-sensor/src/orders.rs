@@ -6,9 +6,10 @@ use trawl_policy::orders::{DrillReport, NumberedOrder, Order, PATH, Poll};
 use trawl_policy::sources::SHOWN_FOR;
 
 use crate::alerts::AlertState;
+use crate::context::Sensor;
 use crate::drill;
 use crate::reservations::Reservations;
-use crate::sensor::{Sensor, States};
+use crate::states::States;
 use crate::worker::WorkerClient;
 
 /// Runs until it is dropped.

@@ -13,8 +13,8 @@ use trawl_policy::orders::{ArmedPolicies, POLICIES_KEY};
 use trawl_policy::{Policy, ResolvedTap};
 
 use crate::archive::Archiver;
+use crate::context::Sensor;
 use crate::reservations::Reservations;
-use crate::sensor::Sensor;
 
 /// Runs until it is dropped. A simulated sensor has no `file`.
 pub async fn follow(

@@ -20,7 +20,7 @@ use trawl_policy::orders::{Coverage, JoinRequest};
 use trawl_policy::{Engine, Outcome, Policy};
 use trawl_recorder::request::{now_ns, request_for};
 
-use crate::sensor::Sensor;
+use crate::context::Sensor;
 
 /// The sensor does not poll the worker while it waits.
 const JOIN_TIMEOUT: Duration = Duration::from_millis(2500);

@@ -6,52 +6,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join, join3, try_join_all};
-use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
-use trawl_config::pods::SensorSpec;
-use trawl_config::volumes::Volumes;
+use trawl_analyzer::managed::state::state_directory;
+use trawl_analyzer::managed::tasks::{on_thread, then_cancel};
 use trawl_search_engine::outbox::Outbox;
-use trawl_serve::health::Readiness;
-use trawl_serve::metrics::Metrics;
 
-use crate::alerts::{AlertQueue, AlertState};
+use crate::alerts::AlertQueue;
 use crate::analyzer::{self, AnalyzerReport};
 use crate::archive::Archiver;
+pub use crate::context::{READY, Sensor};
+use crate::destinations::Destinations;
 use crate::heartbeat::Heartbeat;
-use crate::init::state_directory;
 use crate::interface::{Interface, InterfaceState};
 use crate::reservations::Reservations;
 use crate::search::ThroughWorker;
-use crate::{Timing, orders, policies};
-
-/// Component of the sensor in its readiness. Analyzers are none: captures do not depend on them.
-pub const READY: &str = "interface";
-
-/// The sensor of one tap on one node.
-pub struct Sensor {
-    pub spec: SensorSpec,
-    pub volumes: Volumes,
-    pub node: String,
-    pub pod: String,
-    pub search_spool_bytes: u64,
-    pub client: kube::Client,
-    pub captured: trawl_control::Client,
-    pub readiness: Readiness,
-    pub metrics: Metrics,
-    pub timing: Timing,
-}
-
-/// What the tasks have published last.
-#[derive(Clone, Debug)]
-pub(crate) struct States {
-    pub interface: watch::Receiver<InterfaceState>,
-    pub analyzers: Vec<watch::Receiver<AnalyzerReport>>,
-    pub alerts: watch::Receiver<AlertState>,
-    pub archiver: Archiver,
-    /// Absent in a simulated sensor, which has no observations.
-    pub outbox: Option<Arc<Outbox>>,
-}
+use crate::states::States;
+use crate::{orders, policies};
 
 impl Sensor {
     /// Runs until `stop` resolves.
@@ -93,17 +64,15 @@ impl Sensor {
             place_reservations,
             orders::run(&self, &reservations, &states),
         );
+        let destinations = Destinations::new(
+            alerts.clone(),
+            outbox.clone(),
+            states.archiver.clone(),
+            reservations.clone(),
+        );
         let analyzers = self.spec.analyzers.iter().zip(reports);
         let analyzers = analyzers.map(|(spec, report)| {
-            analyzer::run(
-                &self,
-                spec,
-                &states,
-                alerts.clone(),
-                reservations.clone(),
-                report,
-                &stopping,
-            )
+            analyzer::run(&self, spec, &states, destinations.clone(), report, &stopping)
         });
         let analyzers: Vec<_> = analyzers.collect();
         // The archive needs the interface for the last alerts, and the outbox for their outcomes.
@@ -143,21 +112,6 @@ impl Sensor {
         )?;
         Ok(())
     }
-}
-
-/// Runs a task, then tells those that wait for its end.
-pub(crate) async fn then_cancel<T>(
-    task: impl Future<Output = T>,
-    ended: &CancellationToken,
-) -> anyhow::Result<T> {
-    let output = task.await;
-    ended.cancel();
-    Ok(output)
-}
-
-/// Runs a task that blocks on files on a thread of its own. Fails when it panics.
-pub(crate) async fn on_thread(task: impl AsyncFnOnce() + Send + 'static) -> anyhow::Result<()> {
-    Ok(tokio::task::spawn_blocking(|| Handle::current().block_on(task())).await?)
 }
 
 /// Waits for the sensor of a terminating pod that uses the same directory of the node.

@@ -10,15 +10,16 @@ use trawl_api::{AnalyzerState, AnalyzerStatus, FeedKind};
 use trawl_config::pods::Analyzer;
 
 use crate::alerts::AlertQueue;
-use crate::analyzer::{AnalyzerReport, site};
+use crate::analyzer::AnalyzerReport;
 use crate::archive::Archiver;
+use crate::context::Sensor;
 use crate::health::Health;
 use crate::heartbeat::Heartbeat;
 use crate::interface::InterfaceState;
 use crate::reservations::Reservations;
-use crate::sensor::{Sensor, States};
+use crate::states::States;
 use crate::totals::Totals;
-use crate::{orders, policies};
+use crate::{orders, policies, site};
 
 impl Sensor {
     /// Runs every task that talks to the API server or the worker, for an interface with traffic and a healthy Suricata.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use trawl_analyzer::managed;
 use trawl_search_engine::outbox;
 
 /// Intervals, timeouts and backoffs. The program runs with the default; tests shorten them.
@@ -19,8 +20,6 @@ pub struct Timing {
     pub resume_retry: Duration,
     /// Interval between two polls of captured.
     pub interface_poll: Duration,
-    /// Pause before a feed is requested again.
-    pub feed_retry: Duration,
     /// Pause after a failed request to the worker.
     pub worker_retry: Duration,
     /// How long the sensor of a large tap retries a failing worker before it writes its reports itself.
@@ -28,18 +27,7 @@ pub struct Timing {
     /// Time for the last alerts when the sensor stops.
     pub drain_timeout: Duration,
     pub search: outbox::Timing,
-    /// Interval between two checks of an analyzer.
-    pub analyzer_check: Duration,
-    /// Time without statistics after which an analyzer is restarted.
-    pub max_silence: Duration,
-    /// After an analyzer has run for so long, its next failure counts as a first one.
-    pub stable_after: Duration,
-    /// Pause before an analyzer is restarted; doubles with each failure in a row, up to `max_restart_backoff`.
-    pub restart_backoff: Duration,
-    pub max_restart_backoff: Duration,
-    /// Pause before a failed refresh of rules or scripts is retried; doubles up to `max_content_backoff`.
-    pub content_backoff: Duration,
-    pub max_content_backoff: Duration,
+    pub analyzer: managed::Timing,
 }
 
 impl Default for Timing {
@@ -51,18 +39,11 @@ impl Default for Timing {
             start_grace: Duration::from_secs(15),
             resume_retry: Duration::from_secs(1),
             interface_poll: Duration::from_secs(1),
-            feed_retry: Duration::from_secs(1),
             worker_retry: Duration::from_secs(2),
             relay_patience: Duration::from_secs(20),
             drain_timeout: Duration::from_secs(3),
             search: outbox::Timing::default(),
-            analyzer_check: Duration::from_millis(250),
-            max_silence: Duration::from_secs(40),
-            stable_after: Duration::from_secs(60),
-            restart_backoff: Duration::from_secs(1),
-            max_restart_backoff: Duration::from_secs(30),
-            content_backoff: Duration::from_secs(2),
-            max_content_backoff: Duration::from_secs(600),
+            analyzer: managed::Timing::default(),
         }
     }
 }

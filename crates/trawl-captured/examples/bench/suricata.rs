@@ -12,7 +12,7 @@ use crate::network::BenchNetwork;
 
 /// The options that make it read a feed.
 pub const ON_FEED: [&str; 2] = ["--pcap=trawl0", "--set=default-packet-size=1522"];
-const CONFIGURATION: &str = include_str!("../../../trawl-sensor/config/suricata.yaml");
+const CONFIGURATION: &str = include_str!("../../../trawl-analyzer/config/suricata.yaml");
 /// What the sensor fills in for one CPU and 2 GiB.
 const SETTINGS: [(&str, &str); 7] = [
     ("{threads}", "1"),

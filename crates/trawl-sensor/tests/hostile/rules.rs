@@ -94,7 +94,7 @@ impl Pod {
         let supervisor = trawl_supervisor::Client::new(volumes.logs(Suricata).join(SUPERVISOR_SOCKET));
         let status = async || supervisor.status().await.is_ok();
         trawl_fixtures::wait::until("the supervisor listens", status, |is_up| *is_up).await;
-        trawl_sensor::open_content(&self.sensor, &self.sensor.analyzers[0], &volumes)
+        trawl_analyzer::managed::content::open(&self.sensor, &self.sensor.analyzers[0], &volumes)
     }
 
     /// Refreshes a day later, and returns the problems.

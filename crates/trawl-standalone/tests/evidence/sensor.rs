@@ -76,7 +76,7 @@ impl Sensor {
             history: "128Mi",
         };
         new.namespace.add_veth(&[NEAR], &[FAR]);
-        let mut configuration = include_str!("../../../trawl-sensor/config/suricata.yaml")
+        let mut configuration = include_str!("../../../trawl-analyzer/config/suricata.yaml")
             .replace("suricata0", NEAR)
             .replace("{threads}", "1")
             .replace("{flow-buckets}", "4096")

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use serde_json::json;
+use trawl_analyzer::settings::{self, DEFAULT_HOME_NETWORKS, MemoryCaps, YAML_HEADER};
 use trawl_api::Network;
 use trawl_events::{category, references};
 
@@ -12,18 +13,14 @@ use super::rules::RuleFile;
 use super::unreadable;
 use crate::Failure;
 
-const SENSOR: &str = include_str!("../../../../trawl-sensor/config/suricata.yaml");
-/// What a sensor derives from the resources of its tap.
-const PLACEHOLDERS: [(&str, &str); 7] = [
-    ("{threads}", "1"),
-    ("{stream-mib}", "512"),
-    ("{reassembly-mib}", "1024"),
-    ("{flow-mib}", "512"),
-    ("{defrag-mib}", "128"),
-    ("{flow-buckets}", "262144"),
-    ("{extra-types}", ""),
-];
-const YAML_HEADER: &str = "%YAML 1.1\n---\n";
+/// A sensor derives these from the resources of its tap.
+const CAPS: MemoryCaps = MemoryCaps {
+    flow_mib: 512,
+    stream_mib: 512,
+    reassembly_mib: 1024,
+    defrag_mib: 128,
+    flow_buckets: 262_144,
+};
 /// Read before `--config`, which may name other files.
 const DEFAULTS: &str = "\
 classification-file: classification.config
@@ -70,11 +67,8 @@ pub struct Settings<'a> {
 impl Settings<'_> {
     /// Writes the files into Suricata's working directory.
     pub fn write(&self, directory: &Path) -> io::Result<()> {
-        let main = PLACEHOLDERS
-            .iter()
-            .fold(SENSOR.to_owned(), |text, (name, value)| text.replace(name, value));
         for (name, text) in [
-            ("suricata.yaml", main),
+            ("suricata.yaml", settings::suricata(1, CAPS, [])),
             (
                 "rule-files.yaml",
                 format!("{YAML_HEADER}{DEFAULTS}{}", vxlan_ports()),
@@ -151,9 +145,8 @@ pub fn sets(configuration: &str, key: &str) -> bool {
 }
 
 pub fn default_home_networks() -> Vec<Network> {
-    let list = SENSOR
-        .split_once("HOME_NET: \"[")
-        .and_then(|(_, rest)| rest.split_once(']'));
-    let (list, _) = list.expect("the configuration of a sensor lists its home networks");
-    list.split(',').filter_map(Network::parse).collect()
+    DEFAULT_HOME_NETWORKS
+        .into_iter()
+        .filter_map(Network::parse)
+        .collect()
 }

@@ -67,7 +67,7 @@ impl Program {
     pub fn home_networks(&self) -> Option<Vec<Network>> {
         let mut texts = site::settings_in(&self.config.join(CURRENT)).ok()?.home_networks;
         if texts.is_empty() && self.own_setting("HOME_NET").is_none() {
-            texts = suricata::DEFAULT_HOME_NETWORKS.map(String::from).into();
+            texts = crate::settings::DEFAULT_HOME_NETWORKS.map(String::from).into();
         }
         site::networks(&texts)
             .ok()

@@ -3,7 +3,6 @@
 mod diagnostic;
 mod directory;
 mod output;
-mod statistics;
 #[cfg(test)]
 mod tests;
 mod volume;
@@ -11,7 +10,6 @@ mod volume;
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -19,25 +17,20 @@ use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use trawl_config::pods::Analyzer;
-use trawl_events::details::ObservationType;
-use trawl_events::event::Event;
 use trawl_events::{Counters, Format, Normalized, Normalizer, Origin, Rejection, Retained};
-use trawl_search_engine::outbox::Outbox;
 use trawl_tail::Line;
 
-use crate::alerts::AlertQueue;
-use crate::archive::Archiver;
 use crate::incident::Incident;
-use crate::reservations::Reservations;
+pub use crate::statistics::{Sign, StatisticsTotals};
 use diagnostic::Report;
 pub(crate) use diagnostic::content_file;
 use directory::LogDirectory;
 use output::Output;
-pub use statistics::{Sign, StatisticsTotals};
+pub use output::Sink;
 use volume::LogVolume;
 
 /// The alerts of drills, beside Suricata's log.
-pub(crate) const DRILL_LOG: &str = "drill.json";
+pub const DRILL_LOG: &str = "drill.json";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The progress of a [`LogReader`].
@@ -82,22 +75,18 @@ pub struct LogReader<W> {
 struct Records<W> {
     normalizer: Normalizer,
     output: Output<W>,
-    archiver: Option<Archiver>,
-    reservations: Option<Reservations>,
-    /// The alerts of this read. Their jobs are built once the archive has them all.
-    unreserved: Vec<Event>,
     state: LogState,
 }
 
 impl<W: Write> LogReader<W> {
-    /// Continues where `cursor_file` says. Writes observations to `output`, and alerts to `alerts` too.
+    /// Continues where `cursor_file` says. Writes observations to `output`, and passes them to `sink`.
     pub fn new(
         analyzer: Analyzer,
         directory: PathBuf,
         cursor_file: PathBuf,
         origin: Origin,
         output: W,
-        alerts: Arc<AlertQueue>,
+        sink: Box<dyn Sink>,
     ) -> Self {
         let volume = LogVolume { analyzer, directory };
         let state = LogState {
@@ -108,10 +97,7 @@ impl<W: Write> LogReader<W> {
             directories: vec![LogDirectory::new(volume, PathBuf::new(), cursor_file)],
             records: Records {
                 normalizer: Normalizer::new(origin),
-                output: Output::new(output, alerts),
-                archiver: None,
-                reservations: None,
-                unreserved: Vec::new(),
+                output: Output::new(output, sink),
                 state,
             },
         }
@@ -132,20 +118,6 @@ impl<W: Write> LogReader<W> {
     /// Chooses the further logs that become observations.
     pub(crate) fn retaining(mut self, retained: Retained) -> Self {
         self.records.normalizer = self.records.normalizer.retaining(retained);
-        self
-    }
-
-    /// Passes all observations to the spool of the search engine as well.
-    #[must_use]
-    pub fn with_outbox(mut self, outbox: Option<Arc<Outbox>>) -> Self {
-        self.records.output.outbox = outbox;
-        self
-    }
-
-    /// Passes alerts to `archiver` and `reservations` as well.
-    pub(crate) fn with_policies(mut self, archiver: Archiver, reservations: Reservations) -> Self {
-        self.records.archiver = Some(archiver);
-        self.records.reservations = Some(reservations);
         self
     }
 
@@ -182,11 +154,7 @@ impl<W: Write> LogReader<W> {
                 .read(|format, line| self.records.process(format, line, now));
             read = read.and_then(|has_more| Ok(has_more | own?));
         }
-        if let Some(reservations) = &self.records.reservations {
-            for event in self.records.unreserved.drain(..) {
-                reservations.add_alert(&event, now);
-            }
-        }
+        self.records.output.sink.end_read(now);
         // In this order, a crash repeats records and loses none.
         self.records.output.flush()?;
         self.directories.iter_mut().for_each(LogDirectory::save_cursors);
@@ -243,14 +211,6 @@ impl<W: Write> Records<W> {
             Ok(Normalized::Observation(observation)) => {
                 if !observation.is_drill() {
                     self.state.last_record = Some(now);
-                }
-                // First: a write can wait for the disk, and a busy history covers less than a second.
-                if let (Some(archiver), ObservationType::Signature) =
-                    (&self.archiver, observation.observation_type)
-                    && let Some(event) = Event::from_observation(observation.clone())
-                {
-                    archiver.add_alert(&event);
-                    self.unreserved.push(event);
                 }
                 self.output.write(&observation);
             }

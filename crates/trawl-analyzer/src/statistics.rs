@@ -139,6 +139,11 @@ impl StatisticsTotals {
     }
 }
 
+/// A counter as the API has them.
+pub fn counter(value: u64) -> i64 {
+    i64::try_from(value).unwrap_or(i64::MAX)
+}
+
 fn add(total: &mut Option<u64>, new: Option<u64>, counted: Option<u64>) {
     if let Some(new) = new {
         let increase = new.saturating_sub(counted.unwrap_or(0)).min(MAX_INCREASE);

@@ -15,7 +15,6 @@ use tracing::{Event, Metadata};
 use trawl_events::Origin;
 
 use super::*;
-use crate::alerts::AlertQueue;
 use crate::logs::{LogReader, Sign};
 
 const SECRET: &str = "alice:not-a-password";
@@ -69,7 +68,7 @@ fn outcome(file: &str, text: impl AsRef<[u8]>) -> Outcome {
     let root = tempfile::tempdir().unwrap();
     let path = |name| root.path().join(name);
     fs::create_dir(path("logs")).unwrap();
-    let alerts = Arc::new(AlertQueue::open(&path("alerts"), 1 << 20).unwrap());
+    let alerts = || trawl_spool::Spool::open(&path("alerts"), 1 << 20).unwrap();
     let (mut output, origin) = (Vec::new(), Origin::local("t", "n"));
     let reader = LogReader::new(
         analyzer,
@@ -77,7 +76,7 @@ fn outcome(file: &str, text: impl AsRef<[u8]>) -> Outcome {
         path("cursors"),
         origin,
         &mut output,
-        alerts.clone(),
+        Box::new(alerts()),
     );
     fs::write(path("logs").join(file), text).unwrap();
     let (state, stop) = (watch::Sender::default(), CancellationToken::new());
@@ -105,7 +104,7 @@ fn outcome(file: &str, text: impl AsRef<[u8]>) -> Outcome {
         reason: health.reason.unwrap_or_default(),
         sensor_log: sensor_log.0.lock().clone(),
         observations: observations.map(Result::unwrap).collect(),
-        spool_bytes: alerts.subscribe().borrow().spool_bytes,
+        spool_bytes: alerts().used_bytes(),
         logs: f.facts.logs,
     }
 }

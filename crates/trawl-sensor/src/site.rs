@@ -1,7 +1,6 @@
 //! Follows the site settings of an analyzer, and the ConfigMap with its local rules or scripts. Together they are the
 //! uppermost layer of its content.
 
-use std::path::Path;
 use std::time::Duration;
 
 use futures::stream::{self, BoxStream, StreamExt};
@@ -9,42 +8,18 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::runtime::watcher::Event;
 use tokio::sync::watch;
-use trawl_api::Network;
+use trawl_analyzer::managed::site::{SETTINGS_FILE, SiteLayer};
 use trawl_config::pods::{Analyzer, tap_objects_name};
 use trawl_config::site::{AnalyzerSite, SITE_KEY, SiteSettings, TapSite};
-use trawl_content::{ContentError, SiteFiles};
+use trawl_content::SiteFiles;
 
-use crate::sensor::Sensor;
+use crate::context::Sensor;
 
-/// Holds the settings in the layer, so that they are checked, stored and rolled back with the rest of the content.
-const SETTINGS_FILE: &str = "trawl-site.json";
 /// How long the API server may take to answer for a ConfigMap before that is reported.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The ConfigMap that a tap names, or what continues "the ConfigMap NAME ...".
 type Local = Result<ConfigMap, &'static str>;
-
-/// The layer, or why it cannot be read. `None` until the API server has answered.
-pub type SiteLayer = Option<Result<SiteFiles, String>>;
-
-/// The settings in merged content.
-pub fn settings_in(directory: &Path) -> Result<SiteSettings, ContentError> {
-    match std::fs::read(directory.join(SETTINGS_FILE)) {
-        Ok(bytes) => serde_json::from_slice(&bytes)
-            .map_err(|_| ContentError::Invalid(format!("{SETTINGS_FILE} is reserved for Trawl"))),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(SiteSettings::default()),
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// Parses the networks, so that nothing else reaches a configuration file.
-pub fn networks(texts: &[String]) -> Result<Vec<Network>, ContentError> {
-    let invalid = || ContentError::Invalid("a network of the tap is not an IP address or CIDR block".into());
-    texts
-        .iter()
-        .map(|text| Network::parse(text).ok_or_else(invalid))
-        .collect()
-}
 
 /// Never returns.
 pub async fn follow(sensor: &Sensor, analyzer: Analyzer, layer: &watch::Sender<SiteLayer>) {

@@ -2,7 +2,7 @@
 
 use trawl_content::rules;
 
-use crate::analyzer::content::ContentState;
+use crate::managed::content::ContentState;
 
 /// Longest `reason` in the status.
 const MAX_BYTES: usize = 256;

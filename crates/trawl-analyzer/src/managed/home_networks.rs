@@ -9,9 +9,7 @@ use trawl_api::Network;
 use trawl_control::Feature;
 
 use super::content::ContentState;
-use crate::health::identity;
-use crate::interface::InterfaceState;
-use crate::sensor::Sensor;
+use super::context::{Context, Link};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// With fewer new packets the daemon's sample is mostly the one before.
@@ -40,8 +38,8 @@ impl Samples {
 
 /// Never returns.
 pub async fn watch(
-    sensor: &Sensor,
-    tap: watch::Receiver<InterfaceState>,
+    context: &Context,
+    tap: watch::Receiver<Link>,
     content: watch::Receiver<ContentState>,
     is_missed: &watch::Sender<bool>,
 ) {
@@ -50,14 +48,11 @@ pub async fn watch(
         tokio::time::sleep(INTERVAL).await;
         let (packets, can_sample) = {
             let tap = tap.borrow();
-            (
-                tap.totals.packets,
-                tap.has(Feature::SampleAddresses) == Some(true),
-            )
+            (tap.packets, tap.has(Feature::SampleAddresses) == Some(true))
         };
         if can_sample
             && packets.abs_diff(sampled_at) >= MIN_NEW_PACKETS
-            && let Ok(new) = sensor.captured.sample_addresses(identity(&sensor.spec)).await
+            && let Ok(new) = context.captured.sample_addresses(context.tap.clone()).await
         {
             samples.add(new);
             sampled_at = packets;

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use super::{Facts, Process};
-use crate::analyzer::feed::FeedState;
-use crate::analyzer::feed_choice::FeedChoice;
+use crate::managed::feed::FeedState;
+use crate::managed::feed_choice::FeedChoice;
 
 const LOSS_WINDOW: Duration = Duration::from_secs(60);
 const MISS_WINDOW: Duration = Duration::from_secs(600);

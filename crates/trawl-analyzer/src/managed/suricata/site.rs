@@ -9,7 +9,7 @@ use trawl_config::site::SiteSettings;
 use trawl_content::{ContentError, rules};
 
 use super::{DISABLED_SIDS, NETWORKS, THRESHOLDS, YAML_HEADER};
-use crate::analyzer::site::networks;
+use crate::managed::site::networks;
 
 /// Runs after the generated files were added.
 pub fn apply(directory: &Path, rule_files: &[String], site: &SiteSettings) -> Result<(), ContentError> {

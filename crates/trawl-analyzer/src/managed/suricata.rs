@@ -16,9 +16,8 @@ use trawl_events::{category, references};
 use trawl_supervisor::{Output, connect_untrusted, receive, send};
 
 use super::program::{GeneratedFile, loadable};
+use crate::settings::{self, YAML_HEADER};
 
-const CONFIGURATION: &str = include_str!("../../config/suricata.yaml");
-const YAML_HEADER: &str = "%YAML 1.1\n---\n";
 const RULE_FILES: &str = "rule-files.yaml";
 /// The networks of the tap. Suricata reads it after all other files, and again when it reloads its rules.
 const NETWORKS: &str = "trawl-networks.yaml";
@@ -28,8 +27,6 @@ const DISABLED_SIDS: &str = "disabled-sids.txt";
 /// What [`logged_check_arguments`] and [`analysis_arguments`] make Suricata write.
 pub const CHECK_LOG: &str = "check.log";
 pub const ANALYSIS_REPORT: &str = "rules_fast_pattern.txt";
-/// As in `suricata.yaml`.
-pub const DEFAULT_HOME_NETWORKS: [&str; 4] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"];
 /// The EVE types that Suricata 7 and 8 both have, for `extraLogs: ["*"]`. `files` writes the type `fileinfo`.
 const EVE_TYPES: &str = "http dns tls files smtp ftp rdp nfs smb tftp ike dcerpc krb5 snmp rfb sip quic dhcp ssh mqtt http2 dnp3 modbus flow";
 const COMMAND_SOCKET: &str = ".suricata.sock";
@@ -60,17 +57,7 @@ pub fn main_configuration(spec: &AnalyzerSpec) -> String {
     let types: std::collections::BTreeSet<_> = names
         .filter(|name| !["alert", "anomaly", "stats"].contains(name))
         .collect();
-    let types: String = types
-        .into_iter()
-        .map(|name| format!("\n        - {}", json!(name)))
-        .collect();
-    let numbers = memory::settings(spec.memory_bytes, spec.threads)
-        .into_iter()
-        .chain([("{threads}", spec.threads.into())]);
-    let text = numbers.fold(CONFIGURATION.to_owned(), |text, (name, value)| {
-        text.replace(name, &value.to_string())
-    });
-    text.replace("{extra-types}", &types)
+    settings::suricata(spec.threads, memory::caps(spec.memory_bytes, spec.threads), types)
 }
 
 /// Whether a configuration file has this word outside its comments.
@@ -304,7 +291,10 @@ mod tests {
         let mut spec = AnalyzerSpec::new(Suricata, AnalyzerSettings::new(Suricata));
         spec.extra_logs = Some(["ssh", "alert", "fileinfo", "http"].map(String::from).into());
         let text = main_configuration(&spec);
-        assert!(text.contains(&format!("HOME_NET: \"[{}]\"", DEFAULT_HOME_NETWORKS.join(","))));
+        assert!(text.contains(&format!(
+            "HOME_NET: \"[{}]\"",
+            settings::DEFAULT_HOME_NETWORKS.join(",")
+        )));
         assert!(
             text.contains("- stats\n        - \"files\"\n        - \"http\"\n        - \"http2\"\n        - \"ssh\"\nlogging"),
             "{text}"

@@ -12,9 +12,7 @@ use trawl_control::client::FeedGuard;
 use trawl_control::{Feature, Feed, FeedSelection};
 use trawl_feed::{Geometry, OpenFeed, Relay};
 
-use crate::health::identity;
-use crate::interface::InterfaceState;
-use crate::sensor::Sensor;
+use super::context::{Context, Link};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum FeedState {
@@ -40,7 +38,7 @@ pub fn selection(spec: &AnalyzerSpec) -> FeedSelection {
 
 /// The feed of one analyzer.
 pub struct Feeder<'a> {
-    sensor: &'a Sensor,
+    context: &'a Context,
     spec: AnalyzerSpec,
     /// In the configuration directory, which no other analyzer mounts.
     relay: Result<Relay, String>,
@@ -50,11 +48,11 @@ pub struct Feeder<'a> {
 }
 
 impl<'a> Feeder<'a> {
-    pub fn new(sensor: &'a Sensor, spec: &AnalyzerSpec) -> Self {
-        let socket = sensor.volumes.config(spec.name).join(FEED_SOCKET);
+    pub fn new(context: &'a Context, spec: &AnalyzerSpec) -> Self {
+        let socket = context.volumes.config(spec.name).join(FEED_SOCKET);
         let relay = Relay::bind(&socket, spec.threads);
         Self {
-            sensor,
+            context,
             spec: spec.clone(),
             relay: relay.map_err(|error| format!("cannot listen on {}: {error}", socket.display())),
             kind: watch::Sender::default(),
@@ -68,7 +66,7 @@ impl<'a> Feeder<'a> {
     }
 
     /// Never returns. Dropping the future ends the feed.
-    pub async fn run(&self, mut tap: watch::Receiver<InterfaceState>) {
+    pub async fn run(&self, mut tap: watch::Receiver<Link>) {
         let mut wanted = self.kind.subscribe();
         loop {
             let kind = *wanted.borrow_and_update();
@@ -80,7 +78,7 @@ impl<'a> Feeder<'a> {
         }
     }
 
-    async fn keep_open(&self, kind: Option<FeedKind>, tap: &mut watch::Receiver<InterfaceState>) {
+    async fn keep_open(&self, kind: Option<FeedKind>, tap: &mut watch::Receiver<Link>) {
         loop {
             let attached = tap.wait_for(|tap| tap.attachment.as_ref().is_some_and(|own| !own.closed));
             let features = attached.await.map(|tap| tap.features.clone()).unwrap_or_default();
@@ -92,7 +90,7 @@ impl<'a> Feeder<'a> {
                 Err(error) => error.to_string(),
             };
             self.set_state(FeedState::Closed(problem));
-            tokio::time::sleep(self.sensor.timing.feed_retry).await;
+            tokio::time::sleep(self.context.timing.feed_retry).await;
         }
     }
 
@@ -107,11 +105,11 @@ impl<'a> Feeder<'a> {
 
     async fn request(&self, kind: Option<FeedKind>, features: &[Feature]) -> anyhow::Result<FeedGuard> {
         let request = Feed {
-            tap: identity(&self.sensor.spec),
+            tap: self.context.tap.clone(),
             interface: name(&self.spec),
             selection: selection(&self.spec).supported_by(features),
         };
-        let daemon = &self.sensor.captured;
+        let daemon = &self.context.captured;
         if kind == Some(FeedKind::Veth) {
             return Ok(daemon.feed(request, File::open("/proc/self/ns/net")?).await?);
         }

@@ -14,10 +14,10 @@ use trawl_config::pods::Analyzer;
 use trawl_control::FeedStatus;
 
 use super::content::ContentState;
+use super::context::AlertState;
 use super::feed::FeedState;
 use super::feed_choice::FeedChoice;
-use crate::Timing;
-use crate::alerts::AlertState;
+use super::timing::Timing;
 use crate::logs::LogState;
 use blindness::Blindness;
 use losses::Losses;

@@ -8,9 +8,9 @@ use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, St
 use trawl_config::pods::Analyzer;
 
 use super::{Facts, KILLED, Monitor, Process};
-use crate::analyzer::feed::FeedState;
-use crate::analyzer::feed_choice::FeedChoice;
 use crate::incident::Incident;
+use crate::managed::feed::FeedState;
+use crate::managed::feed_choice::FeedChoice;
 
 /// How long a loss keeps an analyzer unhealthy, so that the status and the metrics are sure to show it.
 const RECENT: Duration = Duration::from_secs(60);

@@ -1,42 +1,46 @@
 //! Writes observations in batches of whole lines, so that those of two analyzers never mix.
 
 use std::io::{self, Write};
-use std::sync::Arc;
 
+use jiff::Timestamp;
 use trawl_events::Observation;
 use trawl_events::details::ObservationType;
 use trawl_events::push::MAX_BATCH_BYTES;
-use trawl_search::row;
-use trawl_search_engine::outbox::Outbox;
 
-use crate::alerts::AlertQueue;
+/// Takes observations and alerts, beside the output.
+pub trait Sink: Send {
+    /// Gets each observation before it is written, because a write can wait for the disk.
+    fn observe(&mut self, _observation: &Observation) {}
+
+    /// Follows the last observation of a read that began at this time.
+    fn end_read(&mut self, _began: Timestamp) {}
+
+    /// Stores what it has observed, before the cursors move on. `alerts` has the alerts among that, as JSON lines.
+    fn store(&mut self, alerts: &[u8]);
+}
 
 pub struct Output<W> {
     writer: W,
-    queue: Arc<AlertQueue>,
-    pub outbox: Option<Arc<Outbox>>,
+    pub sink: Box<dyn Sink>,
     observations: Vec<u8>,
     alerts: Vec<u8>,
-    /// The observations as the search engine stores them.
-    rows: Vec<u8>,
     error: Option<io::Error>,
 }
 
 impl<W: Write> Output<W> {
-    pub fn new(writer: W, queue: Arc<AlertQueue>) -> Self {
+    pub fn new(writer: W, sink: Box<dyn Sink>) -> Self {
         Self {
             writer,
-            queue,
+            sink,
             observations: Vec::new(),
             alerts: Vec::new(),
-            outbox: None,
-            rows: Vec::new(),
             error: None,
         }
     }
 
     /// Buffers an observation. The next [`Self::flush`] reports a failure.
     pub fn write(&mut self, observation: &Observation) {
+        self.sink.observe(observation);
         let start = self.observations.len();
         observation.write_line(&mut self.observations);
         if observation.observation_type == ObservationType::Signature {
@@ -44,12 +48,6 @@ impl<W: Write> Output<W> {
         }
         if observation.is_drill() {
             self.observations.truncate(start);
-        } else if self
-            .outbox
-            .as_ref()
-            .is_some_and(|outbox| outbox.may_have_engine())
-        {
-            row::write_sensor_observation(observation, &mut self.rows);
         }
         // An observation has a few kilobytes at most, so a batch stays within its limit.
         if self.observations.len().max(self.alerts.len()) > MAX_BATCH_BYTES / 2 {
@@ -62,13 +60,7 @@ impl<W: Write> Output<W> {
             .writer
             .write_all(&self.observations)
             .and_then(|()| self.writer.flush());
-        if !self.alerts.is_empty() {
-            self.queue.add(&self.alerts);
-        }
-        if let Some(outbox) = &self.outbox {
-            outbox.add(&self.rows);
-        }
-        self.rows.clear();
+        self.sink.store(&self.alerts);
         self.observations.clear();
         self.alerts.clear();
         self.error.take().map_or(written, Err)

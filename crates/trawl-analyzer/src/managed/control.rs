@@ -15,25 +15,24 @@ use trawl_control::Feature;
 use trawl_supervisor::{ProcessState, ProcessStatus};
 
 use super::content::ContentState;
+use super::context::Context;
 use super::feed::{self, FeedState, Feeder};
 use super::feed_choice::{FeedChoice, ReportedFeed};
 use super::input_names::InputNames;
 use super::monitor::{Action, Facts, KILLED, Monitor, Process, exit};
 use super::note::Note;
 use super::program::Program;
+use super::state::state_directory;
 use super::{AnalyzerReport, home_networks, suricata};
-use crate::init::state_directory;
 use crate::logs::{LogState, Sign};
-use crate::report::counter;
-use crate::sensor::{Sensor, States};
+use crate::statistics::counter;
 
 /// Longest `reason` in the status.
 const MAX_REASON_BYTES: usize = 256;
 
 pub struct Control<'a> {
-    sensor: &'a Sensor,
+    context: &'a Context,
     program: Program,
-    states: &'a States,
     content: watch::Receiver<ContentState>,
     logs: watch::Receiver<LogState>,
     monitor: Monitor,
@@ -49,27 +48,25 @@ pub struct Control<'a> {
 
 impl<'a> Control<'a> {
     pub fn new(
-        sensor: &'a Sensor,
+        context: &'a Context,
         program: Program,
-        states: &'a States,
         content: watch::Receiver<ContentState>,
         logs: watch::Receiver<LogState>,
     ) -> Self {
         let monitor = Monitor::new(
             program.spec.name,
             program.spec.threads,
-            sensor.timing,
+            context.timing,
             Instant::now(),
         );
-        let state = state_directory(&sensor.spec, &sensor.volumes);
+        let state = state_directory(&context.spec, &context.volumes);
         let note = |name| Note::open(state.join(format!("{}-{name}.txt", program.spec.name)));
         Self {
             input_names: InputNames::default(),
             unreadable_input: note("unreadable-input"),
             stopped_log: note("stopped-log"),
-            sensor,
+            context,
             program,
-            states,
             content,
             logs,
             monitor,
@@ -81,12 +78,9 @@ impl<'a> Control<'a> {
 
     /// Runs until `stop`, then terminates the analyzer.
     pub async fn run(mut self, report: &watch::Sender<AnalyzerReport>, stop: &CancellationToken) {
-        let (feed, tap) = (
-            Feeder::new(self.sensor, &self.program.spec),
-            &self.states.interface,
-        );
+        let (feed, tap) = (Feeder::new(self.context, &self.program.spec), &self.context.link);
         let (is_home_missed, content) = (self.is_home_missed.clone(), self.content.clone());
-        let home_task = home_networks::watch(self.sensor, tap.clone(), content, &is_home_missed);
+        let home_task = home_networks::watch(self.context, tap.clone(), content, &is_home_missed);
         // It stays open until the analyzer has exited.
         let feed_task = feed.run(tap.clone());
         tokio::pin!(feed_task);
@@ -102,7 +96,7 @@ impl<'a> Control<'a> {
                 self.stopped_log.save(self.monitor.stopped_log(&facts));
                 report.send_modify(|report| self.update(report, &facts));
                 self.apply(action, &facts).await;
-                tokio::time::sleep(self.sensor.timing.analyzer_check).await;
+                tokio::time::sleep(self.context.timing.analyzer_check).await;
             }
         };
         tokio::select! {
@@ -130,7 +124,7 @@ impl<'a> Control<'a> {
     async fn gather(&mut self, feeder: &Feeder<'_>) -> Facts {
         let status = self.program.supervisor.status().await;
         let (mut content, feed) = (self.content.borrow().clone(), feeder.state.borrow().clone());
-        let tap = self.states.interface.borrow();
+        let tap = self.context.link.borrow();
         let choice = FeedChoice::new(&self.program.spec, &content, tap.has(Feature::SharedFeed));
         // Until the feeder has seen a new choice, its state is that of the other kind.
         let feed = if *feeder.kind.borrow() == choice.usable() {
@@ -143,7 +137,7 @@ impl<'a> Control<'a> {
         // A layer that was missing counts only when the analyzer has loaded it.
         let layers = |content: &Applied| (content.upstream.is_some(), content.overlay.is_some());
         content.is_complete &= self.loaded.as_ref().map(layers) == content.current.as_ref().map(layers);
-        let files = self.sensor.volumes.config(self.program.spec.name).join(CURRENT);
+        let files = self.context.volumes.config(self.program.spec.name).join(CURRENT);
         let process = match status {
             Err(error) => Process::Unknown(error.to_string()),
             Ok(None) => Process::Absent,
@@ -187,7 +181,7 @@ impl<'a> Control<'a> {
                 .cloned(),
             tap_packets: tap.attachment.as_ref().map(|own| own.counters.packets),
             logs,
-            alerts: self.states.alerts.borrow().clone(),
+            alerts: self.context.alerts.borrow().clone(),
         }
     }
 

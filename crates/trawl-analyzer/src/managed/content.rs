@@ -14,8 +14,8 @@ use trawl_supervisor::ClientError;
 
 use super::program::Program;
 use super::site::SiteLayer;
-use crate::Timing;
-use crate::init::{is_state_temporary, state_directory};
+use super::state::{is_state_temporary, state_directory};
+use super::timing::Timing;
 
 /// How long the first content waits for the site settings. Without the API server it keeps the last good ones.
 const SITE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -65,7 +65,7 @@ pub fn open(sensor: &SensorSpec, spec: &AnalyzerSpec, volumes: &Volumes) -> Cont
 }
 
 /// Never returns.
-pub async fn run(
+pub(super) async fn run(
     sensor: &SensorSpec,
     spec: &AnalyzerSpec,
     volumes: &Volumes,

@@ -5,9 +5,18 @@ use std::path::Path;
 
 use serde_json::json;
 use trawl_events::push::count_lines;
+use trawl_spool::Spool;
 use trawl_tail::Logs;
 
 use super::*;
+
+impl Sink for Spool {
+    fn store(&mut self, alerts: &[u8]) {
+        if !alerts.is_empty() {
+            self.push(alerts).unwrap();
+        }
+    }
+}
 
 struct Fixture(Analyzer, tempfile::TempDir);
 
@@ -35,7 +44,7 @@ impl Fixture {
             tap: serde_json::from_value(json!({"namespace": "n", "name": "t", "uid": "u"}))?,
             target: serde_json::from_value(json!({"node": "n", "interface": "i"}))?,
         };
-        let alerts = Arc::new(AlertQueue::open(&self.1.path().join("alerts"), 1 << 20)?);
+        let alerts = Box::new(Spool::open(&self.1.path().join("alerts"), 1 << 20)?);
         let mut reader = LogReader::new(
             self.0,
             self.log(""),
@@ -111,7 +120,7 @@ fn records_that_could_not_be_written_are_read_again() {
     assert!(f.read_into(&mut [0; 100][..]).is_err());
     let (observations, state) = f.read();
     assert_eq!((observations, state.records.malformed), (11, 6));
-    let spool = trawl_spool::Spool::open(&f.1.path().join("alerts"), 0).unwrap();
+    let spool = Spool::open(&f.1.path().join("alerts"), 0).unwrap();
     assert_eq!(count_lines(&spool.front(0).unwrap().unwrap().bytes), 10);
 }
 

@@ -1,0 +1,10 @@
+//! Runs Suricata and Zeek, reads their logs, and judges their health.
+#![forbid(unsafe_code)]
+
+pub mod incident;
+#[cfg(feature = "managed")]
+pub mod logs;
+#[cfg(feature = "managed")]
+pub mod managed;
+pub mod settings;
+pub mod statistics;

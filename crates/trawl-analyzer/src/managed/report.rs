@@ -1,0 +1,40 @@
+//! What an analyzer publishes.
+
+use trawl_api::{AnalyzerName, AnalyzerState, AnalyzerStatus};
+use trawl_config::pods::Analyzer;
+use trawl_events::Counters;
+
+use crate::statistics::StatisticsTotals;
+
+/// The state of an analyzer, for the status and the metrics.
+#[derive(Clone, Debug)]
+pub struct AnalyzerReport {
+    pub status: AnalyzerStatus,
+    pub records: Counters,
+    pub statistics: StatisticsTotals,
+    pub restarts: u64,
+    pub log_volume_usage: Option<f64>,
+}
+
+impl AnalyzerReport {
+    /// Creates the report of an analyzer that is starting.
+    pub fn new(analyzer: Analyzer) -> Self {
+        let mut status = AnalyzerStatus::unknown(match analyzer {
+            Analyzer::Suricata => AnalyzerName::Suricata,
+            Analyzer::Zeek => AnalyzerName::Zeek,
+        });
+        (status.state, status.reason) = (Some(AnalyzerState::Starting), Some("starting".into()));
+        Self {
+            status,
+            records: Counters::default(),
+            statistics: StatisticsTotals::default(),
+            restarts: 0,
+            log_volume_usage: None,
+        }
+    }
+
+    pub(super) fn fail(&mut self, reason: String) {
+        let status = &mut self.status;
+        (status.healthy, status.state, status.reason) = (false, Some(AnalyzerState::Failed), Some(reason));
+    }
+}

@@ -1,0 +1,74 @@
+//! Passes the observations of an analyzer to the worker, the search engine, the archive and the reservations.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use trawl_analyzer::logs::Sink;
+use trawl_events::Observation;
+use trawl_events::details::ObservationType;
+use trawl_events::event::Event;
+use trawl_search::row;
+use trawl_search_engine::outbox::Outbox;
+
+use crate::alerts::AlertQueue;
+use crate::archive::Archiver;
+use crate::reservations::Reservations;
+
+#[derive(Clone)]
+pub struct Destinations {
+    queue: Arc<AlertQueue>,
+    outbox: Arc<Outbox>,
+    archiver: Archiver,
+    reservations: Reservations,
+    /// The alerts of this read. Their jobs are built once the archive has them all.
+    unreserved: Vec<Event>,
+    /// The observations as the search engine stores them.
+    rows: Vec<u8>,
+}
+
+impl Destinations {
+    pub fn new(
+        queue: Arc<AlertQueue>,
+        outbox: Arc<Outbox>,
+        archiver: Archiver,
+        reservations: Reservations,
+    ) -> Self {
+        Self {
+            queue,
+            outbox,
+            archiver,
+            reservations,
+            unreserved: Vec::new(),
+            rows: Vec::new(),
+        }
+    }
+}
+
+impl Sink for Destinations {
+    fn observe(&mut self, observation: &Observation) {
+        // The archive comes first, because a busy history covers less than a second.
+        if observation.observation_type == ObservationType::Signature
+            && let Some(event) = Event::from_observation(observation.clone())
+        {
+            self.archiver.add_alert(&event);
+            self.unreserved.push(event);
+        }
+        if !observation.is_drill() && self.outbox.may_have_engine() {
+            row::write_sensor_observation(observation, &mut self.rows);
+        }
+    }
+
+    fn end_read(&mut self, began: Timestamp) {
+        for event in self.unreserved.drain(..) {
+            self.reservations.add_alert(&event, began);
+        }
+    }
+
+    fn store(&mut self, alerts: &[u8]) {
+        if !alerts.is_empty() {
+            self.queue.add(alerts);
+        }
+        self.outbox.add(&self.rows);
+        self.rows.clear();
+    }
+}

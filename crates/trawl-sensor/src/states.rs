@@ -1,0 +1,21 @@
+//! What the tasks of the sensor tell each other.
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+use trawl_analyzer::managed::{AlertState, AnalyzerReport};
+use trawl_search_engine::outbox::Outbox;
+
+use crate::archive::Archiver;
+use crate::interface::InterfaceState;
+
+/// What the tasks have published last.
+#[derive(Clone, Debug)]
+pub(crate) struct States {
+    pub interface: watch::Receiver<InterfaceState>,
+    pub analyzers: Vec<watch::Receiver<AnalyzerReport>>,
+    pub alerts: watch::Receiver<AlertState>,
+    pub archiver: Archiver,
+    /// Absent in a simulated sensor, which has no observations.
+    pub outbox: Option<Arc<Outbox>>,
+}
