@@ -8,7 +8,7 @@ use crate::boot_entries::State;
 use crate::cluster::ProbeResult;
 use crate::configuration::{Configuration, Mode, ranges};
 use crate::facts::{self, Facts, Link};
-use crate::new_version;
+use crate::notes::Outcome;
 use crate::settings::{Image, Settings};
 
 mod upkeep;
@@ -44,9 +44,6 @@ impl Check {
         [LIMITS, ARCHIVE].contains(&self.name)
     }
 }
-
-/// The text of a check that passes, or that of its problem.
-pub type Outcome = Result<String, String>;
 
 pub async fn run(settings: &Settings) -> Vec<Check> {
     evaluate(settings, &facts::gather(settings).await)
@@ -141,8 +138,8 @@ fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
 fn version(image: &Image, configuration: Option<&Configuration>, facts: &Facts) -> Outcome {
     let running = format!("{} {}", image.id, image.version);
     match (
-        new_version::has_key(image, configuration),
-        new_version::server(image, configuration),
+        image.has_update_key(configuration),
+        image.update_server(configuration),
     ) {
         (false, None) => return Ok(format!("{running}, without updates")),
         (false, Some(_)) => {

@@ -1,15 +1,15 @@
 //! Applies `trawl.json`. The results are in `/run`, so each boot begins from the file.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 use serde_json::{Map, Value, json};
 
+use crate::applied::{self, DIRECTORY};
 use crate::configuration::site::DiskHistory;
 use crate::configuration::{self, Configuration, Management, Mode, is_mac_address, syntax};
+use crate::files::write;
 use crate::settings::Settings;
 use crate::{installation, restore, state, usb};
 
@@ -17,8 +17,6 @@ mod archive;
 mod cpu;
 mod memory;
 
-/// Only root can enter it.
-pub const DIRECTORY: &str = "/run/trawl-node";
 /// Its name sorts before that of the mirror interfaces, whose pattern may match too.
 const NETWORK: &str = "/run/systemd/network/10-trawl-management.network";
 /// The environment of captured, which takes precedence over that of its unit.
@@ -49,7 +47,7 @@ pub fn run(settings: &Settings) -> anyhow::Result<()> {
     }
     let source = credential.as_ref().unwrap_or(&settings.file);
     let bytes = configuration::read(source).with_context(|| source.display().to_string())?;
-    write(&copy_path(), 0o600, &bytes)?;
+    write(&applied::copy_path(), 0o600, &bytes)?;
     let configuration =
         Configuration::parse(&bytes, settings.mode).map_err(|problems| anyhow!(problems.join("; ")))?;
 
@@ -111,12 +109,6 @@ fn node_name(configuration: &Configuration, mode: Option<Mode>) -> String {
     name
 }
 
-/// The name that k3s was given in this boot.
-pub fn applied_node_name() -> anyhow::Result<String> {
-    let file: Value = serde_json::from_slice(&fs::read(Path::new(DIRECTORY).join("k3s.yaml"))?)?;
-    Ok(file["node-name"].as_str().context("k3s has no node name")?.into())
-}
-
 /// A full or broken state must not keep the machine from the network.
 fn remember(name: &str, text: &str) {
     if state::load(name) != text
@@ -160,41 +152,6 @@ pub fn keep_packets_off_disk() -> anyhow::Result<()> {
         0o600,
         b"TRAWL_DISK_HISTORY=0\nTRAWL_ARCHIVE_SIZE=0\n",
     )
-}
-
-/// The bytes of the file that this boot has read.
-pub fn applied_bytes() -> io::Result<Vec<u8>> {
-    configuration::read(&copy_path())
-}
-
-/// The file that this boot has read; `None` if there was none.
-pub fn applied(settings: &Settings) -> Option<Result<Configuration, Vec<String>>> {
-    match applied_bytes() {
-        Ok(bytes) => Some(Configuration::parse(&bytes, settings.mode)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        Err(error) => Some(Err(vec![format!(
-            "cannot read {}: {error}",
-            copy_path().display()
-        )])),
-    }
-}
-
-fn copy_path() -> PathBuf {
-    Path::new(DIRECTORY).join("trawl.json")
-}
-
-pub fn write(path: &Path, mode: u32, bytes: &[u8]) -> anyhow::Result<()> {
-    let write = || {
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        File::options()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(mode)
-            .open(path)?
-            .write_all(bytes)
-    };
-    write().with_context(|| format!("cannot write {}", path.display()))
 }
 
 fn network(management: &Management) -> String {

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::disks::{self, DATA_LABEL, Device};
 use crate::settings::Settings;
-use crate::{configure, files, notes};
+use crate::{applied, configure, files, notes};
 
 pub const MOUNT_POINT: &str = "/var/lib/trawl-data";
 pub const CAPTURES: &str = "/var/lib/trawl/captures";
@@ -21,7 +21,7 @@ const MIN_GIB: u64 = 1;
 
 /// Without its data disk the sensor stores captures on the state partition, and keeps no other packets on disk.
 pub fn prepare(settings: &Settings) -> Result<()> {
-    let file = configure::applied(settings).and_then(Result::ok);
+    let file = applied::configuration(settings).and_then(Result::ok);
     // A stick that installs must leave the disk to the sensor that it makes.
     let Some(name) = file
         .filter(|file| file.install.is_none())

@@ -12,14 +12,14 @@ use serde::Deserialize;
 use trawl_control::{AttachmentStatus, Client, DEFAULT_SOCKET};
 
 use crate::boot_entries::{self, BootEntry};
-use crate::checks::Outcome;
 use crate::cluster::{self, ProbeResult};
 use crate::configuration::Configuration;
 use crate::credentials::{self, KUBELET_CERTIFICATE};
+use crate::notes::Outcome;
 use crate::objects::{self, Objects};
 use crate::settings::Settings;
 use crate::token::Token;
-use crate::{configure, data_disk, disks, notes};
+use crate::{applied, data_disk, disks, notes};
 
 pub struct Facts {
     /// `None` without a file.
@@ -93,7 +93,7 @@ impl Link {
 }
 
 pub async fn gather(settings: &Settings) -> Facts {
-    let configuration = configure::applied(settings);
+    let configuration = applied::configuration(settings);
     let is_kubelet_healthy = cluster::is_kubelet_healthy().await;
     let valid = configuration.as_ref().and_then(|parsed| parsed.as_ref().ok());
     let server_probe =

@@ -1,7 +1,8 @@
 //! Operations on files that a step can repeat after a power cut.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind, Read, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -34,6 +35,20 @@ pub fn rename(from: &Path, to: &Path) -> Result<()> {
         .map_or(Ok(()), fs::create_dir_all)
         .and_then(|()| fs::rename(from, to));
     renamed.with_context(|| format!("cannot move {} to {}", from.display(), to.display()))
+}
+
+pub fn write(path: &Path, mode: u32, bytes: &[u8]) -> Result<()> {
+    let write = || {
+        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        File::options()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(mode)
+            .open(path)?
+            .write_all(bytes)
+    };
+    write().with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// `-` is the standard input.

@@ -10,7 +10,7 @@ use crate::boot_entries;
 use crate::configuration::syntax;
 use crate::disks::{self, CONFIGURATION_LABEL, Device, ESP_LABEL, STATE_LABEL};
 use crate::settings::{Image, Settings};
-use crate::{configure, console, files, notes, programs};
+use crate::{applied, console, files, notes, programs};
 
 /// The type of partition that Windows and macOS show as a drive.
 const DRIVE_TYPE: &str = "ebd0a0a2-b9e5-4433-87c0-68b6b72699c7";
@@ -26,7 +26,7 @@ pub enum Erase {
 
 /// Does what the field `install` asks for, and turns the machine off.
 pub fn as_configured(settings: &Settings) -> Result<()> {
-    let Some(target) = configure::applied(settings).and_then(|file| file.ok()?.install) else {
+    let Some(target) = applied::configuration(settings).and_then(|file| file.ok()?.install) else {
         return Ok(());
     };
     let erase = if target.overwrite {
@@ -59,7 +59,7 @@ pub fn run(settings: &Settings, name: &Path, erase: Erase) -> Result<String> {
         erase,
     )?;
 
-    let work = tempfile::tempdir_in(configure::DIRECTORY).context("cannot make a temporary directory")?;
+    let work = tempfile::tempdir_in(applied::DIRECTORY).context("cannot make a temporary directory")?;
     let staged = stage_files(image, work.path())?;
     for (name, text) in definitions(image, source, work.path())? {
         fs::write(work.path().join(name), text)?;
@@ -108,12 +108,12 @@ fn stage_files(image: &Image, work: &Path) -> Result<Vec<StagedFile>> {
             fs::read(&loader)?,
         ));
     }
-    if let Ok(bytes) = configure::applied_bytes() {
+    if let Ok(bytes) = applied::bytes() {
         contents.push((CONFIGURATION_LABEL, "trawl.json".into(), without_install(&bytes)));
     }
     fs::create_dir(work.join(CONFIGURATION_LABEL))?;
     let stage = |(label, path, bytes): (&'static str, PathBuf, Vec<u8>)| {
-        configure::write(&work.join(label).join(&path), 0o600, &bytes).map(|()| StagedFile { label, path })
+        files::write(&work.join(label).join(&path), 0o600, &bytes).map(|()| StagedFile { label, path })
     };
     contents.into_iter().map(stage).collect()
 }

@@ -11,9 +11,10 @@
 //! | `new_version`, `update` | write a new version, reboot into it, verify it, and roll back |
 //! | `disks`, `install`, `data_disk`, `reset` | choose and write disks |
 //! | `backup`, `restore`, `rules` | carry files to and from a sensor |
-//! | `files`, `programs`, `settings`, `state` | are what the others share |
+//! | `applied`, `files`, `programs`, `settings`, `state` | are what the others share |
 #![forbid(unsafe_code)]
 
+mod applied;
 mod backup;
 mod boot_entries;
 mod checks;

@@ -12,7 +12,7 @@ use crate::boot_entries::{self, State};
 use crate::configuration::Configuration;
 use crate::files::{self, Hashed};
 use crate::settings::{Image, Settings};
-use crate::{configure, programs, update};
+use crate::{applied, programs, update};
 
 /// With a placeholder where the image names no server.
 const TRANSFERS: &str = "/etc/sysupdate.d";
@@ -21,20 +21,10 @@ const SIGNATURE: &str = "SHA256SUMS.gpg";
 /// Several versions of both images.
 const MAX_ARCHIVE_BYTES: u64 = 64 << 30;
 
-/// The server of updates: that of `trawl.json`, or else that of the image.
-pub fn server<'a>(image: &'a Image, file: Option<&'a Configuration>) -> Option<&'a str> {
-    file.and_then(|file| file.update.url.as_deref())
-        .or(image.update_url.as_deref())
-}
-
-pub fn has_key(image: &Image, file: Option<&Configuration>) -> bool {
-    image.update_keyring.is_some() || file.is_some_and(|file| file.update.key.is_some())
-}
-
 /// For the timer. A sensor without a server has nothing to do.
 pub async fn from_server(settings: &Settings) -> Result<()> {
-    let file = configure::applied(settings).and_then(Result::ok);
-    match server(settings.image()?, file.as_ref()) {
+    let file = applied::configuration(settings).and_then(Result::ok);
+    match settings.image()?.update_server(file.as_ref()) {
         Some(url) => {
             install(
                 settings,
@@ -54,7 +44,7 @@ pub async fn from_server(settings: &Settings) -> Result<()> {
 pub async fn from_file(settings: &Settings, path: &Path) -> Result<()> {
     let (image, file) = (
         settings.image()?,
-        configure::applied(settings).and_then(Result::ok),
+        applied::configuration(settings).and_then(Result::ok),
     );
     let entries = || boot_entries::list(&image.id).context("cannot list the kernel images");
     refuse_during_trial(image)?;
@@ -150,7 +140,7 @@ fn check_files(directory: &Path, id: &str) -> Result<()> {
 
 async fn install(settings: &Settings, file: Option<&Configuration>, url: &str) -> Result<()> {
     ensure!(
-        has_key(settings.image()?, file),
+        settings.image()?.has_update_key(file),
         "this sensor trusts no key for updates; set update.key in trawl.json, and reboot"
     );
     refuse_during_trial(settings.image()?)?;
@@ -159,7 +149,7 @@ async fn install(settings: &Settings, file: Option<&Configuration>, url: &str) -
         eprintln!("{error:#}");
     }
     clean_up(settings)?;
-    let definitions = tempfile::tempdir_in(configure::DIRECTORY)?;
+    let definitions = tempfile::tempdir_in(applied::DIRECTORY)?;
     for transfer in files::entries(Path::new(TRANSFERS))? {
         let text = with_source(&fs::read_to_string(&transfer)?, url);
         fs::write(
@@ -194,7 +184,7 @@ pub fn clean_up(settings: &Settings) -> Result<()> {
 
 /// Held for as long as the slots are changed.
 pub fn lock() -> Result<File> {
-    let file = File::create(Path::new(configure::DIRECTORY).join("update.lock"))?;
+    let file = File::create(Path::new(applied::DIRECTORY).join("update.lock"))?;
     file.try_lock()
         .context("an update is running; see journalctl -u trawl-update")?;
     Ok(file)

@@ -3,20 +3,22 @@
 use std::fs;
 use std::path::Path;
 
-use crate::checks::Outcome;
-use crate::configure;
+use crate::{applied, files};
 
 pub const DATA_DISK: &str = "data disk";
 pub const INSTALL: &str = "install";
 pub const RESTORE: &str = "restore";
 pub const USB: &str = "usb";
 
+/// The text of a check that passes, or that of its problem.
+pub type Outcome = Result<String, String>;
+
 /// Also logs it.
 pub fn put(name: &str, outcome: &Outcome) {
     let (Ok(text) | Err(text)) = outcome;
     println!("{name}: {text}");
     let bytes = serde_json::to_vec(outcome).unwrap_or_default();
-    if let Err(error) = configure::write(&path(name), 0o600, &bytes) {
+    if let Err(error) = files::write(&path(name), 0o600, &bytes) {
         eprintln!("{error:#}");
     }
 }
@@ -30,5 +32,5 @@ pub fn all() -> Vec<(&'static str, Outcome)> {
 }
 
 fn path(name: &str) -> std::path::PathBuf {
-    Path::new(configure::DIRECTORY).join("notes").join(name)
+    Path::new(applied::DIRECTORY).join("notes").join(name)
 }

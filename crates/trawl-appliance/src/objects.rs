@@ -9,7 +9,7 @@ use reqwest::{Certificate, Identity};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{cluster, configure};
+use crate::{applied, cluster};
 
 const API_SERVER: &str = "https://127.0.0.1:6443";
 const SERVER_DIRECTORY: &str = "/var/lib/rancher/k3s/server";
@@ -59,7 +59,7 @@ pub async fn read() -> Result<Objects> {
         taps: list("apis/trawl.cloud/v1alpha1", "networktaps").await?,
         policies: list("apis/trawl.cloud/v1alpha1", "capturepolicies").await?,
         manifest: file("manifests/trawl.yaml")?,
-        node_name: configure::applied_node_name()?,
+        node_name: applied::node_name()?,
         running_containers: running_containers(),
     })
 }

@@ -8,12 +8,12 @@ use crate::boot_entries::{self, State};
 use crate::data_disk::{self, MOUNT_POINT, RESET_MARK};
 use crate::disks::{self, STATE_LABEL};
 use crate::settings::Settings;
-use crate::{configure, new_version, state};
+use crate::{applied, new_version, state};
 
 /// `name` must be that of the sensor, so that a command in the wrong terminal erases nothing.
 pub fn run(settings: &Settings, name: &str) -> Result<()> {
     let image = settings.image()?;
-    let file = configure::applied(settings)
+    let file = applied::configuration(settings)
         .and_then(Result::ok)
         .context("this sensor has no valid trawl.json")?;
     ensure!(

@@ -11,7 +11,7 @@ use trawl_content::tree;
 
 use crate::configuration::site::RuleSource;
 use crate::settings::Settings;
-use crate::{configure, files};
+use crate::{applied, files};
 
 pub const DIRECTORY: &str = "/var/lib/trawl/rules";
 
@@ -22,7 +22,7 @@ const ACTIONS: [&str; 4] = ["alert", "drop", "pass", "reject"];
 pub fn run(settings: &Settings, file: &Path) -> Result<()> {
     let count = replace(files::open(file)?, Path::new(DIRECTORY)).context("the rules are unchanged")?;
     println!("{DIRECTORY} has {count} rules now");
-    let source = configure::applied(settings).and_then(|file| Some(file.ok()?.rules?.source));
+    let source = applied::configuration(settings).and_then(|file| Some(file.ok()?.rules?.source));
     match (settings.is_embedded(), source) {
         (true, Some(RuleSource::File)) => println!("Suricata checks and loads them within five minutes"),
         (true, _) => {

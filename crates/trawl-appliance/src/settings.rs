@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::Context;
 use serde::Deserialize;
 
-use crate::configuration::Mode;
+use crate::configuration::{Configuration, Mode};
 
 const PATH: &str = "/etc/trawl/appliance.json";
 
@@ -39,6 +39,18 @@ pub struct Image {
     pub update_keyring: Option<PathBuf>,
     pub reboots_after_update: bool,
     pub sysupdate: PathBuf,
+}
+
+impl Image {
+    /// The server of updates: that of `trawl.json`, or else that of the image.
+    pub fn update_server<'a>(&'a self, file: Option<&'a Configuration>) -> Option<&'a str> {
+        file.and_then(|file| file.update.url.as_deref())
+            .or(self.update_url.as_deref())
+    }
+
+    pub fn has_update_key(&self, file: Option<&Configuration>) -> bool {
+        self.update_keyring.is_some() || file.is_some_and(|file| file.update.key.is_some())
+    }
 }
 
 impl Settings {

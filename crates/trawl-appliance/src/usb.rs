@@ -13,7 +13,7 @@ use crate::configuration::site::DiskHistory;
 use crate::configuration::{self, Configuration, Mode};
 use crate::disks::{self, Device, ESP_LABEL};
 use crate::settings::Settings;
-use crate::{configure, notes, state};
+use crate::{applied, notes, state};
 
 /// The kernel pauses before it reads a stick, and some sticks are slow to start.
 const WAIT: Duration = Duration::from_secs(10);
@@ -221,7 +221,7 @@ fn volumes(all: &[Device]) -> Vec<Volume<'_>> {
 }
 
 fn read_from(settings: &Settings, volume: &Path, kind: &str) -> Result<Option<Vec<u8>>> {
-    let point = Path::new(configure::DIRECTORY).join("stick");
+    let point = Path::new(applied::DIRECTORY).join("stick");
     let flags = ["--mkdir", "-t", kind, "-o", "ro,nodev,noexec,nosuid"].map(Path::new);
     settings.run("mount", flags.into_iter().chain([volume, &point]))?;
     let file = configuration::read(&point.join("trawl.json"));

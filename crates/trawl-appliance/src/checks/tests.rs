@@ -245,10 +245,7 @@ fn reached_limit_warns_and_stays_out_of_the_baseline() {
         policy["status"]["conditions"] = json!([{"type": "WithinRateLimit", "reason": reason}]);
         let mut checks = evaluate(&settings(), &facts);
         checks.retain(|check| check.name == LIMITS);
-        assert_eq!(
-            crate::console::render(&checks).starts_with("WARNING limits"),
-            warns
-        );
+        assert_eq!(checks.iter().any(Check::is_warning), warns);
         assert!(checks.iter().all(|check| check.is_ok && !check.works()));
     }
 }
