@@ -1,4 +1,4 @@
-//! What the facts mean: what happened, then what to do. The texts have no counters, so they change only with the state.
+//! What the facts mean: what happened, then what to do.
 
 use std::net::IpAddr;
 
@@ -11,45 +11,32 @@ use crate::facts::{self, Facts, Link};
 use crate::notes::Outcome;
 use crate::settings::{Image, Settings};
 
+mod check;
+pub mod coverage;
 mod upkeep;
 mod workloads;
+
+pub use check::{Check, Level};
+pub use coverage::LinkMonitors;
 
 pub const CAPTURED: &str = "captured";
 pub const CLOCK: &str = "clock";
 pub const DISK: &str = "disk";
+pub const TAPS: &str = "taps";
 pub const VERSION: &str = "version";
 
 const ARCHIVE: &str = "archive";
+const COVERAGE: &str = "coverage";
+const DETECTION: &str = "detection";
 const LIMITS: &str = "limits";
-const TAPS: &str = "taps";
+const SEARCH: &str = "search";
 const MIN_FREE_BYTES: u64 = 1 << 30;
 
-#[derive(Debug)]
-pub struct Check {
-    pub name: &'static str,
-    pub is_ok: bool,
-    /// There is nothing to check, as on a sensor without taps.
-    pub is_idle: bool,
-    pub text: String,
+pub async fn run(settings: &Settings, monitors: &mut LinkMonitors) -> Vec<Check> {
+    evaluate(settings, &facts::gather(settings).await, monitors)
 }
 
-impl Check {
-    /// Whether the part was seen to work.
-    pub fn works(&self) -> bool {
-        self.is_ok && !self.is_idle && !self.is_warning()
-    }
-
-    /// A warning depends on the traffic, so it affects neither the exit code nor the trial of a new version.
-    pub fn is_warning(&self) -> bool {
-        [LIMITS, ARCHIVE].contains(&self.name)
-    }
-}
-
-pub async fn run(settings: &Settings) -> Vec<Check> {
-    evaluate(settings, &facts::gather(settings).await)
-}
-
-fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
+fn evaluate(settings: &Settings, facts: &Facts, monitors: &mut LinkMonitors) -> Vec<Check> {
     let (valid, image) = (
         facts
             .configuration
@@ -74,7 +61,7 @@ fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
             (!settings.mirror_interfaces.is_empty()).then(|| mirrors(settings, valid, facts)),
         ),
         (CAPTURED, Some(captured(facts))),
-        (TAPS, facts.attachments.as_deref().ok().map(taps)),
+        (TAPS, facts.attachments.as_deref().ok().map(capture_modes).map(Ok)),
         (
             "cluster",
             settings
@@ -83,28 +70,17 @@ fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
         ),
         ("trawl", settings.is_embedded().then(|| installation(facts))),
         (
-            "detection",
+            DETECTION,
             valid
                 .filter(|valid| valid.tap.is_some())
                 .map(|valid| workloads::detection(valid, facts.objects.as_ref())),
         ),
         (
-            LIMITS,
-            facts
-                .objects
-                .as_ref()
-                .ok()
-                .and_then(workloads::reached_limits)
-                .map(Ok),
+            COVERAGE,
+            (facts.objects.as_ref().ok()).and_then(|objects| workloads::further_objects(valid, objects)),
         ),
         (
-            ARCHIVE,
-            (facts.objects.as_ref().ok())
-                .and_then(workloads::archive_problem)
-                .map(Ok),
-        ),
-        (
-            "search",
+            SEARCH,
             (facts.objects.as_ref().ok())
                 .filter(|_| settings.is_embedded())
                 .and_then(workloads::search),
@@ -122,17 +98,17 @@ fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
     ];
     let check = |(name, outcome): (_, Option<Outcome>)| {
         outcome.map(|outcome| Check {
-            name,
-            is_ok: outcome.is_ok(),
             is_idle: name == TAPS && facts.attachments.as_ref().is_ok_and(Vec::is_empty),
-            text: outcome.unwrap_or_else(|problem| problem),
+            ..Check::new(name, outcome)
         })
     };
     let notes = facts
         .notes
         .iter()
         .map(|(name, outcome)| (*name, Some(outcome.clone())));
-    outcomes.into_iter().chain(notes).filter_map(check).collect()
+    let mut checks = outcomes.into_iter().chain(notes).filter_map(check).collect();
+    coverage::add_all(&mut checks, facts, monitors);
+    checks
 }
 
 fn version(image: &Image, configuration: Option<&Configuration>, facts: &Facts) -> Outcome {
@@ -328,7 +304,7 @@ fn captured(facts: &Facts) -> Outcome {
     }
 }
 
-fn taps(attachments: &[AttachmentStatus]) -> Outcome {
+fn capture_modes(attachments: &[AttachmentStatus]) -> String {
     let modes = attachments.iter().map(|found| {
         let each = found
             .interfaces
@@ -339,18 +315,9 @@ fn taps(attachments: &[AttachmentStatus]) -> Outcome {
             _ => format!("{}: {}", found.tap.name, found.mode.as_str()),
         }
     });
-    match attachments.iter().find(|found| found.problem.is_some()) {
-        Some(found) if !found.interfaces.is_empty() => Err(format!(
-            "{} does not receive all its traffic: {}",
-            found.tap.name,
-            found.problem.as_deref().unwrap_or_default()
-        )),
-        Some(found) => Err(format!(
-            "{0} does not receive; see trawlctl tap describe {0}",
-            found.tap.name
-        )),
-        None if attachments.is_empty() => Ok("none yet".into()),
-        None => Ok(Vec::from_iter(modes).join("\n")),
+    match attachments {
+        [] => "none yet".into(),
+        _ => Vec::from_iter(modes).join("\n"),
     }
 }
 
@@ -410,4 +377,4 @@ fn lines_of<'a>(links: impl IntoIterator<Item = &'a Link>) -> String {
 }
 
 #[cfg(test)]
-mod tests;
+pub mod tests;

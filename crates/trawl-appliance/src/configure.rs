@@ -27,8 +27,9 @@ const NODE_NAME: &str = "node-name";
 const FIRST_FIELDS: &str = "name management server token publicName sshKeys";
 const LATER_FIELDS: &str = "tap policy rules retention search store history archive memoryHistory captured dataDisk proxy update install usb";
 /// Fields that are younger than the object that has them.
-const INNER_FIELDS: [&str; 5] = [
+const INNER_FIELDS: [&str; 6] = [
     "tap.additionalInterfaces",
+    "tap.maxSilence",
     "store.s3.proxy",
     "policy.maxCapturesPerRule",
     "policy.maxCapturesPerSource",

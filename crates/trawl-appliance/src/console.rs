@@ -5,9 +5,11 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::time::{Duration, Instant};
 
+use jiff::Timestamp;
 use rustix::fs::OFlags;
+use trawl_api::{CapturePolicy, NetworkTap};
 
-use crate::checks::{self, Check};
+use crate::checks::{self, Check, Level, LinkMonitors};
 use crate::settings::Settings;
 
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -16,36 +18,46 @@ const REPEAT: Duration = Duration::from_secs(60);
 
 /// Never returns.
 pub async fn run(settings: &Settings) {
-    let (mut printed, mut printed_at) = (String::new(), Instant::now());
+    let (mut printed, mut printed_at) = (Vec::new(), Instant::now());
+    let mut monitors = LinkMonitors::default();
     loop {
-        let checks = checks::run(settings).await;
+        let checks = checks::run(settings, &mut monitors).await;
         let status = render(&checks);
-        if status != printed {
+        let has_changed =
+            checks.len() != printed.len() || checks.iter().zip(&printed).any(|(new, old)| !new.is_same(old));
+        if has_changed {
             print!("{status}");
         }
-        if status != printed
-            || printed_at.elapsed() > REPEAT && checks.iter().any(|check| !check.is_ok || check.is_warning())
+        if has_changed
+            || printed_at.elapsed() > REPEAT && checks.iter().any(|check| check.level() != Level::Ok)
         {
             print_on_consoles(&format!("\nTrawl sensor\n{status}"));
-            (printed, printed_at) = (status, Instant::now());
+            (printed, printed_at) = (checks, Instant::now());
         }
         tokio::time::sleep(INTERVAL).await;
     }
+}
+
+/// The lines that the console shows for the problems of these taps and policies, one for each problem.
+pub fn coverage_lines(taps: &[NetworkTap], policies: &[CapturePolicy], now: Timestamp) -> Vec<String> {
+    let mut checks = Vec::new();
+    checks::coverage::add_objects(&mut checks, taps, policies, now);
+    render(&checks).lines().map(String::from).collect()
 }
 
 /// Texts can quote a server or a file, so control characters are left out.
 pub fn render(checks: &[Check]) -> String {
     let render = |check: &Check| {
         let text = check
-            .text
+            .text()
             .replace(|c: char| c.is_control() && c != '\n', "")
             .replace('\n', &format!("\n{:20}", ""));
         format!(
             "{:<8}{:<11} {text}\n",
-            match check.is_ok {
-                true if check.is_warning() => "WARNING",
-                true => "ok",
-                false => "PROBLEM",
+            match check.level() {
+                Level::Ok => "ok",
+                Level::Warning => "WARNING",
+                Level::Problem => "PROBLEM",
             },
             check.name
         )
@@ -74,12 +86,7 @@ mod tests {
 
     #[test]
     fn further_lines_are_indented_and_escape_sequences_removed() {
-        let check = Check {
-            name: "disk",
-            is_ok: false,
-            is_idle: false,
-            text: "a\x1b[2J\nb".into(),
-        };
+        let check = Check::new("disk", Err("a\x1b[2J\nb".into()));
         assert_eq!(
             render(&[check]),
             "PROBLEM disk        a[2J\n                    b\n"

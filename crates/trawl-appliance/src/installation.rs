@@ -156,12 +156,15 @@ fn network_tap(tap: &StarterTap, node_name: &str) -> Value {
     if !tap.additional_interfaces.is_empty() {
         source["additionalInterfaces"] = json!(tap.additional_interfaces);
     }
-    let spec = json!({
+    let mut spec = json!({
         "mode": "Passive",
         "type": "MirrorInterface",
         "mirrorInterface": source,
         "analyzers": analyzers,
     });
+    if let Some(silence) = &tap.max_silence {
+        spec["maxSilence"] = json!(silence);
+    }
     object("trawl.cloud/v1alpha1", "NetworkTap", TAP, "spec", spec)
 }
 
@@ -245,6 +248,20 @@ mod tests {
         assert_eq!(tap["spec"]["analyzers"]["homeNetworks"], json!(["10.0.0.0/8"]));
         assert_eq!(policy["tapRef"]["name"], tap["metadata"]["name"]);
         assert_eq!(policy["armed"], true);
+    }
+
+    #[test]
+    fn tap_gets_a_maximum_silence_only_from_the_file() {
+        let silence = |tap| {
+            of(&json!({"tap": tap}))["starter"][0]["spec"]
+                .get("maxSilence")
+                .cloned()
+        };
+        assert_eq!(
+            silence(json!({"interface": "a", "maxSilence": "72h"})),
+            Some(json!("72h"))
+        );
+        assert_eq!(silence(json!({"interface": "a"})), None);
     }
 
     #[test]

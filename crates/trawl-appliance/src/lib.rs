@@ -8,7 +8,7 @@
 //! | `facts`, `cluster`, `credentials`, `objects`, `boot_entries`, `notes` | observe the machine, its cluster and its versions |
 //! | `checks` | says what these facts mean, and what to do |
 //! | `console` | prints that whenever it changes |
-//! | `new_version`, `update` | write a new version, reboot into it, verify it, and roll back |
+//! | `new_version`, `update`, `baseline` | write a new version, reboot into it, verify it, and roll back |
 //! | `disks`, `install`, `data_disk`, `reset` | choose and write disks |
 //! | `backup`, `restore`, `rules` | carry files to and from a sensor |
 //! | `applied`, `files`, `programs`, `settings`, `state` | are what the others share |
@@ -16,6 +16,7 @@
 
 mod applied;
 mod backup;
+mod baseline;
 mod boot_entries;
 mod checks;
 mod cluster;
@@ -49,7 +50,9 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use clap::Parser;
 
+use crate::checks::{Level, LinkMonitors};
 use crate::configuration::{Configuration, Mode};
+pub use crate::console::coverage_lines;
 use crate::install::Erase;
 pub use crate::restore::unpack as unpack_backup;
 use crate::settings::Settings;
@@ -156,9 +159,11 @@ impl Cli {
                 println!("{} is valid", file.display());
             }
             Self::Status => {
-                let checks = checks::run(&Settings::load()?).await;
+                let checks = checks::run(&Settings::load()?, &mut LinkMonitors::default()).await;
                 print!("{}", console::render(&checks));
-                return Ok(ExitCode::from(u8::from(checks.iter().any(|check| !check.is_ok))));
+                return Ok(ExitCode::from(u8::from(
+                    checks.iter().any(|check| check.level() == Level::Problem),
+                )));
             }
             Self::RollBack { from } => update::roll_back(&Settings::load()?, from.as_deref())?,
             Self::Install { disk, overwrite } => {

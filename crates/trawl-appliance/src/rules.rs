@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use trawl_content::layer::{LayerWriter, is_archive};
+use trawl_content::rules::Index;
 use trawl_content::tree;
 
 use crate::configuration::site::RuleSource;
@@ -17,11 +18,15 @@ pub const DIRECTORY: &str = "/var/lib/trawl/rules";
 
 /// The default of `content.maxMiB`, above which a sensor would refuse them.
 const MAX_BYTES: u64 = 256 << 20;
+const MAX_WARNINGS: usize = 20;
 const ACTIONS: [&str; 4] = ["alert", "drop", "pass", "reject"];
 
 pub fn run(settings: &Settings, file: &Path) -> Result<()> {
     let count = replace(files::open(file)?, Path::new(DIRECTORY)).context("the rules are unchanged")?;
     println!("{DIRECTORY} has {count} rules now");
+    for warning in warnings(Path::new(DIRECTORY))? {
+        eprintln!("warning: {warning}");
+    }
     let source = applied::configuration(settings).and_then(|file| Some(file.ok()?.rules?.source));
     match (settings.is_embedded(), source) {
         (true, Some(RuleSource::File)) => println!("Suricata checks and loads them within five minutes"),
@@ -82,6 +87,20 @@ fn replace(input: impl Read, directory: &Path) -> Result<usize> {
     Ok(count)
 }
 
+/// Names the rules that Suricata skips because of their form, such as indented ones.
+fn warnings(directory: &Path) -> Result<Vec<String>> {
+    let skipped = Index::read(directory)
+        .context("cannot read the new rules")?
+        .skipped();
+    let named = skipped
+        .iter()
+        .take(MAX_WARNINGS)
+        .map(|rule| format!("Suricata will skip {rule}"));
+    let rest =
+        (skipped.len() > MAX_WARNINGS).then(|| format!("Suricata will skip {} rules in all", skipped.len()));
+    Ok(named.chain(rest).collect())
+}
+
 fn count_rules(root: &Path, names: &[PathBuf]) -> Result<usize> {
     let is_rule = |line: &&str| {
         ACTIONS.iter().any(|action| line.trim_start().starts_with(action)) && line.contains('(')
@@ -113,6 +132,25 @@ mod tests {
             archive.append_data(&mut header, name, RULE.as_bytes()).unwrap();
         }
         archive.into_inner().unwrap()
+    }
+
+    #[test]
+    fn warns_of_indented_rules() {
+        let directory = tempfile::tempdir().unwrap();
+        let with_indented = |count| {
+            let text = format!("{RULE}{}", format!("  {RULE}").repeat(count));
+            replace(text.as_bytes(), directory.path()).unwrap();
+            warnings(directory.path()).unwrap()
+        };
+        assert_eq!(with_indented(0), [""; 0]);
+        assert_eq!(
+            with_indented(1),
+            ["Suricata will skip sid 1 in local.rules line 2 (indented)"]
+        );
+        assert_eq!(
+            with_indented(50)[MAX_WARNINGS..],
+            ["Suricata will skip 50 rules in all"]
+        );
     }
 
     #[test]

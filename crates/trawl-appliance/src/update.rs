@@ -4,15 +4,16 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::boot_entries::{self, State};
-use crate::checks::{self, CAPTURED, CLOCK, Check, DISK, VERSION};
+use crate::checks::{self, LinkMonitors};
 use crate::settings::Settings;
 use crate::state::{load, save};
-use crate::{configure, console, facts};
+use crate::{baseline, configure, console, facts};
 
-/// The names of the checks that passed before the last update, a line each. Later versions read it.
+/// What worked before the last update. Later versions read it.
 const BASELINE: &str = "baseline";
 /// The last version that caused a reboot.
 const REBOOTED_FOR: &str = "rebooted-for";
@@ -25,10 +26,15 @@ const MAX_CAPTURE_WAIT: Duration = Duration::from_secs(3600);
 const UPLOAD_TIME: Duration = Duration::from_secs(120);
 
 pub async fn save_baseline(settings: &Settings) -> Result<()> {
-    let passing = checks::run(settings).await.into_iter().filter(Check::works);
+    let checks = checks::run(settings, &mut LinkMonitors::default()).await;
+    save_with_traffic(&baseline::of_checks(&checks)).await
+}
+
+async fn save_with_traffic(baseline: &str) -> Result<()> {
+    let attachments = facts::attachments().await.unwrap_or_default();
     save(
         BASELINE,
-        &String::from_iter(passing.map(|check| format!("{}\n", check.name))),
+        &baseline::with_traffic(baseline, &attachments, Timestamp::now()),
     )
 }
 
@@ -43,6 +49,8 @@ pub async fn reboot_into_new_version(settings: &Settings) -> Result<()> {
     };
     println!("version {} waits for the running captures to end", new.version);
     let _ = timeout(MAX_CAPTURE_WAIT, wait_for_captures()).await;
+    // A mirror may have gone silent during the wait.
+    save_with_traffic(&load(BASELINE)).await?;
     save(REBOOTED_FOR, &new.version)?;
     println!("rebooting into version {}", new.version);
     settings.reboot()
@@ -63,8 +71,11 @@ async fn wait_for_captures() {
 
 pub async fn verify_boot(settings: &Settings, limit: Duration) -> Result<()> {
     let (start, baseline, mut trial) = (Instant::now(), load(BASELINE), Trial::default());
+    let mut monitors = LinkMonitors::default();
     loop {
-        let failed = regressions(checks::run(settings).await, &baseline);
+        let mut failed = baseline::regressions(checks::run(settings, &mut monitors).await, &baseline);
+        let attachments = facts::attachments().await.unwrap_or_default();
+        failed.extend(baseline::blinded_taps(&attachments, &baseline, limit));
         match trial.verdict(start.elapsed(), limit, failed.is_empty()) {
             Some(true) => return Ok(()),
             Some(false) => bail!("this version fails its checks:\n{}", console::render(&failed)),
@@ -87,16 +98,6 @@ impl Trial {
             None => (now > limit).then_some(false),
         }
     }
-}
-
-/// A cluster that was unreachable before the update says nothing against the new version, and neither does a time server.
-fn regressions(mut checks: Vec<Check>, baseline: &str) -> Vec<Check> {
-    let is_required = |name| {
-        [CAPTURED, DISK].contains(&name)
-            || ![CLOCK, VERSION].contains(&name) && baseline.lines().any(|line| line == name)
-    };
-    checks.retain(|check| !check.works() && is_required(check.name));
-    checks
 }
 
 /// Marks the version `from` as bad, by default the running one.
@@ -144,27 +145,5 @@ mod tests {
         };
         assert_eq!(verdict(|second| second > 590), Some(true));
         assert_eq!(verdict(|second| second % 25 != 24), Some(false));
-    }
-
-    #[test]
-    fn new_version_must_pass_what_passed_before() {
-        let required = |baseline| {
-            let failed = [VERSION, DISK, "management", CAPTURED, "cluster"].map(|name| Check {
-                name,
-                is_ok: false,
-                is_idle: false,
-                text: String::new(),
-            });
-            Vec::from_iter(
-                regressions(failed.into(), baseline)
-                    .iter()
-                    .map(|check| check.name),
-            )
-        };
-        assert_eq!(required(""), [DISK, CAPTURED]);
-        assert_eq!(
-            required("version\ncluster\nremoved\n"),
-            [DISK, CAPTURED, "cluster"]
-        );
     }
 }

@@ -1,12 +1,13 @@
 use std::path::Path;
 
-use serde_json::json;
+use serde_json::{Value, json};
+use trawl_control::Counters;
 
 use super::*;
 use crate::boot_entries;
 use crate::configuration::tests::{embedded, joining};
 
-fn settings() -> Settings {
+pub fn settings() -> Settings {
     let image = json!({"id": "trawl", "version": "2", "minDiskGib": 21, "updateKeyring": "/k", "rebootsAfterUpdate": true, "sysupdate": "/s"});
     serde_json::from_value(
         json!({"file": "/a", "mirrorInterfaces": ["en*"], "mode": "embedded", "image": image}),
@@ -25,7 +26,7 @@ fn set_entries(facts: &mut Facts, versions: [&str; 2]) {
     facts.boot_entries = Ok(versions.map(entry).into());
 }
 
-fn healthy() -> Facts {
+pub fn healthy() -> Facts {
     Facts {
         configuration: Some(Ok(joining(&json!({})))),
         links: Ok(vec![
@@ -53,17 +54,37 @@ fn healthy() -> Facts {
     }
 }
 
+/// An attachment that has received nothing since 1970, with these fields replaced.
+pub fn attachment(fields: &Value) -> AttachmentStatus {
+    let mut status = json!({
+        "tap": {"namespace": "n", "name": "mirror", "uid": "u"},
+        "source": {"type": "MirrorInterface", "value": {"interface": "a", "promiscuous": true}},
+        "ifindex": 3, "mode": "copy", "modeProved": true, "modeRefusals": [], "linkUp": true, "attachedAtNs": 1,
+        "activeCaptures": 0, "counters": Counters::default(),
+    });
+    for (name, value) in fields.as_object().expect("fields") {
+        status[name] = value.clone();
+    }
+    serde_json::from_value(status).expect("status")
+}
+
+fn evaluate(settings: &Settings, facts: &Facts) -> Vec<Check> {
+    super::evaluate(settings, facts, &mut LinkMonitors::default())
+}
+
 fn problems(settings: &Settings, facts: &Facts) -> Vec<String> {
-    let failed = evaluate(settings, facts).into_iter().filter(|check| !check.is_ok);
+    let failed = evaluate(settings, facts)
+        .into_iter()
+        .filter(|check| check.level() == Level::Problem);
     failed
-        .map(|check| format!("{}: {}", check.name, check.text))
+        .map(|check| format!("{}: {}", check.name, check.text()))
         .collect()
 }
 
 #[test]
 fn healthy_sensor_lists_its_mirrors_without_the_management_interface() {
     assert_eq!(problems(&settings(), &healthy()), [""; 0]);
-    let mirrors = &evaluate(&settings(), &healthy())[5].text;
+    let mirrors = &evaluate(&settings(), &healthy())[5].text();
     assert!(
         mirrors.contains("enp2s0") && !mirrors.contains("enp1s0"),
         "{mirrors}"
@@ -181,7 +202,7 @@ fn mirror_interface_that_is_named_must_exist() {
 fn last_try_of_the_running_version_is_no_rollback() {
     let mut facts = healthy();
     set_entries(&mut facts, ["1", "2+0-3"]);
-    assert_eq!(evaluate(&settings(), &facts)[0].text, "trawl 2, on trial");
+    assert_eq!(evaluate(&settings(), &facts)[0].text(), "trawl 2, on trial");
 }
 
 #[test]
@@ -192,7 +213,7 @@ fn embedded_sensor_prints_the_command_that_connects_to_it() {
         .into_iter()
         .find(|check| check.name == "ssh");
     assert_eq!(
-        ssh.expect("a line").text,
+        ssh.expect("a line").text(),
         "trawlctl connect sensor-1.example --fingerprint SHA256:a"
     );
 }
@@ -215,37 +236,17 @@ fn missing_or_failed_interface_of_a_tap_is_named() {
         "{found}"
     );
 
-    let status = |problem: Option<&str>| {
-        let counters = trawl_control::Counters::default();
-        let one =
-            |name| json!({"name": name, "ifindex": 3, "mode": "copy", "linkUp": true, "counters": counters});
-        let status = json!({
-            "tap": {"namespace": "n", "name": "mirror", "uid": "u"},
-            "source": {"type": "MirrorInterface", "value": {"interface": "a", "promiscuous": true}},
-            "ifindex": 3, "mode": "copy", "modeProved": true, "modeRefusals": [], "linkUp": true, "attachedAtNs": 1,
-            "activeCaptures": 0, "problem": problem, "counters": counters, "interfaces": [one("a"), one("b")],
-        });
-        taps(&[serde_json::from_value(status).expect("status")])
+    let one = |name, problem: Option<&str>| json!({"name": name, "ifindex": 3, "mode": "copy", "linkUp": true, "counters": Counters::default(), "problem": problem});
+    let status = |problem| {
+        vec![attachment(
+            &json!({"problem": problem, "interfaces": [one("a", None), one("b", problem)]}),
+        )]
     };
-    assert_eq!(status(None), Ok("mirror: a copy + b copy".into()));
-    let failed = "mirror does not receive all its traffic: link of b is down";
-    assert_eq!(status(Some("link of b is down")), Err(failed.into()));
-}
-
-#[test]
-fn reached_limit_warns_and_stays_out_of_the_baseline() {
-    for (reason, warns) in [
-        ("RateLimited", true),
-        ("ShareLimited", true),
-        ("WithinRateLimit", false),
-    ] {
-        let mut facts = healthy();
-        let policy = &mut facts.objects.as_mut().unwrap().policies[0];
-        policy["spec"]["armed"] = true.into();
-        policy["status"]["conditions"] = json!([{"type": "WithinRateLimit", "reason": reason}]);
-        let mut checks = evaluate(&settings(), &facts);
-        checks.retain(|check| check.name == LIMITS);
-        assert_eq!(checks.iter().any(Check::is_warning), warns);
-        assert!(checks.iter().all(|check| check.is_ok && !check.works()));
-    }
+    assert_eq!(capture_modes(&status(None)), "mirror: a copy + b copy");
+    facts.attachments = Ok(status(Some("link of b is down")));
+    let found = problems(&settings(), &facts).concat();
+    assert!(
+        found.contains("taps: tap mirror: InterfaceDown: link of b is down"),
+        "{found}"
+    );
 }

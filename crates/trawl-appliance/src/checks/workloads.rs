@@ -1,4 +1,4 @@
-//! Whether an embedded installation runs in this version, and whether the tap and the policy of `trawl.json` work.
+//! Whether an embedded installation runs in this version, and whether the statuses of its taps and policies count.
 //!
 //! A status in the API server outlives a reboot, so a sensor on which no pod starts can still be `Available`, `Active`
 //! and `Armed`. Its times do not tell, because the clock may have been wrong. A status therefore counts only if the
@@ -30,103 +30,77 @@ pub fn installation(objects: Result<&Objects, &String>) -> Outcome {
 
 pub fn detection(configuration: &Configuration, objects: Result<&Objects, &String>) -> Outcome {
     let objects = objects.map_err(|_| "unknown, because the cluster does not answer")?;
-    let require_pod = |label: &str, value: &str, name: &str| match has_ready_pod(objects, label, value) {
-        true => Ok(()),
-        false => Err(format!("the pod of {name} is not ready; {SEE_PODS}")),
-    };
-    let tap = phase(&objects.taps, "tap", TAP, "Active")?;
-    let uid = find(&objects.taps, TAP).and_then(|tap| tap["metadata"]["uid"].as_str());
-    require_pod(TAP_UID_LABEL, uid.unwrap_or_default(), "the tap")?;
-    require_pod(NAME_LABEL, OPERATOR, OPERATOR)?;
+    let tap = starter(&objects.taps, "tap", TAP)?;
+    require_tap_pods(objects, tap)?;
+    let tap = phase("tap", tap);
     if configuration.policy.is_none() {
         return Ok(tap);
     }
-    let policy = phase(&objects.policies, "policy", POLICY, "Armed")?;
-    require_pod(NAME_LABEL, WORKER, WORKER)?;
-    Ok(format!("{tap}, and {policy}"))
+    let policy = starter(&objects.policies, "policy", POLICY)?;
+    if policy["spec"]["armed"] != true {
+        return Err(format!(
+            "the policy {POLICY} is Disarmed; see trawlctl policy describe {POLICY}"
+        ));
+    }
+    require_pod(objects, NAME_LABEL, WORKER, WORKER)?;
+    Ok(format!("{tap}, and {}", phase("policy", policy)))
 }
 
-/// A line for each armed policy that has reached its hourly limit, or the share of a rule or source.
-pub fn reached_limits(objects: &Objects) -> Option<String> {
-    let armed = objects
+/// The taps and armed policies that [`detection`] does not cover; `None` without any.
+pub fn further_objects(configuration: Option<&Configuration>, objects: &Objects) -> Option<Outcome> {
+    let (has_tap, has_policy) =
+        configuration.map_or((false, false), |file| (file.tap.is_some(), file.policy.is_some()));
+    let taps = objects
+        .taps
+        .iter()
+        .filter(|tap| !has_tap || name(tap) != TAP)
+        .map(|tap| require_tap_pods(objects, tap).map(|()| phase("tap", tap)));
+    let policies = objects
         .policies
         .iter()
-        .filter(|policy| policy["spec"]["armed"] == true && has_current_status(policy));
-    let lines = Vec::from_iter(armed.filter_map(|policy| {
-        let mut conditions = policy["status"]["conditions"].as_array()?.iter();
-        let condition = conditions.find(|condition| condition["type"] == "WithinRateLimit")?;
-        let effect = match condition["reason"].as_str()? {
-            "RateLimited" => "is at its hourly limit, and starts no capture",
-            "ShareLimited" => "skips a rule or source that has used up its share",
-            _ => return None,
-        };
-        let name = policy["metadata"]["name"].as_str()?;
-        Some(format!(
-            "the policy {name} {effect}; see trawlctl policy describe {name}"
-        ))
-    }));
-    (!lines.is_empty()).then(|| lines.join("\n"))
+        .filter(|policy| policy["spec"]["armed"] == true && (!has_policy || name(policy) != POLICY))
+        .map(|policy| require_pod(objects, NAME_LABEL, WORKER, WORKER).map(|()| phase("policy", policy)));
+    let lines: Result<Vec<_>, _> = taps.chain(policies).collect();
+    lines
+        .map(|lines| (!lines.is_empty()).then(|| lines.join("\n")))
+        .transpose()
 }
 
-/// Names the first tap whose archive reports a problem. All taps of a node share one archive.
-pub fn archive_problem(objects: &Objects) -> Option<String> {
-    let tap = objects.taps.iter().find(|tap| {
-        let mut targets = tap["status"]["targets"].as_array().into_iter().flatten();
-        targets.any(|target| target["archive"]["problem"].is_string())
-    })?;
-    let name = tap["metadata"]["name"].as_str()?;
-    Some(format!(
-        "cannot store, read or delete some flows; see trawlctl tap describe {name}"
-    ))
-}
-
-/// `None` when the manifests of this boot have no engine. One that lacks disk space is ready, and only sensors notice.
+/// `None` when the manifests of this boot have no engine.
 pub fn search(objects: &Objects) -> Option<Outcome> {
-    let targets = (objects.taps.iter()).filter_map(|tap| tap["status"]["targets"].as_array());
-    let is_failing = targets
-        .flatten()
-        .any(|target| target["search"]["problem"].is_string());
-    objects
-        .manifest
-        .contains(&format!("name: {SEARCH}\n"))
-        .then(|| match () {
-            () if !is_available(objects, SEARCH) => {
-                Err(format!("the engine is not available yet; {SEE_PODS}"))
-            }
-            () if is_failing => {
-                Err("observations are not stored; if this lasts, see trawlctl tap describe".into())
-            }
-            () => Ok("the engine is available".into()),
-        })
+    let has_engine = objects.manifest.contains(&format!("name: {SEARCH}\n"));
+    has_engine.then(|| match is_available(objects, SEARCH) {
+        true => Ok("the engine is available".into()),
+        false => Err(format!("the engine is not available yet; {SEE_PODS}")),
+    })
 }
 
-fn phase(objects: &[Value], noun: &str, name: &str, wanted: &str) -> Outcome {
-    let object = find(objects, name).ok_or_else(|| {
+fn starter<'a>(objects: &'a [Value], noun: &str, name: &str) -> Result<&'a Value, String> {
+    find(objects, name).ok_or_else(|| {
         format!("the {noun} {name} is not created yet; if this lasts, see kubectl -n kube-system describe addon trawl-starter")
-    })?;
-    let phase = object["status"]["phase"]
-        .as_str()
-        .filter(|_| has_current_status(object));
-    match phase.unwrap_or("Pending") {
-        // A policy at its hourly limit works, and must not fail the trial of a new version.
-        phase if phase == wanted || phase == "RateLimited" => Ok(format!("the {noun} {name} is {phase}")),
-        "Degraded" if is_degraded_by_archive(object) => Ok(format!(
-            "the {noun} {name} starts captures, but may not archive flows; see trawlctl {noun} describe {name}"
-        )),
-        phase => Err(format!(
-            "the {noun} {name} is {phase}; see trawlctl {noun} describe {name}"
-        )),
+    })
+}
+
+fn phase(noun: &str, object: &Value) -> String {
+    let phase = object["status"]["phase"].as_str().unwrap_or("Pending");
+    format!("the {noun} {} is {phase}", name(object))
+}
+
+fn require_tap_pods(objects: &Objects, tap: &Value) -> Result<(), String> {
+    let uid = tap["metadata"]["uid"].as_str().unwrap_or_default();
+    require_pod(objects, TAP_UID_LABEL, uid, &format!("the tap {}", name(tap)))?;
+    require_pod(objects, NAME_LABEL, OPERATOR, OPERATOR)
+}
+
+fn require_pod(objects: &Objects, label: &str, value: &str, owner: &str) -> Result<(), String> {
+    match has_ready_pod(objects, label, value) {
+        true => Ok(()),
+        false => Err(format!("the pod of {owner} is not ready; {SEE_PODS}")),
     }
 }
 
-/// `Ready` has a reason of the archive only if the policy has no other fault.
-fn is_degraded_by_archive(policy: &Value) -> bool {
-    let mut conditions = policy["status"]["conditions"].as_array().into_iter().flatten();
-    let ready = conditions.find(|condition| condition["type"] == "Ready");
-    matches!(
-        ready.and_then(|ready| ready["reason"].as_str()),
-        Some("ArchiveFailing" | "FlowsMissed" | "ArchiveUnknown")
-    )
+fn name(object: &Value) -> &str {
+    object["metadata"]["name"].as_str().unwrap_or_default()
 }
 
 fn find<'a>(objects: &'a [Value], name: &str) -> Option<&'a Value> {

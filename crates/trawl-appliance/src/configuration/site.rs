@@ -6,6 +6,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
+use trawl_api::GoDuration;
+use trawl_api::limits::MAX_SILENCE;
 use trawl_config::admission::Retention;
 use trawl_config::analyzers::{Archive, is_proxy};
 use trawl_config::store::S3Config;
@@ -24,6 +26,7 @@ pub(crate) struct StarterTap {
     pub home_networks: Vec<String>,
     #[serde(default)]
     pub zeek: bool,
+    pub max_silence: Option<String>,
 }
 
 impl StarterTap {
@@ -257,6 +260,11 @@ fn detection_rules(file: &Configuration) -> Vec<Requirement> {
             "tap.homeNetworks: must be at most 256 different addresses or networks, such as 10.0.0.0/8",
         ),
         require(
+            tap.and_then(|tap| tap.max_silence.as_deref())
+                .is_none_or(is_max_silence),
+            "tap.maxSilence: must be a duration from 10s to 8760h, such as 5m or 72h",
+        ),
+        require(
             policy.is_none() || tap.is_some(),
             "policy: needs the field tap, whose alerts it captures",
         ),
@@ -448,6 +456,10 @@ fn is_capture_duration(text: &str) -> bool {
         number_and_unit(text),
         Some((1..=3600, "s") | (1..=60, "m") | (1, "h"))
     )
+}
+
+fn is_max_silence(text: &str) -> bool {
+    GoDuration::parse(text).is_ok_and(|time| (MAX_SILENCE.min..=MAX_SILENCE.max).contains(&time.get()))
 }
 
 fn is_disk_space(text: &str) -> bool {

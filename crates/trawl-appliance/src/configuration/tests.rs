@@ -208,6 +208,7 @@ fn mistakes_in_json_name_their_cause_and_line() {
 #[test]
 fn each_wrong_setting_is_named_by_field_without_its_value() {
     let policy = |policy| json!({"tap": {"interface": "enp5s0"}, "policy": policy});
+    let silence = |time| json!({"tap": {"interface": "enp5s0", "maxSilence": time}});
     let networks = |all| json!({"tap": {"interface": "enp5s0", "homeNetworks": all}});
     let store = |endpoint, key| json!({"store": {"s3": {"endpoint": endpoint, "bucket": "abc", "region": "a"}, "accessKeyId": "a", "secretAccessKey": key}});
     for (fields, words) in [
@@ -219,6 +220,9 @@ fn each_wrong_setting_is_named_by_field_without_its_value() {
             json!({"tap": {"interface": "hunter2 a"}}),
             "tap.interface: must be",
         ),
+        (silence("9s"), "tap.maxSilence: must"),
+        (silence("8761h"), "tap.maxSilence: must"),
+        (silence("hunter2"), "tap.maxSilence: must"),
         (networks(json!(["10.0.0.0/33"])), "tap.homeNetworks"),
         (networks(json!(["10.0.0.0/8", "10.0.0.0/8"])), "tap.homeNetworks"),
         (json!({"policy": {}}), "policy: needs the field tap"),

@@ -124,3 +124,9 @@ fn rollback_notices_the_fields_of_the_archive() {
     assert_eq!(unknown_fields(file, "policy"), ["archive", "policy.archiveFlows"]);
     assert!(unknown_fields(file, &known_fields()).is_empty());
 }
+
+#[test]
+fn rollback_notices_the_maximum_silence() {
+    let file = br#"{"tap": {"maxSilence": "72h"}}"#;
+    assert_eq!(unknown_fields(file, LATER_FIELDS), ["tap.maxSilence"]);
+}

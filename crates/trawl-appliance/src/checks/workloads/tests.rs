@@ -22,18 +22,27 @@ pub fn healthy() -> Objects {
             "status": {"containerStatuses": [{"ready": true, "containerID": format!("containerd://{value}")}]},
         })
     };
-    let object = |name, phase| {
+    let object = |name, phase, sample| {
         json!({
             "metadata": {"name": name, "uid": name, "generation": 2},
+            "spec": trawl_fixtures::cases::sample(sample)["spec"],
             "status": {"phase": phase, "observedGeneration": 2},
         })
     };
+    let mut tap = object(TAP, "Active", "networktap-mirror");
+    tap["status"]["targets"] = json!([{
+        "nodeName": "sensor-1", "interface": "enp5s0", "reporterInstance": "a", "heartbeatTime": "1970-01-01T00:00:00Z",
+        "packetsObserved": 1, "rejectedRecords": 0, "duplication": "Unknown", "analyzers": [], "problems": [],
+    }]);
+    let mut policy = object(POLICY, "Armed", "capturepolicy-suricata");
+    policy["spec"]["armed"] = json!(true);
+    policy["spec"]["tapRef"]["name"] = json!(TAP);
     let pods = names.into_iter().map(|name| pod(NAME_LABEL, name));
     Objects {
         deployments: names.map(deployment).into(),
         pods: pods.chain([pod(TAP_UID_LABEL, TAP)]).collect(),
-        taps: vec![object(TAP, "Active")],
-        policies: vec![object(POLICY, "Armed")],
+        taps: vec![tap],
+        policies: vec![policy],
         manifest: "image: a@sha256:2".into(),
         node_name: "sensor-1".into(),
         running_containers: names.into_iter().chain([TAP]).map(String::from).collect(),
@@ -69,7 +78,7 @@ fn pods_of_the_previous_version_do_not_count() {
 }
 
 #[test]
-fn search_is_a_problem_without_its_engine_or_delivery() {
+fn search_is_a_problem_without_its_engine() {
     let check = |fault: Fault| {
         let mut objects = with(fault);
         objects.manifest += "\n  name: trawl-search\n";
@@ -79,8 +88,6 @@ fn search_is_a_problem_without_its_engine_or_delivery() {
     assert!(check(|_| ()).is_ok());
     let stopped = check(|o| assert!(o.running_containers.remove(SEARCH)));
     assert!(stopped.unwrap_err().contains("not available"));
-    let full = check(|o| o.taps[0]["status"]["targets"] = json!([{"search": {"problem": "read-only"}}]));
-    assert!(full.unwrap_err().contains("not stored"));
 }
 
 #[test]
@@ -89,7 +96,7 @@ fn status_from_before_a_reboot_does_not_count() {
     for id in [OPERATOR, "trawl-gateway", WORKER] {
         assert!(installation(Ok(&without(id))).is_err(), "{id}");
     }
-    for (id, name) in [(OPERATOR, OPERATOR), (WORKER, WORKER), (TAP, "the tap")] {
+    for (id, name) in [(OPERATOR, OPERATOR), (WORKER, WORKER), (TAP, "the tap mirror")] {
         let problem = detect(Ok(&without(id))).unwrap_err();
         assert!(
             problem.starts_with(&format!("the pod of {name} is not ready")),
@@ -108,29 +115,21 @@ fn pod_of_another_node_needs_no_container_here() {
 }
 
 #[test]
-fn detection_needs_an_active_tap_and_an_armed_policy() {
+fn detection_needs_a_running_tap_and_an_armed_policy() {
     for phase in ["Armed", "RateLimited"] {
         let objects = with(|o| o.policies[0]["status"]["phase"] = json!(phase));
         assert!(detect(Ok(&objects)).unwrap().ends_with(phase));
     }
     assert!(detect(Err(&"refused".into())).unwrap_err().starts_with("unknown"));
-    let faults: [(Fault, &str); 6] = [
+    let faults: [(Fault, &str); 4] = [
         (
             |o| o.pods[4]["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z"),
-            "the pod of the tap is not ready",
+            "the pod of the tap mirror is not ready",
         ),
         (|o| o.taps.clear(), "the tap mirror is not created"),
-        (
-            |o| o.taps[0]["status"]["phase"] = json!("Degraded"),
-            "the tap mirror is Degraded",
-        ),
-        (
-            |o| o.taps[0]["status"]["observedGeneration"] = json!(1),
-            "the tap mirror is Pending",
-        ),
         (|o| o.policies.clear(), "the policy alerts is not created"),
         (
-            |o| o.policies[0]["status"]["phase"] = json!("Disarmed"),
+            |o| o.policies[0]["spec"]["armed"] = json!(false),
             "the policy alerts is Disarmed",
         ),
     ];
@@ -139,36 +138,5 @@ fn detection_needs_an_active_tap_and_an_armed_policy() {
             detect(Ok(&with(fault))).unwrap_err().starts_with(words),
             "{words}"
         );
-    }
-}
-
-#[test]
-fn problem_of_the_archive_names_its_tap() {
-    let of = |archive: Value| {
-        archive_problem(&with(|o| {
-            o.taps[0]["status"]["targets"] = json!([{"archive": archive}]);
-        }))
-    };
-    assert_eq!(of(json!({"events": 1})), None);
-    assert!(
-        of(json!({"problem": "full"}))
-            .unwrap()
-            .ends_with("tap describe mirror")
-    );
-}
-
-#[test]
-fn fault_of_the_archive_alone_does_not_fail_detection() {
-    for (reason, passes) in [
-        ("ArchiveFailing", true),
-        ("FlowsMissed", true),
-        ("ArchiveUnknown", true),
-        ("SourceDisconnected", false),
-    ] {
-        let mut objects = healthy();
-        let status = &mut objects.policies[0]["status"];
-        status["phase"] = json!("Degraded");
-        status["conditions"] = json!([{"type": "FlowsArchived", "reason": "ArchiveFailing"}, {"type": "Ready", "reason": reason}]);
-        assert_eq!(detect(Ok(&objects)).is_ok(), passes, "{reason}");
     }
 }
