@@ -32,7 +32,7 @@
           "name": "sensor",
           "management": {"interface": "lan0", "address": "192.168.1.2/24"},
           "sshKeys": [key],
-          "tap": {"interface": "mirror0", "zeek": True},
+          "tap": {"interface": "mirror0", "zeek": True, "maxSilence": "24h"},
           "policy": {"severities": [2], "duration": "5s"},
           "rules": {"source": "file"},
       })

@@ -50,7 +50,7 @@ sensor_configuration() {
 {
   "name": "$SENSOR",
   "management": {"interface": "enp1s0", "address": "$SENSOR_ADDRESS/24", "gateway": "$LAPTOP"},
-  "tap": {"interface": "$MIRROR", "homeNetworks": ["192.0.2.0/24"]},
+  "tap": {"interface": "$MIRROR", "homeNetworks": ["192.0.2.0/24"], "maxSilence": "24h"},
   "policy": {"archiveFlows": true, "duration": "3s", "maxCapturesPerHour": 100},
   "archive": {"keepFree": "1Gi"},
   "rules": {"source": "file"},
@@ -74,6 +74,11 @@ add_tap() {
     sed 's/around-severe-alerts/alerts/; s/office-mirror/mirror/; /archiveFlows/d' "$DEV_DIR/analyzers/policy.yaml" | kube apply -f -
 }
 
+# declare_quiet: lets the tap of add_tap be idle. Fails while an older CRD drops the field.
+declare_quiet() {
+  [ "$(kube patch networktap/mirror --type merge -p '{"spec": {"maxSilence": "24h"}}' -o 'jsonpath={.spec.maxSilence}')" = 24h ]
+}
+
 # is_detecting SINCE: whether the tap has had a packet since this time, and policy and gateway are ready. The status
 # from before a power cut says the same, so the pods must have started since then.
 is_detecting() {
@@ -82,7 +87,8 @@ is_detecting() {
     def has($type): any(.status.conditions[]?; .type == $type and .status == "True");
     .items | (map(select(.kind == "Pod" and .metadata.ownerReferences[0].kind != "Job")) | length >= 4
         and all(has("Ready") and all(.status.containerStatuses[]; .state.running.startedAt | is_new)))
-      and any(.kind == "NetworkTap" and .status.phase == "Active" and (.status.lastPacketTime | is_new))
+      and any(.kind == "NetworkTap" and .status.observedGeneration == .metadata.generation
+        and .status.phase == "Active" and (.status.lastPacketTime | is_new))
       and (map(select(.kind == "CapturePolicy")) | length > 0 and all(has("Ready") or .status.phase == "RateLimited"))'
 }
 

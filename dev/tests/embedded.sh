@@ -284,6 +284,7 @@ test_join() {
   wait_for 300 "the node $AGENT" $AGENT kube wait "node/$AGENT" --for=condition=Ready --timeout=10s
   [ "$(kube get node $AGENT -o 'jsonpath={.spec.taints[?(@.key=="trawl.cloud/sensor")].effect}')" = NoSchedule ] || die "$AGENT lacks its taint"
   wait_for 300 "a tap on $AGENT" $AGENT add_tap $AGENT
+  declare_quiet
   wait_for 600 "the tap and the policy" $AGENT is_detecting "$started"
   alert; verify
   [ "$(kube get "capturejob/$JOB" -o 'jsonpath={.spec.targetNode}')" = $AGENT ] || die "$JOB was not captured on $AGENT"
@@ -323,7 +324,7 @@ has_only_current_images() {
 }
 
 test_released_state() {
-  local system earlier
+  local system earlier started
   system=$(released_system)
   power_off $AGENT; power_off "$SENSOR"
   rm -rf --one-file-system "${S:?}/$SENSOR/var"
@@ -335,9 +336,11 @@ test_released_state() {
   alert
   earlier=$JOB
   shut_down
-  boot localRules up
+  system=$(build_system localRules) started=$(date +%s)
+  boot_container "$SENSOR" "$system" up "$MIRROR"
+  wait_for 600 "this version to accept maxSilence" "$SENSOR" declare_quiet
   wait_for 300 "the pods of this version" "$SENSOR" has_only_current_images
-  wait_for 300 "the tap and the policy" "$SENSOR" is_detecting 0
+  wait_for 600 "the tap and the policy" "$SENSOR" is_detecting "$started"
   wait_for 120 "the sensor to deliver to the search engine" "$SENSOR" is_delivering
   connect_laptop
   JOB=$earlier verify

@@ -158,7 +158,7 @@ async fn apply_tap(Sensor { node, link }: &Sensor) -> Result<()> {
     let resources =
         json!({"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"cpu": "2", "memory": "512Mi"}});
     let spec = json!({"type": "MirrorInterface", "mirrorInterface": {"interface": link.interface, "nodeSelector": selector},
-        "analyzers": {"suricata": {"enabled": true, "resources": resources}}});
+        "analyzers": {"suricata": {"enabled": true, "resources": resources}}, "maxSilence": "24h"});
     apply("NetworkTap", "appliance", spec).await?;
     wait(
         "its tap is Active",
