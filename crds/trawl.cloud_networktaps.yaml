@@ -594,6 +594,13 @@ spec:
                 x-kubernetes-validations:
                 - message: "must enable at least one of suricata and zeek: a tap without an analyzer observes nothing"
                   rule: self.suricata.enabled || self.zeek.enabled
+              maxSilence:
+                description: "How long the link may carry no unicast frame before the tap counts as blind, as a Go duration from 10s to 8760h. Raise it for a quiet link. A change restarts the pods of the tap. Absent: 5m."
+                maxLength: 32
+                type: string
+                x-kubernetes-validations:
+                - message: must be a duration from 10s to 8760h, such as 5m or 72h
+                  rule: "self.matches(r'^([0-9]{1,5}d|0|(([0-9]{1,10}(\\.[0-9]{0,9})?|\\.[0-9]{1,9})(ns|us|µs|μs|ms|s|m|h))+)$') && (self.endsWith('d') ? int(self.substring(0, self.size() - 1)) >= 1 && int(self.substring(0, self.size() - 1)) <= 365 : duration(self) >= duration('10s') && duration(self) <= duration('31536000s'))"
               mirrorInterface:
                 description: >-
                   The interface that receives a copy of traffic and carries no other traffic.
@@ -960,7 +967,7 @@ spec:
                 minimum: 0
                 type: integer
               phase:
-                description: "State of the tap. Pending: the workload is not ready or no node has reported yet. Active: every node reports and every analyzer is healthy. Degraded: a node or an analyzer is unhealthy or does not report. Error: the tap cannot work as specified. Written by the operator."
+                description: "State of the tap. Pending: the workload is not ready or no node has reported yet. Active: every node reports and every analyzer is healthy. Degraded: a node or an analyzer is unhealthy or does not report, or a link is down or silent. Error: the tap cannot work as specified. Written by the operator."
                 enum:
                 - Pending
                 - Active
@@ -1339,6 +1346,39 @@ spec:
                       - name
                       type: object
                       x-kubernetes-map-type: atomic
+                    problems:
+                      description: "The present problems of this node, the gravest first; at most 16. Empty: it is watching. Absent: the sensor is too old to list them."
+                      items:
+                        description: A problem of one node.
+                        properties:
+                          analyzer:
+                            description: Name of an analyzer.
+                            enum:
+                            - Suricata
+                            - Zeek
+                            type: string
+                          kind:
+                            description: >-
+                              Kind of problem, such as LinkDown, Silent or NoRules. Later versions may add
+                              kinds.
+                            maxLength: 64
+                            minLength: 1
+                            type: string
+                          message:
+                            description: "What was found, at most 256 characters. Absent: the field analyzers, diskHistory, archive or search of this report says it."
+                            maxLength: 256
+                            type: string
+                          since:
+                            description: When the problem began, or when the sensor first found it.
+                            format: date-time
+                            type: string
+                        required:
+                        - kind
+                        - since
+                        type: object
+                      maxItems: 16
+                      type: array
+                      x-kubernetes-list-type: atomic
                     rejectedRecords:
                       description: Number of analyzer records that were malformed and not passed on.
                       format: int64

@@ -13,7 +13,9 @@ pub struct DrillResult {
     /// A copy of the policy does not inherit its proof.
     #[serde(rename = "policyUID")]
     pub policy_uid: String,
+    /// Identifies the request.
     pub id: String,
+    /// When it passed or failed.
     pub finished_at: Timestamp,
     /// Why it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -23,13 +25,18 @@ pub struct DrillResult {
     pub last_proof: Option<Proof>,
 }
 
+/// A drill that has passed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proof {
+    /// When its capture was verified.
     pub at: Timestamp,
     /// Of the policy.
     pub generation: i64,
+    /// Name of its CaptureJob.
     pub capture: String,
+    /// Packets in that capture.
     pub packets: i64,
+    /// The tap on which it passed.
     #[serde(rename = "tapUID")]
     pub tap_uid: Option<String>,
 }

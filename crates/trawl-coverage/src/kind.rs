@@ -91,8 +91,8 @@ kinds! {
     PolicySuspect: Policy, Warning, "the policy may not do what was meant", "correct the policy";
     LimitReached: Policy, Warning, "some matching events start no capture", "raise the limit, silence the rule, or archive flows";
     EventsMissed: Policy, Warning, "some events were not matched against the policy", "search the log of their source for that time";
-    HistoryTooShort: Policy, Warning, "captures begin late", "enlarge the history, or shorten preTrigger";
     CapturesIncomplete: Policy, Warning, "recent captures lack the packets of their events", "read the verdicts of those captures";
+    HistoryTooShort: Policy, Warning, "captures begin late", "enlarge the history, or shorten preTrigger";
 }
 
 impl Kind {

@@ -29,6 +29,7 @@ pub struct LinkMonitor {
     last_packet: Option<Timestamp>,
     last_unicast: Option<Timestamp>,
     samples: VecDeque<CounterSample>,
+    mirror: mirror::MirrorMonitor,
     tracker: Tracker,
 }
 
@@ -39,6 +40,7 @@ impl LinkMonitor {
             last_packet: None,
             last_unicast: None,
             samples: VecDeque::new(),
+            mirror: mirror::MirrorMonitor::default(),
             tracker: Tracker::default(),
         }
     }
@@ -60,15 +62,13 @@ impl LinkMonitor {
             Err(cause) => vec![Problem::new(Kind::NoInterface, cause)],
             Ok(status) => {
                 let (silence, loss) = (self.silence(status, now), self.loss(status, now));
+                let has_gaps = loss.is_some() || status.is_partial();
+                let faults = self.mirror.faults(status, has_gaps, now);
                 match (outage(status), silence) {
                     (Some(outage), _) if outage.kind != Kind::InterfaceDown => vec![outage],
                     // The samples of the traffic are from before the silence.
                     (outage, Some(silence)) => outage.into_iter().chain([silence]).collect(),
-                    (outage, None) => outage
-                        .into_iter()
-                        .chain(loss)
-                        .chain(mirror::faults(status))
-                        .collect(),
+                    (outage, None) => outage.into_iter().chain(loss).chain(faults).collect(),
                 }
             }
         };
@@ -143,4 +143,68 @@ fn outage(status: &AttachmentStatus) -> Option<Problem> {
         Kind::LinkDown
     };
     Some(Problem::new(kind, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn at(second: u64) -> Timestamp {
+        Timestamp::from_second(second as i64).unwrap()
+    }
+
+    fn status(attached: u64, last_packet: Option<u64>) -> AttachmentStatus {
+        let ns = |second| second * 1_000_000_000;
+        serde_json::from_value(json!({"tap": {"namespace": "n", "name": "t", "uid": "t"}, "ifindex": 1, "mode": "copy",
+            "source": {"type": "MirrorInterface", "value": {"interface": "a", "promiscuous": true}}, "modeProved": true,
+            "modeRefusals": [], "linkUp": true, "attachedAtNs": ns(attached), "lastPacketNs": last_packet.map(ns),
+            "activeCaptures": 0, "counters": {"packets": 0, "bytes": 0}}))
+        .unwrap()
+    }
+
+    #[test]
+    fn silence_counts_from_the_last_packet_through_restarts() {
+        let (mut monitor, found) = (LinkMonitor::new(DEFAULT_MAX_SILENCE), [silent().since(at(100))]);
+        assert_eq!(monitor.observe(Ok(&status(0, Some(100))), at(400)), []);
+        assert_eq!(
+            monitor.observe(Err("no daemon"), at(401))[0].kind,
+            Kind::NoInterface
+        );
+        assert_eq!(monitor.observe(Ok(&status(402, None)), at(402)), found);
+        for (max_silence, expected) in [(300, &found[..]), (3600, &[])] {
+            let mut next = LinkMonitor::new(Duration::from_secs(max_silence));
+            next.resume(&found);
+            assert_eq!(next.observe(Ok(&status(500, None)), at(500)), expected);
+            assert_eq!(next.observe(Ok(&status(500, Some(501))), at(501)), []);
+        }
+    }
+
+    #[test]
+    fn clock_that_is_set_back_hides_no_silence() {
+        let (mut monitor, status) = (LinkMonitor::new(DEFAULT_MAX_SILENCE), status(90_000, None));
+        assert_eq!(monitor.observe(Ok(&status), at(0)), []);
+        assert_eq!(monitor.observe(Ok(&status), at(301)), [silent().since(at(0))]);
+    }
+
+    #[test]
+    fn loss_counts_for_a_minute_from_one_percent_on() {
+        let (mut monitor, mut status) = (LinkMonitor::new(Duration::MAX), status(0, None));
+        for (second, packets, lost, problems) in [
+            (0, 0, 5000, 0),
+            (1, 1, 5099, 0),
+            (2, 99_000, 5999, 0),
+            (3, 99_000, 6000, 1),
+            (63, 99_001, 6000, 0),
+            (64, 0, 0, 0),
+        ] {
+            (status.counters.packets, status.counters.dropped_ring) = (packets, Some(lost));
+            assert_eq!(
+                monitor.observe(Ok(&status), at(second)).len(),
+                problems,
+                "{second}"
+            );
+        }
+    }
 }

@@ -72,6 +72,11 @@ impl Problem {
         }
     }
 
+    /// Its place in the order of [`sort`].
+    pub fn rank(&self) -> impl Ord + use<> {
+        (Reverse(self.severity()), self.kind)
+    }
+
     /// Whether it is more than a warning.
     pub fn degrades(&self) -> bool {
         self.severity() > Severity::Warning
@@ -105,7 +110,7 @@ impl fmt::Display for Problem {
 
 /// Puts the gravest first, and among equals a cause before its effects.
 pub fn sort(problems: &mut [Problem]) {
-    problems.sort_by_key(|problem| (Reverse(problem.severity()), problem.kind));
+    problems.sort_by_key(Problem::rank);
 }
 
 /// `None` without a problem.

@@ -5,9 +5,10 @@
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use trawl_api::{AnalyzerState, AnalyzerStatus, Duplication, TargetProblem, TargetStatus};
+use trawl_api::limits::MAX_PROBLEMS;
+use trawl_api::{AnalyzerName, AnalyzerState, AnalyzerStatus, Duplication, TargetProblem, TargetStatus};
 
-use crate::{Area, DEFAULT_MAX_SILENCE, Kind, Problem, link, mirror, sort, storage};
+use crate::{Area, DEFAULT_MAX_SILENCE, Kind, Problem, Tracker, link, mirror, sort, storage};
 
 /// The gravest problem of an analyzer.
 pub fn of_analyzer(analyzer: &AnalyzerStatus) -> Option<Problem> {
@@ -61,6 +62,13 @@ pub fn of_report(report: &TargetStatus) -> Vec<Problem> {
         .collect()
 }
 
+/// Why a node gets no traffic, or only that of some interfaces.
+pub fn outage_of(report: &TargetStatus) -> Option<Problem> {
+    of_report(report)
+        .into_iter()
+        .find(|problem| problem.kind.area() == Area::Link && problem.degrades())
+}
+
 /// For a sensor that lists no problems.
 fn of_older_link(report: &TargetStatus) -> impl Iterator<Item = Problem> {
     let down = report.interfaces.iter().find_map(|one| one.problem.as_ref());
@@ -79,12 +87,15 @@ fn of_older_link(report: &TargetStatus) -> impl Iterator<Item = Problem> {
     .flatten()
 }
 
-/// The field `problems` of a report.
-pub fn to_report(problems: &[Problem]) -> Vec<TargetProblem> {
+/// Fills the field `problems` of a new report. `link` is the result of the [`crate::LinkMonitor`].
+pub fn list_problems(report: &mut TargetStatus, link: Vec<Problem>, tracker: &mut Tracker) {
+    report.problems = Some(Vec::new());
+    let link = link.into_iter().map(|problem| problem.on_node(&report.node_name));
+    let problems = tracker.update(link.chain(of_report(report)).collect(), report.heartbeat_time.0);
     let entry = |problem: &Problem| {
         Some(TargetProblem {
             kind: problem.kind.as_str().into(),
-            analyzer: trawl_api::AnalyzerName::ALL
+            analyzer: AnalyzerName::ALL
                 .iter()
                 .copied()
                 .find(|name| problem.is_of_analyzer(*name)),
@@ -92,9 +103,5 @@ pub fn to_report(problems: &[Problem]) -> Vec<TargetProblem> {
             since: Time(Timestamp::from_second(problem.since?.as_second()).ok()?),
         })
     };
-    problems
-        .iter()
-        .filter_map(entry)
-        .take(trawl_api::limits::MAX_PROBLEMS)
-        .collect()
+    report.problems = Some(problems.iter().filter_map(entry).take(MAX_PROBLEMS).collect());
 }

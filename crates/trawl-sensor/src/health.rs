@@ -129,6 +129,7 @@ pub fn attach_request(spec: &SensorSpec) -> Attach {
     };
     Attach {
         additional_interfaces: spec.additional_interfaces.clone(),
+        max_silence_ms: spec.max_silence_seconds.map(|seconds| seconds * 1000),
         ..Attach::new(identity(spec), source)
     }
 }

@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use trawl_api::{AnalyzerState, AnalyzerStatus, FlowArchive, TargetStatus};
+use trawl_coverage::{Area, Kind, Tracker, list_problems, of_report};
 use trawl_lifecycle::tap::relay::Report;
 
 use crate::context::Sensor;
@@ -34,6 +35,7 @@ pub struct Heartbeat {
     previous: Option<TargetStatus>,
     /// The entry that the status has now.
     stored: Option<TargetStatus>,
+    problems: Tracker,
     started: Instant,
     /// How far the node's clock is ahead, if it is wrong.
     clock_skew: Option<SignedDuration>,
@@ -61,6 +63,7 @@ impl Heartbeat {
             timing: *timing,
             previous: None,
             stored: None,
+            problems: Tracker::default(),
             started: Instant::now(),
             clock_skew: None,
             written_note: None,
@@ -80,6 +83,10 @@ impl Heartbeat {
             };
             if let (Some(outbox), Some(previous)) = (&self.states.outbox, &self.previous) {
                 search::resume(outbox, previous, Timestamp::now());
+            }
+            if let Some(previous) = &self.previous {
+                self.problems
+                    .update(of_report(previous), previous.heartbeat_time.0);
             }
             self.stored.clone_from(&self.previous);
             let _ = resume.send(self.previous.clone());
@@ -101,9 +108,9 @@ impl Heartbeat {
         if is_note_due {
             self.written = None;
         }
-        // A heartbeat means that frames can arrive, so there is none without an interface. It precedes the note: otherwise the
-        // operator would join the return of the interface with the analyzers' health from before its loss.
-        if matches!(interface.health, Health::Attached { .. }) && interface.is_resumed {
+        // The heartbeat precedes the note: otherwise the operator would join the return of the interface with the analyzers'
+        // health from before its loss.
+        if interface.is_resumed {
             let target = self.target(&interface);
             let urgent = self.is_urgent(&target);
             if (urgent || self.is_due(&target)) && self.write(Report { target, urgent }).await.is_none() {
@@ -114,28 +121,6 @@ impl Heartbeat {
             let note = self.reporter.note(&interface.health);
             let written = request("write the note for the operator", self.reporter.write_note(&note)).await;
             self.written_note = written.map(|()| interface.health.clone());
-        }
-        if matches!(interface.health, Health::Failed(_)) {
-            self.report_archive(&interface).await;
-        }
-    }
-
-    /// Updates only the archive, which can be read without an interface. The heartbeat keeps its time, and so goes stale.
-    async fn report_archive(&mut self, interface: &InterfaceState) {
-        let archive = self.archive(interface);
-        let Some(stored) = self.stored.as_ref().filter(|stored| stored.archive != archive) else {
-            return;
-        };
-        let target = TargetStatus {
-            archive,
-            ..stored.clone()
-        };
-        if self.written.is_none() || self.is_due(&target) {
-            self.write(Report {
-                target,
-                urgent: false,
-            })
-            .await;
         }
     }
 
@@ -178,7 +163,7 @@ impl Heartbeat {
     }
 
     /// Its heartbeat is in the time of the API server, so that a wrong clock neither stops captures nor hides silence.
-    fn target(&self, interface: &InterfaceState) -> TargetStatus {
+    fn target(&mut self, interface: &InterfaceState) -> TargetStatus {
         let now = Timestamp::now() - self.clock_skew.unwrap_or_default();
         let mut target = self.reporter.target(interface, now);
         target.rejected_records = self
@@ -205,6 +190,7 @@ impl Heartbeat {
             }
             target.analyzers.push(status);
         }
+        list_problems(&mut target, interface.problems.clone(), &mut self.problems);
         target
     }
 
@@ -233,6 +219,7 @@ impl Heartbeat {
         let pairs = || written.analyzers.iter().zip(&target.analyzers);
         let problems = |t: &TargetStatus| Vec::from_iter(t.interfaces.iter().map(|one| one.problem.clone()));
         problems(written) != problems(target)
+            || link_problems(written).ne(link_problems(target))
             || written.archive.is_some() != target.archive.is_some()
             || (written.packets_observed > 0) != (target.packets_observed > 0)
             || pairs().any(|(old, new)| significant_fields(old) != significant_fields(new))
@@ -261,6 +248,15 @@ impl Heartbeat {
                         || pairs.any(|(old, new)| old.reason != new.reason))
         })
     }
+}
+
+fn link_problems(report: &TargetStatus) -> impl Iterator<Item = Kind> {
+    let kinds = report
+        .problems
+        .iter()
+        .flatten()
+        .map(|problem| Kind::from_wire(&problem.kind));
+    kinds.filter(|kind| kind.area() == Area::Link)
 }
 
 /// Grows with each failure, and has jitter: sensors that all retry at once keep an overloaded API server overloaded.

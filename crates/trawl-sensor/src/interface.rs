@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 use trawl_api::TargetStatus;
 use trawl_control::client::{Attachment, ClientError};
 use trawl_control::{AttachmentStatus, Feature};
+use trawl_coverage::{DEFAULT_MAX_SILENCE, LinkMonitor, Problem, of_report};
 
 use crate::context::{READY, Sensor};
 use crate::health::{Health, attach_request, identity};
@@ -18,6 +19,8 @@ use crate::totals::{CounterEpoch, RunningTotals, Totals};
 #[derive(Clone, Debug, Default)]
 pub struct InterfaceState {
     pub health: Health,
+    /// Those of the link.
+    pub problems: Vec<Problem>,
     /// `None` while captured has none for this tap.
     pub attachment: Option<AttachmentStatus>,
     pub totals: Totals,
@@ -43,6 +46,7 @@ pub struct Interface<'a> {
     /// The entry of this node in the status, once the API server has answered.
     previous: oneshot::Receiver<Option<TargetStatus>>,
     totals: RunningTotals,
+    link: LinkMonitor,
     /// captured keeps the interface attached while this connection is open.
     connection: Option<Attachment>,
 }
@@ -59,6 +63,12 @@ impl<'a> Interface<'a> {
             state: InterfaceState::default(),
             previous,
             totals: RunningTotals::default(),
+            link: LinkMonitor::new(
+                sensor
+                    .spec
+                    .max_silence_seconds
+                    .map_or(DEFAULT_MAX_SILENCE, Duration::from_secs),
+            ),
             connection: None,
         }
     }
@@ -106,6 +116,10 @@ impl<'a> Interface<'a> {
             tracing::info!(%health, "the state of the interface changed");
         }
         self.sensor.readiness.set(READY, health.readiness());
+        let cause = health.to_string();
+        self.state.problems = self
+            .link
+            .observe(self.state.attachment.as_ref().ok_or(&cause), Timestamp::now());
         self.state.health = health;
         self.published.send_replace(self.state.clone());
     }
@@ -123,6 +137,8 @@ impl<'a> Interface<'a> {
         };
         if let Ok(previous) = self.previous.try_recv() {
             self.totals = RunningTotals::resume(previous.as_ref());
+            self.link
+                .resume(&previous.as_ref().map(of_report).unwrap_or_default());
             self.state.is_resumed = true;
         }
         let epoch = CounterEpoch {

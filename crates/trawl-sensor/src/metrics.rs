@@ -9,6 +9,7 @@ use std::fmt;
 
 use jiff::Timestamp;
 use trawl_control::{AttachmentStatus, CaptureMode, NicLossKinds, NicState};
+use trawl_coverage::{Area, Kind, Problem};
 use trawl_serve::metrics::Metrics;
 use trawl_serve::metrics::collector::Collector;
 use trawl_serve::metrics::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
@@ -74,6 +75,7 @@ impl Collector for States {
         }
         exporter.archive(&self.archiver.state(), &latest)?;
         exporter.totals(latest.totals)?;
+        exporter.link_problems(&latest.problems)?;
         let attached = latest
             .attachment
             .as_ref()
@@ -124,6 +126,22 @@ impl Exporter<'_, '_> {
             self.counter("drops", "Frames lost before they reached trawl-captured", drops)?;
         }
         Ok(())
+    }
+
+    fn link_problems(&mut self, problems: &[Problem]) -> fmt::Result {
+        self.family(
+            "problem",
+            "1 while the link has this problem",
+            MetricType::Gauge,
+            |e| {
+                for kind in Kind::ALL.iter().filter(|kind| kind.area() == Area::Link) {
+                    let value = f64::from(problems.iter().any(|problem| problem.kind == *kind));
+                    e.encode_family(&[("kind", kind.as_str())])?
+                        .encode_gauge(&value)?;
+                }
+                Ok(())
+            },
+        )
     }
 
     fn modes(&mut self, mode: Option<CaptureMode>) -> fmt::Result {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 use trawl_analyzer::managed::{AlertState, AnalyzerReport};
+use trawl_coverage::{Problem, of_analyzer};
 use trawl_search_engine::outbox::Outbox;
 
 use crate::archive::Archiver;
@@ -18,4 +19,17 @@ pub(crate) struct States {
     pub archiver: Archiver,
     /// Absent in a simulated sensor, which has no observations.
     pub outbox: Option<Arc<Outbox>>,
+}
+
+impl States {
+    /// The present problems of the link and the analyzers.
+    pub fn problems(&self) -> Vec<Problem> {
+        let mut problems = self.interface.borrow().problems.clone();
+        problems.extend(
+            self.analyzers
+                .iter()
+                .filter_map(|report| of_analyzer(&report.borrow().status)),
+        );
+        problems
+    }
 }

@@ -17,6 +17,23 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, tap: lossy}
             exp_annotations: {summary: a tap loses 1% of its packets}
+  - name: a dead mirror fires although a rare broadcast changes its problem
+    interval: 1m
+    input_series:
+      - {series: 'trawl_sensor_problem{tap="dead",kind="Silent"}', values: '1x8 0x5'}
+      - {series: 'trawl_sensor_problem{tap="dead",kind="BroadcastsOnly"}', values: '0x8 1x5'}
+      - {series: 'trawl_sensor_problem{tap="half",kind="OneDirection"}', values: '1x14'}
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: TrawlSensorSilent
+        exp_alerts:
+          - exp_labels: {severity: warning, tap: dead}
+            exp_annotations: {summary: no mirrored packet has arrived on a tap for longer than its maxSilence}
+      - eval_time: 11m
+        alertname: TrawlMirrorFault
+        exp_alerts:
+          - exp_labels: {severity: warning, tap: half, kind: OneDirection}
+            exp_annotations: {summary: the mirror of a tap has the problem OneDirection}
   - name: losses in the ring fire although the series of an unmeasured NIC begins only with them
     interval: 1m
     input_series:

@@ -26,11 +26,17 @@ spec:
           annotations:
             summary: "a tap's interface is not attached, so nothing can be captured on it"
         - alert: TrawlSensorSilent
-          expr: time() - trawl_sensor_last_packet_timestamp_seconds > 600
+          expr: max without (kind) (trawl_sensor_problem{kind=~"Silent|BroadcastsOnly"}) == 1
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: "no packet has arrived on a tap for ten minutes"
+            summary: "no mirrored packet has arrived on a tap for longer than its maxSilence"
+        - alert: TrawlMirrorFault
+          expr: trawl_sensor_problem{kind=~"OneDirection|FramesCut"} == 1
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: "the mirror of a tap has the problem {{ $labels.kind }}"
         - alert: TrawlLinkDown
           expr: trawl_sensor_link_up == 0
           for: 2m

@@ -24,6 +24,7 @@ use refusals::Refusals;
 struct Entry {
     attachment: Arc<Attachment>,
     limits: HistoryLimits,
+    max_silence_ms: Option<u64>,
     /// Connections that use the attachment.
     clients: usize,
     /// When an attachment without clients is closed.
@@ -66,7 +67,7 @@ impl Registry {
         let interfaces = Interfaces::of_request(&request)?;
         let limits = self.default_limits.for_request(&request);
         let mut refusals = self.opening.lock().await;
-        if let Some(attachment) = self.join(&request.tap, &interfaces, limits) {
+        if let Some(attachment) = self.join(&request, &interfaces, limits) {
             return Ok(attachment);
         }
         close(self.remove_conflicting(&request.tap, &interfaces)?).await;
@@ -86,6 +87,7 @@ impl Registry {
         let entry = Entry {
             attachment: Arc::clone(&attachment),
             limits,
+            max_silence_ms: request.max_silence_ms,
             clients: 1,
             expires: None,
         };
@@ -149,7 +151,11 @@ impl Registry {
 
     pub fn status(&self) -> DaemonStatus {
         let entries = self.entries.lock();
-        let mut attachments: Vec<_> = entries.values().map(|e| self.status_of(&e.attachment)).collect();
+        let status = |entry: &Entry| AttachmentStatus {
+            max_silence_ms: entry.max_silence_ms,
+            ..self.status_of(&entry.attachment)
+        };
+        let mut attachments: Vec<_> = entries.values().map(status).collect();
         drop(entries);
         attachments.sort_by(|a, b| (&a.tap.namespace, &a.tap.name).cmp(&(&b.tap.namespace, &b.tap.name)));
         DaemonStatus {
@@ -170,6 +176,7 @@ impl Registry {
                 Feature::FlowHistory,
                 Feature::CutEncrypted,
                 Feature::Archive,
+                Feature::MaxSilence,
             ],
         }
     }
@@ -223,17 +230,18 @@ impl Registry {
 
     fn join(
         &self,
-        tap: &TapIdentity,
+        request: &Attach,
         interfaces: &Interfaces,
         limits: HistoryLimits,
     ) -> Option<Arc<Attachment>> {
         let mut entries = self.entries.lock();
-        let entry = entries.get_mut(tap)?;
+        let entry = entries.get_mut(&request.tap)?;
         let unused = entry.clients == 0 && entry.attachment.engine.active_captures() == 0;
         let resized = unused && !entry.limits.has_same_effect(limits);
         if entry.attachment.interfaces != *interfaces || resized {
             return None;
         }
+        entry.max_silence_ms = request.max_silence_ms;
         entry.clients += 1;
         entry.expires = None;
         Some(Arc::clone(&entry.attachment))

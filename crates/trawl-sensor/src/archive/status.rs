@@ -9,7 +9,6 @@ use trawl_policy::orders::ArchiveSettings;
 use trawl_policy::sources::SHOWN_FOR;
 use trawl_recorder::archive::{ArchiveDelivery, NO_ARCHIVE};
 
-use crate::health::Health;
 use crate::interface::InterfaceState;
 use crate::report::counter;
 
@@ -50,9 +49,8 @@ impl ArchiveState {
         };
         let is_wanted =
             self.policies.settings.is_some() || (!self.policies.is_known && self.policies.skipped > 0);
-        let problem = match &interface.health {
-            _ if interface.has(Feature::Archive) == Some(false) => Some(NO_ARCHIVE.into()),
-            Health::Failed(problem) if is_wanted => Some(format!("no packets arrive: {}", problem.message)),
+        let problem = match interface.has(Feature::Archive) {
+            Some(false) => Some(NO_ARCHIVE.into()),
             _ => self.delivery.problem.clone().or_else(|| self.own_problem(now)),
         };
         let problem = daemon.and_then(|status| status.problem.clone()).or(problem);

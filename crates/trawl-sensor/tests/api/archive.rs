@@ -65,7 +65,12 @@ async fn reports_an_old_daemon_and_the_archive_without_a_link() {
     })
     .await;
     assert_eq!(found.problem.unwrap(), "read-only");
-    assert_eq!(cluster.target().await.unwrap().heartbeat_time, heartbeat);
+    let report = cluster.target().await.unwrap();
+    assert!(report.heartbeat_time > heartbeat);
+    assert_eq!(
+        report.problems.unwrap()[0].message.as_deref(),
+        Some("mirror0 is down")
+    );
     stop.cancel();
     task.await.unwrap();
     captured.kill().await;

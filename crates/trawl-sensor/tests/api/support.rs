@@ -124,6 +124,7 @@ fn answer(script: &mut Script, body: RequestBody) -> Reply {
 
 fn attachment(script: &Script, tap: TapIdentity) -> AttachmentStatus {
     AttachmentStatus {
+        max_silence_ms: None,
         tap,
         source: Source::MirrorInterface(InterfaceSpec {
             interface: "mirror0".into(),
@@ -143,6 +144,7 @@ fn attachment(script: &Script, tap: TapIdentity) -> AttachmentStatus {
         queues: vec![],
         history: None,
         traffic: None,
+        mirror: None,
         nic: vec![],
         feeds: vec![],
         reservations: None,
