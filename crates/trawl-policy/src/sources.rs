@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use trawl_api::{AnalyzerName, NetworkTap, TargetStatus, TriggerType};
+use trawl_coverage::{of_analyzer, outage_of};
 use trawl_events::gap::{Gap, GapCause};
 
 use super::orders::POLL_TIME;
@@ -146,15 +147,13 @@ impl Sources {
         let mut problems: Vec<_> = match (trigger, tap, &self.hubble) {
             (TriggerType::HubbleDrop, _, Err(problem)) => return Some(problem.clone()),
             (TriggerType::HubbleDrop, _, Ok(nodes)) => {
-                let missing = targets.iter().filter(|target| !nodes.contains(&target.node_name));
-                missing
-                    .map(|target| {
-                        format!(
-                            "Hubble Relay is not connected to node {}; check its Cilium agent",
-                            target.node_name
-                        )
-                    })
-                    .collect()
+                let problem = |target: &TargetStatus| match &target.node_name {
+                    node if nodes.contains(node) => outage_of(target).map(|outage| outage.to_string()),
+                    node => Some(format!(
+                        "Hubble Relay is not connected to node {node}; check its Cilium agent"
+                    )),
+                };
+                targets.iter().filter_map(problem).collect()
             }
             (_, Some(tap), _) if !tap.spec.analyzers.suricata.enabled => {
                 return Some(
@@ -181,16 +180,22 @@ impl Sources {
                 "the sensor on node {node} is not connected to the worker; see the log of its pod"
             ));
         }
+        if let Some(outage) = outage_of(target) {
+            return Some(outage.to_string());
+        }
         let suricata = target
             .analyzers
             .iter()
             .find(|analyzer| analyzer.name == AnalyzerName::Suricata);
-        let why = suricata
-            .and_then(|suricata| suricata.reason.as_deref())
-            .unwrap_or("it has not reported");
-        suricata
-            .is_none_or(|suricata| !suricata.healthy)
-            .then(|| format!("Suricata on node {node} is not healthy: {why}"))
+        let why = match suricata {
+            Some(suricata) => {
+                of_analyzer(suricata)
+                    .filter(trawl_coverage::Problem::degrades)?
+                    .message
+            }
+            None => "it has not reported".into(),
+        };
+        Some(format!("Suricata on node {node} is not healthy: {why}"))
     }
 
     /// The recent gaps of a source, the gravest first.

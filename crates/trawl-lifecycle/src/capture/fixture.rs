@@ -208,6 +208,7 @@ impl Fixture {
             archive: None,
             search: None,
             rejected_records: 0,
+            problems: None,
             analyzers: vec![],
         }];
     }

@@ -2,6 +2,7 @@
 
 use trawl_api::conditions::{ConditionType, Reason, is_true};
 use trawl_api::{FailureReason, TapPhase, TapType};
+use trawl_coverage::{Kind, outage_of};
 
 use super::facts::{CaptureFacts, NodeFact, TapFact, TapView};
 use crate::tap::is_fresh;
@@ -102,6 +103,20 @@ fn target(f: &CaptureFacts<'_>, tap: &TapView<'_>, node: &str) -> Result<(), Not
         let message = format!("the last report of the sensor on node {node} is older than 90 s");
         return Err(NotReady::target(message));
     }
+    let has_past = f.spec.trigger.is_some()
+        || f.spec.for_event.is_some()
+        || f.spec
+            .pre_trigger
+            .as_ref()
+            .is_some_and(|time| !time.get().is_zero());
+    match outage_of(report) {
+        // The history outlasts the link.
+        Some(outage) if outage.kind == Kind::LinkDown && has_past => return Ok(()),
+        Some(outage) if matches!(outage.kind, Kind::LinkDown | Kind::NoInterface) => {
+            return Err(NotReady::target(outage.to_string()));
+        }
+        _ => {}
+    }
     // The condition of a tap on several nodes is about all of them: one failing node must not stop captures on the others.
     if tap.type_ == TapType::MirrorInterface
         && !is_true(
@@ -115,4 +130,35 @@ fn target(f: &CaptureFacts<'_>, tap: &TapView<'_>, node: &str) -> Result<(), Not
         )));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use crate::capture::decision::Before;
+    use crate::capture::fixture::{Fixture, at};
+
+    #[test]
+    fn only_the_past_is_captured_without_a_link() {
+        for (kind, pre_trigger, starts) in [
+            ("LinkDown", "1m", true),
+            ("LinkDown", "0s", false),
+            ("NoInterface", "1m", false),
+            ("Silent", "0s", true),
+        ] {
+            let mut fixture = Fixture::new();
+            fixture.spec.pre_trigger = from_value(json!(pre_trigger)).unwrap();
+            let status = &mut fixture.tap.as_mut().unwrap().status;
+            status.targets[0].problems = from_value(json!([{"kind": kind, "since": at(0)}])).unwrap();
+            status
+                .conditions
+                .retain(|condition| kind != "LinkDown" || condition.type_ != "WorkloadReady");
+            assert_eq!(
+                matches!(fixture.decide().before, Some(Before::Create { job: true, .. })),
+                starts,
+                "{kind} {pre_trigger}"
+            );
+        }
+    }
 }

@@ -3,8 +3,17 @@
 use trawl_api::conditions::ConditionStatus::{False, True, Unknown};
 use trawl_api::conditions::{ConditionType, ObservedCondition, Reason};
 use trawl_api::{AnalyzerState, AnalyzerStatus, TargetStatus};
+use trawl_coverage::{Kind, Problem, of_analyzer};
 
 use super::facts::TapFacts;
+
+/// The gravest comes first.
+const REASONS: [Reason; 4] = [
+    Reason::AnalyzerFailed,
+    Reason::AnalyzerDegraded,
+    Reason::ContentStale,
+    Reason::AnalyzersHealthy,
+];
 
 /// Whether every analyzer on every target is healthy, by the `current` reports. The gravest problem comes first.
 pub(super) fn condition(
@@ -15,8 +24,13 @@ pub(super) fn condition(
     let all = current
         .iter()
         .flat_map(|t| t.analyzers.iter().map(|a| (t.node_name.as_str(), a)));
-    let mut problems: Vec<_> = all.filter(|(_, a)| !a.healthy || a.reason.is_some()).collect();
-    problems.sort_by_key(|(_, a)| (a.healthy, rank(a).0));
+    let mut problems = Vec::from_iter(all.filter_map(|(node, analyzer)| {
+        let problem = of_analyzer(analyzer)?;
+        Some((reason(&problem, analyzer), node, problem))
+    }));
+    problems.sort_by_key(|(reason, _, problem)| {
+        (!problem.degrades(), REASONS.iter().position(|one| one == reason))
+    });
     let has_reported = |node: &&String| {
         current
             .iter()
@@ -29,40 +43,38 @@ pub(super) fn condition(
         .collect();
 
     let (status, reason) = match problems.first() {
-        Some((_, worst)) if !worst.healthy => (False, rank(worst).1),
+        Some((reason, _, worst)) if worst.degrades() => (False, *reason),
         _ if !unreported.is_empty() => (Unknown, Reason::ProbeUnavailable),
-        Some((_, worst)) => (True, rank(worst).1),
+        Some((reason, ..)) => (True, *reason),
         None => (True, Reason::AnalyzersHealthy),
     };
     let parts: Vec<String> = problems
         .iter()
-        .map(|(node, a)| describe(f, node, a))
+        .map(|(_, node, problem)| describe(f, node, problem))
         .chain(unreported)
         .collect();
     ObservedCondition::new(ConditionType::AnalyzersHealthy, status, reason, parts.join("; "))
 }
 
-fn rank(analyzer: &AnalyzerStatus) -> (u8, Reason) {
-    match analyzer.state {
-        Some(AnalyzerState::ContentStale) => (2, Reason::ContentStale),
-        _ if analyzer.healthy => (3, Reason::AnalyzersHealthy),
-        Some(AnalyzerState::Failed) | None => (0, Reason::AnalyzerFailed),
-        Some(_) => (1, Reason::AnalyzerDegraded),
+fn reason(problem: &Problem, analyzer: &AnalyzerStatus) -> Reason {
+    match problem.kind {
+        _ if analyzer.state == Some(AnalyzerState::ContentStale) => Reason::ContentStale,
+        Kind::AnalyzerWarning => Reason::AnalyzersHealthy,
+        Kind::AnalyzerDown => Reason::AnalyzerFailed,
+        _ => Reason::AnalyzerDegraded,
     }
 }
 
-fn describe(f: &TapFacts<'_>, node: &str, analyzer: &AnalyzerStatus) -> String {
+fn describe(f: &TapFacts<'_>, node: &str, problem: &Problem) -> String {
+    let name = problem.subject.as_deref().unwrap_or_default();
     // Only the kubelet knows why a container does not run.
-    let container = analyzer.name.as_str().to_lowercase();
     let waiting = f
         .pods
         .get(node)
-        .and_then(|pod| pod.waiting_analyzers.get(&container));
-    let reason = waiting.filter(|_| !analyzer.healthy).or(analyzer.reason.as_ref());
+        .and_then(|pod| pod.waiting_analyzers.get(&name.to_lowercase()));
     format!(
-        "{node}/{}: {}",
-        analyzer.name,
-        reason.map_or("unhealthy", String::as_str)
+        "{node}/{name}: {}",
+        waiting.filter(|_| problem.degrades()).unwrap_or(&problem.message)
     )
 }
 

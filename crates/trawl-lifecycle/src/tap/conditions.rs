@@ -3,6 +3,7 @@
 use k8s_openapi::jiff::SignedDuration;
 use trawl_api::conditions::{ConditionStatus, ConditionType, ObservedCondition, Reason};
 use trawl_api::{InterfaceSource, TapType, TargetStatus};
+use trawl_coverage::{Area, Kind, Problem, of_report, outage_of};
 
 use super::facts::{ProblemKind, SensorNote, TapFacts, WorkloadFact};
 
@@ -196,16 +197,37 @@ fn erspan(f: &TapFacts<'_>, nodes: &[&str]) -> String {
     format!("; in ERSPAN or TZSP on {nodes}: filters match the mirrored packets inside")
 }
 
-/// Why a node gets the packets of only some interfaces of the tap. It can still capture those.
-pub(super) fn missing_interface(f: &TapFacts<'_>, report: &TargetStatus) -> Option<String> {
-    let source = f.spec.source()?;
-    let problem = source.interfaces().find_map(|name| {
-        match report.interfaces.iter().find(|reported| reported.name == name) {
-            Some(reported) => reported.problem.clone(),
-            None => (name != source.interface).then(|| format!("the sensor does not watch {name} yet")),
-        }
-    })?;
-    Some(format!("{}: {problem}", report.node_name))
+/// Why a node gets no traffic, or only that of some interfaces of the tap.
+pub(super) fn outage(f: &TapFacts<'_>, report: &TargetStatus) -> Option<Problem> {
+    outage_of(report).or_else(|| {
+        let mut further = f.spec.source()?.interfaces().skip(1);
+        let name = further.find(|name| report.interfaces.iter().all(|reported| reported.name != *name))?;
+        Some(
+            Problem::new(
+                Kind::InterfaceDown,
+                format!("the sensor does not watch {name} yet"),
+            )
+            .on_node(&report.node_name),
+        )
+    })
+}
+
+/// The first node with each warning about its link. Without counts, so that the condition changes only with the state.
+fn link_warnings(reports: &[&TargetStatus]) -> String {
+    let all = reports.iter().flat_map(|report| of_report(report));
+    let mut warnings = Vec::from_iter(all.filter(|problem| problem.kind.area() == Area::Link));
+    trawl_coverage::sort(&mut warnings);
+    warnings.dedup_by_key(|problem| problem.kind);
+    let describe = |problem: Problem| {
+        format!(
+            "{}; ",
+            Problem {
+                message: problem.kind.effect().into(),
+                ..problem
+            }
+        )
+    };
+    warnings.into_iter().map(describe).collect()
 }
 
 /// How long ago the last packet may have arrived for packets to be arriving.
@@ -230,14 +252,18 @@ pub(super) fn packets(
     } else if fresh.is_empty() {
         let message = "no sensor is ready and has reported recently".to_owned();
         (Unknown, Reason::ProbeUnavailable, message)
-    } else if let Some(problem) = fresh.iter().find_map(|report| missing_interface(f, report)) {
-        let message = format!("a part of the traffic is missing on {problem}");
-        (False, Reason::NoPacketsObserved, message)
+    } else if let Some(problem) = fresh.iter().find_map(|report| outage(f, report)) {
+        (False, Reason::NoPacketsObserved, problem.to_string())
     } else if nodes.is_empty() {
         let message = "no packet has arrived for ten minutes, or since the sensor attached".to_owned();
         (False, Reason::NoPacketsObserved, message)
     } else {
-        let message = format!("packets arrive on {}{}", nodes.join(", "), erspan(f, &nodes));
+        let message = format!(
+            "{}packets arrive on {}{}",
+            link_warnings(fresh),
+            nodes.join(", "),
+            erspan(f, &nodes)
+        );
         (True, Reason::PacketsObserved, message)
     };
     ObservedCondition::new(ConditionType::PacketsObserved, status, reason, message)

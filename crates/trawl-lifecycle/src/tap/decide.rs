@@ -5,8 +5,9 @@ use std::time::Duration;
 use k8s_openapi::jiff::SignedDuration;
 use trawl_api::conditions::{ConditionStatus, ObservedCondition, Reason};
 use trawl_api::{TapPhase, TargetStatus};
+use trawl_coverage::{Problem, of_report};
 
-use super::conditions::{accepted, missing_interface, packets, targets_resolved, workload};
+use super::conditions::{accepted, outage, packets, targets_resolved, workload};
 use super::facts::{TapDecision, TapFacts, WorkloadAction, WorkloadFact};
 use super::status::{count, status};
 use super::{analyzers, placement};
@@ -33,7 +34,7 @@ pub fn decide(f: &TapFacts<'_>) -> TapDecision {
         .collect();
     let is_recent = |t: &&TargetStatus| f.is_fresh(t);
     let fresh: Vec<&TargetStatus> = reports.iter().copied().filter(is_recent).collect();
-    let is_current = |t: &&TargetStatus| f.is_ready(&t.node_name) && f.is_of_current_pod(t);
+    let is_current = |t: &&TargetStatus| f.is_current(t);
     let current: Vec<&TargetStatus> = fresh.iter().copied().filter(is_current).collect();
     let resolved = targets_resolved(f, &targets);
     let workload = workload(f, &targets);
@@ -44,7 +45,7 @@ pub fn decide(f: &TapFacts<'_>) -> TapDecision {
     let is_fault = |c: &&ObservedCondition| {
         c.status == ConditionStatus::False && c.reason != Reason::WorkloadProgressing
     };
-    let is_whole = |t: &&TargetStatus| missing_interface(f, t).is_none();
+    let is_whole = |t: &&TargetStatus| outage(f, t).is_none() && !of_report(t).iter().any(Problem::degrades);
     let are_whole = current.iter().all(is_whole);
     let health = [&resolved, &workload, &analyzers];
     // A node that never reports must not keep the tap Pending, and so the other nodes from capturing.
@@ -62,10 +63,7 @@ pub fn decide(f: &TapFacts<'_>) -> TapDecision {
     } else {
         (TapPhase::Degraded, WorkloadAction::Apply)
     };
-    let ready = current
-        .iter()
-        .filter(|t| is_whole(t) && t.analyzers.iter().all(|a| a.healthy))
-        .count();
+    let ready = current.iter().copied().filter(is_whole).count();
     let mut status = status(f, phase, &[accepted(), resolved, workload, analyzers, packets]);
     status.ready_targets = Some(count(ready));
     TapDecision {

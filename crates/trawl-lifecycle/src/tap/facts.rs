@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use trawl_api::{NetworkTapSpec, NetworkTapStatus, TargetStatus};
+use trawl_coverage::{Kind, outage_of};
 
 use crate::claim::Claim;
 use crate::timing::Timing;
@@ -151,6 +152,17 @@ impl TapFacts<'_> {
     pub(super) fn is_ready(&self, node: &str) -> bool {
         self.nodes.iter().any(|n| n.name == node && n.ready)
             && self.pods.get(node).is_some_and(|pod| pod.ready)
+    }
+
+    /// Whether a fresh report can be relied on. A sensor without its link is not ready, and goes on reporting.
+    pub(super) fn is_current(&self, report: &TargetStatus) -> bool {
+        let node = &report.node_name;
+        let lacks_link = || {
+            self.nodes.iter().any(|n| n.name == *node && n.ready)
+                && outage_of(report)
+                    .is_some_and(|outage| matches!(outage.kind, Kind::LinkDown | Kind::NoInterface))
+        };
+        self.is_of_current_pod(report) && (self.is_ready(node) || lacks_link())
     }
 
     /// Whether a report is of the pod that its node has now.

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use trawl_api::{AnalyzerStatus, NetworkTap, NetworkTapStatus, TargetInterface, TargetStatus};
+use trawl_api::{AnalyzerStatus, NetworkTap, NetworkTapStatus, TargetStatus};
+use trawl_coverage::{Area, Kind, of_report};
 
 use crate::timing::Timing;
 
@@ -51,11 +52,7 @@ fn is_routine_report(old: &TargetStatus, new: &TargetStatus, max_gap: Duration) 
         && follows(&old.heartbeat_time, &new.heartbeat_time)
         && packets_follow
         && (old.packets_observed > 0) == (new.packets_observed > 0)
-        && old
-            .interfaces
-            .iter()
-            .map(problem)
-            .eq(new.interfaces.iter().map(problem))
+        && kinds(old).eq(kinds(new))
         && old
             .analyzers
             .iter()
@@ -63,8 +60,9 @@ fn is_routine_report(old: &TargetStatus, new: &TargetStatus, max_gap: Duration) 
             .eq(new.analyzers.iter().map(health))
 }
 
-fn problem(interface: &TargetInterface) -> impl PartialEq {
-    (&interface.name, &interface.problem)
+fn kinds(report: &TargetStatus) -> impl Iterator<Item = Kind> {
+    let all = of_report(report).into_iter().map(|problem| problem.kind);
+    all.filter(|kind| kind.area() <= Area::Sensor)
 }
 
 fn health(analyzer: &AnalyzerStatus) -> impl PartialEq {

@@ -74,6 +74,7 @@ fn target(node: &str, age: i64, healthy: bool) -> TargetStatus {
         archive: None,
         search: None,
         rejected_records: 0,
+        problems: None,
         analyzers: vec![AnalyzerStatus {
             healthy,
             reason: (!healthy).then(|| "does not run".into()),

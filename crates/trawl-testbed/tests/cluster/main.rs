@@ -7,6 +7,7 @@ mod analyzers;
 mod archive;
 mod bounds;
 mod content;
+mod coverage;
 mod disk_history;
 mod evidence;
 mod feeds;

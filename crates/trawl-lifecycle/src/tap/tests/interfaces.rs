@@ -33,7 +33,7 @@ fn failed_interface_degrades_the_tap_and_leaves_it_able_to_capture() {
         PacketsObserved,
         "False",
         Reason::NoPacketsObserved,
-        "n1: link of mirror1 is down",
+        "n1: InterfaceDown: link of mirror1 is down",
     );
     assert_condition(
         &d,
