@@ -8,6 +8,12 @@
 @load policy/protocols/ssl/validate-certs
 @load policy/misc/stats
 @load policy/misc/capture-loss
+# Without these, the logs intel and software stay empty.
+@load policy/frameworks/intel/seen
+@load policy/protocols/ftp/software
+@load policy/protocols/http/software
+@load policy/protocols/smtp/software
+@load policy/protocols/ssh/software
 
 # In Zeek 8.0, hash-all-files computes only MD5 and SHA-1.
 event file_new(f: fa_file) { Files::add_analyzer(f, Files::ANALYZER_SHA256); }

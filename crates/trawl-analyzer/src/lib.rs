@@ -1,7 +1,10 @@
 //! Runs Suricata and Zeek, reads their logs, and judges their health.
 #![forbid(unsafe_code)]
 
+mod blindness;
+pub mod external;
 pub mod incident;
+mod intake;
 #[cfg(feature = "managed")]
 pub mod logs;
 #[cfg(feature = "managed")]

@@ -63,6 +63,8 @@ pub async fn run(
     let (publish_content, content) = watch::channel(ContentState::default());
     let (publish_logs, logs) = watch::channel(LogState::default());
     let terminated = CancellationToken::new();
+    // Ends the thread of the reader when this future is dropped.
+    let _terminated = terminated.drop_guard_ref();
 
     let (pod, analyzer, volumes, stopping) = (
         context.spec.clone(),

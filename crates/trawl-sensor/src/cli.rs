@@ -163,6 +163,11 @@ async fn supervise(log_directory: &Path) -> anyhow::Result<()> {
     rustix::process::umask(Mode::RWXO);
     let mut signals = ShutdownSignals::new()?;
     let socket = log_directory.join(volumes::SUPERVISOR_SOCKET);
-    let served = trawl_supervisor::serve(&socket, Path::new("/tmp/trawl"), signals.recv()).await;
+    let served = trawl_supervisor::serve(
+        &socket,
+        Path::new(trawl_analyzer::managed::state::SCRATCH),
+        signals.recv(),
+    )
+    .await;
     served.with_context(|| format!("cannot listen on {}", socket.display()))
 }

@@ -119,9 +119,9 @@ fn records_that_could_not_be_written_are_read_again() {
     fs::copy(recorded("eve/eve.json"), f.log("eve.json")).unwrap();
     assert!(f.read_into(&mut [0; 100][..]).is_err());
     let (observations, state) = f.read();
-    assert_eq!((observations, state.records.malformed), (11, 6));
+    assert_eq!((observations, state.records.malformed), (12, 6));
     let spool = Spool::open(&f.1.path().join("alerts"), 0).unwrap();
-    assert_eq!(count_lines(&spool.front(0).unwrap().unwrap().bytes), 10);
+    assert_eq!(count_lines(&spool.front(0).unwrap().unwrap().bytes), 11);
 }
 
 #[test]

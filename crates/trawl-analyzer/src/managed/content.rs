@@ -49,6 +49,17 @@ pub struct ContentState {
 
 /// The content of an analyzer, which is checked through the supervisor in its container.
 pub fn open(sensor: &SensorSpec, spec: &AnalyzerSpec, volumes: &Volumes) -> Content<impl Analyzer + use<>> {
+    open_for_version(sensor, spec, volumes, None)
+}
+
+fn open_for_version(
+    sensor: &SensorSpec,
+    spec: &AnalyzerSpec,
+    volumes: &Volumes,
+    version: Option<String>,
+) -> Content<Program> {
+    let mut program = Program::new(spec, volumes);
+    program.known_version = version;
     let sources = Sources {
         upstream: spec.settings.upstream.clone(),
         overlay: spec.overlay.clone(),
@@ -56,12 +67,7 @@ pub fn open(sensor: &SensorSpec, spec: &AnalyzerSpec, volumes: &Volumes) -> Cont
         registry_credentials: volumes.registry().join(".dockerconfigjson"),
     };
     let state = state_directory(sensor, volumes).join(format!("{}-content", spec.name));
-    Content::open(
-        Program::new(spec, volumes),
-        sources,
-        state,
-        volumes.config(spec.name),
-    )
+    Content::open(program, sources, state, volumes.config(spec.name))
 }
 
 /// Never returns.
@@ -77,7 +83,7 @@ pub(super) async fn run(
     let Probe { version, can_preload } = wait_for_program(&program, state).await;
     let program_obstacle = (!can_preload)
         .then(|| "its program does not load a shared libpcap, or ignores LD_PRELOAD".to_owned());
-    let mut content = open(sensor, spec, volumes);
+    let mut content = open_for_version(sensor, spec, volumes, version.clone());
     let publish = |content: &Content<_>, problem| {
         if *state.borrow().skipped != *content.skipped() {
             log_skipped(content.skipped());

@@ -42,6 +42,8 @@ pub struct Control<'a> {
     is_home_missed: watch::Sender<bool>,
     /// The content that the analyzer is known to run with.
     loaded: Option<Applied>,
+    /// Whether Suricata lacks the memory to reload its changed rules.
+    needs_restart: bool,
     /// A command that Suricata is working on. A reload returns its content.
     command: Option<AbortOnDropHandle<io::Result<Option<Applied>>>>,
 }
@@ -72,6 +74,7 @@ impl<'a> Control<'a> {
             monitor,
             is_home_missed: watch::Sender::default(),
             loaded: None,
+            needs_restart: false,
             command: None,
         }
     }
@@ -146,7 +149,7 @@ impl<'a> Control<'a> {
                 label,
                 ..
             })) => Process::Running {
-                is_current: label == process_label(&content, &choice, &feed),
+                is_current: !self.needs_restart && label == process_label(&content, &choice, &feed),
             },
             Ok(Some(ProcessStatus {
                 state: ProcessState::Stopped,
@@ -197,6 +200,8 @@ impl<'a> Control<'a> {
                 self.terminate().await;
             }
             Action::Start => {
+                self.needs_restart = false;
+                self.program.known_version.clone_from(&facts.content.version);
                 (self.command, self.loaded) = (None, facts.content.current.clone());
                 let kind = facts.choice.usable().unwrap_or(FeedKind::SharedMemory);
                 let label = process_label(&facts.content, &facts.choice, &facts.feed);
@@ -235,6 +240,15 @@ impl<'a> Control<'a> {
             && self.command.is_none()
             && (!is_loaded || facts.logs.needs_reopen)
         {
+            let rules = facts.logs.statistics.latest.rules_loaded.unwrap_or(0);
+            if !is_loaded && !suricata::memory::can_reload(self.program.spec.memory_bytes, rules) {
+                tracing::info!(
+                    rules,
+                    "restarting Suricata for new rules; with a higher memory limit it reloads them"
+                );
+                self.needs_restart = true;
+                return;
+            }
             let (name, reloaded) = if is_loaded {
                 ("reopen-log-files", None)
             } else {

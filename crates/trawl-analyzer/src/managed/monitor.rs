@@ -1,6 +1,6 @@
 //! Decides when an analyzer is started and restarted. Pure: facts in, action out.
 
-mod blindness;
+mod backlog;
 pub mod exit;
 mod health;
 mod losses;
@@ -18,8 +18,9 @@ use super::context::AlertState;
 use super::feed::FeedState;
 use super::feed_choice::FeedChoice;
 use super::timing::Timing;
+use crate::blindness::Blindness;
 use crate::logs::LogState;
-use blindness::Blindness;
+use backlog::Backlog;
 use losses::Losses;
 use rings::RingProgress;
 
@@ -98,6 +99,7 @@ pub struct Monitor {
     killed_at: Option<Instant>,
     losses: Losses,
     rings: RingProgress,
+    backlog: Backlog,
     blindness: Blindness,
 }
 
@@ -117,7 +119,8 @@ impl Monitor {
             killed_at: None,
             losses: Losses::default(),
             rings: RingProgress::default(),
-            blindness: Blindness::default(),
+            backlog: Backlog::default(),
+            blindness: Blindness::new(&health::REMEDIES),
         }
     }
 
@@ -152,7 +155,8 @@ impl Monitor {
         };
         self.losses.observe(f, action == Action::Maintain);
         self.rings.observe(f, action == Action::Maintain);
-        self.blindness.observe(f);
+        self.backlog.observe(f);
+        self.blindness.observe(f.now, &f.logs.statistics, &f.logs.records);
         action
     }
 
@@ -164,11 +168,11 @@ impl Monitor {
             (None, Analyzer::Suricata) => Duration::from_secs(900),
             _ => self.timing.max_silence,
         };
+        let alive = reported
+            .max(self.backlog.worked_at)
+            .map_or(started, |at| at.max(started));
         // By the clock of the log reader: while that is behind, statistics may be waiting.
-        if f.logs
-            .caught_up_at
-            .is_some_and(|at| at - reported.unwrap_or(started) > limit)
-        {
+        if f.logs.caught_up_at.is_some_and(|at| at - alive > limit) {
             return self.record_failure(format!("wrote no statistics for {} s", limit.as_secs()), f.now);
         }
         if self.counts_every_packet && self.losses.is_stalled(f) {

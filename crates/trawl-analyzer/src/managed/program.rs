@@ -23,6 +23,8 @@ pub(super) const CHECK_KILLED: &str =
 pub struct Program {
     pub spec: AnalyzerSpec,
     pub supervisor: Client,
+    /// What [`Program::version`] has found, once that is known.
+    pub known_version: Option<String>,
     /// The directories as the sensor mounts them.
     pub logs: PathBuf,
     config: PathBuf,
@@ -33,6 +35,7 @@ impl Program {
         let logs = volumes.logs(spec.name);
         Self {
             spec: spec.clone(),
+            known_version: None,
             supervisor: Client::new(logs.join(SUPERVISOR_SOCKET)),
             config: volumes.config(spec.name),
             logs,
@@ -128,6 +131,7 @@ impl Program {
             ),
             Analyzer::Zeek => zeek::run_arguments(&config, veth.as_deref()),
         });
+        command.words.extend(self.cache_arguments());
         let mut directories = Vec::new();
         if kind == FeedKind::SharedMemory {
             command.environment = trawl_feed::environment(&library(), self.mounted(FEED_SOCKET).as_ref());
@@ -135,6 +139,13 @@ impl Program {
             directories.extend(self.spec.further_workers().map(directory));
         }
         self.supervisor.start(command, directories, label).await
+    }
+
+    pub(super) fn cache_arguments(&self) -> Vec<String> {
+        match self.spec.name {
+            Analyzer::Suricata => suricata::cache_arguments(self.known_version.as_deref()),
+            Analyzer::Zeek => Vec::new(),
+        }
     }
 
     /// A fingerprint of the current files that no reload reads again.

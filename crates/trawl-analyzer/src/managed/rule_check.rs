@@ -33,7 +33,11 @@ pub async fn run(program: &Program, staged: &Path, origins: &Origins) -> Result<
         let refused = index.refused();
         rules::comment_out_refused(staged, &index.skipped()).map_err(unavailable)?;
 
-        let arguments = suricata::logged_check_arguments(&mounted);
+        let arguments = [
+            suricata::logged_check_arguments(&mounted),
+            program.cache_arguments(),
+        ]
+        .concat();
         let (status, lines) = program.run_check(arguments, Some(CHECK_LOG)).await?;
         verdict = program.verdict(&status);
         let mut log = CheckLog::default();

@@ -5,6 +5,9 @@ use std::path::PathBuf;
 use trawl_config::pods::{SensorSpec, tap_objects_name};
 use trawl_config::volumes::Volumes;
 
+/// Where the supervisor runs commands, in the analyzer's container.
+pub const SCRATCH: &str = "/tmp/trawl";
+
 /// Where the sensor of this tap keeps cursors, alerts and content.
 pub fn state_directory(spec: &SensorSpec, volumes: &Volumes) -> PathBuf {
     let volume = match is_state_temporary(spec, volumes) {

@@ -1,6 +1,6 @@
 //! Configuration, command line and command socket of Suricata.
 
-mod memory;
+pub mod memory;
 pub mod site;
 pub mod updated;
 
@@ -16,6 +16,7 @@ use trawl_events::{category, references};
 use trawl_supervisor::{Output, connect_untrusted, receive, send};
 
 use super::program::{GeneratedFile, loadable};
+use super::state::SCRATCH;
 use crate::settings::{self, YAML_HEADER};
 
 const RULE_FILES: &str = "rule-files.yaml";
@@ -118,6 +119,26 @@ pub fn run_arguments(config: &str, logs: &str, veth: Option<&str>, threads: u32)
         }
     }
     arguments
+}
+
+/// Lets a load use the patterns that the check has compiled. The cache takes memory, so only versions that are known to prune
+/// it get one. It is in the supervisor's scratch directory, which a new container empties.
+pub fn cache_arguments(version: Option<&str>) -> Vec<String> {
+    let numbers = version
+        .unwrap_or_default()
+        .split(['.', '-'])
+        .map_while(|number| number.parse::<u32>().ok());
+    if numbers.lt([8, 0, 9]) {
+        return Vec::new();
+    }
+    // Patterns in use are kept at any age.
+    [
+        "=yes".into(),
+        format!("-path={SCRATCH}/patterns"),
+        "-max-age=1s".into(),
+    ]
+    .map(|setting| format!("--set=detect.sgh-mpm-caching{setting}"))
+    .into()
 }
 
 pub fn check_arguments(config: &str) -> Vec<String> {
@@ -320,6 +341,13 @@ outputs.0.eve-log.types.2 = files";
         let advice = missing_eve_type(&["E: runmodes: No output module named eve-log.pgsql".into()]);
         assert!(advice.unwrap().contains("type pgsql; remove it from extraLogs"));
         assert_eq!(missing_eve_type(&["E: detect: other".into()]), None);
+    }
+
+    #[test]
+    fn only_versions_that_prune_their_patterns_cache_them() {
+        let caches = |version| !cache_arguments(Some(version)).is_empty();
+        assert_eq!(["", "7.0.10", "8.0.3"].map(caches), [false; 3]);
+        assert_eq!(["8.0.9", "8.0.10", "9.0.0-dev"].map(caches), [true; 3]);
     }
 
     #[test]

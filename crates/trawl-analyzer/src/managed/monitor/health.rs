@@ -8,6 +8,7 @@ use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, St
 use trawl_config::pods::Analyzer;
 
 use super::{Facts, KILLED, Monitor, Process};
+use crate::blindness::{Blindness, Remedies};
 use crate::incident::Incident;
 use crate::managed::feed::FeedState;
 use crate::managed::feed_choice::FeedChoice;
@@ -18,6 +19,14 @@ const RECENT: Duration = Duration::from_secs(60);
 const WARNING_DURATION: Duration = Duration::from_secs(600);
 /// How long the container may take to start, the logs may be behind, and statistics may be absent.
 const MAX_DELAY: Duration = Duration::from_secs(20);
+
+pub const REMEDIES: Remedies = Remedies {
+    no_rules: "provide *.rules files through analyzers.suricata.upstream in trawl.yaml, or through configMap or customContent in the tap",
+    failed_rules: "see the log of its container",
+    memory_cap: "raise the memory limit of Suricata in the tap",
+    gaps: "check the load of the mirror port, and the drops of the tap",
+    dropped_alerts: "raise packet-alert-max in site.yaml",
+};
 
 #[derive(Debug)]
 pub struct Health {
@@ -34,11 +43,11 @@ impl Monitor {
         let problem = (self.cannot_run(f))
             .or_else(|| self.logs_problem(f))
             .or_else(|| self.not_analyzing(f))
-            .or_else(|| content_missing(f))
+            .or_else(|| content_missing(f, &self.blindness))
             .or_else(|| self.input_problem(f))
             .or_else(|| {
                 let reason = (self.recent_loss(f))
-                    .or_else(|| self.blindness.problem(f))
+                    .or_else(|| self.hidden_traffic(f))
                     .or_else(|| self.lost_records(f))
                     .or_else(|| self.failed_script(f));
                 reason.map(|reason| (Degraded, reason))
@@ -111,7 +120,7 @@ impl Monitor {
             (None, 0) => (Starting, "starting".into()),
             (None, 1) => (Failed, format!("restarting: it {cause}")),
             (None, _) => (Failed, repeated),
-            _ if f.now - f.logs.statistics_at? > MAX_DELAY => (
+            _ if f.now - f.logs.statistics_at.max(self.backlog.worked_at)? > MAX_DELAY => (
                 Failed,
                 "it has stopped writing statistics; restarting it soon".into(),
             ),
@@ -158,6 +167,20 @@ impl Monitor {
         self.spawned.is_none_or(|spawned| read_at >= spawned)
     }
 
+    fn hidden_traffic(&self, f: &Facts) -> Option<String> {
+        // A cut-off makes a gap in every long connection, and the cut of encrypted bulk in most of them.
+        let has_cut_off = f
+            .feed_status
+            .as_ref()
+            .is_some_and(|feed| feed.cut_off.or(feed.encrypted).is_some());
+        (self.blindness.memcap(f.now))
+            .or_else(|| {
+                self.blindness
+                    .rejections(f.now, &f.logs.last_malformed.as_ref()?.message)
+            })
+            .or_else(|| self.blindness.gaps(f.now).filter(|_| !has_cut_off))
+    }
+
     fn recent_loss(&self, f: &Facts) -> Option<String> {
         if self.rings.has_unread_ring(f) {
             return Some(format!(
@@ -165,12 +188,10 @@ impl Monitor {
                 f.unread_rings
             ));
         }
-        if let Some(percent @ 1..) = self.losses.recent_percent() {
+        if let Some(loss) = self.losses.recent_loss() {
             let feed = f.feed_status.as_ref().and_then(|feed| feed.problem.as_deref());
             let advice = feed.unwrap_or("raise its CPU limit, or give it a filter, a cutOff or cutEncrypted");
-            return Some(format!(
-                "it lost {percent} % of its packets in the last minute; {advice}"
-            ));
+            return Some(format!("{loss}; {advice}"));
         }
         if let Some(percent @ 10..) = self.rings.discarded_percent() {
             return Some(format!(
@@ -231,14 +252,16 @@ impl Monitor {
                 format!("restarted in the last 10 minutes: it {}", failure.cause),
             ));
         }
-        let reason = if f.content.is_checking_site {
+        let reason = if f.logs.statistics_at.is_some_and(|at| f.now - at > MAX_DELAY) {
+            "it is behind with the packets of its feed, so its records are late; if this lasts, raise its CPU limit".into()
+        } else if f.content.is_checking_site {
             "checking and loading new settings of the tap".into()
         } else if let Some(missed) = self.losses.recently_missed() {
             format!(
                 "it missed {missed} packets in the last 10 minutes, because its rings filled up while it started; raise analyzers.{}.ringMiB in trawl.yaml",
                 self.analyzer
             )
-        } else if let Some(warning) = self.blindness.warning(f) {
+        } else if let Some(warning) = self.blindness.warning(f.now) {
             warning
         } else if let Some(problem) = recent(f, &f.logs.last_malformed) {
             format!("a record was rejected in the last 10 minutes: {problem}")
@@ -269,8 +292,8 @@ fn recent<'a>(f: &Facts, event: &'a Option<Incident>) -> Option<&'a str> {
     (f.now - *at < WARNING_DURATION).then_some(message)
 }
 
-fn content_missing(f: &Facts) -> Option<Problem> {
-    let (rules, current) = (f.logs.statistics.latest, f.content.current.as_ref()?);
+fn content_missing(f: &Facts, blindness: &Blindness) -> Option<Problem> {
+    let current = f.content.current.as_ref()?;
     let reason = if !f.content.is_complete {
         let layers = match (&current.upstream, &current.overlay, &current.site) {
             (Some(_), _, None) => "upstream content only",
@@ -286,12 +309,8 @@ fn content_missing(f: &Facts) -> Option<Problem> {
         }
     } else if let Some(problem) = f.content.problem.as_ref().filter(|_| f.content.lacks_site) {
         format!("running without the newest settings of the tap: {problem}")
-    } else if let Some(failed @ 1..) = rules.rules_failed {
-        format!("{failed} rules failed to load; see the log of its container")
-    } else if rules.rules_loaded == Some(0) {
-        "no rules are loaded; provide *.rules files through analyzers.suricata.upstream in trawl.yaml, or through configMap or customContent in the tap".into()
     } else {
-        return None;
+        blindness.missing_rules()?
     };
     Some((ContentStale, reason))
 }

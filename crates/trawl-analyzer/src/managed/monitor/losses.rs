@@ -4,19 +4,11 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use super::{Facts, Process};
+use crate::intake::{Drops, Intake};
 use crate::managed::feed::FeedState;
 use crate::managed::feed_choice::FeedChoice;
 
-const LOSS_WINDOW: Duration = Duration::from_secs(60);
 const MISS_WINDOW: Duration = Duration::from_secs(600);
-/// captured's counters can show a packet later than the analyzer's do.
-const COUNTER_LAG: Duration = Duration::from_secs(6);
-/// So many packets must be unreceived for so long.
-const STALL_PACKETS: u64 = 10;
-const STALL_AFTER: Duration = Duration::from_secs(15);
-
-/// Long enough that the lag of statistics is a small part of it.
-const UNCOUNTED_WINDOW: Duration = Duration::from_secs(600);
 
 /// The total of a counter that starts again at zero now and then.
 #[derive(Debug, Default)]
@@ -47,22 +39,6 @@ struct Miss {
     packets: u64,
 }
 
-/// The totals of the packets for the analyzer, and of the dropped ones among them.
-#[derive(Debug)]
-struct DropSample {
-    at: Instant,
-    packets: u64,
-    drops: u64,
-}
-
-/// The totals of the packets that were fed to the analyzer, and that its statistics count.
-#[derive(Debug)]
-struct ReportSample {
-    at: Instant,
-    fed: u64,
-    received: u64,
-}
-
 #[derive(Debug, Default)]
 pub struct Losses {
     tap: Total,
@@ -84,13 +60,8 @@ pub struct Losses {
     /// Packets that were fed into a veth since the last statistics.
     unreported: u64,
     missed: u64,
-    samples: VecDeque<DropSample>,
-    /// One for each of the statistics of this run.
-    reports: VecDeque<ReportSample>,
-    received_at: Option<Instant>,
-    /// Packets that were fed since then, and when they had become too many.
-    unreceived: u64,
-    suspected_at: Option<Instant>,
+    drops: Drops,
+    intake: Intake,
 }
 
 impl Losses {
@@ -118,34 +89,21 @@ impl Losses {
             let uncounted = if has_died {
                 self.unreported
             } else if self.is_stalled(f) {
-                self.unreceived
+                self.intake.unreceived(reported_at(f)).unwrap_or(0)
             } else {
                 0
             };
             self.missed += arrived.saturating_sub(left_out) + uncounted;
         }
         self.unreported += fed;
-        if self.received.observe(f.logs.statistics.packets) > 0 || !is_analyzing {
+        let received = self.received.observe(f.logs.statistics.packets);
+        if received > 0 || !is_analyzing {
             self.unreported = 0;
-            self.received_at = Some(f.now);
-            self.unreceived = 0;
-            self.suspected_at = None;
-        } else if f.now - *self.received_at.get_or_insert(f.now) > COUNTER_LAG {
-            self.unreceived += fed;
-            self.suspected_at = self
-                .suspected_at
-                .or((self.unreceived >= STALL_PACKETS).then_some(f.now));
         }
-        self.reports
-            .retain(|report| is_analyzing && f.now - report.at <= UNCOUNTED_WINDOW);
-        let is_new = |at: &Instant| self.reports.back().is_none_or(|last| *at > last.at);
-        if let Some(at) = f.logs.statistics_at.min(f.logs.caught_up_at).filter(is_new) {
-            self.reports.push_back(ReportSample {
-                at,
-                fed: self.fed.sum,
-                received: self.received.sum,
-            });
+        if !is_analyzing {
+            self.intake = Intake::default();
         }
+        self.intake.observe(f.now, reported_at(f), fed, received);
         self.sample(f.now, self.received.sum, f.logs.statistics.drops.unwrap_or(0));
     }
 
@@ -181,50 +139,29 @@ impl Losses {
                 &mut self.missed
             }) += unread;
         }
-        self.unreceived = 0;
-        self.suspected_at = None;
-        self.reports.clear();
+        self.intake = Intake::default();
     }
 
     fn sample(&mut self, now: Instant, packets: u64, drops: u64) {
         let feed_drops = self.feed_drops.sum - self.dropped_while_down;
-        self.samples.push_back(DropSample {
-            at: now,
-            packets: packets.saturating_add(feed_drops),
-            drops: drops.saturating_add(feed_drops),
-        });
-        self.samples.retain(|sample| now - sample.at <= LOSS_WINDOW);
+        self.drops.observe(
+            now,
+            packets.saturating_add(feed_drops),
+            drops.saturating_add(feed_drops),
+        );
     }
 
-    /// Whether current statistics show none of the packets that were fed well before.
     pub fn is_stalled(&self, f: &Facts) -> bool {
-        let reported = f.logs.statistics_at.min(f.logs.caught_up_at);
-        let is_unchanged = f.logs.statistics.packets == self.received.last;
-        is_unchanged
-            && self
-                .suspected_at
-                .zip(reported)
-                .is_some_and(|(since, reported)| reported - since > STALL_AFTER)
+        f.logs.statistics.packets == self.received.last && self.intake.unreceived(reported_at(f)).is_some()
     }
 
-    /// Percentage of the packets of the last minute that were dropped in the feed or in the analyzer's socket.
-    pub fn recent_percent(&self) -> Option<u64> {
-        let (first, last) = self.samples.front().zip(self.samples.back())?;
-        let packets = last.packets.saturating_sub(first.packets);
-        let drops = last.drops.saturating_sub(first.drops);
-        drops.saturating_mul(100).checked_div(packets)
+    /// Covers the feed and the analyzer's socket.
+    pub fn recent_loss(&self) -> Option<String> {
+        self.drops.problem()
     }
 
-    /// At least this percentage of the fed packets is in no counter of the analyzer, as when one of its threads hangs.
     pub fn uncounted_percent(&self) -> Option<u64> {
-        let (first, last) = self.reports.front().zip(self.reports.back())?;
-        // The analyzer's span begins earlier and ends later than the feed's, so that no lag looks like a loss.
-        let mut inner = self
-            .reports
-            .iter()
-            .filter(|report| report.at - first.at > COUNTER_LAG && last.at - report.at > STALL_AFTER);
-        let fed = inner.next_back()?.fed - inner.next()?.fed;
-        (fed >= 1000).then(|| fed.saturating_sub(last.received - first.received) * 100 / fed)
+        self.intake.uncounted_percent()
     }
 
     /// Packets of the last ten minutes for which a ring had no room while the analyzer was down.
@@ -257,4 +194,8 @@ impl Losses {
     pub fn missed(&self) -> Option<u64> {
         self.tap.last.map(|_| self.missed + self.dropped_while_down)
     }
+}
+
+fn reported_at(f: &Facts) -> Option<Instant> {
+    f.logs.statistics_at.min(f.logs.caught_up_at)
 }

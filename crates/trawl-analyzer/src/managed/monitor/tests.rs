@@ -202,7 +202,8 @@ fn missing_content_is_unhealthy_and_old_content_a_warning() {
     f.facts.content.problem = Some("not found".into());
     f.expect(true, ContentStale, "last good content: not found");
     f.facts.logs.statistics.latest.rules_loaded = Some(0);
-    f.expect(false, ContentStale, "no rules are loaded");
+    f.run(1, analyze)
+        .expect(false, ContentStale, "no rules are loaded");
     f.facts.content.is_complete = false;
     f.expect(false, ContentStale, "running with no content: not found");
 }

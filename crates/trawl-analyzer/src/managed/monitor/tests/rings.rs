@@ -133,3 +133,44 @@ fn restart_for_new_content_that_outlasts_the_ring_is_reported() {
     f.run(2, read).expect(true, Running, "missed 30 packets");
     f.run(600, read).expect(true, Running, "");
 }
+
+/// A Zeek that has worked through half of the largest recorded burst, for a minute and without statistics.
+fn zeek_in_a_burst() -> Fixture {
+    let log = traffic::recorded("zeek/backlog/stats.log");
+    let packets = |line| serde_json::from_str::<serde_json::Value>(line).unwrap()["pkts_proc"].as_u64();
+    let burst = log.lines().filter_map(packets).max().unwrap();
+    let mut f = on_rings();
+    f.monitor.analyzer = Analyzer::Zeek;
+    f.facts.feed_status.as_mut().unwrap().packets += burst;
+    f.run(60, |f| {
+        rings(f).read += burst / 120;
+        rings(f).oldest_unread_ns = Some(rings(f).read);
+    });
+    f
+}
+
+#[test]
+fn zeek_that_works_through_a_burst_is_behind_and_not_restarted() {
+    let mut f = zeek_in_a_burst();
+    f.expect(true, Running, "it is behind");
+    f.run(1, read).expect(true, Running, "");
+    assert_eq!(f.starts, 1);
+}
+
+#[test]
+fn zeek_that_hangs_in_a_burst_is_restarted() {
+    zeek_in_a_burst()
+        .run(16, |_| {})
+        .expect(false, Failed, "stopped reading");
+}
+
+#[test]
+fn analyzer_that_keeps_up_without_statistics_is_restarted() {
+    let mut f = on_rings();
+    let reported = f.facts.logs.statistics_at;
+    f.run(41, |f| {
+        read(f);
+        f.logs.statistics_at = reported;
+    });
+    f.expect(false, Failed, "wrote no statistics");
+}

@@ -109,7 +109,7 @@ fn outcome(file: &str, text: impl AsRef<[u8]>) -> Outcome {
     }
 }
 
-fn recorded(path: &str) -> String {
+pub(super) fn recorded(path: &str) -> String {
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../trawl-events/tests/data");
     fs::read_to_string(data.join(path)).unwrap()
 }

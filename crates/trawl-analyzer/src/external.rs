@@ -1,0 +1,219 @@
+//! Judges a Suricata that Trawl does not manage, by its log. Pure: records and facts in, status out.
+
+#[cfg(test)]
+mod tests;
+
+use std::time::{Duration, Instant};
+
+use trawl_api::AnalyzerState::{self, ContentStale, Degraded, Failed, Running, Starting};
+use trawl_api::{AnalyzerName, AnalyzerStatus};
+use trawl_events::{Counters, Statistics};
+
+use crate::blindness::{Blindness, Remedies};
+use crate::intake::{Drops, Intake};
+use crate::statistics::{Sign, StatisticsTotals, counter};
+
+const DEFAULT_INTERVAL_SECONDS: u64 = 8;
+const MAX_INTERVAL_SECONDS: u64 = 86_400;
+/// How long the log may be closed, as it is while it is rotated.
+const MAX_CLOSED: Duration = Duration::from_secs(5);
+/// Suricata opens its log before it loads its rules.
+const MAX_START: Duration = Duration::from_secs(300);
+
+const REMEDIES: Remedies = Remedies {
+    no_rules: "run suricata-update, check rule-files in suricata.yaml, and restart Suricata",
+    failed_rules: "see suricata.log",
+    memory_cap: "raise that setting in suricata.yaml",
+    gaps: "check the load of the mirror port, and the drops of the interface",
+    dropped_alerts: "raise packet-alert-max in suricata.yaml",
+};
+const CHECK_SERVICE: &str = "run systemctl status suricata";
+const CHECK_INTERFACE: &str = "check the interface and the BPF filter in suricata.yaml";
+const NO_STATISTICS: &str = "its log has no current statistics, so it is unknown whether it has rules and gets packets; \
+                             in suricata.yaml, set stats.enabled and add stats to the types of the eve-log";
+
+/// What is known beside the log. `None` is "unknown".
+#[derive(Clone, Copy, Debug)]
+pub struct ExternalFacts {
+    pub now: Instant,
+    /// Whether any process has the log open for writing.
+    pub has_log_open: Option<bool>,
+    /// The total of the interface that Suricata should read.
+    pub tap_packets: Option<u64>,
+}
+
+#[derive(Debug)]
+pub struct ExternalMonitor {
+    created: Instant,
+    totals: StatisticsTotals,
+    statistics_at: Option<Instant>,
+    /// The seconds between the last few statistics, the newest first.
+    intervals: Vec<u64>,
+    record_at: Option<Instant>,
+    /// Since when the log has been neither open nor written.
+    closed_since: Option<Instant>,
+    /// When it was opened again, until it is written.
+    reopened_at: Option<Instant>,
+    /// The totals of the tap and of Suricata at the last status.
+    tap_packets: Option<u64>,
+    counted: u64,
+    drops: Drops,
+    intake: Intake,
+    blindness: Blindness,
+}
+
+impl ExternalMonitor {
+    pub fn new(now: Instant) -> Self {
+        Self {
+            created: now,
+            totals: StatisticsTotals::new(true),
+            statistics_at: None,
+            intervals: Vec::new(),
+            record_at: None,
+            closed_since: None,
+            reopened_at: None,
+            tap_packets: None,
+            counted: 0,
+            drops: Drops::default(),
+            intake: Intake::default(),
+            blindness: Blindness::new(&REMEDIES),
+        }
+    }
+
+    pub fn add_statistics(&mut self, statistics: &Statistics, now: Instant) {
+        match statistics.uptime.zip(self.totals.latest.uptime) {
+            Some((new, old)) if new > old => {
+                self.intervals.insert(0, new - old);
+                self.intervals.truncate(3);
+            }
+            _ => self.intake = Intake::default(),
+        }
+        self.totals.add(*statistics);
+        self.statistics_at = Some(now);
+        self.add_record(now);
+    }
+
+    /// Notes any other record of the log.
+    pub fn add_record(&mut self, now: Instant) {
+        (self.record_at, self.closed_since, self.reopened_at) = (Some(now), None, None);
+    }
+
+    /// Has the gravest problem as its reason. Call it every few seconds, because it also samples the counters.
+    pub fn status(&mut self, facts: ExternalFacts) -> AnalyzerStatus {
+        self.observe(facts);
+        let (state, reason) = self
+            .silence(facts.now)
+            .or_else(|| self.problem(facts.now))
+            .unzip();
+        let (state, totals) = (state.unwrap_or(Running), &self.totals);
+        AnalyzerStatus {
+            healthy: state == Running,
+            state: Some(state),
+            reason,
+            packets: totals
+                .packets
+                .map(|all| counter(all.saturating_sub(totals.drops.unwrap_or(0)))),
+            kernel_drops: totals.drops.map(counter),
+            rules_loaded: totals.latest.rules_loaded.map(counter),
+            memcap_drops: totals.memcap_drops(None).map(counter),
+            reassembly_gaps: totals.sign(Sign::Gap).map(counter),
+            ..AnalyzerStatus::unknown(AnalyzerName::Suricata)
+        }
+    }
+
+    fn observe(&mut self, facts: ExternalFacts) {
+        let now = facts.now;
+        if facts.has_log_open == Some(false) {
+            self.closed_since.get_or_insert(now);
+        } else if let Some(since) = self.closed_since.take()
+            && now - since >= MAX_CLOSED
+        {
+            self.reopened_at = Some(now);
+        }
+        let before = std::mem::replace(&mut self.tap_packets, facts.tap_packets);
+        if let Some(packets) = self.totals.packets {
+            let arrived = facts
+                .tap_packets
+                .zip(before)
+                .map_or(0, |(new, old)| new.saturating_sub(old));
+            let counted = packets - std::mem::replace(&mut self.counted, packets);
+            self.intake.observe(now, self.statistics_at, arrived, counted);
+            self.drops.observe(now, packets, self.totals.drops.unwrap_or(0));
+        }
+        self.blindness.observe(now, &self.totals, &Counters::default());
+    }
+
+    /// Three times the median interval, which neither a hang nor the record of a shutdown changes.
+    fn max_silence(&self) -> Duration {
+        let mut sorted = self.intervals.clone();
+        sorted.sort_unstable();
+        let median = sorted
+            .get(sorted.len().saturating_sub(1) / 2)
+            .copied()
+            .unwrap_or(0);
+        Duration::from_secs(3 * median.clamp(DEFAULT_INTERVAL_SECONDS, MAX_INTERVAL_SECONDS))
+    }
+
+    /// Why there are no current statistics to judge.
+    fn silence(&self, now: Instant) -> Option<(AnalyzerState, String)> {
+        let limit = self.max_silence();
+        let is_recent = |at: Option<Instant>| at.is_some_and(|at| now - at <= limit);
+        let is_alive = is_recent(self.record_at) && self.record_at > self.statistics_at.map(|at| at + limit);
+        Some(
+            if self.closed_since.is_some_and(|since| now - since >= MAX_CLOSED) {
+                (Failed, format!("no program has its log open; {CHECK_SERVICE}"))
+            } else if is_recent(self.statistics_at) && self.reopened_at.is_none() {
+                return None;
+            } else if now - self.created <= limit || self.reopened_at.is_some_and(|at| now - at < MAX_START) {
+                (Starting, "waiting for its first statistics".into())
+            } else if self.statistics_at.is_none() || is_alive {
+                (Running, NO_STATISTICS.into())
+            } else {
+                let seconds = limit.as_secs();
+                (
+                    Failed,
+                    format!(
+                        "it has written no statistics for over {seconds} s, so it is stopped, hangs or restarts; {CHECK_SERVICE}"
+                    ),
+                )
+            },
+        )
+    }
+
+    fn problem(&self, now: Instant) -> Option<(AnalyzerState, String)> {
+        if self.intake.unreceived(self.statistics_at).is_some() {
+            return Some((
+                Failed,
+                format!("it counts none of the packets of the interface; {CHECK_INTERFACE}"),
+            ));
+        }
+        let rules = self
+            .blindness
+            .missing_rules()
+            .map(|reason| (ContentStale, reason));
+        // Many installations always have a few failed rules, which must not hide a loss.
+        if self.totals.latest.rules_loaded == Some(0) {
+            return rules;
+        }
+        let loss = (self.drops.problem())
+            .map(|loss| format!("{loss}; raise threads or ring-size in suricata.yaml, or load fewer rules"))
+            .or_else(|| self.blindness.memcap(now))
+            .or_else(|| self.blindness.gaps(now));
+        (loss.map(|reason| (Degraded, reason)))
+            .or(rules)
+            .or_else(|| Some((Running, self.warning(now)?)))
+    }
+
+    fn warning(&self, now: Instant) -> Option<String> {
+        // Only a warning, because a filter or a bypass may be meant to do that.
+        if let Some(percent @ 90..) = self.intake.uncounted_percent() {
+            return Some(format!(
+                "its statistics lack {percent} % of the packets of the interface; {CHECK_INTERFACE}"
+            ));
+        }
+        if self.totals.latest.rules_loaded.is_none() {
+            return Some("its statistics do not say whether it has rules; enable detection, and the totals of stats in suricata.yaml".into());
+        }
+        self.blindness.warning(now)
+    }
+}
