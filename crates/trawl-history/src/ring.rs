@@ -134,6 +134,14 @@ impl DiskRing {
         }
     }
 
+    /// Reads the files of an earlier process, unless a writer does. Blocks.
+    pub fn recover_without_writer(&self) {
+        if let Some(files) = self.files.try_lock() {
+            // The next writer tries again, and reports the error.
+            let _ = self.recover(&files);
+        }
+    }
+
     /// Waits until the files of an earlier process were read, at most for `timeout`.
     pub fn wait_for_recovery(&self, timeout: Duration) {
         self.changed

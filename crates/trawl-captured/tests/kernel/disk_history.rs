@@ -4,6 +4,7 @@ mod commands;
 mod events;
 mod faults;
 mod flows;
+mod link_down;
 mod windows;
 
 use std::path::{Path, PathBuf};

@@ -23,7 +23,11 @@ impl Engine {
     /// # Errors
     /// A thread could not be created, or a receive thread has ended.
     pub fn ensure_disk_writer(&self, ring: &Arc<DiskRing>, is_link_up: bool) -> Result<(), EngineError> {
-        self.reservations.disk_history.get_or_init(|| Arc::clone(ring));
+        let is_first = self.reservations.disk_history.set(Arc::clone(ring)).is_ok();
+        if is_first && !is_link_up {
+            let ring = Arc::clone(ring);
+            std::thread::Builder::new().spawn(move || ring.recover_without_writer())?;
+        }
         if !is_link_up {
             self.link_down_ns.store(clock::realtime_ns(), Ordering::Relaxed);
             return self
