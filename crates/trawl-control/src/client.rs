@@ -114,6 +114,7 @@ impl Client {
         if !request.additional_interfaces.is_empty()
             || request.history_ms.is_some()
             || request.history_from_memory
+            || request.max_silence_ms.is_some()
         {
             request = self
                 .status()

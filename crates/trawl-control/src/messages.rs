@@ -157,6 +157,10 @@ pub struct Attach {
     /// size. Only for daemons with [`Feature::HistorySizing`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub history_from_memory: bool,
+    /// How long the link may be silent. The daemon only repeats it in its status, for the appliance's console. Only for
+    /// daemons with [`Feature::MaxSilence`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_silence_ms: Option<u64>,
 }
 
 impl Attach {
@@ -170,6 +174,7 @@ impl Attach {
             history_bytes: None,
             history_ms: None,
             history_from_memory: false,
+            max_silence_ms: None,
         }
     }
 

@@ -10,6 +10,7 @@ mod flow_tracker;
 mod history_cursor;
 mod history_survey;
 mod joined;
+mod mirror;
 mod pause;
 mod receive_loop;
 mod receive_thread;
@@ -34,6 +35,7 @@ use trawl_control::validation::{MAX_MANUAL_RESERVATIONS, MAX_RESERVATIONS};
 use trawl_control::{CaptureMode, ReservationStatus, StopReason};
 
 pub use self::feeds::FeedHandle;
+use self::mirror::MirrorFacts;
 use self::receive_loop::{CaptureStart, Command};
 use self::receiver::{ReceiverHandle, refresh};
 use crate::archive::archiver::ArchiverHandle;
@@ -114,6 +116,7 @@ pub struct Engine {
     event_captures: Mutex<Vec<Arc<Window>>>,
     reservations: Arc<Reservations>,
     flows: Arc<FlowHistory>,
+    mirror: Arc<Mutex<MirrorFacts>>,
     feeds: Mutex<Vec<Arc<Feed>>>,
     archiver: Mutex<Option<ArchiverHandle>>,
     disk_writer: Mutex<Option<JoinHandle<()>>>,
@@ -157,6 +160,7 @@ impl Engine {
             event_captures: Mutex::default(),
             reservations: Arc::default(),
             flows: Arc::clone(&history.flows),
+            mirror: Arc::default(),
             feeds: Mutex::default(),
             archiver: Mutex::default(),
             disk_writer: Mutex::default(),
@@ -169,8 +173,13 @@ impl Engine {
             let losses = queue.losses()?;
             engine.measured.ring &= losses.ring.is_some();
             engine.measured.nic |= losses.nic.is_some();
-            let (receiver, receive_loop) =
-                ReceiverHandle::new(queue, history, losses, QueuePosition { number, count })?;
+            let (receiver, receive_loop) = ReceiverHandle::new(
+                queue,
+                history,
+                Arc::clone(&engine.mirror),
+                losses,
+                QueuePosition { number, count },
+            )?;
             receivers.push(receiver);
             loops.push(receive_loop);
         }

@@ -68,6 +68,19 @@ impl Interfaces {
         &self.names
     }
 
+    /// The state of those that exist.
+    pub fn links(&self) -> impl Iterator<Item = device::Link> {
+        self.names.iter().filter_map(|name| device::link(name).ok()?)
+    }
+
+    /// The same as node interfaces.
+    pub fn shared(&self) -> Self {
+        Self {
+            source: Source::NodeInterface(self.source.spec().clone()),
+            names: self.names.clone(),
+        }
+    }
+
     pub fn first(&self) -> &InterfaceName {
         &self.names[0]
     }

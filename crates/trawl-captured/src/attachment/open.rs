@@ -132,6 +132,7 @@ pub(crate) fn interfaces(
         all_rings.push(rings);
     }
     let engine = Engine::start_joined(all_rings, &history).map_err(|e| engine_error(&e))?;
+    engine.set_own_addresses(interfaces.links().map(|link| link.address).collect());
     // A capture that began while a reset link negotiates would be empty. The engine empties the other rings meanwhile.
     let deadline = Instant::now() + NEGOTIATION_TIMEOUT;
     for state in states.iter().filter(|state| state.up && interfaces.is_mirror()) {

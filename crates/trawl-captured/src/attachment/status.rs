@@ -13,6 +13,7 @@ impl Attachment {
         let links = self.links.iter().enumerate();
         let interfaces = Vec::from_iter(links.map(|(at, link)| link.status(&self.engine, checks.get(at))));
         AttachmentStatus {
+            max_silence_ms: None,
             tap: self.tap.clone(),
             source: self.interfaces.source.clone(),
             ifindex: interfaces[0].ifindex,
@@ -37,6 +38,7 @@ impl Attachment {
                 .map(|ring| ring.status(clock::realtime_ns())),
             archive: None,
             traffic: self.engine.traffic(),
+            mirror: Some(self.engine.mirror()),
             nic: self.nic(),
             feeds: self.engine.feeds(),
             reservations: Some(self.engine.reservation_status()),

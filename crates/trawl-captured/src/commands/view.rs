@@ -190,6 +190,13 @@ fn write_row(text: &mut String, row: &Row) {
             traffic.frames
         );
     }
+    if let Some(mirror) = s.mirror.filter(|m| m.cut_frames > 0 || m.one_way_connections > 0) {
+        let _ = writeln!(
+            text,
+            "  mirror    {} of {} frames cut, {} of {} connections one-way, in the last minute",
+            mirror.cut_frames, mirror.unicast_frames, mirror.one_way_connections, mirror.connections
+        );
+    }
     if s.active_captures > 0 {
         let _ = writeln!(text, "  captures  {} under way", s.active_captures);
     }
@@ -302,6 +309,7 @@ mod tests {
 
     fn status() -> AttachmentStatus {
         AttachmentStatus {
+            max_silence_ms: None,
             tap: TapIdentity {
                 namespace: "trawl-system".into(),
                 name: "north".into(),
@@ -335,6 +343,7 @@ mod tests {
                 ..HistoryStatus::default()
             }),
             traffic: None,
+            mirror: None,
             nic: vec![],
             feeds: vec![],
             reservations: None,

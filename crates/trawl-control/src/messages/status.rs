@@ -53,6 +53,8 @@ pub enum Feature {
     CutEncrypted,
     /// The requests `ArchiveFlows`, `ExportFlow` and `ListArchive`.
     Archive,
+    /// `maxSilenceMs` in `Attach`.
+    MaxSilence,
     /// A feature of a later version.
     #[serde(other)]
     Unknown,
@@ -111,6 +113,9 @@ impl DaemonStatus {
             }
             request.history_from_memory = false;
         }
+        if !self.features.contains(&Feature::MaxSilence) {
+            request.max_silence_ms = None;
+        }
         Ok(request)
     }
 }
@@ -131,6 +136,9 @@ pub struct AttachmentStatus {
     /// When the interface was attached; `counters` start then, and go on when it is reopened.
     pub attached_at_ns: u64,
     pub last_packet_ns: Option<u64>,
+    /// As in the last request that attached it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_silence_ms: Option<u64>,
     pub counters: Counters,
     pub active_captures: u32,
     /// Why frames cannot arrive now (interface deleted, socket error), on one interface or on all; `None` when they can.
@@ -153,6 +161,9 @@ pub struct AttachmentStatus {
     /// What was found in samples of the traffic; absent before the first one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traffic: Option<TrafficSample>,
+    /// Absent in older daemons.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<MirrorStatus>,
     /// Settings of the NIC; empty until they were checked.
     #[serde(default)]
     pub nic: Vec<NicVerdict>,
@@ -312,6 +323,28 @@ pub struct TrafficSample {
     pub duplicates: u64,
     /// Those that carry a mirrored frame in ERSPAN.
     pub erspan: u64,
+}
+
+/// What shows the faults of a mirror. The counts are of the last minute. On a busy link those of frames are estimates, and
+/// those of connections are of a sample.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MirrorStatus {
+    /// When unicast frames last arrived, apart from the few that every port of a switch gets.
+    pub last_unicast_ns: Option<u64>,
+    pub unicast_frames: u64,
+    /// Those that are the second or third copy of a frame.
+    pub doubled_frames: u64,
+    /// Those that end before their IP packet does.
+    pub cut_frames: u64,
+    /// The length of the longest of those, without the carrier of a remote mirror.
+    pub longest_cut_bytes: Option<u32>,
+    /// The same for the frames that are not cut.
+    pub longest_whole_bytes: Option<u32>,
+    /// TCP connections in which both hosts have sent packets.
+    pub connections: u64,
+    /// Those of which only the packets of one host arrive.
+    pub one_way_connections: u64,
 }
 
 /// The result of checking one setting of a NIC.

@@ -11,9 +11,9 @@ use trawl_filter::mirrored_frame;
 use crate::ring::queue::Frame;
 
 /// Switches need microseconds, and milliseconds when the second port is congested.
-const MAX_DISTANCE_NS: u64 = 5_000_000;
+pub(crate) const MAX_DISTANCE_NS: u64 = 5_000_000;
 /// Addresses, ports, sequence numbers and checksums, also behind the header of a tunnel. The other bytes are compared.
-const HASHED_BYTES: usize = 128;
+pub(crate) const HASHED_BYTES: usize = 128;
 
 /// Copies of the newest frames of one queue.
 pub(crate) struct RecentFrames {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use trawl_filter::flow_table::{Allowance, FlowPacket, FlowTable, TrackedFrame};
 
+use super::mirror::MirrorSampler;
 use crate::archive::frame_index::FrameIndex;
 use crate::ring::flow_history::{Chunk, FlowHistory, Record};
 use crate::ring::history::{Position, QueueHistory, VisitTotals};
@@ -21,6 +22,7 @@ const MAX_TABLE_BYTES: u64 = 16 << 20;
 pub(crate) struct FlowTracker {
     pub table: FlowTable,
     pub index: FrameIndex,
+    pub mirror: MirrorSampler,
     /// The frames of the last batch, of which the first has the number `first`.
     packets: Vec<FlowPacket>,
     tracked: Vec<TrackedFrame>,
@@ -38,6 +40,7 @@ impl FlowTracker {
         Self {
             table: FlowTable::new(bytes.max(MIN_TABLE_BYTES) as usize),
             index: FrameIndex::new(state.budget_bytes),
+            mirror: MirrorSampler::default(),
             packets: Vec::new(),
             tracked: Vec::new(),
             first: 0,
@@ -64,6 +67,7 @@ impl FlowTracker {
                 packet.hash,
                 frame.wire_length,
             );
+            self.mirror.offer(frame, packet.hash);
             packets.push(packet);
             true
         });

@@ -5,9 +5,11 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 
+use parking_lot::Mutex;
 use rustix::event::{EventfdFlags, eventfd};
 
 use super::EngineError;
+use super::mirror::MirrorFacts;
 use super::receive_loop::{Command, ReceiveLoop};
 use super::totals::{QueueTotals, Report};
 use crate::buffers::pool::QueuePosition;
@@ -28,12 +30,13 @@ impl ReceiverHandle {
     pub fn new(
         ring: Box<dyn Ring>,
         history: &History,
+        mirror: Arc<Mutex<MirrorFacts>>,
         losses: Losses,
         position: QueuePosition,
     ) -> Result<(Self, ReceiveLoop), EngineError> {
         let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
         let wake = Arc::new(eventfd(0, flags).map_err(io::Error::from)?);
-        let totals = Arc::new(QueueTotals::default());
+        let totals = Arc::new(QueueTotals::new(mirror));
         let flows = Arc::clone(&history.flows);
         let history = history.add_queue(ring.opened_ns())?;
         // So that the first status has the history already.

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 
-use trawl_control::{CaptureMode, Counters, FeedStatus, HistoryStatus, QueueStatus, TrafficSample};
+use trawl_control::{
+    CaptureMode, Counters, FeedStatus, HistoryStatus, MirrorStatus, QueueStatus, TrafficSample,
+};
 
 use super::Engine;
 use super::totals::{self, QueueTotals};
@@ -74,6 +76,17 @@ impl Engine {
     #[must_use]
     pub fn traffic(&self) -> Option<TrafficSample> {
         traffic_sample::combine(self.totals().iter().map(|t| t.report().traffic))
+    }
+
+    /// What shows the faults of a mirror.
+    #[must_use]
+    pub fn mirror(&self) -> MirrorStatus {
+        self.mirror.lock().status()
+    }
+
+    /// Takes the MAC addresses of the interfaces, whose conversations prove no mirror.
+    pub fn set_own_addresses(&self, addresses: Vec<[u8; 6]>) {
+        self.mirror.lock().set_own_addresses(addresses);
     }
 
     /// Source and destination of some recent packets of each queue.

@@ -1,10 +1,12 @@
 //! Counters that a receive thread publishes for status requests.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use trawl_control::{CaptureMode, Counters, HistoryStatus, NicLossKinds, QueueStatus};
 
+use super::mirror::MirrorFacts;
 use super::traffic_sample::QueueSample;
 use crate::clock;
 use crate::ring::history::HistoryState;
@@ -20,6 +22,8 @@ pub(crate) struct QueueTotals {
     pub last_packet_ns: AtomicU64,
     /// How often the thread has left its ring alone, so that writers get the CPU.
     pub pauses: AtomicU64,
+    /// Shared by all queues.
+    pub mirror: Arc<Mutex<MirrorFacts>>,
     report: Mutex<Report>,
 }
 
@@ -37,6 +41,13 @@ pub(crate) struct Report {
 }
 
 impl QueueTotals {
+    pub fn new(mirror: Arc<Mutex<MirrorFacts>>) -> Self {
+        Self {
+            mirror,
+            ..Self::default()
+        }
+    }
+
     pub fn report(&self) -> MutexGuard<'_, Report> {
         self.report.lock()
     }
@@ -110,8 +121,6 @@ pub(crate) fn history(all: &[impl AsRef<QueueTotals>]) -> Option<HistoryStatus> 
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
     use crate::ring::queue::NicReading;
 

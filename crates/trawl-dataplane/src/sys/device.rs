@@ -18,6 +18,8 @@ pub struct Link {
     pub loopback: bool,
     /// Ethernet framing.
     pub ethernet: bool,
+    /// Its MAC address.
+    pub address: [u8; 6],
 }
 
 /// Reads the state of an interface. `None` when no interface has this name.
@@ -42,7 +44,8 @@ pub fn link(name: &InterfaceName) -> io::Result<Option<Link>> {
         &mut hardware,
     )?;
     // SAFETY: the kernel filled the address member for this request.
-    let family = unsafe { hardware.ifr_ifru.ifru_hwaddr.sa_family };
+    let address = unsafe { hardware.ifr_ifru.ifru_hwaddr };
+    let family = address.sa_family;
     let running = libc::IFF_UP | libc::IFF_RUNNING;
     let loopback = flags & libc::IFF_LOOPBACK != 0;
     let ethernet = family == libc::ARPHRD_ETHER || family == libc::ARPHRD_LOOPBACK;
@@ -51,6 +54,7 @@ pub fn link(name: &InterfaceName) -> io::Result<Option<Link>> {
         up: flags & running == running,
         loopback,
         ethernet,
+        address: std::array::from_fn(|at| address.sa_data[at].to_ne_bytes()[0]),
     }))
 }
 

@@ -1,6 +1,7 @@
 //! Ends captures whose windows have passed, and reads the loss counters for them.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use trawl_control::StopReason;
 
@@ -95,6 +96,13 @@ impl ReceiveLoop {
         self.requests.extend(self.disk.as_ref().map(|disk| disk.id));
         let traffic = self.traffic.sample(&mut self.history);
         self.totals.report().traffic = traffic;
+        // A thread that has lost its CPU must not hold up this one. The sample then waits for the next tick.
+        if let Some(mut facts) = self.totals.mirror.try_lock_for(Duration::from_micros(200)) {
+            let received = self.totals.packets.load(Ordering::Relaxed);
+            self.flows
+                .mirror
+                .flush(&mut facts, received, clock::monotonic_ns() / 1_000_000_000);
+        }
         self.direct_feeds.iter_mut().for_each(|f| f.tick(now));
         for ended in self.direct_feeds.extract_if(.., |f| f.feed.is_over()) {
             ended.close();
