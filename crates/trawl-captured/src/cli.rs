@@ -83,7 +83,8 @@ Examples:
   trawl-captured record -i tap0 -i tap1 -o both-directions.pcapng
 
 Without --node, trawl-captured TAKES EVERY FRAME AWAY from this machine: right for a port that \
-only receives mirrored traffic, wrong for a port that the machine itself uses.
+only receives mirrored traffic, wrong for a port that the machine itself uses. If another program reads the interface, \
+such as an IDS, record names it and shares the interface as with --node, unless you pass --exclusive.
 
 --pre begins the file that long before the trigger. The trigger is now, or with --wait the moment at which you press \
 Enter or send SIGUSR1. When the daemon of this machine has the interface attached, the daemon records, and --pre \
@@ -105,7 +106,8 @@ SIGTERM; the daemon closes the interface 30 s later, so that a restart of this c
 `record --pre 1m` right after an incident captures the incident. Reports problems of the interface, and attaches it \
 again when the daemon restarts.
 
-Without --node, trawl-captured TAKES EVERY FRAME AWAY from this machine. The systemd unit \
+Without --node, trawl-captured TAKES EVERY FRAME AWAY from this machine. If another program reads the interface, now or \
+later, attach shares it as with --node, unless you pass --exclusive. The systemd unit \
 trawl-attach@.service runs this command for an interface.
 
 Examples:
@@ -122,7 +124,7 @@ memory. It needs no privileges, sees the time stamps of the capture files, and g
 program causes no packet loss in captures. The last line accounts for the packets of the feed.
 
 An interface that the daemon of this machine has attached is used as it is. Any other is attached, and without --node trawl-captured \
-TAKES EVERY FRAME AWAY from this machine. When no daemon runs, this command starts one, and then needs root.
+TAKES EVERY FRAME AWAY from this machine, unless another program reads the interface. When no daemon runs, this command starts one, and then needs root.
 
 Examples:
   trawl-captured feed -i mirror0 -- tcpdump -ni trawl0 port 53
@@ -150,7 +152,8 @@ Exit codes: 0 done, 1 failed or the history does not cover the window, 2 wrong u
     /// Show packet rates, losses and how far back the history reaches, live.
     #[command(after_help = "\
 Without --interface it shows every interface that the daemon of this machine has attached. An --interface that the daemon \
-has not attached is opened for this command (without --node it takes every frame away from the machine). On a \
+has not attached is opened for this command (without --node it takes every frame away from the machine, unless \
+another program reads it). On a \
 terminal the screen is redrawn; otherwise it prints one line per second and interface, with --json one object.
 
 Examples:
@@ -381,6 +384,9 @@ pub(crate) struct AttachArgs {
     /// The machine uses this interface itself: copy its frames (AF_PACKET) instead of taking them away.
     #[arg(long)]
     pub node: bool,
+    /// Take the frames away even if another program reads the interface, such as an IDS.
+    #[arg(long, conflicts_with = "node")]
+    pub exclusive: bool,
     /// Memory for packet history, 0 to 4Gi; without it, the daemon's `serve --history` applies.
     #[arg(long, value_name = "SIZE", value_parser = quantity::parse_history_size)]
     pub history: Option<u64>,
@@ -400,6 +406,9 @@ pub(crate) struct WatchArgs {
     /// The machine uses this interface itself: copy its frames (AF_PACKET) instead of taking them away.
     #[arg(long, requires = "interface", conflicts_with_all = ["backend", "busy_poll"])]
     pub node: bool,
+    /// Take the frames away even if another program reads the interface, such as an IDS.
+    #[arg(long, requires = "interface", conflicts_with = "node")]
+    pub exclusive: bool,
     /// Print one JSON object per second and interface.
     #[arg(long)]
     pub json: bool,
@@ -423,6 +432,9 @@ pub(crate) struct RecordArgs {
     /// The machine uses this interface itself: copy its frames (AF_PACKET) instead of taking them away.
     #[arg(long, conflicts_with_all = ["backend", "busy_poll"])]
     pub node: bool,
+    /// Take the frames away even if another program reads the interface, such as an IDS.
+    #[arg(long, conflicts_with = "node")]
+    pub exclusive: bool,
     /// Record only packets that match; without it, all.
     #[arg(long, short, value_name = "EXPR")]
     pub filter: Option<String>,

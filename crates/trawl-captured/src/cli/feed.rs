@@ -18,6 +18,9 @@ pub(crate) struct FeedArgs {
     /// The machine uses this interface itself: copy its frames (AF_PACKET) instead of taking them away.
     #[arg(long)]
     pub node: bool,
+    /// Take the frames away even if another program reads the interface, such as an IDS.
+    #[arg(long, conflicts_with = "node")]
+    pub exclusive: bool,
     /// How many threads or processes of the program open trawl0, 1 to 64. Each gets whole conversations.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub threads: u32,

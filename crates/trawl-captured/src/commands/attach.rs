@@ -9,6 +9,7 @@ use trawl_serve::signals::ShutdownSignals;
 
 use crate::attachment::interfaces::{Interfaces, label};
 use crate::cli::AttachArgs;
+use crate::commands::other_readers::{OtherReaders, hides_frames};
 use crate::commands::record::print_notes;
 use crate::output::message;
 use crate::quantity::format_bytes;
@@ -19,17 +20,28 @@ pub(crate) async fn run(args: AttachArgs) -> anyhow::Result<ExitCode> {
     let mut signals = ShutdownSignals::new()?;
     let client = Client::new(&args.daemon.socket);
     let interfaces = Interfaces::of_options(&args.interface, args.node)?;
-    let request = Attach {
+    let mut readers = OtherReaders::new(&interfaces, args.exclusive);
+    let request = |interfaces: &Interfaces| Attach {
         history_bytes: args.history,
         history_ms: args.history_time.map(|time| time.as_millis() as u64),
-        ..request_for(&interfaces)
+        ..request_for(interfaces)
     };
-    let first = tokio::select! {
-        attached = client.attach(request.clone()) => attached?,
+    let attach = async {
+        let all = client.status().await?.attachments;
+        let found = all.iter().find(|status| label(status) == interfaces.to_string());
+        // To replace it would cost its history.
+        let is_harmless =
+            found.is_some_and(|found| found.source == interfaces.source && !hides_frames(found));
+        let shared = if is_harmless { None } else { readers.share(found) };
+        let first = request(shared.as_ref().unwrap_or(&interfaces));
+        anyhow::Ok((client.attach(first.clone()).await?, first))
+    };
+    let (attachment, first) = tokio::select! {
+        attached = attach => attached?,
         () = signals.recv() => return Ok(ExitCode::SUCCESS),
     };
     tokio::select! {
-        () = keep_attached(&client, &request, first) => {}
+        () = keep_attached(&client, first, attachment, readers) => {}
         () = signals.recv() => {
             let seconds = trawl_control::ATTACH_LINGER_SECS;
             message!("stopped; the daemon closes {interfaces} in {seconds} s unless another client uses it");
@@ -48,16 +60,25 @@ pub(crate) fn request_for(interfaces: &Interfaces) -> Attach {
     })
 }
 
-/// Attaches the interface again whenever the daemon has closed it.
-async fn keep_attached(client: &Client, request: &Attach, mut attachment: Attachment) {
+/// Attaches the interface again whenever the daemon has closed it, and when it must be shared.
+async fn keep_attached(
+    client: &Client,
+    mut request: Attach,
+    mut attachment: Attachment,
+    mut readers: OtherReaders,
+) {
     loop {
         let opened = attachment.status().clone();
         print_attached(&opened);
         tokio::select! {
             error = attachment.closed() => message!("{error}; attaching {} again", request.tap.name),
-            () = report_changes(client, opened) => {}
+            shared = report_changes(client, opened, &mut readers) => {
+                message!("the history of {shared} in memory begins anew");
+                (request.tap, request.source) = (request_for(&shared).tap, shared.source);
+            }
         }
-        attachment = attach_again(client, request).await;
+        drop(attachment);
+        attachment = attach_again(client, &request).await;
     }
 }
 
@@ -81,8 +102,13 @@ fn print_attached(status: &AttachmentStatus) {
     print_notes(status);
 }
 
-/// Reports when the problem of the interface changes, and when the daemon has opened it anew. Never ends.
-async fn report_changes(client: &Client, mut last: AttachmentStatus) {
+/// Reports when the problem of the interface changes, and when the daemon has opened it anew. Ends when the interface
+/// must be shared, and that interrupts no capture or feed.
+async fn report_changes(
+    client: &Client,
+    mut last: AttachmentStatus,
+    readers: &mut OtherReaders,
+) -> Interfaces {
     loop {
         sleep(POLL_INTERVAL).await;
         // A daemon that has ended is reported by the connection that holds the attachment.
@@ -92,6 +118,13 @@ async fn report_changes(client: &Client, mut last: AttachmentStatus) {
         let Some(now) = daemon.attachments.into_iter().find(|a| a.tap == last.tap) else {
             continue;
         };
+        if hides_frames(&now)
+            && now.active_captures == 0
+            && now.feeds.is_empty()
+            && let Some(shared) = readers.share(Some(&now))
+        {
+            return shared;
+        }
         if now.rebinds() != last.rebinds() {
             print_attached(&now);
         } else if now.problem != last.problem {

@@ -21,6 +21,7 @@ use trigger::Signals;
 use crate::attachment::interfaces::Interfaces;
 use crate::cli::RecordArgs;
 use crate::commands::local_daemon::LocalDaemon;
+use crate::commands::other_readers::OtherReaders;
 use crate::output::message;
 use crate::{WrongUsage, filter, privileges};
 
@@ -28,6 +29,7 @@ use crate::{WrongUsage, filter, privileges};
 pub(crate) struct Prepared {
     args: RecordArgs,
     interfaces: Interfaces,
+    readers: OtherReaders,
     /// For writing only, which allows direct I/O.
     file: File,
     /// The same file, to hash it at the end.
@@ -81,6 +83,7 @@ pub(crate) fn prepare(args: RecordArgs) -> anyhow::Result<Prepared> {
         .with_context(|| format!("cannot read {}; check the umask", args.output.display()))?;
     let daemon = (!args.alone).then(|| LocalDaemon::new(&args.daemon.socket));
     let prepared = Prepared {
+        readers: OtherReaders::new(&interfaces, args.exclusive),
         args,
         interfaces,
         file,

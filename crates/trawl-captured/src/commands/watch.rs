@@ -16,6 +16,7 @@ use crate::attachment::Attachment;
 use crate::attachment::interfaces::Interfaces;
 use crate::cli::WatchArgs;
 use crate::commands::local_daemon::LocalDaemon;
+use crate::commands::other_readers::OtherReaders;
 use crate::commands::own_interface;
 use crate::commands::view::{self, Rate, Row};
 use crate::output;
@@ -32,9 +33,26 @@ enum StatusSource {
     Standalone(Arc<Attachment>),
 }
 
-pub(crate) async fn run(args: WatchArgs, daemon: LocalDaemon) -> anyhow::Result<ExitCode> {
+/// The interfaces of the command line, if it has any.
+type NamedInterfaces = Option<(Interfaces, OtherReaders)>;
+
+/// Must run before capabilities are dropped.
+pub(crate) fn named_interfaces(args: &WatchArgs) -> anyhow::Result<NamedInterfaces> {
+    if args.interface.is_empty() {
+        return Ok(None);
+    }
+    let interfaces = Interfaces::of_options(&args.interface, args.node)?;
+    let readers = OtherReaders::new(&interfaces, args.exclusive);
+    Ok(Some((interfaces, readers)))
+}
+
+pub(crate) async fn run(
+    args: WatchArgs,
+    named: NamedInterfaces,
+    daemon: LocalDaemon,
+) -> anyhow::Result<ExitCode> {
     let mut signals = ShutdownSignals::new()?;
-    let mut source = StatusSource::open(&args, daemon).await?;
+    let mut source = StatusSource::open(&args, named, daemon).await?;
     let redraw = stdout().is_terminal() && !args.json;
     let (began, mut totals) = (Instant::now(), HashMap::new());
     let mut ticks = interval(INTERVAL);
@@ -68,13 +86,12 @@ pub(crate) async fn run(args: WatchArgs, daemon: LocalDaemon) -> anyhow::Result<
 }
 
 impl StatusSource {
-    async fn open(args: &WatchArgs, daemon: LocalDaemon) -> anyhow::Result<Self> {
+    async fn open(args: &WatchArgs, named: NamedInterfaces, daemon: LocalDaemon) -> anyhow::Result<Self> {
         let client = daemon.client.clone().with_answer_timeout(Duration::from_secs(5));
-        if args.interface.is_empty() {
+        let Some((interfaces, mut readers)) = named else {
             client.status().await?;
             return Ok(Self::Daemon(client, None));
-        }
-        let interfaces = Interfaces::of_options(&args.interface, args.node)?;
+        };
         if !args.alone
             && let Some(found) = daemon.attachment_or_advice(&interfaces).await?
         {
@@ -87,7 +104,8 @@ impl StatusSource {
             }
             return Ok(Self::Daemon(client, Some(found.tap)));
         }
-        let attachment = own_interface::open(interfaces, &args.ring).await?;
+        let attachment = own_interface::open(readers.share(None).unwrap_or(interfaces), &args.ring).await?;
+        readers.warn_of_later(attachment.status());
         Ok(Self::Standalone(attachment))
     }
 

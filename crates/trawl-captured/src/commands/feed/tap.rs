@@ -13,6 +13,7 @@ use crate::attachment::interfaces::Interfaces;
 use crate::cli::feed::FeedArgs;
 use crate::commands::attach;
 use crate::commands::local_daemon::LocalDaemon;
+use crate::commands::other_readers::OtherReaders;
 use crate::commands::record::print_notes;
 use crate::privileges;
 
@@ -20,6 +21,8 @@ pub(super) struct Tap {
     daemon: LocalDaemon,
     interfaces: Interfaces,
     request: Attach,
+    /// Until the first attachment.
+    readers: Option<OtherReaders>,
     attachment: Option<Attachment>,
     /// Whether another client had attached the interface first.
     is_shared: bool,
@@ -46,6 +49,7 @@ impl Tap {
         Ok(Self {
             daemon,
             request: attach::request_for(&interfaces),
+            readers: Some(OtherReaders::new(&interfaces, args.exclusive)),
             interfaces,
             attachment: None,
             is_shared: false,
@@ -65,6 +69,15 @@ impl Tap {
             "the running trawl-captured does not support feeds through shared memory; update and restart it"
         );
         let found = self.daemon.attachment_of(&self.interfaces).await?;
+        let mut readers = self.readers.take();
+        // An earlier command may have shared it, and its attachment ends without a client.
+        let shared = attach::request_for(&self.interfaces.shared());
+        if readers.as_mut().is_some_and(|readers| match &found {
+            Some(found) => found.tap == shared.tap,
+            None => readers.share(None).is_some(),
+        }) {
+            self.request = shared;
+        }
         if let Some(other) = found.filter(|found| found.tap != self.request.tap) {
             self.is_shared = self.attachment.is_none();
             return Ok(other.tap);
@@ -77,6 +90,9 @@ impl Tap {
         );
         let attachment = self.client().attach(self.request.clone()).await?;
         print_notes(attachment.status());
+        if let Some(readers) = readers {
+            readers.warn_of_later(attachment.status().clone());
+        }
         self.attachment = Some(attachment);
         Ok(self.request.tap.clone())
     }

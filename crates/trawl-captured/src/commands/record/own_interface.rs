@@ -27,12 +27,14 @@ pub(super) async fn record(prepared: Prepared) -> anyhow::Result<(RecordArgs, Ou
     let Prepared {
         args,
         interfaces,
+        mut readers,
         file,
         compiled,
         ..
     } = prepared;
     let mut signals = Signals::new()?;
-    let mut attachment = open(interfaces, &args).await?;
+    let mut attachment = open(readers.share(None).unwrap_or(interfaces), &args).await?;
+    readers.warn_of_later(attachment.status());
     report::print_notes(&attachment.status());
     let trigger_ns = supervise_until(&mut attachment, signals.wait_for_trigger(&args, args.pre)).await?;
     if let Some(reason) = attachment.unavailable_reason() {
@@ -72,8 +74,9 @@ pub(super) async fn record(prepared: Prepared) -> anyhow::Result<(RecordArgs, Ou
 }
 
 async fn open(interfaces: Interfaces, args: &RecordArgs) -> anyhow::Result<Arc<Attachment>> {
+    let is_node = !interfaces.is_mirror();
     let opened = own_interface::open(interfaces, &args.ring).await;
-    if args.node {
+    if is_node {
         opened
     } else {
         opened.context("without --node")

@@ -1,0 +1,174 @@
+//! The other programs that read an interface. AF_XDP would take every frame away from them, so commands share it instead.
+
+mod sockets;
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use trawl_control::{AttachmentStatus, CaptureMode};
+
+use crate::attachment::interfaces::Interfaces;
+use crate::output::message;
+use sockets::{PacketSocket, Process};
+
+/// They ask the kernel for all protocols, and filter out their own.
+const NETWORK_SERVICES: [&str; 8] = [
+    "dhclient",
+    "dhcpcd",
+    "ladvd",
+    "lldpad",
+    "lldpd",
+    "NetworkManager",
+    "systemd-network",
+    "wpa_supplicant",
+];
+
+pub(crate) struct OtherReaders {
+    interfaces: Interfaces,
+    /// Whether they are disregarded.
+    is_off: bool,
+    /// By the inode of a socket. `None` when this process may not see the owner.
+    owners: HashMap<u64, Option<Process>>,
+}
+
+impl OtherReaders {
+    /// Call it before capabilities are dropped, because it needs them to name the programs.
+    pub fn new(interfaces: &Interfaces, is_exclusive: bool) -> Self {
+        let is_off = is_exclusive || !interfaces.is_mirror();
+        let mut new = Self {
+            interfaces: interfaces.clone(),
+            is_off,
+            owners: HashMap::new(),
+        };
+        if let Err(error) = new.sockets() {
+            message!(
+                "warning: cannot read /proc to find other programs that read {interfaces}: {error}; if one does, use --node"
+            );
+        }
+        new
+    }
+
+    /// The interfaces as node interfaces, if another program reads one. `attached` is what the daemon has of them.
+    pub fn share(&mut self, attached: Option<&AttachmentStatus>) -> Option<Interfaces> {
+        let names = self.names(attached)?;
+        message!(
+            "sharing {} with {names}, as with --node; --exclusive takes the frames away instead",
+            self.interfaces
+        );
+        self.is_off = true;
+        Some(self.interfaces.shared())
+    }
+
+    /// Warns once, if a program begins to read what is already taken.
+    pub fn warn_of_later(mut self, status: AttachmentStatus) {
+        tokio::spawn(async move {
+            while !self.is_off && hides_frames(&status) {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                if let Some(names) = self.names(Some(&status)) {
+                    return message!(
+                        "warning: no frame of {} reaches {names}; to share the interface, use --node",
+                        self.interfaces
+                    );
+                }
+            }
+        });
+    }
+
+    fn names(&mut self, attached: Option<&AttachmentStatus>) -> Option<String> {
+        let queues = attached.iter().flat_map(|status| &status.queues);
+        let of_daemon = queues.filter(|queue| queue.mode == CaptureMode::AfPacket).count();
+        let sockets = self.sockets().ok()?;
+        describe(
+            sockets
+                .iter()
+                .map(|socket| (socket.user, self.owners[&socket.inode].as_ref())),
+            of_daemon,
+        )
+    }
+
+    fn sockets(&mut self) -> std::io::Result<Vec<PacketSocket>> {
+        if self.is_off {
+            return Ok(Vec::new());
+        }
+        let found = sockets::reading(&Vec::from_iter(self.interfaces.links().map(|link| link.index)))?;
+        self.owners
+            .retain(|inode, _| found.iter().any(|socket| socket.inode == *inode));
+        if self.owners.len() < found.len() {
+            let mut owners = sockets::owners();
+            for socket in &found {
+                self.owners
+                    .entry(socket.inode)
+                    .or_insert(owners.remove(&socket.inode));
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// With AF_PACKET, the frames of a mirror interface are dropped only after all readers have got them.
+pub(crate) fn hides_frames(status: &AttachmentStatus) -> bool {
+    !status.closed
+        && status
+            .queues
+            .iter()
+            .any(|queue| queue.mode != CaptureMode::AfPacket)
+}
+
+/// Names the programs, given the user and the owner of each socket, of which so many are the daemon's.
+fn describe<'a>(
+    sockets: impl Iterator<Item = (u32, Option<&'a Process>)>,
+    mut of_daemon: usize,
+) -> Option<String> {
+    let (mut names, mut users) = (BTreeSet::new(), Vec::new());
+    for (user, owner) in sockets {
+        match owner {
+            None => users.push(user),
+            Some(Process { name, .. }) if name.contains("trawl-captured") => {
+                of_daemon = of_daemon.saturating_sub(1);
+            }
+            Some(Process { name, .. }) if NETWORK_SERVICES.contains(&name.as_str()) => {}
+            Some(Process { name, id }) => {
+                names.insert(format!("{} (process {id})", name.escape_debug()));
+            }
+        }
+    }
+    if users.len() > of_daemon {
+        names.extend(
+            users
+                .iter()
+                .map(|user| format!("a program of user {user} (see `sudo ss -0p`)")),
+        );
+    }
+    (!names.is_empty()).then(|| Vec::from_iter(names).join(" and "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(names: &[Option<&str>], of_daemon: usize) -> Option<String> {
+        let owners = Vec::from_iter(names.iter().map(|name| {
+            name.map(|name| Process {
+                name: name.into(),
+                id: 7,
+            })
+        }));
+        describe(owners.iter().map(|owner| (0, owner.as_ref())), of_daemon)
+    }
+
+    #[test]
+    fn each_program_is_named_once_and_harmlessly() {
+        let names = ["lldpd", "zeek", "zeek", "\x1b[2J", "trawl-captured"].map(Some);
+        assert_eq!(
+            of(&names, 0).unwrap(),
+            r"\u{1b}[2J (process 7) and zeek (process 7)"
+        );
+    }
+
+    #[test]
+    fn hidden_owners_count_unless_the_daemon_explains_them() {
+        assert_eq!(of(&[None, None], 2), None);
+        assert!(of(&[None, None], 1).is_some());
+        assert!(of(&[None, Some("trawl-captured")], 1).is_some());
+    }
+}
