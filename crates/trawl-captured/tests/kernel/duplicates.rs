@@ -103,7 +103,7 @@ async fn different_frames_are_no_duplicates_and_erspan_is_recognized() {
 }
 
 /// A frame in ERSPAN type II.
-fn erspan(sequence: u32, inner: &[u8]) -> Vec<u8> {
+pub fn erspan(sequence: u32, inner: &[u8]) -> Vec<u8> {
     let mut out = vec![2, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 2, 8, 0];
     let length = (20 + 8 + 8 + inner.len()) as u16;
     out.extend([0x45, 0]);

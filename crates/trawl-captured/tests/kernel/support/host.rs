@@ -178,7 +178,11 @@ impl TestHost {
             .arg(file);
         let mut child = KillOnDrop::spawn(command.stderr(Stdio::piped()));
         let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
-        let first = lines.next().unwrap().unwrap();
+        let first = lines
+            .by_ref()
+            .map(Result::unwrap)
+            .find(|line| !line.contains("data link type"))
+            .unwrap();
         assert!(first.contains("listening on"), "{first}");
         std::thread::spawn(move || lines.for_each(drop));
         Tcpdump(child, file.to_owned())
