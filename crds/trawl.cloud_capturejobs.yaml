@@ -87,6 +87,11 @@ spec:
       name: SHA256
       priority: 1
       type: string
+    - description: Whether the switch lost frames during the capture.
+      jsonPath: .status.conditions[?(@.type=="MirrorComplete")].reason
+      name: Mirror
+      priority: 1
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:

@@ -41,7 +41,8 @@ use crate::quantities::{ByteSize, GoDuration};
     printcolumn = r#"{"name":"Stop","type":"string","priority":1,"description":"Why the capture ended.","jsonPath":".status.runnerResult.stopReason"}"#,
     printcolumn = r#"{"name":"Reason","type":"string","priority":1,"description":"Why the capture failed.","jsonPath":".status.failure.reason"}"#,
     printcolumn = r#"{"name":"Requester","type":"string","priority":1,"description":"User who requested the capture.","jsonPath":".metadata.annotations.trawl\\.cloud/requester"}"#,
-    printcolumn = r#"{"name":"SHA256","type":"string","priority":1,"description":"SHA-256 of the capture file.","jsonPath":".status.sha256"}"#
+    printcolumn = r#"{"name":"SHA256","type":"string","priority":1,"description":"SHA-256 of the capture file.","jsonPath":".status.sha256"}"#,
+    printcolumn = r#"{"name":"Mirror","type":"string","priority":1,"description":"Whether the switch lost frames during the capture.","jsonPath":".status.conditions[?(@.type==\"MirrorComplete\")].reason"}"#
 )]
 #[serde(rename_all = "camelCase")]
 pub struct CaptureJobSpec {

@@ -24,7 +24,7 @@ async fn the_printed_columns_are_the_documented_ones() {
             ),
             (
                 "capturejobs",
-                "Name Type Tap Node Phase Size Expires Age Created Event Window Packets Stop Reason Requester SHA256",
+                "Name Type Tap Node Phase Size Expires Age Created Event Window Packets Stop Reason Requester SHA256 Mirror",
             ),
             ("portmirrors", "Name Provider Target Phase Verified Age"),
         ] {
@@ -66,7 +66,7 @@ async fn the_printed_cells_hold_what_the_columns_promise() {
             json!("2999-01-01T00:00:00Z"),
         ];
         assert_eq!(cells[..7], expected);
-        assert_eq!(json!(cells[9..]), json!(["FlowNotOnTap", null, 7, null, null, null, null]));
+        assert_eq!(json!(cells[9..]), json!(["FlowNotOnTap", null, 7, null, null, null, null, null]));
     })
     .await;
 }

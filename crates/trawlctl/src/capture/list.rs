@@ -1,13 +1,14 @@
 //! `trawlctl capture list`.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::ListParams;
 use kube::core::Request;
 use kube::{Client, Resource};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use trawl_api::conditions::ConditionStatus;
+use trawl_api::conditions::{ConditionStatus, find};
 use trawl_api::names::REQUESTER_ANNOTATION;
-use trawl_api::{CaptureJob, ConditionType, Reason};
+use trawl_api::{CaptureJob, CaptureJobStatus, ConditionType, Reason};
 use trawl_artifact::verdict::Finding;
 
 use crate::Failure;
@@ -25,6 +26,14 @@ pub async fn list(cluster_args: &ClusterArgs, args: &CaptureListArgs) -> Result<
         _ => selected(&client, &namespace, &fields).await,
     };
     print_list(found, &args.list, &namespace)
+}
+
+/// The condition that a list shows as the warning of a capture.
+pub fn list_warning(status: &CaptureJobStatus) -> Option<&Condition> {
+    let mirror = find(&status.conditions, ConditionType::MirrorComplete);
+    status
+        .content_warning()
+        .or(mirror.filter(|mirror| mirror.reason == Reason::MirrorOversubscribed.as_str()))
 }
 
 /// Reads whole jobs only if the CRD is of an older release, which lacks the columns of `-o wide`.
@@ -94,6 +103,7 @@ impl Table {
         let conditions = [
             ("Event", ConditionType::EventCaptured),
             ("Window", ConditionType::WindowCovered),
+            ("Mirror", ConditionType::MirrorComplete),
         ];
         let conditions = conditions.into_iter().filter_map(|(column, type_)| {
             Some(condition(
@@ -127,7 +137,8 @@ fn condition(type_: ConditionType, reason: &str) -> Value {
     let status = match Finding::from_wire(reason).map(Finding::is_captured) {
         Some(Some(true)) => ConditionStatus::True,
         Some(None) => ConditionStatus::Unknown,
-        None if reason == Reason::WindowCovered.as_str() => ConditionStatus::True,
+        None if reason == type_.as_str() => ConditionStatus::True,
+        None if reason == Reason::NotMeasured.as_str() => ConditionStatus::Unknown,
         _ => ConditionStatus::False,
     };
     json!({
@@ -168,6 +179,24 @@ mod tests {
     async fn wide_list_reads_whole_jobs_only_with_an_older_crd() {
         assert_eq!(wide_requests(&["Name", "SHA256"]).await, 1);
         assert_eq!(wide_requests(&["Name"]).await, 2);
+    }
+
+    #[test]
+    fn list_warns_when_the_switch_lost_frames() {
+        let names = ["Name", "Type", "Tap", "Mirror"].map(|name| json!({"name": name}));
+        let table: Table = serde_json::from_value(json!({"columnDefinitions": names})).unwrap();
+        for (reason, warns) in [
+            ("MirrorOversubscribed", true),
+            ("MirrorComplete", false),
+            ("NotMeasured", false),
+        ] {
+            let cells = ["j", "Manual", "t", reason].map(Value::from).into();
+            let row = table
+                .summary(&Row { cells })
+                .unwrap()
+                .row(jiff::Timestamp::UNIX_EPOCH);
+            assert_eq!(row.iter().any(|cell| cell == reason), warns, "{reason}");
+        }
     }
 
     #[test]

@@ -22,7 +22,7 @@ impl Printable for CaptureJob {
             .runner_result
             .as_ref()
             .and_then(|result| result.stop_reason);
-        let warning = status.content_warning().map(|condition| condition.reason.clone());
+        let warning = super::list_warning(&status).map(|condition| condition.reason.clone());
         let warning = warning.or_else(|| is_empty(&status).then(|| NO_PACKETS.into()));
         vec![
             self.name_any(),

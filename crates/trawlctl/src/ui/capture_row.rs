@@ -11,7 +11,7 @@ use trawl_api::{CaptureJob, ConditionType, ImmutablePolicyReference, JobPhase, a
 use trawl_policy::drill;
 
 use super::watch::{CacheEntry, Preview};
-use crate::capture::{NO_PACKETS, event_of, is_empty, waiting_for};
+use crate::capture::{NO_PACKETS, event_of, is_empty, list_warning, waiting_for};
 use crate::search::packets::CaptureState;
 
 /// Captures on one page.
@@ -85,7 +85,7 @@ impl CacheEntry for CaptureRow {
         let policy = spec.policy_ref;
         let failure = status.failure.as_ref().map(|failure| failure.reason.to_string());
         let reason = failure.or_else(|| Some(waiting_for(&status)?.reason.clone()));
-        let warning = status.content_warning().cloned().map(Box::new);
+        let warning = list_warning(&status).cloned().map(Box::new);
         let is_empty = is_empty(&status);
 
         let moment = spec

@@ -56,6 +56,11 @@ impl Warning {
                 title: "Window not covered",
                 ..warning
             },
+            Some(ConditionType::MirrorComplete) => Self {
+                level: Level::Warn,
+                title: "Switch lost frames",
+                ..warning
+            },
             _ => warning,
         }
     }
@@ -108,6 +113,20 @@ mod tests {
             }
             assert_eq!(row.matches(&["nopackets"]), expected.is_some());
         }
+    }
+
+    #[test]
+    fn list_warns_when_the_switch_lost_frames() {
+        let condition = json!({"type": "MirrorComplete", "status": "False", "reason": "MirrorOversubscribed", "message": "",
+            "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let job = json!({"metadata": {}, "spec": {"tapRef": {"name": "t"}, "duration": "1s", "maxSize": "1Mi"},
+            "status": {"conditions": [condition]}});
+        let row = CaptureRow::new(
+            serde_json::from_value(job).unwrap(),
+            None,
+            jiff::Timestamp::UNIX_EPOCH,
+        );
+        assert_eq!(Warning::of_row(&row).unwrap().title, "Switch lost frames");
     }
 
     #[test]
