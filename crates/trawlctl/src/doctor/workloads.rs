@@ -3,7 +3,7 @@
 use k8s_openapi::api::admissionregistration::v1::{
     MutatingWebhookConfiguration, ValidatingWebhookConfiguration, WebhookClientConfig,
 };
-use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
+use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, DeploymentStatus};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
@@ -57,8 +57,22 @@ async fn check_deployment(context: &CheckContext, name: &'static str, object: &s
     if let Some(message) = refused_pods::of_deployment(&status) {
         return refused_pods::check(name, &context.namespace, &message);
     }
+    if let Some(found) = unfinished_rollout(&status, wanted) {
+        let advice = format!(
+            "if this lasts, the new pod crashes or cannot start; see why: kubectl -n {} get pods -l app.kubernetes.io/name={object}",
+            context.namespace
+        );
+        return Check::warn(name, found, advice);
+    }
     let ready = status.ready_replicas.unwrap_or(0);
     check_replicas(context, name, object, ready, wanted, meaning)
+}
+
+/// The old pods stay ready for as long as their replacement fails.
+fn unfinished_rollout(status: &DeploymentStatus, wanted: i32) -> Option<String> {
+    let (all, ready) = (status.replicas?, status.ready_replicas?);
+    (wanted > 0 && ready >= wanted && all > ready)
+        .then(|| format!("{ready} of {wanted} ready, but a new pod is not"))
 }
 
 async fn check_captured(context: &CheckContext) -> Check {
@@ -182,4 +196,25 @@ async fn check_webhooks(context: &CheckContext) -> Check {
         );
     }
     Check::ok(WEBHOOKS, format!("all {} have a CA bundle", configs.len()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn warns_when_a_new_pod_fails_beside_the_old_one() {
+        for (all, ready, warns) in [(2, 1, true), (1, 1, false), (2, 2, false), (2, 0, false)] {
+            let status = DeploymentStatus {
+                replicas: Some(all),
+                ready_replicas: Some(ready),
+                ..DeploymentStatus::default()
+            };
+            assert_eq!(
+                unfinished_rollout(&status, 1).is_some(),
+                warns,
+                "{ready} of {all}"
+            );
+        }
+    }
 }
