@@ -202,10 +202,7 @@ impl Outbox {
         let progress = self.progress.lock();
         OutboxState {
             waiting: progress.in_journals + progress.backlog.unsent_observations(),
-            waiting_since: progress
-                .backlog
-                .next_unsent()
-                .map(|batch| batch.summary.spooled_at),
+            waiting_since: progress.backlog.waiting_since(),
             ..progress.state.clone()
         }
     }

@@ -1,6 +1,7 @@
 //! Answers the requests of the search API. A row can be stored more than once, so every list and count goes by `id`.
 
 mod alerts;
+mod blind_periods;
 mod context;
 mod follow;
 mod host;
@@ -133,7 +134,11 @@ impl<'a> Search<'a> {
     }
 
     async fn coverage(&self, filter: &Filter) -> Result<Coverage, EngineError> {
-        let oldest = format!("{{format={}}} | stats min(_time) oldest", logsql::quote(FORMAT));
+        let oldest = format!(
+            "{{format={},observation_type!={}}} | stats min(_time) oldest",
+            logsql::quote(FORMAT),
+            logsql::quote(row::BLIND)
+        );
         let second = |time: Option<Timestamp>, default| time.map_or(default, Timestamp::as_second).max(0);
         // The worker's gaps have no tap, and can concern any.
         let sensors = match logsql::sensors(filter) {
@@ -148,11 +153,17 @@ impl<'a> Search<'a> {
             second(filter.since, 0),
             second(filter.until, Timestamp::MAX.as_second()),
         );
-        let (oldest, gaps) = tokio::try_join!(self.rows(&oldest), self.top(&gaps, MAX_GAPS, read_gap))?;
+        let (oldest, gaps, blind) = tokio::try_join!(
+            self.rows(&oldest),
+            self.top(&gaps, MAX_GAPS, read_gap),
+            self.blind_periods(filter, 0)
+        )?;
         Ok(Coverage {
             stored_since: oldest.first().and_then(|row| value(row, "oldest")),
             gaps: gaps.items,
             unreadable: 0,
+            blind_periods: blind.items,
+            blind_periods_truncated: blind.truncated,
         })
     }
 

@@ -10,6 +10,8 @@ use trawl_events::Observation;
 use trawl_events::details::ObservationType;
 use trawl_events::text::Text;
 
+use crate::filter::{Filter, selects};
+
 /// What the engine lacks of the searched period. Without it, an empty answer would read as "nothing happened".
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage {
@@ -19,6 +21,52 @@ pub struct Coverage {
     pub gaps: Vec<Gap>,
     /// Matching rows that are no valid observations, and are left out.
     pub unreadable: u64,
+    /// The periods that concern the search, the oldest first. Older gateways and sensors report none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub blind_periods: Vec<BlindPeriod>,
+    /// Whether the shortest periods are left out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub blind_periods_truncated: bool,
+}
+
+/// A time in which a sensor missed all or a part of the traffic.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlindPeriod {
+    pub tap: Text,
+    pub node: Text,
+    /// The kind of the problem, such as `LinkDown`. Later versions can add kinds.
+    pub kind: Text<32>,
+    /// Absent: the problem concerns all analyzers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub analyzer: Option<Text<32>>,
+    pub message: Text<512>,
+    pub from: Timestamp,
+    pub to: Timestamp,
+    /// Whether it had not ended at `to`.
+    pub ongoing: bool,
+    /// Whether the problem came and went.
+    pub intermittent: bool,
+}
+
+impl BlindPeriod {
+    /// Equal for all periods of one problem of one sensor.
+    pub fn problem(&self) -> [&str; 4] {
+        [
+            self.tap.as_str(),
+            self.node.as_str(),
+            self.kind.as_str(),
+            self.analyzer.as_ref().map_or("", Text::as_str),
+        ]
+    }
+
+    /// Whether it overlaps the time, taps, nodes and types of a search. A period without a node concerns all nodes.
+    pub fn concerns(&self, filter: &Filter) -> bool {
+        filter.since.is_none_or(|since| self.ongoing || since < self.to)
+            && filter.until.is_none_or(|until| self.from < until)
+            && selects(&filter.taps, self.tap.as_str())
+            && (self.node.as_str().is_empty() || selects(&filter.nodes, self.node.as_str()))
+            && filter.depends_on(self.analyzer.as_ref().map(Text::as_str))
+    }
 }
 
 /// Observations that never reached the engine.
@@ -233,4 +281,7 @@ pub struct Update {
     pub skipped: u64,
     /// Where the next request continues.
     pub cursor: u64,
+    /// The periods that have begun, lasted or ended meanwhile. A period can be in more than one update.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub blind_periods: Vec<BlindPeriod>,
 }

@@ -15,7 +15,7 @@ const MAX_ATTEMPTS: u32 = 5;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     pub rows: u64,
-    /// The rows that are no gaps. Losing a gap must not cause another.
+    /// The rows that are neither gaps nor blind periods. Losing a gap must not cause another.
     pub observations: u64,
     pub span: Span,
     pub spooled_at: Timestamp,
@@ -93,6 +93,15 @@ impl Backlog {
             sequence: *sequence,
             summary: batch.summary,
         })
+    }
+
+    /// When the oldest unsent batch with observations was made.
+    pub fn waiting_since(&self) -> Option<Timestamp> {
+        let oldest = self
+            .unsent
+            .values()
+            .find(|batch| batch.summary.observations > 0)?;
+        Some(oldest.summary.spooled_at)
     }
 
     pub fn unsent_observations(&self) -> u64 {

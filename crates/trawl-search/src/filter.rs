@@ -36,6 +36,30 @@ pub struct Filter {
     pub community_ids: Vec<Word>,
 }
 
+impl Filter {
+    /// Whether this analyzer writes observations that can match. `None` stands for any analyzer of a sensor.
+    pub fn depends_on(&self, analyzer: Option<&str>) -> bool {
+        use ObservationType::{ClusterFlow, Log, Signature, Weird};
+        let types = match self.types.as_slice() {
+            [] => ObservationType::ALL,
+            types => types,
+        };
+        let needs_alerts = !self.severities.is_empty() || !self.rules.is_empty();
+        types.iter().any(|type_| match type_ {
+            Signature => analyzer != Some("Zeek"),
+            _ if needs_alerts => false,
+            ClusterFlow => false,
+            Weird | Log => true,
+            _ => analyzer != Some("Suricata"),
+        })
+    }
+}
+
+/// Whether the taps or the nodes of a [`Filter`] include this name.
+pub fn selects(words: &[Word], name: &str) -> bool {
+    words.is_empty() || words.iter().any(|word| word.as_str() == name)
+}
+
 /// Why a text is no value of a filter. It does not repeat the text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ValueError {

@@ -5,7 +5,7 @@
 //! | [`filter`], [`request`] | what a user asks the gateway, as typed values and as a URL |
 //! | [`answer`] | what the gateway answers |
 //! | [`join`] | which records belong to an alert or a connection |
-//! | [`row`] | how observations, decisions, archive outcomes and gaps are stored in the engine |
+//! | [`row`] | how observations, decisions, archive outcomes, gaps and blind periods are stored in the engine |
 //! | [`delivery`], [`backlog`] | how sensors hand rows to the worker, and learn that they are on the engine's disk |
 #![forbid(unsafe_code)]
 

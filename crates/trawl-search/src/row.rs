@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 use serde_json::{Value, json};
 use trawl_artifact::archive::{ArchiveOutcome, ArchiveRequest};
@@ -14,9 +14,10 @@ use trawl_events::Observation;
 use trawl_events::details::{Details, Log, ObservationType};
 use trawl_events::observation::{Duplication, Flow, SchemaVersion, Source, Tap};
 
-use crate::answer::{Archived, Decision};
+use crate::answer::{Archived, BlindPeriod, Decision};
 use crate::delivery::Span;
 use crate::filter::{Id, Name};
+use crate::join::shift;
 
 /// Value of the field `format`, which sets Trawl's rows apart in an engine that has others.
 pub const FORMAT: &str = "trawl.search/v1";
@@ -24,6 +25,12 @@ pub const FORMAT: &str = "trawl.search/v1";
 pub const DECISION: &str = "decision";
 pub const ARCHIVED: &str = "archived";
 pub const GAP: &str = "gap";
+pub const BLIND: &str = "blind";
+
+/// How often a sensor stores a blind period that lasts.
+pub const BLIND_RENEWAL: SignedDuration = SignedDuration::from_secs(60);
+/// A blind period that is neither renewed nor ended counts for so long after its last row.
+pub const BLIND_LEASE: SignedDuration = SignedDuration::from_secs(90);
 
 /// A row as the engine returns it.
 pub type Fields = BTreeMap<String, String>;
@@ -82,6 +89,20 @@ struct GapRow<'a> {
     from: i64,
     to: i64,
     count: u64,
+    _msg: &'a str,
+}
+
+#[derive(Serialize)]
+struct BlindRow<'a> {
+    _time: Timestamp,
+    observation_type: &'static str,
+    kind: &'a str,
+    analyzer: &'a str,
+    /// Seconds since the epoch, rounded outwards.
+    from: i64,
+    to: i64,
+    ongoing: bool,
+    intermittent: bool,
     _msg: &'a str,
 }
 
@@ -180,6 +201,47 @@ pub fn write_gap(now: Timestamp, span: Span, count: u64, cause: &str, output: &m
         _msg: cause,
     };
     write(&row, output);
+}
+
+/// Appends the row with the state of a blind period at `time`, which is not before its `to`. The worker sets its tap and
+/// node.
+pub fn write_blind_period(time: Timestamp, period: &BlindPeriod, output: &mut Vec<u8>) {
+    let row = BlindRow {
+        _time: time,
+        observation_type: BLIND,
+        kind: period.kind.as_str(),
+        analyzer: period.analyzer.as_ref().map_or("", |name| name.as_str()),
+        from: period.from.as_second(),
+        to: period.to.as_second() + i64::from(period.to.subsec_nanosecond() > 0),
+        ongoing: period.ongoing,
+        intermittent: period.intermittent,
+        _msg: period.message.as_str(),
+    };
+    write(&row, output);
+}
+
+/// The period whose newest row this is; `None` when the row is invalid.
+pub fn read_blind_period(fields: &Fields, now: Timestamp) -> Option<BlindPeriod> {
+    let text = |name: &str| {
+        fields
+            .get(name)
+            .map(String::as_str)
+            .filter(|text| !text.is_empty())
+    };
+    let time = |name| Timestamp::from_second(text(name)?.parse().ok()?).ok();
+    let (to, is_open) = (time("to")?, text("ongoing") == Some("true"));
+    let expires = if is_open { shift(to, BLIND_LEASE) } else { to };
+    Some(BlindPeriod {
+        tap: text("tap.name")?.into(),
+        node: text("target.node")?.into(),
+        kind: text("kind")?.into(),
+        analyzer: text("analyzer").map(Into::into),
+        message: text("_msg").unwrap_or_default().into(),
+        from: time("from").filter(|from| *from <= to)?,
+        to: now.clamp(to, expires),
+        ongoing: is_open && now < expires,
+        intermittent: text("intermittent") == Some("true"),
+    })
 }
 
 /// The DNS query, TLS server name or HTTP host of an observation.
@@ -298,6 +360,17 @@ mod tests {
             let line = line_of(observation);
             assert_eq!(Head::of(&line), Some(Head { time, is_essential }));
             assert!((0..line.len()).all(|length| Head::of(&line[..length]).is_none()));
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn blind_period_of_any_row_never_ends_before_it_begins(
+            from in "-?[0-9]{1,13}|.{0,3}", to in "-?[0-9]{1,13}|253402207200", ongoing in "true|.{0,3}",
+        ) {
+            let row = json!({"tap.name": "t", "target.node": "n", "kind": "k", "from": from, "to": to, "ongoing": ongoing});
+            let period = read_blind_period(&serde_json::from_value(row).unwrap(), Timestamp::UNIX_EPOCH);
+            assert!(period.is_none_or(|period| period.from <= period.to));
         }
     }
 

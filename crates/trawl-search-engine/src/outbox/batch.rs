@@ -4,13 +4,16 @@ use std::io::Write;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
+use trawl_search::answer::BlindPeriod;
 use trawl_search::backlog::Summary;
 use trawl_search::delivery::Span;
+use trawl_search::join::shift;
 use trawl_search::row;
 
 use super::losses::Gaps;
+use crate::logsql::LAST_TIME;
 
 pub const SUFFIX: &str = ".batch";
 pub const MAX_HEADER_BYTES: u64 = 1024;
@@ -28,7 +31,8 @@ struct Header {
 pub struct Draft {
     rows: Vec<u8>,
     count: u64,
-    gaps: u64,
+    /// Gaps and blind periods, which are no observations.
+    uncounted: u64,
     span: Option<Span>,
 }
 
@@ -40,7 +44,27 @@ impl Draft {
             let mut line = Vec::new();
             row::write_gap(now, gap.span, gap.count, &loss.to_string(), &mut line);
             draft.add(&line, now);
-            draft.gaps += 1;
+            draft.uncounted += 1;
+        }
+        draft
+    }
+
+    pub fn of_blind_periods(periods: &[BlindPeriod], now: Timestamp) -> Self {
+        let mut draft = Self::default();
+        for period in periods {
+            // The newest row of a period counts, also after the clock was set back.
+            let (time, mut line) = (
+                now.max(shift(
+                    period.to,
+                    SignedDuration::from_nanos((!period.ongoing).into()),
+                )),
+                Vec::new(),
+            );
+            // The engine would for ever refuse a batch that has only later times.
+            let time = time.min(LAST_TIME);
+            row::write_blind_period(time, period, &mut line);
+            draft.add(&line, time);
+            draft.uncounted += 1;
         }
         draft
     }
@@ -59,7 +83,7 @@ impl Draft {
     pub fn summary(&self, now: Timestamp) -> Option<Summary> {
         Some(Summary {
             rows: self.count,
-            observations: self.count - self.gaps,
+            observations: self.count - self.uncounted,
             span: self.span?,
             spooled_at: now,
         })

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use jiff::Timestamp;
 use serde::de::IgnoredAny;
 use tokio_util::sync::CancellationToken;
+use trawl_search::answer::BlindPeriod;
 use trawl_search::backlog::Summary;
 use trawl_search::delivery::{BATCH_BYTES, Span};
 use trawl_search::row::Head;
@@ -151,6 +152,17 @@ impl Outbox {
         {
             self.progress.lock().unspooled_gaps.merge(gaps);
         }
+    }
+
+    /// Spools blind periods as a batch of their own, which is in no count of observations. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The spool did not take them.
+    pub fn add_blind_periods(&self, periods: &[BlindPeriod], now: Timestamp) -> Result<(), Loss> {
+        let draft = Draft::of_blind_periods(periods, now);
+        draft
+            .summary(now)
+            .map_or(Ok(()), |summary| self.push(&draft, summary))
     }
 
     fn push(&self, draft: &Draft, summary: Summary) -> Result<(), Loss> {

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use trawl_search::Filter;
-use trawl_search::answer::Update;
+use trawl_search::answer::{BlindPeriod, Update};
 use trawl_search::delivery::{MAX_RECEIPTS, Receipt};
 use trawl_search::join::shift;
 use trawl_search::row;
 
-use super::{DAY, TIMEOUT, value};
+use super::{DAY, Search, TIMEOUT, value};
 use crate::engine::{Engine, EngineError};
 use crate::logsql;
 
@@ -24,6 +24,8 @@ const OVERLAP: Duration = Duration::from_secs(30);
 const MAX_ROWS: u64 = 2000;
 /// A follower that is so many rows behind skips them, and so stays live in a flood.
 const MAX_BACKLOG: u64 = 30 * MAX_ROWS;
+/// One of so many polls also asks for blind periods.
+const POLLS_PER_BLIND_QUERY: u64 = 10;
 
 /// The oldest inserts whose rows fit into an update, and at least one.
 fn next_inserts(mut waiting: BTreeMap<Receipt, u64>) -> BTreeMap<Receipt, u64> {
@@ -37,7 +39,12 @@ fn next_inserts(mut waiting: BTreeMap<Receipt, u64>) -> BTreeMap<Receipt, u64> {
 /// The position of one client.
 #[derive(Debug)]
 pub struct Follower {
+    filter: Filter,
     matching: String,
+    polls: u64,
+    first_receipt: Receipt,
+    /// The result of the last query for them.
+    blind_periods: Vec<BlindPeriod>,
     cursor: Receipt,
     /// Matching rows of each recent insert, when it was fetched.
     counts: BTreeMap<Receipt, u64>,
@@ -52,9 +59,14 @@ impl Follower {
             since: filter.since.or(Some(shift(now, -DAY))),
             ..filter.clone()
         };
+        let cursor = cursor.unwrap_or(now.as_microsecond().unsigned_abs());
         Self {
             matching: logsql::observations(&filter),
-            cursor: cursor.unwrap_or(now.as_microsecond().unsigned_abs()),
+            filter,
+            polls: 0,
+            first_receipt: cursor.saturating_sub(OVERLAP.as_micros() as u64),
+            blind_periods: Vec::new(),
+            cursor,
             counts: BTreeMap::new(),
             sent: HashMap::new(),
         }
@@ -77,6 +89,15 @@ impl Follower {
             .filter_map(|row| Some((value(row, "receipt")?, value(row, "total")?)));
         let changed = counts.filter(|(receipt, rows)| self.counts.get(receipt) != Some(rows));
         let changed = next_inserts(changed.take(MAX_RECEIPTS).collect());
+        let periods = match self.polls % POLLS_PER_BLIND_QUERY {
+            0 => Some(
+                Search::new(engine, Timestamp::now())
+                    .blind_periods(&self.filter, self.first_receipt)
+                    .await?
+                    .items,
+            ),
+            _ => None,
+        };
         let mut update = Update::default();
         if !changed.is_empty() {
             let receipts = logsql::one_of("receipt", &Vec::from_iter(changed.keys()));
@@ -94,6 +115,16 @@ impl Follower {
                 }
             }
         }
+        if let Some(periods) = periods {
+            update.blind_periods.extend(
+                periods
+                    .iter()
+                    .filter(|period| !self.blind_periods.contains(period))
+                    .cloned(),
+            );
+            self.blind_periods = periods;
+        }
+        self.polls += 1;
         self.cursor = changed.keys().copied().fold(self.cursor, Receipt::max);
         self.counts.extend(changed);
         update.cursor = self.cursor;
