@@ -9,6 +9,7 @@
 //! | `analyzer` | runs an analyzer through [`trawl_analyzer`], whose observations go to standard output and to `destinations` |
 //! | [`alerts`] | pushes alerts from their spool to the worker |
 //! | [`search`] | delivers observations from their spool to the search engine |
+//! | `blind_periods` | adds the periods in which traffic was missed to that spool |
 //! | `policies` | follows the armed policies of the tap, and stores them for a restart |
 //! | `archive` | passes the events whose flows are archived to the capture daemon |
 //! | `reservations` | places reservations at the capture daemon, for captures whose pods have not started |
@@ -19,6 +20,7 @@
 pub mod alerts;
 mod analyzer;
 mod archive;
+mod blind_periods;
 pub mod cli;
 mod context;
 mod destinations;

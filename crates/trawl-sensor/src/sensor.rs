@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{join, join3, try_join_all};
+use futures::future::{join, join3, try_join, try_join_all};
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use trawl_analyzer::managed::state::state_directory;
@@ -22,7 +22,7 @@ use crate::interface::{Interface, InterfaceState};
 use crate::reservations::Reservations;
 use crate::search::ThroughWorker;
 use crate::states::States;
-use crate::{orders, policies};
+use crate::{blind_periods, orders, policies};
 
 impl Sensor {
     /// Runs until `stop` resolves.
@@ -50,7 +50,8 @@ impl Sensor {
             outbox: Some(outbox.clone()),
         };
         let heartbeat = Heartbeat::new(&self, states.clone());
-        let (send_previous, previous) = oneshot::channel();
+        let (send_previous, reported) = oneshot::channel();
+        let [(to_interface, previous), (to_periods, last_report)] = [(); 2].map(|()| oneshot::channel());
 
         let [stopping, analyzers_stopped, ended] = [(); 3].map(|()| CancellationToken::new());
         let (reservations, place_reservations) = Reservations::new(&self);
@@ -75,9 +76,16 @@ impl Sensor {
             analyzer::run(&self, spec, &states, destinations.clone(), report, &stopping)
         });
         let analyzers: Vec<_> = analyzers.collect();
+        let record = blind_periods::run(
+            state.join("blind-periods.json"),
+            outbox.clone(),
+            blind_periods::sampler(states.clone()),
+            last_report,
+            stopping.clone(),
+        );
         // The archive needs the interface for the last alerts, and the outbox for their outcomes.
         let analyze = async {
-            try_join_all(analyzers).await?;
+            try_join(try_join_all(analyzers), on_thread(async move || record.await)).await?;
             states.archiver.drain(self.timing.drain_timeout).await;
             anyhow::Ok(())
         };
@@ -106,11 +114,23 @@ impl Sensor {
                     .1
             },
             async {
-                heartbeat.run(send_previous, &ended).await;
+                join(
+                    heartbeat.run(send_previous, &ended),
+                    forward(reported, [to_interface, to_periods]),
+                )
+                .await;
                 Ok(())
             },
         )?;
         Ok(())
+    }
+}
+
+/// Passes one value on to two tasks.
+async fn forward<T: Clone>(from: oneshot::Receiver<T>, to: [oneshot::Sender<T>; 2]) {
+    let Ok(value) = from.await else { return };
+    for sender in to {
+        let _ = sender.send(value.clone());
     }
 }
 
