@@ -50,7 +50,7 @@ pub(super) fn assemble(flow: &StoredFlow) -> AssembledFlow<'_> {
     let window = from_ns..until_ns.max(from_ns.saturating_add(1));
     parts.retain(|part| part.period.start < window.end);
 
-    let mut gaps = gaps::within(&remaining_gaps(&parts), &window);
+    let mut gaps = gaps::within(&remaining_gaps(&parts, &packets), &window);
     let cause = if flow.is_cut {
         OmissionCause::FlowLimit
     } else {
@@ -123,19 +123,23 @@ fn distinct_packets<'a>(parts: &[&'a FlowPart]) -> Vec<Packet<'a>> {
 }
 
 /// The gaps of the parts that no other part fills. Counts stay only where they cannot be too high.
-fn remaining_gaps(parts: &[&FlowPart]) -> Vec<Gap> {
+fn remaining_gaps(parts: &[&FlowPart], packets: &[Packet<'_>]) -> Vec<Gap> {
     let complete = Periods::from_iter(
         parts
             .iter()
             .flat_map(|part| Periods::of(&part.gaps).missing_in(&part.period)),
     );
-    let mut stated = Vec::from_iter(parts.iter().flat_map(|part| &part.gaps));
-    stated.sort_by_key(|gap| gap.period.start);
+    let mut stated = Vec::from_iter(
+        parts
+            .iter()
+            .flat_map(|part| part.gaps.iter().map(move |gap| (part, gap))),
+    );
+    stated.sort_by_key(|(_, gap)| gap.period.start);
     let (mut remaining, mut counted_until_ns) = (Vec::new(), 0);
-    for gap in stated {
+    for (part, gap) in stated {
         if gap.packets > 0 && gap.period.start >= counted_until_ns && !complete.overlaps(&gap.period) {
             counted_until_ns = gap.period.end;
-            remaining.push(gap.clone());
+            remaining.push(without_found(gap, part, packets));
         } else {
             let periods = complete.missing_in(&gap.period).into_iter();
             remaining.extend(periods.map(|period| Gap {
@@ -149,6 +153,21 @@ fn remaining_gaps(parts: &[&FlowPart]) -> Vec<Gap> {
     remaining
 }
 
+/// Takes off the counts of a gap what other parts have in its period, such as the packets of one queue.
+fn without_found(gap: &Gap, part: &FlowPart, packets: &[Packet<'_>]) -> Gap {
+    let add =
+        |(count, bytes): (u64, u64), packet: Packet<'_>| (count + 1, bytes + u64::from(packet.wire_length));
+    let later = &packets[packets.partition_point(|packet| packet.stamp_ns < gap.period.start)..];
+    let is_within = |packet: &Packet<'_>| gap.period.contains(&packet.stamp_ns);
+    let all = later.iter().copied().take_while(is_within).fold((0, 0), add);
+    let own = part.records.packets().filter(is_within).fold((0, 0), add);
+    Gap {
+        packets: gap.packets.saturating_sub(all.0 - own.0),
+        bytes: gap.bytes.saturating_sub(all.1 - own.1),
+        ..gap.clone()
+    }
+}
+
 /// The sum of a loss counter, which is too high where parts overlap. 0 only if every part has measured that.
 fn lost(parts: &[&FlowPart], count: fn(&FlowPart) -> Option<u64>) -> Option<u64> {
     let known = parts
@@ -156,4 +175,47 @@ fn lost(parts: &[&FlowPart], count: fn(&FlowPart) -> Option<u64>) -> Option<u64>
         .filter_map(|part| count(part))
         .reduce(u64::saturating_add)?;
     (known > 0 || parts.iter().all(|part| count(part).is_some())).then_some(known)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn packet_that_another_part_has_does_not_count_as_cut() {
+        let cut = Gap {
+            packets: 2,
+            bytes: 120,
+            ..Gap::new(OmissionCause::FlowLimit, 10..30)
+        };
+        let found = [Packet {
+            stamp_ns: 25,
+            wire_length: 60,
+            queue: None,
+            bytes: &[],
+        }];
+        let first = FlowPart {
+            period: 0..20,
+            gaps: gaps::of_part([&cut], &(0..20)),
+            ..FlowPart::default()
+        };
+        for (gaps, bytes) in [
+            (vec![], 0),
+            (vec![Gap::new(OmissionCause::FlowLimit, 20..40)], 60),
+        ] {
+            let second = FlowPart {
+                period: 20..40,
+                gaps,
+                records: found[..].into(),
+                ..FlowPart::default()
+            };
+            assert_eq!(
+                remaining_gaps(&[&first, &second], &found)
+                    .iter()
+                    .map(|gap| gap.bytes)
+                    .sum::<u64>(),
+                bytes
+            );
+        }
+    }
 }

@@ -255,7 +255,9 @@ impl Follower {
         self.connection.add(&packet);
         self.uncut_until_ns = self.uncut_until_ns.min(packet.stamp_ns);
         match (self.gaps.last_mut(), limit::gap_of(&[packet])) {
-            (Some(last), Some(gap)) if last.cause == gap.cause && last.period.end > self.uncut_until_ns => {
+            (Some(last), Some(gap))
+                if last.packets > 0 && last.cause == gap.cause && last.period.end > self.uncut_until_ns =>
+            {
                 gaps::widen(last, &gap);
             }
             (_, gap) => self.gaps.extend(gap),

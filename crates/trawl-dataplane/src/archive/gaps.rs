@@ -90,3 +90,13 @@ pub(super) fn within<'a>(gaps: impl IntoIterator<Item = &'a Gap>, window: &Range
     };
     gaps.into_iter().filter_map(part).collect()
 }
+
+/// The same for the period of a part. A gap with counts keeps its end, because they hold only for all of it.
+pub(super) fn of_part<'a>(gaps: impl IntoIterator<Item = &'a Gap>, period: &Range<u64>) -> Vec<Gap> {
+    let piece = |gap: &Gap| {
+        within([gap], period)
+            .pop()
+            .map(|piece| if piece.packets > 0 { gap.clone() } else { piece })
+    };
+    gaps.into_iter().filter_map(piece).collect()
+}

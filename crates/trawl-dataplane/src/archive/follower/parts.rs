@@ -108,7 +108,7 @@ impl Follower {
         let period = self.from_ns..tap.reached_ns.min(self.end_ns).max(self.from_ns);
         let (packets, later) = packets.split_at(count_before(period.end));
         gaps::join(&mut self.gaps, 0);
-        let gaps = gaps::within(self.gaps.iter().chain(&tap.outages).chain(&tap.drops), &period);
+        let gaps = gaps::of_part(self.gaps.iter().chain(&tap.outages).chain(&tap.drops), &period);
         (self.records, self.gaps, self.from_ns) = (
             later.into(),
             gaps::within(&self.gaps, &(period.end..u64::MAX)),
@@ -180,7 +180,7 @@ impl Follower {
     /// Divides a period into one or more parts, each between two different stamps.
     fn divide(&self, packets: &[Packet<'_>], period: &Range<u64>, gaps: &[Gap]) -> Vec<FlowPart> {
         let part = |packets: &[Packet<'_>], period: Range<u64>| FlowPart {
-            gaps: gaps::within(gaps, &period),
+            gaps: gaps::of_part(gaps, &period),
             records: packets.into(),
             ..self.empty_part(period)
         };
