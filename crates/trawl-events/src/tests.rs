@@ -178,7 +178,7 @@ fn every_recorded_eve_line_has_its_documented_outcome() {
         Ok(("/details/signature/category", json!(""))),
         Err(Field("alert")),
         Err(Syntax),
-        Err(Syntax),
+        Ok(("/details/signature/rule_id", json!(2_019_401))),
         Err(Syntax),
         Err(Unsupported),
         Ok(("", json!([918_273, 42]))),
@@ -204,9 +204,9 @@ fn every_recorded_eve_line_has_its_documented_outcome() {
     let c = counting.counters;
     assert_eq!(
         (c.accepted, c.unsupported, c.malformed, c.duplicates),
-        (13, 1, 6, 7)
+        (14, 1, 6, 8)
     );
-    assert_eq!(c.by_severity, [1, 8, 0, 0, 1]);
+    assert_eq!(c.by_severity, [1, 9, 0, 0, 1]);
 }
 
 #[test]

@@ -68,6 +68,11 @@ const ZEEK_ALLOWED: &[(&str, &str)] = &[
         "unknown_protocols",
         "analyzer protocol_id protocol_id_num analyzer_history",
     ),
+    // Clients send tokens as subprotocols, and servers repeat them.
+    (
+        "websocket",
+        "host uri user_agent client_extensions server_extensions",
+    ),
 ];
 
 /// The same for the objects of EVE. One record can hold several: `fileinfo` comes with `http` or `email`.
@@ -126,10 +131,15 @@ const EVE_ALLOWED: &[(&str, &str)] = &[
 /// Fields whose names only look sensitive. The cookie of RDP is a user name.
 const HARMLESS: &[(&str, &str)] = &[
     ("dhcp", "msg_types"),
+    ("dnp3", "fc_request fc_reply"),
     ("kerberos", "error_msg"),
-    ("krb5", "msg_type"),
+    ("krb5", "msg_type ticket_encryption"),
+    ("modbus", "request.function_code response.function_code"),
     ("rdp", "cookie client.cookie"),
+    ("smb", "command"),
     ("ssh", "auth_attempts host_key host_key_alg host_key_fingerprint"),
+    ("tftp", "packet"),
+    ("tls", "subject"),
 ];
 
 /// Parts of names that mark a secret.

@@ -151,3 +151,35 @@ fn large_record_is_bounded_and_marked() {
         assert!(log["truncated"] == true && log.to_string().len() < 4300, "{log}");
     }
 }
+
+#[test]
+fn token_in_a_subprotocol_of_websocket_is_removed() {
+    let line = &lines("zeek/websocket/websocket.log")[0];
+    let observation = read(&["*"], false, Format::zeek("websocket"), line).unwrap();
+    assert!(!observation.to_string().contains("SECRET"));
+    assert_eq!(
+        observation["details"]["log"]["fields"],
+        json!({"host": "www.example.com", "uri": "/ws", "user_agent": "curl/8.0"})
+    );
+}
+
+#[test]
+fn key_fields_whose_names_only_look_sensitive_pass() {
+    for (name, object) in [
+        ("tls", json!({"subject": "C=DE, CN=www.example.com"})),
+        ("smb", json!({"command": "SMB2_COMMAND_CREATE"})),
+        ("krb5", json!({"ticket_encryption": "rc4-hmac"})),
+        ("modbus", json!({"request": {"function_code": "RdCoils"}})),
+        ("tftp", json!({"packet": "read"})),
+    ] {
+        let line = json!({"timestamp": "2026-01-02T03:04:05Z", "event_type": name, name: object});
+        let observation = read(&["*"], false, Format::Eve, &line.to_string()).unwrap();
+        assert_eq!(observation["details"]["log"]["fields"][name], object);
+    }
+    let line = zeek_line(r#""fc_request":"READ","fc_reply":"RESPONSE""#);
+    let dnp3 = read(&["*"], false, Format::zeek("dnp3"), &line).unwrap();
+    assert_eq!(
+        dnp3["details"]["log"]["fields"],
+        json!({"fc_request": "READ", "fc_reply": "RESPONSE"})
+    );
+}
