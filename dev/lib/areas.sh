@@ -233,6 +233,8 @@ area_faults() {
 }
 
 area_slow() {
+  set_up "slow: programs" test_programs
+  run_step "slow: false alarms" nextest --profile hours --test evidence --run-ignored only false_alarms::
   set_up "slow: installation" start_installation s3 --port-mirror --disk-history
   run_step slow nextest --profile cluster --test cluster --test-threads 1 --run-ignored only
 }
@@ -314,6 +316,11 @@ area_evidence() {
   set_up "evidence: programs" test_programs
   set_up "evidence: Suricata 8" export_suricata_8
   run_step evidence nextest --profile servers --test evidence
+}
+area_updates() {
+  set_up "updates: programs" test_programs
+  set_up "updates: Suricata 8" export_suricata_8
+  run_step updates nextest --profile hours --test updates --no-capture
 }
 area_hostile() { run_step hostile nextest --profile servers --test hostile; }
 area_vm() {
