@@ -1,4 +1,4 @@
-# A mirror port on one sensor node, watched by both analyzers. Suricata has memory for ET Open and 800,000 open connections.
+# A mirror port on one sensor node, watched by both analyzers. Suricata has memory for ET Open and 640,000 open connections.
 apiVersion: trawl.cloud/v1alpha1
 kind: NetworkTap
 metadata:
@@ -21,7 +21,7 @@ spec:
     suricata:
       enabled: true
       resources:
-        requests: {cpu: 500m, memory: 512Mi}
+        requests: {cpu: 500m, memory: 1Gi}
         limits: {cpu: "1", memory: 2Gi}
     zeek:
       enabled: true

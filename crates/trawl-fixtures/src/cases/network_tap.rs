@@ -419,7 +419,7 @@ pub fn accepted() -> Vec<Case> {
         json!({"requests": {"cpu": 0, "memory": 0}}),
         json!({"requests": {"memory": 1_073_741_824}}),
         json!({"requests": {"memory": "1e9"}}),
-        json!({"limits": {"cpu": "0.5", "memory": ".5Gi"}}),
+        json!({"requests": {"memory": "512Mi"}, "limits": {"cpu": "0.5", "memory": ".5Gi"}}),
         json!({"requests": many_quantities(14)}),
         json!({"limits": many_quantities(14)}),
     ] {

@@ -181,7 +181,9 @@ async fn open_connections_hide_no_attack_or_the_tap_names_the_cap() -> Result<()
             spec["analyzers"]["zeek"]["enabled"] = json!(false);
             spec["analyzers"]["suricata"]["configMap"] = json!({"name": "attack"});
             if let Some(memory) = memory {
-                spec["analyzers"]["suricata"]["resources"]["limits"]["memory"] = json!(memory);
+                for list in ["requests", "limits"] {
+                    spec["analyzers"]["suricata"]["resources"][list]["memory"] = json!(memory);
+                }
             }
         });
         let tap = tap.await?;
