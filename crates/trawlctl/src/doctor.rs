@@ -3,6 +3,7 @@
 mod archive;
 mod check;
 mod cluster;
+pub mod coverage;
 mod gateway;
 mod history;
 mod mirrors;

@@ -4,13 +4,13 @@ pub mod drill;
 pub mod dry_run;
 pub mod log_text;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
 use trawl_api::conditions::find;
-use trawl_api::{CapturePolicy, ConditionType, PolicyPhase, Reason, TriggerType};
+use trawl_api::{CapturePolicy, ConditionType, PolicyPhase, TriggerType};
+use trawl_coverage::{Kind, Problem, of_policy};
 
 use crate::admission::retrying;
 use crate::cli::ClusterArgs;
@@ -51,32 +51,14 @@ pub fn current_phase(policy: &CapturePolicy) -> Option<PolicyPhase> {
         .phase
 }
 
-/// Whether a condition says that a rule or a source has spent its share. Its status is then still True.
-pub fn is_share_limited(condition: &Condition) -> bool {
-    condition.reason == Reason::ShareLimited.as_str()
-}
-
-/// Whether a condition says that flows are not known to be archived, or have left the archive early.
-pub fn is_archive_warning(condition: &Condition) -> bool {
-    condition.type_ == ConditionType::FlowsArchived.as_str()
-        && condition.reason != Reason::FlowsArchived.as_str()
-}
-
-/// Which limit an armed policy has reached, and why its captures or its archive lack packets.
-pub fn warnings(policy: &CapturePolicy) -> impl Iterator<Item = &Condition> {
-    let types = [
-        ConditionType::WithinRateLimit,
-        ConditionType::CapturesComplete,
-        ConditionType::HistorySufficient,
-        ConditionType::FlowsArchived,
-    ];
-    let conditions = types
-        .into_iter()
-        .filter_map(|type_| find(policy.conditions(), type_));
-    conditions.filter(|condition| {
-        policy.spec.armed
-            && (condition.status == "False" || is_share_limited(condition) || is_archive_warning(condition))
-    })
+/// The word for a problem in the list: its kind, unless the reason of a condition says more.
+fn label<'a>(policy: &'a CapturePolicy, problem: &Problem) -> &'a str {
+    let condition = match problem.kind {
+        Kind::LimitReached => find(policy.conditions(), ConditionType::WithinRateLimit),
+        Kind::ArchiveFailing => find(policy.conditions(), ConditionType::FlowsArchived),
+        _ => None,
+    };
+    condition.map_or(problem.kind.as_str(), |condition| &condition.reason)
 }
 
 impl Printable for CapturePolicy {
@@ -100,7 +82,10 @@ impl Printable for CapturePolicy {
     fn row(&self, now: Timestamp) -> Vec<String> {
         let status = self.status.clone().unwrap_or_default();
         let decisions = status.decisions;
-        let warnings: Vec<_> = warnings(self).map(|warning| warning.reason.as_str()).collect();
+        let warnings: Vec<_> = of_policy(self)
+            .iter()
+            .map(|problem| label(self, problem))
+            .collect();
         vec![
             self.name_any(),
             self.spec.armed.to_string(),
@@ -134,9 +119,7 @@ impl Printable for CapturePolicy {
                 "Drill every",
                 self.annotations().get(trawl_api::names::DRILL_EVERY_ANNOTATION),
             );
-        for warning in warnings(self) {
-            description.field("Warning", &warning.message);
-        }
+        description.problems(&of_policy(self));
         trigger(&mut description, self);
         let share =
             |most: Option<i32>| most.map_or("no separate limit".into(), |most| format!("{most} an hour"));
@@ -244,8 +227,9 @@ pub mod tests {
         ] {
             let condition = json!({"type": "FlowsArchived", "status": status, "reason": reason, "message": "",
                 "lastTransitionTime": "2026-03-01T12:00:00Z"});
-            policy.status = serde_json::from_value(json!({"conditions": [condition]})).unwrap();
-            assert_eq!(warnings(&policy).count(), count, "{reason}");
+            policy.status =
+                serde_json::from_value(json!({"phase": "Armed", "conditions": [condition]})).unwrap();
+            assert_eq!(of_policy(&policy).len(), count, "{reason}");
         }
     }
 
@@ -269,7 +253,7 @@ pub mod tests {
         let text = policy.describe(now).text();
         let warned = Vec::from_iter(
             text.lines()
-                .filter_map(|line| Some(line.strip_prefix("Warning:")?.trim())),
+                .filter_map(|line| line.strip_prefix("Warning:")?.rsplit(": ").next()),
         );
         assert_eq!(warned, ["missing in 1 of 2", "only 1.6 s"]);
         policy.spec.armed = false;
@@ -328,7 +312,7 @@ pub mod tests {
             assert_eq!(policy.row(now)[column], reason);
             let text = Vec::from_iter(policy.describe(now).text().split_whitespace()).join(" ");
             for words in [
-                "Warning: <limit> is reached",
+                ": <limit> is reached Effect: some",
                 "Per rule: 3 an hour Per source: 5 an hour",
                 "Whole flow: true",
             ] {

@@ -2,16 +2,13 @@
 
 pub mod archive;
 
-use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::{AnalyzerName, AnalyzerStatus, DiskHistory, NetworkTap, TargetStatus};
+use trawl_coverage::{Kind, is_stale, of_tap, storage};
 
 use crate::resource::{Description, Printable};
-use crate::search::completeness::{delay, losses};
 use trawl_view::table::{age, bytes, or_dash};
-
-/// A report older than this is stale; see the field `heartbeatTime`.
-const STALE: SignedDuration = SignedDuration::from_secs(90);
 
 impl Printable for NetworkTap {
     const SINGULAR: &'static str = "tap";
@@ -24,6 +21,7 @@ impl Printable for NetworkTap {
         "MATCHED",
         "LAST PACKET",
         "AGE",
+        "PROBLEMS",
     ];
     const WIDE_COLUMNS: &'static [&'static str] = &["INTERFACE", "NODES"];
 
@@ -35,6 +33,8 @@ impl Printable for NetworkTap {
             .iter()
             .map(|target| target.node_name.as_str())
             .collect();
+        let mut kinds = Vec::from_iter(of_tap(self, now).iter().map(|problem| problem.kind.as_str()));
+        kinds.dedup();
         vec![
             self.name_any(),
             self.spec.type_.to_string(),
@@ -43,6 +43,7 @@ impl Printable for NetworkTap {
             or_dash(status.matched_targets),
             or_dash(status.last_packet_time.map(|time| ago(time.0))),
             or_dash(self.creation_timestamp().map(|time| ago(time.0))),
+            or_dash((!kinds.is_empty()).then(|| kinds.join(","))),
             or_dash(interface(self)),
             or_dash((!nodes.is_empty()).then(|| nodes.join(","))),
         ]
@@ -63,6 +64,13 @@ impl Printable for NetworkTap {
             .field("Type", self.spec.type_)
             .optional("Interface", interface(self))
             .field("Analyzers", enabled.join(", "))
+            .field(
+                "Max silence",
+                self.spec.max_silence.as_ref().map_or_else(
+                    || format!("{}m", trawl_coverage::DEFAULT_MAX_SILENCE.as_secs() / 60),
+                    ToString::to_string,
+                ),
+            )
             .optional("Phase", status.phase)
             .field(
                 "Targets",
@@ -72,19 +80,14 @@ impl Printable for NetworkTap {
                     or_dash(status.matched_targets)
                 ),
             )
-            .time("Last packet", &status.last_packet_time);
+            .time("Last packet", &status.last_packet_time)
+            .problems(&of_tap(self, now));
         for target in &status.targets {
             report(&mut description, target, now);
         }
         description.conditions(&status.conditions, self.metadata.generation);
         description
     }
-}
-
-/// Nodes whose report is stale at `now`.
-pub fn stale_targets(tap: &NetworkTap, now: Timestamp) -> Vec<&TargetStatus> {
-    let targets = tap.status.iter().flat_map(|status| &status.targets);
-    targets.filter(|target| is_stale(target, now)).collect()
 }
 
 /// The last report of a node.
@@ -94,11 +97,6 @@ pub fn report_of<'a>(tap: &'a NetworkTap, node: &str) -> Option<&'a TargetStatus
         .targets
         .iter()
         .find(|target| target.node_name == node)
-}
-
-/// Whether the last report of a node is too old to rely on.
-pub fn is_stale(target: &TargetStatus, now: Timestamp) -> bool {
-    now.duration_since(target.heartbeat_time.0) > STALE
 }
 
 /// The interfaces that the spec names.
@@ -220,13 +218,16 @@ pub fn search_delivery(target: &TargetStatus, now: Timestamp) -> String {
     };
     let state = match is_stale(target, now) {
         true => Some("unknown: the report is stale".into()),
-        false => delay(delivery, target.heartbeat_time.0),
+        false => storage::of_search(delivery, target.heartbeat_time.0)
+            .into_iter()
+            .find(|problem| problem.kind == Kind::SearchDelayed)
+            .map(|problem| problem.message),
     };
     let counts = format!("{} observations stored", delivery.stored_observations);
     let parts = [
         state,
         Some(counts),
-        Some(losses(delivery).unwrap_or("none lost".into())),
+        Some(storage::lost_observations(delivery).map_or("none lost".into(), |lost| lost.message)),
     ];
     Vec::from_iter(parts.into_iter().flatten()).join("; ")
 }
@@ -306,7 +307,18 @@ mod tests {
 
     #[test]
     fn tap_without_reports_shows_dashes() {
-        let cells = ["t", "MirrorInterface", "-", "-", "-", "-", "30s", "enp5s0", "-"];
+        let cells = [
+            "t",
+            "MirrorInterface",
+            "-",
+            "-",
+            "-",
+            "-",
+            "30s",
+            "TapNotReady",
+            "enp5s0",
+            "-",
+        ];
         assert_columns(&tap(json!({})), &cells);
     }
 

@@ -19,6 +19,8 @@ mod connection;
 mod cut;
 mod decisions;
 mod download;
+#[cfg(test)]
+mod fault_table;
 mod file;
 mod guard;
 mod html;

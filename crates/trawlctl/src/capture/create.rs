@@ -16,7 +16,7 @@ use crate::connect::{Cluster, api_failure};
 use crate::download::{self, CaptureRef, Destination, TokenSource};
 use crate::resource::{Printable, print_name};
 use crate::search::command::warn;
-use crate::{Failure, output, resource, search, tap, trust, warnings};
+use crate::{Failure, output, resource, search, trust, warnings};
 
 /// Creates a capture, follows it with `--wait`, and also downloads it with `--download`.
 pub async fn create(cluster_args: &ClusterArgs, args: CreateArgs) -> Result<(), Failure> {
@@ -318,8 +318,11 @@ async fn only_node(client: &Client, namespace: &str, name: &str) -> Result<Strin
 
 /// Those that report, or all when none does: a node that was replaced stays in the list.
 fn reporting(mut targets: Vec<TargetStatus>, now: Timestamp) -> Vec<TargetStatus> {
-    if targets.iter().any(|target| !tap::is_stale(target, now)) {
-        targets.retain(|target| !tap::is_stale(target, now));
+    if targets
+        .iter()
+        .any(|target| !trawl_coverage::is_stale(target, now))
+    {
+        targets.retain(|target| !trawl_coverage::is_stale(target, now));
     }
     targets
 }

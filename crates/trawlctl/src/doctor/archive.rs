@@ -1,34 +1,34 @@
-//! Checks the archives of alert flows.
+//! Says how far back the archives of alert flows reach.
 
 use jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::{NetworkTap, clean};
+use trawl_coverage::is_stale;
 
 use super::check::Check;
-use crate::tap::{archive, is_stale};
+use crate::tap::archive;
 
-const ARCHIVE: &str = "archive";
+pub const NAME: &str = "archive";
 /// Archives in one line.
 const MAX_LISTED: usize = 3;
 
 /// `None` when no node reports an archive.
-pub fn check(taps: &[NetworkTap], now: Timestamp) -> Option<Check> {
+pub fn summary(taps: &[NetworkTap], now: Timestamp) -> Option<Check> {
     let (mut healthy, mut warnings) = (Vec::new(), Vec::new());
     for tap in taps {
         for target in tap.status.iter().flat_map(|status| &status.targets) {
             let Some(found) = &target.archive else { continue };
             let place = format!("{} on {}", tap.name_any(), clean(&target.node_name, 253));
-            match archive::warnings(found).next() {
-                _ if is_stale(target, now) => warnings.push(format!("{place}: the report is stale")),
-                Some(warning) => warnings.push(format!("{place}: {warning}")),
-                None => healthy.push(format!("{place}: {}", archive::reach(found, now))),
+            match is_stale(target, now) {
+                true => warnings.push(format!("{place}: the report is stale")),
+                false => healthy.push(format!("{place}: {}", archive::reach(found, now))),
             }
         }
     }
     let advice = "see trawlctl tap describe NAME, and docs/archive.md";
     match warnings.is_empty() {
-        true => (!healthy.is_empty()).then(|| Check::ok(ARCHIVE, line(&healthy))),
-        false => Some(Check::warn(ARCHIVE, line(&warnings), advice)),
+        true => (!healthy.is_empty()).then(|| Check::ok(NAME, line(&healthy))),
+        false => Some(Check::warn(NAME, line(&warnings), advice)),
     }
 }
 
@@ -62,11 +62,11 @@ mod tests {
             ),
         ] {
             let taps = [tap(archive(changes))];
-            let found = check(&taps, ago(0)).unwrap().text();
+            let found = crate::doctor::coverage::check_taps(&taps, None, ago(0))[2].text();
             assert!(found.starts_with(outcome) && found.contains(words), "{found}");
             assert!(taps[0].describe(ago(0)).text().contains(words));
-            assert!(check(&taps, ago(-100)).unwrap().text().contains("stale"));
+            assert!(summary(&taps, ago(-100)).unwrap().text().contains("stale"));
         }
-        assert!(check(&[tap(json!({}))], ago(0)).is_none());
+        assert!(summary(&[tap(json!({}))], ago(0)).is_none());
     }
 }

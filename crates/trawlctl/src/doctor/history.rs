@@ -1,23 +1,24 @@
-//! Checks how far back the taps reach.
+//! Says how far back the taps reach.
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::{NetworkTap, TargetStatus, clean};
+use trawl_coverage::is_stale;
 
 use super::check::Check;
 use crate::tap;
 
-const HISTORY: &str = "history";
+pub const NAME: &str = "history";
 
 /// `None` when no node has a fresh report.
-pub fn check(taps: &[NetworkTap], now: Timestamp) -> Option<Check> {
+pub fn summary(taps: &[NetworkTap], now: Timestamp) -> Option<Check> {
     let mut targets: Vec<(String, &TargetStatus)> = Vec::new();
     for tap in taps {
         let fresh = tap
             .status
             .iter()
             .flat_map(|status| &status.targets)
-            .filter(|target| !tap::is_stale(target, now));
+            .filter(|target| !is_stale(target, now));
         targets.extend(fresh.map(|target| {
             (
                 format!("{} on {}", tap.name_any(), clean(&target.node_name, 253)),
@@ -26,18 +27,6 @@ pub fn check(taps: &[NetworkTap], now: Timestamp) -> Option<Check> {
         }));
     }
     let advice = "see trawlctl tap describe NAME, and docs/history.md";
-    for (place, disk) in targets
-        .iter()
-        .filter_map(|(place, target)| Some((place, target.disk_history.as_ref()?)))
-    {
-        if let Some(problem) = &disk.problem {
-            return Some(Check::warn(
-                HISTORY,
-                format!("{place}: {}", clean(problem, 256)),
-                advice,
-            ));
-        }
-    }
     let reach = |target: &TargetStatus| {
         target
             .history_from
@@ -47,7 +36,7 @@ pub fn check(taps: &[NetworkTap], now: Timestamp) -> Option<Check> {
     let (place, shortest) = targets.iter().min_by_key(|(_, target)| reach(target))?;
     let Some(reach) = tap::history(shortest) else {
         return Some(Check::warn(
-            HISTORY,
+            NAME,
             format!("{place} does not report how far back it reaches"),
             advice,
         ));
@@ -60,7 +49,7 @@ pub fn check(taps: &[NetworkTap], now: Timestamp) -> Option<Check> {
         None => "in memory".into(),
     };
     Some(Check::ok(
-        HISTORY,
+        NAME,
         format!("the shortest reaches {reach} back, {kind}: {place}"),
     ))
 }
@@ -80,14 +69,13 @@ mod tests {
         let tap = json!({"metadata": {"name": "t"}, "spec": {"type": "MirrorInterface", "analyzers": {}},
             "status": {"targets": reports.iter().enumerate().map(target).collect::<Vec<_>>()}});
         let taps = [serde_json::from_value(tap).unwrap()];
-        check(&taps, "2026-03-01T12:00:10Z".parse().unwrap()).map(|check| check.text())
+        summary(&taps, "2026-03-01T12:00:10Z".parse().unwrap()).map(|check| check.text())
     }
 
     #[test]
-    fn names_the_shortest_history_and_warns_of_problems_and_silence() {
-        let disk =
-            |problem: Value| json!({"bytes": 1, "limitBytes": 2, "lostPackets": 0, "problem": problem});
-        let hour = (json!("2026-03-01T11:00:00Z"), disk(Value::Null));
+    fn names_the_shortest_history_and_warns_of_an_unknown_one() {
+        let disk = json!({"bytes": 1, "limitBytes": 2, "lostPackets": 0});
+        let hour = (json!("2026-03-01T11:00:00Z"), disk);
         for (other, outcome, words) in [
             (
                 (json!("2026-03-01T11:59:57Z"), Value::Null),
@@ -95,11 +83,6 @@ mod tests {
                 "3s back, in memory: t on n1",
             ),
             ((Value::Null, Value::Null), "warn", "t on n1 does not report"),
-            (
-                (json!("2026-03-01T10:00:00Z"), disk("it is full".into())),
-                "warn",
-                "t on n1: it is full",
-            ),
         ] {
             let found = text(&[hour.clone(), other]).unwrap();
             assert!(found.starts_with(outcome) && found.contains(words), "{found}");

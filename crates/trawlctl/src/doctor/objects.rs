@@ -1,22 +1,17 @@
-//! Checks taps without reports, armed policies that do not capture, and captures that are stuck or past their retention.
+//! Reads taps, policies and captures, and checks for captures that are stuck or past their retention.
 
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use trawl_api::{
-    CaptureJob, CapturePolicy, ConditionType, JobPhase, NetworkTap, PolicyPhase, Reason, TapPhase,
-};
+use trawl_api::{CaptureJob, CapturePolicy, ConditionType, JobPhase, NetworkTap, Reason};
 use trawl_lifecycle::timing::Timing;
-use trawl_policy::drill;
 
 use super::CheckContext;
 use super::check::Check;
-use crate::policy::{current_phase, is_archive_warning, warnings};
-use crate::{resource, tap};
+use super::coverage::{POLICIES, TAPS, check_policies, check_taps};
+use crate::resource;
 
-const TAPS: &str = "taps";
-const POLICIES: &str = "policies";
 const CAPTURES: &str = "captures";
 const RETENTION: &str = "retention";
 /// These captures are blocked, and have no legal hold. The name stays, because scripts select checks by it.
@@ -30,15 +25,7 @@ const MAX_NAMES: usize = 5;
 pub async fn check_all(context: &CheckContext) -> Vec<Check> {
     let now = Timestamp::now();
     let mut checks = match resource::all::<NetworkTap>(&context.client, &context.namespace).await {
-        Ok(taps) => [
-            Some(check_taps(&taps, now)),
-            super::history::check(&taps, now),
-            super::archive::check(&taps, now),
-            super::search::check(&taps, super::search::has_engine(context).await, now),
-        ]
-        .into_iter()
-        .flatten()
-        .collect(),
+        Ok(taps) => check_taps(&taps, super::search::has_engine(context).await, now),
         Err(error) => vec![Check::of_error(TAPS, "the taps", &error)],
     };
     checks.push(
@@ -64,91 +51,6 @@ pub async fn check_all(context: &CheckContext) -> Vec<Check> {
         Err(error) => checks.push(Check::of_error(CAPTURES, "the captures", &error)),
     }
     checks
-}
-
-fn check_policies(policies: &[CapturePolicy]) -> Check {
-    let armed = || policies.iter().filter(|policy| policy.spec.armed);
-    let works = |policy: &CapturePolicy| {
-        matches!(
-            current_phase(policy),
-            Some(PolicyPhase::Armed | PolicyPhase::RateLimited)
-        ) && drill::last_result(policy).is_none_or(|result| result.problem.is_none())
-    };
-    let failing: Vec<_> = armed()
-        .filter(|policy| !works(policy))
-        .map(ResourceExt::name_any)
-        .collect();
-    let warned = armed().filter_map(|policy| {
-        // A limit is often reached, and must not hide a failing archive.
-        let warning = warnings(policy)
-            .min_by_key(|warning| !(is_archive_warning(warning) && warning.status == "False"))?;
-        let message = trawl_api::clean(&warning.message, 512);
-        Some(format!("{}: {message}", policy.name_any()))
-    });
-    let failed = (!failing.is_empty()).then(|| {
-        format!(
-            "armed, but not ready or failed in the last drill: {}",
-            names(&failing)
-        )
-    });
-    let found = Vec::from_iter(failed.into_iter().chain(warned));
-    if found.is_empty() {
-        return Check::ok(
-            POLICIES,
-            format!("{} of {} armed", armed().count(), policies.len()),
-        );
-    }
-    Check::warn(
-        POLICIES,
-        found.join("; "),
-        "see why: trawlctl policy describe NAME",
-    )
-}
-
-fn check_taps(taps: &[NetworkTap], now: Timestamp) -> Check {
-    if taps.is_empty() {
-        let advice = "nothing is watched yet: deploy/samples has taps to begin with";
-        return Check::warn(TAPS, "there are none", advice);
-    }
-    let advice = "see what they report: trawlctl tap describe NAME";
-    let silent: Vec<String> = taps
-        .iter()
-        .filter(|tap| !tap::stale_targets(tap, now).is_empty())
-        .map(ResourceExt::name_any)
-        .collect();
-    if !silent.is_empty() {
-        let found = format!("no fresh report from a node of {}", names(&silent));
-        return Check::fail(TAPS, found, advice);
-    }
-    let phase = |tap: &NetworkTap| tap.status.as_ref().and_then(|status| status.phase);
-    let of = |wanted: &dyn Fn(Option<TapPhase>) -> bool| -> Vec<String> {
-        let found = taps.iter().filter(|tap| wanted(phase(tap)));
-        found.map(ResourceExt::name_any).collect()
-    };
-    let broken = of(&|phase| phase == Some(TapPhase::Error));
-    if !broken.is_empty() {
-        return Check::fail(TAPS, format!("cannot work: {}", names(&broken)), advice);
-    }
-    let waiting = of(&|phase| phase != Some(TapPhase::Active));
-    if !waiting.is_empty() {
-        return Check::warn(TAPS, format!("not Active: {}", names(&waiting)), advice);
-    }
-    for tap in taps {
-        let mut analyzers = tap
-            .status
-            .iter()
-            .flat_map(|s| &s.targets)
-            .flat_map(|t| &t.analyzers);
-        if let Some((analyzer, reason)) = analyzers.find_map(|a| Some((a.name, a.reason.as_ref()?))) {
-            let found = format!(
-                "{analyzer} of {}: {}",
-                tap.name_any(),
-                trawl_api::clean(reason, 256)
-            );
-            return Check::warn(TAPS, found, advice);
-        }
-    }
-    Check::ok(TAPS, format!("all {} are Active, with fresh reports", taps.len()))
 }
 
 fn check_stuck(jobs: &[CaptureJob], total: usize, now: Timestamp) -> Check {
@@ -335,38 +237,6 @@ mod tests {
     }
 
     #[test]
-    fn tap_without_reports_fails_and_inactive_tap_warns() {
-        let tap = |phase: &str, heartbeat: &str| -> NetworkTap {
-            serde_json::from_value(json!({
-                "apiVersion": "trawl.cloud/v1alpha1", "kind": "NetworkTap", "metadata": {"name": "t"},
-                "spec": {"type": "MirrorInterface", "analyzers": {"suricata": {"enabled": true}}},
-                "status": {"phase": phase, "targets": [{"nodeName": "n", "interface": "i", "reporterInstance": "r",
-                    "packetsObserved": 0, "heartbeatTime": heartbeat, "duplication": "Unknown", "rejectedRecords": 0}]},
-            }))
-            .expect("tap")
-        };
-        let (fresh, old, now) = (
-            "2026-03-02T11:59:50Z",
-            "2026-03-02T11:58:00Z",
-            NOW.parse().expect("time"),
-        );
-        for (phase, heartbeat, expected) in [
-            ("Active", fresh, Outcome::Ok),
-            ("Active", old, Outcome::Fail),
-            ("Pending", fresh, Outcome::Warn),
-            ("Degraded", fresh, Outcome::Warn),
-            ("Error", fresh, Outcome::Fail),
-        ] {
-            assert_eq!(
-                check_taps(&[tap(phase, heartbeat)], now).outcome,
-                expected,
-                "{phase} {heartbeat}"
-            );
-        }
-        assert_eq!(check_taps(&[], now).outcome, Outcome::Warn);
-    }
-
-    #[test]
     fn a_capture_that_waits_for_the_ledger_is_seen() {
         let waits = json!({"phase": "Storing", "conditions": [{"type": "Accepted", "status": "False",
             "reason": "AuditUnavailable", "message": "", "lastTransitionTime": NOW}]});
@@ -378,12 +248,5 @@ mod tests {
     fn many_names_are_counted_and_not_listed() {
         let all: Vec<String> = (0..8).map(|n| format!("j{n}")).collect();
         assert_eq!(names(&all), "j0, j1, j2, j3, j4 and 3 more");
-    }
-
-    #[test]
-    fn every_policy_at_a_limit_is_a_warning() {
-        let check = check_policies(&crate::policy::tests::limited_policies());
-        assert_eq!(check.outcome, Outcome::Warn);
-        assert_eq!(check.found.matches("<limit> is reached").count(), 2);
     }
 }

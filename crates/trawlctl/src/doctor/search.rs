@@ -1,18 +1,15 @@
-//! Checks that the sensors deliver their observations to the search engine.
+//! Says whether the sensors deliver their observations to the search engine.
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{Api, ResourceExt};
-use trawl_api::{NetworkTap, TargetStatus};
+use trawl_api::NetworkTap;
+use trawl_coverage::is_stale;
 
 use super::CheckContext;
 use super::check::Check;
-use crate::search::completeness::{delay, losses};
-use crate::tap::is_stale;
 
-const SEARCH: &str = "search";
-/// An older loss is no warning, because the count stays until the sensor restarts.
-const RECENT: SignedDuration = SignedDuration::from_hours(24);
+pub const NAME: &str = "search";
 
 /// Whether the worker is given an engine. `None` when its Deployment cannot be read.
 pub async fn has_engine(context: &CheckContext) -> Option<bool> {
@@ -26,7 +23,7 @@ pub async fn has_engine(context: &CheckContext) -> Option<bool> {
 }
 
 /// `None` when no node has a fresh report.
-pub fn check(taps: &[NetworkTap], has_engine: Option<bool>, now: Timestamp) -> Option<Check> {
+pub fn summary(taps: &[NetworkTap], has_engine: Option<bool>, now: Timestamp) -> Option<Check> {
     let mut sensors = Vec::new();
     for tap in taps {
         let targets = tap.status.iter().flat_map(|status| &status.targets);
@@ -42,34 +39,34 @@ pub fn check(taps: &[NetworkTap], has_engine: Option<bool>, now: Timestamp) -> O
     if sensors.iter().all(|(_, target)| target.search.is_none()) {
         match has_engine {
             Some(true) => {}
-            Some(false) => return Some(Check::ok(SEARCH, "off: the installation has no search engine")),
+            Some(false) => return Some(Check::ok(NAME, "off: the installation has no search engine")),
             None => {
                 let found =
                     "no sensor delivers, and it is unknown whether the installation has a search engine";
                 return Some(Check::skip(
-                    SEARCH,
+                    NAME,
                     found,
                     "run this as an administrator to have it checked",
                 ));
             }
         }
     }
-    let problems = Vec::from_iter(sensors.iter().filter_map(|(tap, target)| {
-        Some(format!(
-            "{} on {}: {}",
+    let undelivered = sensors.iter().filter(|(_, target)| target.search.is_none());
+    let problems = Vec::from_iter(undelivered.map(|(tap, target)| {
+        format!(
+            "{} on {}: the sensor does not deliver",
             tap.name_any(),
-            target.node_name,
-            problem(target, now)?
-        ))
+            target.node_name
+        )
     }));
     let count = sensors.len();
     Some(match problems.first() {
         None => Check::ok(
-            SEARCH,
+            NAME,
             format!("{count} of {count} sensors deliver to the search engine"),
         ),
         Some(first) => Check::warn(
-            SEARCH,
+            NAME,
             format!(
                 "searches miss observations of {} of {count} sensors; {first}",
                 problems.len()
@@ -77,17 +74,6 @@ pub fn check(taps: &[NetworkTap], has_engine: Option<bool>, now: Timestamp) -> O
             "see trawlctl tap describe NAME, the logs of trawl-worker, and docs/search-engine.md",
         ),
     })
-}
-
-fn problem(target: &TargetStatus, now: Timestamp) -> Option<String> {
-    let Some(delivery) = &target.search else {
-        return Some("the sensor does not deliver".into());
-    };
-    let is_old = delivery
-        .last_loss_time
-        .as_ref()
-        .is_some_and(|time| now.duration_since(time.0) > RECENT);
-    delay(delivery, target.heartbeat_time.0).or_else(|| losses(delivery).filter(|_| !is_old))
 }
 
 #[cfg(test)]
@@ -109,24 +95,24 @@ mod tests {
                 delivery(json!({"problem": "no space"})),
                 None,
                 "warn",
-                "north-south on sensor-01: delivery fails",
+                "sensor-01: SearchDelayed: delivery fails",
             ),
             (
                 delivery(json!({"waitingSince": ago(70)})),
                 None,
                 "warn",
-                "60s behind",
+                "is behind",
             ),
             (lost(60), None, "warn", "3 observations were lost"),
             (lost(90_000), None, "ok", "deliver"),
         ] {
-            let found = check(&[tap(json!({"search": search}))], has_engine, ago(0))
-                .unwrap()
-                .text();
+            let found =
+                crate::doctor::coverage::check_taps(&[tap(json!({"search": search}))], has_engine, ago(0))[2]
+                    .text();
             assert!(found.starts_with(outcome) && found.contains(words), "{found}");
         }
         assert_eq!(
-            check(&[tap(json!({"heartbeatTime": ago(91)}))], Some(true), ago(0)),
+            summary(&[tap(json!({"heartbeatTime": ago(91)}))], Some(true), ago(0)),
             None
         );
     }

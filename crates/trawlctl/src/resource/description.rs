@@ -1,5 +1,6 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
+use trawl_coverage::Problem;
 use trawl_text::clean;
 
 use trawl_view::table::age;
@@ -89,6 +90,18 @@ impl Description {
             }
         });
         self.optional(name, text)
+    }
+
+    /// Adds each problem under its severity, and the effect and remedy of each kind once.
+    pub fn problems(&mut self, problems: &[Problem]) -> &mut Self {
+        for same in problems.chunk_by(|a, b| a.kind == b.kind) {
+            for problem in same {
+                self.field(problem.severity().as_str(), problem);
+            }
+            self.field("  Effect", same[0].kind.effect())
+                .field("  Remedy", same[0].kind.remedy());
+        }
+        self
     }
 
     /// Adds the conditions, which come last; those of an older generation are marked.

@@ -1,8 +1,8 @@
 //! The status of an archive of alert flows, in words.
 
 use jiff::Timestamp;
-use trawl_api::{FlowArchive, clean};
-use trawl_coverage::storage::describe_loss;
+use trawl_api::FlowArchive;
+use trawl_coverage::storage::archive_losses;
 use trawl_view::table::{age, bytes, or_dash};
 
 use crate::resource::Description;
@@ -14,8 +14,8 @@ pub fn describe(description: &mut Description, archive: &FlowArchive, now: Times
         .field("Reach", reach(archive, now))
         .field("Size", format!("{used} of {limit}, for all taps of the node"))
         .field("Encrypted", archive.encrypted.unwrap_or(false));
-    for warning in warnings(archive) {
-        description.field("Warning", warning);
+    for loss in archive_losses(archive) {
+        description.field("Lost", loss);
     }
 }
 
@@ -25,26 +25,6 @@ pub fn reach(archive: &FlowArchive, now: Timestamp) -> String {
         (Some(count), Some(oldest)) => format!("{}, back to {} ago", events(count), age(oldest.0, now)),
         _ => "unknown".into(),
     }
-}
-
-/// Its problem, and then the flows that it never stored or has lost.
-pub fn warnings(archive: &FlowArchive) -> impl Iterator<Item = String> {
-    let problem = archive.problem.as_ref().map(|problem| clean(problem, 256));
-    let silence = archive
-        .events
-        .is_none()
-        .then(|| "the sensor does not report what the archive has".into());
-    let missed = (archive.missed_events > 0).then(|| {
-        format!(
-            "the packets of {} were not archived since the sensor started",
-            events(archive.missed_events)
-        )
-    });
-    problem
-        .or(silence)
-        .into_iter()
-        .chain(missed)
-        .chain(archive.losses.iter().map(describe_loss))
 }
 
 fn events(count: i64) -> String {

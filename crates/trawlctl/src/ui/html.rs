@@ -219,7 +219,7 @@ pub fn description(description: &Description) -> Markup {
         @for line in conditions {
             @let condition = &line.condition;
             @let level = match condition.status.as_str() {
-                "True" if !line.is_stale && crate::policy::is_share_limited(condition) => Level::Warn,
+                "True" if !line.is_stale && trawl_coverage::of_policy_condition(condition).is_some_and(|problem| problem.kind != trawl_coverage::Kind::PolicySuspect) => Level::Warn,
                 "True" if !line.is_stale => Level::Good,
                 "False" if !line.is_stale => Level::Warn,
                 _ => Level::Unknown,

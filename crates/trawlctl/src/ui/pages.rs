@@ -10,6 +10,7 @@ pub mod health;
 mod losses;
 pub mod now;
 pub mod policies;
+mod problems;
 pub mod report;
 pub mod search;
 mod tap_diagram;

@@ -115,7 +115,7 @@ async fn rates_come_from_differences_and_end_with_stale_reports() -> Result<()> 
         .await?;
     send(100, 9000, Some(12)).await;
     page.until(
-        &["Reports are stale", "rate and loss unknown"],
+        &["NoReport since", "rate and loss unknown"],
         &["packets/s", "lost 0", "healthy", "Active"],
     )
     .await?;

@@ -8,12 +8,12 @@ use kube::ResourceExt;
 use trawl_api::limits::PRE_TRIGGER;
 use trawl_api::{NetworkTap, TargetStatus};
 use trawl_artifact::manifest::DiskPart;
+use trawl_coverage::is_stale;
 use trawl_events::Observation;
 use trawl_search::join::shift;
 use trawl_view::table::{age, bytes};
 
 use super::{FlowSize, FlowTimes, MARGIN, report_of};
-use crate::tap::is_stale;
 
 /// The time that a capture pod takes to start.
 const START_DELAY: SignedDuration = SignedDuration::from_secs(3);

@@ -6,9 +6,10 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use maud::{Markup, html};
 use trawl_api::PortMirror;
+use trawl_coverage::of_policy;
 use trawl_view::table::age;
 
-use super::{captures, policies, tap_diagram};
+use super::{captures, policies, problems, tap_diagram};
 use crate::mirror;
 use crate::ui::capture_row::{CaptureRow, PAGE_SIZE, is_in_progress};
 use crate::ui::decisions::PolicyHistory;
@@ -76,6 +77,7 @@ fn armed(listing: &Listing<PolicyHistory>, now: Timestamp) -> Markup {
     if armed.is_empty() {
         return html! { p { "No policy is armed, so no event starts a capture." } };
     }
+    let found = Vec::from_iter(armed.iter().copied().flat_map(of_policy));
     let rows = html! {
         @for policy in armed {
             @let last_event = policy.status.as_ref().and_then(|status| status.last_trigger_time.as_ref());
@@ -90,12 +92,8 @@ fn armed(listing: &Listing<PolicyHistory>, now: Timestamp) -> Markup {
             }
         }
     };
-    html::table(
-        "policies",
-        "Armed policies",
-        &["Policy", "Phase", "Last matching event", "Last proof"],
-        rows,
-    )
+    let columns = ["Policy", "Phase", "Last matching event", "Last proof"];
+    html! { (problems::notices(&found)) (html::table("policies", "Armed policies", &columns, rows)) }
 }
 
 fn mirrors(listing: &Listing<PortMirror>, now: Timestamp) -> Markup {

@@ -3,10 +3,12 @@
 use jiff::Timestamp;
 use kube::ResourceExt;
 use maud::{Markup, html};
-use trawl_api::{CapturePolicy, PolicyPhase, Reason};
+use trawl_api::{CapturePolicy, PolicyPhase};
+use trawl_coverage::{Kind, of_policy};
 use trawl_policy::drill;
 
-use crate::policy::{current_phase, is_archive_warning, is_share_limited, warnings};
+use super::problems;
+use crate::policy::current_phase;
 use crate::resource::Printable;
 use crate::ui::capture_row::CaptureRow;
 use crate::ui::chart;
@@ -52,29 +54,26 @@ pub fn anchor(policy: &CapturePolicy) -> String {
 }
 
 pub fn phase(policy: &CapturePolicy) -> Markup {
+    let level = problems::level(&of_policy(policy));
     match current_phase(policy) {
         None => badge(Level::Unknown, "No current status"),
-        Some(PolicyPhase::Armed) if warnings(policy).any(is_share_limited) => {
-            badge(Level::Warn, "Armed, but a rule or source is limited")
-        }
-        Some(PolicyPhase::Armed) if warnings(policy).any(is_archive_warning) => {
-            badge(Level::Warn, "Armed, but the archive needs attention")
-        }
-        Some(PolicyPhase::Armed) if warnings(policy).next().is_some() => {
-            badge(Level::Warn, "Armed, but captures lack packets")
-        }
-        Some(phase @ PolicyPhase::Armed) => badge(Level::Good, phase.as_str()),
+        Some(PolicyPhase::Armed) if level != Level::Good => badge(level, "Armed, but needs attention"),
         Some(phase @ PolicyPhase::Disarmed) => badge(Level::Info, phase.as_str()),
-        Some(phase @ (PolicyPhase::Degraded | PolicyPhase::RateLimited)) => {
-            badge(Level::Warn, phase.as_str())
-        }
+        Some(phase) => badge(level, phase.as_str()),
     }
 }
 
 pub fn proof(policy: &CapturePolicy) -> Markup {
     let level = match drill::last_result(policy) {
         Some(result) if result.problem.is_some() => Level::Bad,
-        _ if drill::is_proved(policy) => Level::Good,
+        // A drill passes whatever the trigger selects.
+        _ if drill::is_proved(policy)
+            && of_policy(policy)
+                .iter()
+                .all(|problem| problem.kind != Kind::PolicySuspect) =>
+        {
+            Level::Good
+        }
         _ => Level::Unknown,
     };
     badge(level, drill::describe(policy))
@@ -82,26 +81,11 @@ pub fn proof(policy: &CapturePolicy) -> Markup {
 
 fn card(history: &PolicyHistory, captures: &Snapshot<CaptureRow>, now: Timestamp) -> Markup {
     let policy = &history.policy;
-    let obstacles = policy
-        .conditions()
-        .iter()
-        .filter(|condition| policy.spec.armed && condition.status != "True")
-        .filter(|condition| condition.reason != Reason::NoCaptures.as_str());
     html! {
         section.card id=(anchor(policy)) {
             h2 { (policy.name_any()) " " (phase(policy)) }
             p { (policy.spec.trigger.type_) " on " a href=(html::link("tap", &policy.spec.tap_ref.name)) { (policy.spec.tap_ref.name) } " · " (proof(policy)) }
-            div {
-                @if let Some(share) = warnings(policy).find(|condition| is_share_limited(condition)) {
-                    (html::notice(Level::Warn, "Some events start no capture:", html! { (share.message) }))
-                }
-                @if let Some(lost) = warnings(policy).find(|condition| is_archive_warning(condition) && condition.status == "True") {
-                    (html::notice(Level::Warn, "The archive has lost flows:", html! { (lost.message) }))
-                }
-                @for condition in obstacles {
-                    (html::notice(Level::Warn, &format!("{} is {}:", condition.type_, condition.status), html! { (condition.message) }))
-                }
-            }
+            (problems::notices(&of_policy(policy)))
             div { (decision_table(history, now)) }
             h3 { "Captures in the last " (HOURS) " hours" }
             div { (capture_chart(policy, captures, now)) }

@@ -8,12 +8,14 @@ use kube::ResourceExt;
 use maud::{Markup, html};
 use trawl_api::names::PORT_MIRROR_ANNOTATION;
 use trawl_api::{
-    AnalyzerStatus, CapturePolicy, Duplication, JobPhase, NetworkTap, PolicyPhase, PortMirror, TapPhase,
-    TapType, TargetStatus,
+    AnalyzerName, CapturePolicy, JobPhase, NetworkTap, PolicyPhase, PortMirror, TapPhase, TapType,
+    TargetStatus,
 };
+use trawl_coverage::{Area, Kind, Problem, of_node, of_tap};
 use trawl_view::table::{age, si};
 
 use super::now::Objects;
+use super::problems;
 use crate::policy::current_phase;
 use crate::ui::capture_row::{CaptureRow, is_in_progress};
 use crate::ui::connection::NoData;
@@ -68,7 +70,7 @@ fn short_reason(why: &NoData) -> &'static str {
     }
 }
 
-/// The phase, unless it cannot be relied on.
+/// The phase, unless the problems of the tap say more.
 pub fn state(tap: &NetworkTap, now: Timestamp) -> (Level, &'static str) {
     let status = tap
         .status
@@ -77,16 +79,11 @@ pub fn state(tap: &NetworkTap, now: Timestamp) -> (Level, &'static str) {
     let Some(phase) = status.and_then(|status| status.phase) else {
         return (Level::Unknown, "No current status");
     };
-    let level = match phase {
-        TapPhase::Active if !tap::stale_targets(tap, now).is_empty() => {
-            return (Level::Warn, "Reports are stale");
-        }
-        TapPhase::Active => Level::Good,
-        TapPhase::Pending => Level::Unknown,
-        TapPhase::Degraded => Level::Warn,
-        TapPhase::Error => Level::Bad,
-    };
-    (level, phase.as_str())
+    match (problems::level(&of_tap(tap, now)), phase) {
+        (Level::Bad, TapPhase::Active | TapPhase::Degraded) => (Level::Bad, "Blind"),
+        (Level::Warn, TapPhase::Active) => (Level::Warn, "Active, but needs attention"),
+        (level, _) => (level, phase.as_str()),
+    }
 }
 
 pub fn diagram(
@@ -107,6 +104,7 @@ pub fn diagram(
     html! {
         div.tap id={ "tap-" (name) } {
             h3 { a href=(page) { (name) } " " (badge(level, phase)) }
+            (problems::notices(&of_tap(tap, now)))
             div.path {
                 (source(tap, objects, activity, now))
                 div {
@@ -186,26 +184,24 @@ pub fn ports(mirror: &PortMirror) -> String {
 
 /// One node with its analyzers, and the worst state among them.
 fn lane(interval: Interval<'_>, now: Timestamp) -> (Level, Markup) {
-    let (target, is_stale) = (interval.latest, tap::is_stale(interval.latest, now));
+    let (target, found) = (interval.latest, of_node(interval.latest, now));
+    let is_stale = found.iter().any(|problem| problem.kind == Kind::NoReport);
+    let link = problems::level(found.iter().filter(|problem| problem.kind.area() == Area::Link));
+    let own = Vec::from_iter(
+        found
+            .iter()
+            .filter(|problem| problem.kind.area() != Area::Analyzer),
+    );
     let rate = html! {
         (rate(interval, |target| Some(target.packets_observed)))
         @if let Some(bytes) = interval.rate(|target| target.bytes_observed) { small { (si(bytes * 8.0, "bit")) "/s" } }
     };
-    let (mut worst, arrival) = measured_edge(rate, interval.loss(|target| [target.kernel_drops]), is_stale);
-    let disk_problem = target
-        .disk_history
-        .as_ref()
-        .filter(|disk| disk.problem.is_some() || disk.lost_packets > 0);
-    let archive_warning = target
-        .archive
-        .as_ref()
-        .and_then(|archive| tap::archive::warnings(archive).next());
-    let is_duplicated = target.duplication == Duplication::Suspected;
-    let level = if is_stale || is_duplicated || disk_problem.is_some() || archive_warning.is_some() {
-        Level::Warn
-    } else {
-        Level::Good
-    };
+    let arrival = measured_edge(
+        link,
+        rate,
+        interval.loss(|target| [target.kernel_drops]),
+        is_stale,
+    );
     let sensor = html! {
         span { (target.node_name) ", " (tap::reported_interfaces(target)) }
         small {
@@ -215,54 +211,46 @@ fn lane(interval: Interval<'_>, now: Timestamp) -> (Level, Markup) {
         @if let Some(reach) = tap::history(target).filter(|_| !is_stale) { small { "History: " (reach) } }
         @if let Some(reach) = tap::flow_history(target).filter(|_| !is_stale) { small { "Flow starts: " (reach) } }
         @if let Some(archive) = target.archive.as_ref().filter(|_| !is_stale) { small { "Archive: " (tap::archive::reach(archive, now)) } }
-        @if let Some(warning) = archive_warning { (badge(Level::Warn, "archive needs attention")) small { (warning) } }
-        @if is_duplicated { (badge(Level::Warn, "duplicates suspected")) }
-        @if let Some(disk) = disk_problem { (badge(Level::Warn, html! { "on disk " (tap::disk_history(disk)) })) }
+        @if let Some(disk) = target.disk_history.as_ref().filter(|disk| disk.lost_packets > 0) { small { "On disk: " (tap::disk_history(disk)) } }
+        @for problem in &own { (kind_badge(problem)) }
     };
-    let branches = Vec::from_iter(
-        target
-            .analyzers
-            .iter()
-            .map(|analyzer| branch(interval, analyzer, is_stale)),
-    );
-    worst = branches
-        .iter()
-        .map(|(level, _)| *level)
-        .fold(worst.max(level), Level::max);
     let markup = html! {
         div.lane {
             (arrival)
-            (diagram_box(level, "Sensor", sensor))
+            (diagram_box(problems::level(own), "Sensor", sensor))
             div {
-                @if branches.is_empty() { (html::notice(Level::Unknown, "No analyzer has reported.", html! {})) }
-                @for (_, branch) in branches { (branch) }
+                @if target.analyzers.is_empty() { (html::notice(Level::Unknown, "No analyzer has reported.", html! {})) }
+                @for analyzer in &target.analyzers { (branch(interval, analyzer.name, &found, link, is_stale)) }
             }
         }
     };
-    (worst, markup)
+    (problems::level(&found), markup)
 }
 
-fn branch(interval: Interval<'_>, status: &AnalyzerStatus, is_stale: bool) -> (Level, Markup) {
-    let name = status.name;
+fn kind_badge(problem: &Problem) -> Markup {
+    badge(problems::level([problem]), problem.kind.as_str())
+}
+
+fn branch(
+    interval: Interval<'_>,
+    name: AnalyzerName,
+    found: &[Problem],
+    link: Level,
+    is_stale: bool,
+) -> Markup {
     let losses = |target: &TargetStatus| {
         rates::analyzer(target, name).map_or([None; 3], |found| {
             [found.feed_drops, found.kernel_drops, found.packets_missed]
         })
     };
     let rate = rate(interval, |target| rates::analyzer(target, name)?.packets);
-    let (edge_level, edge) = measured_edge(rate, interval.loss(losses), is_stale);
-    let (level, health) = match (is_stale, status.healthy) {
-        (true, _) => (Level::Unknown, "unknown"),
-        (_, true) if status.reason.is_some() => (Level::Warn, "needs attention"),
-        (_, true) => (Level::Good, "healthy"),
-        (_, false) => (Level::Bad, "not healthy"),
+    let (level, health) = match found.iter().find(|problem| problem.is_of_analyzer(name)) {
+        Some(problem) => (problems::level([problem]), kind_badge(problem)),
+        None if is_stale => (Level::Unknown, badge(Level::Unknown, "unknown")),
+        None => (Level::Good, badge(Level::Good, "healthy")),
     };
-    let details =
-        html! { (badge(level, health)) @if let Some(reason) = &status.reason { small { (reason) } } };
-    (
-        level.max(edge_level),
-        html! { div.branch { (edge) (diagram_box(level, name.as_str(), details)) } },
-    )
+    let edge = measured_edge(level.max(link), rate, interval.loss(losses), is_stale);
+    html! { div.branch { (edge) (diagram_box(level, name.as_str(), health)) } }
 }
 
 fn rate(interval: Interval<'_>, packets: impl Fn(&TargetStatus) -> Option<i64>) -> Markup {
@@ -276,15 +264,13 @@ fn rate(interval: Interval<'_>, packets: impl Fn(&TargetStatus) -> Option<i64>) 
     }
 }
 
-fn measured_edge(rate: Markup, loss: Option<Loss>, is_stale: bool) -> (Level, Markup) {
+/// The arrow has the color of the problems. The badge below it only states the counters.
+fn measured_edge(level: Level, rate: Markup, loss: Option<Loss>, is_stale: bool) -> Markup {
     if is_stale {
-        return (
-            Level::Warn,
-            edge(
-                Level::Unknown,
-                html! { "rate and loss unknown" },
-                badge(Level::Warn, "the report is stale"),
-            ),
+        return edge(
+            Level::Unknown,
+            html! { "rate and loss unknown" },
+            badge(Level::Warn, "the report is stale"),
         );
     }
     let Some(Loss {
@@ -293,22 +279,23 @@ fn measured_edge(rate: Markup, loss: Option<Loss>, is_stale: bool) -> (Level, Ma
         is_partial,
     }) = loss
     else {
-        return (
-            Level::Unknown,
-            edge(Level::Unknown, rate, badge(Level::Unknown, "loss not measured")),
+        return edge(
+            level.max(Level::Unknown),
+            rate,
+            badge(Level::Unknown, "loss not measured"),
         );
     };
-    let level = match (recent, total) {
-        (Some(1..), _) => Level::Bad,
-        (_, 1..) => Level::Warn,
+    let counted = match (recent, total) {
+        (Some(1..), _) => Level::Warn,
+        (_, 1..) => Level::Info,
         _ if is_partial => Level::Unknown,
         _ => Level::Good,
     };
     let loss = html! {
-        (badge(level, html! { "lost " (number(total)) @if is_partial { " where measured" } }))
+        (badge(counted, html! { "lost " (number(total)) @if is_partial { " where measured" } }))
         @if let Some(recent) = recent.filter(|_| total > 0) { small { (number(recent)) " of them in this interval" } }
     };
-    (level, edge(level, rate, loss))
+    edge(level, rate, loss)
 }
 
 /// The last edge, whose loss is the events that matched a policy and got no capture, and the last box.
