@@ -21,7 +21,7 @@ const NEVER_FLUSHES: &str = "-inmemoryDataFlushInterval=1h";
 
 /// The outbox of a sensor, with short timers.
 pub struct Delivery {
-    outbox: Arc<Outbox>,
+    pub outbox: Arc<Outbox>,
     added: u128,
     _running: DropGuard,
     _directory: tempfile::TempDir,

@@ -1,5 +1,6 @@
 //! Searches in a real VictoriaLogs, and the delivery to it while it fails.
 
+mod blind_periods;
 mod engines;
 mod faults;
 mod filters;

@@ -4,7 +4,8 @@ use std::ops::ControlFlow;
 
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
-use trawl_api::{CapturePolicy, ConditionType, NetworkTap};
+use trawl_api::{CapturePolicy, NetworkTap};
+use trawl_coverage::Kind;
 use trawl_events::details::ObservationType;
 use trawl_search::Filter;
 use trawl_search::answer::{Coverage, PacketIndex, Records};
@@ -22,7 +23,7 @@ use crate::connect::Cluster;
 use crate::download::{Installation, TokenSource};
 use crate::output::{self, note};
 use crate::resource::{self, Printable};
-use crate::{Failure, capture, policy};
+use crate::{Failure, capture};
 
 /// Time for a list of taps, policies or captures. A search with a token does not need the API server.
 const LIST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
@@ -200,15 +201,17 @@ pub fn warn(warnings: &[String]) {
 
 fn limit_warning(policy: &CapturePolicy) -> Option<String> {
     policy.spec.trigger.suricata_alert.as_ref()?;
-    let limit =
-        policy::warnings(policy).find(|warning| warning.type_ == ConditionType::WithinRateLimit.as_str())?;
+    let limit = trawl_coverage::of_policy(policy)
+        .into_iter()
+        .find(|problem| problem.kind == Kind::LimitReached)?;
     let consequence = match policy.spec.archives_flows() {
         true => "archives flows, but does not start a capture for",
         false => "does not capture",
     };
     Some(visible(&format!(
-        "the policy {} {consequence} every matching alert: {}",
+        "the policy {} {consequence} every matching alert ({}): {}",
         policy.name_any(),
+        limit.kind,
         limit.message
     )))
 }
@@ -237,11 +240,11 @@ mod tests {
 
     #[test]
     fn armed_policy_at_a_limit_is_a_warning() {
-        for mut policy in policy::tests::limited_policies() {
+        for mut policy in crate::policy::tests::limited_policies() {
             assert!(
                 limit_warning(&policy)
                     .unwrap()
-                    .ends_with("alert: <limit> is reached")
+                    .ends_with("alert (LimitReached): <limit> is reached")
             );
             policy.spec.armed = false;
             assert_eq!(limit_warning(&policy), None);

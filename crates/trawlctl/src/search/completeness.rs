@@ -1,26 +1,24 @@
 //! Says what an answer may lack, so that an empty one is not read as "nothing happened".
 //!
-//! The engine knows how far back it reaches and which losses were counted. Only the status of the taps knows what has not
-//! reached the engine yet, or never will.
+//! The engine knows how far back it reaches, which losses were counted and when sensors were blind. Only the status of the
+//! taps knows what has not reached the engine yet, or never will.
 
+mod sensors;
 #[cfg(test)]
 mod tests;
 
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
-use trawl_api::{NetworkTap, SearchDelivery, TargetStatus};
+use trawl_api::{NetworkTap, TargetStatus};
 use trawl_events::details::ObservationType;
 use trawl_search::Filter;
 use trawl_search::answer::{Context, Coverage, Gap};
-use trawl_search::filter::Word;
+use trawl_search::filter::selects;
 use trawl_search::join::{self, JOIN_WINDOW, shift};
-use trawl_view::table::age;
 
 use super::describe::visible;
-use crate::tap::is_stale;
+pub use sensors::{blind_periods, describe, is_total};
 
-/// Observations that wait longer than this in a spool are late.
-const BEHIND: SignedDuration = SignedDuration::from_secs(15);
 /// An engine whose oldest observation came this soon after the first tap has all that there ever was.
 const FIRST_RECORD_DELAY: SignedDuration = SignedDuration::from_mins(10);
 /// An observation that is older than the first tap by more than this is of a tap that no longer exists, or of Hubble.
@@ -62,6 +60,7 @@ pub fn warnings(outcome: &SearchOutcome<'_>) -> Vec<String> {
             warnings.push("the taps cannot be listed, so it is unknown whether every sensor delivers".into());
         }
     }
+    warnings.extend(sensors::warnings(outcome));
     warnings.iter().map(|warning| visible(warning)).collect()
 }
 
@@ -151,10 +150,6 @@ fn limited(mut warnings: Vec<String>, what: &str) -> Vec<String> {
     warnings
 }
 
-fn selects(words: &[Word], name: &str) -> bool {
-    words.is_empty() || words.iter().any(|word| word.as_str() == name)
-}
-
 fn targets(tap: &NetworkTap) -> impl Iterator<Item = &TargetStatus> {
     tap.status.iter().flat_map(|status| &status.targets)
 }
@@ -187,27 +182,6 @@ fn of_taps(outcome: &SearchOutcome<'_>, all: &[NetworkTap]) -> Vec<String> {
         }
     }
     warnings.extend(missing_analyzer(&filter.types, &taps));
-    let mut problems = Vec::new();
-    for tap in taps {
-        let name = tap.name_any();
-        let matched = tap.status.as_ref().and_then(|status| status.matched_targets);
-        let reporting = targets(tap).count();
-        if reporting == 0 {
-            problems.push(format!("tap {name} has no sensor that reports"));
-        } else if let Some(matched) =
-            matched.filter(|matched| *matched as usize > reporting && filter.nodes.is_empty())
-        {
-            problems.push(format!(
-                "tap {name} has reports from only {reporting} of its {matched} nodes"
-            ));
-        }
-        for target in targets(tap).filter(|target| selects(&filter.nodes, &target.node_name)) {
-            let place = format!("tap {name} on {}", target.node_name);
-            let found = of_sensor(outcome, &name, target);
-            problems.extend(found.iter().map(|problem| format!("{place}: {problem}")));
-        }
-    }
-    warnings.extend(limited(problems, "problems of sensors"));
     warnings
 }
 
@@ -230,69 +204,4 @@ fn missing_analyzer(types: &[ObservationType], taps: &[&NetworkTap]) -> Option<S
             }
             _ => None,
         })
-}
-
-fn of_sensor(outcome: &SearchOutcome<'_>, tap: &str, target: &TargetStatus) -> Vec<String> {
-    let reported = target.heartbeat_time.0;
-    if is_stale(target, outcome.now) {
-        let ago = age(reported, outcome.now);
-        return vec![format!(
-            "the last report is {ago} old, so it is unknown whether the sensor delivers"
-        )];
-    }
-    let Some(delivery) = &target.search else {
-        return vec!["the sensor does not deliver to the search engine".into()];
-    };
-    let mut problems = Vec::from_iter(delay(delivery, reported));
-    // The gap is stored only when the engine is back.
-    let has_gap = |gap: &Gap| gap.tap.as_str() == tap && gap.node.as_str() == target.node_name;
-    let last_loss = delivery.last_loss_time.as_ref().map(|time| time.0);
-    let is_earlier = last_loss
-        .zip(outcome.filter.since)
-        .is_some_and(|(loss, since)| loss < since);
-    if !is_earlier && !outcome.coverage.gaps.iter().any(has_gap) {
-        problems.extend(losses(delivery));
-    }
-    for analyzer in target.analyzers.iter().filter(|analyzer| !analyzer.healthy) {
-        let reason = analyzer.reason.as_deref().unwrap_or("no reason is reported");
-        problems.push(format!("{} is not healthy: {reason}", analyzer.name));
-    }
-    problems
-}
-
-/// Why observations are not searchable yet, at the time of the report.
-pub fn delay(delivery: &SearchDelivery, reported: Timestamp) -> Option<String> {
-    let waiting = delivery.waiting_observations;
-    if let Some(problem) = &delivery.problem {
-        return Some(format!(
-            "delivery fails, and {waiting} observations wait: {problem}"
-        ));
-    }
-    let since = delivery.waiting_since.as_ref()?.0;
-    (reported.duration_since(since) > BEHIND).then(|| {
-        format!(
-            "delivery is {} behind, and {waiting} observations wait",
-            age(since, reported)
-        )
-    })
-}
-
-/// What a sensor has lost since it started.
-pub fn losses(delivery: &SearchDelivery) -> Option<String> {
-    let when = delivery
-        .last_loss_time
-        .as_ref()
-        .map(|time| format!(", last at {:.0}", time.0));
-    let why = delivery
-        .last_loss_reason
-        .as_ref()
-        .map(|reason| format!(": {reason}"));
-    let lost = delivery.lost_observations;
-    (lost > 0).then(|| {
-        format!(
-            "{lost} observations were lost{}{}",
-            when.unwrap_or_default(),
-            why.unwrap_or_default()
-        )
-    })
 }

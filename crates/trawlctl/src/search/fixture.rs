@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use trawl_api::NetworkTap;
-use trawl_search::answer::{Context, Coverage};
+use trawl_search::answer::{BlindPeriod, Context, Coverage};
 
 /// `seconds` before the time at which tests run.
 pub fn ago(seconds: i64) -> Timestamp {
@@ -19,9 +19,23 @@ pub fn tap(changes: Value) -> NetworkTap {
     serde_json::from_value(json!({
         "metadata": {"name": "north-south", "uid": "6e4f5c85-4a55-4f10-9ccd-6bb937a5f855", "creationTimestamp": ago(3600)},
         "spec": {"type": "MirrorInterface", "analyzers": {"suricata": {"enabled": true}}},
-        "status": {"matchedTargets": 1, "targets": [target]},
+        "status": {"phase": "Active", "matchedTargets": 1, "targets": [target]},
     }))
     .unwrap()
+}
+
+/// A period of that tap, in seconds ago. It is ongoing if `to` is 0.
+pub fn blind(kind: &str, from: i64, to: i64) -> BlindPeriod {
+    BlindPeriod {
+        tap: "north-south".into(),
+        node: "sensor-01".into(),
+        kind: kind.into(),
+        message: "why".into(),
+        from: ago(from),
+        to: ago(to),
+        ongoing: to == 0,
+        ..BlindPeriod::default()
+    }
 }
 
 /// A delivery that works, with these fields.

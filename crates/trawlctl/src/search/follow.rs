@@ -9,11 +9,14 @@ use jiff::Timestamp;
 use tokio::time::{Instant, sleep, sleep_until};
 use trawl_events::Observation;
 use trawl_search::Filter;
-use trawl_search::answer::{Coverage, PacketIndex, Update};
+use trawl_search::answer::{BlindPeriod, Coverage, PacketIndex, Update};
 use trawl_search::filter::Id;
+use trawl_search::row::BLIND_LEASE;
 
 use super::Updates;
 use super::command::{Session, warn};
+use super::completeness::describe;
+use super::describe::visible;
 use super::packets::PacketJudge;
 use super::print::Printer;
 use crate::Failure;
@@ -26,6 +29,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(30);
 const TAPS_INTERVAL: Duration = Duration::from_secs(60);
 /// Ids that are remembered. The gateway repeats the last 30 s after each reconnect, at most 2000 records for each poll.
 const REMEMBERED_IDS: usize = 200_000;
+const REMEMBERED_PERIODS: usize = 2000;
 
 /// Ends when the reader of standard output has gone, or with an error that a retry does not cure.
 pub async fn run(
@@ -45,15 +49,17 @@ pub async fn run(
         return Ok(());
     }
     let printed = session.print_warnings(filter, &records).await;
-    let mut warnings = check_taps(session, filter, &printed).await;
+    let mut periods = RecentPeriods(records.coverage.blind_periods.into());
+    let mut warnings = check_taps(session, filter, &periods, &printed).await;
     note("Following new records until Ctrl-C.");
     let mut next_check = Instant::now() + TAPS_INTERVAL;
     loop {
         if print(&stream.update, &mut seen, printer)?.is_break() {
             return Ok(());
         }
+        warn(&periods.update(&stream.update.blind_periods));
         if Instant::now() >= next_check {
-            let present = check_taps(session, filter, &warnings).await;
+            let present = check_taps(session, filter, &periods, &warnings).await;
             if present.is_empty() && !warnings.is_empty() {
                 note("The warnings about taps, sensors and policies no longer apply.");
             }
@@ -88,9 +94,15 @@ fn print(update: &Update, seen: &mut RecentIds, printer: &mut Printer) -> Result
 }
 
 /// Reports the problems of sensors and policies that are not in `known`, and returns all.
-async fn check_taps(session: &Session<'_>, filter: &Filter, known: &[String]) -> Vec<String> {
+async fn check_taps(
+    session: &Session<'_>,
+    filter: &Filter,
+    periods: &RecentPeriods,
+    known: &[String],
+) -> Vec<String> {
     let complete = Coverage {
         stored_since: Some(Timestamp::MIN),
+        blind_periods: periods.ongoing(Timestamp::now()),
         ..Coverage::default()
     };
     let warnings = session.warnings(filter, &complete, false).await;
@@ -163,6 +175,31 @@ impl Stream {
     }
 }
 
+/// The last known state of blind periods.
+struct RecentPeriods(VecDeque<BlindPeriod>);
+
+impl RecentPeriods {
+    /// Returns a warning for each period that has newly ended.
+    fn update(&mut self, periods: &[BlindPeriod]) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for period in periods {
+            if !period.ongoing && !self.0.contains(period) {
+                warnings.push(visible(&describe(std::slice::from_ref(period))));
+            }
+            self.0
+                .retain(|known| (known.from, known.problem()) != (period.from, period.problem()));
+            self.0.push_front(period.clone());
+        }
+        self.0.truncate(REMEMBERED_PERIODS);
+        warnings
+    }
+
+    fn ongoing(&self, now: Timestamp) -> Vec<BlindPeriod> {
+        let lasts = |period: &&BlindPeriod| period.ongoing && now.duration_since(period.to) < BLIND_LEASE;
+        self.0.iter().filter(lasts).cloned().collect()
+    }
+}
+
 /// The ids that were printed last.
 struct RecentIds {
     capacity: usize,
@@ -200,7 +237,22 @@ mod tests {
     use trawl_fixtures::observations::alert;
 
     use super::*;
-    use crate::search::fixture::ago;
+    use crate::search::fixture::{ago, blind};
+
+    #[test]
+    fn end_of_a_blind_period_is_reported_once() {
+        let mut periods = RecentPeriods(VecDeque::new());
+        assert!(periods.update(&[blind("LinkDown", 60, 0)]).is_empty());
+        assert_eq!(
+            [0, -600].map(|seconds| periods.ongoing(ago(seconds)).len()),
+            [1, 0]
+        );
+        assert_eq!(
+            [(); 2].map(|()| periods.update(&[blind("LinkDown", 60, 5)]).len()),
+            [1, 0]
+        );
+        assert_eq!(periods.ongoing(ago(0)), []);
+    }
 
     #[test]
     fn remembers_only_the_latest_ids() {

@@ -71,7 +71,12 @@ impl Desk {
         let target = json!({"nodeName": "sensor-01", "interface": "mirror0", "reporterInstance": "r", "packetsObserved": 7,
             "heartbeatTime": format!("{:.0}", ago(0)), "historyFrom": format!("{:.0}", ago(600)), "duplication": "Unknown",
             "rejectedRecords": 0, "search": search, "archive": archive});
-        status::<NetworkTap>(&self.site, "north-south", json!({"targets": [target]})).await;
+        status::<NetworkTap>(
+            &self.site,
+            "north-south",
+            json!({"phase": "Active", "observedGeneration": 1, "targets": [target]}),
+        )
+        .await;
     }
 
     /// A connection of this tap that lasted five seconds.

@@ -1,7 +1,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::search::fixture::{ago, delivery, tap};
+use crate::search::fixture::{ago, blind, delivery, tap};
 
 /// A search of the last day on an installation that is an hour old.
 struct Case {
@@ -101,19 +101,25 @@ fn reports_each_problem_of_a_sensor() {
     let search = |changes| json!({"search": delivery(changes)});
     for (report, words) in [
         (json!({"search": null}), "does not deliver"),
-        (json!({"heartbeatTime": ago(91)}), "91s old"),
+        (
+            json!({"heartbeatTime": ago(91)}),
+            "may have missed traffic since 2026-03-01T11:58:29Z (NoReport)",
+        ),
         (
             search(json!({"problem": "down\u{202e}", "waitingObservations": 4})),
             r"4 observations wait: down\u{202e}",
         ),
-        (search(json!({"waitingSince": ago(70)})), "60s behind"),
+        (
+            search(json!({"waitingSince": ago(70)})),
+            "(SearchDelayed): delivery is behind",
+        ),
         (
             search(json!({"lostObservations": 3, "lastLossTime": ago(60)})),
             "3 observations were lost",
         ),
         (
             json!({"analyzers": [{"name": "Zeek", "healthy": false, "reason": "crashed"}]}),
-            "Zeek is not healthy: crashed",
+            "Zeek of tap north-south on sensor-01 has seen nothing for an unknown time (AnalyzerDown): crashed",
         ),
     ] {
         assert_warns(words, |case| case.taps = Some(vec![tap(report)]));
@@ -142,7 +148,7 @@ fn reports_taps_nodes_and_analyzers_that_are_missing() {
         case.filter.nodes = vec!["typo".parse().unwrap()];
     });
     assert_warns("runs Zeek", |case| case.filter.types = vec![ObservationType::Dns]);
-    assert_warns("no sensor that reports", |case| {
+    assert_warns("(TapNotReady)", |case| {
         case.taps.as_mut().unwrap()[0].status = None;
     });
     assert_warns("only 1 of its 2 nodes", |case| {
@@ -181,4 +187,45 @@ fn explains_a_filter_that_cannot_match() {
         (case.filter.since, case.is_empty) = (Some(ago(60)), true);
         (case.filter.types, case.filter.rules) = (vec![ObservationType::ClusterFlow], vec![7]);
     });
+}
+
+#[test]
+fn names_a_blind_period_and_sums_up_many() {
+    assert_warns(
+        "tap north-south on sensor-01 saw nothing from 2026-03-01T11:10:00Z to 2026-03-01T11:40:00Z (Silent): why",
+        |case| {
+            case.coverage.blind_periods = vec![blind("Silent", 3000, 1200)];
+        },
+    );
+    assert_warns(
+        "may have missed traffic in 3 periods between 2026-03-01T11:45:00Z and 2026-03-01T11:55:05Z (OfTomorrow)",
+        |case| {
+            case.coverage.blind_periods = [300, 900, 600]
+                .map(|from| blind("OfTomorrow", from, from - 5))
+                .into();
+        },
+    );
+    assert_warns("more periods than", |case| {
+        case.coverage.blind_periods_truncated = true
+    });
+}
+
+#[test]
+fn present_problem_is_named_once_and_only_where_it_matters() {
+    let failed = |case: &mut Case| {
+        case.taps = Some(vec![tap(
+            json!({"analyzers": [{"name": "Zeek", "healthy": false}],
+            "problems": [{"kind": "AnalyzerDown", "analyzer": "Zeek", "since": ago(300)}]}),
+        )]);
+        case.coverage.blind_periods = vec![blind("AnalyzerDown", 600, 0)];
+        case.coverage.blind_periods[0].analyzer = Some("Zeek".into());
+    };
+    assert_warns("has seen nothing since 2026-03-01T11:50:00Z", failed);
+    for (until, types) in [(Some(ago(700)), vec![]), (None, vec![ObservationType::Signature])] {
+        let found = warnings_after(|case| {
+            failed(case);
+            (case.filter.until, case.filter.types) = (until, types);
+        });
+        assert_eq!(found, [""; 0]);
+    }
 }

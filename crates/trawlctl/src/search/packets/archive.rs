@@ -4,13 +4,14 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use trawl_api::{FlowArchive, FlowArchiveLossCause, NetworkTap, TargetStatus};
 use trawl_artifact::archive::ArchiveOutcome;
+use trawl_coverage::is_stale;
 use trawl_events::Observation;
 use trawl_events::details::Details;
 use trawl_search::answer::{Archived, StoredPackets};
 use trawl_view::table::age;
 
 use super::{Judgement, Presence, settled_at};
-use crate::tap::{is_stale, report_of};
+use crate::tap::report_of;
 
 /// `taps` is `None` if they cannot be listed.
 pub fn judge(

@@ -163,22 +163,31 @@ async fn find(
 ) -> Result<Option<PageAnswer>, Failure> {
     Ok(Some(match request.clone() {
         Request::Alerts { filter } => {
-            let summary = cluster
+            let mut summary = cluster
                 .search(async |client| client.alerts(&filter).await)
                 .await?;
+            let filter = Filter {
+                types: vec![ObservationType::Signature],
+                ..filter
+            };
+            let (cached, coverage, is_empty) = (
+                CachedState::of(cluster),
+                summary.coverage.clone(),
+                summary.total == 0,
+            );
+            summary.coverage.blind_periods = completeness::blind_periods(&SearchOutcome {
+                filter: &filter,
+                coverage: &coverage,
+                taps: cached.taps.as_deref(),
+                is_empty,
+                now,
+            });
             PageAnswer {
                 title: None,
-                content: alerts::content(
-                    &summary,
-                    &CachedState::of(cluster).judge(&summary.packets, now),
-                    form,
-                ),
-                is_empty: summary.total == 0,
-                coverage: summary.coverage,
-                filter: Filter {
-                    types: vec![ObservationType::Signature],
-                    ..filter
-                },
+                content: alerts::content(&summary, &cached.judge(&summary.packets, now), form),
+                is_empty,
+                coverage,
+                filter,
             }
         }
         Request::Records { filter, limit } => {

@@ -82,6 +82,25 @@ fn timeline_shades_the_time_that_the_engine_lacks() {
 }
 
 #[test]
+fn timeline_shades_blind_periods() {
+    let period = |kind, from, to| {
+        json!({"tap": "t", "node": "n", "kind": kind, "message": "<b>", "from": ago(from), "to": ago(to),
+        "ongoing": false, "intermittent": false})
+    };
+    let mut coverage = coverage();
+    coverage["blind_periods"] = json!([period("Silent", 9000, 450), period("PacketLoss", 300, 240)]);
+    let page = alerts_page(coverage);
+    for part in [
+        r#"x="0.00%" width="25.00%" y="22" height="110""#,
+        r#"x="50.00%" width="10.00%" y="22" height="6""#,
+        "(Silent): &lt;b&gt;",
+        "A sensor saw nothing",
+    ] {
+        assert!(page.contains(part), "{part}: {page}");
+    }
+}
+
+#[test]
 fn absent_decision_differs_from_no_match() {
     let none = listing(Vec::new());
     let (absent, no_match) = (

@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use trawl_search::answer::{AlertSummary, Bucket};
 use trawl_search::join::shift;
 
+use crate::search::completeness::{describe, is_total};
 use crate::ui::chart::{bar_height, percent};
 use crate::ui::html::{self, number};
 use crate::ui::search_form::SearchForm;
@@ -27,6 +28,10 @@ const PATTERNS: [&str; 5] = [
 /// Vertical positions, in pixels.
 const PLOT_TOP: u32 = 22;
 const BASELINE: u32 = 132;
+/// The height of the band that marks a partial loss of traffic.
+const BAND: u32 = 6;
+/// The share of the width that keeps a short period visible.
+const NARROWEST: f64 = 0.003;
 /// Few enough for a narrow window.
 const MAX_TICKS: i64 = 5;
 const DAY: i64 = 86_400;
@@ -73,6 +78,11 @@ pub fn content(summary: &AlertSummary, form: &SearchForm) -> Markup {
             }
             @if !chart.incomplete().is_empty() {
                 li { svg aria-hidden="true" height="14" { rect.unobserved width="14" height="14" {} } "Shaded: not stored, or stored with losses" }
+            }
+            @for (total, height, text) in [(true, 14, "A sensor saw nothing"), (false, BAND, "A sensor may have missed traffic")] {
+                @if summary.coverage.blind_periods.iter().any(|period| is_total(period) == total) {
+                    li { svg aria-hidden="true" height="14" { rect.blind width="14" height=(height) {} } (text) }
+                }
             }
         }
         @if summary.total > 0 { details { summary { "The values of this chart" } (chart.table()) } }
@@ -127,8 +137,20 @@ impl Chart<'_> {
         before.into_iter().chain(gaps).collect()
     }
 
+    fn blind_periods(&self) -> Markup {
+        html! {
+            @for period in &self.summary.coverage.blind_periods {
+                @let start = self.share(period.from.as_second()).min(1.0 - NARROWEST);
+                @let width = (self.share(period.to.as_second()) - start).max(NARROWEST);
+                @let height = if is_total(period) { BASELINE - PLOT_TOP } else { BAND };
+                rect.blind x=(percent(start)) width=(percent(width)) y=(PLOT_TOP) height=(height) {
+                    title { (describe(std::slice::from_ref(period))) }
+                }
+            }
+        }
+    }
+
     fn figure(&self) -> Markup {
-        const NARROWEST: f64 = 0.003;
         let buckets = &self.summary.timeline;
         let (highest, width) = (
             buckets.iter().map(total).max().unwrap_or(0),
@@ -155,6 +177,7 @@ impl Chart<'_> {
                 @for part in self.incomplete() {
                     rect.unobserved x=(percent(part.start)) width=(percent((part.end - part.start).max(NARROWEST))) y=(PLOT_TOP) height=(BASELINE - PLOT_TOP) {}
                 }
+                (self.blind_periods())
                 @for bucket in buckets.iter().filter(|bucket| total(bucket) > 0) {
                     @let (x, heights) = (percent(self.share(bucket.start.as_second())), stack(bucket, highest));
                     // The keyboard reaches the same links in the table.
