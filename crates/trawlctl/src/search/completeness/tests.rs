@@ -206,7 +206,7 @@ fn names_a_blind_period_and_sums_up_many() {
         },
     );
     assert_warns("more periods than", |case| {
-        case.coverage.blind_periods_truncated = true
+        case.coverage.blind_periods_truncated = true;
     });
 }
 
