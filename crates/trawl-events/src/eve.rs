@@ -21,6 +21,7 @@ use crate::values::Protocol;
 
 /// Longest text before a record. The header of a syslog line takes about 100 bytes.
 const MAX_PREFIX_BYTES: usize = 1024;
+const RECORD_START: &str = r#"{"timestamp":""#;
 
 /// The JSON object of a line that begins with a syslog header, a byte order mark, or the `prefix` of Suricata's
 /// `eve-log`, such as `@cee: `. Any other line is returned whole.
@@ -35,7 +36,14 @@ pub fn without_prefix(line: &[u8]) -> &[u8] {
 
 /// Whether a line begins as every record of EVE does.
 pub fn begins_record(line: &[u8]) -> bool {
-    without_prefix(line).starts_with(br#"{"timestamp":""#)
+    without_prefix(line).starts_with(RECORD_START.as_bytes())
+}
+
+/// The whole record at the end of a line that begins with a torn one, as a full disk leaves it. Traffic cannot imitate
+/// the start of a record, because the quotes in a string are escaped.
+pub fn after_torn_record(line: &str) -> Option<&str> {
+    let rest = &line[line.rfind(RECORD_START).filter(|start| *start > 0)?..];
+    Fields::from_json(rest).is_ok().then_some(rest)
 }
 
 pub fn parse(line: &str, retained: &Retained) -> Result<Record, Rejection> {

@@ -160,9 +160,13 @@ impl Normalizer {
             .and_then(|record| self.wrap(record, line, now));
         self.count(&result);
         // Suricata has written invalid JSON for odd values in traffic, such as NaN. Zeek's JSON is always valid.
-        let is_damaged =
-            matches!((&result, format), (Err(Rejection::Syntax), Format::Eve)) && eve::begins_record(line);
-        self.counters.damaged += u64::from(is_damaged);
+        if matches!((&result, &format), (Err(Rejection::Syntax), Format::Eve)) {
+            let whole = eve::after_torn_record(&text);
+            self.counters.damaged += u64::from(whole.is_some() || eve::begins_record(line));
+            if let Some(whole) = whole {
+                return self.normalize(format, whole.as_bytes(), now);
+            }
+        }
         result
     }
 
