@@ -1,6 +1,12 @@
-//! Logs: one JSON object a line on standard error.
+//! Logs: one JSON object a line on standard error. In systemd's journal, each line has the priority of its level.
 
-use tracing::{Level, Subscriber};
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::AsFd;
+use std::os::unix::fs::MetadataExt;
+use std::sync::LazyLock;
+
+use tracing::{Level, Metadata, Subscriber};
 use tracing_subscriber::Layer as _;
 use tracing_subscriber::filter::{FilterExt as _, Targets};
 use tracing_subscriber::fmt::MakeWriter;
@@ -24,7 +30,7 @@ impl LogArgs {
         let environment = std::env::var("RUST_LOG").ok();
         let targets = self.targets(environment.as_deref());
         // An error means that a test has set up logs of its own.
-        let _ = subscriber(targets, std::io::stderr).try_init();
+        let _ = subscriber(targets, PrefixedStderr("")).try_init();
     }
 
     fn targets(&self, environment: Option<&str>) -> Targets {
@@ -35,6 +41,53 @@ impl LogArgs {
                 .and_then(|directives| directives.parse().ok())
                 .unwrap_or_else(|| level(Level::INFO)),
         }
+    }
+}
+
+/// What gives a line on standard error its priority in the journal. Empty when standard error goes elsewhere.
+pub fn journal_prefix(level: Level) -> &'static str {
+    static IS_JOURNAL: LazyLock<bool> = LazyLock::new(|| is_journal() == Some(true));
+    match level {
+        _ if !*IS_JOURNAL => "",
+        Level::ERROR => "<3>",
+        Level::WARN => "<4>",
+        Level::INFO => "<6>",
+        _ => "<7>",
+    }
+}
+
+/// A child whose output is redirected inherits the variable too. See systemd.exec(5).
+fn is_journal() -> Option<bool> {
+    let journal = std::env::var("JOURNAL_STREAM").ok()?;
+    let stream = File::from(io::stderr().as_fd().try_clone_to_owned().ok()?)
+        .metadata()
+        .ok()?;
+    Some(journal == format!("{}:{}", stream.dev(), stream.ino()))
+}
+
+/// Writes a line and its prefix in one call, because other processes may share the stream.
+struct PrefixedStderr(&'static str);
+
+impl Write for PrefixedStderr {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        io::stderr().write_all(&[std::mem::take(&mut self.0).as_bytes(), line].concat())?;
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
+}
+
+impl MakeWriter<'_> for PrefixedStderr {
+    type Writer = Self;
+
+    fn make_writer(&self) -> Self {
+        Self(self.0)
+    }
+
+    fn make_writer_for(&self, event: &Metadata<'_>) -> Self {
+        Self(journal_prefix(*event.level()))
     }
 }
 
