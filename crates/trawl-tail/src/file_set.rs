@@ -17,7 +17,7 @@ use std::time::{Duration, SystemTime};
 use crate::log_file::{Cursor, Line, LogFile, MAX_LINE_BYTES};
 use crate::tailer::MAX_OPEN_FILES;
 
-/// How long after its last line a deleted file is read, if a new file has its name.
+/// How long after its last line a deleted file is read, if a new file with its name was written.
 const REPLACED_TIMEOUT: Duration = Duration::from_secs(60);
 /// The same if only another file of the set was written later: its writer may never have noticed.
 const DELETED_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -67,6 +67,7 @@ pub struct Member {
     read: Option<Version>,
     cursor: Cursor,
     before_truncation: Option<Cursor>,
+    has_new_truncation: bool,
     /// It is the copy of another member, and its cursor began where the cursor of that one was.
     is_copy: bool,
     file: Option<LogFile>,
@@ -83,6 +84,7 @@ impl Member {
             read: None,
             cursor,
             before_truncation: None,
+            has_new_truncation: false,
             is_copy: false,
             file: None,
             error: None,
@@ -131,6 +133,7 @@ impl Member {
         self.is_copy = is_behind;
         if self.cursor.offset < before.offset {
             self.before_truncation = Some(before);
+            self.has_new_truncation = true;
         }
         self.read = (!has_more).then_some(version);
         Ok(has_more)
@@ -259,6 +262,32 @@ impl FileSet {
         has_more
     }
 
+    /// The files that were found truncated since the last call, each with its cursor before that.
+    pub fn take_truncations(&mut self) -> Vec<(PathBuf, Cursor)> {
+        let truncated = self.members.values_mut().filter_map(|member| {
+            let cursor = member.before_truncation?;
+            std::mem::take(&mut member.has_new_truncation).then(|| (member.path.clone(), cursor))
+        });
+        truncated.collect()
+    }
+
+    /// Reads the lines after the cursor of a truncated file, if `path` is a copy of that file and is not followed.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn read_rest_of_copy(
+        &mut self,
+        path: &Path,
+        original: Cursor,
+        mut on_line: impl FnMut(Line<'_>),
+    ) -> io::Result<()> {
+        let mut copy = LogFile::open(path, &[])?;
+        if !self.contains(path) && copy.continue_original(&[original])? && !copy.was_truncated()? {
+            while copy.read(&mut self.buffer, &mut on_line)? {}
+        }
+        Ok(())
+    }
+
     /// The cursors of the other files, if nothing of `new` was read. logrotate's `copytruncate` makes it a copy of one.
     fn possible_originals(&self, new: &Member) -> Vec<Cursor> {
         if new.cursor.offset > 0 {
@@ -290,8 +319,11 @@ impl FileSet {
     fn close_deleted(&mut self, now: SystemTime, mut on_line: impl FnMut(Line<'_>)) {
         let is_finished = |deleted: &Member| {
             let idle = now.duration_since(deleted.modified()).unwrap_or_default();
-            let mut listed = self.members.values().filter(|member| member.is_listed);
-            listed.any(|other| {
+            // logrotate creates an empty successor, whether or not the writer ever opens it.
+            let mut written = self
+                .members()
+                .filter(|member| member.is_listed && member.version.length > 0);
+            written.any(|other| {
                 (idle >= REPLACED_TIMEOUT && other.path == deleted.path)
                     || (idle >= DELETED_TIMEOUT && other.modified() >= deleted.modified())
             })

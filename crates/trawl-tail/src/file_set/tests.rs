@@ -79,6 +79,8 @@ fn deleted_file_is_read_until_it_is_replaced_and_idle() {
     fs::remove_file(f.path("log")).unwrap();
     f.now += 2 * DELETED_TIMEOUT;
     f.read();
+    f.append("log", "");
+    f.read();
     writer.write_all(b"two\nthr").unwrap();
     assert_eq!(f.read(), ["two"]);
     f.append("log", "four\n");
