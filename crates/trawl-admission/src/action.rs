@@ -1,9 +1,9 @@
 //! The audit action of a request, whether it is admitted or denied.
 
 use serde_json::Value;
-use trawl_api::GoDuration;
 use trawl_audit::Action;
 
+use crate::capture_job::{changes_retention, has_artifact};
 use crate::capture_policy::is_armed;
 use crate::decide::is_untouched;
 use crate::{Kind, Operation, Request, Rules, legal_hold};
@@ -61,20 +61,5 @@ fn deletion(kind: Kind, old: &Value) -> Option<Action> {
         // Deletes the artifact too, and the record names the caller.
         Kind::CaptureJob => has_artifact(old).then_some(Action::ArtifactExpire),
         Kind::PortMirror => Some(Action::PortMirrorDelete),
-    }
-}
-
-/// Whether the store holds something of a CaptureJob, by its status.
-pub fn has_artifact(job: &Value) -> bool {
-    !job["status"]["artifact"].is_null() && job["status"]["phase"] != "Expired"
-}
-
-/// Whether the retention differs, by value where both are readable.
-pub fn changes_retention(object: &Value, old: &Value) -> bool {
-    let (new, old) = (&object["spec"]["retention"], &old["spec"]["retention"]);
-    let read = |value: &Value| value.as_str().and_then(|text| GoDuration::parse(text).ok());
-    match (read(new), read(old)) {
-        (Some(new), Some(old)) => new != old,
-        _ => new != old,
     }
 }

@@ -238,3 +238,22 @@ impl RetentionStatus {
             .is_some_and(|deadline| deadline <= now)
     }
 }
+
+/// Whether the store holds something of a CaptureJob, by its status.
+pub fn has_artifact(job: &Value) -> bool {
+    !job["status"]["artifact"].is_null() && job["status"]["phase"] != "Expired"
+}
+
+/// Whether the retention differs, by value where both are readable.
+pub fn changes_retention(object: &Value, old: &Value) -> bool {
+    let (new, old) = (&object["spec"]["retention"], &old["spec"]["retention"]);
+    let read = |value: &Value| {
+        value
+            .as_str()
+            .and_then(|text| trawl_api::GoDuration::parse(text).ok())
+    };
+    match (read(new), read(old)) {
+        (Some(new), Some(old)) => new != old,
+        _ => new != old,
+    }
+}

@@ -4,14 +4,13 @@ use serde_json::Value;
 
 use crate::findings::Findings;
 use crate::{
-    Kind, Operation, Request, Rules, Verdict, action, adoption, capture_job, capture_policy, legal_hold,
-    metadata, network_tap, port_mirror,
+    Kind, Operation, Request, Rules, Verdict, adoption, capture_job, capture_policy, legal_hold, metadata,
+    network_tap, port_mirror,
 };
 
 /// Validates a request.
 pub fn verdict(rules: &Rules, request: &Request) -> Verdict {
     let mut findings = Findings::default();
-    let action = action::of(rules, request);
     match (request.operation, &request.object, &request.old) {
         (Operation::Delete, _, old) => deletion(rules, request, old.as_ref(), &mut findings),
         (_, None, _) => findings.problem("object", "is missing from the admission request"),
@@ -39,7 +38,8 @@ pub fn verdict(rules: &Rules, request: &Request) -> Verdict {
     Verdict {
         problems,
         warnings,
-        action,
+        #[cfg(feature = "audit")]
+        action: crate::action::of(rules, request),
     }
 }
 
@@ -71,7 +71,7 @@ fn deletion(rules: &Rules, request: &Request, old: Option<&Value>, findings: &mu
         (Kind::CaptureJob, Some(old)) => legal_hold::refuse_deletion(request, old, findings),
         _ => {}
     }
-    let stored = old.is_some_and(action::has_artifact) && findings.is_admitted();
+    let stored = old.is_some_and(capture_job::has_artifact) && findings.is_admitted();
     if kind == Kind::CaptureJob && stored {
         findings.warn(
             "status.artifact",

@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+#[cfg(feature = "audit")]
 mod action;
 mod adoption;
 mod capture_job;
@@ -33,6 +34,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 pub use trawl_api::Kind;
 use trawl_api::{FieldProblem, MirrorProvider};
+#[cfg(feature = "audit")]
 use trawl_audit::Action;
 
 pub use adoption::adopted_uid;
@@ -147,6 +149,7 @@ pub struct Verdict {
     pub warnings: Vec<String>,
     /// What is recorded before the answer is given, whether it is admitted or refused; `None` when nothing that
     /// Trawl acts on would change.
+    #[cfg(feature = "audit")]
     pub action: Option<Action>,
 }
 

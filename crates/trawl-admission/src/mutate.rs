@@ -4,7 +4,7 @@ use serde_json::Value;
 use trawl_api::names::{CAPTURE_UID_ANNOTATION, LEGAL_HOLD_ANNOTATION, REQUESTER_ANNOTATION};
 use trawl_api::{GoDuration, limits};
 
-use crate::action::changes_retention;
+use crate::capture_job::changes_retention;
 use crate::capture_settings::duration_text;
 use crate::decide::is_untouched;
 use crate::findings::Findings;
