@@ -57,7 +57,11 @@ pub fn misspelled_kind(documents: &[Value]) -> Option<String> {
             .iter()
             .all(|field| object["spec"].get(field).is_some());
         let is_meant = kind.map_or(has_fields, |kind| {
-            kind.eq_ignore_ascii_case(KIND) || (has_fields && kind.to_lowercase().contains("polic"))
+            kind.eq_ignore_ascii_case(KIND)
+                || (has_fields
+                    && ["captur", "polic"]
+                        .iter()
+                        .any(|part| kind.to_lowercase().contains(part)))
         });
         match kind {
             _ if !is_meant => None,
@@ -72,7 +76,7 @@ pub fn misspelled_kind(documents: &[Value]) -> Option<String> {
 }
 
 /// The documents, with the items of lists in their place.
-fn objects(documents: &[Value]) -> impl Iterator<Item = &Value> {
+pub fn objects(documents: &[Value]) -> impl Iterator<Item = &Value> {
     documents.iter().flat_map(|document| match &document["items"] {
         Value::Array(items) => items.as_slice(),
         _ => std::slice::from_ref(document),

@@ -22,6 +22,7 @@ mod job_record;
 mod join;
 mod known_events;
 mod limits;
+pub mod one_machine;
 pub mod orders;
 mod outcome;
 mod reach;

@@ -25,13 +25,10 @@ pub(super) fn condition(
 
     let reporting = targets.iter().filter(|target| is_reporting(&target.node_name));
     let limits = reporting.filter_map(|target| Some((limit(target)?, &target.node_name)));
-    if let Some((reach, node)) = limits.min().filter(|(reach, _)| *reach < wanted) {
-        let message = format!(
-            "preTrigger is {pre_trigger}, but the history on node {node} reaches only {:.1} s back; enlarge the \
-             history, or shorten preTrigger",
-            reach.as_secs_f64()
-        );
-        return condition(False, Reason::HistoryTooShort, message);
+    if let Some((reach, node)) = limits.min()
+        && let Some(short) = too_short(bounds, reach, node)
+    {
+        return short;
     }
     for target in targets {
         let node = &target.node_name;
@@ -56,6 +53,19 @@ pub(super) fn condition(
         true => unknown("no node of the tap reports its history".into()),
         false => condition(True, Reason::HistorySufficient, String::new()),
     }
+}
+
+/// The unmet condition, if the `reach` of a full history is too short.
+pub(super) fn too_short(bounds: &CaptureBounds, reach: Duration, node: &str) -> Option<ObservedCondition> {
+    let pre_trigger = bounds.effective_pre_trigger();
+    (reach < pre_trigger.get().max(EVENT_DELAY)).then(|| {
+        let message = format!(
+            "preTrigger is {pre_trigger}, but the history on node {node} reaches only {:.1} s back; enlarge the \
+             history, or shorten preTrigger",
+            reach.as_secs_f64()
+        );
+        ObservedCondition::new(ConditionType::HistorySufficient, False, Reason::HistoryTooShort, message)
+    })
 }
 
 /// The reach of a history that is full.

@@ -40,7 +40,7 @@ pub fn derive(f: &PolicyFacts<'_>) -> CapturePolicyStatus {
         accepted(&policy),
         tap_resolved(f, &tap),
         source_connected(f),
-        within_rate_limit(f, &policy),
+        within_rate_limit(policy.as_ref(), f.engine, f.now),
     ];
 
     let archived = archive_condition::condition(f);
@@ -205,7 +205,11 @@ fn source_connected(f: &PolicyFacts<'_>) -> ObservedCondition {
     ObservedCondition::new(ConditionType::SourceConnected, status, reason, message)
 }
 
-fn within_rate_limit(f: &PolicyFacts<'_>, policy: &Result<Policy, Problem>) -> ObservedCondition {
+pub(super) fn within_rate_limit(
+    policy: Result<&Policy, &Problem>,
+    engine: &Engine,
+    now: Timestamp,
+) -> ObservedCondition {
     let condition = |status, reason, message: String| {
         ObservedCondition::new(ConditionType::WithinRateLimit, status, reason, message)
     };
@@ -220,7 +224,7 @@ fn within_rate_limit(f: &PolicyFacts<'_>, policy: &Result<Policy, Problem>) -> O
             "no limit applies to archived flows".into(),
         );
     }
-    if let Some(until) = Limit::PerHour.reached_until(policy, &f.engine.history, f.now) {
+    if let Some(until) = Limit::PerHour.reached_until(policy, &engine.history, now) {
         let limit = policy.spec.rate_limit.max_captures_per_hour;
         return condition(
             False,
@@ -228,7 +232,7 @@ fn within_rate_limit(f: &PolicyFacts<'_>, policy: &Result<Policy, Problem>) -> O
             format!("maxCapturesPerHour ({limit}) is reached until {until:.0}"),
         );
     }
-    let spent = limits::spent_shares(policy, &f.engine.history, f.now);
+    let spent = limits::spent_shares(policy, &engine.history, now);
     let reason = if spent.is_empty() {
         Reason::WithinRateLimit
     } else {
