@@ -68,6 +68,26 @@ test_archive() {
   empty "the export leaves nothing that the service does not own" "$(on_machine find "$SERVICE_OUTPUT" ! -user trawl)"
 }
 
+status_has() { [[ $(on_machine systemctl show --value -p StatusText "$SERVICE") =~ $1 ]]; }
+exit_code_of_status() { on_machine trawl-standalone status >/dev/null && echo 0 || echo $?; }
+warnings() { on_machine journalctl -o cat -p warning -u "$SERVICE"; }
+
+# The disk of the host may give a warning.
+test_status() {
+  local working='^(Watching|Warning)'
+  succeeds "systemd shows that the service works" eventually 60 status_has "$working"
+  check "status finds the service" '^[03]$' exit_code_of_status
+  on_machine systemctl stop suricata
+  succeeds "systemd shows that Suricata has stopped" eventually 120 status_has '^Blind: .*AnalyzerDown'
+  equal "status has the exit code of a blind sensor" "$(exit_code_of_status)" 5
+  check "the problem has the priority of a warning" '^[{].*AnalyzerDown since' warnings
+  empty "other lines have a lower priority" "$(warnings | grep '"INFO"')"
+  start_suricata
+  succeeds "the problem ends when Suricata runs again" eventually 60 status_has "$working"
+  on_machine systemctl stop "$SERVICE"
+  equal "a stopped service is blind" "$(exit_code_of_status)" 5
+}
+
 test_log_of_a_group() {
   machine_shell 'groupadd --force --system suricata; chgrp -R suricata /var/log/suricata; chmod -R o= /var/log/suricata'
   on_machine systemctl restart "$SERVICE"
@@ -153,6 +173,7 @@ test_feed
 start_suricata
 test_service
 test_archive
+test_status
 kept=$(evidence)
 check "the service has a private key" '/\.state/' echo "$kept"
 test_log_of_a_group

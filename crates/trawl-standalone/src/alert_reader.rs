@@ -7,19 +7,20 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use jiff::Timestamp;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
 use trawl_events::event::Event;
 use trawl_policy::archive::{self, ArchiveOutcome, ArchiveRequest};
 use trawl_policy::{Engine, Policy};
-use trawl_recorder::archive::ArchiveQueue;
+use trawl_recorder::archive::{ArchiveDelivery, ArchiveQueue};
 use trawl_tail::Cursor;
 
-use crate::archive_warnings::MissWarnings;
 use crate::eve_log::EveLog;
+use crate::health::{CHECK_INTERVAL, Part, Reports};
 use crate::other_interfaces::OtherInterfaces;
+use crate::suricata_monitor::SuricataMonitor;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The reader pauses when it is so far ahead of the decisions: a minute of 1,000 alerts a second.
@@ -37,6 +38,7 @@ pub enum LogEntry {
 }
 
 pub struct AlertReader {
+    pub delivery: watch::Receiver<ArchiveDelivery>,
     stop: oneshot::Sender<()>,
     thread: JoinHandle<std::io::Result<()>>,
 }
@@ -48,17 +50,22 @@ impl AlertReader {
         interfaces: &[String],
         daemon: Client,
         tap: &ObjectIdentity,
+        suricata: SuricataMonitor,
+        reports: Reports,
     ) -> (Self, mpsc::Receiver<LogEntry>) {
         let mut engine = Engine::default();
         engine.set_policies(policies.policies().iter().map(|policy| Policy::clone(policy)));
         let ((stop, stopped), (entries, inbox)) = (oneshot::channel(), mpsc::channel(MAX_UNDECIDED));
-        let (queue, delivery) = ArchiveQueue::new(daemon, tap, log_outcomes);
+        let (queue, deliver) = ArchiveQueue::new(daemon, tap, log_outcomes);
+        let delivery = queue.subscribe();
         let reader = ReaderThread {
             log,
             engine,
             other_interfaces: OtherInterfaces::new(interfaces.to_vec()),
             queue,
             entries,
+            suricata,
+            reports,
             position: None,
         };
         let thread = tokio::task::spawn_blocking(move || {
@@ -68,11 +75,18 @@ impl AlertReader {
             runtime.block_on(async {
                 tokio::select! {
                     () = reader.run(stopped) => Ok(()),
-                    () = delivery => Ok(()),
+                    () = deliver => Ok(()),
                 }
             })
         });
-        (Self { stop, thread }, inbox)
+        (
+            Self {
+                delivery,
+                stop,
+                thread,
+            },
+            inbox,
+        )
     }
 
     /// Archives the flows of the remaining alerts, and waits until they are on disk.
@@ -88,21 +102,26 @@ struct ReaderThread {
     other_interfaces: OtherInterfaces,
     queue: ArchiveQueue,
     entries: mpsc::Sender<LogEntry>,
+    suricata: SuricataMonitor,
+    reports: Reports,
     /// The last one that was passed on.
     position: Option<Vec<Cursor>>,
 }
 
 impl ReaderThread {
     async fn run(mut self, mut stopped: oneshot::Receiver<()>) {
-        let (delivery, mut misses) = (self.queue.subscribe(), MissWarnings::default());
+        let mut check_due = Instant::now();
         loop {
             let pause = if self.read().await {
                 Duration::ZERO
             } else {
                 POLL_INTERVAL
             };
-            if let Some(warning) = misses.update(&delivery.borrow(), Instant::now()) {
-                tracing::warn!("{warning}");
+            let now = Instant::now();
+            if now >= check_due {
+                check_due = now + CHECK_INTERVAL;
+                self.suricata.add(self.log.take_activity(), now);
+                self.reports.set(Part::Log, self.log.check(now));
             }
             if tokio::time::timeout(pause, &mut stopped).await.is_ok() {
                 break;
@@ -113,8 +132,14 @@ impl ReaderThread {
             tokio::task::yield_now().await;
         }
         self.queue.drain(DRAIN_TIMEOUT).await;
-        if let Some(warning) = misses.finish(&delivery.borrow()) {
-            tracing::warn!("{warning}");
+        let delivery = self.queue.subscribe().borrow().clone();
+        let (missed, unconfirmed) = (delivery.missed(), delivery.pending);
+        if missed + unconfirmed > 0 {
+            tracing::warn!(
+                missed,
+                unconfirmed,
+                "flows of alerts were not archived in this run"
+            );
         }
     }
 
@@ -137,7 +162,6 @@ impl ReaderThread {
             // Fails at shutdown. The next start reads those alerts again.
             let _ = self.entries.send(entry).await;
         }
-        self.log.check(Instant::now());
         has_more
     }
 

@@ -2,17 +2,12 @@
 
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use tokio::process::Child;
-use tokio::time::timeout;
 
-use crate::eve_log::LogPattern;
+use crate::Args;
 use crate::own_daemon::{captured_program, terminate};
-use crate::{Args, open_files};
-
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Holds nothing when the user runs Suricata.
 pub struct Analyzer(Option<Child>);
@@ -48,28 +43,19 @@ impl Analyzer {
         })?)))
     }
 
-    /// Warns while the program does not hold a log of `eve` open. Returns when it has ended: no alert can come any more.
-    pub async fn supervise(&mut self, eve: &LogPattern) -> anyhow::Error {
+    /// Returns when the program has ended: no alert can come any more.
+    pub async fn wait(&mut self) -> anyhow::Error {
         let Some(child) = &mut self.0 else {
             return std::future::pending().await;
         };
-        let (group, mut was_open) = (child.id().unwrap_or_default(), true);
-        loop {
-            match timeout(CHECK_INTERVAL, child.wait()).await {
-                Ok(Ok(status)) => return anyhow!("Suricata or its feed has ended with {status}"),
-                Ok(Err(error)) => return error.into(),
-                Err(_) => {}
-            }
-            let is_open = open_files::group_has_open(group, &eve.list().files).unwrap_or(was_open);
-            match (std::mem::replace(&mut was_open, is_open), is_open) {
-                (true, false) => tracing::warn!(
-                    log = %eve.given.display(),
-                    "no alert can be read: Suricata has not opened the log of --eve; name the file of its eve-log, and let its user write there"
-                ),
-                (false, true) => tracing::info!("Suricata has opened the log of --eve"),
-                _ => {}
-            }
+        match child.wait().await {
+            Ok(status) => anyhow!("Suricata or its feed has ended with {status}"),
+            Err(error) => error.into(),
         }
+    }
+
+    pub fn process_group(&self) -> Option<u32> {
+        self.0.as_ref()?.id()
     }
 
     pub async fn stop(self) {

@@ -1,38 +1,46 @@
 //! Has captured attach the interface, and starts a daemon where none runs.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
 use jiff::Timestamp;
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::{Attach, Attachment, AttachmentStatus, Client, DEFAULT_SOCKET, InterfaceSpec, Source};
+use trawl_coverage::{Kind, LinkMonitor, Problem, storage};
+use trawl_recorder::archive::ArchiveDelivery;
 use trawl_recorder::request::tap_identity;
 
-use crate::archive_warnings::StatusWarnings;
+use crate::Args;
+use crate::archive_facts::archive_facts;
 use crate::directory::STATE;
+use crate::health::{CHECK_INTERVAL, Part, Reports, saved_problems};
 use crate::own_daemon::{ARCHIVE, ArchivePaths, OwnDaemon, is_absent, wait_for_daemon};
-use crate::{Args, PolicyNeeds};
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const REACH_WARNING_INTERVAL: Duration = Duration::from_secs(600);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What the checks of Suricata and of the policies need to know from the daemon.
+#[derive(Clone, Copy, Default)]
+pub struct TapFacts {
+    pub packets: Option<u64>,
+    /// `None` while the history still grows.
+    pub history_reach: Option<Duration>,
+}
 
 pub struct Captured {
     client: Client,
     request: Attach,
     attachment: Attachment,
-    /// The longest of the armed policies.
-    pre_trigger: Duration,
-    warned_of_reach_at: Option<Instant>,
-    /// `None` unless a policy archives flows.
-    archive_warnings: Option<StatusWarnings>,
+    link: LinkMonitor,
+    facts: watch::Sender<TapFacts>,
+    starts_feed: bool,
     daemon: Option<OwnDaemon>,
 }
 
 impl Captured {
-    pub async fn attach(args: &Args, tap: &ObjectIdentity, needs: PolicyNeeds) -> anyhow::Result<Self> {
-        let pre_trigger = needs.pre_trigger;
+    pub async fn attach(args: &Args, tap: &ObjectIdentity) -> anyhow::Result<Self> {
         let (first, additional) = args.interfaces.split_first().context("--interface is required")?;
         let (client, daemon) = find_or_start_daemon(args).await?;
         // The verdict of a capture must find the packets that the daemon has matched.
@@ -58,20 +66,15 @@ impl Captured {
             .attach(request.clone())
             .await
             .with_context(|| format!("cannot attach {}", args.interfaces.join("+")))?;
-        if args.history_time.is_some_and(|time| time < pre_trigger)
-            && attachment.status().disk_history.is_none()
-        {
-            tracing::warn!(
-                "--history-time is shorter than the preTrigger of a policy, {pre_trigger:?}; captures begin late until you raise it"
-            );
-        }
+        let mut link = LinkMonitor::new(args.max_silence.unwrap_or(trawl_coverage::DEFAULT_MAX_SILENCE));
+        link.resume(&saved_problems(&args.output));
         Ok(Self {
             client,
             request,
             attachment,
-            pre_trigger,
-            warned_of_reach_at: None,
-            archive_warnings: needs.archives_flows.then(StatusWarnings::default),
+            link,
+            facts: watch::Sender::default(),
+            starts_feed: !args.feed.program.is_empty(),
             daemon,
         })
     }
@@ -85,9 +88,17 @@ impl Captured {
         self.daemon.as_ref().map(|daemon| daemon.archive.clone())
     }
 
-    /// Reports problems of the interface, and attaches it again when the daemon restarts. Returns when our own has ended.
-    pub async fn supervise(&mut self) -> anyhow::Error {
-        let mut reported = None;
+    pub fn facts(&self) -> watch::Receiver<TapFacts> {
+        self.facts.subscribe()
+    }
+
+    /// Reports the problems of the tap, and attaches it again when the daemon restarts. Returns when our own has ended.
+    /// `archive` is `None` unless a policy archives flows.
+    pub async fn supervise(
+        &mut self,
+        archive: Option<watch::Receiver<ArchiveDelivery>>,
+        reports: &Reports,
+    ) -> anyhow::Error {
         loop {
             let mut refusal = None;
             if timeout(CHECK_INTERVAL, self.attachment.closed()).await.is_ok() {
@@ -97,68 +108,71 @@ impl Captured {
                 match self.client.attach(self.request.clone()).await {
                     Ok(attachment) => self.attachment = attachment,
                     Err(error) => {
-                        refusal = Some(format!("{error}; retrying"));
+                        refusal = Some(error.into());
                         sleep(CHECK_INTERVAL).await;
                     }
                 }
             }
-            let problem = refusal.or(self.check().await.err().map(|error| error.to_string()));
-            match &problem {
-                _ if problem == reported => {}
-                Some(problem) if self.request.additional_interfaces.is_empty() => {
-                    tracing::warn!(problem, "no packets arrive");
-                }
-                Some(problem) => tracing::warn!(problem, "packets are missing"),
-                None => tracing::info!("the interface works again"),
-            }
-            reported = problem;
-        }
-    }
-
-    async fn check(&mut self) -> anyhow::Result<()> {
-        let mut attachments = self.client.status().await?.attachments.into_iter();
-        let own = attachments
-            .find(|other| other.tap == self.request.tap)
-            .context("the interface is not attached; retrying")?;
-        self.warn_of_short_reach(&own);
-        if let Some(warnings) = &mut self.archive_warnings {
-            for warning in warnings.update(own.archive.as_ref(), Instant::now()) {
-                tracing::warn!("{warning}");
-            }
-        }
-        own.problem.map_or(Ok(()), |problem| Err(anyhow!(problem)))?;
-        ensure!(own.link_up, "the link is down");
-        let is_taken = matches!(own.source, Source::MirrorInterface(_));
-        ensure!(
-            !is_taken || !own.feeds.is_empty(),
-            "with --mirror, Suricata gets packets only from a feed; put its command after --"
-        );
-        Ok(())
-    }
-
-    fn warn_of_short_reach(&mut self, own: &AttachmentStatus) {
-        let now_ns = Timestamp::now().as_nanosecond().try_into().unwrap_or_default();
-        let reach = own.history_reach_ns(now_ns).map(Duration::from_nanos);
-        if let Some(reach) = reach.filter(|reach| *reach < self.pre_trigger)
-            && self
-                .warned_of_reach_at
-                .is_none_or(|at| at.elapsed() >= REACH_WARNING_INTERVAL)
-        {
-            self.warned_of_reach_at = Some(Instant::now());
-            let is_limited_by_time = own
-                .history
-                .as_ref()
-                .and_then(|history| history.max_age_ms)
-                .is_some_and(|ms| reach >= Duration::from_millis(ms));
-            let flag = if is_limited_by_time {
-                "--history-time"
-            } else {
-                "--history"
-            };
-            tracing::warn!(
-                "the history reaches {reach:.1?} back, and the preTrigger of a policy is {:?}; captures begin late until you raise {flag}",
-                self.pre_trigger
+            let status = refusal
+                .map_or(self.status().await, Err)
+                .map_err(|error| format!("{error}; retrying"));
+            let delivery = archive.as_ref().map(|delivery| delivery.borrow().clone());
+            reports.set(
+                Part::Daemon,
+                self.observe(status.as_ref().map_err(String::as_str), delivery),
             );
+        }
+    }
+
+    async fn status(&self) -> anyhow::Result<AttachmentStatus> {
+        let client = self.client.clone().with_answer_timeout(STATUS_TIMEOUT);
+        let mut attachments = client.status().await?.attachments.into_iter();
+        attachments
+            .find(|other| other.tap == self.request.tap)
+            .context("the interface is not attached")
+    }
+
+    fn observe(
+        &mut self,
+        status: Result<&AttachmentStatus, &str>,
+        delivery: Option<ArchiveDelivery>,
+    ) -> Vec<Problem> {
+        let now = Timestamp::now();
+        let mut problems = self.link.observe(status, now);
+        self.facts
+            .send_replace(status.map(|own| self.facts_of(own, now)).unwrap_or_default());
+        let Ok(own) = status else { return problems };
+        problems.extend(
+            own.disk_history
+                .as_ref()
+                .and_then(|disk| storage::of_history(disk.problem.as_deref())),
+        );
+        if let Some(delivery) = delivery {
+            problems.extend(storage::of_archive(&archive_facts(
+                own.archive.as_ref(),
+                &delivery,
+                now,
+            )));
+        }
+        if matches!(own.source, Source::MirrorInterface(_)) && own.feeds.is_empty() && !self.starts_feed {
+            let message = "with --mirror, Suricata gets packets only from a feed; put its command after --";
+            problems.push(Problem::new(Kind::AnalyzerDown, message));
+        }
+        problems
+    }
+
+    fn facts_of(&self, own: &AttachmentStatus, now: Timestamp) -> TapFacts {
+        let of_full = own.history_reach_ns(now.as_nanosecond().try_into().unwrap_or_default());
+        let by_time = self.request.history_ms.filter(|_| own.disk_history.is_none());
+        TapFacts {
+            packets: Some(own.counters.packets),
+            history_reach: [
+                of_full.map(Duration::from_nanos),
+                by_time.map(Duration::from_millis),
+            ]
+            .into_iter()
+            .flatten()
+            .min(),
         }
     }
 

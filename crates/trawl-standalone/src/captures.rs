@@ -15,16 +15,17 @@ use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
 use trawl_events::event::{Event, EventKind};
 use trawl_lifecycle::capture::recording;
-use trawl_policy::{Engine, Failure, Outcome, Policy};
+use trawl_policy::{Engine, Failure, Outcome, Policy, one_machine};
 use trawl_recorder::{Recorder, SigtermTime};
 
 use crate::alert_reader::LogEntry;
+use crate::captured::TapFacts;
 use crate::directory::{self, Directory};
 use crate::eve_log::CursorFile;
+use crate::health::{CHECK_INTERVAL, Part, Reports};
 use crate::other_interfaces::OtherInterfaces;
 use crate::print;
 
-const CURSOR_INTERVAL: Duration = Duration::from_secs(1);
 const RETENTION_INTERVAL: Duration = Duration::from_secs(60);
 const START_BUDGET: Duration = Duration::from_secs(60);
 /// For so long after a capture was created, an alert that may join it waits for the daemon's first answer.
@@ -42,8 +43,6 @@ pub struct Captures {
     running: JoinSet<Option<CaptureJob>>,
     /// By name: the end of that wait, and whether the daemon has answered.
     starting: HashMap<String, (Instant, watch::Receiver<bool>)>,
-    /// By policy and rule: the alerts that a limit has refused in this minute.
-    refused: HashMap<(String, Option<u32>), u64>,
     sigterm: watch::Sender<SigtermTime>,
 }
 
@@ -66,7 +65,6 @@ impl Captures {
             defaults,
             running: JoinSet::new(),
             starting: HashMap::new(),
-            refused: HashMap::new(),
             sigterm: watch::Sender::new(None),
         }
     }
@@ -90,8 +88,13 @@ impl Captures {
     }
 
     /// Returns when the reader of the log has ended.
-    pub async fn follow(&mut self, mut entries: mpsc::Receiver<LogEntry>) {
-        let [mut cursor_due, mut retention_due] = [CURSOR_INTERVAL, RETENTION_INTERVAL].map(|period| {
+    pub async fn follow(
+        &mut self,
+        mut entries: mpsc::Receiver<LogEntry>,
+        tap: watch::Receiver<TapFacts>,
+        reports: &Reports,
+    ) {
+        let [mut check_due, mut retention_due] = [CHECK_INTERVAL, RETENTION_INTERVAL].map(|period| {
             let mut timer = interval(period);
             timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
             timer
@@ -111,15 +114,25 @@ impl Captures {
                     }
                     None => return,
                 },
-                _ = cursor_due.tick() => self.cursor.save(),
+                _ = check_due.tick() => {
+                    self.cursor.save();
+                    self.report(*tap.borrow(), reports);
+                }
                 _ = retention_due.tick() => self.expire(),
             }
         }
     }
 
+    fn report(&mut self, tap: TapFacts, reports: &Reports) {
+        self.collect_ended();
+        let mut problems = one_machine::problems(&self.engine, tap.history_reach, Timestamp::now());
+        problems.extend(self.directory.disk.problem());
+        problems.extend(self.cursor.problem());
+        reports.set(Part::Captures, problems);
+    }
+
     fn expire(&mut self) {
         self.collect_ended();
-        self.refused.clear();
         self.engine.history.remove_old_jobs(Timestamp::now());
         let directory = self.directory.clone();
         self.running.spawn_blocking(move || {
@@ -157,7 +170,7 @@ impl Captures {
         self.other_interfaces
             .count(outcomes.iter().map(|(_, outcome)| outcome));
         for (policy, outcome) in &outcomes {
-            self.log_decision(event, &policy.reference.name, outcome, goes_to_archive);
+            Self::log_decision(event, &policy.reference.name, outcome, goes_to_archive);
         }
         outcomes
             .iter()
@@ -191,26 +204,18 @@ impl Captures {
         Some(outcome)
     }
 
-    fn log_decision(&mut self, event: &Event, policy: &str, outcome: &Outcome, goes_to_archive: bool) {
+    fn log_decision(event: &Event, policy: &str, outcome: &Outcome, goes_to_archive: bool) {
         let rule_id = match &event.kind {
             EventKind::Alert { signature, .. } => Some(signature.rule_id),
             EventKind::Drop(_) => None,
         };
         let (event_time, event) = (tracing::field::display(event.time), format!("{:032x}", event.id));
-        let refused_in_minute = match outcome {
-            Outcome::RateLimited(_) => {
-                let count = self.refused.entry((policy.into(), rule_id)).or_default();
-                *count += 1;
-                Some(*count)
-            }
-            _ => None,
-        };
-        if matches!(outcome, Outcome::Failed(_)) || refused_in_minute.is_some_and(u64::is_power_of_two) {
+        if matches!(outcome, Outcome::Failed(_)) {
             let warning = match goes_to_archive {
                 true => "an alert started no capture; its flow goes to the archive",
                 false => "an alert was not captured",
             };
-            tracing::warn!(event, event_time, rule_id, policy, failure = %outcome, refused_in_minute, "{warning}");
+            tracing::warn!(event, event_time, rule_id, policy, failure = %outcome, "{warning}");
         }
         tracing::info!(event, event_time, rule_id, policy, outcome = outcome.name(), reason = %outcome, "decision");
     }
@@ -243,9 +248,12 @@ impl Captures {
         self.running.spawn(async move {
             let result = directory
                 .record(&mut job, &spec, async |path| {
-                    recorder.record(&spec, &path, &drop, sigterm).await
+                    directory.disk.record(&recorder, &spec, &path, sigterm).await
                 })
                 .await;
+            if let Err(error) = &result {
+                tracing::warn!(capture = spec.job.name, %error, "a capture has failed");
+            }
             print(&format!(
                 "{}: {}",
                 spec.job.name,

@@ -14,7 +14,7 @@ use trawl_serve::logs::LogArgs;
 #[command(
     name = "trawl-standalone",
     version,
-    subcommands = [ExportArgs::command()],
+    subcommands = [ExportArgs::command(), StatusArgs::command()],
     args_conflicts_with_subcommands = true,
     disable_help_subcommand = true,
     after_help = "\
@@ -24,6 +24,7 @@ retention of its policy. Without a running trawl-captured it starts one, and the
 Examples:
   trawl-standalone -f policy.yaml -i enp5s0 -o captures
   trawl-standalone -f policy.yaml -i enp5s0 -o captures --mirror -- suricata --pcap=trawl0 --runmode single
+  trawl-standalone status -o captures
   trawl-standalone export -o captures --since 2h
   trawlctl capture view captures/NAME.pcapng --manifest-key \"$(cat captures/public-key)\""
 )]
@@ -53,6 +54,9 @@ pub struct Args {
     /// Keeps packets in memory for this long, such as 30s, as far as --history allows
     #[arg(long, value_name = "TIME", value_parser = history_time)]
     pub history_time: Option<Duration>,
+    /// Reports a link that carries no unicast frame for this long. Raise it for a quiet link [default: 5m]
+    #[arg(long, value_name = "TIME", value_parser = max_silence)]
+    pub max_silence: Option<Duration>,
     /// Has no effect: filters always match packets inside tunnels, whose inner addresses alerts name
     #[arg(long)]
     pub filter_tunnels: bool,
@@ -100,6 +104,28 @@ pub struct FeedArgs {
     /// Suricata with its arguments. It must capture on trawl0, and write the log of --eve
     #[arg(last = true, value_name = "PROGRAM")]
     pub program: Vec<OsString>,
+}
+
+impl FeedArgs {
+    pub fn omits_packets(&self) -> bool {
+        self.feed_filter.is_some() || self.cut_off.is_some() || self.cut_encrypted
+    }
+}
+
+/// Says whether trawl-standalone is watching, and lists its problems
+#[derive(Debug, clap::Parser)]
+#[command(
+    name = "status",
+    after_help = "\
+Exit codes: 0 watching, 1 cannot check, 2 wrong usage, 3 warning, 4 degraded, 5 blind or not running."
+)]
+pub struct StatusArgs {
+    /// The output directory of the trawl-standalone to ask [default: the directories of all services, in /var/lib/trawl]
+    #[arg(short, long, value_name = "DIR")]
+    pub output: Option<PathBuf>,
+    /// Prints one JSON object
+    #[arg(long)]
+    pub json: bool,
 }
 
 /// Writes the archived flows of alerts into the output directory, as signed files
@@ -153,6 +179,18 @@ fn past_time(text: &str) -> Result<Timestamp, &'static str> {
     time.ok()
         .filter(|time| *time <= now)
         .ok_or("must be an age such as 2h or 3d, or a past time with its zone, such as 2026-08-29T19:30:00Z")
+}
+
+fn max_silence(text: &str) -> Result<Duration, String> {
+    let range = trawl_api::limits::MAX_SILENCE;
+    let time = trawl_api::GoDuration::parse(text).ok().map(|time| time.get());
+    time.filter(|time| (range.min..=range.max).contains(time))
+        .ok_or_else(|| {
+            format!(
+                "must be {} to {}, such as {}",
+                range.min_text, range.max_text, range.examples
+            )
+        })
 }
 
 fn history_bytes(text: &str) -> Result<u64, &'static str> {

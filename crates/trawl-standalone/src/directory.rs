@@ -12,12 +12,13 @@ use anyhow::{Context as _, bail};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use trawl_api::conditions::merge;
-use trawl_api::{CaptureJob, CaptureJobStatus, JobPhase};
+use trawl_api::{CaptureFailure, CaptureJob, CaptureJobStatus, FailedPhase, FailureReason, JobPhase};
 use trawl_artifact::signature::SigningKey;
 use trawl_config::pods::RecordingSpec;
 use trawl_lifecycle::capture::event_captured;
 use trawl_recorder::{Failure, Recording, run_record_path};
 
+use crate::disk_budget::DiskBudget;
 use crate::{print, summary};
 pub use exports::Exports;
 pub use source::ArchiveSource;
@@ -33,6 +34,7 @@ const MAX_INTERRUPTIONS: usize = 4;
 
 pub struct Directory {
     path: PathBuf,
+    pub disk: DiskBudget,
     key: SigningKey,
     _lock: File,
 }
@@ -58,6 +60,7 @@ impl Directory {
         write_if_changed(&path.join("public-key"), (key.public_key() + "\n").as_bytes())?;
         Ok(Self {
             path: path.into(),
+            disk: DiskBudget::new(path),
             key,
             _lock: lock,
         })
@@ -81,6 +84,10 @@ impl Directory {
     }
 
     pub fn create_job(&self, mut job: CaptureJob, now: Timestamp) -> io::Result<CaptureJob> {
+        // A capture without room must not use up the hourly limit.
+        self.disk
+            .size_limit(job.spec.max_size.bytes())
+            .map_err(io::Error::other)?;
         job.metadata.uid.clone_from(&job.metadata.name);
         job.metadata.creation_timestamp = Some(Time(now));
         write_durably(&self.job_file(&job), &serde_json::to_vec(&job)?)?;
@@ -106,6 +113,14 @@ impl Directory {
             }),
             completed_at: Some(Time(now)),
             conditions: Vec::from_iter(verdict.map(|verdict| merge(&[], &event_captured(verdict), 0, now))),
+            failure: result.as_ref().err().map(|error| CaptureFailure {
+                reason: error
+                    .downcast_ref::<Failure>()
+                    .map_or(FailureReason::CaptureFailed, |failure| failure.reason),
+                message: error.to_string(),
+                failed_phase: FailedPhase::Capturing,
+                attempts: 1,
+            }),
             ..CaptureJobStatus::default()
         });
         let ended = self
@@ -296,7 +311,7 @@ fn write_if_changed(path: &Path, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// After a crash or a power loss the file is whole or absent.
-fn write_durably(path: &Path, bytes: &[u8]) -> io::Result<()> {
+pub fn write_durably(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let partial = path.with_extension("partial");
     let mut file = create_private(&partial)?;
     file.write_all(bytes)

@@ -1,9 +1,10 @@
 //! Follows Suricata's logs through rotation and restarts, and never changes them.
 
 mod cursor_file;
+mod fault;
 mod file_name;
-mod health;
 mod pattern;
+mod records;
 #[cfg(test)]
 mod tests;
 
@@ -12,32 +13,36 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::bail;
-use jiff::Timestamp;
+use trawl_coverage::{Kind, Problem};
+use trawl_events::Origin;
 use trawl_events::event::{Event, REPLAY_BOUND};
-use trawl_events::{Format, Normalized, Normalizer, Origin, Rejection};
 use trawl_tail::{Cursor, FileSet, Line};
 
 pub use cursor_file::CursorFile;
-use health::{CHECK_INTERVAL, Health, Problem, Report};
+use fault::LogFault;
 pub use pattern::LogPattern;
+pub use records::Activity;
+use records::Records;
 
 /// How long a Suricata that this program starts may take to create its log.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause between two listings is this many times as long as a listing takes, so that a large archive costs little.
 const LISTING_PAUSE_FACTOR: u32 = 20;
 const MAX_LISTING_PAUSE: Duration = Duration::from_secs(1);
+/// A rotation looks like a fault for a moment.
+const ROTATION_TIME: Duration = Duration::from_secs(2);
 
 pub struct EveLog {
     pattern: LogPattern,
     files: FileSet,
     listing_due: Instant,
     listing_problem: Option<String>,
-    health: Health,
-    check_due: Instant,
+    faulty_since: Option<Instant>,
     /// From when on it is a problem that no log was ever found.
     expected_at: Instant,
-    normalizer: Normalizer,
-    problem: Option<String>,
+    records: Records,
+    /// Whether the lines from before the start are read. They do not show that Suricata runs.
+    has_caught_up: bool,
 }
 
 impl EveLog {
@@ -53,11 +58,10 @@ impl EveLog {
             files: FileSet::new(saved.clone().unwrap_or_default()),
             listing_due: now,
             listing_problem: None,
-            health: Health::default(),
-            check_due: now,
+            faulty_since: None,
             expected_at: if is_to_come { now + START_TIMEOUT } else { now },
-            normalizer: Normalizer::new(origin),
-            problem: None,
+            records: Records::new(origin),
+            has_caught_up: false,
         };
         log.list(now);
         let (is_first_start, horizon) = (saved.is_none(), horizon());
@@ -92,8 +96,8 @@ impl EveLog {
         if is_to_come || self.pattern.plain_path().is_none() {
             return Ok(());
         }
-        match Problem::find(&self.pattern, &self.files) {
-            Some(Problem::Superseded(other)) => bail!(
+        match LogFault::find(&self.pattern, &self.files) {
+            Some(LogFault::Superseded(other)) => bail!(
                 "does not exist, but {} does; start Suricata first, or name the filename of its eve-log with its date fields, \
                  such as eve-%Y%m%d.json",
                 other.display()
@@ -111,19 +115,29 @@ impl EveLog {
         if now >= self.listing_due {
             self.list(now);
         }
-        self.files.read(SystemTime::now(), |line| {
-            match parse(&mut self.normalizer, line) {
-                Ok(event) => event.into_iter().for_each(&mut on_alert),
-                Err(problem) if self.normalizer.counters.malformed.is_power_of_two() => {
-                    tracing::warn!(
-                        problem,
-                        total = self.normalizer.counters.malformed,
-                        "rejected a malformed record"
-                    );
-                }
-                Err(_) => {}
+        let mut on_line = |line: Line<'_>| self.records.parse(line, now).into_iter().for_each(&mut on_alert);
+        let has_more = self.files.read(SystemTime::now(), &mut on_line);
+        for (log, cursor) in self.files.take_truncations() {
+            tracing::warn!(
+                log = %log.display(),
+                "the log of Suricata was truncated, which can lose alerts; rotate it by renaming and SIGHUP instead of copytruncate"
+            );
+            // A copy that the pattern matches is followed instead.
+            self.files.update(self.pattern.list().files);
+            for copy in pattern::generations(&log) {
+                // logrotate may have compressed it already.
+                let _ = self.files.read_rest_of_copy(&copy, cursor, &mut on_line);
             }
-        })
+        }
+        if !self.has_caught_up {
+            (self.has_caught_up, self.records.activity) = (!has_more, Activity::default());
+        }
+        has_more
+    }
+
+    /// What was read since the last call.
+    pub fn take_activity(&mut self) -> Activity {
+        std::mem::take(&mut self.records.activity)
     }
 
     /// The position after the alerts that were read. Save it when they are decided.
@@ -131,16 +145,20 @@ impl EveLog {
         self.files.cursors(horizon())
     }
 
-    /// Warns when the log is unreadable, gone or superseded.
-    pub fn check(&mut self, now: Instant) {
-        let problem = self.unreadable();
-        if problem.is_some() && problem != self.problem {
-            tracing::warn!(problem, "cannot read the log of Suricata; retrying");
-        }
-        self.problem = problem;
-        if now >= self.check_due {
-            self.check_health(now);
-        }
+    /// Finds out whether the log is unreadable, gone, superseded or malformed.
+    pub fn check(&mut self, now: Instant) -> Vec<Problem> {
+        // A log that is newer than the last listing would look like one that is not followed.
+        self.list(now);
+        let is_expected = now >= self.expected_at || self.files.members().next().is_some();
+        let fault = LogFault::find(&self.pattern, &self.files).filter(|_| is_expected);
+        self.faulty_since = fault.as_ref().map(|_| self.faulty_since.unwrap_or(now));
+        let lasting = fault.filter(|_| {
+            self.faulty_since
+                .is_some_and(|since| now >= since + ROTATION_TIME)
+        });
+        let cause = self.unreadable().or(lasting.map(|fault| fault.to_string()));
+        let unreadable = cause.map(|cause| Problem::new(Kind::LogUnreadable, cause));
+        unreadable.into_iter().chain(self.records.problem(now)).collect()
     }
 
     fn list(&mut self, now: Instant) {
@@ -162,40 +180,9 @@ impl EveLog {
             .map(|(member, error)| format!("{}: {error}", member.path.display()))
             .or_else(|| self.listing_problem.clone())
     }
-
-    fn check_health(&mut self, now: Instant) {
-        self.check_due = now + CHECK_INTERVAL;
-        // A log that is newer than the last listing would look like one that is not followed.
-        self.list(now);
-        let is_expected = now >= self.expected_at || self.files.members().next().is_some();
-        let found = Problem::find(&self.pattern, &self.files).filter(|_| is_expected);
-        match self.health.update(found, now) {
-            Some(Report::Problem(problem)) => tracing::warn!("{problem}"),
-            Some(Report::Recovered) => tracing::info!("the log of --eve is followed again"),
-            None => {}
-        }
-    }
 }
 
 /// A log that was last written before this time holds no alert that could still start a capture.
 fn horizon() -> SystemTime {
     SystemTime::now() - REPLAY_BOUND
-}
-
-fn parse(normalizer: &mut Normalizer, line: Line<'_>) -> Result<Option<Event>, String> {
-    let Line::Complete(bytes) = line else {
-        normalizer.count_incomplete();
-        return Err("incomplete, or longer than 1 MiB".into());
-    };
-    match normalizer.normalize(&mut Format::Eve, bytes, Timestamp::now()) {
-        Ok(Normalized::Observation(mut observation)) => {
-            // The log is the spool: an old alert has waited since it was written, and starts no capture.
-            if observation.event_time < observation.observed_at - REPLAY_BOUND {
-                observation.observed_at = observation.event_time;
-            }
-            Ok(Event::from_observation(observation))
-        }
-        Ok(_) | Err(Rejection::Unsupported) => Ok(None),
-        Err(rejection) => Err(rejection.to_string()),
-    }
 }

@@ -3,48 +3,48 @@
 
 mod alert_reader;
 mod analyzer;
-mod archive_warnings;
+mod archive_facts;
 mod captured;
 mod captures;
 mod cli;
 mod directory;
+mod disk_budget;
 mod eve_log;
 mod export;
+mod health;
 mod open_files;
 mod other_interfaces;
 mod own_daemon;
+mod policies;
+mod status;
 #[cfg(test)]
 mod stored;
 mod summary;
+mod suricata_monitor;
+pub mod views;
 
 use std::io::Write;
 
-use std::time::Duration;
-
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::Context as _;
 use trawl_config::installation::CaptureDefaults;
 use trawl_config::pods::ObjectIdentity;
 use trawl_control::Client;
 use trawl_events::Origin;
-use trawl_policy::{Engine, ResolvedTap, file};
+use trawl_policy::ResolvedTap;
 use trawl_serve::signals::ShutdownSignals;
 
 use alert_reader::AlertReader;
 use analyzer::Analyzer;
 use captured::Captured;
 use captures::Captures;
-pub use cli::{Args, ExportArgs};
+pub use cli::{Args, ExportArgs, StatusArgs};
 use directory::{ArchiveSource, Directory};
 use eve_log::EveLog;
 pub use export::export;
-
-/// What the armed policies need of the daemon.
-#[derive(Clone, Copy)]
-struct PolicyNeeds {
-    /// The longest among the policies that create jobs.
-    pre_trigger: Duration,
-    archives_flows: bool,
-}
+use health::Reports;
+use open_files::WriterSearch;
+pub use status::status;
+use suricata_monitor::SuricataMonitor;
 
 /// Runs until a signal arrives, and then finishes the running captures.
 ///
@@ -52,10 +52,21 @@ struct PolicyNeeds {
 /// It cannot start, or the daemon or the Suricata that it started has ended.
 pub async fn run(args: Args) -> anyhow::Result<()> {
     args.logs.init();
+    health::systemd::notify("Starting");
+    let result = watch(args).await;
+    let cause = result.as_ref().err().map(|error| format!(": {error:#}"));
+    health::systemd::notify(&trawl_api::clean(
+        &format!("Stopped{}", cause.unwrap_or_default()),
+        512,
+    ));
+    result
+}
+
+async fn watch(args: Args) -> anyhow::Result<()> {
     let mut signals = ShutdownSignals::new()?;
     let interface = args.interfaces.first().context("--interface is required")?;
     let (all_interfaces, node) = (args.interfaces.join("+"), node_name());
-    let (engine, needs) = load_policies(&args, interface, &node)
+    let (engine, suspects) = policies::load(&args.policy, &ResolvedTap::on_node(interface, &node))
         .with_context(|| format!("--policy {}", args.policy.display()))?;
     let directory =
         Directory::open(&args.output).with_context(|| format!("--output {}", args.output.display()))?;
@@ -71,7 +82,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         name: interface.clone(),
         uid: format!("standalone-{all_interfaces}"),
     };
-    let mut captured = Captured::attach(&args, &tap, needs).await?;
+    let mut captured = Captured::attach(&args, &tap).await?;
     let source = ArchiveSource {
         tap: tap.clone(),
         node,
@@ -84,7 +95,24 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         tracing::warn!(%error, "cannot record where the archive is; export may fail until the next start");
     }
     let (eve, daemon) = (log.pattern().clone(), Client::new(captured.socket()));
-    let (reader, entries) = AlertReader::start(log, &engine, &args.interfaces, daemon, &tap);
+    let (reports, suricata) = (
+        Reports::default(),
+        SuricataMonitor::new(health::saved_problems(&args.output)),
+    );
+    let (reader, entries) = AlertReader::start(
+        log,
+        &engine,
+        &args.interfaces,
+        daemon,
+        &tap,
+        suricata.clone(),
+        reports.clone(),
+    );
+    let archives_flows = engine
+        .policies()
+        .iter()
+        .any(|policy| policy.spec.armed && policy.spec.archives_flows());
+    let archive = archives_flows.then(|| reader.delivery.clone());
     let defaults = CaptureDefaults {
         filter_tunnels: args.filter_tunnels,
         drop_duplicates: args.drop_duplicates,
@@ -104,10 +132,14 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         args.eve.display(),
         args.output.display()
     ));
+    let (tap_facts, writer) = (captured.facts(), WriterSearch::new(analyzer.process_group()));
+    let feed_facts = (!args.feed.omits_packets()).then(|| captured.facts());
     let result = tokio::select! {
-        () = captures.follow(entries) => Ok(()),
-        error = captured.supervise() => Err(error),
-        error = analyzer.supervise(&eve) => Err(error),
+        () = captures.follow(entries, tap_facts, &reports) => Ok(()),
+        error = captured.supervise(archive, &reports) => Err(error),
+        error = analyzer.wait() => Err(error),
+        result = suricata.run(&eve, writer, feed_facts, &reports) => result.context("cannot check Suricata"),
+        () = reports.publish(&args.output, &suspects) => Ok(()),
         () = signals.recv() => Ok(()),
     };
     // Suricata raises the alerts of its unfinished flows when it stops.
@@ -135,39 +167,4 @@ fn node_name() -> String {
     } else {
         "localhost".into()
     }
-}
-
-fn load_policies(args: &Args, interface: &str, node: &str) -> anyhow::Result<(Engine, PolicyNeeds)> {
-    let documents =
-        file::documents(&std::fs::read_to_string(&args.policy)?).map_err(|problem| anyhow!(problem))?;
-    let ignored = file::misspelled_kind(&documents);
-    let policies = file::policies(documents, &ResolvedTap::on_node(interface, node))
-        .map_err(|problem| anyhow!(problem))?;
-    if let Some(problem) = ignored {
-        tracing::warn!(problem, "a document of --policy is ignored");
-    }
-    if let Some(policy) = policies
-        .iter()
-        .find(|policy| policy.spec.trigger.hubble_drop.is_some())
-    {
-        bail!(
-            "policy {}: spec.trigger.type: HubbleDrop needs a cluster; use SuricataAlert",
-            policy.reference.name
-        );
-    }
-    let armed = || policies.iter().filter(|policy| policy.spec.armed);
-    armed()
-        .next()
-        .context("no policy is armed; set spec.armed: true")?;
-    let needs = PolicyNeeds {
-        pre_trigger: armed()
-            .filter(|policy| policy.spec.creates_jobs())
-            .map(|policy| policy.spec.capture.effective_pre_trigger().get())
-            .max()
-            .unwrap_or_default(),
-        archives_flows: armed().any(|policy| policy.spec.archives_flows()),
-    };
-    let mut engine = Engine::default();
-    engine.set_policies(policies);
-    Ok((engine, needs))
 }

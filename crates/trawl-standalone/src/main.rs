@@ -3,13 +3,14 @@
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches};
-use trawl_standalone::{Args, ExportArgs};
+use trawl_serve::logs::journal_prefix;
+use trawl_standalone::{Args, ExportArgs, StatusArgs};
 
 /// One thread, because `export` changes the user of the calling thread and of those that it starts.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     run().await.unwrap_or_else(|error| {
-        eprintln!("error: {error:#}");
+        eprintln!("{}error: {error:#}", journal_prefix(tracing::Level::ERROR));
         ExitCode::FAILURE
     })
 }
@@ -18,6 +19,9 @@ async fn run() -> anyhow::Result<ExitCode> {
     let matches = Args::command().get_matches();
     if let Some(matches) = matches.subcommand_matches("export") {
         return trawl_standalone::export(ExportArgs::from_arg_matches(matches)?).await;
+    }
+    if let Some(matches) = matches.subcommand_matches("status") {
+        return trawl_standalone::status(StatusArgs::from_arg_matches(matches)?).await;
     }
     trawl_standalone::run(Args::from_arg_matches(&matches)?).await?;
     Ok(ExitCode::SUCCESS)

@@ -2,8 +2,8 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
+use std::time::Duration;
 
-use clap::Parser;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use trawl_artifact::manifest::Manifest;
@@ -106,8 +106,7 @@ fn stored_jobs_keep_their_cooldown() {
     for version in VERSIONS {
         let (root, directory, jobs) = open(version);
         let policy = root.path().join("policy.yaml");
-        let args = Args::parse_from(["", "-i", "mirror0", "-o", ".", "-f", policy.to_str().unwrap()]);
-        let (mut engine, _) = load_policies(&args, &args.interfaces[0], "sensor-1").unwrap();
+        let (mut engine, _) = policies::load(&policy, &ResolvedTap::on_node("mirror0", "sensor-1")).unwrap();
         let now = jobs[1].metadata.creation_timestamp.as_ref().unwrap().0;
         jobs.iter().for_each(|job| engine.add_job(job, now));
         fs::write(directory.cursor_file(), "[]").unwrap();

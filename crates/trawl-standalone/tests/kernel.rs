@@ -214,9 +214,9 @@ fn program_that_does_not_write_the_log_is_reported() {
         .args(["--mirror", "--", "sh", "-c", script])
         .env("TMPDIR", machine.root.path());
     let running = machine.start(&mut command);
-    machine.wait_printed("has not opened the log of --eve");
+    machine.wait_printed("AnalyzerDown since");
     fs::write(machine.path("go"), "").unwrap();
-    machine.wait_printed("has opened the log of --eve");
+    machine.wait_printed("AnalyzerDown has ended");
     drop(running);
     blocking::until_true("the end of its daemon", || {
         trawl_testbed::node::processes("trawl-captured", machine.root.path().to_str().unwrap()).is_empty()

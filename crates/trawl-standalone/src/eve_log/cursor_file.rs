@@ -3,12 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use trawl_coverage::{Kind, Problem};
 use trawl_tail::Cursor;
 
 pub struct CursorFile {
     path: PathBuf,
     unsaved: Option<Vec<Cursor>>,
-    problem: Option<String>,
+    error: Option<io::Error>,
 }
 
 impl CursorFile {
@@ -16,7 +17,7 @@ impl CursorFile {
         Self {
             path,
             unsaved: None,
-            problem: None,
+            error: None,
         }
     }
 
@@ -24,19 +25,22 @@ impl CursorFile {
         self.unsaved = Some(cursors);
     }
 
-    /// Writes the position if it has changed, and warns of each new failure.
+    /// Writes the position if it has changed.
     pub fn save(&mut self) {
         let Some(cursors) = &self.unsaved else { return };
-        let problem = write(&self.path, cursors).err().map(|error| error.to_string());
-        if problem.is_none() {
+        self.error = write(&self.path, cursors).err();
+        if self.error.is_none() {
             self.unsaved = None;
-        } else if problem != self.problem {
-            tracing::warn!(
-                problem,
-                "cannot save the position in the log of Suricata; retrying"
-            );
         }
-        self.problem = problem;
+    }
+
+    /// Jobs are written to the same directory, and would fail too.
+    pub fn problem(&self) -> Option<Problem> {
+        let message = format!(
+            "cannot save the position in the log of Suricata: {}",
+            self.error.as_ref()?
+        );
+        Some(Problem::new(Kind::PolicyFailing, message))
     }
 }
 

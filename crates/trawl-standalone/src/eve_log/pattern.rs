@@ -13,8 +13,6 @@ use super::file_name::{self, NamePattern};
 /// A path whose components may have wildcards and the date fields of `strftime`.
 #[derive(Clone, Debug)]
 pub struct LogPattern {
-    /// As the user has written it.
-    pub given: PathBuf,
     /// The part of the path that exists.
     base: PathBuf,
     directories: Vec<NamePattern>,
@@ -65,7 +63,6 @@ impl LogPattern {
             );
         }
         Ok(Self {
-            given: given.into(),
             base: base.into(),
             directories: names
                 .into_iter()

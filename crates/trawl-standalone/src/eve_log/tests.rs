@@ -1,6 +1,7 @@
 use std::fs::File;
 use std::io::Write;
 
+use jiff::Timestamp;
 use serde_json::json;
 use trawl_events::values::Port;
 
@@ -62,9 +63,9 @@ impl Machine {
         ports
     }
 
-    fn problem(&mut self, log: &mut EveLog) -> Option<Problem> {
+    fn problem(&mut self, log: &mut EveLog) -> Option<LogFault> {
         self.read(log);
-        Problem::find(&log.pattern, &log.files)
+        LogFault::find(&log.pattern, &log.files)
     }
 }
 
@@ -145,11 +146,11 @@ fn busy_log_hides_no_problem_of_a_quiet_one() {
     machine.old_alert("eth1/eve-20261229.json", MINUTE);
     assert_eq!(
         machine.problem(&mut log),
-        Some(Problem::Superseded(dated.clone()))
+        Some(LogFault::Superseded(dated.clone()))
     );
     fs::remove_file(dated).unwrap();
     fs::remove_file(&quiet).unwrap();
-    assert_eq!(machine.problem(&mut log), Some(Problem::Gone(quiet)));
+    assert_eq!(machine.problem(&mut log), Some(LogFault::Gone(quiet)));
 }
 
 #[test]
@@ -167,7 +168,7 @@ fn change_to_a_pattern_does_not_read_the_archive() {
 fn pattern_may_match_nothing_yet() {
     let mut machine = Machine::new();
     let mut log = machine.open("eve-%d.json").unwrap();
-    assert_eq!(machine.problem(&mut log), Some(Problem::NotFound));
+    assert_eq!(machine.problem(&mut log), Some(LogFault::NotFound));
     machine.alert("eve-01.json", 1);
     assert_eq!(machine.read(&mut log), [1]);
 }
@@ -238,7 +239,7 @@ fn notices_a_newer_log_that_it_does_not_follow() {
         machine.alert(newer, 1);
         assert_eq!(
             machine.problem(&mut log),
-            Some(Problem::Superseded(machine.path(newer)))
+            Some(LogFault::Superseded(machine.path(newer)))
         );
     }
 }
@@ -251,7 +252,10 @@ fn notices_that_the_log_is_gone() {
         machine.old_alert(file, MINUTE);
         let mut log = machine.open(eve).unwrap();
         fs::remove_file(machine.path(file)).unwrap();
-        assert_eq!(machine.problem(&mut log), Some(Problem::Gone(machine.path(file))));
+        assert_eq!(
+            machine.problem(&mut log),
+            Some(LogFault::Gone(machine.path(file)))
+        );
         machine.alert(file, 1);
         assert_eq!(machine.problem(&mut log), None);
     }
@@ -277,12 +281,58 @@ fn refusal_to_start_names_its_cause() {
 
 #[test]
 fn alerts_without_addresses_are_neither_events_nor_malformed() {
-    let mut normalizer = Normalizer::new(Origin::local("mirror0", "sensor-1"));
+    let (mut records, now) = (Records::new(Origin::local("mirror0", "sensor-1")), Instant::now());
     for line in include_str!("../../../trawl-events/tests/data/eve/suricata8-stp.json").lines() {
-        assert_eq!(parse(&mut normalizer, Line::Complete(line.as_bytes())), Ok(None));
+        assert_eq!(records.parse(Line::Complete(line.as_bytes()), now), None);
     }
-    assert_eq!(
-        (normalizer.counters.accepted, normalizer.counters.malformed),
-        (16, 0)
-    );
+    assert_eq!((records.activity.has_record, records.problem(now)), (true, None));
+}
+
+#[test]
+fn alert_is_read_after_a_record_torn_at_any_byte() {
+    let alert = r#"{"timestamp":"2026-01-01T00:00:00.000000+0000","event_type":"alert","proto":"UDP","src_ip":"10.9.0.1","dest_ip":"10.9.0.2","alert":{"signature_id":1,"severity":1,"signature":"{\"timestamp\":\""}}"#;
+    for length in 2..=alert.len() {
+        let (mut records, now) = (Records::new(Origin::local("mirror0", "sensor-1")), Instant::now());
+        let line = format!("{}{alert}", &alert[..length]);
+        assert!(
+            records.parse(Line::Complete(line.as_bytes()), now).is_some(),
+            "{line}"
+        );
+        assert_eq!(records.problem(now).unwrap().kind, Kind::EventsMissed);
+        assert_eq!(records.problem(now + 60 * MINUTE), None);
+    }
+}
+
+#[test]
+fn records_from_before_the_start_are_no_activity() {
+    let mut machine = Machine::new();
+    machine.alert("eve.json", 9);
+    drop(machine.open("eve.json").unwrap());
+    machine.alert("eve.json", 1);
+    let mut log = machine.open("eve.json").unwrap();
+    assert_eq!(machine.read(&mut log), [1]);
+    assert!(!log.take_activity().has_record);
+    machine.alert("eve.json", 2);
+    machine.read(&mut log);
+    assert!(log.take_activity().has_record);
+}
+
+#[test]
+fn unread_alerts_of_a_truncated_log_are_read_once_from_its_copy() {
+    for eve in ["eve.json", "eve.json*"] {
+        let mut machine = Machine::new();
+        machine.alert("eve.json", 9);
+        machine.alert("eve.json.2", 8);
+        let mut log = machine.open(eve).unwrap();
+        machine.read(&mut log);
+        let file = machine.alert("eve.json", 1);
+        fs::copy(machine.path("eve.json"), machine.path("eve.json.1")).unwrap();
+        file.set_len(0).unwrap();
+        machine.alert("eve.json", 2);
+        assert_eq!(
+            [machine.read(&mut log), machine.read(&mut log)].concat(),
+            [1, 2],
+            "{eve}"
+        );
+    }
 }

@@ -20,6 +20,7 @@ use trawl_recorder::Recorder;
 use super::job;
 use super::replacement::{Comparison, compare};
 use crate::directory::{ArchiveSource, Exports, read_key};
+use crate::disk_budget::DiskBudget;
 use crate::own_daemon::START_TIMEOUT;
 use crate::{print, summary};
 
@@ -60,6 +61,7 @@ struct ExportedFile {
 
 pub struct ExportWriter {
     exports: Exports,
+    disk: DiskBudget,
     key: SigningKey,
     source: ArchiveSource,
     slots: Semaphore,
@@ -85,6 +87,7 @@ impl ExportWriter {
             .context("cannot delete expired exports")?;
         Ok(Arc::new(Self {
             exports,
+            disk: DiskBudget::new(output),
             key: read_key(output)?,
             source,
             slots: Semaphore::new(PARALLEL_FILES),
@@ -152,8 +155,9 @@ impl ExportWriter {
             has_first_answer: watch::Sender::default(),
         };
         let (staged, no_sigterm) = (self.exports.staged_file(&job), watch::Sender::default());
-        let mut new = recorder
-            .record(&spec, &staged, &drop, no_sigterm.subscribe())
+        let mut new = self
+            .disk
+            .record(&recorder, &spec, &staged, no_sigterm.subscribe())
             .await?;
         let warning = new
             .problem

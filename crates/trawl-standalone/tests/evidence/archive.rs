@@ -20,7 +20,7 @@ fn rate_limited_alert_fires_again_after_overwriting_and_kill() {
     sensor.replay("idle-connection.pcap");
     sensor.wait_for(r#""outcome":"RateLimited""#, 1);
     sensor.wait_for(r#""archived":"Whole""#, 2);
-    assert_eq!(sensor.count("an alert was not captured"), 0);
+    sensor.wait_for_problem("LimitReached", "maxCapturesPerHour (1) is reached");
 
     (2..6).for_each(|host| sensor.send_bulk_to(host));
     sensor.stop("daemon", Signal::KILL);

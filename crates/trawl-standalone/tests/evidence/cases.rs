@@ -174,11 +174,7 @@ fn shipped_policy_captures_command_and_control_after_a_severe_sweep() {
             rule,
         );
     }
-    let warns = |line: &str| {
-        line.contains("an alert started no capture; its flow goes to the archive")
-            && line.contains("maxCapturesPerRule is reached for rule 4")
-    };
-    assert!(sensor.log().lines().any(warns));
+    sensor.wait_for_problem("LimitReached", "maxCapturesPerRule is reached for rule 4");
 }
 
 #[test]

@@ -107,10 +107,11 @@ fn impossible_flow_start_gives_a_bounded_window() {
     );
     seconds.sort_unstable();
     assert_eq!(seconds, [10, 10, 86_400]);
+    sensor.wait_for_problem("CapturesIncomplete", "3 of 3");
 }
 
 #[test]
-fn first_refusal_of_each_rule_is_a_warning() {
+fn reached_share_of_the_limit_is_a_problem() {
     let sensor = Sensor::new(&crate::sensor::SHIPPED_POLICY.replace("archiveFlows: true", "")).start();
     for (host, rule) in [1, 1, 1, 2, 2, 3, 3, 4].into_iter().enumerate() {
         let alert = json!({
@@ -121,7 +122,7 @@ fn first_refusal_of_each_rule_is_a_warning() {
         sensor.append("eve.json", &format!("{alert}\n"));
     }
     sensor.wait_for(r#""outcome":"RateLimited""#, 3);
-    assert_eq!(sensor.log().matches("an alert was not captured").count(), 3);
+    sensor.wait_for_problem("LimitReached", "maxCapturesPerSource is reached");
 }
 
 #[test]

@@ -2,6 +2,10 @@
 
 mod archive;
 mod cases;
+mod disk;
+mod false_alarms;
 mod faults;
 mod http;
+mod record;
 mod sensor;
+mod status;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Write;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::Duration;
@@ -17,7 +18,7 @@ use trawl_fixtures::evidence;
 use trawl_fixtures::wait::blocking;
 use trawl_traffic::test_support::{FAR, NEAR, NetworkNamespace};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_trawl-standalone");
+pub const PROGRAM: &str = env!("CARGO_BIN_EXE_trawl-standalone");
 pub const SHIPPED_POLICY: &str = include_str!("../../../../deploy/samples/capturepolicy-suricata.yaml");
 
 pub fn case(name: &str) -> String {
@@ -53,6 +54,8 @@ pub struct Sensor {
     /// The program and its first arguments.
     pub suricata: Vec<String>,
     pub history: &'static str,
+    /// Further flags of the program.
+    pub flags: &'static [&'static str],
 }
 
 impl Drop for Sensor {
@@ -74,6 +77,7 @@ impl Sensor {
             root: tempfile::tempdir().unwrap(),
             suricata: vec!["suricata".into()],
             history: "128Mi",
+            flags: &[],
         };
         new.namespace.add_veth(&[NEAR], &[FAR]);
         let mut configuration = include_str!("../../../trawl-analyzer/config/suricata.yaml")
@@ -94,11 +98,15 @@ impl Sensor {
     /// Starts the daemon, Suricata and the program.
     pub fn start(mut self) -> Self {
         self.start_daemon();
+        self.start_suricata();
+        self.start_standalone();
+        self
+    }
+
+    pub fn start_suricata(&mut self) {
         let mut suricata = self.suricata_command();
         suricata.args(["-l", ".", "--af-packet"]);
         self.spawn("suricata", suricata, "ngine started");
-        self.start_standalone();
-        self
     }
 
     pub fn start_daemon(&mut self) {
@@ -124,6 +132,9 @@ impl Sensor {
             "--history",
             self.history,
         ]);
+        let log = self.path("log").metadata().unwrap();
+        command.args(self.flags).env("NOTIFY_SOCKET", self.path("notify"));
+        command.env("JOURNAL_STREAM", format!("{}:{}", log.dev(), log.ino()));
         self.spawn("standalone", command, "watching");
     }
 

@@ -103,7 +103,7 @@ impl Machine {
         blocking::until("a capture for each alert", captures, |count| *count == alerts);
         let printed = fs::read_to_string(self.path("log")).unwrap();
         assert_eq!(printed.matches("decision").count(), decisions, "{printed}");
-        assert!(!printed.contains("may be missed"), "{printed}");
+        assert!(!printed.contains("LogUnreadable"), "{printed}");
     }
 }
 

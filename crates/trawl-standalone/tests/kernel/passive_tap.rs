@@ -73,7 +73,7 @@ fn alert_of_suricata_gets_both_directions_in_order() {
     );
 
     machine.namespace.ip(&["link", "set", "far1", "down"]);
-    machine.wait_printed("packets are missing");
+    machine.wait_printed("InterfaceDown since");
     machine.wait_printed("link of near1 is down");
     // Over the link that is left, so that Suricata raises an alert.
     for (_, packet) in &conversation(2) {
@@ -85,8 +85,10 @@ fn alert_of_suricata_gets_both_directions_in_order() {
 #[test]
 fn history_that_is_shorter_than_a_pre_trigger_is_reported() {
     let machine = Machine::new();
-    let _running = machine.start(&mut command(&machine, &["--history=8Mi", "--history-time=9s"]));
-    machine.wait_printed("--history-time is shorter than the preTrigger of a policy, 10s");
+    let running = machine.start(&mut command(&machine, &["--history=8Mi", "--history-time=9s"]));
+    machine.wait_printed("reaches only 9.0 s back");
+    drop(running);
+    let _running = machine.start(&mut command(&machine, &["--history=8Mi"]));
     let (far, frame) = (
         machine.namespace.sender(FAR),
         trawl_testbed::traffic::frame(0, 7, 1400),
@@ -95,6 +97,6 @@ fn history_that_is_shorter_than_a_pre_trigger_is_reported() {
         (0..500).for_each(|_| far.send(&frame).unwrap());
         fs::read_to_string(machine.path("log"))
             .unwrap()
-            .contains("the preTrigger of a policy is 10s")
+            .contains("HistoryTooShort since")
     });
 }

@@ -1,0 +1,125 @@
+//! Keeps the reserve of the disk free.
+//!
+//! The daemon writes faster than a check could stop it. So each file gets a size limit at its start, and all limits
+//! together fit. The periodic check is for the space that other programs take meanwhile.
+
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use trawl_api::{FailureReason, StopReason};
+use trawl_config::pods::RecordingSpec;
+use trawl_coverage::disk::{Space, of_space};
+use trawl_coverage::{Kind, Problem};
+use trawl_recorder::{Failure, Recorder, Recording, SigtermTime};
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+pub struct DiskBudget {
+    directory: PathBuf,
+    /// The size limits of the files that are being written.
+    limits: Mutex<HashMap<PathBuf, u64>>,
+}
+
+impl DiskBudget {
+    pub fn new(directory: &Path) -> Self {
+        Self {
+            directory: directory.into(),
+            limits: Mutex::default(),
+        }
+    }
+
+    fn space(&self) -> Result<Space, String> {
+        let found = rustix::fs::statvfs(&self.directory)
+            .map_err(|error| format!("cannot measure the free space of the output directory: {error}"))?;
+        if found.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY) {
+            return Err("the disk is read-only".into());
+        }
+        // A file system without a limit reports a total of zero.
+        if found.f_files > 0 && found.f_favail == 0 {
+            return Err("the disk has no free inode".into());
+        }
+        let bytes = |blocks: u64| {
+            if found.f_blocks == 0 {
+                u64::MAX
+            } else {
+                blocks.saturating_mul(found.f_frsize)
+            }
+        };
+        Ok(Space {
+            total_bytes: bytes(found.f_blocks),
+            free_bytes: bytes(found.f_bavail),
+        })
+    }
+
+    pub fn problem(&self) -> Option<Problem> {
+        self.space()
+            .map_or_else(|cause| Some(Problem::new(Kind::DiskFull, cause)), of_space)
+    }
+
+    /// The limit that a new file would get, or why there is no room for one.
+    pub fn size_limit(&self, wanted_bytes: u64) -> Result<u64, String> {
+        let unwritten = |(file, limit): (&PathBuf, &u64)| {
+            limit.saturating_sub(file.metadata().map_or(0, |file| file.len()))
+        };
+        let promised = self.limits.lock().iter().map(unwritten).sum();
+        let limit = self.space()?.size_limit(wanted_bytes, promised);
+        limit.ok_or_else(|| "the disk has no room beyond its reserve; free disk space".into())
+    }
+
+    /// [`Recorder::record`] within the budget.
+    pub async fn record(
+        &self,
+        recorder: &Recorder,
+        spec: &RecordingSpec,
+        file: &Path,
+        mut sigterm: watch::Receiver<SigtermTime>,
+    ) -> Result<Recording, Failure> {
+        let limit = self
+            .size_limit(spec.max_size_bytes)
+            .map_err(|cause| Failure::new(FailureReason::CaptureFailed, cause))?;
+        self.limits.lock().insert(file.into(), limit);
+        let limited = RecordingSpec {
+            max_size_bytes: limit,
+            ..spec.clone()
+        };
+        let (cancel, cancelled) = watch::channel(*sigterm.borrow());
+        let mut is_exhausted = false;
+        let cancellation = async {
+            tokio::select! {
+                Ok(_) = sigterm.wait_for(Option::is_some) => {}
+                () = self.exhaustion() => is_exhausted = true,
+            }
+            cancel.send_replace(Some(Instant::now()));
+            std::future::pending().await
+        };
+        let result = tokio::select! {
+            result = recorder.record(&limited, file, &drop, cancelled) => result,
+            never = cancellation => never,
+        };
+        self.limits.lock().remove(file);
+        let mut recording = result?;
+        let is_cut_short = match recording.manifest.stop_reason {
+            StopReason::Size => limit < spec.max_size_bytes,
+            StopReason::Cancelled => is_exhausted,
+            _ => false,
+        };
+        if is_cut_short {
+            let problem = recording
+                .problem
+                .insert("cut short to keep the reserve of the disk free".into());
+            tracing::warn!(capture = spec.job.name, "a capture was {problem}");
+        }
+        Ok(recording)
+    }
+
+    /// Returns when no more than the reserve is free.
+    async fn exhaustion(&self) {
+        while !self.space().is_ok_and(|space| space.room_bytes() == 0) {
+            sleep(CHECK_INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Parses the lines of the log, and notes what they say about Suricata.
+
+use std::time::Instant;
+
+use jiff::Timestamp;
+use trawl_coverage::{Kind, Problem};
+use trawl_events::event::{Event, REPLAY_BOUND};
+use trawl_events::{Format, Normalized, Normalizer, Origin, Rejection, Statistics};
+use trawl_policy::sources::SHOWN_FOR;
+use trawl_tail::Line;
+
+/// What Suricata has written lately.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Activity {
+    pub has_record: bool,
+    pub statistics: Option<Statistics>,
+}
+
+pub struct Records {
+    normalizer: Normalizer,
+    pub activity: Activity,
+    is_eve: bool,
+    last_rejection: Option<(Instant, String)>,
+}
+
+impl Records {
+    pub fn new(origin: Origin) -> Self {
+        Self {
+            normalizer: Normalizer::new(origin),
+            activity: Activity::default(),
+            is_eve: false,
+            last_rejection: None,
+        }
+    }
+
+    /// Returns the alert in the line, if it has one.
+    pub fn parse(&mut self, line: Line<'_>, now: Instant) -> Option<Event> {
+        let Line::Complete(bytes) = line else {
+            self.normalizer.count_incomplete();
+            self.last_rejection = Some((now, "incomplete, or longer than 1 MiB".into()));
+            return None;
+        };
+        let damaged = self.normalizer.counters.damaged;
+        let result = self
+            .normalizer
+            .normalize(&mut Format::Eve, bytes, Timestamp::now());
+        if self.normalizer.counters.damaged > damaged {
+            self.last_rejection = Some((now, "torn, or invalid JSON".into()));
+        }
+        match &result {
+            Ok(_) | Err(Rejection::Unsupported) => (self.is_eve, self.activity.has_record) = (true, true),
+            // A syslog file also has the lines of other programs.
+            Err(Rejection::Syntax) if self.is_eve => {}
+            Err(rejection) => self.last_rejection = Some((now, rejection.to_string())),
+        }
+        match result.ok()? {
+            Normalized::Observation(mut observation) => {
+                // The log is the spool: an old alert has waited since it was written, and starts no capture.
+                if observation.event_time < observation.observed_at - REPLAY_BOUND {
+                    observation.observed_at = observation.event_time;
+                }
+                Event::from_observation(observation)
+            }
+            Normalized::Statistics(statistics) => {
+                self.activity.statistics = Some(statistics);
+                None
+            }
+            _ => None,
+        }
+    }
+
+    pub fn problem(&self, now: Instant) -> Option<Problem> {
+        let (_, cause) = self
+            .last_rejection
+            .as_ref()
+            .filter(|(at, _)| now < *at + SHOWN_FOR)?;
+        let total = self.normalizer.counters.malformed;
+        Some(Problem::new(
+            Kind::EventsMissed,
+            format!("rejected a malformed record of the log, {total} in all: {cause}"),
+        ))
+    }
+}

@@ -1,0 +1,145 @@
+//! Collects the problems that the parts of the program find, and passes them to the log, systemd and `status`.
+
+mod journal;
+pub mod socket;
+pub mod systemd;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use parking_lot::Mutex;
+use tokio::time::sleep;
+use trawl_coverage::{Kind, Problem, Tracker};
+
+use crate::directory::{STATE, write_durably};
+use crate::views;
+use journal::Journal;
+use socket::StatusSocket;
+
+/// How often each part reports.
+pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A part that has not reported for so long hangs.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+const SAVED_FILE: &str = "problems.json";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Part {
+    Daemon,
+    Analyzer,
+    Log,
+    Captures,
+}
+
+const PARTS: [(Part, &str); 4] = [
+    (Part::Daemon, "checking trawl-captured"),
+    (Part::Analyzer, "checking Suricata"),
+    (Part::Log, "reading the log"),
+    (Part::Captures, "deciding on alerts"),
+];
+
+struct Report {
+    at: Instant,
+    problems: Vec<Problem>,
+}
+
+/// The last report of each part. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct Reports(Arc<Mutex<BTreeMap<Part, Report>>>);
+
+impl Reports {
+    pub fn set(&self, part: Part, problems: impl IntoIterator<Item = Problem>) {
+        let report = Report {
+            at: Instant::now(),
+            problems: Vec::from_iter(problems),
+        };
+        self.0.lock().insert(part, report);
+    }
+
+    fn problems(&self, now: Instant) -> Vec<Problem> {
+        let reports = self.0.lock();
+        let is_stalled = |part| {
+            reports
+                .get(part)
+                .is_none_or(|report| now > report.at + STALL_TIMEOUT)
+        };
+        let stalled = Vec::from_iter(
+            PARTS
+                .iter()
+                .filter(|(part, _)| is_stalled(part))
+                .map(|(_, work)| *work),
+        );
+        let stall = (!stalled.is_empty()).then(|| {
+            Problem::new(
+                Kind::NoReport,
+                format!("trawl-standalone makes no progress in {}", stalled.join(", ")),
+            )
+        });
+        reports
+            .values()
+            .flat_map(|report| report.problems.clone())
+            .chain(stall)
+            .collect()
+    }
+
+    /// Shows the reported problems, and the `permanent` ones, until it is dropped.
+    pub async fn publish(&self, output: &Path, permanent: &[Problem]) {
+        let socket = StatusSocket::bind(output)
+            .inspect_err(|error| tracing::warn!(%error, "cannot create the socket of the command status"));
+        let began = Instant::now();
+        while self.0.lock().len() < PARTS.len() && began.elapsed() < STALL_TIMEOUT {
+            sleep(Duration::from_millis(20)).await;
+        }
+        let (mut tracker, mut journal) = (Tracker::default(), Journal::default());
+        let mut saved = tracker.update(saved_problems(output), Timestamp::now()).to_vec();
+        loop {
+            let problems = tracker.update(
+                [&self.problems(Instant::now()), permanent].concat(),
+                Timestamp::now(),
+            );
+            journal.log(problems, Instant::now());
+            systemd::notify(&views::systemd_status(problems));
+            let start = |problem: &Problem| (problem.kind, problem.since);
+            if !saved.iter().map(start).eq(problems.iter().map(start)) && save(output, problems).await.is_ok()
+            {
+                saved = problems.to_vec();
+            }
+            match &socket {
+                Ok(socket) => socket.answer_for(CHECK_INTERVAL, problems).await,
+                Err(_) => sleep(CHECK_INTERVAL).await,
+            }
+        }
+    }
+}
+
+/// The last problems of an earlier process.
+pub fn saved_problems(output: &Path) -> Vec<Problem> {
+    let bytes = std::fs::read(output.join(STATE).join(SAVED_FILE));
+    serde_json::from_slice(&bytes.unwrap_or_default()).unwrap_or_default()
+}
+
+async fn save(output: &Path, problems: &[Problem]) -> std::io::Result<()> {
+    let (file, bytes) = (output.join(STATE).join(SAVED_FILE), serde_json::to_vec(problems)?);
+    tokio::task::spawn_blocking(move || write_durably(&file, &bytes)).await?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn part_without_a_recent_report_is_a_problem() {
+        let (reports, now) = (Reports::default(), Instant::now());
+        for (part, work) in PARTS {
+            assert!(reports.problems(now)[0].message.contains(work));
+            reports.set(part, []);
+        }
+        assert_eq!(reports.problems(now), []);
+        assert_eq!(
+            reports.problems(Instant::now() + 2 * STALL_TIMEOUT)[0].kind,
+            Kind::NoReport
+        );
+    }
+}

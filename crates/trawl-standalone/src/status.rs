@@ -1,0 +1,104 @@
+//! `trawl-standalone status`: shows the problems of running instances.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context as _, ensure};
+
+use crate::directory::STATE;
+use crate::health::socket;
+use crate::{StatusArgs, print, views};
+
+const SERVICE_OUTPUTS: &str = "/var/lib/trawl";
+const ENABLED_UNITS: &str = "/etc/systemd/system/multi-user.target.wants";
+
+/// Prints the state of each instance, and returns the exit code of the worst.
+///
+/// # Errors
+/// There is no such instance, or the user may not ask it.
+pub async fn status(args: StatusArgs) -> anyhow::Result<ExitCode> {
+    let denied = |path: &Path| format!("cannot read {}; run this with sudo", path.display());
+    let directories = match args.output {
+        Some(output) => {
+            ensure!(
+                may_be_output(&output),
+                "--output {}: not an output directory of trawl-standalone",
+                output.display()
+            );
+            [output].into()
+        }
+        None => service_directories(SERVICE_OUTPUTS.as_ref(), ENABLED_UNITS.as_ref())
+            .with_context(|| denied(SERVICE_OUTPUTS.as_ref()))?,
+    };
+    ensure!(
+        !directories.is_empty(),
+        "no service has a directory in {SERVICE_OUTPUTS}; name another one with --output"
+    );
+    let (mut code, mut instances) = (0, Vec::new());
+    for directory in directories {
+        let problems = socket::ask(&directory)
+            .await
+            .with_context(|| denied(&directory))?;
+        code = code.max(views::exit_code(&problems));
+        if args.json {
+            let mut instance = views::json(&problems);
+            instance["directory"] = directory.to_string_lossy().into();
+            instances.push(instance);
+        } else {
+            let text = format!("{}: {}", directory.display(), views::text(&problems));
+            text.lines()
+                .for_each(|line| print(&line.replace(char::is_control, " ")));
+        }
+    }
+    if args.json {
+        print(&serde_json::json!({"instances": instances}).to_string());
+    }
+    Ok(code.into())
+}
+
+fn may_be_output(directory: &Path) -> bool {
+    let state = directory.join(STATE).try_exists();
+    state.unwrap_or_else(|error| error.kind() == ErrorKind::PermissionDenied)
+}
+
+/// Includes the enabled services that have never got as far as creating their state.
+fn service_directories(outputs: &Path, enabled_units: &Path) -> io::Result<BTreeSet<PathBuf>> {
+    let used = match fs::read_dir(outputs) {
+        Err(error) if error.kind() == ErrorKind::NotFound => None,
+        entries => Some(entries?),
+    };
+    let used = used.into_iter().flatten().flatten().map(|entry| entry.path());
+    let enabled = fs::read_dir(enabled_units)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter_map(|unit| {
+            let name = unit.file_name().into_string().ok()?;
+            Some(outputs.join(name.strip_prefix("trawl-standalone@")?.strip_suffix(".service")?))
+        });
+    Ok(used.filter(|path| may_be_output(path)).chain(enabled).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn services_include_one_that_has_never_started() {
+        let root = tempfile::tempdir().unwrap();
+        let path = |name| root.path().join(name);
+        for name in [
+            "lib/eth0/.state",
+            "lib/archive",
+            "wants/trawl-standalone@eth1.service",
+            "wants/trawl-attach@eth2.service",
+        ] {
+            fs::create_dir_all(path(name)).unwrap();
+        }
+        let found = service_directories(&path("lib"), &path("wants")).unwrap();
+        assert_eq!(Vec::from_iter(found), ["lib/eth0", "lib/eth1"].map(path));
+    }
+}

@@ -1,0 +1,86 @@
+//! Gathers the facts about Suricata: its records, its statistics, and whether it has its log open.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::task::{JoinError, spawn_blocking};
+use trawl_analyzer::external::{ExternalFacts, ExternalMonitor};
+use trawl_api::AnalyzerName;
+use trawl_coverage::{Kind, Problem, of_analyzer};
+
+use crate::captured::TapFacts;
+use crate::eve_log::{Activity, LogPattern};
+use crate::health::{Part, Reports};
+use crate::open_files::WriterSearch;
+
+/// A check may have to look at every process.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct SuricataMonitor(Arc<Mutex<State>>);
+
+struct State {
+    monitor: ExternalMonitor,
+    /// Lasts until a sign of life, because a Suricata that never logs looks like one without statistics.
+    earlier_outage: Option<Problem>,
+}
+
+impl SuricataMonitor {
+    /// Takes the last problems of an earlier process.
+    pub fn new(earlier: Vec<Problem>) -> Self {
+        let is_outage = |problem: &Problem| {
+            problem.kind == Kind::AnalyzerDown && problem.is_of_analyzer(AnalyzerName::Suricata)
+        };
+        Self(Arc::new(Mutex::new(State {
+            monitor: ExternalMonitor::new(Instant::now()),
+            earlier_outage: earlier.into_iter().find(is_outage),
+        })))
+    }
+
+    pub fn add(&self, activity: Activity, now: Instant) {
+        let State {
+            monitor,
+            earlier_outage,
+        } = &mut *self.0.lock();
+        if activity.has_record {
+            *earlier_outage = None;
+            monitor.add_record(now);
+        }
+        if let Some(statistics) = &activity.statistics {
+            monitor.add_statistics(statistics, now);
+        }
+    }
+
+    fn problem(&self, facts: ExternalFacts) -> Option<Problem> {
+        let mut state = self.0.lock();
+        state.earlier_outage.take_if(|_| facts.has_log_open == Some(true));
+        let present = of_analyzer(&state.monitor.status(facts));
+        state.earlier_outage.clone().or(present)
+    }
+
+    /// Reports until it is dropped. `tap` is `None` when Suricata is not meant to get all of the tap's packets.
+    pub async fn run(
+        &self,
+        eve: &LogPattern,
+        mut search: WriterSearch,
+        tap: Option<watch::Receiver<TapFacts>>,
+        reports: &Reports,
+    ) -> Result<(), JoinError> {
+        loop {
+            let eve = eve.clone();
+            let has_log_open;
+            (has_log_open, search) =
+                spawn_blocking(move || (search.has_writer(&eve.list().files), search)).await?;
+            let problem = self.problem(ExternalFacts {
+                now: Instant::now(),
+                has_log_open,
+                tap_packets: tap.as_ref().and_then(|tap| tap.borrow().packets),
+            });
+            reports.set(Part::Analyzer, problem);
+            tokio::time::sleep(CHECK_INTERVAL).await;
+        }
+    }
+}
