@@ -9,7 +9,6 @@ use serde_json::Value;
 
 /// Crates that handle packets, credentials or files of strangers, and what they share.
 const WITHOUT_KUBERNETES: &[&str] = &[
-    "trawl-appliance",
     "trawl-artifact",
     "trawl-audit",
     "trawl-captured",
@@ -237,6 +236,15 @@ fn standalone_contains_no_network_client() {
         ["hyper", "kube-client", "rustls"].map(|name| packages.contains(name)),
         [false; 3]
     );
+}
+
+#[test]
+fn readers_of_statuses_contain_no_kubernetes_client() {
+    for name in ["trawl-analyzer", "trawl-appliance", "trawl-coverage"] {
+        let packages = compiled_into(name, PLATFORMS[0]);
+        assert!(packages.contains("trawl-api"), "{name}");
+        assert!(!packages.contains("kube-client"), "{name}");
+    }
 }
 
 #[test]

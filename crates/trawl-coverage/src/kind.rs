@@ -69,7 +69,7 @@ kinds! {
     FramesDoubled: Link, Warning, "counts are too high, and the history is shorter", "mirror each packet at one port only";
     PacketLoss: Link, Warning, "alerts may be missed, and captures have gaps", "give trawl-captured more CPU, or mirror less traffic";
     TapFailed: Sensor, Blind, "no traffic is seen", "correct the tap or its nodes";
-    NoReport: Sensor, Blind, "it is unknown whether traffic is seen", "check the node, and the log of the sensor's pod";
+    NoReport: Sensor, Blind, "it is unknown whether traffic is seen", "check that the sensor runs, and read its log";
     TapNotReady: Sensor, Degraded, "some nodes may see no traffic", "if this lasts, check the operator and the pods of the tap";
     Unknown: Sensor, Degraded, "this version does not know the problem", "upgrade this program";
     AnalyzerDown: Analyzer, Blind, "it analyzes nothing", "check that it runs, and read its log";

@@ -11,6 +11,7 @@
 //! | the conditions of a CapturePolicy | [`of_policy`] |
 #![forbid(unsafe_code)]
 
+pub mod disk;
 mod kind;
 mod link;
 pub mod mirror;
@@ -24,5 +25,5 @@ pub use kind::{Area, Kind, Severity};
 pub use link::{DEFAULT_MAX_SILENCE, LinkMonitor};
 pub use policy::{of_policy, of_policy_condition};
 pub use problem::{Problem, Tracker, sort, worst};
-pub use report::{of_analyzer, of_report, to_report};
+pub use report::{list_problems, of_analyzer, of_report, outage_of};
 pub use tap::{is_stale, of_node, of_tap};

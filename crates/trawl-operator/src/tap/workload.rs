@@ -139,9 +139,7 @@ impl WorkloadBuilder<'_> {
 
     fn sensor_spec(&self, analyzers: Vec<AnalyzerSpec>) -> SensorSpec {
         SensorSpec {
-            max_silence_seconds: self.spec.max_silence
-                .as_ref()
-                .map(|time| time.get().as_secs()),
+            max_silence_seconds: self.spec.max_silence.as_ref().map(|time| time.get().as_secs()),
             tap: ObjectIdentity {
                 namespace: self.config.namespace.clone(),
                 name: self.name.into(),

@@ -9,8 +9,8 @@ use trawl_testbed::capture_files::numbers;
 use trawl_testbed::cluster::Cluster;
 use trawl_testbed::command::shell;
 use trawl_testbed::objects::{NAMESPACE, wait_until};
-use trawl_testbed::policy::TestPolicy;
-use trawl_testbed::tap::{QUIET_PORT, TRUE_WITHIN, TestTap};
+use trawl_testbed::policy::{QUIET_PORT, TestPolicy};
+use trawl_testbed::tap::{TRUE_WITHIN, TestTap};
 
 use crate::search::{trawlctl, wait_found};
 

@@ -55,6 +55,16 @@ fn every_reason_has_an_explanation_and_an_action() {
 }
 
 #[test]
+fn every_kind_of_problem_is_explained_with_its_severity() {
+    let rows = table("docs/coverage.md", "Problems").into_iter();
+    let kinds = trawl_coverage::Kind::ALL.iter();
+    assert_eq!(
+        Vec::from_iter(rows.map(|row| row[..2].join(" "))),
+        Vec::from_iter(kinds.map(|kind| format!("{kind} {}", kind.severity())))
+    );
+}
+
+#[test]
 fn every_failure_reason_has_the_exit_code_of_the_runner() {
     let rows = table("docs/conditions.md", "Failure reasons");
     // The schema lists every value of the enum.
