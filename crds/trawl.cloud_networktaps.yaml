@@ -1347,7 +1347,7 @@ spec:
                       type: object
                       x-kubernetes-map-type: atomic
                     problems:
-                      description: "The present problems of this node, the gravest first; at most 16. Empty: it is watching. Absent: the sensor is too old to list them."
+                      description: "The problems of this node at heartbeatTime, the gravest first; at most 16. Absent: the sensor is too old to list them."
                       items:
                         description: A problem of one node.
                         properties:

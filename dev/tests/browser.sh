@@ -46,7 +46,7 @@ start_office() {
   sed 's/sources: .*/sources: [ether1]/' "$DEV_DIR/../deploy/samples/portmirror.yaml" | kube apply -f -
   kube create configmap office-rules --from-file="$TESTS/office.rules"
   render_tap | kube patch --local -f - --type=merge -o json \
-    -p '{"spec": {"analyzers": {"suricata": {"configMap": {"name": "office-rules"}}}}}' | kube apply -f -
+    -p '{"spec": {"maxSilence": "24h", "analyzers": {"suricata": {"configMap": {"name": "office-rules"}}}}}' | kube apply -f -
   kube annotate networktap/$TAP trawl.cloud/port-mirror=lab-switch-span
   kube wait portmirror/lab-switch-span --for=condition=MirrorConfigured --timeout=120s
   kube wait networktap/$TAP --for='jsonpath={.status.phase}=Active' --timeout=120s

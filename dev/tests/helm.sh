@@ -60,7 +60,7 @@ ledger_has() { "${TRAWLCTL%/*}/trawl-operator" audit verify --print "$DATA_DIR/a
 
 first_capture() {
   local sender status=0
-  render_tap >tap.yaml
+  render_tap | sed '/^spec:/a\  maxSilence: 24h' >tap.yaml
   (until kube wait capturejob --all --for=condition=CaptureStarted --timeout=5s 2>/dev/null; do [ ! -e ended ] || exit 1; sleep 0.5; done; send_packets 0) &
   sender=$!
   as_printed 'The first capture' || status=$?

@@ -113,7 +113,7 @@ pub struct TargetStatus {
     /// Health of each analyzer on this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub analyzers: Vec<AnalyzerStatus>,
-    /// The present problems of this node, the gravest first; at most 16. Empty: it is watching. Absent: the sensor is too
+    /// The problems of this node at heartbeatTime, the gravest first; at most 16. Absent: the sensor is too
     /// old to list them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problems: Option<Vec<TargetProblem>>,

@@ -81,7 +81,7 @@ kinds! {
     AnalyzerWarning: Analyzer, Warning, "it runs, but needs attention", "check its settings and its log";
     HistoryFailing: History, Warning, "captures may not reach as far back", "check the disk of the history";
     ArchiveFailing: Archive, Warning, "new alerts may have no packets", "check the disk of the archive, and the log of trawl-captured";
-    FlowsLost: Archive, Warning, "some earlier alerts have no packets", "enlarge the archive or the history, or silence noisy rules";
+    FlowsLost: Archive, Warning, "some earlier alerts have no packets", "enlarge the archive, or silence noisy rules";
     SearchDelayed: Search, Warning, "searches miss recent observations", "check the search engine, and the log of trawl-worker";
     ObservationsLost: Search, Warning, "no search finds those observations", "check the search engine, or enlarge the sensor's spool";
     DiskLow: Disk, Warning, "captures will soon be cut short or refused", "free disk space, or shorten the retention";

@@ -10,6 +10,8 @@ use crate::{Kind, Problem, Tracker, mirror};
 
 /// How long a link may carry no unicast frame, unless its tap sets `maxSilence`.
 pub const DEFAULT_MAX_SILENCE: Duration = Duration::from_secs(300);
+/// How long a link that returns from an outage may take for its first frames.
+const RETURN_GRACE: Duration = Duration::from_secs(60);
 const LOSS_WINDOW: SignedDuration = SignedDuration::from_secs(60);
 /// Fewer lost frames within that window are no problem, whatever their share.
 const MIN_LOST: u64 = 100;
@@ -28,6 +30,10 @@ pub struct LinkMonitor {
     /// These two outlast a restart of the daemon. Before the first frame, they are the time of the first attachment.
     last_packet: Option<Timestamp>,
     last_unicast: Option<Timestamp>,
+    last_outage: Option<Timestamp>,
+    /// The start of a silence that was reported, and has not ended.
+    silent_since: Option<Timestamp>,
+    is_losing: bool,
     samples: VecDeque<CounterSample>,
     mirror: mirror::MirrorMonitor,
     tracker: Tracker,
@@ -39,39 +45,43 @@ impl LinkMonitor {
             max_silence,
             last_packet: None,
             last_unicast: None,
+            last_outage: None,
+            silent_since: None,
+            is_losing: false,
             samples: VecDeque::new(),
             mirror: mirror::MirrorMonitor::default(),
             tracker: Tracker::default(),
         }
     }
 
-    /// Takes the last problems of an earlier process, so that a restart does not make a dead mirror look healthy.
-    pub fn resume(&mut self, earlier: &[Problem]) {
-        for problem in earlier {
-            match problem.kind {
-                Kind::Silent => (self.last_packet, self.last_unicast) = (problem.since, problem.since),
-                Kind::BroadcastsOnly => self.last_unicast = problem.since,
-                _ => {}
-            }
-        }
+    /// Takes what an earlier process knew, so that a restart does not make a dead mirror look healthy.
+    pub fn resume(&mut self, earlier: &[Problem], last_packet: Option<Timestamp>) {
+        let since = |kind| earlier.iter().find(|problem| problem.kind == kind)?.since;
+        self.silent_since = since(Kind::Silent).or(since(Kind::BroadcastsOnly));
+        self.last_packet = last_packet.or(since(Kind::Silent));
+        self.last_unicast = self.silent_since.into_iter().chain(last_packet).min();
     }
 
     /// The problems of the link. The error says why the daemon has no status of it.
     pub fn observe(&mut self, status: Result<&AttachmentStatus, &str>, now: Timestamp) -> Vec<Problem> {
-        let found = match status {
-            Err(cause) => vec![Problem::new(Kind::NoInterface, cause)],
-            Ok(status) => {
-                let (silence, loss) = (self.silence(status, now), self.loss(status, now));
-                let has_gaps = loss.is_some() || status.is_partial();
-                let faults = self.mirror.faults(status, has_gaps, now);
-                match (outage(status), silence) {
-                    (Some(outage), _) if outage.kind != Kind::InterfaceDown => vec![outage],
-                    // The samples of the traffic are from before the silence.
-                    (outage, Some(silence)) => outage.into_iter().chain([silence]).collect(),
-                    (outage, None) => outage.into_iter().chain(loss).chain(faults).collect(),
-                }
+        let outage = status.map_or_else(|cause| Some(Problem::new(Kind::NoInterface, cause)), outage);
+        let is_down = outage
+            .as_ref()
+            .is_some_and(|outage| outage.kind != Kind::InterfaceDown);
+        self.last_outage = is_down.then_some(now).or(self.last_outage);
+        let mut found = Vec::from_iter(outage);
+        if let Ok(status) = status {
+            let (silence, loss) = (self.silence(status, now), self.loss(status, now));
+            let faults = self
+                .mirror
+                .faults(status, loss.is_some() || status.is_partial(), now);
+            match silence {
+                _ if is_down => {}
+                // The samples of the traffic are from before the silence.
+                Some(silence) => found.push(silence),
+                None => found.extend(loss.into_iter().chain(faults)),
             }
-        };
+        }
         self.tracker.update(found, now).to_vec()
     }
 
@@ -88,13 +98,20 @@ impl LinkMonitor {
         };
         let any = overdue(&mut self.last_packet, status.last_packet_ns);
         let unicast = overdue(&mut self.last_unicast, mirror::last_unicast_ns(status));
-        // A few broadcasts must not move the start.
-        Some(match (any, unicast?) {
-            (Some(_), since) => silent().since(since),
-            (None, since) => {
-                Problem::new(Kind::BroadcastsOnly, "only broadcast and multicast frames arrive").since(since)
-            }
-        })
+        let up_since = [time(status.attached_at_ns), self.last_outage]
+            .into_iter()
+            .flatten()
+            .filter(|at| *at <= now)
+            .max();
+        let is_settled = up_since
+            .is_none_or(|at| now.duration_since(at).unsigned_abs() > RETURN_GRACE.min(self.max_silence));
+        // Neither an outage nor a few broadcasts move the start.
+        self.silent_since = unicast.and(self.silent_since.or(unicast.max(up_since).filter(|_| is_settled)));
+        let problem = match any {
+            Some(_) => silent(),
+            None => Problem::new(Kind::BroadcastsOnly, "only broadcast and multicast frames arrive"),
+        };
+        Some(problem.since(self.silent_since?))
     }
 
     fn loss(&mut self, status: &AttachmentStatus, now: Timestamp) -> Option<Problem> {
@@ -114,11 +131,13 @@ impl LinkMonitor {
         });
         let first = self.samples[0];
         let lost = lost - first.lost;
-        let percent = lost
-            .saturating_mul(100)
-            .checked_div(lost.saturating_add(packets - first.packets))?;
+        let permille = lost.saturating_mul(1000) / lost.saturating_add(packets - first.packets).max(1);
+        // It ends below half of the thresholds, so that it does not flap.
+        let divisor = if self.is_losing { 2 } else { 1 };
+        self.is_losing = lost >= MIN_LOST / divisor && permille >= 10 / divisor;
         let before_loss = self.samples.iter().rfind(|sample| sample.lost == first.lost)?;
-        (lost >= MIN_LOST && percent >= 1).then(|| {
+        self.is_losing.then(|| {
+            let percent = (permille + 5) / 10;
             let message =
                 format!("the NIC or the receive ring lost {percent} % of the frames in the last minute");
             Problem::new(Kind::PacketLoss, message).since(before_loss.at)
@@ -168,6 +187,7 @@ mod tests {
     fn silence_counts_from_the_last_packet_through_restarts() {
         let (mut monitor, found) = (LinkMonitor::new(DEFAULT_MAX_SILENCE), [silent().since(at(100))]);
         assert_eq!(monitor.observe(Ok(&status(0, Some(100))), at(400)), []);
+        assert_eq!(monitor.observe(Ok(&status(0, Some(100))), at(401)), found);
         assert_eq!(
             monitor.observe(Err("no daemon"), at(401))[0].kind,
             Kind::NoInterface
@@ -175,10 +195,32 @@ mod tests {
         assert_eq!(monitor.observe(Ok(&status(402, None)), at(402)), found);
         for (max_silence, expected) in [(300, &found[..]), (3600, &[])] {
             let mut next = LinkMonitor::new(Duration::from_secs(max_silence));
-            next.resume(&found);
+            next.resume(&found, None);
             assert_eq!(next.observe(Ok(&status(500, None)), at(500)), expected);
             assert_eq!(next.observe(Ok(&status(500, Some(501))), at(501)), []);
         }
+    }
+
+    #[test]
+    fn restart_within_the_silence_does_not_lengthen_it() {
+        let mut monitor = LinkMonitor::new(DEFAULT_MAX_SILENCE);
+        monitor.resume(&[], Some(at(0)));
+        assert_eq!(
+            monitor.observe(Ok(&status(200, None)), at(301)),
+            [silent().since(at(200))]
+        );
+    }
+
+    #[test]
+    fn silence_after_an_outage_begins_at_its_end() {
+        let (mut monitor, up) = (LinkMonitor::new(DEFAULT_MAX_SILENCE), status(0, Some(1)));
+        let down = AttachmentStatus {
+            link_up: false,
+            ..up.clone()
+        };
+        assert_eq!(monitor.observe(Ok(&down), at(900))[0].kind, Kind::LinkDown);
+        assert_eq!(monitor.observe(Ok(&up), at(901)), []);
+        assert_eq!(monitor.observe(Ok(&up), at(961)), [silent().since(at(900))]);
     }
 
     #[test]
@@ -196,7 +238,8 @@ mod tests {
             (1, 1, 5099, 0),
             (2, 99_000, 5999, 0),
             (3, 99_000, 6000, 1),
-            (63, 99_001, 6000, 0),
+            (4, 150_000, 6000, 1),
+            (63, 150_001, 6000, 0),
             (64, 0, 0, 0),
         ] {
             (status.counters.packets, status.counters.dropped_ring) = (packets, Some(lost));

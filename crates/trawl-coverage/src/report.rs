@@ -16,7 +16,7 @@ pub fn of_analyzer(analyzer: &AnalyzerStatus) -> Option<Problem> {
         _ if analyzer.healthy => analyzer.reason.as_ref().map(|_| Kind::AnalyzerWarning)?,
         Some(AnalyzerState::Failed) | None => Kind::AnalyzerDown,
         Some(AnalyzerState::Starting) => Kind::AnalyzerStarting,
-        Some(AnalyzerState::ContentStale) if analyzer.rules_loaded == Some(0) => Kind::NoRules,
+        _ if analyzer.rules_loaded == Some(0) => Kind::NoRules,
         Some(AnalyzerState::ContentStale) => Kind::ContentIncomplete,
         Some(AnalyzerState::Degraded | AnalyzerState::Running) => Kind::AnalyzerDegraded,
     };

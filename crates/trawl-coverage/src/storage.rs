@@ -1,7 +1,9 @@
 //! Whether packets and observations are stored.
 
 use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use trawl_api::{FlowArchive, FlowArchiveLoss, FlowArchiveLossCause, SearchDelivery};
+use trawl_control::{ArchiveLoss, ArchiveLossCause};
 
 use crate::{Kind, Problem};
 
@@ -25,18 +27,25 @@ pub fn of_archive(archive: &FlowArchive) -> Vec<Problem> {
         .as_deref()
         .or(unknown)
         .map(|message| Problem::new(Kind::ArchiveFailing, message));
-    let losses = Vec::from_iter(archive_losses(archive));
+    let losses = Vec::from_iter(archive.losses.iter().map(describe_loss));
     let lost = (!losses.is_empty()).then(|| Problem::new(Kind::FlowsLost, losses.join("; ")));
     failing.into_iter().chain(lost).collect()
 }
 
-/// The flows that an archive never stored, and then those that it has lost.
-pub fn archive_losses(archive: &FlowArchive) -> impl Iterator<Item = String> {
-    let count = archive.missed_events;
-    let noun = if count == 1 { "event" } else { "events" };
-    let missed = (count > 0)
-        .then(|| format!("the packets of {count} {noun} were not archived since the sensor started"));
-    missed.into_iter().chain(archive.losses.iter().map(describe_loss))
+/// A loss of the daemon as a report has it, with its period rounded outwards.
+pub fn reported_loss(loss: &ArchiveLoss) -> FlowArchiveLoss {
+    const SECOND_NS: u64 = 1_000_000_000;
+    let time = |second: u64| Time(Timestamp::from_second(second.cast_signed()).unwrap_or_default());
+    FlowArchiveLoss {
+        cause: match loss.cause {
+            ArchiveLossCause::Evicted => FlowArchiveLossCause::Evicted,
+            ArchiveLossCause::Damaged => FlowArchiveLossCause::Damaged,
+        },
+        rule_id: loss.rule.map(|rule| rule.id),
+        from: time(loss.period.from_ns / SECOND_NS),
+        until: time(loss.period.until_ns.div_ceil(SECOND_NS)),
+        events: loss.events.try_into().unwrap_or(i64::MAX),
+    }
 }
 
 /// Says which flows have left the archive early, and why.

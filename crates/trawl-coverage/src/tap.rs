@@ -2,7 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use trawl_api::conditions::find;
-use trawl_api::{ConditionType, NetworkTap, NetworkTapStatus, TapPhase, TargetStatus};
+use trawl_api::{ConditionType, NetworkTap, NetworkTapStatus, Reason, TapPhase, TargetStatus};
 
 use crate::{Area, Kind, Problem, Severity, of_report, sort};
 
@@ -54,6 +54,9 @@ fn of_summary(status: &NetworkTapStatus, phase: TapPhase, of_nodes: &[Problem]) 
     let unmet = |types: &[ConditionType]| {
         let mut conditions = types.iter().filter_map(|type_| find(&status.conditions, *type_));
         let found = conditions.find(|condition| condition.status != "True")?;
+        // A sensor that has never had its interface writes no report.
+        let is_missing = found.reason == Reason::InterfaceMissing.as_str();
+        let kind = if is_missing { Kind::NoInterface } else { kind };
         Some(Problem::new(kind, &found.message).since(found.last_transition_time.0))
     };
     // A sensor without its link is not ready, and says why itself.
@@ -82,4 +85,29 @@ fn of_summary(status: &NetworkTapStatus, phase: TapPhase, of_nodes: &[Problem]) 
                     .unwrap_or_else(|| Problem::new(kind, format!("the tap is {phase}")))
             })
         })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn missing_interface_is_one_problem_with_and_without_a_report() {
+        let now = Timestamp::UNIX_EPOCH;
+        let report = json!({"nodeName": "n", "interface": "a", "reporterInstance": "r", "packetsObserved": 0, "heartbeatTime": now,
+            "duplication": "Unknown", "rejectedRecords": 0, "problems": [{"kind": "NoInterface", "message": "gone", "since": now}]});
+        for (phase, targets) in [("Pending", json!([])), ("Degraded", json!([report]))] {
+            let condition = json!({"type": "WorkloadReady", "status": "False", "reason": "InterfaceMissing", "message": "n/a: gone",
+                "lastTransitionTime": now});
+            let tap = json!({"metadata": {}, "spec": {"type": "MirrorInterface", "analyzers": {}},
+                "status": {"phase": phase, "targets": targets, "conditions": [condition]}});
+            let found = of_tap(&serde_json::from_value(tap).unwrap(), now);
+            assert_eq!(
+                Vec::from_iter(found.iter().map(|problem| problem.kind)),
+                [Kind::NoInterface]
+            );
+        }
+    }
 }

@@ -137,8 +137,14 @@ impl<'a> Interface<'a> {
         };
         if let Ok(previous) = self.previous.try_recv() {
             self.totals = RunningTotals::resume(previous.as_ref());
-            self.link
-                .resume(&previous.as_ref().map(of_report).unwrap_or_default());
+            let reported = previous
+                .as_ref()
+                .and_then(|report| report.last_packet_time.as_ref());
+            self.state.last_packet = self.state.last_packet.or(reported.map(|time| time.0));
+            self.link.resume(
+                &previous.as_ref().map(of_report).unwrap_or_default(),
+                self.state.last_packet,
+            );
             self.state.is_resumed = true;
         }
         let epoch = CounterEpoch {

@@ -67,7 +67,7 @@ impl Captured {
             .await
             .with_context(|| format!("cannot attach {}", args.interfaces.join("+")))?;
         let mut link = LinkMonitor::new(args.max_silence.unwrap_or(trawl_coverage::DEFAULT_MAX_SILENCE));
-        link.resume(&saved_problems(&args.output));
+        link.resume(&saved_problems(&args.output), None);
         Ok(Self {
             client,
             request,

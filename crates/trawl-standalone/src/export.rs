@@ -15,11 +15,10 @@ use anyhow::{Context as _, bail, ensure};
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 use trawl_control::{ArchiveLossCause, ArchiveStatus, Client, Feature};
-use trawl_coverage::storage::describe_loss;
+use trawl_coverage::storage::{describe_loss, reported_loss};
 use trawl_recorder::archive::NO_ARCHIVE;
 use trawl_serve::signals::ShutdownSignals;
 
-use crate::archive_facts;
 use crate::directory::{ArchiveSource, STATE};
 use crate::own_daemon::{OwnDaemon, is_absent};
 use crate::{ExportArgs, print};
@@ -124,7 +123,7 @@ async fn export_from(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result
 /// Says why selected alerts may be absent. Returns whether their part of the archive is undamaged.
 fn warn_of_losses(mut status: ArchiveStatus, listing: &Listing, args: &ExportArgs) -> bool {
     status.losses.retain(|loss| listing.is_affected_by(loss, args));
-    let losses = status.losses.iter().map(archive_facts::loss);
+    let losses = status.losses.iter().map(reported_loss);
     for warning in losses.map(|loss| describe_loss(&loss)).chain(status.problem) {
         eprintln!("warning: {warning}");
     }

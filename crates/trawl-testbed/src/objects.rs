@@ -72,6 +72,8 @@ async fn create_tap(
         "metadata": {"name": name, "namespace": NAMESPACE},
         "spec": {
             "type": type_,
+            // Tests share these taps, and leave them idle in between.
+            "maxSilence": "24h",
             branch: {
                 "interface": interface,
                 "nodeSelector": {"matchLabels": {"kubernetes.io/hostname": node}},

@@ -26,7 +26,8 @@ spec:
           annotations:
             summary: "a tap's interface is not attached, so nothing can be captured on it"
         - alert: TrawlSensorSilent
-          expr: max without (kind) (trawl_sensor_problem{kind=~"Silent|BroadcastsOnly"}) == 1
+          # The second part is for sensors that lack the first metric.
+          expr: max without (kind) (trawl_sensor_problem{kind=~"Silent|BroadcastsOnly"}) == 1 or (time() - trawl_sensor_last_packet_timestamp_seconds > 600 unless ignoring (kind) trawl_sensor_problem)
           for: 5m
           labels: {severity: warning}
           annotations:

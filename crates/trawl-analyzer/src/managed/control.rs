@@ -44,6 +44,8 @@ pub struct Control<'a> {
     loaded: Option<Applied>,
     /// Whether Suricata lacks the memory to reload its changed rules.
     needs_restart: bool,
+    /// Whether the running Suricata has reloaded its rules, and so takes more memory.
+    has_reloaded: bool,
     /// A command that Suricata is working on. A reload returns its content.
     command: Option<AbortOnDropHandle<io::Result<Option<Applied>>>>,
 }
@@ -75,6 +77,7 @@ impl<'a> Control<'a> {
             is_home_missed: watch::Sender::default(),
             loaded: None,
             needs_restart: false,
+            has_reloaded: false,
             command: None,
         }
     }
@@ -202,6 +205,7 @@ impl<'a> Control<'a> {
             Action::Start => {
                 self.needs_restart = false;
                 self.program.known_version.clone_from(&facts.content.version);
+                self.has_reloaded = false;
                 (self.command, self.loaded) = (None, facts.content.current.clone());
                 let kind = facts.choice.usable().unwrap_or(FeedKind::SharedMemory);
                 let label = process_label(&facts.content, &facts.choice, &facts.feed);
@@ -218,7 +222,10 @@ impl<'a> Control<'a> {
     async fn maintain(&mut self, facts: &Facts) {
         if let Some(command) = self.command.take_if(|command| command.is_finished()) {
             match command.await.unwrap_or_else(|panic| Err(panic.into())) {
-                Ok(reloaded) => self.loaded = reloaded.or(self.loaded.take()),
+                Ok(reloaded) => {
+                    self.has_reloaded |= reloaded.is_some();
+                    self.loaded = reloaded.or(self.loaded.take());
+                }
                 Err(error) => {
                     self.monitor.record_failure(
                         format!("did not answer on its command socket: {error}"),
@@ -236,12 +243,11 @@ impl<'a> Control<'a> {
             // The same files can have been fetched again. Zeek runs with no others, also when an earlier sensor started it.
             self.loaded.clone_from(current);
         }
-        if self.program.spec.name == Analyzer::Suricata
-            && self.command.is_none()
-            && (!is_loaded || facts.logs.needs_reopen)
-        {
+        if self.program.spec.name == Analyzer::Suricata && self.command.is_none() {
             let rules = facts.logs.statistics.latest.rules_loaded.unwrap_or(0);
-            if !is_loaded && !suricata::memory::can_reload(self.program.spec.memory_bytes, rules) {
+            if (!is_loaded || self.has_reloaded)
+                && !suricata::memory::can_reload(self.program.spec.memory_bytes, rules)
+            {
                 tracing::info!(
                     rules,
                     "restarting Suricata for new rules; with a higher memory limit it reloads them"
@@ -249,10 +255,10 @@ impl<'a> Control<'a> {
                 self.needs_restart = true;
                 return;
             }
-            let (name, reloaded) = if is_loaded {
-                ("reopen-log-files", None)
-            } else {
-                ("reload-rules", current.clone())
+            let (name, reloaded) = match (is_loaded, facts.logs.needs_reopen) {
+                (false, _) => ("reload-rules", current.clone()),
+                (true, true) => ("reopen-log-files", None),
+                (true, false) => return,
             };
             let logs = self.program.logs.clone();
             let command = async move { suricata::command(&logs, name).await.map(|()| reloaded) };

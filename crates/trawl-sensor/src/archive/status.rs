@@ -2,8 +2,9 @@
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use trawl_api::{FlowArchive, FlowArchiveLoss, FlowArchiveLossCause};
-use trawl_control::{ArchiveLoss, ArchiveLossCause, ArchiveStatus, Feature};
+use trawl_api::FlowArchive;
+use trawl_control::{ArchiveStatus, Feature};
+use trawl_coverage::storage::reported_loss;
 use trawl_policy::archive::HISTORY_MISS;
 use trawl_policy::orders::ArchiveSettings;
 use trawl_policy::sources::SHOWN_FOR;
@@ -62,7 +63,10 @@ impl ArchiveState {
             oldest_event_time: open.and_then(|status| time(status.oldest_ns? / SECOND_NS)),
             encrypted: daemon.and_then(|status| status.is_encrypted.then_some(true)),
             missed_events: counter(self.delivery.missed() + self.policies.skipped),
-            losses: losses.filter_map(loss).take(ArchiveStatus::MAX_LOSSES).collect(),
+            losses: losses
+                .map(reported_loss)
+                .take(ArchiveStatus::MAX_LOSSES)
+                .collect(),
             problem: problem.map(|problem| trawl_api::clean(&problem, 256)),
         })
     }
@@ -88,19 +92,6 @@ impl ArchiveState {
             return None;
         })
     }
-}
-
-fn loss(loss: &ArchiveLoss) -> Option<FlowArchiveLoss> {
-    Some(FlowArchiveLoss {
-        cause: match loss.cause {
-            ArchiveLossCause::Evicted => FlowArchiveLossCause::Evicted,
-            ArchiveLossCause::Damaged => FlowArchiveLossCause::Damaged,
-        },
-        rule_id: loss.rule.map(|rule| rule.id),
-        from: time(loss.period.from_ns / SECOND_NS)?,
-        until: time(loss.period.until_ns.div_ceil(SECOND_NS))?,
-        events: counter(loss.events),
-    })
 }
 
 fn time(second: u64) -> Option<Time> {

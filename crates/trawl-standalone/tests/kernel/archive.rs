@@ -240,8 +240,8 @@ fn unusable_archive_gives_few_warnings() {
             .env("TRAWL_ARCHIVE_DIR", "policy.yaml/archive"),
     );
     (1..=20).for_each(|port| machine.raise_alert(port));
-    machine.wait_printed("FlowsLost since");
+    machine.wait_printed("NotStored");
     machine.wait_printed("ArchiveFailing since");
     running.terminate();
-    assert!(machine.printed().matches("were not archived").count() <= 3);
+    assert!(machine.printed().matches("ArchiveFailing since").count() <= 3);
 }

@@ -10,7 +10,7 @@ use crate::source::{self, regex};
 
 /// Output that is a serialized type: command with JSON path, file below `crates/`, type.
 #[rustfmt::skip]
-const TYPES: [(&str, &str, &str); 17] = [
+const TYPES: [(&str, &str, &str); 18] = [
     ("trawl-captured check ", "trawl-captured/src/commands/check.rs", "Report"),
     ("trawl-captured history find ", "trawl-captured/src/commands/history/find.rs", "Report"),
     ("trawl-captured history list []", "trawl-captured/src/commands/history/list.rs", "Row"),
@@ -18,6 +18,7 @@ const TYPES: [(&str, &str, &str); 17] = [
     ("trawl-captured status ", "trawl-control/src/client.rs", "DaemonStatus"),
     ("trawl-captured watch ", "trawl-captured/src/commands/view.rs", "Row"),
     ("trawl-gateway error ", "trawl-gateway/src/error.rs", "ErrorBody"),
+    ("trawl-standalone status .instances[].problems[]", "trawl-standalone/src/views.rs", "ProblemEntry"),
     ("trawl-traffic send ", "trawl-traffic/src/cli/send.rs", "Report"),
     ("trawl-traffic verify ", "trawl-traffic/src/verify/report.rs", "Report"),
     // What trawl-standalone writes beside a capture, and the gateway serves.
@@ -34,7 +35,9 @@ const TYPES: [(&str, &str, &str); 17] = [
 
 /// Output that is made by `json!({..})`: file below `crates/`, command, and the JSON path of each call in the file.
 #[rustfmt::skip]
-const LITERALS: [(&str, &str, &[&str]); 8] = [
+const LITERALS: [(&str, &str, &[&str]); 10] = [
+    ("trawl-standalone/src/status.rs", "trawl-standalone status", &[""]),
+    ("trawl-standalone/src/views.rs", "trawl-standalone status", &[".instances[]"]),
     ("trawl-view/src/report.rs", "trawlctl capture view", &[".flows[]", ".protocols[]", "", ".compressed", ".verdict", ".packetComments[]", ".linkTypes[]", ".timeline"]),
     ("trawlctl/src/audit.rs", "trawlctl audit verify", &["(file) ", "(bucket) .findings[]", "(bucket) "]),
     ("trawlctl/src/doctor.rs", "trawlctl doctor", &[""]),

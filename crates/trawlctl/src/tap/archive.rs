@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use trawl_api::FlowArchive;
-use trawl_coverage::storage::archive_losses;
+use trawl_coverage::storage::describe_loss;
 use trawl_view::table::{age, bytes, or_dash};
 
 use crate::resource::Description;
@@ -14,16 +14,23 @@ pub fn describe(description: &mut Description, archive: &FlowArchive, now: Times
         .field("Reach", reach(archive, now))
         .field("Size", format!("{used} of {limit}, for all taps of the node"))
         .field("Encrypted", archive.encrypted.unwrap_or(false));
-    for loss in archive_losses(archive) {
+    for loss in archive.losses.iter().map(describe_loss) {
         description.field("Lost", loss);
     }
 }
 
 pub fn reach(archive: &FlowArchive, now: Timestamp) -> String {
-    match (archive.events, &archive.oldest_event_time) {
+    let stored = match (archive.events, &archive.oldest_event_time) {
         (Some(0), _) => "empty".into(),
         (Some(count), Some(oldest)) => format!("{}, back to {} ago", events(count), age(oldest.0, now)),
         _ => "unknown".into(),
+    };
+    match archive.missed_events {
+        0 => stored,
+        count => format!(
+            "{stored}; the packets of {} were not archived since the sensor started",
+            events(count)
+        ),
     }
 }
 
