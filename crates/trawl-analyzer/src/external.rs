@@ -14,11 +14,14 @@ use crate::intake::{Drops, Intake};
 use crate::statistics::{Sign, StatisticsTotals, counter};
 
 const DEFAULT_INTERVAL_SECONDS: u64 = 8;
+/// Until two statistics show the interval.
+const MAX_ASSUMED_INTERVAL_SECONDS: u64 = 60;
 const MAX_INTERVAL_SECONDS: u64 = 86_400;
 /// How long the log may be closed, as it is while it is rotated.
 const MAX_CLOSED: Duration = Duration::from_secs(5);
 /// Suricata opens its log before it loads its rules.
 const MAX_START: Duration = Duration::from_secs(300);
+const RESTART_SHOWN_FOR: Duration = Duration::from_secs(300);
 
 const REMEDIES: Remedies = Remedies {
     no_rules: "run suricata-update, check rule-files in suricata.yaml, and restart Suricata",
@@ -29,7 +32,7 @@ const REMEDIES: Remedies = Remedies {
 };
 const CHECK_SERVICE: &str = "run systemctl status suricata";
 const CHECK_INTERFACE: &str = "check the interface and the BPF filter in suricata.yaml";
-const NO_STATISTICS: &str = "its log has no current statistics, so it is unknown whether it has rules and gets packets; \
+const NO_STATISTICS: &str = "its log has no current statistics, so it is unknown whether it runs, has rules and gets packets; \
                              in suricata.yaml, set stats.enabled and add stats to the types of the eve-log";
 
 /// What is known beside the log. `None` is "unknown".
@@ -45,11 +48,13 @@ pub struct ExternalFacts {
 #[derive(Debug)]
 pub struct ExternalMonitor {
     created: Instant,
+    expects_statistics: bool,
     totals: StatisticsTotals,
     statistics_at: Option<Instant>,
     /// The seconds between the last few statistics, the newest first.
     intervals: Vec<u64>,
     record_at: Option<Instant>,
+    restarted_at: Option<Instant>,
     /// Since when the log has been neither open nor written.
     closed_since: Option<Instant>,
     /// When it was opened again, until it is written.
@@ -66,10 +71,12 @@ impl ExternalMonitor {
     pub fn new(now: Instant) -> Self {
         Self {
             created: now,
+            expects_statistics: false,
             totals: StatisticsTotals::new(true),
             statistics_at: None,
             intervals: Vec::new(),
             record_at: None,
+            restarted_at: None,
             closed_since: None,
             reopened_at: None,
             tap_packets: None,
@@ -80,13 +87,18 @@ impl ExternalMonitor {
         }
     }
 
+    /// Notes that the log has earlier statistics. Silence then means a stop, even before the first new record.
+    pub fn expect_statistics(&mut self) {
+        self.expects_statistics = true;
+    }
+
     pub fn add_statistics(&mut self, statistics: &Statistics, now: Instant) {
         match statistics.uptime.zip(self.totals.latest.uptime) {
             Some((new, old)) if new > old => {
                 self.intervals.insert(0, new - old);
                 self.intervals.truncate(3);
             }
-            _ => self.intake = Intake::default(),
+            uptimes => (self.intake, self.restarted_at) = (Intake::default(), uptimes.map(|_| now)),
         }
         self.totals.add(*statistics);
         self.statistics_at = Some(now);
@@ -147,10 +159,16 @@ impl ExternalMonitor {
     fn max_silence(&self) -> Duration {
         let mut sorted = self.intervals.clone();
         sorted.sort_unstable();
+        // The interval is at most the uptime in the first statistics.
+        let assumed = match self.totals.latest.uptime {
+            Some(uptime) => uptime.min(MAX_ASSUMED_INTERVAL_SECONDS),
+            None if self.expects_statistics => MAX_ASSUMED_INTERVAL_SECONDS / 2,
+            None => 0,
+        };
         let median = sorted
             .get(sorted.len().saturating_sub(1) / 2)
             .copied()
-            .unwrap_or(0);
+            .unwrap_or(assumed);
         Duration::from_secs(3 * median.clamp(DEFAULT_INTERVAL_SECONDS, MAX_INTERVAL_SECONDS))
     }
 
@@ -166,7 +184,9 @@ impl ExternalMonitor {
                 return None;
             } else if now - self.created <= limit || self.reopened_at.is_some_and(|at| now - at < MAX_START) {
                 (Starting, "waiting for its first statistics".into())
-            } else if self.statistics_at.is_none() || is_alive {
+            } else if is_alive
+                || self.statistics_at.is_none() && (!self.expects_statistics || self.record_at.is_some())
+            {
                 (Running, NO_STATISTICS.into())
             } else {
                 let seconds = limit.as_secs();
@@ -206,7 +226,7 @@ impl ExternalMonitor {
 
     fn warning(&self, now: Instant) -> Option<String> {
         // Only a warning, because a filter or a bypass may be meant to do that.
-        if let Some(percent @ 90..) = self.intake.uncounted_percent() {
+        if let Some(percent @ 50..) = self.intake.uncounted_percent() {
             return Some(format!(
                 "its statistics lack {percent} % of the packets of the interface; {CHECK_INTERFACE}"
             ));
@@ -214,6 +234,9 @@ impl ExternalMonitor {
         if self.totals.latest.rules_loaded.is_none() {
             return Some("its statistics do not say whether it has rules; enable detection, and the totals of stats in suricata.yaml".into());
         }
-        self.blindness.warning(now)
+        let restart = self.restarted_at.filter(|at| now - *at < RESTART_SHOWN_FOR);
+        self.blindness
+            .warning(now)
+            .or(restart.map(|_| "restarted in the last 5 minutes, and analyzed nothing meanwhile".into()))
     }
 }

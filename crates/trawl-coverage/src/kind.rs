@@ -61,8 +61,8 @@ macro_rules! kinds {
 kinds! {
     NoInterface: Link, Blind, "no traffic is seen", "check the interface and trawl-captured on the sensor";
     LinkDown: Link, Blind, "no traffic is seen", "check the cable and the switch port";
-    Silent: Link, Blind, "no traffic is seen", "check the mirror session, or raise the maximum silence of a quiet link";
-    BroadcastsOnly: Link, Blind, "no traffic between hosts is seen", "restore the mirror session, or raise the maximum silence of a quiet link";
+    Silent: Link, Blind, "no traffic is seen", "check the mirror session, or raise maxSilence (--max-silence) for a quiet link";
+    BroadcastsOnly: Link, Blind, "no traffic between hosts is seen", "restore the mirror session, or raise maxSilence (--max-silence) for a quiet link";
     InterfaceDown: Link, Degraded, "a part of the traffic is missing", "check the cable of that interface";
     OneDirection: Link, Warning, "most rules cannot fire on those connections", "mirror both directions";
     FramesCut: Link, Warning, "rules and captures lack payload", "turn off truncation in the mirror, and check the MTU of its path";
@@ -72,15 +72,15 @@ kinds! {
     NoReport: Sensor, Blind, "it is unknown whether traffic is seen", "check that the sensor runs, and read its log";
     TapNotReady: Sensor, Degraded, "some nodes may see no traffic", "if this lasts, check the operator and the pods of the tap";
     Unknown: Sensor, Degraded, "this version does not know the problem", "upgrade this program";
-    AnalyzerDown: Analyzer, Blind, "it analyzes nothing", "check that it runs, and read its log";
+    AnalyzerDown: Analyzer, Blind, "it analyzes nothing", "check that it runs and gets packets, and read its log";
     NoRules: Analyzer, Blind, "no alert is raised", "give Suricata rules";
     LogUnreadable: Analyzer, Blind, "alerts are not read", "make Suricata write the log that --eve names";
-    AnalyzerStarting: Analyzer, Degraded, "it analyzes nothing yet", "wait until it has loaded its content";
+    AnalyzerStarting: Analyzer, Degraded, "it is not known to analyze yet", "wait for its first statistics";
     AnalyzerDegraded: Analyzer, Degraded, "some of its records are missing or wrong", "check its load and its log";
-    ContentIncomplete: Analyzer, Degraded, "some rules or scripts do not run", "correct its content, or restore the source";
+    ContentIncomplete: Analyzer, Degraded, "some rules or scripts do not run", "correct the rules or scripts, or their download";
     AnalyzerWarning: Analyzer, Warning, "it runs, but needs attention", "check its settings and its log";
     HistoryFailing: History, Warning, "captures may not reach as far back", "check the disk of the history";
-    ArchiveFailing: Archive, Warning, "new alerts may have no packets", "check the disk of the archive, and the log of trawl-captured";
+    ArchiveFailing: Archive, Warning, "new alerts may have no packets", "check the disk, and the log of trawl-captured for errors and restarts";
     FlowsLost: Archive, Warning, "some earlier alerts have no packets", "enlarge the archive, or silence noisy rules";
     SearchDelayed: Search, Warning, "searches miss recent observations", "check the search engine, and the log of trawl-worker";
     ObservationsLost: Search, Warning, "no search finds those observations", "check the search engine, or enlarge the sensor's spool";

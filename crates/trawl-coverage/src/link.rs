@@ -33,6 +33,7 @@ pub struct LinkMonitor {
     last_outage: Option<Timestamp>,
     /// The start of a silence that was reported, and has not ended.
     silent_since: Option<Timestamp>,
+    had_no_packet: bool,
     is_losing: bool,
     samples: VecDeque<CounterSample>,
     mirror: mirror::MirrorMonitor,
@@ -47,6 +48,7 @@ impl LinkMonitor {
             last_unicast: None,
             last_outage: None,
             silent_since: None,
+            had_no_packet: false,
             is_losing: false,
             samples: VecDeque::new(),
             mirror: mirror::MirrorMonitor::default(),
@@ -107,9 +109,11 @@ impl LinkMonitor {
             .is_none_or(|at| now.duration_since(at).unsigned_abs() > RETURN_GRACE.min(self.max_silence));
         // Neither an outage nor a few broadcasts move the start.
         self.silent_since = unicast.and(self.silent_since.or(unicast.max(up_since).filter(|_| is_settled)));
-        let problem = match any {
-            Some(_) => silent(),
-            None => Problem::new(Kind::BroadcastsOnly, "only broadcast and multicast frames arrive"),
+        // The daemon counts the first frames after a silence before it has examined them.
+        let had_no_packet = std::mem::replace(&mut self.had_no_packet, any.is_some());
+        let problem = match any.is_some() || had_no_packet {
+            true => silent(),
+            false => Problem::new(Kind::BroadcastsOnly, "only broadcast and multicast frames arrive"),
         };
         Some(problem.since(self.silent_since?))
     }

@@ -36,7 +36,7 @@ pub fn problems(engine: &Engine, history_reach: Option<Duration>, now: Timestamp
     problems
 }
 
-/// A failure that no successful capture has followed.
+/// A recent failure that no successful capture has followed.
 fn failing(policy: &Policy, engine: &Engine, now: Timestamp) -> Option<Problem> {
     let uid = &policy.reference.uid;
     let last_ended = engine.history.jobs_of(uid).find(|(_, job)| !job.is_active);
@@ -49,7 +49,8 @@ fn failing(policy: &Policy, engine: &Engine, now: Timestamp) -> Option<Problem> 
     let message = match decision {
         Some(last) => format!("an event at {:.0} was not captured: {}", last.at, last.failure),
         None => {
-            let (name, job) = last_ended?;
+            let (name, job) = last_ended
+                .filter(|(_, job)| job.requested_at + policy.spec.capture.duration.get() > now - SHOWN_FOR)?;
             format!(
                 "its last capture {name} failed: {}; the log has the details",
                 job.failure?

@@ -14,6 +14,7 @@ use trawl_api::{FailureReason, StopReason};
 use trawl_config::pods::RecordingSpec;
 use trawl_coverage::disk::{Space, of_space};
 use trawl_coverage::{Kind, Problem};
+use trawl_policy::sources::SHOWN_FOR;
 use trawl_recorder::{Failure, Recorder, Recording, SigtermTime};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -22,6 +23,7 @@ pub struct DiskBudget {
     directory: PathBuf,
     /// The size limits of the files that are being written.
     limits: Mutex<HashMap<PathBuf, u64>>,
+    last_cut: Mutex<Option<Instant>>,
 }
 
 impl DiskBudget {
@@ -29,6 +31,7 @@ impl DiskBudget {
         Self {
             directory: directory.into(),
             limits: Mutex::default(),
+            last_cut: Mutex::default(),
         }
     }
 
@@ -56,8 +59,15 @@ impl DiskBudget {
     }
 
     pub fn problem(&self) -> Option<Problem> {
+        let cut = self.last_cut.lock().filter(|at| at.elapsed() < SHOWN_FOR);
         self.space()
             .map_or_else(|cause| Some(Problem::new(Kind::DiskFull, cause)), of_space)
+            .or(cut.map(|_| {
+                Problem::new(
+                    Kind::DiskLow,
+                    "a recent capture was cut short to keep the reserve free",
+                )
+            }))
     }
 
     /// The limit that a new file would get, or why there is no room for one.
@@ -108,6 +118,7 @@ impl DiskBudget {
             _ => false,
         };
         if is_cut_short {
+            *self.last_cut.lock() = Some(Instant::now());
             let problem = recording
                 .problem
                 .insert("cut short to keep the reserve of the disk free".into());

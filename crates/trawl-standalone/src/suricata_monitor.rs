@@ -1,8 +1,12 @@
 //! Gathers the facts about Suricata: its records, its statistics, and whether it has its log open.
 
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use jiff::Timestamp;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::{JoinError, spawn_blocking};
@@ -17,6 +21,8 @@ use crate::open_files::WriterSearch;
 
 /// A check may have to look at every process.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Suricata writes statistics when it stops, so the end of its log has some.
+const TAIL_BYTES: u64 = 1 << 20;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -24,6 +30,7 @@ pub struct SuricataMonitor(Arc<Mutex<State>>);
 
 struct State {
     monitor: ExternalMonitor,
+    last_record: Option<Timestamp>,
     /// Lasts until a sign of life, because a Suricata that never logs looks like one without statistics.
     earlier_outage: Option<Problem>,
 }
@@ -36,6 +43,7 @@ impl SuricataMonitor {
         };
         Self(Arc::new(Mutex::new(State {
             monitor: ExternalMonitor::new(Instant::now()),
+            last_record: None,
             earlier_outage: earlier.into_iter().find(is_outage),
         })))
     }
@@ -43,10 +51,11 @@ impl SuricataMonitor {
     pub fn add(&self, activity: Activity, now: Instant) {
         let State {
             monitor,
+            last_record,
             earlier_outage,
         } = &mut *self.0.lock();
         if activity.has_record {
-            *earlier_outage = None;
+            (*earlier_outage, *last_record) = (None, Some(Timestamp::now()));
             monitor.add_record(now);
         }
         if let Some(statistics) = &activity.statistics {
@@ -57,7 +66,10 @@ impl SuricataMonitor {
     fn problem(&self, facts: ExternalFacts) -> Option<Problem> {
         let mut state = self.0.lock();
         state.earlier_outage.take_if(|_| facts.has_log_open == Some(true));
-        let present = of_analyzer(&state.monitor.status(facts));
+        let present = of_analyzer(&state.monitor.status(facts)).map(|problem| {
+            let stopped = state.last_record.filter(|_| problem.kind == Kind::AnalyzerDown);
+            problem.since(stopped)
+        });
         state.earlier_outage.clone().or(present)
     }
 
@@ -69,6 +81,17 @@ impl SuricataMonitor {
         tap: Option<watch::Receiver<TapFacts>>,
         reports: &Reports,
     ) -> Result<(), JoinError> {
+        let pattern = eve.clone();
+        let look = move || {
+            pattern
+                .list()
+                .files
+                .iter()
+                .any(|log| ends_with_statistics(log).unwrap_or(false))
+        };
+        if spawn_blocking(look).await? {
+            self.0.lock().monitor.expect_statistics();
+        }
         loop {
             let eve = eve.clone();
             let has_log_open;
@@ -83,4 +106,11 @@ impl SuricataMonitor {
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
+}
+
+fn ends_with_statistics(log: &Path) -> io::Result<bool> {
+    let (mut file, mut tail) = (File::open(log)?, Vec::new());
+    file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(TAIL_BYTES)))?;
+    file.take(TAIL_BYTES).read_to_end(&mut tail)?;
+    Ok(String::from_utf8_lossy(&tail).contains(r#""event_type":"stats""#))
 }

@@ -173,3 +173,24 @@ fn log_without_statistics_is_never_plainly_healthy() {
         f.expect(Running, "set stats.enabled");
     }
 }
+
+#[test]
+fn silence_from_the_start_is_a_stop_if_the_log_has_had_statistics() {
+    let mut f = Fixture::new(None);
+    f.facts.has_log_open = None;
+    f.monitor.expect_statistics();
+    f.run(90, analyze).expect(Starting, "first statistics");
+    f.run(1, analyze).expect(Failed, "no statistics");
+}
+
+#[test]
+fn long_interval_is_no_stop_before_it_is_known() {
+    Fixture::new(Some(50)).run(50, analyze).stays_healthy(100);
+}
+
+#[test]
+fn quick_restart_is_a_warning() {
+    let mut f = Fixture::healthy();
+    (f.statistics.uptime, f.statistics.packets) = (Some(0), Some(0));
+    f.run(8, analyze).expect(Running, "restarted");
+}

@@ -9,7 +9,7 @@ use trawl_serve::signals::ShutdownSignals;
 
 use crate::attachment::interfaces::{Interfaces, label};
 use crate::cli::AttachArgs;
-use crate::commands::other_readers::{OtherReaders, hides_frames};
+use crate::commands::other_readers::OtherReaders;
 use crate::commands::record::print_notes;
 use crate::output::message;
 use crate::quantity::format_bytes;
@@ -118,11 +118,7 @@ async fn report_changes(
         let Some(now) = daemon.attachments.into_iter().find(|a| a.tap == last.tap) else {
             continue;
         };
-        if hides_frames(&now)
-            && now.active_captures == 0
-            && now.feeds.is_empty()
-            && let Some(shared) = readers.share(Some(&now))
-        {
+        if let Some(shared) = readers.share_later(&now) {
             return shared;
         }
         if now.rebinds() != last.rebinds() {

@@ -3,7 +3,7 @@
 mod sockets;
 
 use std::collections::{BTreeSet, HashMap};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use trawl_control::{AttachmentStatus, CaptureMode};
 
@@ -11,6 +11,7 @@ use crate::attachment::interfaces::Interfaces;
 use crate::output::message;
 use sockets::{PacketSocket, Process};
 
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// They ask the kernel for all protocols, and filter out their own.
 const NETWORK_SERVICES: [&str; 8] = [
     "dhclient",
@@ -27,6 +28,7 @@ pub(crate) struct OtherReaders {
     interfaces: Interfaces,
     /// Whether they are disregarded.
     is_off: bool,
+    warned_at: Option<Instant>,
     /// By the inode of a socket. `None` when this process may not see the owner.
     owners: HashMap<u64, Option<Process>>,
 }
@@ -38,6 +40,7 @@ impl OtherReaders {
         let mut new = Self {
             interfaces: interfaces.clone(),
             is_off,
+            warned_at: None,
             owners: HashMap::new(),
         };
         if let Err(error) = new.sockets() {
@@ -59,19 +62,42 @@ impl OtherReaders {
         Some(self.interfaces.shared())
     }
 
-    /// Warns once, if a program begins to read what is already taken.
+    /// The same for an interface that is already taken. Sharing it ends its captures and feeds, and erases its history.
+    /// So while those run, and for a look at all interfaces such as `tcpdump -i any`, this only warns.
+    pub fn share_later(&mut self, status: &AttachmentStatus) -> Option<Interfaces> {
+        if !hides_frames(status) {
+            return None;
+        }
+        if status.active_captures == 0
+            && status.feeds.is_empty()
+            && self.sockets().ok()?.iter().any(|socket| socket.is_bound)
+        {
+            return self.share(Some(status));
+        }
+        self.warn(status);
+        None
+    }
+
+    /// Warns while a program reads what is already taken.
     pub fn warn_of_later(mut self, status: AttachmentStatus) {
         tokio::spawn(async move {
             while !self.is_off && hides_frames(&status) {
                 tokio::time::sleep(Duration::from_secs(1)).await;
-                if let Some(names) = self.names(Some(&status)) {
-                    return message!(
-                        "warning: no frame of {} reaches {names}; to share the interface, use --node",
-                        self.interfaces
-                    );
-                }
+                self.warn(&status);
             }
         });
+    }
+
+    fn warn(&mut self, status: &AttachmentStatus) {
+        if self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
+            && let Some(names) = self.names(Some(status))
+        {
+            self.warned_at = Some(Instant::now());
+            message!(
+                "warning: no frame of {} reaches {names}; to share the interface, use --node",
+                self.interfaces
+            );
+        }
     }
 
     fn names(&mut self, attached: Option<&AttachmentStatus>) -> Option<String> {
@@ -106,7 +132,7 @@ impl OtherReaders {
 }
 
 /// With AF_PACKET, the frames of a mirror interface are dropped only after all readers have got them.
-pub(crate) fn hides_frames(status: &AttachmentStatus) -> bool {
+fn hides_frames(status: &AttachmentStatus) -> bool {
     !status.closed
         && status
             .queues

@@ -85,6 +85,9 @@ async fn attach_gives_way_to_a_later_reader() {
         attach
     };
     let attach = start();
+    let look = host.tcpdump("any", &host.path("look"));
+    attach.wait_for("warning: no frame of near0 reaches ");
+    drop(look);
     assert_eq!(xdp_programs(&host), 1);
     let tcpdump = host.tcpdump(NEAR, &host.path("theirs"));
     attach.wait_for("sharing near0 with a program of user 0");

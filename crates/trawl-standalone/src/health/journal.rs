@@ -31,7 +31,15 @@ impl Journal {
                 (Stage::Started, Kind::AnalyzerStarting) => {
                     tracing::info!(kind, subject, ?stage, "{problem}");
                 }
-                _ => tracing::warn!(kind, subject, ?stage, effect, remedy, "{problem}"),
+                _ => tracing::warn!(
+                    kind,
+                    subject,
+                    ?stage,
+                    problem = problem.message,
+                    effect,
+                    remedy,
+                    "{problem}"
+                ),
             }
         }
     }

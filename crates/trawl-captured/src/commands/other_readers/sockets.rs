@@ -10,6 +10,8 @@ const ALL_INTERFACES: u32 = 0;
 pub(super) struct PacketSocket {
     pub user: u32,
     pub inode: u64,
+    /// False when it reads all interfaces.
+    pub is_bound: bool,
 }
 
 #[derive(Clone)]
@@ -27,7 +29,11 @@ pub(super) fn reading(indexes: &[u32]) -> io::Result<Vec<PacketSocket>> {
             return None;
         };
         let (index, user, inode) = (index.parse().ok()?, user.parse().ok()?, inode.parse().ok()?);
-        (index == ALL_INTERFACES || indexes.contains(&index)).then_some(PacketSocket { user, inode })
+        (index == ALL_INTERFACES || indexes.contains(&index)).then_some(PacketSocket {
+            user,
+            inode,
+            is_bound: index != ALL_INTERFACES,
+        })
     };
     Ok(fs::read_to_string("/proc/self/net/packet")?
         .lines()

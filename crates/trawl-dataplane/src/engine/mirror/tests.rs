@@ -179,6 +179,7 @@ fn few_unicasts_among_broadcasts_count_only_as_answers_between_other_stations() 
         tap.tick(0).last_unicast_ns.is_some()
     };
     assert!(!counts(9, &[[4, 6], [8, 8], [OWN, 4], [4, OWN]]));
+    assert!(!counts(0, &[[4, OWN]]));
     assert!(counts(9, &[[4, 6], [6, 4]]));
     assert!(counts(1, &[[OWN, 4], [4, OWN]]));
     assert!(counts(200, &[[4, 6]; 10]));

@@ -32,7 +32,12 @@ impl UnicastTracker {
             self.multicast_lead = self.multicast_lead.saturating_sub(1);
             self.pairs.clear();
         }
-        let unicasts = sample.unicasts.len() as u64;
+        let is_own = |address| self.own_addresses.contains(address);
+        let received = sample
+            .unicasts
+            .iter()
+            .filter(|[destination, source]| !is_own(source) || is_own(destination));
+        let unicasts = received.count() as u64;
         self.frames += unicasts;
         self.multicast_lead = (self.multicast_lead + sample.multicasts())
             .saturating_sub(unicasts)
@@ -41,7 +46,7 @@ impl UnicastTracker {
             || self.multicast_lead == 0
             || sample.unicasts.iter().any(|pair| self.is_answer(*pair))
         {
-            self.last_ns = sample.last_unicast_ns.or(self.last_ns);
+            self.last_ns = sample.last_unicast_ns.filter(|_| unicasts > 0).or(self.last_ns);
         }
     }
 
