@@ -14,7 +14,7 @@ SCHEDULED=(evidence cluster cluster-faults helm helm-tunnel hostile kernel-load 
 declare -A BUDGET=(
   [lint]=40 [build]=10 [unit]=240
   [kernel]=320 [api]=390 [smoke]=200
-  [evidence]=110 [hostile]=90 [kernel-load]=200 [api-tools]=180
+  [evidence]=160 [hostile]=90 [kernel-load]=200 [api-tools]=180
   [cluster]=530 [cluster-faults]=510 [helm]=430 [helm-tunnel]=260
   [vm]=280 [nix]=140 [search]=120 [siem]=50 [debian]=100 [store]=200 [switch]=130 [hubble]=90 [dev]=50
 )

@@ -9,7 +9,7 @@ use trawl_serve::signals::ShutdownSignals;
 
 use crate::attachment::interfaces::{Interfaces, label};
 use crate::cli::AttachArgs;
-use crate::commands::other_readers::OtherReaders;
+use crate::commands::other_readers::{OtherReaders, hides_frames};
 use crate::commands::record::print_notes;
 use crate::output::message;
 use crate::quantity::format_bytes;

@@ -132,7 +132,7 @@ impl OtherReaders {
 }
 
 /// With AF_PACKET, the frames of a mirror interface are dropped only after all readers have got them.
-fn hides_frames(status: &AttachmentStatus) -> bool {
+pub(crate) fn hides_frames(status: &AttachmentStatus) -> bool {
     !status.closed
         && status
             .queues

@@ -343,7 +343,10 @@ async fn doctor_reports_missing_parts_of_an_installation() {
         .await;
     }
     create::<NetworkTap>(&site, tap()).await;
-    status::<NetworkTap>(&site, "north-south", json!({"phase": "Active"})).await;
+    let target = json!({"nodeName": "n", "interface": "i", "reporterInstance": "r", "packetsObserved": 1,
+        "heartbeatTime": format!("{:.0}", jiff::Timestamp::now()), "duplication": "Unknown", "rejectedRecords": 0});
+    let active = json!({"phase": "Active", "observedGeneration": 1, "targets": [target]});
+    status::<NetworkTap>(&site, "north-south", active).await;
     let late = site.job("late").await;
     let mut completed = site.completed(&late, b"x");
     completed["retentionDeadline"] = json!("2020-01-01T00:00:00Z");
