@@ -36,7 +36,7 @@ fn inject(kind: Kind, f: &mut Facts) {
             (
                 f.attachment["lastPacketNs"],
                 f.attachment["mirror"]["lastUnicastNs"],
-            ) = (Value::Null, Value::Null)
+            ) = (Value::Null, Value::Null);
         }
         Kind::BroadcastsOnly => f.attachment["mirror"]["lastUnicastNs"] = Value::Null,
         Kind::InterfaceDown => {
@@ -48,7 +48,7 @@ fn inject(kind: Kind, f: &mut Facts) {
             (
                 f.attachment["mirror"]["cutFrames"],
                 f.attachment["mirror"]["longestCutBytes"],
-            ) = (900.into(), 128.into())
+            ) = (900.into(), 128.into());
         }
         Kind::FramesDoubled => f.attachment["mirror"]["doubledFrames"] = 1000.into(),
         Kind::PacketLoss => f.attachment["counters"]["droppedRing"] = (f.now.as_second() * 100).into(),
@@ -65,12 +65,12 @@ fn inject(kind: Kind, f: &mut Facts) {
         Kind::AnalyzerWarning => f.report["analyzers"][0]["reason"] = "the cause".into(),
         Kind::HistoryFailing => {
             f.report["diskHistory"] =
-                json!({"bytes": 1, "limitBytes": 2, "lostPackets": 0, "problem": "full"})
+                json!({"bytes": 1, "limitBytes": 2, "lostPackets": 0, "problem": "full"});
         }
         Kind::ArchiveFailing => f.report["archive"]["problem"] = "the disk hangs".into(),
         Kind::FlowsLost => {
             f.report["archive"]["losses"] =
-                json!([{"cause": "Evicted", "from": f.now, "until": f.now, "events": 3}])
+                json!([{"cause": "Evicted", "from": f.now, "until": f.now, "events": 3}]);
         }
         Kind::SearchDelayed => f.report["search"]["problem"] = "no space".into(),
         Kind::ObservationsLost => f.report["search"]["lostObservations"] = 3.into(),
@@ -83,7 +83,7 @@ fn inject(kind: Kind, f: &mut Facts) {
                 json!({trawl_api::names::DRILL_RESULT_ANNOTATION: result.to_string()});
         }
         Kind::PolicySuspect => {
-            f.policy["spec"]["trigger"]["suricataAlert"]["categories"] = json!(["trojan-activty"])
+            f.policy["spec"]["trigger"]["suricataAlert"]["categories"] = json!(["trojan-activty"]);
         }
         Kind::LimitReached => f.of_past_jobs = Some(("WithinRateLimit", "RateLimited")),
         Kind::EventsMissed => f.lost_alerts = 3,
