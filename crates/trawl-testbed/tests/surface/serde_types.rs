@@ -108,6 +108,7 @@ impl Types {
             "str" | "String" | "PathBuf" | "Timestamp" | "IpAddr" | "GoDuration" | "Text" => "string",
             "u8" | "u16" | "u32" | "u64" | "usize" | "i32" | "i64" | "f64" => "number",
             "bool" => "boolean",
+            "Kind" if file.starts_with("crates/trawl-coverage/") => "string",
             // A macro defines the parts of an observation. Their fields are in the list of observations.
             "Observation" => "object",
             name if source::rust(file)?.contains(&format!("use trawl_events::observation::{name};")) => {
