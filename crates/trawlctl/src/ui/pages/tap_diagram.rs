@@ -212,7 +212,7 @@ fn lane(interval: Interval<'_>, now: Timestamp) -> (Level, Markup) {
         @if let Some(reach) = tap::flow_history(target).filter(|_| !is_stale) { small { "Flow starts: " (reach) } }
         @if let Some(archive) = target.archive.as_ref().filter(|_| !is_stale) { small { "Archive: " (tap::archive::reach(archive, now)) } }
         @if let Some(disk) = target.disk_history.as_ref().filter(|disk| disk.lost_packets > 0) { small { "On disk: " (tap::disk_history(disk)) } }
-        @for problem in &own { (kind_badge(problem)) }
+        @for problem in &own { (badge(problems::level([*problem]), problem.kind.as_str())) }
     };
     let markup = html! {
         div.lane {
@@ -225,10 +225,6 @@ fn lane(interval: Interval<'_>, now: Timestamp) -> (Level, Markup) {
         }
     };
     (problems::level(&found), markup)
-}
-
-fn kind_badge(problem: &Problem) -> Markup {
-    badge(problems::level([problem]), problem.kind.as_str())
 }
 
 fn branch(
@@ -245,12 +241,12 @@ fn branch(
     };
     let rate = rate(interval, |target| rates::analyzer(target, name)?.packets);
     let (level, health) = match found.iter().find(|problem| problem.is_of_analyzer(name)) {
-        Some(problem) => (problems::level([problem]), kind_badge(problem)),
-        None if is_stale => (Level::Unknown, badge(Level::Unknown, "unknown")),
-        None => (Level::Good, badge(Level::Good, "healthy")),
+        Some(problem) => (problems::level([problem]), problem.severity().as_str()),
+        None if is_stale => (Level::Unknown, "unknown"),
+        None => (Level::Good, "healthy"),
     };
     let edge = measured_edge(level.max(link), rate, interval.loss(losses), is_stale);
-    html! { div.branch { (edge) (diagram_box(level, name.as_str(), health)) } }
+    html! { div.branch { (edge) (diagram_box(level, name.as_str(), badge(level, health))) } }
 }
 
 fn rate(interval: Interval<'_>, packets: impl Fn(&TargetStatus) -> Option<i64>) -> Markup {
