@@ -7,6 +7,9 @@ render_tap() {
     -e "s/^  name: .*/  name: $TAP/" -e 's/\(requests: {cpu:\) 500m/\1 100m/' "$DEV_DIR/../deploy/samples/networktap-mirror.yaml"
 }
 
+# render_office_tap: the same with the network of the office, which is in no private range.
+render_office_tap() { render_tap | sed 's|# homeNetworks:.*|homeNetworks: [192.0.2.0/24]|'; }
+
 # render_denial_policy: the sample, for the tap of the demo and with a short capture.
 render_denial_policy() {
   sed -e "s/name: cluster-nodes/name: $TAP/" -e 's/duration: 2m/duration: 3s/' -e 's/ and host {{destination.ip}}//' \

@@ -45,7 +45,7 @@ start_office() {
   kube create -f "$S/switch/secrets.json"
   sed 's/sources: .*/sources: [ether1]/' "$DEV_DIR/../deploy/samples/portmirror.yaml" | kube apply -f -
   kube create configmap office-rules --from-file="$TESTS/office.rules"
-  render_tap | kube patch --local -f - --type=merge -o json \
+  render_office_tap | kube patch --local -f - --type=merge -o json \
     -p '{"spec": {"maxSilence": "24h", "analyzers": {"suricata": {"configMap": {"name": "office-rules"}}}}}' | kube apply -f -
   kube annotate networktap/$TAP trawl.cloud/port-mirror=lab-switch-span
   kube wait portmirror/lab-switch-span --for=condition=MirrorConfigured --timeout=120s
