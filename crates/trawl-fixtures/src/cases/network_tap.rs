@@ -17,6 +17,10 @@ fn interface(name: &str) -> Case {
     )
 }
 
+fn max_silence(text: &str) -> Case {
+    mirror(json!({"maxSilence": text}), "spec.maxSilence")
+}
+
 /// The same mistakes in the additional interfaces of both kinds of source.
 fn additional_interfaces() -> Vec<Case> {
     macro_rules! of {
@@ -273,6 +277,9 @@ pub fn create() -> Vec<Case> {
     ] {
         cases.extend(resources(spoiled));
     }
+    for text in ["", "0s", "9.999s", "8760h1s", "366d", "300", "-5m", "never"] {
+        cases.push(max_silence(text));
+    }
     cases.extend(site_settings());
     cases
 }
@@ -387,6 +394,9 @@ pub fn accepted() -> Vec<Case> {
         interface("fifteen-bytes-x"),
         interface("_vlan.100"),
         interface("0eth"),
+        max_silence("10s"),
+        max_silence("8760h"),
+        max_silence("365d"),
         mirror(json!({"mode": null}), ""),
         mirror(json!({"analyzers": {"suricata": null}}), ""),
         mirror(json!({"analyzers": {"zeek": {"enabled": false}}}), ""),
