@@ -40,6 +40,8 @@ use state_file::SavedState;
 
 /// A writer that has made no progress for so long is reported.
 const STALL: Duration = Duration::from_secs(5);
+/// For so long a full backlog is reported. Only the parts with an event have a receipt that says so.
+const OVERFLOW_SHOWN_FOR: Duration = Duration::from_secs(60);
 /// Of a tap whose client does not collect them.
 const MAX_RECEIPTS: usize = 32_768;
 
@@ -81,6 +83,7 @@ struct State {
     budget_bytes: u64,
     /// When the writer last made progress, unless it is idle.
     busy_since: Option<Instant>,
+    overflowed_at: Option<Instant>,
     problem: Option<String>,
 }
 
@@ -137,6 +140,7 @@ impl Archive {
             .for_each(|deposit| state.backlog.push(deposit));
         while let Some(dropped) = state.backlog.pop_excess() {
             state.issue_receipts(dropped, false);
+            state.overflowed_at = Some(Instant::now());
         }
         self.changed.notify_all();
     }
@@ -167,6 +171,9 @@ impl Archive {
         let directory = self.settings.directory.display();
         let stalled = state.busy_since.filter(|since| since.elapsed() > STALL);
         let stalled = stalled.map(|_| format!("the disk of {directory} is slow or hangs"));
+        let overflowed = state.overflowed_at.filter(|at| at.elapsed() < OVERFLOW_SHOWN_FOR);
+        let overflowed =
+            overflowed.map(|_| format!("the disk of {directory} is too slow, so packets were not stored"));
         let unreadable = own().filter(|segment| !segment.is_readable).count();
         let unreadable = (unreadable > 0).then(|| {
             format!("{unreadable} files in {directory} cannot be read; check --archive-key and the disk, and restart trawl-captured")
@@ -183,7 +190,7 @@ impl Archive {
                 .min(),
             is_encrypted: self.settings.key().is_some(),
             losses: state.saved.losses.of(tap),
-            problem: [stalled, unreadable, state.problem.clone()]
+            problem: [stalled.or(overflowed), unreadable, state.problem.clone()]
                 .into_iter()
                 .flatten()
                 .reduce(|all, next| all + "; " + &next),

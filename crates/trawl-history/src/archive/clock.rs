@@ -2,7 +2,7 @@
 //!
 //! By the node's clock, one step forward would erase the archive. This clock counts the time that has passed instead, and
 //! asks the node's clock only how long the daemon did not run. A long time counts after the node's clock has stood by it
-//! for an hour, in which NTP can correct it.
+//! for an hour, in which NTP can correct it. A reboot can also undo a backward step, which then looks like a long downtime.
 
 use std::time::Duration;
 
@@ -23,6 +23,9 @@ pub(super) struct RetentionClock {
     /// Downtime that counts from the time `confirmed_at` on.
     downtime: Duration,
     confirmed_at: Duration,
+    /// How far the node's clock has been set back, and not forward again.
+    #[serde(default)]
+    set_back: Duration,
 }
 
 impl RetentionClock {
@@ -47,18 +50,26 @@ impl RetentionClock {
     /// Continues a saved clock.
     pub fn resume(&mut self, wall: Duration) {
         let mut passed = wall.saturating_sub(self.wall);
+        self.wall += passed;
+        // A much shorter jump has not undone the step.
+        if passed + CONFIRMATION >= self.set_back {
+            passed = passed.saturating_sub(std::mem::take(&mut self.set_back));
+        }
         if passed > CONFIRMATION {
             self.downtime += std::mem::take(&mut passed);
             self.confirmed_at = self.time + CONFIRMATION;
         }
-        self.advance(passed, wall);
+        self.time += passed;
+        self.advance(Duration::ZERO, wall);
     }
 
     /// Adds the time that has passed. Returns whether it must be saved, because one of the two clocks has jumped.
     pub fn advance(&mut self, passed: Duration, wall: Duration) -> bool {
         let expected = std::mem::replace(&mut self.wall, wall) + passed;
         self.time += passed;
-        self.downtime = self.downtime.saturating_sub(expected.saturating_sub(wall));
+        let (back, forward) = (expected.saturating_sub(wall), wall.saturating_sub(expected));
+        self.set_back = (self.set_back + back.saturating_sub(self.downtime)).saturating_sub(forward);
+        self.downtime = self.downtime.saturating_sub(back);
         let is_confirmed = self.time >= self.confirmed_at && !self.downtime.is_zero();
         if is_confirmed {
             self.time += std::mem::take(&mut self.downtime).min(MAX_DOWNTIME);

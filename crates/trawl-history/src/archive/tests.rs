@@ -329,6 +329,19 @@ fn full_backlog_drops_the_noisy_rule() {
 }
 
 #[test]
+fn dropped_packets_without_an_event_are_a_problem() {
+    let node = Node::new();
+    let later_packets = |number| Deposit {
+        receipts: Vec::new(),
+        ..deposit(MINOR, number, 1 << 20)
+    };
+    node.archive.deposit((0..60).map(later_packets).collect());
+    assert_eq!(node.status().problem, None);
+    node.archive.deposit((60..70).map(later_packets).collect());
+    assert!(node.problem().contains("too slow"));
+}
+
+#[test]
 fn expired_flows_are_refused_and_leave_the_disk() {
     let mut node = Node::new();
     node.store(SEVERE, 1..2, 60);
@@ -369,6 +382,54 @@ fn downtime_counts_unless_the_clock_is_corrected() {
         node.pass(HOUR / 2);
         node.pass(HOUR);
         assert_eq!((node.has(1), node.has(2)), (is_corrected, true));
+    }
+}
+
+#[test]
+fn correction_of_a_clock_that_was_behind_is_no_downtime() {
+    for starts_behind in [false, true] {
+        let mut node = Node::new();
+        node.store(SEVERE, 1..2, 60);
+        node.wall -= 400 * DAY;
+        if starts_behind {
+            node.restart();
+        }
+        node.pass(HOUR);
+        node.restart();
+        // A reboot takes the right time from the hardware clock, here after ten days.
+        node.wall += 410 * DAY;
+        node.restart();
+        node.pass(19 * DAY);
+        assert!(node.has(1));
+        node.pass(2 * DAY);
+        assert!(!node.has(1));
+    }
+}
+
+#[test]
+fn downtime_counts_after_the_clock_was_set_back_for_good() {
+    let mut node = Node::new();
+    node.store(SEVERE, 1..2, 60);
+    node.wall -= 400 * DAY;
+    node.pass(HOUR);
+    node.wall += 40 * DAY;
+    node.restart();
+    node.pass(2 * HOUR);
+    assert!(node.segments().is_empty());
+}
+
+#[test]
+fn clock_step_is_saved_while_nothing_can_be_stored() {
+    for (size, key) in [(0, Ok(None)), (ArchiveSettings::MIN_BYTES, Err("no key".into()))] {
+        let mut node = Node::new();
+        node.store(SEVERE, 1..2, 60);
+        (node.settings.size, node.settings.key) = (DiskSpace::Bytes(size), key);
+        node.restart();
+        node.wall += 400 * DAY;
+        node.pass(Duration::from_secs(1));
+        node.restart();
+        node.pass(DAY);
+        assert!(node.has(1));
     }
 }
 

@@ -98,12 +98,13 @@ impl Writer {
     fn work(&mut self, deposits: &[Deposit], wall: Duration) -> io::Result<(bool, Option<String>)> {
         self.open(!deposits.is_empty(), wall)?;
         let expired = self.expire();
-        let space = self.measure_space()?;
-        self.archive
-            .settings
-            .key
-            .as_ref()
-            .map_err(|problem| io::Error::other(problem.clone()))?;
+        let space = self.measure_space().and_then(|space| {
+            let key = self.archive.settings.key.as_ref();
+            key.map(|_| space)
+                .map_err(|problem| io::Error::other(problem.clone()))
+        });
+        // The next start would take an unsaved step of the clock for downtime.
+        let space = space.inspect_err(|_| drop(self.save()))?;
         let written = self.write(deposits, space.limit_bytes);
         let (is_stored, now) = (written.is_ok(), self.now());
         self.failure.take_if(|(at, _)| *at + FAILURE_SECONDS < now);
