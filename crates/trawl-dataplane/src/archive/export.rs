@@ -3,7 +3,7 @@
 use std::fs::File;
 
 use trawl_control::{ArchivePart, Ended, Omission, OmissionCause, StopReason};
-use trawl_filter::Selection;
+use trawl_filter::{Fragment, Selection};
 use trawl_history::Packet;
 use trawl_history::archive::{Gap, StoredFlow};
 use trawl_pcapng::write;
@@ -121,7 +121,9 @@ fn select(packets: &mut Vec<Packet<'_>>, spec: &CaptureSpec) -> Option<u64> {
     let mut selection = Selection::from(spec.filter.clone());
     packets.retain(|packet| {
         let lacks_headers = || trawl_filter::decode::problem(packet.bytes, packet.wire_length).is_some();
-        selection.keeps(packet.bytes, packet.wire_length) || (is_cut(packet) && lacks_headers())
+        selection.keeps(packet.bytes, packet.wire_length)
+            || is_later_fragment(packet)
+            || (is_cut(packet) && lacks_headers())
     });
     let duplicates = spec.drop_duplicates.then(|| {
         let (mut recent, matched) = (RecentFrames::new(RECENT_BYTES), packets.len());
@@ -132,6 +134,13 @@ fn select(packets: &mut Vec<Packet<'_>>, spec: &CaptureSpec) -> Option<u64> {
         packet.bytes = &packet.bytes[..packet.bytes.len().min(spec.max_kept())];
     }
     duplicates
+}
+
+/// The archive has matched such a frame to its flow. A filter cannot, if it is of a tunnel and precedes its first fragment.
+fn is_later_fragment(packet: &Packet<'_>) -> bool {
+    let mut is_later = false;
+    Fragment::visit(packet.bytes, |fragment| is_later |= !fragment.is_first);
+    is_later
 }
 
 fn omissions(mut gaps: Vec<Gap>) -> Vec<Omission> {

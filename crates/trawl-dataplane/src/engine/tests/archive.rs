@@ -105,7 +105,17 @@ fn fragments_follow_their_flow_in_either_order() {
         let alert = send_alert(&sensor, &past);
         assert_eq!(sensor.archive(&alert), Whole);
         live.chunks(1).for_each(|frame| drop(sensor.send(frame)));
-        sensor.export(&alert[0]).assert_whole(&[past, live].concat());
+        // The job of an export has the filter of its flow.
+        let options = trawl_filter::Options {
+            tunnels: true,
+            ..Default::default()
+        };
+        let of_flow = trawl_filter::compile_with("tcp and host 192.0.2.1 and port 7000", &options);
+        let spec = CaptureSpec {
+            filter: of_flow.unwrap().filter,
+            ..spec("")
+        };
+        Export::of(&sensor.stored(&alert[0]), &spec).assert_whole(&[past, live].concat());
     }
 }
 
