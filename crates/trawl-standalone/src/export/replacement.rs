@@ -22,7 +22,9 @@ pub fn compare(new: &Manifest, earlier: &Manifest) -> Comparison {
     let lacks_packets = new.first_packet > earlier.first_packet
         || new.last_packet < earlier.last_packet
         || new.omissions.iter().any(is_new_gap);
-    let (new, earlier) = (merits(new), merits(earlier));
+    // A flow can go on after a silence or a reset. The end that the earlier file states was then wrong.
+    let went_on = new.last_packet > earlier.last_packet;
+    let (new, earlier) = (merits(new, went_on), merits(earlier, went_on));
     if lacks_packets || new.iter().zip(&earlier).any(|(new, earlier)| new < earlier) {
         Comparison::Worse
     } else if new == earlier {
@@ -33,11 +35,11 @@ pub fn compare(new: &Manifest, earlier: &Manifest) -> Comparison {
 }
 
 /// More is better in each.
-fn merits(manifest: &Manifest) -> [u64; 4] {
+fn merits(manifest: &Manifest, ignores_end: bool) -> [u64; 4] {
     [
         manifest.packet_count,
         manifest.packet_count - manifest.truncated_packets,
-        manifest.archive.is_some_and(|part| part.flow_ended).into(),
+        (ignores_end || manifest.archive.is_some_and(|part| part.flow_ended)).into(),
         (manifest.outcome != Outcome::Failed).into(),
     ]
 }
@@ -47,12 +49,12 @@ mod tests {
     use std::time::Duration;
 
     use serde_json::json;
+    use trawl_artifact::archive::ArchivePart;
     use trawl_fixtures::stored;
 
     use super::*;
 
-    #[test]
-    fn longer_file_is_worse_if_it_lacks_an_earlier_part() {
+    fn stored_manifest() -> Manifest {
         let root = tempfile::tempdir().unwrap();
         stored::copy("801334b0/standalone", root.path());
         let files = stored::files(root.path());
@@ -60,7 +62,32 @@ mod tests {
             .iter()
             .find(|file| file.to_string_lossy().ends_with("manifest.json"))
             .unwrap();
-        let earlier = Manifest::from_json(&std::fs::read(root.path().join(file)).unwrap()).unwrap();
+        Manifest::from_json(&std::fs::read(root.path().join(file)).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn flow_that_went_on_after_its_end_is_replaced() {
+        let stored = stored_manifest();
+        let export = |more_packets, flow_ended| {
+            let until = stored.last_packet.unwrap() + Duration::from_secs(more_packets);
+            Manifest {
+                packet_count: stored.packet_count + more_packets,
+                last_packet: Some(until),
+                archive: Some(ArchivePart {
+                    until,
+                    flow_ended,
+                    cut_bytes: 0,
+                }),
+                ..stored.clone()
+            }
+        };
+        assert_eq!(compare(&export(1, false), &export(0, true)), Comparison::Better);
+        assert_eq!(compare(&export(0, false), &export(0, true)), Comparison::Worse);
+    }
+
+    #[test]
+    fn longer_file_is_worse_if_it_lacks_an_earlier_part() {
+        let earlier = stored_manifest();
         let (first, last) = (earlier.first_packet.unwrap(), earlier.last_packet.unwrap());
         let end = last + Duration::from_secs(9);
         let longer = Manifest {
