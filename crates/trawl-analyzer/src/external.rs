@@ -55,6 +55,7 @@ pub struct ExternalMonitor {
     intervals: Vec<u64>,
     record_at: Option<Instant>,
     restarted_at: Option<Instant>,
+    has_seen_writer: bool,
     /// Since when the log has been neither open nor written.
     closed_since: Option<Instant>,
     /// When it was opened again, until it is written.
@@ -77,6 +78,7 @@ impl ExternalMonitor {
             intervals: Vec::new(),
             record_at: None,
             restarted_at: None,
+            has_seen_writer: false,
             closed_since: None,
             reopened_at: None,
             tap_packets: None,
@@ -135,7 +137,10 @@ impl ExternalMonitor {
 
     fn observe(&mut self, facts: ExternalFacts) {
         let now = facts.now;
-        if facts.has_log_open == Some(false) {
+        self.has_seen_writer |= facts.has_log_open == Some(true);
+        // A writer on another machine, or outside this PID namespace, shows only in its records.
+        let is_hidden = !self.has_seen_writer && self.record_at.is_some();
+        if facts.has_log_open == Some(false) && !is_hidden {
             self.closed_since.get_or_insert(now);
         } else if let Some(since) = self.closed_since.take()
             && now - since >= MAX_CLOSED

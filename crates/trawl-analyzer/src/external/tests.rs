@@ -162,6 +162,16 @@ fn closed_log_is_a_stop_unless_it_is_rotated() {
     f.run(300, analyze).expect(Failed, "no statistics");
 }
 
+/// As from another machine or PID namespace.
+#[test]
+fn hidden_writer_is_judged_by_its_statistics() {
+    let mut f = Fixture::new(Some(8));
+    f.facts.has_log_open = Some(false);
+    f.run(40, analyze).stays_healthy(40);
+    f.interval = None;
+    f.run(25, analyze).expect(Failed, "no statistics");
+}
+
 #[test]
 fn log_without_statistics_is_never_plainly_healthy() {
     let mut never = Fixture::new(None);
