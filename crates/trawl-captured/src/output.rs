@@ -4,10 +4,16 @@ use std::io::{self, Write, stderr, stdout};
 use std::process::ExitCode;
 
 use anyhow::Context;
+use trawl_serve::logs::journal_prefix;
 
-/// Writes a line to standard error.
+/// Writes a line to standard error. A warning gets its priority in the journal.
 pub(crate) fn message_line(text: &str) {
-    let _ = writeln!(stderr(), "{text}");
+    let priority = match text.starts_with("warning: ") {
+        true => journal_prefix(tracing::Level::WARN),
+        false => "",
+    };
+    // In one call, because other processes may share the stream.
+    let _ = stderr().write_all(format!("{priority}{text}\n").as_bytes());
 }
 
 /// Replaces the current line of the terminal at standard error.

@@ -147,7 +147,7 @@ impl Feeder<'_> {
             match guard {
                 Some(open) => {
                     if let Ok(error) = timeout(CHECK_INTERVAL, open.closed()).await {
-                        message!("the program gets no packets: {error}");
+                        message!("warning: the program gets no packets: {error}");
                         self.report.end_feed();
                         *guard = None;
                     }

@@ -60,3 +60,23 @@ async fn another_history_size_takes_effect_when_nothing_uses_the_attachment() {
     let third = async || budget(&client.attach(request(32)).await.unwrap());
     wait::until("the size is the new one", third, |mib| *mib == Some(32)).await;
 }
+
+#[test]
+fn warnings_and_errors_have_their_priority_in_the_journal() {
+    let host = TestHost::new();
+    let start = || {
+        let mut command = host.command("sh");
+        let script = r#"JOURNAL_STREAM=$(stat -Lc %d:%i /proc/$$/fd/2) exec "$0" "$@""#;
+        command.args(["-c", script, PROGRAM, "attach", "--node", "-i", NEAR, "--socket"]);
+        command.arg(host.socket());
+        Recording::spawn(&host, command)
+    };
+    let (_, printed) = start().finish();
+    assert!(printed.starts_with("<3>trawl-captured: "), "{printed}");
+
+    let _daemon = host.daemon();
+    let attach = start();
+    attach.wait_for("near0 is attached");
+    host.ip(&["link", "set", NEAR, "down"]);
+    attach.wait_for("\n<4>warning: link of near0 is down");
+}
