@@ -81,7 +81,7 @@ kinds! {
     AnalyzerWarning: Analyzer, Warning, "it runs, but needs attention", "check its settings and its log";
     HistoryFailing: History, Warning, "captures may not reach as far back", "check the disk of the history";
     ArchiveFailing: Archive, Warning, "new alerts may have no packets", "check the disk, and the log of trawl-captured for errors and restarts";
-    FlowsLost: Archive, Warning, "some earlier alerts have no packets", "enlarge the archive, or silence noisy rules";
+    FlowsLost: Archive, Warning, "some earlier alerts have no packets", "if the archive is full, enlarge it or silence noisy rules; if a file is damaged, check the disk";
     SearchDelayed: Search, Warning, "searches miss recent observations", "check the search engine, and the log of trawl-worker";
     ObservationsLost: Search, Warning, "no search finds those observations", "check the search engine, or enlarge the sensor's spool";
     DiskLow: Disk, Warning, "captures will soon be cut short or refused", "free disk space, or shorten the retention";
@@ -89,7 +89,7 @@ kinds! {
     PolicyFailing: Policy, Degraded, "matching events may get no capture", "remove the cause that the message names";
     DrillFailed: Policy, Degraded, "matching events may get no capture", "remove the cause, and repeat the drill";
     PolicySuspect: Policy, Warning, "the policy may not do what was meant", "correct the policy";
-    LimitReached: Policy, Warning, "some matching events start no capture", "raise the limit, silence the rule, or archive flows";
+    LimitReached: Policy, Warning, "some matching events start no capture", "raise the limit, or silence the rule if it is noise";
     EventsMissed: Policy, Warning, "some events were not matched against the policy", "search the log of their source for that time";
     CapturesIncomplete: Policy, Warning, "recent captures lack the packets of their events", "read the verdicts of those captures";
     HistoryTooShort: Policy, Warning, "captures begin late", "enlarge the history, or shorten preTrigger";
@@ -117,5 +117,16 @@ impl Serialize for Kind {
 impl<'de> Deserialize<'de> for Kind {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer).map(|name| Self::from_wire(&name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn remedies_hold_for_damage_and_with_an_archive() {
+        assert!(Kind::FlowsLost.remedy().contains("damaged"));
+        assert!(!Kind::LimitReached.remedy().contains("archive"));
     }
 }
