@@ -72,7 +72,7 @@ impl Connection {
         let opening = packet.opening();
         // A forged SYN within a connection must not hide the rest of it.
         let is_new = opening.is_some()
-            && opening != self.opening
+            && (opening != self.opening || self.is_finished())
             && (self.is_closed() || self.is_finished.contains(&true) || !self.is_established);
         if is_new {
             *self = Self {

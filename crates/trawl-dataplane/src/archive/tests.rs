@@ -66,6 +66,10 @@ struct Harness {
 impl Harness {
     /// Each event has these frames as its past.
     fn new(events: Vec<ArchiveEvent>, past: &[Vec<u8>]) -> Self {
+        Self::with_packets(events, &packets(past))
+    }
+
+    fn with_packets(events: Vec<ArchiveEvent>, past: &[Packet<'_>]) -> Self {
         let (mut followers, now, count) = (
             Followers::new(1),
             Now {
@@ -79,7 +83,7 @@ impl Harness {
             followers.add_past(
                 id,
                 QueuePast {
-                    records: packets(past)[..].into(),
+                    records: past.into(),
                     ..QueuePast::default()
                 },
                 now,
@@ -135,6 +139,21 @@ fn silence_ends_a_flow_and_a_forward_clock_step_does_not() {
         assert!(harness.pass(seconds - 2).is_empty() && harness.forgotten().is_empty());
         deposits.extend(harness.pass(1));
         assert!(deposits.last().unwrap().parts[0].has_ended && harness.forgotten().len() == 1);
+    }
+}
+
+#[test]
+fn later_connection_on_the_same_ports_is_left_out() {
+    let frames = Conversation::IP4.frames(&[]);
+    // The event's own connection is absent, or has the same sequence numbers.
+    for own in [0, frames.len()] {
+        let mut all = packets(&frames[..own]);
+        all.extend(packets(&frames).into_iter().map(|packet| Packet {
+            stamp_ns: packet.stamp_ns + 6_000_000_000,
+            ..packet
+        }));
+        let deposits = Harness::with_packets(vec![event(40_000, 1)], &all).pass(7);
+        assert_eq!(deposits[0].parts[0].records.packets().count(), own);
     }
 }
 

@@ -21,6 +21,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Each deposit can cost two pages of the disk. So frames wait for a quarter of the time since the last event, up to this.
 const MAX_DELAY: Duration = Duration::from_secs(60);
 const MAX_PART_EVENTS: usize = 32;
+/// A flow's first SYN may follow its event by so much, if it was sent again or the clocks differ.
+const LATE_OPENING_NS: u64 = 2_000_000_000;
 
 /// What is known of the tap, whatever the flow.
 pub(in crate::archive) struct TapState {
@@ -156,9 +158,11 @@ impl Follower {
     fn track(&mut self, packets: &[Packet<'_>]) -> bool {
         for packet in packets {
             self.first_ns = self.first_ns.min(packet.stamp_ns);
-            if self.connection.add(packet)
-                && packet.stamp_ns > self.first_ns.max(self.last_event.wall_ns + SAME_STAMP_NS)
-            {
+            let tolerance_ns = match packet.stamp_ns > self.first_ns {
+                true => SAME_STAMP_NS,
+                false => LATE_OPENING_NS,
+            };
+            if self.connection.add(packet) && packet.stamp_ns > self.last_event.wall_ns + tolerance_ns {
                 self.end_at(packet.stamp_ns);
                 return true;
             }
