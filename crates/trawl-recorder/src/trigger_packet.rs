@@ -23,6 +23,7 @@ use probe::Rejected;
 
 const BY_DIGEST: &str = "matched by the headers in the alert";
 const BY_TIME: &str = "the last of its flow before the event";
+const ONLY_LATER: &str = "all packets came after the event, and may belong to a later connection";
 /// How far from its event a packet is searched for, unless the alert is late.
 const SEARCH_NS: u64 = 2_000_000_000;
 /// Two stamps of one packet, by captured and by an analyzer with a socket of its own, differ by less than this.
@@ -82,12 +83,17 @@ pub(crate) fn judge(
     };
     let verdict = search.judge(manifest);
     let is_trigger = trigger != TriggerMatch::ByTime || verdict.finding.is_captured() != Some(false);
+    let has_mark = mark.is_some();
     if let Some(Mark { end, how }) = mark.filter(|_| is_trigger) {
         comment::move_to_packet(file, NOT_FOUND, end, &format!("{COMMENT}: {how}"))?;
     }
-    let verdict = interface_problem
+    let mut verdict = interface_problem
         .into_iter()
         .fold(verdict, Verdict::with_failed_interface);
+    // A file from the archive claims to be the event's flow, and only addresses and ports tie these packets to it.
+    if manifest.archive.is_some() && found.has_flow && found.wire_bytes == 0 && !has_mark {
+        verdict = Verdict::new(verdict.finding, format!("{}; {ONLY_LATER}", verdict.message));
+    }
     comment::replace(file, &Verdict::placeholder().to_comment(), &verdict.to_comment())
 }
 
@@ -185,7 +191,7 @@ impl Candidates {
                 found.add_before_event(&packet, is_forward, *tunnel_port);
             }
             found.has_cut_headers |= is_near && !is_of_flow && has_cut_headers(&packet);
-            if (is_of_flow || is_near) && has_digest(&packet.data, wanted) {
+            if (is_of_flow && !is_after_event || is_near) && has_digest(&packet.data, wanted) {
                 found.by_digest = end;
             }
             // EVE has microseconds.

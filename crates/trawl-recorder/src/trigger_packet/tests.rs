@@ -1,6 +1,7 @@
 use std::io::Write;
 
 use serde_json::json;
+use trawl_artifact::archive::ArchivePart;
 use trawl_artifact::verdict::Finding::{self, *};
 use trawl_config::pods::{FlowDetails, TriggerFlow};
 use trawl_fixtures::capture::{FIRST_PACKET_NS, manifest};
@@ -21,9 +22,11 @@ struct Case {
     frames: Vec<Vec<u8>>,
     snaplen: usize,
     lost: u64,
+    is_archived: bool,
+    delay_ns: u64,
     queue: Option<u32>,
     spec: RecordingSpec,
-    /// Since the first frame.
+    /// Since the first frame, if that has no delay.
     event_ns: u64,
 }
 
@@ -52,6 +55,8 @@ impl Case {
             frames: Conversation::IP4.frames(nesting),
             snaplen: usize::MAX,
             lost: 0,
+            is_archived: false,
+            delay_ns: 0,
             queue: None,
             spec,
             event_ns: 50 * MS,
@@ -90,7 +95,7 @@ impl Case {
         });
         let kept = |frame: &[u8]| frame[..frame.len().min(self.snaplen)].to_vec();
         for (number, frame) in (0..).zip(&self.frames) {
-            let (stamp_ns, data) = (FIRST_PACKET_NS + number * MS, kept(frame));
+            let (stamp_ns, data) = (FIRST_PACKET_NS + self.delay_ns + number * MS, kept(frame));
             write::packet_head(&mut bytes, stamp_ns, data.len(), frame.len() as u32, self.queue);
             bytes.extend(&data);
             write::packet_tail(&mut bytes, data.len(), self.queue);
@@ -99,6 +104,11 @@ impl Case {
         file.write_all(&bytes).unwrap();
         let mut manifest = manifest("n", "x", "u", &bytes);
         manifest.loss_balance.as_mut().unwrap().lost_ring = Some(self.lost);
+        manifest.archive = self.is_archived.then_some(ArchivePart {
+            until: manifest.ended_at,
+            flow_ended: true,
+            cut_bytes: 0,
+        });
         judge(
             &file,
             &self.spec,
@@ -312,5 +322,25 @@ fn missing_handshake_is_named_when_the_alert_has_no_flow_start() {
             (verdict.finding, verdict.message.contains("began before the file")),
             (TriggerPacketFound, is_named)
         );
+    }
+}
+
+#[test]
+fn equal_packet_long_after_the_event_is_not_its_trigger() {
+    let mut case = Case::new(&[]).with_digest();
+    case.delay_ns = 1000 * MS;
+    assert_eq!(case.judge(), marked(TriggerPacketFound, REQUEST, BY_DIGEST));
+    case.delay_ns = 17_000 * MS;
+    let (finding, mark) = case.judge();
+    assert_eq!((finding.is_captured(), mark), (Some(false), None));
+}
+
+#[test]
+fn archived_flow_that_begins_after_its_event_may_be_another() {
+    for (delay_ns, is_doubted) in [(0, false), (6000 * MS, true)] {
+        let mut case = Case::new(&[]).with_digest();
+        case.frames.remove(REQUEST);
+        (case.is_archived, case.delay_ns) = (true, delay_ns);
+        assert_eq!(case.verdict().0.message.contains("later connection"), is_doubted);
     }
 }
