@@ -129,10 +129,16 @@ impl Heartbeat {
             .stored
             .as_ref()
             .is_some_and(|stored| stored.archive.is_some());
-        self.states
-            .archiver
-            .state()
-            .status(interface, was_reported, Timestamp::now())
+        let mut state = self.states.archiver.state();
+        if let Some(previous) = &self.previous
+            && let Some(archive) = &previous.archive
+        {
+            state.resume(
+                archive,
+                previous.heartbeat_time.0 + self.clock_skew.unwrap_or_default(),
+            );
+        }
+        state.status(interface, was_reported, Timestamp::now())
     }
 
     /// Returns `None` when the request has failed.

@@ -14,6 +14,9 @@ use crate::interface::InterfaceState;
 use crate::report::counter;
 
 const SECOND_NS: u64 = 1_000_000_000;
+const SKIPPED: &str = "alerts were not archived while the sensor waited for its policies from the API server";
+const NOT_STORED: &str =
+    "the flow of a recent event was not stored; check the disk and the log of trawl-captured";
 
 /// What the sensor knows of the policies of its tap.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,6 +38,17 @@ pub struct ArchiveState {
 }
 
 impl ArchiveState {
+    /// Continues the miss that an earlier sensor has reported. The report has no time of the miss, so its own counts.
+    pub fn resume(&mut self, previous: &FlowArchive, reported: Timestamp) {
+        let last = match previous.problem.as_deref() {
+            Some(SKIPPED) => &mut self.policies.last_skip,
+            Some(NOT_STORED) => &mut self.delivery.last_not_stored,
+            Some(problem) if problem.starts_with(HISTORY_MISS) => &mut self.delivery.last_missing,
+            _ => return,
+        };
+        last.get_or_insert(reported);
+    }
+
     /// `None` where nothing is archived or wanted. An archive that `was_reported` stays until the daemon says that it is empty.
     pub fn status(
         &self,
@@ -83,9 +97,9 @@ impl ArchiveState {
         } else if omitted > 0 {
             format!("the tap has too many archiving policies, and the sensor lacks {omitted}; merge some")
         } else if self.policies.last_skip.is_some_and(is_recent) {
-            "alerts were not archived while the sensor waited for its policies from the API server".into()
+            SKIPPED.into()
         } else if self.delivery.last_not_stored.is_some_and(is_recent) {
-            "the flow of a recent event was not stored; check the disk and the log of trawl-captured".into()
+            NOT_STORED.into()
         } else if self.delivery.last_missing.is_some_and(is_recent) {
             format!("{HISTORY_MISS}; check the delay of the event source, or raise --history")
         } else {

@@ -67,3 +67,24 @@ fn miss_is_a_problem_for_fifteen_minutes() {
         assert_eq!((after(15).problem, after(15).events), (None, None));
     }
 }
+
+#[test]
+fn restart_does_not_hide_a_reported_miss() {
+    let now = Timestamp::now();
+    let report = |state: &ArchiveState, minutes| {
+        let at = now + Duration::from_mins(minutes);
+        state.status(&InterfaceState::default(), false, at).unwrap()
+    };
+    let mut fresh = ArchiveState::default();
+    fresh.policies.settings = SETTINGS;
+    let mut earlier = [(); 3].map(|()| fresh.clone());
+    earlier[0].delivery.last_missing = Some(now);
+    earlier[1].delivery.last_not_stored = Some(now);
+    earlier[2].policies.last_skip = Some(now);
+    for previous in earlier.map(|state| report(&state, 0)) {
+        let mut state = fresh.clone();
+        state.resume(&previous, now);
+        assert_eq!(report(&state, 14).problem, previous.problem);
+        assert_eq!(report(&state, 15).problem, None);
+    }
+}
