@@ -4,6 +4,7 @@
 mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -29,6 +30,10 @@ const RECEIPT_TIMEOUT: Duration = Duration::from_secs(30);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// More than a tap's name, or an event without its description, takes in a request.
 const OVERHEAD_BYTES: usize = 700;
+/// Events that were not stored share a period when they are this close.
+const PERIOD_DISTANCE: Duration = Duration::from_secs(60);
+/// Beyond this, the oldest periods become one.
+const MAX_PERIODS: usize = 32;
 
 /// What became of the requests since the process started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,6 +46,8 @@ pub struct ArchiveDelivery {
     /// When a request with a flow last ended as `Missing`.
     pub last_missing: Option<Timestamp>,
     pub last_not_stored: Option<Timestamp>,
+    /// Covers the times of the events that ended as `NotStored`, of which the archive has no trace. The oldest first.
+    pub not_stored: Vec<RangeInclusive<Timestamp>>,
     /// Why the daemon does not take the pending requests.
     pub problem: Option<String>,
 }
@@ -54,13 +61,35 @@ impl ArchiveDelivery {
             .sum()
     }
 
+    pub fn add_not_stored(&mut self, period: RangeInclusive<Timestamp>) {
+        let periods = &mut self.not_stored;
+        periods.push(period);
+        periods.sort_by_key(|period| *period.start());
+        periods.dedup_by(|later, earlier| {
+            let is_close = *later.start() <= *earlier.end() + PERIOD_DISTANCE;
+            if is_close {
+                *earlier = *earlier.start()..=*earlier.end().max(later.end());
+            }
+            is_close
+        });
+        if periods.len() > MAX_PERIODS {
+            let oldest = periods.remove(0);
+            periods[0] = *oldest.start()..=*periods[0].end();
+        }
+    }
+
     fn count(&mut self, request: &ArchiveRequest, outcome: ArchiveOutcome) {
         self.pending -= 1;
         *self.outcomes.entry(outcome).or_default() += 1;
         match outcome {
             ArchiveOutcome::Missing if request.flow.is_none() => self.without_flow += 1,
             ArchiveOutcome::Missing => self.last_missing = Some(Timestamp::now()),
-            ArchiveOutcome::NotStored => self.last_not_stored = Some(Timestamp::now()),
+            ArchiveOutcome::NotStored => {
+                let now = Timestamp::now();
+                let time = request.time.min(now);
+                self.last_not_stored = Some(now);
+                self.add_not_stored(time..=time);
+            }
             ArchiveOutcome::Whole | ArchiveOutcome::Partial => {}
         }
     }
@@ -123,6 +152,17 @@ struct BatchSender {
     unsent: VecDeque<ArchiveEvent>,
     finished: Vec<(ArchiveRequest, ArchiveOutcome)>,
     delivery: watch::Sender<ArchiveDelivery>,
+}
+
+impl Drop for BatchSender {
+    /// No receipt can arrive any more.
+    fn drop(&mut self) {
+        self.delivery.send_modify(|delivery| {
+            for (_, request) in self.pending.values() {
+                delivery.count(request, ArchiveOutcome::NotStored);
+            }
+        });
+    }
 }
 
 impl BatchSender {

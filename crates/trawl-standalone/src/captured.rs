@@ -17,6 +17,7 @@ use crate::Args;
 use crate::archive_facts::archive_facts;
 use crate::directory::STATE;
 use crate::health::{CHECK_INTERVAL, Part, Reports, saved_problems};
+use crate::misses::MissRecord;
 use crate::own_daemon::{ARCHIVE, ArchivePaths, OwnDaemon, is_absent, wait_for_daemon};
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -94,11 +95,7 @@ impl Captured {
 
     /// Reports the problems of the tap, and attaches it again when the daemon restarts. Returns when our own has ended.
     /// `archive` is `None` unless a policy archives flows.
-    pub async fn supervise(
-        &mut self,
-        archive: Option<watch::Receiver<ArchiveDelivery>>,
-        reports: &Reports,
-    ) -> anyhow::Error {
+    pub async fn supervise(&mut self, archive: Option<&MissRecord>, reports: &Reports) -> anyhow::Error {
         loop {
             let mut refusal = None;
             if timeout(CHECK_INTERVAL, self.attachment.closed()).await.is_ok() {
@@ -116,7 +113,7 @@ impl Captured {
             let status = refusal
                 .map_or(self.status().await, Err)
                 .map_err(|error| format!("{error}; retrying"));
-            let delivery = archive.as_ref().map(|delivery| delivery.borrow().clone());
+            let delivery = archive.map(MissRecord::delivery);
             reports.set(
                 Part::Daemon,
                 self.observe(status.as_ref().map_err(String::as_str), delivery),

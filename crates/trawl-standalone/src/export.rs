@@ -12,6 +12,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, bail, ensure};
+use jiff::Timestamp;
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 use trawl_control::{ArchiveLossCause, ArchiveStatus, Client, Feature};
@@ -20,6 +21,7 @@ use trawl_recorder::archive::NO_ARCHIVE;
 use trawl_serve::signals::ShutdownSignals;
 
 use crate::directory::{ArchiveSource, STATE};
+use crate::misses::Misses;
 use crate::own_daemon::{OwnDaemon, is_absent};
 use crate::{ExportArgs, print};
 use listing::Listing;
@@ -104,8 +106,13 @@ async fn export_from(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result
     }
     // Damage becomes known when its block is read, so this comes last.
     let mut is_complete = warn_of_losses(listing::archive_status(&daemon, &tap).await?, &listing, args);
+    let has_misses = warn_of_misses(&listing, args);
     if listing.alerts.is_empty() {
         ensure!(is_complete, "the readable part of the archive has no such alert");
+        ensure!(
+            !has_misses || args.id.is_some(),
+            "the archive has stored no alert of that period"
+        );
         eprintln!("error: {}", listing::not_found(&tap, args));
         return Ok(EXIT_NOT_FOUND.into());
     }
@@ -113,11 +120,23 @@ async fn export_from(source: ArchiveSource, args: &ExportArgs) -> anyhow::Result
         ensure!(counts.written + counts.kept > 0, "no alert was exported");
         is_complete &= counts.failed + counts.with_warning == 0;
     }
-    Ok(if is_complete {
+    Ok(if is_complete && !has_misses {
         ExitCode::SUCCESS
     } else {
         EXIT_INCOMPLETE.into()
     })
+}
+
+/// Names the periods in which selected alerts may not have been stored. Returns whether there are any.
+fn warn_of_misses(listing: &Listing, args: &ExportArgs) -> bool {
+    if args.id.is_some() && !listing.alerts.is_empty() {
+        return false;
+    }
+    let warnings = Misses::load(&args.output, Timestamp::now()).warnings(args.since);
+    for warning in &warnings {
+        eprintln!("warning: {warning}");
+    }
+    !warnings.is_empty()
 }
 
 /// Says why selected alerts may be absent. Returns whether their part of the archive is undamaged.

@@ -12,6 +12,7 @@ mod disk_budget;
 mod eve_log;
 mod export;
 mod health;
+mod misses;
 mod open_files;
 mod other_interfaces;
 mod own_daemon;
@@ -42,6 +43,7 @@ use directory::{ArchiveSource, Directory};
 use eve_log::EveLog;
 pub use export::export;
 use health::Reports;
+use misses::MissRecord;
 use open_files::WriterSearch;
 pub use status::status;
 use suricata_monitor::SuricataMonitor;
@@ -112,7 +114,7 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         .policies()
         .iter()
         .any(|policy| policy.spec.armed && policy.spec.archives_flows());
-    let archive = archives_flows.then(|| reader.delivery.clone());
+    let misses = MissRecord::open(&args.output, reader.delivery.clone());
     let defaults = CaptureDefaults {
         filter_tunnels: args.filter_tunnels,
         drop_duplicates: args.drop_duplicates,
@@ -136,7 +138,8 @@ async fn watch(args: Args) -> anyhow::Result<()> {
     let feed_facts = (!args.feed.omits_packets()).then(|| captured.facts());
     let result = tokio::select! {
         () = captures.follow(entries, tap_facts, &reports) => Ok(()),
-        error = captured.supervise(archive, &reports) => Err(error),
+        error = captured.supervise(archives_flows.then_some(&misses), &reports) => Err(error),
+        () = misses.keep_saved(), if archives_flows => Ok(()),
         error = analyzer.wait() => Err(error),
         result = suricata.run(&eve, writer, feed_facts, &reports) => result.context("cannot check Suricata"),
         () = reports.publish(&args.output, &suspects) => Ok(()),
@@ -148,6 +151,9 @@ async fn watch(args: Args) -> anyhow::Result<()> {
         reader.stop().await
     };
     let (read, ()) = tokio::join!(last_alerts, captures.stop());
+    if archives_flows {
+        misses.save(false).await;
+    }
     captured.stop().await;
     result.and(read)
 }

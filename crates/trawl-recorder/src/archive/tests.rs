@@ -95,3 +95,19 @@ fn causes_of_misses_are_kept_apart() {
     delivery.count(&request(), ArchiveOutcome::Missing);
     assert!(delivery.last_not_stored.is_some() && delivery.last_missing.is_some());
 }
+
+#[tokio::test]
+async fn event_without_a_receipt_at_the_end_is_not_stored() {
+    let directory = tempfile::tempdir().unwrap();
+    let tap = ObjectIdentity {
+        namespace: "n".into(),
+        name: "n".into(),
+        uid: "u".into(),
+    };
+    let (queue, deliver) = ArchiveQueue::new(Client::new(directory.path().join("absent")), &tap, |_| {});
+    let request = request();
+    let time = request.time;
+    queue.add(request);
+    timeout(POLL_INTERVAL, deliver).await.unwrap_err();
+    assert_eq!(queue.subscribe().borrow().not_stored, [time..=time]);
+}

@@ -127,7 +127,7 @@ pub fn not_found(tap: &ObjectIdentity, args: &ExportArgs) -> String {
         .clone()
         .unwrap_or_else(|| format!("since {:.0}", args.since.unwrap_or_default()));
     format!(
-        "the archive of {} has no alert {selection}; it has only the alerts of policies with archiveFlows, until they expire or give way",
+        "the archive of {} has no alert {selection}; it has only the alerts of policies with archiveFlows that it could store, until they expire or give way",
         tap.name
     )
 }

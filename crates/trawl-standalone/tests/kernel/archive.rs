@@ -245,3 +245,26 @@ fn unusable_archive_gives_few_warnings() {
     running.terminate();
     assert!(machine.printed().matches("ArchiveFailing since").count() <= 3);
 }
+
+#[test]
+fn export_warns_of_alerts_that_were_not_stored() {
+    const MISSED: &str = "were missed";
+    let machine = Machine::archiving_only();
+    let running = machine.start(
+        machine
+            .with_own_daemon()
+            .env("TRAWL_ARCHIVE_DIR", "policy.yaml/archive"),
+    );
+    machine.raise_alert(1);
+    machine.wait_printed("NotStored");
+    running.terminate();
+    let (between, running) = (Timestamp::now(), machine.start(&mut machine.with_own_daemon()));
+    machine.raise_alert(2);
+    machine.wait_printed(ARCHIVED);
+    running.terminate();
+    machine.export("--since 1h --list", 4, MISSED);
+    machine.export("--since 1h", 4, MISSED);
+    machine.export(&format!("--for {:032x}", 7), 3, MISSED);
+    let listed = machine.export(&format!("--since {between} --list"), 0, "");
+    machine.export(&format!("--for {}", &listed[..32]), 0, "1 kept");
+}
