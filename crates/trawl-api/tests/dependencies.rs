@@ -252,7 +252,10 @@ fn only_trawl_mirror_and_the_command_line_can_touch_a_switch() {
     for graph in graphs() {
         let crates = graph.packages.iter().filter(|name| name.starts_with("trawl"));
         let reaching = crates.filter(|from| graph.path(from, |name| name == "trawl-routeros").is_some());
-        assert_eq!(Vec::from_iter(reaching), ["trawl-mirror", "trawlctl"]);
+        assert_eq!(
+            Vec::from_iter(reaching),
+            ["trawl-client", "trawl-mirror", "trawl-ui", "trawlctl"]
+        );
     }
 }
 

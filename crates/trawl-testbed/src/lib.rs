@@ -16,6 +16,7 @@ pub mod objects;
 pub mod policy;
 pub mod privileges;
 pub mod recorder;
+pub mod reports;
 pub mod routeros;
 pub mod scenario;
 pub mod stored_job;

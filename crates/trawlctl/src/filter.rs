@@ -10,8 +10,8 @@ pub use test::test;
 
 use trawl_filter::{Compiled, Options};
 
-use crate::Failure;
-use crate::cli::FilterArgs;
+use trawl_client::Failure;
+use trawl_client::cli::FilterArgs;
 
 fn options(filter: FilterArgs) -> Options {
     Options {

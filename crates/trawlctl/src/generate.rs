@@ -5,8 +5,8 @@ use std::path::Path;
 
 use clap::CommandFactory;
 
-use crate::Failure;
 use crate::cli::Cli;
+use trawl_client::Failure;
 
 /// Prints the completion script of `shell`.
 pub fn completion(shell: clap_complete::Shell) -> Result<(), Failure> {

@@ -8,7 +8,7 @@ use std::path::Path;
 use trawl_artifact::signature::SigningKey;
 use trawl_config::signing::PRIVATE_KEY_FILE;
 
-use crate::Failure;
+use trawl_client::Failure;
 
 /// Generates a key and writes its private half into `directory`, which must not hold one.
 pub fn generate(namespace: Option<&str>, directory: &Path) -> Result<(), Failure> {
@@ -16,7 +16,7 @@ pub fn generate(namespace: Option<&str>, directory: &Path) -> Result<(), Failure
     let path = directory.join(PRIVATE_KEY_FILE);
     write(&path, &text)?;
     let namespace = namespace.unwrap_or("trawl-system");
-    crate::output::line(&instructions(&path, namespace, &key.public_key()))
+    trawl_client::output::line(&instructions(&path, namespace, &key.public_key()))
 }
 
 /// Creates the file with mode 0600.

@@ -6,40 +6,22 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-mod admission;
-mod audit;
-mod capture;
+mod analyze;
 pub mod cli;
-mod connect;
-mod doctor;
-pub mod download;
-mod failure;
 mod filter;
 mod generate;
 mod keys;
-mod lint;
-mod login;
-mod mirror;
-mod output;
-mod policy;
-mod progress;
-mod resource;
-mod search;
 mod store;
-mod tap;
-mod trust;
-mod ui;
-mod verify;
-mod view;
-mod warnings;
 
-pub use failure::Failure;
-
-use audit::args::AuditCommand;
-use cli::{
-    CaptureCommand, Cli, Command, FilterCommand, KeysCommand, MirrorCommand, PolicyCommand, TapCommand,
-};
+use cli::{Cli, Command};
 use trawl_api::{CaptureJob, CapturePolicy, NetworkTap, PortMirror};
+use trawl_client::audit::args::AuditCommand;
+use trawl_client::cli::{
+    CaptureCommand, FilterCommand, KeysCommand, MirrorCommand, PolicyCommand, TapCommand,
+};
+use trawl_client::{
+    Failure, audit, capture, doctor, download, lint, login, mirror, policy, resource, search, verify, view,
+};
 
 /// Parses the arguments, runs the command and reports its failure. Exit codes: 0 done, 1 failed, 2 wrong usage.
 pub fn main() -> ExitCode {
@@ -76,8 +58,8 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             CaptureCommand::Download(args) => download::run(cluster_args, *args).await,
             CaptureCommand::Verify(args) => verify::run(cluster_args, args).await,
             CaptureCommand::View(args) => view::run(&args),
-            CaptureCommand::Analyze(args) => capture::analyze(cluster_args, &args).await,
-            CaptureCommand::Report(args) => ui::report::run(cluster_args, *args).await,
+            CaptureCommand::Analyze(args) => analyze::analyze(cluster_args, &args).await,
+            CaptureCommand::Report(args) => trawl_ui::report::run(cluster_args, *args).await,
             CaptureCommand::Delete(args) => capture::delete(cluster_args, &args).await,
             CaptureCommand::LegalHold(args) => capture::legal_hold(cluster_args, args).await,
             CaptureCommand::Adopt(args) => capture::adopt(cluster_args, &args).await,
@@ -101,7 +83,7 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             MirrorCommand::Check { files } => mirror::check::run(cluster_args, &files).await,
         },
         Command::Connect(args) => login::run(cluster_args, &args).await,
-        Command::Ui(args) => ui::run(cluster_args, *args).await,
+        Command::Ui(args) => trawl_ui::run(cluster_args, *args).await,
         Command::Doctor(args) => doctor::run(cluster_args, &args).await,
         Command::Lint(args) => lint::run(cluster_args, args),
         Command::Filter(FilterCommand::Explain(args)) => filter::explain(&args),

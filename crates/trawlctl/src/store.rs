@@ -6,10 +6,10 @@ mod buckets;
 mod check;
 mod policy;
 
-use crate::{Failure, output};
 use args::{PlanArgs, PolicyArgs, PolicyName, StoreCommand};
 use buckets::Buckets;
 use policy::{Identity, Purpose, Server};
+use trawl_client::{Failure, output};
 
 pub async fn run(command: StoreCommand) -> Result<(), Failure> {
     match command {

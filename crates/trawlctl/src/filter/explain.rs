@@ -4,8 +4,8 @@ use serde_json::json;
 use trawl_filter::{Compiled, Filter};
 
 use super::{compiled, options};
-use crate::cli::ExplainArgs;
-use crate::{Failure, output};
+use trawl_client::cli::ExplainArgs;
+use trawl_client::{Failure, output};
 
 /// Prints what the filter means.
 pub fn explain(args: &ExplainArgs) -> Result<(), Failure> {

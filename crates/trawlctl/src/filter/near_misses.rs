@@ -6,7 +6,7 @@ use trawl_filter::decode::Problem;
 use trawl_filter::{Filter, Options};
 use trawl_pcapng::Packet;
 
-use crate::Failure;
+use trawl_client::Failure;
 
 pub struct NearMisses {
     /// The same filter with `--tunnels`, unless that was given or cannot be.

@@ -13,8 +13,8 @@ use trawl_view::link;
 use super::near_misses::NearMisses;
 use super::untested::Untested;
 use super::{compiled, options};
-use crate::cli::TestArgs;
-use crate::{Failure, output};
+use trawl_client::cli::TestArgs;
+use trawl_client::{Failure, output};
 
 /// Applies the filter to every packet of the file; prints the first ones and counts all.
 pub fn test(args: &TestArgs) -> Result<(), Failure> {

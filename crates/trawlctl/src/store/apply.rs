@@ -6,7 +6,7 @@ use trawl_store::{BucketLock, Store, StoreError};
 use super::args::{ApplyArgs, PlanArgs};
 use super::buckets::{self, Buckets};
 use super::policy::{self, Identity, Purpose};
-use crate::{Failure, output};
+use trawl_client::{Failure, output};
 
 pub async fn run(args: &ApplyArgs) -> Result<(), Failure> {
     let (plan, buckets) = (&args.plan, Buckets::of(&args.plan.buckets)?);

@@ -8,7 +8,7 @@ use trawl_store::Store;
 
 use super::args::BucketArgs;
 use super::policy::Purpose;
-use crate::Failure;
+use trawl_client::Failure;
 
 /// The buckets of an installation, which may keep its captures or its ledger in a directory instead.
 pub struct Buckets(Vec<(Purpose, S3Config)>);

@@ -7,7 +7,7 @@ use trawl_store::{LOCK_PROBE_KEY, LockCheck, PROBE_KEY, Retention, Store, StoreE
 use super::args::CheckArgs;
 use super::buckets::{self, Buckets};
 use super::policy::Identity;
-use crate::{Failure, output};
+use trawl_client::{Failure, output};
 
 /// No namespace can have this name, so nothing below it is a capture.
 const SCRATCH: &str = "captures/_check";

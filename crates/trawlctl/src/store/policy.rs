@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use trawl_config::store::S3Config;
 
 use super::args::Users;
-use crate::Failure;
+use trawl_client::Failure;
 
 /// A kind of S3 server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

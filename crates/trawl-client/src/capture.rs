@@ -1,0 +1,23 @@
+//! `trawlctl capture`: jobs in the cluster.
+
+mod adopt;
+mod create;
+mod delete;
+pub mod for_record;
+mod legal_hold;
+mod list;
+mod observation_file;
+mod printable;
+mod watch;
+
+pub use adopt::adopt;
+pub use create::create;
+pub use delete::delete;
+pub use legal_hold::legal_hold;
+pub use list::{list, list_warning, summaries};
+pub use watch::{NO_PACKETS, is_empty, waiting_for, watch};
+
+/// The event that triggered a capture, or that a person requested it for.
+pub fn event_of(spec: &trawl_api::CaptureJobSpec) -> Option<&trawl_api::TriggerSnapshot> {
+    spec.trigger.as_ref().or(spec.for_event.as_deref())
+}

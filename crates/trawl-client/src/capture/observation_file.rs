@@ -1,0 +1,93 @@
+//! Finds an observation in a log, for installations without a search engine.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufRead, Read};
+use std::path::Path;
+
+use trawl_events::Observation;
+use trawl_search::answer::{Context, Coverage};
+use trawl_search::filter::Id;
+
+use crate::Failure;
+use crate::policy::log_text::{self, MAX_LINE_BYTES};
+
+pub fn is_stdin(path: &Path) -> bool {
+    path == Path::new("-")
+}
+
+/// The record alone. A log does not say where its packets were stored.
+pub fn context(path: &Path, id: Id) -> Result<Context, Failure> {
+    let (name, found) = match is_stdin(path) {
+        true => ("standard input".to_owned(), find(io::stdin(), id)),
+        false => (
+            path.display().to_string(),
+            File::open(path).and_then(|file| find(file, id)),
+        ),
+    };
+    let found =
+        found.map_err(|error| Failure::new(format!("--observations: cannot read {name}: {error}")))?;
+    let observation = found.ok_or_else(|| {
+        Failure::new(format!(
+            "--observations: {name} has no valid observation with the id {id}"
+        ))
+        .hint("give the JSON line as the sensor printed it; kubectl logs with -l needs --tail=-1")
+    })?;
+    Ok(Context {
+        observation,
+        related: Vec::new(),
+        truncated: false,
+        decision: None,
+        packets: BTreeMap::new(),
+        coverage: Coverage::default(),
+    })
+}
+
+/// Reads to the end, so that the program that writes into a pipe does not fail.
+fn find(log: impl Read, id: Id) -> io::Result<Option<Observation>> {
+    let (mut log, id) = (log_text::open(log)?, id.to_string());
+    let (mut line, mut found) = (Vec::new(), None);
+    while (&mut log).take(MAX_LINE_BYTES).read_until(b'\n', &mut line)? > 0 {
+        if line.len() as u64 == MAX_LINE_BYTES && !line.ends_with(b"\n") {
+            log.skip_until(b'\n')?;
+        } else if found.is_none() {
+            found = parse(&line).filter(|record| record.id == id && record.validate().is_ok());
+        }
+        line.clear();
+    }
+    Ok(found)
+}
+
+/// Ignores a prefix, such as the timestamp of a container log.
+fn parse(line: &[u8]) -> Option<Observation> {
+    let start = line.iter().position(|byte| *byte == b'{')?;
+    serde_json::from_slice(&line[start..]).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use trawl_fixtures::observations::alert;
+
+    use super::*;
+    use crate::capture::for_record::plan;
+    use trawl_testbed::reports::{ago, archive, tap};
+
+    #[test]
+    fn old_alert_among_other_lines_is_exported_from_the_archive() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("log");
+        let problem = |id| context(&path, Id(id)).unwrap_err().to_string();
+        assert!(problem(3).contains("cannot read"));
+
+        let [other, too_long, wanted] = [1, 2, 3].map(|id| alert(id, ago(3 * 86_400)));
+        let padding = " ".repeat(MAX_LINE_BYTES as usize);
+        let log = format!("started\n{{}}\n{other}\n{padding}{too_long}\n[pod/tap] {wanted}");
+        std::fs::write(&path, log).unwrap();
+        assert!(problem(2).contains("no valid observation"));
+        let found = context(&path, Id(3)).unwrap();
+        assert_eq!(found.observation.id, Id(3).to_string());
+        let plan = plan(&found, &tap(archive(json!({}))), ago(0)).unwrap();
+        assert!(plan.job.spec.is_from_archive());
+    }
+}

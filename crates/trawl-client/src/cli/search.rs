@@ -1,0 +1,155 @@
+//! Arguments of `trawlctl alerts` and `trawlctl search`.
+
+use clap::builder::RangedU64ValueParser;
+use clap::{Arg, Args, value_parser};
+use jiff::Timestamp;
+use trawl_events::details::ObservationType;
+use trawl_search::Filter;
+use trawl_search::filter::{Id, Name, Network, Word, parse_type};
+use trawl_search::request::{DEFAULT_LIMIT, MAX_LIMIT};
+
+use super::{GatewayArgs, ReportFormat};
+use crate::search::parse_time;
+
+#[derive(Debug, Args)]
+#[command(mut_args(hide_trust_flags))]
+#[command(after_help = "\
+Prints the most recent alerts of all sensors, in chronological order. If the result may be
+incomplete, a warning goes to standard error. You need the RBAC verb list on observations. The
+audit ledger records each search.
+
+Examples:
+  trawlctl alerts
+  trawlctl alerts --severity 1,2 --since 7d --address 10.0.0.0/8
+  trawlctl alerts --follow -o json | jq .details.signature.message")]
+pub struct AlertsArgs {
+    /// Output format; json prints one alert per line
+    #[arg(long, short, value_enum)]
+    pub output: Option<ReportFormat>,
+    #[command(flatten)]
+    pub query: QueryArgs,
+    #[command(flatten)]
+    pub gateway: GatewayArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(mut_args(hide_trust_flags))]
+#[command(after_help = "\
+Prints the most recent records (observations) of all sensors, in chronological order. If the
+result may be incomplete, a warning goes to standard error. You need the RBAC verb list on
+observations. The audit ledger records each search.
+
+Examples:
+  # What else did the host of an alert do?
+  trawlctl search --address 192.0.2.11 --since 2h
+  trawlctl search --type dns,tls --name example.com
+
+  # Show one record, its connection, the policies' decision, and whether its packets still exist
+  trawlctl search --id 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b
+
+  # Download the packets of that record
+  trawlctl capture create --for 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b --download flow.pcapng")]
+pub struct SearchArgs {
+    /// Show the record with this ID, and the related records of its flow
+    #[arg(long, conflicts_with_all = ["QueryArgs", "types"])]
+    pub id: Option<Id>,
+    /// Output format; json prints one record per line, or a single object with --id
+    #[arg(long, short, value_enum)]
+    pub output: Option<ReportFormat>,
+    /// Record type: alert, connection, dns, http, tls, certificate, file, notice, weird, cluster_flow or log
+    #[arg(long = "type", value_name = "TYPE", value_delimiter = ',', value_parser = parse_type, help_heading = SELECTION)]
+    pub types: Vec<ObservationType>,
+    #[command(flatten)]
+    pub query: QueryArgs,
+    #[command(flatten)]
+    pub gateway: GatewayArgs,
+}
+
+const SELECTION: &str = "Filters (all must match; a filter with several values needs one of them)";
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = SELECTION)]
+pub struct QueryArgs {
+    /// Start of the time range: an age such as 15m, 2h or 7d, a time such as 2026-03-01T12:00:00Z, or all
+    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = since, allow_hyphen_values = true)]
+    pub since: Since,
+    /// End of the time range (exclusive), as an age or a time. Default: now
+    #[arg(long, value_name = "TIME", value_parser = time, allow_hyphen_values = true)]
+    pub until: Option<Timestamp>,
+    /// Name of the tap
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub tap: Vec<Word>,
+    /// Node of the sensor
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub node: Vec<Word>,
+    /// Severity of the alert; 1 is the highest
+    #[arg(long, value_name = "NUMBER", value_delimiter = ',', value_parser = value_parser!(u8).range(1..))]
+    pub severity: Vec<u8>,
+    /// Suricata rule ID (sid)
+    #[arg(long, value_name = "NUMBER", value_delimiter = ',')]
+    pub rule: Vec<u32>,
+    /// IP address or CIDR block at either end of the flow
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
+    pub address: Vec<Network>,
+    /// IP address or CIDR block at the opposite end from --address
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
+    pub peer: Vec<Network>,
+    /// Source or destination port
+    #[arg(long, value_name = "NUMBER", value_delimiter = ',')]
+    pub port: Vec<u16>,
+    /// DNS query, TLS server name (SNI) or HTTP host, including its subdomains; may be repeated
+    #[arg(long, value_name = "NAME")]
+    pub name: Vec<Name>,
+    /// Community ID of the flow
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    pub community_id: Vec<Word>,
+    /// Maximum number of stored records to print, up to 5000
+    #[arg(long, value_name = "NUMBER", default_value_t = DEFAULT_LIMIT)]
+    #[arg(value_parser = RangedU64ValueParser::<usize>::new().range(1..=MAX_LIMIT as u64))]
+    pub limit: usize,
+    /// Keep running and print new records as they arrive, until Ctrl-C
+    #[arg(long, short, conflicts_with = "until")]
+    pub follow: bool,
+}
+
+/// `None`: all time.
+#[derive(Clone, Copy, Debug)]
+pub struct Since(Option<Timestamp>);
+
+impl QueryArgs {
+    pub fn filter(&self, types: &[ObservationType]) -> Filter {
+        Filter {
+            since: self.since.0,
+            until: self.until,
+            taps: self.tap.clone(),
+            nodes: self.node.clone(),
+            types: types.into(),
+            severities: self.severity.clone(),
+            rules: self.rule.clone(),
+            addresses: self.address.clone(),
+            peers: self.peer.clone(),
+            ports: self.port.clone(),
+            names: self.name.clone(),
+            community_ids: self.community_id.clone(),
+        }
+    }
+}
+
+fn since(text: &str) -> Result<Since, String> {
+    match text {
+        "all" => Ok(Since(None)),
+        _ => time(text)
+            .map(|time| Since(Some(time)))
+            .map_err(|advice| format!("{advice}, or all")),
+    }
+}
+
+fn time(text: &str) -> Result<Timestamp, &'static str> {
+    parse_time(text, Timestamp::now())
+}
+
+/// A search fetches no manifest.
+fn hide_trust_flags(flag: Arg) -> Arg {
+    let is_about_manifests = matches!(flag.get_id().as_str(), "manifest_key" | "no_signature_check");
+    flag.hide(is_about_manifests)
+}

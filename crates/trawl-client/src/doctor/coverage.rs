@@ -1,0 +1,111 @@
+//! Shows the problems of taps and policies, each in the check of its area.
+
+use jiff::Timestamp;
+use kube::ResourceExt;
+use trawl_api::{CapturePolicy, NetworkTap};
+use trawl_coverage::{Area, Problem, Severity, of_policy, of_tap};
+
+use super::check::Check;
+use super::{archive, history, search};
+
+pub const TAPS: &str = "taps";
+pub const POLICIES: &str = "policies";
+/// Problems that a check shows whole. It names only the kinds of the others.
+const MAX_SHOWN: usize = 2;
+const MAX_LINE_BYTES: usize = 220;
+
+pub fn check_taps(taps: &[NetworkTap], has_engine: Option<bool>, now: Timestamp) -> Vec<Check> {
+    let of_one = |tap: &NetworkTap| {
+        Vec::from_iter(
+            of_tap(tap, now)
+                .into_iter()
+                .map(|problem| (tap.name_any(), problem)),
+        )
+    };
+    let problems = Vec::from_iter(taps.iter().flat_map(of_one));
+    let watching = match taps.len() {
+        0 => Check::warn(
+            TAPS,
+            "there are none",
+            "nothing is watched yet: deploy/samples has taps to begin with",
+        ),
+        count => Check::ok(TAPS, format!("all {count} are Active, with fresh reports")),
+    };
+    let without_problems = [
+        (TAPS, Some(watching)),
+        (history::NAME, history::summary(taps, now)),
+        (archive::NAME, archive::summary(taps, now)),
+        (search::NAME, search::summary(taps, has_engine, now)),
+    ];
+    let check = |(name, summary)| {
+        let own = problems
+            .iter()
+            .filter(|(_, problem)| check_name(problem.kind.area()) == name);
+        let lines = own.map(|(tap, problem)| (format!("{tap}: {problem}"), problem));
+        of_problems(name, "tap", lines.collect()).or(summary)
+    };
+    without_problems.into_iter().filter_map(check).collect()
+}
+
+pub fn check_policies(policies: &[CapturePolicy]) -> Check {
+    let problems = Vec::from_iter(policies.iter().flat_map(of_policy));
+    let lines = problems.iter().map(|problem| (problem.to_string(), problem));
+    let armed = policies.iter().filter(|policy| policy.spec.armed).count();
+    of_problems(POLICIES, "policy", lines.collect())
+        .unwrap_or_else(|| Check::ok(POLICIES, format!("{armed} of {} armed", policies.len())))
+}
+
+fn check_name(area: Area) -> &'static str {
+    match area {
+        Area::History => history::NAME,
+        Area::Archive => archive::NAME,
+        Area::Search => search::NAME,
+        _ => TAPS,
+    }
+}
+
+/// `None` without a problem.
+fn of_problems(name: &'static str, noun: &str, mut lines: Vec<(String, &Problem)>) -> Option<Check> {
+    lines.sort_by_key(|(_, problem)| problem.rank());
+    let (_, worst) = lines.first()?;
+    let (shown, others) = lines.split_at(lines.len().min(MAX_SHOWN));
+    let room = MAX_LINE_BYTES * MAX_SHOWN / shown.len();
+    let mut parts = Vec::from_iter(shown.iter().map(|(line, _)| trawl_text::clean(line, room)));
+    let mut kinds = Vec::from_iter(others.iter().map(|(_, problem)| problem.kind.as_str()));
+    kinds.dedup();
+    parts.extend((!others.is_empty()).then(|| format!("and {} more: {}", others.len(), kinds.join(", "))));
+    let advice = format!("{}; see trawlctl {noun} describe NAME", worst.advice());
+    Some(match worst.severity() {
+        Severity::Blind => Check::fail(name, parts.join("; "), advice),
+        Severity::Degraded | Severity::Warning => Check::warn(name, parts.join("; "), advice),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::doctor::Outcome;
+    use trawl_testbed::reports::{ago, tap};
+
+    #[test]
+    fn warnings_of_many_taps_do_not_hide_a_blind_one() {
+        let mut taps = vec![tap(json!({"duplication": "Suspected"})); 20];
+        taps.push(tap(json!({"heartbeatTime": ago(91)})));
+        let check = &check_taps(&taps, None, ago(0))[0];
+        assert_eq!(check.outcome, Outcome::Fail);
+        assert!(
+            check.found.contains("NoReport since") && check.found.ends_with("FramesDoubled"),
+            "{check:?}"
+        );
+        assert_eq!(check_taps(&[], None, ago(0))[0].outcome, Outcome::Warn);
+    }
+
+    #[test]
+    fn every_policy_at_a_limit_is_a_warning() {
+        let check = check_policies(&trawl_testbed::reports::limited_policies());
+        assert_eq!(check.outcome, Outcome::Warn);
+        assert_eq!(check.found.matches("<limit> is reached").count(), 2);
+    }
+}

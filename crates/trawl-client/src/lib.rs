@@ -1,0 +1,27 @@
+//! What the command line and the web UI share: the connection to an installation, searches, captures, downloads and
+//! checks, with their arguments.
+#![forbid(unsafe_code)]
+
+pub mod admission;
+pub mod audit;
+pub mod capture;
+pub mod cli;
+pub mod connect;
+pub mod doctor;
+pub mod download;
+mod failure;
+pub mod lint;
+pub mod login;
+pub mod mirror;
+pub mod output;
+pub mod policy;
+pub mod progress;
+pub mod resource;
+pub mod search;
+pub mod tap;
+pub mod trust;
+pub mod verify;
+pub mod view;
+pub mod warnings;
+
+pub use failure::Failure;

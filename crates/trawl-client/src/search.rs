@@ -1,0 +1,14 @@
+//! Searches for observations through the gateway, for the command line and the pages.
+
+mod client;
+pub mod command;
+pub mod completeness;
+pub mod describe;
+mod follow;
+pub mod packets;
+mod print;
+mod time;
+
+pub use client::{Client, PERMISSION_HINT, Updates, unknown_id};
+pub use print::json_line;
+pub use time::parse_time;

@@ -1,0 +1,253 @@
+//! `trawlctl alerts` and `trawlctl search`.
+
+use std::ops::ControlFlow;
+
+use jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt;
+use trawl_api::{CapturePolicy, NetworkTap};
+use trawl_coverage::Kind;
+use trawl_events::details::ObservationType;
+use trawl_search::Filter;
+use trawl_search::answer::{Coverage, PacketIndex, Records};
+use trawl_search::filter::Id;
+use trawl_search::join::shift;
+use trawl_search::request::MAX_LIMIT;
+
+use super::completeness::{self, SearchOutcome};
+use super::describe::visible;
+use super::packets::{CaptureState, Captures, PacketJudge};
+use super::print::{self, Printer};
+use super::{Client, follow, unknown_id};
+use crate::cli::{AlertsArgs, ClusterArgs, GatewayArgs, QueryArgs, ReportFormat, SearchArgs};
+use crate::connect::Cluster;
+use crate::download::{Installation, TokenSource};
+use crate::output::{self, note};
+use crate::resource::{self, Printable};
+use crate::{Failure, capture};
+
+/// Time for a list of taps, policies or captures. A search with a token does not need the API server.
+const LIST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
+
+/// `trawlctl alerts`.
+pub async fn alerts(cluster_args: &ClusterArgs, args: &AlertsArgs) -> Result<(), Failure> {
+    let task = Task::List(&args.query, &[ObservationType::Signature]);
+    run(cluster_args, &args.gateway, args.output, task).await
+}
+
+/// `trawlctl search`.
+pub async fn search(cluster_args: &ClusterArgs, args: &SearchArgs) -> Result<(), Failure> {
+    let task = args.id.map_or(Task::List(&args.query, &args.types), Task::Show);
+    run(cluster_args, &args.gateway, args.output, task).await
+}
+
+enum Task<'a> {
+    List(&'a QueryArgs, &'a [ObservationType]),
+    Show(Id),
+}
+
+async fn run(
+    cluster_args: &ClusterArgs,
+    gateway: &GatewayArgs,
+    format: Option<ReportFormat>,
+    task: Task<'_>,
+) -> Result<(), Failure> {
+    let Installation { cluster, namespace } = Installation::find(cluster_args, gateway)?;
+    let tokens = TokenSource::choose(gateway)?;
+    let session = Session {
+        client: Client::new(gateway, &tokens, cluster.as_ref(), &namespace).await?,
+        cluster: cluster.as_ref(),
+    };
+    let (query, filter) = match task {
+        Task::Show(id) => return session.show(id, format).await,
+        Task::List(query, types) => (query, query.filter(types)),
+    };
+    let mut printer = Printer::new(format);
+    if query.follow {
+        return follow::run(&session, &filter, query.limit, &mut printer).await;
+    }
+    let records = session.client.records(&filter, query.limit).await?;
+    if session.print(&records, &mut printer).await?.is_continue() {
+        session.print_warnings(&filter, &records).await;
+    }
+    Ok(())
+}
+
+/// The gateway, and the API server that knows the taps and the policies.
+pub struct Session<'a> {
+    pub client: Client<'a>,
+    cluster: Option<&'a Cluster>,
+}
+
+impl Session<'_> {
+    async fn list<K: Printable>(&self) -> Option<Vec<K>> {
+        let cluster = self.cluster?;
+        let list = async {
+            resource::all(&cluster.client().await.ok()?, &cluster.namespace)
+                .await
+                .ok()
+        };
+        tokio::time::timeout(LIST_TIMEOUT, list).await.ok()?
+    }
+
+    /// Lists the captures only if `index` names one.
+    async fn captures(&self, index: &PacketIndex) -> Option<Captures> {
+        index
+            .values()
+            .flat_map(|stored| stored.captures.iter().chain(&stored.joined))
+            .next()?;
+        let cluster = self.cluster?;
+        let list = async {
+            capture::summaries(&cluster.client().await.ok()?, &cluster.namespace, "")
+                .await
+                .ok()
+        };
+        let jobs = tokio::time::timeout(LIST_TIMEOUT, list).await.ok()??.into_iter();
+        Some(
+            jobs.map(|job| (job.name_any(), CaptureState::of(&job.status.unwrap_or_default())))
+                .collect(),
+        )
+    }
+
+    /// Prints the oldest first. `Break` when the reader has closed the pipe.
+    pub async fn print(&self, records: &Records, printer: &mut Printer) -> Result<ControlFlow<()>, Failure> {
+        let index = &records.packets;
+        let (taps, captures) = match printer.shows_packets() && !index.is_empty() {
+            true => tokio::join!(self.list::<NetworkTap>(), self.captures(index)),
+            false => (None, None),
+        };
+        let judge = PacketJudge {
+            index,
+            taps: taps.as_deref(),
+            captures: captures.as_ref(),
+            now: Timestamp::now(),
+        };
+        printer.print(records.observations.iter().rev(), &judge)
+    }
+
+    /// What an answer with this coverage may lack, by the present status of the taps. A search for alerts also names the
+    /// policies that are at a limit.
+    pub async fn warnings(&self, filter: &Filter, coverage: &Coverage, is_empty: bool) -> Vec<String> {
+        let policies = async {
+            match filter.types.contains(&ObservationType::Signature) {
+                true => self.list().await.unwrap_or_default(),
+                false => Vec::new(),
+            }
+        };
+        let (taps, policies) = tokio::join!(self.list::<NetworkTap>(), policies);
+        let mut warnings = completeness::warnings(&SearchOutcome {
+            filter,
+            coverage,
+            taps: taps.as_deref(),
+            is_empty,
+            now: Timestamp::now(),
+        });
+        warnings.extend(policies.iter().filter_map(limit_warning));
+        warnings
+    }
+
+    /// Says on standard error that a list is empty, cut or incomplete. Returns the warnings of the last kind.
+    pub async fn print_warnings(&self, filter: &Filter, records: &Records) -> Vec<String> {
+        let is_empty = records.observations.is_empty();
+        if is_empty {
+            let since = filter.since.map(|since| format!(" since {since:.0}"));
+            note(&format!(
+                "No stored observation{} matches.",
+                since.unwrap_or_default()
+            ));
+        }
+        warn(cut_warning(records).as_slice());
+        let warnings = self.warnings(filter, &records.coverage, is_empty).await;
+        warn(&warnings);
+        warnings
+    }
+
+    async fn show(&self, id: Id, format: Option<ReportFormat>) -> Result<(), Failure> {
+        let context = self.client.context(id).await?.ok_or_else(|| unknown_id(id))?;
+        let (taps, now) = (self.list::<NetworkTap>().await, Timestamp::now());
+        output::line(&match format {
+            Some(ReportFormat::Json) => print::json_line(&context),
+            None => {
+                let captures = self.captures(&context.packets).await;
+                let judge = PacketJudge {
+                    index: &context.packets,
+                    taps: taps.as_deref(),
+                    captures: captures.as_ref(),
+                    now,
+                };
+                print::context(&context, &judge)
+            }
+        })?;
+        if context.truncated {
+            note(
+                "warning: the flow has more records than those nearest in time; search by --address, --peer and --port",
+            );
+        }
+        warn(&completeness::warnings(&SearchOutcome {
+            filter: &completeness::scope_of(&context),
+            coverage: &context.coverage,
+            taps: taps.as_deref(),
+            is_empty: false,
+            now,
+        }));
+        Ok(())
+    }
+}
+
+pub fn warn(warnings: &[String]) {
+    for warning in warnings {
+        note(&format!("warning: {warning}"));
+    }
+}
+
+fn limit_warning(policy: &CapturePolicy) -> Option<String> {
+    policy.spec.trigger.suricata_alert.as_ref()?;
+    let limit = trawl_coverage::of_policy(policy)
+        .into_iter()
+        .find(|problem| problem.kind == Kind::LimitReached)?;
+    let consequence = match policy.spec.archives_flows() {
+        true => "archives flows, but does not start a capture for",
+        false => "does not capture",
+    };
+    Some(visible(&format!(
+        "the policy {} {consequence} every matching alert ({}): {}",
+        policy.name_any(),
+        limit.kind,
+        limit.message
+    )))
+}
+
+fn cut_warning(records: &Records) -> Option<String> {
+    // Other records can have the time of the oldest one, so the next search includes that time.
+    let oldest = records.observations.last().map(|record| record.event_time);
+    let until = oldest.map(|time| {
+        format!(
+            "add --until {} for the older ones, ",
+            shift(time, SignedDuration::from_nanos(1))
+        )
+    });
+    records.truncated.then(|| {
+        format!(
+            "the result is cut to the newest {}; {}raise --limit up to {MAX_LIMIT}, or narrow the search",
+            records.observations.len(),
+            until.unwrap_or_default()
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn armed_policy_at_a_limit_is_a_warning() {
+        for mut policy in trawl_testbed::reports::limited_policies() {
+            assert!(
+                limit_warning(&policy)
+                    .unwrap()
+                    .ends_with("alert (LimitReached): <limit> is reached")
+            );
+            policy.spec.armed = false;
+            assert_eq!(limit_warning(&policy), None);
+        }
+    }
+}

@@ -1,0 +1,231 @@
+use serde_json::json;
+
+use super::*;
+use trawl_testbed::reports::{ago, blind, delivery, tap};
+
+/// A search of the last day on an installation that is an hour old.
+struct Case {
+    filter: Filter,
+    coverage: Coverage,
+    taps: Option<Vec<NetworkTap>>,
+    is_empty: bool,
+}
+
+fn warnings_after(change: impl FnOnce(&mut Case)) -> Vec<String> {
+    let mut case = Case {
+        filter: Filter {
+            since: Some(ago(86_400)),
+            ..Filter::default()
+        },
+        coverage: Coverage {
+            stored_since: Some(ago(3550)),
+            ..Coverage::default()
+        },
+        taps: Some(vec![tap(json!({}))]),
+        is_empty: false,
+    };
+    change(&mut case);
+    warnings(&SearchOutcome {
+        filter: &case.filter,
+        coverage: &case.coverage,
+        taps: case.taps.as_deref(),
+        is_empty: case.is_empty,
+        now: ago(0),
+    })
+}
+
+#[track_caller]
+fn assert_warns(words: &str, change: impl FnOnce(&mut Case)) {
+    let found = warnings_after(change);
+    assert!(found.len() == 1 && found[0].contains(words), "{words}: {found:?}");
+}
+
+fn lost(count: u64) -> Gap {
+    Gap {
+        tap: "north-south".into(),
+        node: "sensor-01".into(),
+        from: ago(120),
+        to: ago(60),
+        count,
+        cause: "the spool is full".into(),
+    }
+}
+
+#[test]
+fn healthy_young_installation_gives_no_warning() {
+    assert_eq!(warnings_after(|_| {}), [""; 0]);
+    let briefly = delivery(json!({"waitingObservations": 3, "waitingSince": ago(12)}));
+    let waiting = warnings_after(|case| case.taps = Some(vec![tap(json!({"search": briefly}))]));
+    assert_eq!(waiting, [""; 0]);
+}
+
+#[test]
+fn names_the_oldest_observation_when_the_period_begins_earlier() {
+    assert_warns("is from 2026-03-01T11:00:50Z", |case| case.is_empty = true);
+    assert_warns("is from 2026-03-01T11:50:00Z", |case| {
+        case.coverage.stored_since = Some(ago(600));
+    });
+    assert_warns("nothing is known", |case| {
+        (case.filter.since, case.is_empty) = (None, true);
+    });
+    assert_warns("no observations at all", |case| case.coverage.stored_since = None);
+    let covered = warnings_after(|case| (case.filter.since, case.is_empty) = (Some(ago(60)), true));
+    assert_eq!(covered, [""; 0]);
+}
+
+#[test]
+fn names_the_oldest_observation_when_the_taps_are_newer() {
+    assert_warns("is from 2026-03-01T10:00:00Z", |case| {
+        case.coverage.stored_since = Some(ago(7200));
+    });
+    assert_eq!(
+        warnings_after(|case| case.coverage.stored_since = Some(ago(3605))),
+        [""; 0]
+    );
+}
+
+#[test]
+fn reports_gaps_and_unreadable_rows() {
+    assert_warns(
+        "9 observations of tap north-south on sensor-01 between 2026-03-01T11:58:00Z and 2026-03-01T11:59:00Z were lost",
+        |case| case.coverage.gaps = vec![lost(9)],
+    );
+    assert_warns("2 matching rows", |case| case.coverage.unreadable = 2);
+    let many = warnings_after(|case| case.coverage.gaps = vec![lost(1); 200]);
+    assert_eq!(many.len(), MAX_OF_A_KIND);
+    assert!(many[MAX_OF_A_KIND - 1].contains("196 more"), "{many:?}");
+}
+
+#[test]
+fn reports_each_problem_of_a_sensor() {
+    let search = |changes| json!({"search": delivery(changes)});
+    for (report, words) in [
+        (json!({"search": null}), "does not deliver"),
+        (
+            json!({"heartbeatTime": ago(91)}),
+            "may have missed traffic since 2026-03-01T11:58:29Z (NoReport)",
+        ),
+        (
+            search(json!({"problem": "down\u{202e}", "waitingObservations": 4})),
+            r"4 observations wait: down\u{202e}",
+        ),
+        (
+            search(json!({"waitingSince": ago(70)})),
+            "(SearchDelayed): delivery is behind",
+        ),
+        (
+            search(json!({"lostObservations": 3, "lastLossTime": ago(60)})),
+            "3 observations were lost",
+        ),
+        (
+            json!({"analyzers": [{"name": "Zeek", "healthy": false, "reason": "crashed"}]}),
+            "Zeek of tap north-south on sensor-01 has seen nothing for an unknown time (AnalyzerDown): crashed",
+        ),
+    ] {
+        assert_warns(words, |case| case.taps = Some(vec![tap(report)]));
+    }
+}
+
+#[test]
+fn reports_a_loss_once_and_not_before_the_period() {
+    let lossy = tap(json!({"search": delivery(json!({"lostObservations": 3, "lastLossTime": ago(60)}))}));
+    assert_warns("between", |case| {
+        (case.taps, case.coverage.gaps) = (Some(vec![lossy.clone()]), vec![lost(3)]);
+    });
+    let later = warnings_after(|case| (case.taps, case.filter.since) = (Some(vec![lossy]), Some(ago(30))));
+    assert_eq!(later, [""; 0]);
+}
+
+#[test]
+fn reports_taps_nodes_and_analyzers_that_are_missing() {
+    let recent = |case: &mut Case, taps| (case.filter.since, case.taps) = (Some(ago(60)), taps);
+    assert_warns("cannot be listed", |case| recent(case, None));
+    assert_warns("there is no tap in", |case| recent(case, Some(Vec::new())));
+    assert_warns("no tap \"typo\"", |case| {
+        case.filter.taps = vec!["typo".parse().unwrap()];
+    });
+    assert_warns("node \"typo\"", |case| {
+        case.filter.nodes = vec!["typo".parse().unwrap()];
+    });
+    assert_warns("runs Zeek", |case| case.filter.types = vec![ObservationType::Dns]);
+    assert_warns("(TapNotReady)", |case| {
+        case.taps.as_mut().unwrap()[0].status = None;
+    });
+    assert_warns("only 1 of its 2 nodes", |case| {
+        case.taps.as_mut().unwrap()[0]
+            .status
+            .as_mut()
+            .unwrap()
+            .matched_targets = Some(2);
+    });
+}
+
+#[test]
+fn ignores_sensors_that_were_not_searched() {
+    let mut other = tap(json!({"search": null}));
+    other.metadata.name = Some("other".into());
+    let found = warnings_after(|case| {
+        case.filter.taps = vec!["north-south".parse().unwrap()];
+        case.taps.as_mut().unwrap().push(other);
+    });
+    assert_eq!(found, [""; 0]);
+}
+
+#[test]
+fn says_that_a_star_is_no_wildcard() {
+    assert_warns("not a wildcard", |case| {
+        case.filter.names = vec!["*.example.com".parse().unwrap()];
+    });
+}
+
+#[test]
+fn explains_a_filter_that_cannot_match() {
+    assert_warns("in the future", |case| {
+        (case.filter.since, case.is_empty) = (Some(ago(-60)), true);
+    });
+    assert_warns("only alerts have", |case| {
+        (case.filter.since, case.is_empty) = (Some(ago(60)), true);
+        (case.filter.types, case.filter.rules) = (vec![ObservationType::ClusterFlow], vec![7]);
+    });
+}
+
+#[test]
+fn names_a_blind_period_and_sums_up_many() {
+    assert_warns(
+        "tap north-south on sensor-01 saw nothing from 2026-03-01T11:10:00Z to 2026-03-01T11:40:00Z (Silent): why",
+        |case| {
+            case.coverage.blind_periods = vec![blind("Silent", 3000, 1200)];
+        },
+    );
+    assert_warns(
+        "may have missed traffic in 3 periods between 2026-03-01T11:45:00Z and 2026-03-01T11:55:05Z (OfTomorrow)",
+        |case| {
+            case.coverage.blind_periods = [300, 900, 600]
+                .map(|from| blind("OfTomorrow", from, from - 5))
+                .into();
+        },
+    );
+    assert_warns("more periods than", |case| {
+        case.coverage.blind_periods_truncated = true;
+    });
+}
+
+#[test]
+fn present_problem_is_named_once_and_only_where_it_matters() {
+    let failed = |case: &mut Case| {
+        case.taps = Some(vec![tap(
+            json!({"analyzers": [{"name": "Zeek", "healthy": false}],
+            "problems": [{"kind": "AnalyzerDown", "analyzer": "Zeek", "since": ago(300)}]}),
+        )]);
+        case.coverage.blind_periods = vec![blind("AnalyzerDown", 600, 0)];
+        case.coverage.blind_periods[0].analyzer = Some("Zeek".into());
+    };
+    assert_warns("has seen nothing since 2026-03-01T11:50:00Z", failed);
+    for (until, types) in [(Some(ago(700)), vec![]), (None, vec![ObservationType::Signature])] {
+        let found = warnings_after(|case| {
+            failed(case);
+            (case.filter.until, case.filter.types) = (until, types);
+        });
+        assert_eq!(found, [""; 0]);
+    }
+}

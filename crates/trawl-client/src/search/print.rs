@@ -1,0 +1,294 @@
+//! Observations as a table or as JSON lines, and the sheet of one observation.
+
+use std::ops::ControlFlow;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde::Serialize;
+use trawl_api::NetworkTap;
+use trawl_events::Observation;
+use trawl_events::details::{Details, ObservationType};
+use trawl_search::answer::{Archived, Context, Join, PolicyOutcome};
+use trawl_view::table::{self, or_dash};
+
+use super::describe::{summary, visible, visible_json};
+use super::packets::PacketJudge;
+use crate::capture::for_record::{self, Reach};
+use crate::cli::ReportFormat;
+use crate::resource::Description;
+use crate::{Failure, output};
+
+const COLUMNS: [&str; 7] = ["TIME", "ID", "SENSOR", "TYPE", "FLOW", "PACKETS", "SUMMARY"];
+
+/// Prints observations in batches.
+pub struct Printer {
+    format: Option<ReportFormat>,
+    /// The widest cell of each column so far. `None` before the head is printed.
+    widths: Option<[usize; COLUMNS.len()]>,
+}
+
+impl Printer {
+    pub fn new(format: Option<ReportFormat>) -> Self {
+        Self { format, widths: None }
+    }
+
+    /// JSON lines are plain observations.
+    pub fn shows_packets(&self) -> bool {
+        self.format.is_none()
+    }
+
+    /// `Break` when the reader has closed the pipe.
+    pub fn print<'a>(
+        &mut self,
+        records: impl Iterator<Item = &'a Observation>,
+        judge: &PacketJudge<'_>,
+    ) -> Result<ControlFlow<()>, Failure> {
+        let lines = match self.format {
+            Some(ReportFormat::Json) => records.map(json_line).collect(),
+            None => self.table_lines(records, judge),
+        };
+        match lines.is_empty() {
+            true => Ok(ControlFlow::Continue(())),
+            false => output::line_while_open(&lines.join("\n")),
+        }
+    }
+
+    fn table_lines<'a>(
+        &mut self,
+        records: impl Iterator<Item = &'a Observation>,
+        judge: &PacketJudge<'_>,
+    ) -> Vec<String> {
+        let mut rows = Vec::from_iter(records.map(|record| {
+            let [time, id, sensor, type_, flow, summary] = row(record);
+            let packets = or_dash(judge.judge(record).map(|found| found.presence));
+            [time, id, sensor, type_, flow, packets, summary]
+        }));
+        if rows.is_empty() {
+            return Vec::new();
+        }
+        if self.widths.is_none() {
+            rows.insert(0, COLUMNS.map(String::from));
+        }
+        let widths = self.widths.get_or_insert_default();
+        for (column, cell) in rows.iter().flat_map(|row| row.iter().enumerate()) {
+            widths[column] = widths[column].max(cell.chars().count());
+        }
+        let line = |row: &[String; COLUMNS.len()]| {
+            let cells = row
+                .iter()
+                .zip(*widths)
+                .map(|(cell, width)| format!("{cell:<width$}"));
+            Vec::from_iter(cells).join("   ").trim_end().to_owned()
+        };
+        rows.iter().map(line).collect()
+    }
+}
+
+pub fn json_line(value: &impl Serialize) -> String {
+    visible_json(&serde_json::to_string(value).expect("all keys are strings"))
+}
+
+/// All columns but `PACKETS`.
+fn row(record: &Observation) -> [String; COLUMNS.len() - 1] {
+    let tap = Some(record.tap.name.as_str()).filter(|name| !name.is_empty());
+    let type_ = match record.observation_type {
+        ObservationType::Signature => "alert",
+        other => other.as_str(),
+    };
+    [
+        format!("{:.0}", record.event_time),
+        visible(&record.id),
+        visible(&format!("{}/{}", or_dash(tap), record.target.node.as_str())),
+        type_.into(),
+        visible(&or_dash(record.flow.as_ref())),
+        match record.duplication {
+            Some(_) => format!("{} (suspected duplicate)", summary(record)),
+            None => summary(record),
+        },
+    ]
+}
+
+/// One observation with the decision of the policies, the verdict on its packets, and its related records.
+pub fn context(context: &Context, judge: &PacketJudge<'_>) -> String {
+    let (record, now) = (&context.observation, judge.now);
+    let [_, id, sensor, type_, flow, summary] = row(record);
+    let community_id = record.flow.as_ref().and_then(|flow| flow.community_id.as_ref());
+    let mut sheet = Description::new(now);
+    sheet
+        .field("ID", id)
+        .time("Time", &Some(Time(record.event_time)))
+        .field("Sensor", sensor)
+        .field("Type", type_)
+        .field("Flow", flow)
+        .optional("Community ID", community_id.map(|id| visible(id.as_str())))
+        .field("Summary", summary);
+    if let Details::Signature(alert) = &record.details {
+        for reference in alert.references.iter().flatten() {
+            sheet.field("Reference", visible(reference.as_str()));
+        }
+    }
+    for decision in decisions(context) {
+        sheet.field("Policy", visible(&decision));
+    }
+    let stored = judge.judge(record);
+    if let Some(found) = &stored {
+        sheet.field("Stored", format!("{}: {}", found.presence, found.reason));
+    }
+    let offer = packets(context, judge.taps, now);
+    let unsaid = stored.and_then(|found| offer.strip_prefix(&format!("{}; ", found.reason)));
+    sheet.field("Packets", unsaid.unwrap_or(&offer));
+    format!("{}\n\n{}", sheet.text().trim_end(), related(context))
+}
+
+fn decisions(context: &Context) -> Vec<String> {
+    let archived = context
+        .packets
+        .get(&context.observation.id)
+        .and_then(|stored| stored.archive.as_ref());
+    let was_archived = archived.is_some_and(Archived::was_stored);
+    let outcome = |outcome: &PolicyOutcome| {
+        let capture = outcome
+            .capture
+            .as_ref()
+            .map(|name| format!(", capture {}", name.as_str()));
+        let message = Some(outcome.message.as_str()).filter(|text| !text.is_empty());
+        let warning = match outcome.outcome.as_str() {
+            "RateLimited" if !was_archived => "; warning: this policy did not capture the event",
+            _ => "",
+        };
+        format!(
+            "{}: {}{}{}{warning}",
+            outcome.policy.as_str(),
+            outcome.outcome.as_str(),
+            capture.unwrap_or_default(),
+            message.map(|text| format!(" ({text})")).unwrap_or_default()
+        )
+    };
+    match (&context.decision, context.observation.observation_type) {
+        (Some(decision), _) if decision.outcomes.is_empty() => {
+            vec![match decision.not_matched {
+                0 => "no policy looked at it".into(),
+                count => format!("none of {count} matched"),
+            }]
+        }
+        (Some(decision), _) => decision.outcomes.iter().map(outcome).collect(),
+        (None, ObservationType::Signature | ObservationType::ClusterFlow) => {
+            vec!["no decision is stored".into()]
+        }
+        (None, _) => Vec::new(),
+    }
+}
+
+fn packets(context: &Context, taps: Option<&[NetworkTap]>, now: Timestamp) -> String {
+    let Some(taps) = taps else {
+        return "unknown: the taps cannot be listed".into();
+    };
+    let tap = for_record::tap_of(context, taps, None);
+    match tap.and_then(|tap| for_record::plan(context, tap, now)) {
+        Ok(plan) if plan.reach == Reach::Gone && !plan.may_be_open => plan.verdict,
+        Ok(plan) => format!(
+            "{}; trawlctl capture create --for {}{}",
+            plan.verdict,
+            visible(&context.observation.id),
+            if plan.reach == Reach::Gone { " --force" } else { "" }
+        ),
+        Err(failure) => failure.to_string(),
+    }
+}
+
+fn related(context: &Context) -> String {
+    if context.related.is_empty() {
+        return "No related record is stored. Zeek writes the record of a connection after its end.".into();
+    }
+    let rows = context.related.iter().map(|related| {
+        let join = match related.join {
+            Join::Exact => "exact",
+            Join::Approximate => "approximate",
+        };
+        [&[join.to_owned()][..], &row(&related.observation)].concat()
+    });
+    let columns = ["JOIN"]
+        .into_iter()
+        .chain(COLUMNS)
+        .filter(|name| *name != "PACKETS");
+    table::render(&Vec::from_iter(columns), &Vec::from_iter(rows))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use trawl_fixtures::observations::{alert, observation};
+    use trawl_search::answer::PacketIndex;
+
+    use super::*;
+    use trawl_testbed::reports::{self, ago, tap};
+
+    fn judge(taps: Option<&[NetworkTap]>) -> PacketJudge<'_> {
+        static NOTHING: PacketIndex = PacketIndex::new();
+        PacketJudge {
+            index: &NOTHING,
+            taps,
+            captures: None,
+            now: ago(0),
+        }
+    }
+
+    #[test]
+    fn later_batches_keep_the_columns_and_have_no_head() {
+        let record = |value| serde_json::from_value::<Observation>(value).unwrap();
+        let mut printer = Printer::new(None);
+        assert_eq!(printer.table_lines([].iter(), &judge(None)), [""; 0]);
+        let first = printer.table_lines(
+            [record(observation(
+                1,
+                ago(0),
+                json!({"connection": {"state": "SF"}}),
+            ))]
+            .iter(),
+            &judge(None),
+        );
+        let second = printer.table_lines([record(alert(2, ago(0)))].iter(), &judge(None));
+        assert_eq!((first.len(), second.len()), (2, 1));
+        assert_eq!(first[0].find("SUMMARY"), second[0].find("rule 2019401"));
+        assert!(second[0].contains(&format!("{:032x}", 2)), "{second:?}");
+    }
+
+    #[test]
+    fn sheet_marks_a_duplicate_and_says_that_no_policy_looked() {
+        let mut record = alert(1, ago(9));
+        record["duplication"] = "Suspected".into();
+        let mut subject = reports::context(record, &[]);
+        let decision = json!({"decided_at": ago(8), "outcomes": [], "not_matched": 0});
+        subject.decision = serde_json::from_value(decision).unwrap();
+        let text = context(&subject, &judge(None));
+        assert!(
+            text.contains("(suspected duplicate)") && text.contains("no policy looked"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn sheet_has_decision_verdict_and_joins() {
+        let mut subject = reports::context(
+            alert(1, ago(9)),
+            &[observation(2, ago(9), json!({"connection": {}}))],
+        );
+        let text = context(&subject, &judge(None));
+        assert!(
+            text.contains("no decision is stored") && text.contains("cannot be listed"),
+            "{text}"
+        );
+        let outcome =
+            json!({"policy": "severe\u{202e}", "outcome": "Created", "message": "", "capture": "auto-1"});
+        let decision = json!({"decided_at": ago(8), "outcomes": [outcome], "not_matched": 0});
+        subject.decision = serde_json::from_value(decision).unwrap();
+        let text = context(&subject, &judge(Some(&[tap(json!({}))])));
+        for words in [
+            r"severe\u{202e}: Created, capture auto-1",
+            "reaches back to the start",
+            "\nexact  ",
+        ] {
+            assert!(text.contains(words), "{words}: {text}");
+        }
+    }
+}

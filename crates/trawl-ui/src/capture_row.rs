@@ -1,0 +1,217 @@
+//! What the list keeps of each capture: a fraction of the object.
+
+use std::cmp::Reverse;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::{Api, Client, ResourceExt};
+use trawl_api::names::{OBSERVATION_ANNOTATION, REQUESTER_ANNOTATION};
+use trawl_api::{CaptureJob, ConditionType, ImmutablePolicyReference, JobPhase, adopted_uid, conditions};
+use trawl_policy::drill;
+
+use super::watch::{CacheEntry, Preview};
+use trawl_client::capture::{NO_PACKETS, event_of, is_empty, list_warning, waiting_for};
+use trawl_client::search::packets::CaptureState;
+
+/// Captures on one page.
+pub const PAGE_SIZE: usize = 50;
+/// Objects that are read at the same time for the first page.
+const CONCURRENT_READS: usize = 8;
+
+pub struct CaptureRow {
+    pub name: String,
+    pub resource_version: Option<String>,
+    pub created: Timestamp,
+    pub tap: String,
+    pub requester: Option<String>,
+    pub policy: Option<ImmutablePolicyReference>,
+    pub is_drill: bool,
+    pub why: String,
+    pub filter: Option<String>,
+    /// Of the event or the request.
+    pub trigger_time: Timestamp,
+    /// The requested window around it, in words.
+    pub window: String,
+    pub size: Option<u64>,
+    pub phase: Option<JobPhase>,
+    /// Why it has Failed, or is still Pending.
+    pub reason: Option<String>,
+    /// Says that the file lacks, or may lack, packets of its event or window.
+    pub warning: Option<Box<Condition>>,
+    /// Whether it is Completed without a packet.
+    pub is_empty: bool,
+    /// What the switch lost.
+    pub mirror: Option<Box<Condition>>,
+    pub origin: Origin,
+    pub state: CaptureState,
+    /// All that can be searched for, in lower case.
+    search_text: String,
+}
+
+/// What ties a capture to the record that it was made for.
+pub struct Origin {
+    /// The id of the record, for a capture on request.
+    pub observation: Option<String>,
+    /// Of the event, for a capture of a policy.
+    pub fingerprint: Option<String>,
+    pub community_id: Option<String>,
+}
+
+impl Origin {
+    fn of(job: &CaptureJob) -> Self {
+        let trigger = job.spec.trigger.as_ref();
+        Self {
+            observation: job.annotations().get(OBSERVATION_ANNOTATION).cloned(),
+            fingerprint: trigger.map(|trigger| trigger.fingerprint.clone()),
+            community_id: trigger.and_then(|trigger| trigger.flow.as_ref()?.community_id.clone()),
+        }
+    }
+}
+
+impl CacheEntry for CaptureRow {
+    type Object = CaptureJob;
+
+    fn new(job: CaptureJob, _previous: Option<&Self>, _now: Timestamp) -> Self {
+        let (name, why, created) = (job.name_any(), why(&job), created(&job));
+        let (requester, is_drill) = (
+            job.annotations().get(REQUESTER_ANNOTATION).cloned(),
+            drill::is_drill(&job),
+        );
+        let origin = Origin::of(&job);
+        let (spec, status) = (job.spec, job.status.unwrap_or_default());
+        let is_from_archive = spec.is_from_archive();
+        let flow = event_of(&spec).and_then(|event| event.flow.clone());
+        let policy = spec.policy_ref;
+        let failure = status.failure.as_ref().map(|failure| failure.reason.to_string());
+        let reason = failure.or_else(|| Some(waiting_for(&status)?.reason.clone()));
+        let warning = list_warning(&status).cloned().map(Box::new);
+        let is_empty = is_empty(&status);
+
+        let moment = spec
+            .trigger
+            .as_ref()
+            .or(spec.for_event.as_deref().filter(|_| is_from_archive))
+            .map(|trigger| &trigger.event_time)
+            .or(status.requested_at.as_ref());
+        let trigger_time = moment.map_or(created, |time| time.0);
+        let before = spec
+            .pre_trigger
+            .map(|time| format!("{time} before, "))
+            .unwrap_or_default();
+        let (time, window) = (
+            trigger_time.to_string(),
+            match is_from_archive {
+                true => "its flow, from the archive".into(),
+                false => format!("{before}{} after", spec.duration),
+            },
+        );
+        let words = [
+            Some(time.as_str()),
+            Some(&window),
+            Some(name.as_str()),
+            Some(&why),
+            Some(&spec.tap_ref.name),
+            spec.target_node.as_deref(),
+            requester.as_deref(),
+            policy.as_ref().map(|policy| policy.name.as_str()),
+            spec.filter.as_deref(),
+            flow.as_ref().and_then(|flow| flow.source_ip.as_deref()),
+            flow.as_ref().and_then(|flow| flow.destination_ip.as_deref()),
+            status.phase.map(JobPhase::as_str),
+            reason.as_deref(),
+            warning.as_ref().map(|warning| warning.reason.as_str()),
+            is_empty.then_some(NO_PACKETS),
+            status.sha256.as_deref(),
+        ];
+        let search_text = Vec::from_iter(words.into_iter().flatten())
+            .join(" ")
+            .to_lowercase();
+        Self {
+            trigger_time,
+            window,
+            resource_version: job.metadata.resource_version,
+            tap: spec.tap_ref.name,
+            filter: spec.filter.filter(|text| !text.is_empty()),
+            size: status.size_bytes.and_then(|size| size.try_into().ok()),
+            phase: status.phase,
+            mirror: conditions::find(&status.conditions, ConditionType::MirrorComplete)
+                .cloned()
+                .map(Box::new),
+            name,
+            created,
+            requester,
+            policy,
+            is_drill,
+            why,
+            reason,
+            warning,
+            is_empty,
+            origin,
+            state: CaptureState::of(&status),
+            search_text,
+        }
+    }
+
+    /// The newest captures and the newest of those in progress. A list of 10,000 whole objects takes many seconds.
+    async fn preview(client: &Client, namespace: &str) -> kube::Result<Option<Preview<CaptureJob>>> {
+        let mut all = trawl_client::capture::summaries(client, namespace, "").await?;
+        if all.len() <= PAGE_SIZE {
+            return Ok(None);
+        }
+        all.sort_by_key(|job| Reverse(created(job)));
+        let running = all[PAGE_SIZE..]
+            .iter()
+            .filter(|job| is_in_progress(job.status.as_ref().and_then(|status| status.phase)));
+        let names = Vec::from_iter(
+            all[..PAGE_SIZE]
+                .iter()
+                .chain(running.take(PAGE_SIZE))
+                .map(ResourceExt::name_any),
+        );
+        let api = &Api::<CaptureJob>::namespaced(client.clone(), namespace);
+        let reads = stream::iter(names).map(|name| async move { api.get_opt(&name).await });
+        // Without the permission to get jobs, there is no preview.
+        let jobs: Option<Vec<_>> = reads.buffer_unordered(CONCURRENT_READS).try_collect().await.ok();
+        Ok(jobs.map(|jobs| Preview {
+            objects: jobs.into_iter().flatten().collect(),
+            total: all.len(),
+        }))
+    }
+}
+
+impl CaptureRow {
+    /// Whether it has all of these words, which are in lower case.
+    pub fn matches(&self, words: &[&str]) -> bool {
+        words.iter().all(|word| self.search_text.contains(word))
+    }
+}
+
+pub fn is_in_progress(phase: Option<JobPhase>) -> bool {
+    !phase.is_some_and(JobPhase::is_terminal)
+}
+
+pub fn created(job: &CaptureJob) -> Timestamp {
+    job.creation_timestamp().map(|time| time.0).unwrap_or_default()
+}
+
+/// The cause of a capture in a few words.
+pub fn why(job: &CaptureJob) -> String {
+    let prefix = if job.spec.trigger.is_some() {
+        ""
+    } else {
+        "On request. "
+    };
+    match event_of(&job.spec).map(|trigger| (&trigger.suricata, &trigger.hubble)) {
+        _ if drill::is_drill(job) => "Drill".into(),
+        Some((Some(alert), _)) => format!(
+            "{prefix}Alert {}: {}",
+            alert.rule_id,
+            alert.message.as_deref().unwrap_or("no message")
+        ),
+        Some((_, Some(drop))) => format!("{prefix}Dropped flow: {}", drop.drop_reason),
+        _ if adopted_uid(&job.metadata).is_some() => "Adopted from the store".into(),
+        _ if job.annotations().contains_key(OBSERVATION_ANNOTATION) => "On request, for a record".into(),
+        _ => "On request".into(),
+    }
+}

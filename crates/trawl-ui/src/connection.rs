@@ -1,0 +1,109 @@
+//! The client of the API server, made anew from the kubeconfig after failures: a new login needs no restart.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kube::Client;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use trawl_kube::client::with_response_timeout;
+
+use trawl_client::Failure;
+use trawl_client::cli::ClusterArgs;
+use trawl_client::connect::{Cluster, Proxies, causes};
+
+/// An API server that has not begun its answer by then counts as unavailable.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Ends a response that stalls halfway. Longer than a watch is silent before it is renewed.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// Least time between two new clients. Each runs the exec plugin, if there is one, which may open a login page.
+const RENEWAL_PAUSE: Duration = Duration::from_secs(2);
+const PLUGIN_RENEWAL_PAUSE: Duration = Duration::from_secs(30);
+
+pub struct Connection {
+    pub context: String,
+    pub namespace: String,
+    pub proxies: Proxies,
+    /// With context and namespace as they were at the start, so that `kubectl config use-context` changes no page.
+    args: ClusterArgs,
+    client: Mutex<Client>,
+    failed: Notify,
+}
+
+/// Why objects cannot be shown.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NoData {
+    Loading,
+    /// RBAC denies the request. Holds the message of the API server.
+    Denied(String),
+    Failed(Failure),
+}
+
+impl Connection {
+    pub async fn open(args: &ClusterArgs, mut cluster: Cluster) -> Result<Arc<Self>, Failure> {
+        cluster.read_timeout = Some(READ_TIMEOUT);
+        let connection = Arc::new(Self {
+            context: cluster.context.clone(),
+            namespace: cluster.namespace.clone(),
+            proxies: cluster.proxies.clone(),
+            args: ClusterArgs {
+                kubeconfig: args.kubeconfig.clone(),
+                context: Some(cluster.context.clone()),
+                namespace: Some(cluster.namespace.clone()),
+            },
+            client: Mutex::new(with_response_timeout(cluster.client().await?, RESPONSE_TIMEOUT)),
+            failed: Notify::new(),
+        });
+        tokio::spawn(connection.clone().renew_after_failures());
+        Ok(connection)
+    }
+
+    pub fn client(&self) -> Client {
+        self.client.lock().clone()
+    }
+
+    /// The kubeconfig as it is now.
+    pub fn reload(&self) -> Result<Cluster, Failure> {
+        let mut cluster = Cluster::load(&self.args)?;
+        cluster.read_timeout = Some(READ_TIMEOUT);
+        Ok(cluster)
+    }
+
+    /// Explains an error, and asks for a new client where that may help.
+    pub fn handle_error(&self, error: &kube::Error) -> NoData {
+        let failure = match error {
+            kube::Error::Api(status) if status.code == 403 => return NoData::Denied(status.message.clone()),
+            kube::Error::Api(status) if status.code == 404 => {
+                let failure = Failure::new("a CustomResourceDefinition of Trawl was not found");
+                return NoData::Failed(failure.hint("install Trawl, or start again with another --context"));
+            }
+            kube::Error::Api(status) if status.code == 401 => {
+                Failure::new("the API server does not accept your credentials; they may have expired")
+                    .hint("log in again, or put a new token into the kubeconfig; this page recovers by itself")
+            }
+            kube::Error::SerdeError(error) => Failure::new(format!("an object cannot be read: {error}"))
+                .hint("use the trawlctl of the version that is installed"),
+            other => Failure::new(format!("the API server is unavailable: {}", causes(other)))
+                .hint("check your network and your login, for example with kubectl version; this page recovers by itself"),
+        };
+        self.failed.notify_one();
+        NoData::Failed(failure)
+    }
+
+    async fn renew_after_failures(self: Arc<Self>) {
+        loop {
+            self.failed.notified().await;
+            let mut pause = RENEWAL_PAUSE;
+            // A kubeconfig that cannot be used now leaves the old client, whose next failure leads here again.
+            if let Ok(cluster) = self.reload() {
+                if cluster.exec_plugin().is_some() {
+                    pause = PLUGIN_RENEWAL_PAUSE;
+                }
+                if let Ok(client) = cluster.client().await {
+                    *self.client.lock() = with_response_timeout(client, RESPONSE_TIMEOUT);
+                }
+            }
+            tokio::time::sleep(pause).await;
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! `trawlctl ui`: pages about an installation or a capture file, served to the user's own browser.
+//!
+//! | Module | Duty |
+//! |---|---|
+//! | `guard`, `server` | who may ask, and the routes |
+//! | `cluster`, `file` | the two things that can be shown |
+//! | `connection`, `watch` | the client, and one cache for each kind |
+//! | `rates`, `decisions`, `capture_row` | what the caches keep of taps, policies and captures |
+//! | `download`, `ledger`, `cached` | what is fetched on demand |
+//! | `search_form`, `cut` | what a user searches for, and the capture for a record |
+//! | `pages`, `html`, `chart` | HTML and SVG from all that, without I/O |
+//! | `report` | `trawlctl capture report` |
+#![forbid(unsafe_code)]
+
+mod cached;
+mod capture_row;
+mod chart;
+mod cluster;
+mod connection;
+mod cut;
+mod decisions;
+mod download;
+#[cfg(test)]
+mod fault_table;
+mod file;
+mod guard;
+mod html;
+mod ledger;
+mod pages;
+mod rates;
+pub mod report;
+mod search_form;
+mod server;
+mod watch;
+
+use std::net::Ipv4Addr;
+use std::process::Stdio;
+use std::sync::Arc;
+
+use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
+
+use trawl_client::cli::{ClusterArgs, UiArgs};
+use trawl_client::{Failure, output};
+
+use guard::Session;
+
+/// Serves until the process is interrupted.
+pub async fn run(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure> {
+    args.tunnel_ports.configure();
+    let port = args.port.unwrap_or(0);
+    let unbound = |error| {
+        Failure::usage(format!("cannot listen on 127.0.0.1:{port}: {error}"))
+            .hint("choose another --port, or leave it out for a free one")
+    };
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
+        .await
+        .map_err(unbound)?;
+    let session = Arc::new(Session::new(listener.local_addr().map_err(unbound)?.port())?);
+    let ledger = ledger::Ledger::open(&args.ledger)?;
+    let routes = match args.file {
+        Some(path) => server::file_routes(file::CaptureFile::open(
+            path,
+            args.manifest,
+            &args.gateway.trust,
+            ledger,
+        )?),
+        None => {
+            server::cluster_routes(cluster::LiveCluster::start(cluster_args, args.gateway, ledger).await?)
+        }
+    };
+    let listen = |kind| signal(kind).map_err(|error| Failure::new(format!("cannot handle signals: {error}")));
+    let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    output::line(&session.link())?;
+    eprintln!("This link opens Trawl with your permissions; do not share it. Ctrl-C stops the server.");
+    if !args.no_browser {
+        tokio::spawn(open_browser(session.single_use_link()));
+    }
+    tokio::select! {
+        result = axum::serve(listener, server::guarded(routes, session)) => {
+            result.map_err(|error| Failure::new(format!("the server has stopped: {error}")))
+        }
+        _ = interrupt.recv() => Ok(()),
+        _ = terminate.recv() => Ok(()),
+    }
+}
+
+async fn open_browser(link: String) {
+    let program = std::env::var("BROWSER").ok().filter(|name| !name.is_empty());
+    let program = program.as_deref().unwrap_or("xdg-open");
+    // In a process group of its own, so that Ctrl-C does not end a browser that this has started.
+    let status = tokio::process::Command::new(program)
+        .arg(link)
+        .process_group(0)
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .status();
+    let problem = match status.await {
+        Ok(status) if status.success() => return,
+        Ok(status) => status.to_string(),
+        Err(error) => error.to_string(),
+    };
+    eprintln!("warning: {program} did not open a browser ({problem}); open the link above yourself");
+}

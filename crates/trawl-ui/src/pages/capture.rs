@@ -1,0 +1,115 @@
+//! The page of one capture: its evidence, and the buttons to read and save it.
+
+use jiff::Timestamp;
+use kube::ResourceExt;
+use maud::{Markup, html};
+use trawl_api::CaptureJob;
+use trawl_api::names::OBSERVATION_ANNOTATION;
+use trawl_view::table::bytes;
+
+use super::captures;
+
+use super::evidence::Evidence;
+use crate::capture_row::{is_in_progress, why};
+use crate::download::{FileState, has_artifact, is_past_retention};
+use crate::html::{self, Level, notice};
+use crate::ledger::Records;
+use crate::search_form::{Input, SearchForm, SearchPage};
+use trawl_client::Failure;
+use trawl_client::progress::Progress;
+
+const IN_THE_FILE: &str = "Timeline, losses, flows and protocols are in the capture file";
+
+pub fn of_job(
+    job: &CaptureJob,
+    cut_warnings: &[String],
+    file_state: &FileState,
+    records: &Records,
+    now: Timestamp,
+) -> Markup {
+    let view = match file_state {
+        FileState::Read(view) if has_artifact(job, now) => Some(&**view),
+        _ => None,
+    };
+    let status = job.status.as_ref();
+    html! {
+        p {
+            (captures::phase(status.and_then(|status| status.phase))) " · " (why(job))
+            @if let Some(id) = job.annotations().get(OBSERVATION_ANNOTATION) {
+                " · " a href=(SearchForm::new(SearchPage::Record).with(Input::Id, id).link()) { "Show the record" }
+            }
+        }
+        div {
+            @for warning in cut_warnings {
+                (notice(Level::Warn, "When it was created:", html! { (html::capitalized(warning)) "." }))
+            }
+            @if let Some(failure) = status.and_then(|status| status.failure.as_ref()) {
+                (notice(Level::Bad, &format!("{} while {}:", failure.reason, failure.failed_phase), html! { (failure.message) }))
+            }
+            @if let Some(condition) = status.and_then(trawl_client::capture::waiting_for) {
+                (notice(Level::Warn, &format!("Waiting, {}:", condition.reason), html! { (condition.message) }))
+            }
+        }
+        div { (missing_content(job, file_state, now)) }
+        form.actions method="post" { @if has_artifact(job, now) { (buttons(job, file_state)) } }
+        (Evidence { job: Some(job), view, records, now }.content())
+    }
+}
+
+pub fn of_file(file_state: &FileState, records: &Records, now: Timestamp) -> Markup {
+    html! {
+        @match file_state {
+            FileState::Read(view) => {
+                form.actions action="report" { button { "Save report" } }
+                (Evidence { job: None, view: Some(view), records, now }.content())
+            }
+            FileState::Failed(failure) => (html::failure(failure)),
+            FileState::Reading(progress) => (reading(progress)),
+            FileState::NotRead => {}
+        }
+        p.muted { "This page reads the file again whenever it changes." }
+    }
+}
+
+pub fn download_failed(name: &str, failure: &Failure) -> Markup {
+    html! { (html::failure(failure)) p { a href=(html::link("capture", name)) { "Back to " (name) } } }
+}
+
+/// Why the content of the file is not shown.
+fn missing_content(job: &CaptureJob, file_state: &FileState, now: Timestamp) -> Markup {
+    let missing = |why: &str, details| notice(Level::Unknown, &format!("{IN_THE_FILE}, {why}."), details);
+    let phase = job.status.as_ref().and_then(|status| status.phase);
+    match file_state {
+        _ if is_in_progress(phase) => missing("which is not stored yet", html! {}),
+        _ if is_past_retention(job, now) => missing("whose retention is over", html! {}),
+        _ if !has_artifact(job, now) => missing("and none was stored", html! {}),
+        FileState::NotRead => missing(
+            "which was not read yet",
+            html! { "Reading it is a download, and the audit ledger records it." },
+        ),
+        FileState::Reading(progress) => reading(progress),
+        FileState::Failed(failure) => html::failure(failure),
+        FileState::Read(_) => html! {},
+    }
+}
+
+fn reading(progress: &Progress) -> Markup {
+    notice(
+        Level::Info,
+        "Reading the file…",
+        html! { (bytes(progress.position())) " so far." },
+    )
+}
+
+fn buttons(job: &CaptureJob, file_state: &FileState) -> Markup {
+    let button = |action, label: &str, is_primary| {
+        html! { button.primary[is_primary] formaction=(html::link(action, &job.name_any())) { (label) } }
+    };
+    let is_read = matches!(file_state, FileState::Read(_));
+    html! {
+        @if matches!(file_state, FileState::NotRead | FileState::Failed(_)) { (button("read", "Read the packets", true)) }
+        (button("download", "Download pcapng", is_read))
+        (button("manifest", "Download manifest", false))
+        @if is_read { (button("report", "Save report", false)) }
+    }
+}

@@ -1,0 +1,128 @@
+//! What was lost of a capture at each stage between the switch and the file.
+
+use maud::{Markup, html};
+use trawl_api::{CaptureJob, ConditionType, conditions};
+use trawl_artifact::annex::MirrorLoss;
+use trawl_artifact::manifest::{DiskPart, Manifest};
+use trawl_artifact::omission::{self, OmissionCause};
+use trawl_view::View;
+
+use crate::html::{self, Level, badge, number};
+
+/// The sum of the sensor's stages; never a plain zero while something is unknown.
+pub fn total(manifest: Option<&Manifest>) -> Markup {
+    let Some((manifest, lost)) = manifest.and_then(|manifest| Some((manifest, manifest.lost()?))) else {
+        return badge(Level::Unknown, "not known");
+    };
+    let is_measured = manifest
+        .loss_balance
+        .is_some_and(|balance| balance.lost_ring.and(balance.lost_nic).is_some());
+    match lost {
+        _ if shortfalls(manifest).next().is_some() => {
+            badge(Level::Warn, html! { "at least " (number(lost)) })
+        }
+        0 if !is_measured => badge(Level::Unknown, "0 where measured"),
+        _ if !is_measured => badge(Level::Bad, html! { "at least " (number(lost)) }),
+        _ => count(Some(lost)),
+    }
+}
+
+/// `manifest` is the file's manifest, if the file matches it.
+pub fn content(view: &View, manifest: Option<&Manifest>, job: Option<&CaptureJob>) -> Markup {
+    if manifest.is_none() && view.manifest().is_some() {
+        return html! { p { "Not known: the file differs from its manifest." } };
+    }
+    let switch = switch_loss(view, job);
+    let Some((manifest, balance)) = manifest.and_then(|manifest| Some((manifest, manifest.loss_balance?)))
+    else {
+        return html! { (html::fields(&view.loss_fields())) @if view.annex().is_none() { p { "Switch: " (switch.lost) " " (switch.meaning) } } };
+    };
+    let row = |stage, lost, words: &str| html! { tr { th scope="row" { (stage) } td { (lost) } td.prose.muted { (words) } } };
+    let history = Vec::from_iter(
+        ["overwritten or unreadable before the capture read them".into()]
+            .into_iter()
+            .chain(shortfalls(manifest)),
+    );
+    let lost_history = match history.len() {
+        1 => count(Some(balance.lost_history)),
+        _ => badge(Level::Warn, html! { "at least " (number(balance.lost_history)) }),
+    };
+    let rows = html! {
+        (row("Switch", switch.lost, &switch.meaning))
+        (row("NIC", count(balance.lost_nic), "of all traffic, before the filter"))
+        (row("Receive ring", count(balance.lost_ring), "of all traffic, before the filter"))
+        (row("History", lost_history, &history.join("; ")))
+        (row("Writing", count(manifest.lost_writing()), "matched, and did not reach the file"))
+    };
+    html! {
+        (html::table("counts", "Loss by stage", &["Stage", "Packets lost", "Meaning"], rows))
+        p.muted {
+            "Of " (number(balance.seen)) " packets, the filter left out " (number(balance.filtered)) " and matched " (number(balance.matched)) "; "
+            @if let Some(duplicates) = balance.duplicates { (number(duplicates)) " were duplicates; " }
+            (number(balance.written)) " were written."
+        }
+    }
+}
+
+fn shortfalls(manifest: &Manifest) -> impl Iterator<Item = String> {
+    let uncounted = manifest.omissions.iter().filter(|period| {
+        matches!(
+            period.cause,
+            OmissionCause::NotArchived | OmissionCause::SequenceGap
+        )
+    });
+    manifest
+        .disk
+        .iter()
+        .flat_map(DiskPart::shortfalls)
+        .chain(omission::describe(uncounted))
+}
+
+fn count(lost: Option<u64>) -> Markup {
+    match lost {
+        None => badge(Level::Unknown, "not measured"),
+        Some(0) => badge(Level::Good, "0"),
+        Some(lost) => badge(Level::Bad, number(lost)),
+    }
+}
+
+/// What the switch lost.
+struct SwitchLoss {
+    lost: Markup,
+    meaning: String,
+}
+
+/// Reads the annex, or else the condition `MirrorComplete` of the job.
+fn switch_loss(view: &View, job: Option<&CaptureJob>) -> SwitchLoss {
+    if let Some(annex) = view.annex() {
+        let lost = match &annex.mirror_loss {
+            MirrorLoss::Complete(_) => Some(0),
+            MirrorLoss::Oversubscribed(counts) => Some(counts.missing()),
+            MirrorLoss::NotMeasured { .. } => None,
+        };
+        return SwitchLoss {
+            lost: count(lost),
+            meaning: format!("{}; not signed", annex.mirror_loss),
+        };
+    }
+    let condition =
+        job.and_then(|job| conditions::find(&job.status.as_ref()?.conditions, ConditionType::MirrorComplete));
+    let Some(condition) = condition else {
+        return SwitchLoss {
+            lost: badge(Level::Unknown, "not known"),
+            meaning: "no annex with the counters of a PortMirror was read".into(),
+        };
+    };
+    let lost = match condition.status.as_str() {
+        "True" => count(Some(0)),
+        "False" => badge(Level::Bad, "some"),
+        _ => count(None),
+    };
+    SwitchLoss {
+        lost,
+        meaning: format!(
+            "{}; from the CaptureJob, because no annex was read",
+            condition.message
+        ),
+    }
+}

@@ -1,0 +1,48 @@
+//! The pages that search: Alerts, a host, a list of records, and one record. Each shows one answer of the gateway.
+
+pub mod alerts;
+pub mod form;
+pub mod host;
+mod observation;
+pub mod packets;
+pub mod record;
+pub mod records;
+mod references;
+#[cfg(test)]
+mod tests;
+mod timeline;
+
+use jiff::Timestamp;
+use maud::{Markup, PreEscaped, html};
+
+use crate::html::{self, Level, notice};
+use crate::search_form::SearchForm;
+use trawl_client::Failure;
+use trawl_client::search::describe::visible;
+
+/// Stands in place of an empty list. Whether the engine has all that happened is for the warnings to say.
+fn nothing_stored(what: &str) -> Markup {
+    html! { p.muted { "The search engine has no " (what) "." } }
+}
+
+/// An answer, below the time of its search and the warnings about what it lacks.
+pub fn answer(form: &SearchForm, warnings: &[String], content: &Markup, now: Timestamp) -> Markup {
+    let list = html! { ul { @for warning in warnings { li { (html::capitalized(warning)) "." } } } };
+    let page = html! {
+        p.muted {
+            "Searched at " (html::time(now)) ". This page does not update itself. "
+            a href=(form.link()) { "Search again" }
+        }
+        @if !warnings.is_empty() { (notice(Level::Warn, "This page may be incomplete.", list)) }
+        (content)
+    };
+    // HTML escaping keeps the characters that reorder or hide text. Replacing them in the whole page covers every field.
+    PreEscaped(visible(&page.0))
+}
+
+pub fn failed(form: &SearchForm, failure: &Failure) -> Markup {
+    html! {
+        (html::failure(failure))
+        p { "The search has no result, so this page says nothing about your traffic. " a href=(form.link()) { "Search again" } }
+    }
+}

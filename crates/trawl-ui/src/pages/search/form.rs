@@ -1,0 +1,98 @@
+//! The form of a search, with what the user has typed.
+
+use maud::{Markup, html};
+use trawl_events::details::ObservationType;
+use trawl_search::request::InvalidRequest;
+
+use super::observation::type_name;
+use crate::html::{Level, notice};
+use crate::search_form::{Input, SearchForm, SearchPage};
+
+const PERIODS: [(&str, &str); 7] = [
+    ("15m", "15 minutes"),
+    ("1h", "1 hour"),
+    ("6h", "6 hours"),
+    ("24h", "24 hours"),
+    ("7d", "7 days"),
+    ("30d", "30 days"),
+    ("365d", "1 year"),
+];
+const SEVERITIES: [(&str, &str); 6] = [
+    ("", "any"),
+    ("1", "1 (highest)"),
+    ("1,2", "1 and 2"),
+    ("2", "2"),
+    ("3", "3"),
+    ("4", "4"),
+];
+
+/// `taps` are offered, but other names are allowed: a deleted tap still has its records.
+pub fn content(form: &SearchForm, taps: &[String], invalid: Option<&InvalidRequest>) -> Markup {
+    html! {
+        form.card.filters role="search" action=(form.page.path()) {
+            @for input in form.page.inputs() {
+                @let is_invalid = invalid.is_some_and(|invalid| invalid.parameter == input.parameter());
+                div {
+                    label for=(input.parameter()) { (label(form.page, *input)) }
+                    (control(form, *input, is_invalid))
+                }
+            }
+            @if form.page.inputs().contains(&Input::Tap) { datalist #taps { @for tap in taps { option value=(tap) {} } } }
+            button.primary { "Search" }
+        }
+    }
+}
+
+pub fn problem(page: SearchPage, invalid: &InvalidRequest) -> Markup {
+    let input = page
+        .inputs()
+        .iter()
+        .find(|input| input.parameter() == invalid.parameter);
+    let name = input.map_or(invalid.parameter.as_str(), |input| label(page, *input));
+    let title = format!("{name}: {}.", invalid.problem);
+    html! { div #problem role="alert" { (notice(Level::Bad, &title, html! { "Nothing was searched." })) } }
+}
+
+fn label(page: SearchPage, input: Input) -> &'static str {
+    match input {
+        Input::Id => "Record ID",
+        Input::Period => "Period",
+        Input::Until => "Until (UTC)",
+        Input::Tap => "Tap",
+        Input::Type => "Type",
+        Input::Severity => "Severity",
+        Input::Rule => "Rule ID",
+        Input::Address if page == SearchPage::Host => "Address",
+        Input::Address => "Address or network",
+        Input::Peer => "Other end",
+        Input::Port => "Port",
+        Input::Name => "DNS or TLS name",
+        Input::CommunityId => "Community ID",
+    }
+}
+
+fn control(form: &SearchForm, input: Input, is_invalid: bool) -> Markup {
+    let (name, value) = (input.parameter(), form.get(input));
+    let types = ObservationType::ALL
+        .iter()
+        .map(|type_| (type_.as_str(), type_name(*type_)));
+    let choices = match input {
+        Input::Period => PERIODS.to_vec(),
+        Input::Severity => SEVERITIES.to_vec(),
+        Input::Type => [("", "any")].into_iter().chain(types).collect(),
+        _ => Vec::new(),
+    };
+    let (invalid, described_by) = (is_invalid.then_some("true"), is_invalid.then_some("problem"));
+    html! {
+        @if choices.is_empty() {
+            input id=(name) name=(name) value=(value) type="text" spellcheck="false" autocapitalize="none"
+                list=[(input == Input::Tap).then_some("taps")] placeholder=[(input == Input::Until).then_some("now")]
+                aria-invalid=[invalid] aria-describedby=[described_by];
+        } @else {
+            select id=(name) name=(name) aria-invalid=[invalid] aria-describedby=[described_by] {
+                @if choices.iter().all(|(choice, _)| *choice != value) { option value=(value) selected { (value) } }
+                @for (choice, text) in choices { option value=(choice) selected[choice == value] { (text) } }
+            }
+        }
+    }
+}

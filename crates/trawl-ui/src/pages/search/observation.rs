@@ -1,0 +1,144 @@
+//! Observations as rows of a table and as lists of fields, with their links.
+
+use std::net::IpAddr;
+
+use jiff::Timestamp;
+use maud::{Markup, html};
+use serde_json::Value;
+use trawl_events::Observation;
+use trawl_events::details::{Details, ObservationType};
+use trawl_events::observation::{Endpoint, Flow};
+
+use super::packets::presence;
+use crate::html::{self, Level, badge, number};
+use crate::search_form::{Input, SearchForm, SearchPage};
+use trawl_client::search::describe;
+use trawl_client::search::packets::PacketJudge;
+
+pub fn type_name(type_: ObservationType) -> &'static str {
+    match type_ {
+        ObservationType::Signature => "Alert",
+        ObservationType::Connection => "Connection",
+        ObservationType::Dns => "DNS",
+        ObservationType::Http => "HTTP",
+        ObservationType::Tls => "TLS",
+        ObservationType::Certificate => "Certificate",
+        ObservationType::File => "File",
+        ObservationType::Notice => "Notice",
+        ObservationType::Weird => "Weird",
+        ObservationType::ClusterFlow => "Cluster flow",
+        ObservationType::Log => "Log",
+    }
+}
+
+pub fn link(observation: &Observation) -> String {
+    SearchForm::new(SearchPage::Record)
+        .with(Input::Id, &observation.id)
+        .link()
+}
+
+pub fn severity(severity: u8) -> Markup {
+    html! { span.severity.{ "severity-" (severity.min(5)) } { (severity) } }
+}
+
+/// A link to the page of a host, for the period of `form`.
+pub fn host(address: IpAddr, form: &SearchForm) -> Markup {
+    html! { a href=(form.on(SearchPage::Host).with(Input::Address, address).link()) { (address) } }
+}
+
+pub fn endpoint(endpoint: Endpoint, form: &SearchForm) -> Markup {
+    let address = endpoint.ip.get();
+    html! {
+        @match endpoint.port {
+            Some(port) if address.is_ipv6() => { "[" (host(address, form)) "]:" (port.get()) }
+            Some(port) => { (host(address, form)) ":" (port.get()) }
+            None => (host(address, form)),
+        }
+    }
+}
+
+pub fn flow(flow: Option<&Flow>, form: &SearchForm) -> Markup {
+    html! {
+        @if let Some(flow) = flow {
+            @if let Some(protocol) = &flow.protocol { span.muted { (protocol.as_str()) } " " }
+            (endpoint(flow.source, form)) " → " (endpoint(flow.destination, form))
+        } @else {
+            span.muted { "no flow" }
+        }
+    }
+}
+
+/// A time in UTC, to the millisecond: the records of one connection are often within a second.
+pub fn precise_time(time: Timestamp) -> Markup {
+    html! { time datetime=(format!("{time:.3}")) { (time.strftime("%F %T%.3f")) } }
+}
+
+/// The type, with the severity of an alert.
+pub fn kind(observation: &Observation) -> Markup {
+    html! {
+        (type_name(observation.observation_type))
+        @if let Details::Signature(alert) = &observation.details { " " (severity(alert.severity.get())) }
+    }
+}
+
+/// What it says in one line, as a link to its page.
+pub fn summary(observation: &Observation) -> Markup {
+    let text = match &observation.details {
+        Details::Signature(alert) => alert.message.as_str().into(),
+        _ => describe::summary(observation),
+    };
+    html! {
+        a href=(link(observation)) { @if text.trim().is_empty() { "no details" } @else { (text) } }
+        @if observation.duplication.is_some() { small { (badge(Level::Unknown, "suspected duplicate")) } }
+    }
+}
+
+pub fn table(
+    label: &str,
+    observations: &[Observation],
+    judge: &PacketJudge<'_>,
+    form: &SearchForm,
+) -> Markup {
+    let stored = Vec::from_iter(observations.iter().map(|observation| judge.judge(observation)));
+    let has_events = stored.iter().any(Option::is_some);
+    let rows = html! {
+        @for (observation, stored) in observations.iter().zip(&stored) {
+            tr {
+                td { (precise_time(observation.event_time)) }
+                td { (kind(observation)) }
+                th.prose.wide scope="row" { (summary(observation)) }
+                td { (flow(observation.flow.as_ref(), form)) }
+                td { (observation.tap.name.as_str()) }
+                @if has_events { td { @if let Some(found) = stored { span title=(found.reason) { (presence(found.presence)) } } } }
+            }
+        }
+    };
+    let mut columns = vec!["Time (UTC)", "Type", "Record", "Flow", "Tap"];
+    columns.extend(has_events.then_some("Packets"));
+    html::table("", label, &columns, rows)
+}
+
+/// The fields of a JSON object as terms and definitions, except those in `shown`.
+pub fn fields(object: &Value, shown: &[&str]) -> Markup {
+    let fields = object.as_object().into_iter().flatten();
+    html! {
+        @for (name, value) in fields.filter(|(name, _)| !shown.contains(&name.as_str())) {
+            @match value {
+                Value::Object(_) => (self::fields(value, &[])),
+                Value::Array(items) if items.is_empty() => {}
+                Value::Array(items) => { dt { (name) } @for item in items { dd { (scalar(name, item)) } } }
+                _ => { dt { (name) } dd { (scalar(name, value)) } }
+            }
+        }
+    }
+}
+
+fn scalar(name: &str, value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        Value::Number(count) if count.is_u64() && (name.ends_with("bytes") || name.ends_with("packets")) => {
+            number(count)
+        }
+        other => other.to_string(),
+    }
+}

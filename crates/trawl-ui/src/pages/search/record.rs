@@ -1,0 +1,188 @@
+//! The page of one record: what it says, its flow, the records that belong to it, and the decision of the policies.
+
+use jiff::{SignedDuration, Timestamp};
+use maud::{Markup, html};
+use serde_json::json;
+use trawl_events::Observation;
+use trawl_events::details::{Details, ObservationType, Signature};
+use trawl_events::observation::SourceKind;
+use trawl_search::answer::{Context, Decision, Join};
+use trawl_search::join::shift;
+
+use super::packets::Packets;
+use super::{nothing_stored, observation, references};
+use crate::html::{self, Level, badge, notice, number, section};
+use crate::search_form::{Input, SearchForm, SearchPage};
+use trawl_client::search::describe::visible;
+
+const HALF_DAY: SignedDuration = SignedDuration::from_hours(12);
+
+pub fn title(record: &Observation) -> String {
+    let type_ = observation::type_name(record.observation_type);
+    match (&record.details, &record.flow) {
+        (Details::Signature(alert), _) => format!("{type_}: {}", visible(alert.message.as_str())),
+        (_, Some(flow)) => format!("{type_}: {} → {}", flow.source, flow.destination),
+        _ => type_.into(),
+    }
+}
+
+pub fn content(context: &Context, packets: &Packets<'_>, now: Timestamp) -> Markup {
+    let record = &context.observation;
+    let period = period_with(record.event_time, now);
+    let is_event = matches!(record.details, Details::Signature(_) | Details::ClusterFlow(_));
+    html! {
+        div.columns {
+            @match &record.details {
+                Details::Signature(alert) => (section("Rule", rule(alert, &period))),
+                details => (section("Details", html! { dl.long { (observation::fields(&json!(details), &[])) } })),
+            }
+            (section("Flow", flow(record, &period)))
+        }
+        (section("Packets", packets.content(context)))
+        @if record.flow.is_some() { (section("Related records", related(context, &period))) }
+        @if is_event { (section("Decision of the policies", decision(context.decision.as_ref()))) }
+    }
+}
+
+/// The day that links from this page search: the last one, or the one around an older record.
+fn period_with(time: Timestamp, now: Timestamp) -> SearchForm {
+    let (form, end) = (SearchForm::new(SearchPage::Records), shift(time, HALF_DAY));
+    match Timestamp::from_second(end.as_second()) {
+        Ok(end) if end < now => form.until(end),
+        _ => form,
+    }
+}
+
+fn rule(alert: &Signature, period: &SearchForm) -> Markup {
+    const SHOWN: [&str; 7] = [
+        "rule_id",
+        "revision",
+        "severity",
+        "category",
+        "message",
+        "references",
+        "metadata",
+    ];
+    let alerts = period.on(SearchPage::Alerts).with(Input::Rule, alert.rule_id);
+    html! {
+        dl.long {
+            dt { "Rule" }
+            dd { (alert.rule_id) @if let Some(revision) = alert.revision { ", revision " (revision) } " · " a href=(alerts.link()) { "Alerts of this rule" } }
+            dt { "Severity" } dd { (observation::severity(alert.severity.get())) }
+            @if !alert.category.as_str().is_empty() { dt { "Category" } dd { (alert.category.as_str()) } }
+            dt { "References" }
+            @for reference in alert.references.iter().flatten() { dd { (references::render(reference.as_str())) } }
+            @if alert.references.as_ref().is_none_or(Vec::is_empty) { dd.muted { "none in this alert" } }
+            (observation::fields(&json!(alert.metadata), &[]))
+        }
+        @let rest = observation::fields(&json!(alert), &SHOWN);
+        @if !rest.0.is_empty() { details { summary { "Other fields of the alert" } dl.long { (rest) } } }
+    }
+}
+
+fn flow(record: &Observation, period: &SearchForm) -> Markup {
+    html! {
+        dl {
+            dt { "Time" } dd { (observation::precise_time(record.event_time)) " UTC" }
+            @if let Some(flow) = &record.flow {
+                dt { "Source" } dd { (observation::endpoint(flow.source, period)) }
+                dt { "Destination" } dd { (observation::endpoint(flow.destination, period)) }
+                @if let Some(protocol) = &flow.protocol { dt { "Protocol" } dd { (protocol.as_str()) } }
+                @if let Some(vlan) = flow.vlan { dt { "VLAN" } dd { (vlan) } }
+                @if let Some(id) = &flow.community_id {
+                    dt { "Community ID" } dd { a href=(period.clone().with(Input::CommunityId, id.as_str()).link()) { code { (id.as_str()) } } }
+                }
+                @if let Some(uid) = &flow.zeek_uid { dt { "Zeek UID" } dd { code { (uid.as_str()) } } }
+            }
+            @if let Some(name) = trawl_search::row::host_name(&record.details).filter(|name| !name.trim().is_empty()) {
+                dt { "Name" } dd { a href=(period.clone().with(Input::Name, name).link()) { (name) } }
+            }
+            dt { "Seen by" }
+            dd {
+                (format!("{:?}", record.source.kind)) " on " (record.target.node.as_str())
+                @let tap = record.tap.name.as_str();
+                @if !tap.is_empty() { ", tap " a href=(html::link("tap", tap)) { (tap) } }
+                @if record.duplication.is_some() { " " (badge(Level::Unknown, "suspected duplicate")) }
+            }
+            dt { "Record ID" } dd { code { (record.id) } }
+        }
+    }
+}
+
+fn join(join: Join) -> Markup {
+    match join {
+        Join::Exact => badge(Level::Good, "exact"),
+        Join::Approximate => badge(Level::Unknown, "approximate"),
+    }
+}
+
+fn related(context: &Context, period: &SearchForm) -> Markup {
+    let records = context.related.iter().map(|related| &related.observation);
+    let mut records = records.chain([&context.observation]);
+    let has_ended = records.any(|record| record.observation_type == ObservationType::Connection);
+    let rows = html! {
+        @for related in &context.related {
+            @let record = &related.observation;
+            tr {
+                td { (observation::precise_time(record.event_time)) }
+                td { (observation::kind(record)) }
+                th.prose.wide scope="row" { (observation::summary(record)) }
+                td { (observation::flow(record.flow.as_ref(), period)) }
+                td { (join(related.join)) }
+            }
+        }
+    };
+    html! {
+        @if !has_ended && context.observation.source.kind != SourceKind::Hubble {
+            (notice(Level::Unknown, "The connection may not have ended yet.", html! {
+                "No record of it is stored. Zeek writes one after its end, if the tap runs Zeek."
+            }))
+        }
+        @if context.truncated {
+            (notice(Level::Warn, "This list was cut.", html! { "The flow has more records than these, which are the nearest in time." }))
+        }
+        @if context.related.is_empty() {
+            (nothing_stored("other record of this flow"))
+        } @else {
+            (html::table("", "Related records", &["Time (UTC)", "Type", "Record", "Flow", "Match"], rows))
+            small {
+                "An exact match has the community ID or the Zeek UID of this connection; an approximate one agrees only in addresses and time, "
+                "so it may belong to another connection."
+            }
+        }
+    }
+}
+
+fn decision(decision: Option<&Decision>) -> Markup {
+    let Some(decision) = decision else {
+        let details = html! { "That does not mean that no policy matched: the decision may be on its way, or was not stored." };
+        return notice(Level::Unknown, "No decision is stored.", details);
+    };
+    let rows = html! {
+        @for outcome in &decision.outcomes {
+            @let level = match outcome.outcome.as_str() {
+                "Created" | "Duplicate" => Level::Good,
+                "RateLimited" | "Cooldown" | "Disarmed" => Level::Warn,
+                "Failed" => Level::Bad,
+                _ => Level::Info,
+            };
+            tr {
+                th scope="row" { (outcome.policy.as_str()) }
+                td { (badge(level, outcome.outcome.as_str())) }
+                td.prose.wide { (outcome.message.as_str()) }
+                td { @if let Some(name) = &outcome.capture { a href=(html::link("capture", name.as_str())) { (name.as_str()) } } @else { span.muted { "none" } } }
+            }
+        }
+    };
+    html! {
+        @if decision.outcomes.is_empty() {
+            p { "No policy matched." }
+        } @else {
+            (html::table("", "Decisions", &["Policy", "Outcome", "Why", "Capture"], rows))
+        }
+        small {
+            "Decided at " (html::time(decision.decided_at)) "."
+            @if decision.not_matched > 0 { " Other policies that looked at it and did not match: " (number(decision.not_matched)) "." }
+        }
+    }
+}

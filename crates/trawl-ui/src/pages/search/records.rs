@@ -1,0 +1,38 @@
+//! A plain list of the records that match a search.
+
+use jiff::SignedDuration;
+use maud::{Markup, html};
+use trawl_search::answer::Records;
+use trawl_search::join::shift;
+
+use super::{nothing_stored, observation};
+use crate::html::{Level, notice, number, section};
+use crate::search_form::SearchForm;
+use trawl_client::search::packets::PacketJudge;
+
+pub fn content(records: &Records, judge: &PacketJudge<'_>, form: &SearchForm) -> Markup {
+    let count = number(records.observations.len());
+    let title = match records.observations.len() {
+        _ if records.truncated => format!("The newest {count} records"),
+        0 => "No stored record matches".into(),
+        1 => "1 record".into(),
+        _ => format!("{count} records"),
+    };
+    let content = html! {
+        @if records.truncated {
+            (notice(Level::Warn, "This list was cut.", html! {
+                "More records match. "
+                @if let Some(oldest) = records.observations.last() {
+                    // The end of a period is not part of it, and other records can have the time of the last row.
+                    a href=(form.clone().until(shift(oldest.event_time, SignedDuration::from_nanos(1))).link()) { "Older records" }
+                }
+            }))
+        }
+        @if records.observations.is_empty() {
+            (nothing_stored("record for this search"))
+        } @else {
+            (observation::table("Records", &records.observations, judge, form))
+        }
+    };
+    section(&title, content)
+}

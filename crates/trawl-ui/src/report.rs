@@ -1,0 +1,96 @@
+//! `trawlctl capture report`: the page of a capture as one file.
+
+use std::path::Path;
+
+use jiff::Timestamp;
+use trawl_api::CaptureJob;
+use trawl_view::View;
+
+use super::download::Downloader;
+use super::ledger::{Ledger, RecordFilter, Records};
+use super::pages::evidence::{self, Evidence};
+use super::pages::report;
+use trawl_client::cli::{ClusterArgs, ReportArgs};
+use trawl_client::connect::Cluster;
+use trawl_client::download::{refuse_existing, write_new};
+use trawl_client::progress::Progress;
+use trawl_client::{Failure, output, resource, trust, view};
+
+/// Writes the report. A damaged file gets one that says so, and is a failure all the same.
+pub async fn run(cluster_args: &ClusterArgs, args: ReportArgs) -> Result<(), Failure> {
+    args.tunnel_ports.configure();
+    refuse_existing("--output", &args.output)?;
+    let ledger = Ledger::open(&args.ledger)?;
+    let is_file = args.capture.contains('/') || view::is_capture_name(Path::new(&args.capture));
+    let (job, view) = match is_file {
+        true => (None, read_file(cluster_args, &args).await?),
+        false => download(cluster_args, &args)
+            .await
+            .map(|(job, view)| (Some(job), view))?,
+    };
+    write_new(
+        &args.output,
+        render(job.as_ref(), &view, &ledger).await?.as_bytes(),
+    )?;
+    let result = evidence::check(job.as_ref(), &view);
+    let checked = match view.signature() {
+        _ if result.is_err() => "VERIFICATION FAILED".into(),
+        Some(check) => check.to_string(),
+        None => "no manifest, so nothing was compared".into(),
+    };
+    output::line(&format!(
+        "{}: report on sha256 {}; {checked}",
+        args.output.display(),
+        view.measured().sha256
+    ))?;
+    result
+}
+
+/// The report, with the records that the ledger has now. Fails if they cannot be read.
+pub(super) async fn render(
+    job: Option<&CaptureJob>,
+    view: &View,
+    ledger: &Ledger,
+) -> Result<String, Failure> {
+    let filter = job
+        .map(RecordFilter::of_job)
+        .or_else(|| view.manifest().map(RecordFilter::of_manifest));
+    let records = ledger.clone().read(filter, None).await;
+    if let Records::Failed(failure, _) = records {
+        return Err(failure);
+    }
+    let evidence = Evidence {
+        job,
+        view: Some(view),
+        records: &records,
+        now: Timestamp::now(),
+    };
+    Ok(report::document(&evidence, view).0)
+}
+
+async fn read_file(cluster_args: &ClusterArgs, args: &ReportArgs) -> Result<View, Failure> {
+    let (file, trust) = (Path::new(&args.capture), &args.gateway.trust);
+    let manifest = view::find_manifest(file, args.manifest.as_deref());
+    let keys = match manifest {
+        Some(_) => trust::trusted_keys(trust, Cluster::load(cluster_args).ok().as_ref()).await?,
+        None => trust::parse_keys(&trust.manifest_key)?,
+    };
+    view::read(file, manifest, keys.as_ref(), &Progress::bytes("reading"))
+}
+
+async fn download(cluster_args: &ClusterArgs, args: &ReportArgs) -> Result<(CaptureJob, View), Failure> {
+    let name = &args.capture;
+    if args.manifest.is_some() {
+        return Err(
+            Failure::usage(format!("--manifest: {name} is the name of a capture"))
+                .hint(format!("write a file as ./{name}")),
+        );
+    }
+    let cluster = Cluster::load(cluster_args)?;
+    let downloader = Downloader::new(args.gateway.clone())?;
+    let job = resource::get(&cluster.client().await?, &cluster.namespace, name).await?;
+    let view = downloader
+        .view(&cluster, &job, &Progress::bytes("downloading"))
+        .await?;
+    Ok((job, view))
+}

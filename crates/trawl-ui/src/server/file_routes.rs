@@ -1,0 +1,49 @@
+//! The routes of `trawlctl ui FILE`.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::State;
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::get;
+use http::{HeaderMap, StatusCode};
+use jiff::Timestamp;
+
+use super::{attachment, live, respond};
+use crate::download::FileState;
+use crate::file::CaptureFile;
+use crate::html::{self, Page};
+use crate::pages::capture;
+use crate::report;
+
+pub fn file_routes(file: CaptureFile) -> Router {
+    Router::new()
+        .route("/", get(page))
+        .route("/report", get(save_report))
+        .with_state(Arc::new(file))
+}
+
+async fn page(State(file): State<Arc<CaptureFile>>, headers: HeaderMap) -> Response {
+    live(&headers, move || render(file.clone())).await
+}
+
+async fn render(file: Arc<CaptureFile>) -> Page {
+    let (file_state, records) = file.content().await;
+    Page::new(
+        file.name(),
+        capture::of_file(&file_state, &records, Timestamp::now()),
+    )
+}
+
+async fn save_report(State(file): State<Arc<CaptureFile>>) -> Response {
+    let (FileState::Read(view), _) = file.content().await else {
+        return Redirect::to(".").into_response();
+    };
+    match report::render(None, &view, &file.ledger).await {
+        Ok(report) => attachment(&format!("{}.html", file.name()), report),
+        Err(failure) => respond(
+            &Page::new("No report", html::failure(&failure)).with_status(StatusCode::BAD_GATEWAY),
+            false,
+        ),
+    }
+}

@@ -1,0 +1,276 @@
+//! The routes that search. Each view of a page is one request to the gateway and one record in the ledger, so these
+//! pages are not live.
+
+use axum::Router;
+use axum::extract::{Query, State};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, get, post};
+use http::{HeaderMap, StatusCode};
+use jiff::Timestamp;
+use kube::ResourceExt;
+use maud::{Markup, html};
+use serde::Deserialize;
+use trawl_api::NetworkTap;
+use trawl_events::details::ObservationType;
+use trawl_search::answer::{Coverage, PacketIndex};
+use trawl_search::filter::Id;
+use trawl_search::{Filter, Request};
+
+use super::cluster_routes::{AppState, page, to_capture};
+use super::respond;
+use crate::cluster::LiveCluster;
+use crate::cut;
+use crate::html::{Level, Page, Tab, notice};
+use crate::pages::search::packets::{self, Packets};
+use crate::pages::search::{self, alerts, form, host, record, records};
+use crate::search_form::{Input, SearchForm, SearchPage};
+use trawl_client::Failure;
+use trawl_client::cli::PacketSource;
+use trawl_client::search::completeness::{self, SearchOutcome};
+use trawl_client::search::packets::{Captures, PacketJudge};
+
+/// The answer to a search, as a page shows it.
+struct PageAnswer {
+    /// In place of the title of the page.
+    title: Option<String>,
+    /// What was searched, for the warnings.
+    filter: Filter,
+    coverage: Coverage,
+    is_empty: bool,
+    content: Markup,
+}
+
+#[derive(Deserialize)]
+struct CutQuery {
+    id: String,
+    nonce: u32,
+    source: Option<PacketSource>,
+}
+
+/// The taps and captures in the caches, where they are complete.
+struct CachedState {
+    taps: Option<Vec<NetworkTap>>,
+    captures: Option<Captures>,
+}
+
+impl CachedState {
+    fn of(cluster: &LiveCluster) -> Self {
+        let captures = cluster
+            .captures
+            .snapshot()
+            .ok()
+            .filter(|all| all.total_while_loading.is_none());
+        Self {
+            taps: cluster.tap_objects().ok(),
+            captures: captures.map(|all| {
+                all.items
+                    .iter()
+                    .map(|row| (row.name.clone(), row.state))
+                    .collect()
+            }),
+        }
+    }
+
+    fn judge<'a>(&'a self, index: &'a PacketIndex, now: Timestamp) -> PacketJudge<'a> {
+        PacketJudge {
+            index,
+            taps: self.taps.as_deref(),
+            captures: self.captures.as_ref(),
+            now,
+        }
+    }
+}
+
+pub fn routes() -> Router<AppState> {
+    Router::new()
+        .route("/alerts", search_route(SearchPage::Alerts))
+        .route("/host", search_route(SearchPage::Host))
+        .route("/records", search_route(SearchPage::Records))
+        .route("/record", search_route(SearchPage::Record))
+        .route("/cut", post(cut))
+}
+
+fn search_route(shown: SearchPage) -> MethodRouter<AppState> {
+    let handler = async move |State(cluster): State<AppState>, Query(parameters), headers: HeaderMap| {
+        // A browser that loads a page ahead of a click would put a search into the ledger that nobody made.
+        if headers.contains_key("sec-purpose") {
+            return (StatusCode::SERVICE_UNAVAILABLE, "Searches are not prefetched.\n").into_response();
+        }
+        cluster.wait_until_loaded().await;
+        let form = SearchForm::from_parameters(shown, parameters);
+        respond(&search_page(&cluster, &form).await, false)
+    };
+    get(handler)
+}
+
+async fn search_page(cluster: &LiveCluster, form: &SearchForm) -> Page {
+    let (now, taps) = (Timestamp::now(), cluster.tap_objects().ok());
+    let request = form.request(now);
+    let (tab, mut title) = match (form.page, &request) {
+        (_, Ok(Request::Host { address, .. })) => (Tab::Records, format!("Host {address}")),
+        (SearchPage::Alerts, _) => (Tab::Alerts, "Alerts".into()),
+        (SearchPage::Host, _) => (Tab::Records, "Host".into()),
+        (SearchPage::Records, _) => (Tab::Records, "Records".into()),
+        (SearchPage::Record, _) => (Tab::Records, "Record".into()),
+    };
+    let (status, content) = match &request {
+        Err(invalid) => (StatusCode::BAD_REQUEST, form::problem(form.page, invalid)),
+        Ok(request) => match find(cluster, request, form, now).await {
+            Err(failure) => (StatusCode::BAD_GATEWAY, search::failed(form, &failure)),
+            Ok(None) => {
+                let details = html! { "It may be older than the retention, or not stored yet." };
+                (
+                    StatusCode::NOT_FOUND,
+                    notice(
+                        Level::Unknown,
+                        "The search engine has no record with this ID.",
+                        details,
+                    ),
+                )
+            }
+            Ok(Some(found)) => {
+                let warnings = completeness::warnings(&SearchOutcome {
+                    filter: &found.filter,
+                    coverage: &found.coverage,
+                    taps: taps.as_deref(),
+                    is_empty: found.is_empty,
+                    now,
+                });
+                title = found.title.unwrap_or(title);
+                (
+                    StatusCode::OK,
+                    search::answer(form, &warnings, &found.content, now),
+                )
+            }
+        },
+    };
+    let tap_names = Vec::from_iter(taps.iter().flatten().map(ResourceExt::name_any));
+    let content = html! {
+        @if form.page != SearchPage::Record || status != StatusCode::OK {
+            (form::content(form, &tap_names, request.as_ref().err()))
+        }
+        (content)
+    };
+    page(cluster, tab, title, content).with_status(status)
+}
+
+/// `None` when no record has the ID.
+async fn find(
+    cluster: &LiveCluster,
+    request: &Request,
+    form: &SearchForm,
+    now: Timestamp,
+) -> Result<Option<PageAnswer>, Failure> {
+    Ok(Some(match request.clone() {
+        Request::Alerts { filter } => {
+            let mut summary = cluster
+                .search(async |client| client.alerts(&filter).await)
+                .await?;
+            let filter = Filter {
+                types: vec![ObservationType::Signature],
+                ..filter
+            };
+            let (cached, coverage, is_empty) = (
+                CachedState::of(cluster),
+                summary.coverage.clone(),
+                summary.total == 0,
+            );
+            summary.coverage.blind_periods = completeness::blind_periods(&SearchOutcome {
+                filter: &filter,
+                coverage: &coverage,
+                taps: cached.taps.as_deref(),
+                is_empty,
+                now,
+            });
+            PageAnswer {
+                title: None,
+                content: alerts::content(&summary, &cached.judge(&summary.packets, now), form),
+                is_empty,
+                coverage,
+                filter,
+            }
+        }
+        Request::Records { filter, limit } => {
+            let found = cluster
+                .search(async |client| client.records(&filter, limit).await)
+                .await?;
+            PageAnswer {
+                title: None,
+                content: records::content(&found, &CachedState::of(cluster).judge(&found.packets, now), form),
+                is_empty: found.observations.is_empty(),
+                coverage: found.coverage,
+                filter,
+            }
+        }
+        Request::Host {
+            address,
+            since,
+            until,
+        } => {
+            let summary = cluster
+                .search(async |client| client.host(address, since, until).await)
+                .await?;
+            PageAnswer {
+                title: None,
+                content: host::content(
+                    &summary,
+                    &CachedState::of(cluster).judge(&summary.packets, now),
+                    form,
+                ),
+                is_empty: summary.connections.items.is_empty() && summary.alerts.items.is_empty(),
+                coverage: summary.coverage,
+                filter: Filter {
+                    since,
+                    until,
+                    types: vec![ObservationType::Connection, ObservationType::Signature],
+                    ..Filter::default()
+                },
+            }
+        }
+        Request::Context { id } => return find_record(cluster, id, now).await,
+        Request::Follow { .. } => return Err(Failure::new("no page follows a search")),
+    }))
+}
+
+async fn find_record(cluster: &LiveCluster, id: Id, now: Timestamp) -> Result<Option<PageAnswer>, Failure> {
+    let (context, may_create) = tokio::join!(
+        cluster.search(async |client| client.context(id).await),
+        cut::may_create(&cluster.connection)
+    );
+    let Some(context) = context? else {
+        return Ok(None);
+    };
+    let packets = Packets {
+        stored: CachedState::of(cluster)
+            .judge(&context.packets, now)
+            .judge(&context.observation),
+        captures: &cluster.captures.snapshot(),
+        plan: &cut::plan(cluster, &context, None, Timestamp::now()),
+        may_create,
+        nonce: getrandom::u32().unwrap_or(now.subsec_nanosecond().unsigned_abs()),
+    };
+    Ok(Some(PageAnswer {
+        title: Some(record::title(&context.observation)),
+        content: record::content(&context, &packets, now),
+        filter: completeness::scope_of(&context),
+        is_empty: false,
+        coverage: context.coverage,
+    }))
+}
+
+async fn cut(State(cluster): State<AppState>, Query(query): Query<CutQuery>) -> Response {
+    cluster.wait_until_loaded().await;
+    let created = match query.id.parse() {
+        Ok(id) => cut::create(&cluster, id, query.nonce, query.source).await,
+        Err(error) => Err(Failure::new(format!("id: {error}"))),
+    };
+    let page = match created {
+        Ok(name) => return to_capture(&name),
+        Err(failure) => {
+            let record = SearchForm::new(SearchPage::Record).with(Input::Id, query.id);
+            let content = packets::not_created(&record.link(), &failure);
+            page(&cluster, Tab::Captures, "No capture", content).with_status(StatusCode::UNPROCESSABLE_ENTITY)
+        }
+    };
+    respond(&page, false)
+}

@@ -1,0 +1,95 @@
+//! Prints the alerts in Suricata's eve.json, and keeps its last counters.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+
+use jiff::Timestamp;
+use serde_json::Value;
+use trawl_events::details::Details;
+use trawl_events::{AddresslessAlert, Format, Normalized, Normalizer, Observation, Origin, Statistics};
+use trawl_view::table::{self, or_dash};
+
+use trawl_client::search::describe::visible;
+use trawl_client::search::json_line;
+use trawl_client::{Failure, output};
+
+/// A table is held in memory to align its columns.
+pub const MAX_ROWS: usize = 1000;
+const COLUMNS: [&str; 5] = ["TIME", "SEVERITY", "RULE", "FLOW", "MESSAGE"];
+
+#[derive(Debug, Default)]
+pub struct AlertTotals {
+    /// Also those that are not listed.
+    pub alerts: u64,
+    /// Alerts beyond the rows of the table.
+    pub omitted: u64,
+    /// Alerts that are no valid observations, such as those of priority 0, by rule and cause.
+    pub unlisted: BTreeMap<String, u64>,
+    pub statistics: Statistics,
+    /// The object `stats` of the last record, for the counters that a sensor does not use.
+    counters: Value,
+}
+
+impl AlertTotals {
+    /// The counter at a path such as `/decoder/pkts`.
+    pub fn counter(&self, path: &str) -> Option<u64> {
+        self.counters.pointer(path)?.as_u64()
+    }
+}
+
+pub fn list(eve: File, origin: Origin, is_json: bool) -> Result<AlertTotals, Failure> {
+    let (mut normalizer, mut totals, mut rows) =
+        (Normalizer::new(origin), AlertTotals::default(), Vec::new());
+    let now = Timestamp::now();
+    for line in BufReader::new(eve).split(b'\n') {
+        let line = line.map_err(|error| Failure::new(format!("cannot read Suricata's alerts: {error}")))?;
+        let record = || serde_json::from_slice::<Value>(&line).unwrap_or_default();
+        match normalizer.normalize(&mut Format::Eve, &line, now) {
+            Ok(Normalized::Observation(alert)) => {
+                totals.alerts += 1;
+                if is_json {
+                    output::line(&json_line(&alert))?;
+                } else if rows.len() < MAX_ROWS {
+                    rows.extend(row(&alert));
+                } else {
+                    totals.omitted += 1;
+                }
+            }
+            Ok(Normalized::Statistics(statistics)) => {
+                (totals.statistics, totals.counters) = (statistics, record()["stats"].take());
+            }
+            Ok(_) => {}
+            Err(rejection) => {
+                let alert = &record()["alert"];
+                if let Some(rule) = alert["signature_id"].as_u64() {
+                    let message = alert["signature"].as_str().unwrap_or_default();
+                    totals.alerts += 1;
+                    *totals
+                        .unlisted
+                        .entry(format!("rule {rule} ({message}): {rejection}"))
+                        .or_default() += 1;
+                }
+            }
+        }
+    }
+    if !rows.is_empty() {
+        output::line(&table::render(&COLUMNS, &rows))?;
+    }
+    Ok(totals)
+}
+
+fn row(observation: &Observation) -> Option<Vec<String>> {
+    let (severity, rule_id, message) = match &observation.details {
+        Details::Signature(alert) => (alert.severity, alert.rule_id, alert.message.clone()),
+        _ => AddresslessAlert::of(observation)
+            .map(|alert| (alert.severity, alert.signature_id, alert.signature))?,
+    };
+    Some(vec![
+        format!("{:.3}", observation.event_time),
+        severity.get().to_string(),
+        rule_id.to_string(),
+        visible(&or_dash(observation.flow.as_ref())),
+        visible(message.as_str()),
+    ])
+}

@@ -1,0 +1,152 @@
+//! Finds and counts the rules of an analysis, and repairs files that Suricata would misread without a word.
+
+use std::collections::HashSet;
+use std::fs;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use super::unreadable;
+use trawl_client::Failure;
+use trawl_client::policy::log_text;
+use trawl_client::search::describe::visible;
+
+/// Several times the largest public rule set.
+const MAX_FILE_BYTES: u64 = 512 << 20;
+
+pub struct RuleFile {
+    /// As the user named it.
+    pub name: String,
+    /// What Suricata is told to load: the file itself, so that it finds the datasets beside it, or the name of `copy`.
+    pub path: PathBuf,
+    /// The text to load from the working directory, when Suricata cannot read the file itself.
+    pub copy: Option<Vec<u8>>,
+    pub rules: u64,
+    /// What would keep a sensor from loading the file as it is.
+    pub flaw: Option<&'static str>,
+}
+
+/// Reads files, and the `*.rules` at any depth of directories. Fails if they hold no rule.
+pub fn load(paths: &[PathBuf]) -> Result<Vec<RuleFile>, Failure> {
+    let (mut found, mut visited) = (Vec::new(), HashSet::new());
+    for path in paths {
+        if collect(path, &mut visited, &mut found)? == 0 {
+            return Err(unreadable(path.display(), "the directory has no file *.rules"));
+        }
+    }
+    let read = |(number, path): (usize, &PathBuf)| {
+        read(number, path).map_err(|error| unreadable(path.display(), error))
+    };
+    let files: Vec<RuleFile> = found.iter().enumerate().map(read).collect::<Result<_, _>>()?;
+    if files.iter().all(|file| file.rules == 0) {
+        let names = Vec::from_iter(paths.iter().map(|path| path.to_string_lossy())).join(", ");
+        return Err(Failure::usage(visible(&format!("there is no rule in {names}")))
+            .hint("lines that begin with # are comments"));
+    }
+    Ok(files)
+}
+
+/// Adds each file once, because Suricata rejects a rule that it has already. Returns 0 for a directory without rules.
+fn collect(path: &Path, visited: &mut HashSet<PathBuf>, found: &mut Vec<PathBuf>) -> Result<usize, Failure> {
+    if !visited.insert(path.canonicalize().unwrap_or_else(|_| path.into())) {
+        return Ok(1);
+    }
+    if !path.is_dir() {
+        found.push(path.into());
+        return Ok(1);
+    }
+    let entries = fs::read_dir(path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    let mut entries: Vec<PathBuf> = entries.map_err(|error| unreadable(path.display(), error))?;
+    entries.retain(|entry| entry.is_dir() || entry.extension().is_some_and(|end| end == "rules"));
+    entries.sort();
+    entries.iter().map(|entry| collect(entry, visited, found)).sum()
+}
+
+fn read(number: usize, path: &Path) -> io::Result<RuleFile> {
+    let stored = read_bounded(fs::File::open(path)?)?;
+    let decoded = read_bounded(log_text::open(&stored[..])?)?;
+    if decoded.contains(&0) {
+        return Err(io::Error::other("it is not text; unpack an archive first"));
+    }
+    let mut text = Text::of(&decoded);
+    if decoded != stored {
+        text.flaw = Some("is compressed, is UTF-16, or begins with a byte order mark");
+    }
+    // Suricata takes the name of a file for a pattern, and could not read a pipe a second time.
+    let is_literal = |name: &str| name.chars().all(|c| c.is_alphanumeric() || " /._-+@".contains(c));
+    let own = path.canonicalize().ok().filter(|own| {
+        text.flaw.is_none()
+            && own.is_file()
+            && own.to_str().is_some_and(is_literal)
+            && !own.starts_with("/dev/fd")
+    });
+    Ok(RuleFile {
+        name: path.display().to_string(),
+        copy: own.is_none().then_some(text.repaired),
+        path: own.unwrap_or_else(|| format!("./{number}.rules").into()),
+        rules: text.rules,
+        flaw: text.flaw,
+    })
+}
+
+fn read_bounded(reader: impl Read) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    match reader.take(MAX_FILE_BYTES).read_to_end(&mut bytes)? as u64 {
+        MAX_FILE_BYTES => Err(io::Error::other("it is 512 MiB or larger")),
+        _ => Ok(bytes),
+    }
+}
+
+/// The text of a file as Suricata needs it, with the same line numbers.
+#[derive(Default)]
+struct Text {
+    repaired: Vec<u8>,
+    rules: u64,
+    flaw: Option<&'static str>,
+}
+
+impl Text {
+    fn of(bytes: &[u8]) -> Self {
+        let (mut text, mut is_continued, mut line_end) = (Self::default(), false, b'\n');
+        if bytes.contains(&b'\r') && !bytes.contains(&b'\n') {
+            (line_end, text.flaw) = (b'\r', Some("ends its lines with CR alone"));
+        }
+        for mut line in bytes.split(|byte| *byte == line_end) {
+            let trimmed = line.trim_ascii();
+            let is_comment = trimmed.starts_with(b"#");
+            if !is_continued && !is_comment && !trimmed.is_empty() {
+                text.rules += 1;
+                if line[0].is_ascii_whitespace() {
+                    (line, text.flaw) = (
+                        trimmed,
+                        Some("has indented rules, which Suricata takes for comments"),
+                    );
+                }
+            }
+            is_continued = (is_continued || !is_comment) && trimmed.ends_with(b"\\");
+            text.repaired.extend_from_slice(line);
+            text.repaired.push(b'\n');
+        }
+        text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rule_over_several_lines_counts_once_and_keeps_its_blanks() {
+        let text = Text::of(b"# a \\\nalert \\\r\n  (b)\n\n  # c\nalert d");
+        assert_eq!((text.rules, text.flaw), (2, None));
+        assert_eq!(text.repaired, b"# a \\\nalert \\\r\n  (b)\n\n  # c\nalert d\n");
+    }
+
+    #[test]
+    fn indented_rules_and_old_line_ends_are_repaired() {
+        for bytes in [&b"#\n\talert a"[..], b"#\ralert a"] {
+            let text = Text::of(bytes);
+            assert_eq!((text.rules, &text.repaired[..]), (1, &b"#\nalert a\n"[..]));
+            assert!(text.flaw.is_some());
+        }
+    }
+}

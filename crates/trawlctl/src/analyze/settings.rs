@@ -1,0 +1,152 @@
+//! The files and arguments that make Suricata treat a capture as a sensor treats a link.
+
+use std::path::Path;
+use std::{fs, io};
+
+use serde_json::json;
+use trawl_analyzer::settings::{self, DEFAULT_HOME_NETWORKS, MemoryCaps, YAML_HEADER};
+use trawl_api::Network;
+use trawl_events::{category, references};
+
+use super::networks::{Networks, joined};
+use super::rules::RuleFile;
+use super::unreadable;
+use trawl_client::Failure;
+
+/// A sensor derives these from the resources of its tap.
+const CAPS: MemoryCaps = MemoryCaps {
+    flow_mib: 512,
+    stream_mib: 512,
+    reassembly_mib: 1024,
+    defrag_mib: 128,
+    flow_buckets: 262_144,
+};
+/// Read before `--config`, which may name other files.
+const DEFAULTS: &str = "\
+classification-file: classification.config
+reference-config-file: reference.config
+threshold-file: threshold.config
+";
+/// Read after `--config`. Alerts carry no packet, because eve.json has a name and so outlives a SIGKILL.
+const OVERRIDES: &str = "\
+outputs:
+  - eve-log:
+      enabled: yes
+      filename: eve.json
+      community-id: true
+      types: [{alert: {metadata: {rule: {raw: yes}}}}, stats]
+stats: {enabled: yes, interval: 600}
+logging: {default-log-level: notice, outputs: [{console: {enabled: yes, type: json}}]}
+pcap-file: {checksum-checks: no}
+unix-command: {enabled: no}
+";
+pub const EVE: &str = "eve.json";
+/// With one thread the alerts are the same in every run, and in the order of the packets.
+pub const ARGUMENTS: [&str; 12] = [
+    "-c",
+    "./suricata.yaml",
+    "--include",
+    "./analyze.yaml",
+    "-l",
+    ".",
+    "--data-dir=.",
+    "--runmode=single",
+    "-k",
+    "none",
+    "-r",
+    "/dev/stdin",
+];
+
+pub struct Settings<'a> {
+    pub rules: &'a [RuleFile],
+    pub networks: &'a Networks,
+    /// The text of `--config`.
+    pub site: Option<&'a str>,
+}
+
+impl Settings<'_> {
+    /// Writes the files into Suricata's working directory.
+    pub fn write(&self, directory: &Path) -> io::Result<()> {
+        for (name, text) in [
+            ("suricata.yaml", settings::suricata(1, CAPS, [])),
+            (
+                "rule-files.yaml",
+                format!("{YAML_HEADER}{DEFAULTS}{}", vxlan_ports()),
+            ),
+            (
+                "site.yaml",
+                self.site
+                    .map_or_else(|| format!("{YAML_HEADER}{{}}\n"), String::from),
+            ),
+            ("analyze.yaml", self.overrides()),
+            ("classification.config", category::configuration()),
+            ("reference.config", references::configuration()),
+            ("threshold.config", String::new()),
+        ] {
+            fs::write(directory.join(name), text)?;
+        }
+        for file in self.rules {
+            if let Some(copy) = &file.copy {
+                fs::write(directory.join(&file.path), copy)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn overrides(&self) -> String {
+        let paths = Vec::from_iter(self.rules.iter().map(|file| &file.path));
+        let mut text = format!("{YAML_HEADER}{OVERRIDES}rule-files: {}\n", json!(paths));
+        // Suricata looks there for the scripts and lists of hashes that rules name.
+        let directory = paths
+            .iter()
+            .find(|path| path.is_absolute())
+            .and_then(|path| path.parent());
+        text += &format!(
+            "default-rule-path: {}\n",
+            json!(directory.unwrap_or(Path::new(".")))
+        );
+        for (name, networks) in [
+            ("HOME_NET", &self.networks.home),
+            ("EXTERNAL_NET", &self.networks.external),
+        ] {
+            if !networks.is_empty() {
+                text += &format!("vars.address-groups.{name}: \"[{}]\"\n", joined(networks));
+            }
+        }
+        text
+    }
+}
+
+/// Suricata must reassemble fragmented VXLAN itself, and takes up to four ports for it.
+fn vxlan_ports() -> String {
+    let given = trawl_filter::decode::configured_ports().iter().take(2);
+    let ports = Vec::from_iter([4789, 8472].iter().chain(given).map(u16::to_string));
+    format!(
+        "decoder.vxlan: {{enabled: yes, ports: \"[{}]\"}}\n",
+        ports.join(",")
+    )
+}
+
+pub fn read_site(path: &Path) -> Result<String, Failure> {
+    let text = fs::read_to_string(path).map_err(|error| unreadable(path.display(), error))?;
+    match text.contains("%YAML 1.1") {
+        true => Ok(text),
+        false => Err(unreadable(
+            path.display(),
+            "it must begin with the lines %YAML 1.1 and ---",
+        )),
+    }
+}
+
+/// Whether a configuration gives this key a value, outside its comments.
+pub fn sets(configuration: &str, key: &str) -> bool {
+    let mut settings = configuration.lines().filter_map(|line| line.split('#').next());
+    settings.any(|setting| setting.contains(&format!("{key}:")))
+}
+
+pub fn default_home_networks() -> Vec<Network> {
+    DEFAULT_HOME_NETWORKS
+        .into_iter()
+        .filter_map(Network::parse)
+        .collect()
+}

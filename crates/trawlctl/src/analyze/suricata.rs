@@ -1,0 +1,161 @@
+//! Runs the Suricata of this machine.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use super::messages::Messages;
+use super::no_temporary_file;
+use super::settings::{ARGUMENTS, EVE, Settings};
+use trawl_client::Failure;
+use trawl_client::search::describe::visible;
+
+pub const RULES_HINT: &str = "give --rules FILE, or fetch rules for this machine with suricata-update";
+const INSTALL_HINT: &str = "install Suricata 7 or newer, or name it with --suricata PROGRAM";
+const MIN_VERSION: u32 = 7;
+
+pub struct Suricata {
+    program: PathBuf,
+    pub version: String,
+}
+
+/// What Suricata wrote. The file has no name any more.
+pub struct Run {
+    pub eve: File,
+    pub messages: Messages,
+}
+
+impl Suricata {
+    pub fn find(program: &Path) -> Result<Self, Failure> {
+        let refuse = |cause: &str| {
+            Failure::usage(visible(&format!("cannot run {}: {cause}", program.display()))).hint(INSTALL_HINT)
+        };
+        // It will run in another directory.
+        let program = match program.components().count() {
+            1 => program.to_owned(),
+            _ => std::path::absolute(program).map_err(|error| refuse(&error.to_string()))?,
+        };
+        let banner = printed(&program, "-V").map_err(|error| match error.kind() {
+            ErrorKind::NotFound => refuse("it is not installed"),
+            _ => refuse(&error.to_string()),
+        })?;
+        let version = banner
+            .split_once("Suricata version ")
+            .and_then(|(_, rest)| rest.split_whitespace().next());
+        let version = version
+            .ok_or_else(|| refuse("-V prints no version of Suricata"))?
+            .to_owned();
+        match version.split('.').next().and_then(|major| major.parse().ok()) {
+            Some(MIN_VERSION..) => Ok(Self { program, version }),
+            _ => Err(refuse(&format!("it is version {version}"))),
+        }
+    }
+
+    /// The rule files that its own configuration names.
+    pub fn own_rules(&self) -> Result<Vec<PathBuf>, Failure> {
+        let dump = printed(&self.program, "--dump-config").unwrap_or_default();
+        let settings = || dump.lines().filter_map(|line| line.split_once(" = "));
+        let (_, directory) = settings()
+            .find(|(key, _)| *key == "default-rule-path")
+            .unwrap_or_default();
+        let files = settings().filter(|(key, _)| key.starts_with("rule-files."));
+        let files: Vec<PathBuf> = files.map(|(_, file)| Path::new(directory).join(file)).collect();
+        match files.is_empty() {
+            true => Err(Failure::usage(
+                "the configuration of this machine's Suricata cannot be read, or names no rules",
+            )
+            .hint(RULES_HINT)),
+            false => Ok(files),
+        }
+    }
+
+    /// Runs it over a pcap file in a private directory. Both are gone when this returns.
+    pub async fn run(
+        &self,
+        settings: &Settings<'_>,
+        pcap: File,
+        interrupts: &mut Interrupts,
+    ) -> Result<Run, Failure> {
+        let mut builder = tempfile::Builder::new();
+        builder
+            .prefix("trawlctl-analyze-")
+            .permissions(Permissions::from_mode(0o700));
+        let directory = builder.tempdir().map_err(no_temporary_file)?;
+        settings.write(directory.path()).map_err(no_temporary_file)?;
+        let console = directory.path().join("console.log");
+        let open_console = || {
+            File::options()
+                .create(true)
+                .append(true)
+                .open(&console)
+                .map_err(no_temporary_file)
+        };
+        let fail = |error: io::Error| Failure::new(format!("cannot run Suricata: {error}"));
+        let mut child = tokio::process::Command::new(&self.program)
+            .args(ARGUMENTS)
+            .current_dir(directory.path())
+            .stdin(pcap)
+            .stdout(open_console()?)
+            .stderr(open_console()?)
+            .spawn()
+            .map_err(fail)?;
+        let status = match interrupts.guard(child.wait()).await {
+            Ok(status) => status.map_err(fail)?,
+            Err(interrupted) => return child.kill().await.map_err(fail).and(Err(interrupted)),
+        };
+        let messages = Messages::parse(&String::from_utf8_lossy(&fs::read(&console).map_err(fail)?));
+        match File::open(directory.path().join(EVE)) {
+            Ok(eve) if status.success() => Ok(Run { eve, messages }),
+            _ => {
+                let failure = Failure::new(format!("Suricata ended without a result ({status})"));
+                let causes = Vec::from_iter(messages.last_errors().iter().map(|line| visible(line)));
+                Err(if causes.is_empty() {
+                    failure
+                } else {
+                    failure.hint(causes.join("\n"))
+                })
+            }
+        }
+    }
+}
+
+fn printed(program: &Path, argument: &str) -> io::Result<String> {
+    let output = Command::new(program)
+        .arg(argument)
+        .stdin(Stdio::null())
+        .output()?;
+    Ok(String::from_utf8_lossy(&output.stdout).into())
+}
+
+/// The signals that would end the process before it has stopped Suricata and removed its files.
+pub struct Interrupts(Vec<Signal>);
+
+impl Interrupts {
+    pub fn listen() -> Result<Self, Failure> {
+        let kinds = [
+            SignalKind::interrupt(),
+            SignalKind::terminate(),
+            SignalKind::hangup(),
+            SignalKind::quit(),
+        ];
+        let signals = kinds.into_iter().map(signal).collect::<Result<_, _>>();
+        signals
+            .map(Self)
+            .map_err(|error| Failure::new(format!("cannot handle signals: {error}")))
+    }
+
+    /// Waits for `work`, or fails at a signal.
+    pub async fn guard<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Failure> {
+        let signals = futures::future::select_all(self.0.iter_mut().map(|signal| Box::pin(signal.recv())));
+        tokio::select! {
+            // Ctrl-C also reaches Suricata, which then ends as if it were done.
+            biased;
+            _ = signals => Err(Failure::new("interrupted")),
+            result = work => Ok(result),
+        }
+    }
+}
