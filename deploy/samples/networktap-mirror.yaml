@@ -1,4 +1,5 @@
 # A mirror port on one sensor node, watched by both analyzers. Suricata has memory for ET Open and 640,000 open connections.
+# The CPU requests fit beside the capture daemon on a node with two CPUs. Raise them if other pods keep the node busy.
 apiVersion: trawl.cloud/v1alpha1
 kind: NetworkTap
 metadata:
@@ -21,10 +22,10 @@ spec:
     suricata:
       enabled: true
       resources:
-        requests: {cpu: 500m, memory: 1Gi}
+        requests: {cpu: 250m, memory: 1Gi}
         limits: {cpu: "1", memory: 2Gi}
     zeek:
       enabled: true
       resources:
-        requests: {cpu: 500m, memory: 512Mi}
+        requests: {cpu: 250m, memory: 512Mi}
         limits: {cpu: "1", memory: 1Gi}

@@ -4,7 +4,7 @@
 # render_tap: the sample, for this node and its NIC. Analyzers request less, so that a node with two CPUs is enough.
 render_tap() {
   sed -e "s/^\( *interface:\).*/\1 $MIRROR_IFACE/" -e "s/^\( *kubernetes.io\/hostname:\).*/\1 $NODE_NAME/" \
-    -e "s/^  name: .*/  name: $TAP/" -e 's/\(requests: {cpu:\) 500m/\1 100m/' "$DEV_DIR/../deploy/samples/networktap-mirror.yaml"
+    -e "s/^  name: .*/  name: $TAP/" -e 's/\(requests: {cpu:\) 250m/\1 100m/' "$DEV_DIR/../deploy/samples/networktap-mirror.yaml"
 }
 
 # render_office_tap: the same with the network of the office, which is in no private range.

@@ -60,7 +60,7 @@ impl<'a> TestTap<'a> {
             "/../../deploy/samples/networktap-mirror.yaml"
         );
         let mut tap: Value =
-            serde_saphyr::from_str(&fs::read_to_string(sample)?.replace("cpu: 500m", "cpu: 50m"))?;
+            serde_saphyr::from_str(&fs::read_to_string(sample)?.replace("cpu: 250m", "cpu: 50m"))?;
         tap["metadata"]["name"] = name.into();
         tap["spec"]["mirrorInterface"] = json!({"interface": format!("{name:.5}"), "nodeSelector": {"matchLabels": {"kubernetes.io/hostname": cluster.node}}});
         change(&mut tap["spec"]);

@@ -158,6 +158,13 @@ mod tests {
     }
 
     #[test]
+    fn date_without_a_time_is_refused_with_an_example() {
+        let line = "trawlctl capture legal-hold j --reason r --until 2031-01-01";
+        let error = Cli::try_parse_from(line.split(' ')).expect_err("refused");
+        assert!(error.to_string().contains("such as 2030-01-01T00:00:00Z"));
+    }
+
+    #[test]
     fn bounds_that_are_no_bounds_are_wrong_usage() {
         for args in [
             ["--duration", "soon"],

@@ -110,7 +110,12 @@ async fn check_group(context: &CheckContext, group: &Group) -> Check {
     if missing.is_empty() {
         return Check::ok(group.name, format!("you may {}", group.purpose));
     }
-    Check::warn(
+    // Analysts lack the rights of the higher roles on purpose.
+    let outcome = match group.role {
+        "trawl-viewer" | "trawl-analyst" => Check::warn,
+        _ => Check::skip,
+    };
+    outcome(
         group.name,
         format!("you may not {}: {}", group.purpose, missing.join(", ")),
         format!(

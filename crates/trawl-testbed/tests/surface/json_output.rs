@@ -25,10 +25,10 @@ const TYPES: [(&str, &str, &str); 18] = [
     ("manifest ", "trawl-artifact/src/manifest.rs", "Manifest"),
     ("annex ", "trawl-artifact/src/annex.rs", "Annex"),
     ("trawlctl audit list ", "trawl-audit/src/record.rs", "Record"),
-    ("trawlctl doctor .checks[]", "trawlctl/src/doctor/check.rs", "Check"),
+    ("trawlctl doctor .checks[]", "trawl-client/src/doctor/check.rs", "Check"),
     ("trawlctl filter explain .expansion", "trawl-filter/src/expansion.rs", "Expansion"),
-    ("trawlctl lint .documents[]", "trawlctl/src/lint.rs", "DocumentReport"),
-    ("trawlctl policy test ", "trawlctl/src/policy/dry_run.rs", "Finding"),
+    ("trawlctl lint .documents[]", "trawl-client/src/lint.rs", "DocumentReport"),
+    ("trawlctl policy test ", "trawl-client/src/policy/dry_run.rs", "Finding"),
     // Without --id, `search` and `alerts` print observations, which have a list of their own.
     ("trawlctl search --id ", "trawl-search/src/answer.rs", "Context"),
 ];
@@ -39,13 +39,13 @@ const LITERALS: [(&str, &str, &[&str]); 10] = [
     ("trawl-standalone/src/status.rs", "trawl-standalone status", &[""]),
     ("trawl-standalone/src/views.rs", "trawl-standalone status", &[".instances[]"]),
     ("trawl-view/src/report.rs", "trawlctl capture view", &[".flows[]", ".protocols[]", "", ".compressed", ".verdict", ".packetComments[]", ".linkTypes[]", ".timeline"]),
-    ("trawlctl/src/audit.rs", "trawlctl audit verify", &["(file) ", "(bucket) .findings[]", "(bucket) "]),
-    ("trawlctl/src/doctor.rs", "trawlctl doctor", &[""]),
+    ("trawl-client/src/audit.rs", "trawlctl audit verify", &["(file) ", "(bucket) .findings[]", "(bucket) "]),
+    ("trawl-client/src/doctor.rs", "trawlctl doctor", &[""]),
     ("trawlctl/src/filter/explain.rs", "trawlctl filter explain", &[""]),
     ("trawlctl/src/filter/test.rs", "trawlctl filter test", &["", ".shown[].tests[]", ".shown[]"]),
-    ("trawlctl/src/lint.rs", "trawlctl lint", &[""]),
-    ("trawlctl/src/output.rs", "trawlctl KIND list", &[""]),
-    ("trawlctl/src/verify.rs", "trawlctl capture verify", &[""]),
+    ("trawl-client/src/lint.rs", "trawlctl lint", &[""]),
+    ("trawl-client/src/output.rs", "trawlctl KIND list", &[""]),
+    ("trawl-client/src/verify.rs", "trawlctl capture verify", &[""]),
 ];
 
 /// The fields of all outputs in the tables.

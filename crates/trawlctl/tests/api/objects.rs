@@ -392,8 +392,8 @@ async fn doctor_skips_checks_without_permission() {
     for (name, outcome) in [
         ("may look", "warn"),
         ("may capture", "ok"),
-        ("may arm", "warn"),
-        ("may delete", "warn"),
+        ("may arm", "skip"),
+        ("may delete", "skip"),
         ("operator", "skip"),
         ("captured", "skip"),
         ("webhooks", "skip"),

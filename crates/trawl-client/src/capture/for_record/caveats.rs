@@ -18,6 +18,8 @@ pub fn other_packets(flow: &Flow, times: &FlowTimes, now: Timestamp) -> Option<S
     const LATER_FLOWS: &str =
         "the capture runs until now, so it includes later flows with the same addresses and ports";
     let (source, destination) = (flow.source.port, flow.destination.port);
+    // The source of an alert on a response is the server.
+    let mut ports = source.into_iter().chain(destination);
     if !selects_by_ports(flow) {
         let protocol = flow
             .known_protocol()
@@ -26,7 +28,7 @@ pub fn other_packets(flow: &Flow, times: &FlowTimes, now: Timestamp) -> Option<S
             "the flow has no ports to select it by, so the capture includes all {}packets between the two hosts until now",
             protocol.unwrap_or_default()
         ))
-    } else if source == destination || source.is_some_and(|port| port.get() < FIRST_UNPRIVILEGED_PORT) {
+    } else if source == destination || ports.all(|port| port.get() < FIRST_UNPRIVILEGED_PORT) {
         Some(format!(
             "the ports of the flow seem to be fixed, and {LATER_FLOWS}"
         ))

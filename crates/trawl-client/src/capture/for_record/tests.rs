@@ -207,6 +207,14 @@ fn says_when_other_packets_are_likely() {
 }
 
 #[test]
+fn response_from_a_server_port_has_no_caveat() {
+    let mut record = ended(61, 60);
+    record["flow"]["source"]["port"] = 80.into();
+    record["flow"]["destination"]["port"] = 44_321.into();
+    assert_eq!(planned(record, &[], json!({})).caveats.concat(), "");
+}
+
+#[test]
 fn another_tap_is_on_the_node_of_the_record_only_if_it_reports_from_there() {
     let record = context(ended(9, 8), &[]).observation;
     for (name, node, expected) in [
