@@ -187,7 +187,7 @@ pub struct LegalHoldArgs {
     #[arg(long, value_name = "TEXT", required_unless_present = "lift")]
     pub reason: Option<String>,
     /// When the hold ends, such as 2030-01-01T00:00:00Z
-    #[arg(long, value_name = "TIME", required_unless_present = "lift")]
+    #[arg(long, value_name = "TIME", value_parser = time_with_zone, required_unless_present = "lift")]
     pub until: Option<Timestamp>,
     /// Lift the hold now
     #[arg(long, conflicts_with_all = ["reason", "until"])]
@@ -401,4 +401,9 @@ pub struct DeleteArgs {
     /// With --wait: maximum time to wait for each capture
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = duration, requires = "wait")]
     pub timeout: GoDuration,
+}
+
+fn time_with_zone(text: &str) -> Result<Timestamp, &'static str> {
+    text.parse()
+        .map_err(|_| "write a date, a time and its zone, such as 2030-01-01T00:00:00Z")
 }
