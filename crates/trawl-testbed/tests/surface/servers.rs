@@ -51,6 +51,7 @@ pub fn routes() -> Result<Entries> {
     let call = regex(r"\.route\(\s*([^,]+),\s*(\w+)");
     let mut entries = Entries::new();
     for name in source::crates()?.iter().filter(|name| *name != "trawl-testbed") {
+        let program = if name == "trawl-ui" { "trawlctl" } else { name };
         for (file, code) in source::rust_of_crate(name)? {
             for (_, [argument, handler]) in call.captures_iter(&code).map(|call| call.extract()) {
                 let paths = paths(name, &code, argument).with_context(|| format!("a route in {file}"))?;
@@ -59,7 +60,7 @@ pub fn routes() -> Result<Entries> {
                     "get" | "post" | "put" | "patch" | "delete" => handler.to_uppercase(),
                     _ => "route".into(),
                 };
-                entries.extend(paths.iter().map(|path| format!("{name} {path}: {fact}")));
+                entries.extend(paths.iter().map(|path| format!("{program} {path}: {fact}")));
             }
         }
     }
