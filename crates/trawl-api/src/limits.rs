@@ -134,6 +134,12 @@ pub const MAX_DISABLED_RULES: usize = 4096;
 pub const MAX_THRESHOLDS: usize = 128;
 /// Longest threshold.
 pub const MAX_THRESHOLD: usize = 512;
+/// Most mutes of a tap.
+pub const MAX_MUTES: usize = 256;
+/// Longest reason of a mute, in characters.
+pub const MAX_MUTE_REASON: usize = 200;
+/// Most IDs without a rule that an analyzer reports.
+pub const MAX_UNKNOWN_RULES: usize = 16;
 /// Most further logs of an analyzer.
 pub const MAX_EXTRA_LOGS: usize = 128;
 /// The values of `event_type` that `extraLogs` of Suricata may name. Another name would keep Suricata from starting.

@@ -88,6 +88,7 @@ pub fn max_size() -> String {
 
 pub const CUT_OFF: &str = "must be a whole number of bytes from 1Ki to 1Gi, such as 64Ki or 1Mi";
 pub const NETWORK: &str = "must be an IP address or a CIDR block, such as 192.0.2.0/24 or 2001:db8::/32";
+pub const MUTE_REASON: &str = "must be one line of 1 to 200 characters, without control characters";
 pub const THRESHOLD: &str = "must be one line of printable ASCII that begins with threshold, suppress, event_filter or rate_filter, and has no backslash";
 pub const LOG_NAME: &str = "must be * or the name of a log without its extension, such as ssh or smb_files";
 

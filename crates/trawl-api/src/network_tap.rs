@@ -6,7 +6,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{ByteSize, GoDuration, LocalRef, NetworkTapStatus};
+use crate::{ByteSize, GoDuration, LocalRef, Mute, NetworkTapStatus};
 
 /// Where to observe traffic, and which analyzers process it. Observation is passive: no field can change, delay or drop
 /// the traffic.
@@ -49,8 +49,8 @@ pub struct NetworkTapSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_interface: Option<InterfaceSource>,
     /// The analyzers that process the traffic. At least one must be enabled. Both may be changed at any time. A change
-    /// restarts the pods of the tap, unless it concerns only homeNetworks, externalNetworks, disabledRules, thresholds or
-    /// configMap.
+    /// restarts the pods of the tap, unless it concerns only homeNetworks, externalNetworks, disabledRules, thresholds,
+    /// mutes or configMap.
     pub analyzers: AnalyzerSelection,
     /// How long the link may carry no unicast frame before the tap counts as blind, as a Go duration from 10s to 8760h.
     /// Raise it for a quiet link. A change restarts the pods of the tap. Absent: 5m.
@@ -154,6 +154,10 @@ pub struct AnalyzerConfig {
     /// none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub thresholds: Option<Vec<String>>,
+    /// Suppressions with a reason and an expiry. Each is a suppress line of threshold.config until it expires. A muted
+    /// rule raises no alerts and starts no captures, but still sets its flowbits. Absent: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mutes: Option<Vec<Mute>>,
     /// The analyzer gets only packets that match this BPF filter, such as "not port 2049". Captures and history are not
     /// affected. Absent: the analyzer gets all packets.
     #[serde(default, skip_serializing_if = "Option::is_none")]

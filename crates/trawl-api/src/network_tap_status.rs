@@ -281,6 +281,12 @@ pub struct AnalyzerStatus {
     /// Number of rules that Suricata reports as loaded. Absent: not reported; Zeek has no rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rules_loaded: Option<i64>,
+    /// Identifies the mutes that Suricata has loaded; trawlctl compares it with the spec. Absent: it has loaded none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mutes_digest: Option<String>,
+    /// Up to 16 signature IDs in mutes, thresholds or disabledRules that no rule of the content has. Absent: none is known.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown_rules: Vec<i64>,
     /// How the analyzer gets its packets. SharedMemory: through ring buffers, without privileges. Veth: through an
     /// interface, as root with NET_RAW. Absent: not decided yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -334,6 +340,8 @@ impl AnalyzerStatus {
             feed_drops: None,
             packets_missed: None,
             rules_loaded: None,
+            mutes_digest: None,
+            unknown_rules: Vec::new(),
             feed: None,
             feed_reason: None,
             threads: None,

@@ -121,6 +121,7 @@ fn analyzer(node: &mut SchemaNode<'_>) {
 const LOG_NAME: &str = "^([*]|[A-Za-z0-9_][-A-Za-z0-9_]*)$";
 /// The webhook reads the address itself.
 const NETWORK: &str = "^[0-9A-Fa-f.:]+(/[0-9]{1,3})?$";
+const ONE_LINE: &str = r"^[^\x00-\x1f\x7f-\x9f]+$";
 const THRESHOLD: &str = r"^(threshold|suppress|event_filter|rate_filter) [ -\[\]-~]+$";
 
 fn site_settings(analyzers: &mut SchemaNode<'_>) {
@@ -132,7 +133,8 @@ fn site_settings(analyzers: &mut SchemaNode<'_>) {
     analyzers
         .at("zeek")
         .without("disabledRules")
-        .without("thresholds");
+        .without("thresholds")
+        .without("mutes");
     analyzers
         .at("zeek.extraLogs.[]")
         .form(64, LOG_NAME, messages::LOG_NAME);
@@ -148,6 +150,14 @@ fn site_settings(analyzers: &mut SchemaNode<'_>) {
     thresholds
         .at("[]")
         .form(limits::MAX_THRESHOLD, THRESHOLD, messages::THRESHOLD);
+    let mut mutes = analyzers.at("suricata.mutes");
+    mutes.items(0, limits::MAX_MUTES).is_atomic();
+    mutes.at("[].ruleID").range(1, u32::MAX.into());
+    mutes.at("[].network").form(49, NETWORK, messages::NETWORK);
+    mutes
+        .at("[].reason")
+        .form(limits::MAX_MUTE_REASON, ONE_LINE, messages::MUTE_REASON);
+    shared::time(&mut mutes.at("[].until"));
 }
 
 /// Rules about one resource of an analyzer. What is no quantity is refused by the pattern and left alone here.
@@ -254,6 +264,12 @@ fn status(status: &mut SchemaNode<'_>) {
     analyzer.at("version").length(0, 64);
     shared::reported_sha256_form(&mut analyzer.at("customContentDigest"));
     analyzer.at("reason").bytes(256);
+    analyzer.at("mutesDigest").length(0, 64);
+    analyzer
+        .at("unknownRules")
+        .items(0, limits::MAX_UNKNOWN_RULES)
+        .is_atomic();
+    analyzer.at("unknownRules.[]").counter();
     analyzer.at("feedReason").length(0, 256);
     for counter in [
         "packets",

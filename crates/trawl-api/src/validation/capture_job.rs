@@ -103,7 +103,7 @@ impl CaptureJobSpec {
 }
 
 /// 9999-01-01T00:00:00Z, in seconds since 1970.
-const FIRST_SECOND_OF_9999: i64 = 253_370_764_800;
+pub(super) const FIRST_SECOND_OF_9999: i64 = 253_370_764_800;
 
 fn snapshot(problems: &mut Problems, trigger: &TriggerSnapshot) {
     for (source, present, field) in [

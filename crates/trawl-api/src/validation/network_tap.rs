@@ -7,9 +7,10 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 
 use super::FieldProblem;
+use super::capture_job::FIRST_SECOND_OF_9999;
 use super::checks::{self, Problems};
 use crate::quantities::nanos;
-use crate::{AnalyzerConfig, InterfaceSource, Network, NetworkTapSpec, TapType, limits, messages};
+use crate::{AnalyzerConfig, InterfaceSource, Mute, Network, NetworkTapSpec, TapType, limits, messages};
 
 impl NetworkTapSpec {
     /// Every rule that this spec breaks; empty when it is sound.
@@ -191,8 +192,7 @@ fn analyzer(problems: &mut Problems, field: &str, config: &AnalyzerConfig) {
         config.disabled_rules.as_deref().unwrap_or_default(),
     );
     problems.set(&at, rules, 0, limits::MAX_DISABLED_RULES);
-    let is_id = |id: &i64| (1..=u32::MAX.into()).contains(id);
-    each(problems, &at, rules, is_id, "must be from 1 to 4294967295");
+    each(problems, &at, rules, |id| is_rule_id(*id), RULE_ID);
     let (at, lines) = (
         format!("{field}.thresholds"),
         config.thresholds.as_deref().unwrap_or_default(),
@@ -205,6 +205,47 @@ fn analyzer(problems: &mut Problems, field: &str, config: &AnalyzerConfig) {
         |line| is_threshold(line),
         messages::THRESHOLD,
     );
+    let mutes = config.mutes.as_deref().unwrap_or_default();
+    problems.entries(&format!("{field}.mutes"), mutes.len(), 0, limits::MAX_MUTES);
+    for (index, mute) in mutes.iter().enumerate() {
+        for problem in mute.problems() {
+            problems.add(
+                format!("{field}.mutes[{index}].{}", problem.field),
+                problem.message,
+            );
+        }
+    }
+}
+
+impl Mute {
+    /// Every rule that this mute breaks, by the names of its own fields.
+    #[must_use]
+    pub fn problems(&self) -> Vec<FieldProblem> {
+        let mut problems = Problems::default();
+        problems.require(is_rule_id(self.rule_id), "ruleID", RULE_ID);
+        if let Some(network) = &self.network {
+            problems.require(Network::parse(network).is_some(), "network", messages::NETWORK);
+        }
+        if let Some(reason) = &self.reason {
+            let fits = (1..=limits::MAX_MUTE_REASON).contains(&reason.chars().count());
+            problems.require(
+                fits && !reason.contains(char::is_control),
+                "reason",
+                messages::MUTE_REASON,
+            );
+        }
+        if let Some(until) = &self.until {
+            let holds = (0..FIRST_SECOND_OF_9999).contains(&until.0.as_second());
+            problems.require(holds, "until", messages::TIME);
+        }
+        problems.into_vec()
+    }
+}
+
+const RULE_ID: &str = "must be from 1 to 4294967295";
+
+fn is_rule_id(id: i64) -> bool {
+    (1..=u32::MAX.into()).contains(&id)
 }
 
 fn each<T>(problems: &mut Problems, field: &str, list: &[T], holds: impl Fn(&T) -> bool, message: &str) {

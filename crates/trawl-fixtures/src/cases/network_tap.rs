@@ -305,6 +305,30 @@ fn site_settings() -> Vec<Case> {
             json!({"thresholds": ["suppress a \\"]}),
             "spec.analyzers.suricata.thresholds[0]",
         ),
+        suricata(
+            json!({"mutes": [{"ruleID": 0}]}),
+            "spec.analyzers.suricata.mutes[0].ruleID",
+        ),
+        suricata(
+            json!({"mutes": [{"ruleID": 7, "network": "any"}]}),
+            "spec.analyzers.suricata.mutes[0].network",
+        ),
+        suricata(
+            json!({"mutes": [{"ruleID": 7, "reason": "a\nsuppress b"}]}),
+            "spec.analyzers.suricata.mutes[0].reason",
+        ),
+        suricata(
+            json!({"mutes": [{"ruleID": 7, "reason": "\u{9b}2J"}]}),
+            "spec.analyzers.suricata.mutes[0].reason",
+        ),
+        suricata(
+            json!({"mutes": [{"ruleID": 7, "reason": "x".repeat(201)}]}),
+            "spec.analyzers.suricata.mutes[0].reason",
+        ),
+        suricata(
+            json!({"mutes": [{"ruleID": 7, "until": "1969-12-31T23:59:59Z"}]}),
+            "spec.analyzers.suricata.mutes[0].until",
+        ),
         analyzers(json!({"homeNetworks": ["any"]}), "spec.analyzers.homeNetworks[0]"),
         suricata(
             json!({"extraLogs": ["smb_files"]}),

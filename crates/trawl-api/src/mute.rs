@@ -1,0 +1,172 @@
+//! Mutes: suppressions of a Suricata rule that have a reason and an end.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{Network, NetworkTap};
+
+/// The key of the mutes in the ConfigMap of a tap. No node can have this name.
+pub const MUTES_KEY: &str = "_mutes";
+
+/// A rule that raises no alerts, for all hosts or for one network.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Mute {
+    /// Signature ID of the rule.
+    #[serde(rename = "ruleID")]
+    pub rule_id: i64,
+    /// An address or a CIDR block. Only alerts whose source or destination is in it are suppressed. Absent: all alerts of
+    /// the rule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<String>,
+    /// Why the rule is muted, as one line of text. Absent: no reason was given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// When the mute expires, by the clock of each sensor node. Absent: never.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<Time>,
+}
+
+impl Mute {
+    /// Whether its end has come.
+    #[must_use]
+    pub fn is_expired(&self, now: Timestamp) -> bool {
+        self.until.as_ref().is_some_and(|until| until.0 <= now)
+    }
+
+    /// Whether both mute the same rule for the same hosts.
+    #[must_use]
+    pub fn has_scope_of(&self, other: &Self) -> bool {
+        let scope = |mute: &Self| (mute.rule_id, mute.network.as_deref().map(Network::parse));
+        scope(self) == scope(other)
+    }
+
+    /// Built from numbers alone, so that no text of a user reaches Suricata. An invalid mute suppresses nothing.
+    fn suppression(&self) -> Option<String> {
+        // To Suricata, the ID 0 means every rule.
+        let sid = u32::try_from(self.rule_id).ok().filter(|sid| *sid > 0)?;
+        let hosts = match &self.network {
+            Some(text) => format!(", track by_either, ip {}", Network::parse(text)?),
+            None => String::new(),
+        };
+        Some(format!("suppress gen_id 1, sig_id {sid}{hosts}\n"))
+    }
+}
+
+/// Names the rule and the hosts.
+impl fmt::Display for Mute {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let hosts = self.network.as_deref().unwrap_or("all hosts");
+        write!(f, "rule {} for {hosts}", self.rule_id)
+    }
+}
+
+/// The lines of threshold.config for the mutes that have not expired.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Suppressions(String);
+
+impl Suppressions {
+    /// Sorted, so that only a change of what is suppressed makes Suricata reload.
+    #[must_use]
+    pub fn of(mutes: &[Mute], now: Timestamp) -> Self {
+        let active = mutes.iter().filter(|mute| !mute.is_expired(now));
+        let lines: BTreeSet<_> = active.filter_map(Mute::suppression).collect();
+        Self(lines.into_iter().collect())
+    }
+
+    /// The lines, each with its line end.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// The `mutesDigest` of an analyzer that has loaded them.
+    #[must_use]
+    pub fn digest(&self) -> Option<String> {
+        (!self.0.is_empty()).then(|| trawl_text::short_digest(&self.0))
+    }
+}
+
+/// The rule that a line of threshold.config names. `None` for a line about all rules.
+#[must_use]
+pub fn rule_of_threshold(line: &str) -> Option<i64> {
+    let id = line.split_once("sig_id")?.1.split(',').next()?;
+    id.trim().parse().ok().filter(|id| *id > 0)
+}
+
+impl NetworkTap {
+    /// Its mutes, expired or not.
+    #[must_use]
+    pub fn mutes(&self) -> &[Mute] {
+        self.spec.analyzers.suricata.mutes.as_deref().unwrap_or_default()
+    }
+
+    /// The IDs that its settings name, and for which a sensor has reported that it has no rule.
+    #[must_use]
+    pub fn unknown_rules(&self) -> BTreeSet<i64> {
+        let suricata = &self.spec.analyzers.suricata;
+        let is_named = |id: &i64| {
+            suricata.disabled_rules.iter().flatten().any(|named| named == id)
+                || self.mutes().iter().any(|mute| mute.rule_id == *id)
+                || suricata
+                    .thresholds
+                    .iter()
+                    .flatten()
+                    .any(|line| rule_of_threshold(line) == Some(*id))
+        };
+        let targets = self.status.iter().flat_map(|status| &status.targets);
+        let analyzers = targets.flat_map(|target| &target.analyzers);
+        let mut reported =
+            BTreeSet::from_iter(analyzers.flat_map(|analyzer| &analyzer.unknown_rules).copied());
+        reported.retain(is_named);
+        reported
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn lines(mutes: Value) -> String {
+        let mutes: Vec<Mute> = serde_json::from_value(mutes).unwrap();
+        Suppressions::of(&mutes, "2026-03-01T12:00:00Z".parse().unwrap()).0
+    }
+
+    #[test]
+    fn mute_suppresses_until_the_second_of_its_end() {
+        let mutes = json!([
+            {"ruleID": 9, "until": "2026-03-01T12:00:00Z"},
+            {"ruleID": 8, "until": "2026-03-01T12:00:01Z", "network": "10.1.2.3/8"},
+            {"ruleID": 7},
+            {"ruleID": 7, "reason": "again"},
+        ]);
+        assert_eq!(
+            lines(mutes),
+            "suppress gen_id 1, sig_id 7\nsuppress gen_id 1, sig_id 8, track by_either, ip 10.0.0.0/8\n"
+        );
+    }
+
+    #[test]
+    fn no_text_of_a_mute_adds_or_widens_a_line() {
+        let text = "10.0.0.1\nsuppress gen_id 0, sig_id 0";
+        let mutes = json!([
+            {"ruleID": 7, "reason": text}, {"ruleID": 8, "network": text}, {"ruleID": 0}, {"ruleID": 1_i64 << 32},
+        ]);
+        assert_eq!(lines(mutes), "suppress gen_id 1, sig_id 7\n");
+    }
+
+    #[test]
+    fn finds_the_rule_of_a_threshold() {
+        assert_eq!(
+            rule_of_threshold("suppress gen_id 1,sig_id  7 , track by_src"),
+            Some(7)
+        );
+        assert_eq!(rule_of_threshold("suppress gen_id 0, sig_id 0"), None);
+    }
+}
