@@ -105,8 +105,7 @@ outputs:
       filename: eve.json
       community-id: true
       types:
-        # The sensor passes on a hash of the packet's headers, by which a capture marks it, and of the rule's text only the
-        # references. Suricata 7 logs them in no other way.
+        # The sensor passes on a hash of the packet's headers, by which a capture marks it, and the rule's text.
         - alert:
             packet: yes
             metadata: {rule: {raw: yes}}

@@ -23,7 +23,11 @@ pub fn suricata<'a>(
 ) -> String {
     let types: String = extra_types
         .into_iter()
-        .map(|name| format!("\n        - {}", serde_json::json!(name)))
+        .map(|name| match name {
+            // Otherwise these lack the method and the status, and the server name.
+            "http" | "tls" => format!("\n        - {name}: {{extended: yes}}"),
+            _ => format!("\n        - {}", serde_json::json!(name)),
+        })
         .collect();
     let numbers = [
         ("{threads}", threads.into()),

@@ -32,18 +32,21 @@ impl AddresslessAlert {
     }
 
     pub(crate) fn log(alert: Signature, vlan: Option<Vec<u16>>) -> Log {
-        let alert = Self {
+        let mut body = json!(Self {
             signature_id: alert.rule_id,
             signature: alert.message,
             category: alert.category,
             severity: alert.severity,
-        };
-        let mut fields = Map::from_iter([(NAME.into(), json!(alert))]);
+        });
+        if let Some(rule) = &alert.rule {
+            body["rule"] = json!(rule);
+        }
+        let mut fields = Map::from_iter([(NAME.into(), body)]);
         fields.extend(vlan.map(|tags| ("vlan".into(), json!(tags))));
         Log {
             name: NAME.into(),
             fields,
-            truncated: None,
+            truncated: alert.rule_truncated,
             redacted: None,
         }
     }

@@ -1,9 +1,12 @@
 //! The types of observations and their bodies.
 
+mod eve_logs;
+
 use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::eve_logs::EVE_DNS_RESPONSES;
 use crate::metadata::RuleMetadata;
 use crate::observation::object;
 use crate::text::{MAX_ITEMS, Text, TextList};
@@ -87,6 +90,10 @@ object! {
         /// The `reference` options of the rule, each as scheme and value, such as `cve,2021-44228` or `url,example.com/a`.
         #[schemars(length(max = MAX_ITEMS))]
         references: Vec<Text>,
+        /// The text of the rule, if Suricata logged it.
+        rule: Text<MAX_RULE_BYTES>,
+        /// Present when `rule` has only the start of the rule.
+        rule_truncated: bool,
         /// When the flow began.
         #[schemars(with = "Option<String>", extend("format" = "date-time"))]
         flow_start: Timestamp,
@@ -105,6 +112,8 @@ object! {
     }
 }
 
+/// Most bytes of the text of a rule.
+pub const MAX_RULE_BYTES: usize = 4096;
 /// Most VLAN ids of an alert. Suricata decodes no more.
 pub const MAX_VLANS: usize = 3;
 

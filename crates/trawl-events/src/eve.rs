@@ -114,6 +114,7 @@ fn flow(record: &Fields) -> Result<Option<Flow>, Rejection> {
             .or_else(|| Some(name?.to_lowercase().into())),
         community_id: record.optional("community_id")?,
         zeek_uid: None,
+        pods: None,
         vlan: record
             .optional::<Vec<u16>>("vlan")?
             .and_then(|tags| tags.first().copied()),

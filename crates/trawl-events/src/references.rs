@@ -1,7 +1,6 @@
 //! The `reference` options of a Suricata rule, such as `cve,2021-44228`.
 //!
-//! An alert of Suricata 7 has them only within the text of its rule. That text tells how to evade the rule and may be
-//! licensed, so nothing else is taken from it.
+//! An alert of Suricata 7 has them only within the text of its rule.
 
 use std::borrow::Cow;
 
@@ -23,9 +22,9 @@ pub fn configuration() -> String {
 }
 
 /// The references of the object `alert` of EVE: from the text of the rule, otherwise from the list of Suricata 8.
-pub(crate) fn of_alert(alert: &Fields) -> Option<Vec<Text>> {
-    if let Some(rule) = alert.if_valid::<Cow<str>>("rule") {
-        return bounded(options(&rule).filter_map(from_option));
+pub(crate) fn of_alert(alert: &Fields, rule: Option<&str>) -> Option<Vec<Text>> {
+    if let Some(rule) = rule {
+        return bounded(options(rule).filter_map(from_option));
     }
     let listed: Vec<Cow<str>> = alert.if_valid("references")?;
     bounded(listed.iter().filter_map(|entry| from_list(entry)))

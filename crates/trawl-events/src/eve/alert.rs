@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::addresses;
 use super::packet::LoggedPacket;
 use crate::AddresslessAlert;
-use crate::details::{Details, MAX_VLANS, Signature};
+use crate::details::{Details, MAX_RULE_BYTES, MAX_VLANS, Signature};
 use crate::fields::Fields;
 use crate::record::{Record, Rejection};
 use crate::references;
@@ -55,6 +55,8 @@ fn signature(record: &Fields, time: Timestamp) -> Result<Signature, Rejection> {
     let http: Option<Fields> = record.if_valid("http");
     let rule_id = alert.required("signature_id")?;
     let vlans: Vec<u16> = record.if_valid("vlan").unwrap_or_default();
+    let rule: Option<Cow<str>> = alert.if_valid("rule");
+    let rule = rule.as_deref().map(str::trim).filter(|text| !text.is_empty());
     Ok(Signature {
         rule_id,
         severity: Severity::new(alert.required("severity")?).map_err(|_| Rejection::Priority(rule_id))?,
@@ -71,7 +73,11 @@ fn signature(record: &Fields, time: Timestamp) -> Result<Signature, Rejection> {
         path: http.and_then(|http| http_path(&http.if_valid::<Cow<str>>("url")?)),
         drill: record.if_valid("trawl_drill"),
         metadata: alert.if_valid("metadata"),
-        references: references::of_alert(&alert),
+        references: references::of_alert(&alert, rule),
+        rule: rule.map(Text::from),
+        rule_truncated: rule
+            .is_some_and(|text| text.len() > MAX_RULE_BYTES)
+            .then_some(true),
         flow_start: record
             .if_valid::<Fields>("flow")
             .and_then(|flow| flow.if_valid("start"))

@@ -183,3 +183,53 @@ fn key_fields_whose_names_only_look_sensitive_pass() {
         json!({"fc_request": "READ", "fc_reply": "RESPONSE"})
     );
 }
+
+/// The typed details of a line of EVE, which itself must stay a `log` record.
+fn typed(line: &str, sensitive: bool) -> Value {
+    let mut record = read(&["*"], sensitive, Format::Eve, line).unwrap();
+    assert_eq!(record["observation_type"], "log");
+    record["source"]["kind"] = "Suricata".into();
+    json!(
+        serde_json::from_value::<Observation>(record)
+            .unwrap()
+            .typed_details()
+    )
+}
+
+#[test]
+fn logs_of_suricata_7_and_8_convert_without_their_secrets() {
+    let name = "shop.example";
+    let expected = json!([
+        {"dns": {"query": name, "query_type": "A"}},
+        {"dns": {"query": name, "query_type": "A", "response_code": "NOERROR", "answers": ["cdn.example", "10.77.0.20"]}},
+        {"dns": {"query": name, "query_type": "TXT"}},
+        {"dns": {"query": name, "query_type": "TXT", "response_code": "NOERROR"}},
+        {"http": {"method": "GET", "host": name, "path": "/a.txt", "user_agent": "test", "status_code": 200, "response_bytes": 5}},
+        {"file": {"file_id": "", "protocol": "HTTP", "name": "/a.txt", "seen_bytes": 5, "from_source": true}},
+        {"tls": {"version": "TLSv12", "server_name": name, "certificate_fingerprints": ["5971824cbeedcb3e878a63bb06cd7a8faffe83eb"]}},
+    ]);
+    for (version, sensitive) in [(7, false), (7, true), (8, false), (8, true)] {
+        let mut logs = lines(&format!("eve/suricata{version}-web.json"));
+        logs.retain(|line| !line.contains(r#""event_type":"alert""#));
+        let found = Value::from_iter(logs.iter().map(|line| typed(line, sensitive)));
+        assert_eq!(found, expected, "{version} {sensitive}");
+    }
+}
+
+#[test]
+fn converted_file_has_no_query_and_no_hash_of_a_part() {
+    let mut record: Value = serde_json::from_str(&lines("eve/suricata7-web.json")[6]).unwrap();
+    for (state, gaps, has_hash) in [
+        ("CLOSED", false, true),
+        ("CLOSED", true, false),
+        ("TRUNCATED", false, false),
+    ] {
+        record["fileinfo"] =
+            json!({"filename": "/a;s3cr3t?s3cr3t", "state": state, "gaps": gaps, "md5": "0f"});
+        let file = typed(&record.to_string(), true)["file"].take();
+        assert_eq!(
+            (file["name"].as_str(), file["md5"].is_string()),
+            (Some("/a"), has_hash)
+        );
+    }
+}

@@ -1,4 +1,4 @@
-//! The references of an alert's rule.
+//! The text and the references of an alert's rule.
 
 use super::*;
 
@@ -49,13 +49,36 @@ fn references_are_read_as_suricata_splits_options() {
 }
 
 #[test]
-fn text_of_the_rule_stays_out_of_the_observation() {
-    let rule = r#"alert ip any any -> any any (content:"s3cr3t"; reference:cve,1; pcre:"/s3cr3t/";)"#;
-    let observation = observe("rule", json!(rule)).to_string();
-    assert!(
-        observation.contains("cve,1") && !observation.contains("s3cr3t"),
-        "{observation}"
+fn long_rule_is_marked_as_cut_and_keeps_its_references() {
+    let signature = |rule: &str| observe("rule", json!(rule))["details"]["signature"].take();
+    let whole = "a".repeat(details::MAX_RULE_BYTES);
+    let cut = signature(&format!("{whole} (reference:cve,1;)"));
+    assert_eq!(
+        json!([cut["rule"], cut["rule_truncated"], cut["references"]]),
+        json!([whole, true, ["cve,1"]])
     );
+    assert!(signature(&whole)["rule_truncated"].is_null() && signature(" ")["rule"].is_null());
+    assert_eq!(signature("a\u{1b}[2J\nb")["rule"], "a [2J b");
+}
+
+#[test]
+fn alerts_of_suricata_7_and_8_have_their_rule() {
+    for version in [7, 8] {
+        let mut record: Value =
+            serde_json::from_str(&lines(&format!("eve/suricata{version}-web.json"))[4]).unwrap();
+        let details =
+            |record: &Value| normalize(&mut Format::Eve, record.to_string()).unwrap()["details"].take();
+        let alert = details(&record)["signature"].take();
+        assert!(
+            alert["rule"]
+                .as_str()
+                .unwrap()
+                .contains(r#"http.uri; content:"union";"#)
+        );
+        assert_eq!(alert["references"], json!(["cve,2021-44228"]));
+        record["src_ip"].take();
+        assert_eq!(details(&record)["log"]["fields"]["alert"]["rule"], alert["rule"]);
+    }
 }
 
 #[test]

@@ -27,7 +27,10 @@ fn check_extra_logs(bytes: &[u8], sensitive: bool) {
     for mut format in zeek.into_iter().chain([Format::Eve]) {
         for line in bytes.split(|byte| *byte == b'\n') {
             match normalizer.normalize(&mut format, line, jiff::Timestamp::MAX) {
-                Ok(Normalized::Observation(found)) => assert!(json!(found).to_string().len() < 12 << 10),
+                Ok(Normalized::Observation(found)) => {
+                    assert!(json!(found).to_string().len() < 20 << 10);
+                    assert!(json!(found.typed_details()).to_string().len() < 20 << 10);
+                }
                 Ok(Normalized::Diagnostic(Diagnostic {
                     subject: Subject::Script(place) | Subject::InputLine(place),
                     ..

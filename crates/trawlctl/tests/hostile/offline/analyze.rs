@@ -141,7 +141,7 @@ async fn lists_alerts_as_a_table_and_as_observations() {
             .starts_with("2023-11-14T22:13:20")
     );
     assert!(
-        !done.out.contains("content:") && done.err.contains(FOUND),
+        done.out.contains("content:") && done.err.contains(FOUND),
         "{done:?}"
     );
 }
@@ -161,7 +161,7 @@ async fn outputs_of_a_sensor_give_references_and_keep_the_rest() {
         "flow_start",
     ];
     expect(&done, 0, &fields);
-    assert!(!done.out.contains("content:"), "{done:?}");
+    assert!(done.out.contains("content:"), "{done:?}");
 }
 
 #[tokio::test]
