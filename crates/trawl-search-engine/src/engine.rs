@@ -15,7 +15,15 @@ use crate::args::{EngineArgs, Tenant};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Bounds the memory of a query. Rows beyond it are cut off.
-const MAX_RESPONSE_BYTES: usize = 8 << 20;
+const MAX_RESPONSE_BYTES: usize = 12 << 20;
+/// The text of a refusal can repeat the query twice before it states the cause.
+const MAX_REFUSAL_BYTES: usize = 64 << 10;
+/// The flags by which an engine refuses a query.
+const LIMIT_FLAGS: [&str; 3] = [
+    "-search.maxQueryLen",
+    "-search.maxQueryTimeRange",
+    "-search.maxConcurrentRequests",
+];
 
 /// Why the engine gave no result. It repeats no query and no row.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,7 +36,15 @@ pub enum EngineError {
     DiskFull,
     #[error("the search engine refused the credentials in the Secret trawl-search ({0})")]
     Credentials(StatusCode),
-    #[error("the search engine answered {0}; see its log for the cause")]
+    #[error(
+        "the search engine has too little memory for this search; search a shorter period, or raise its memory limit (search.resources)"
+    )]
+    OutOfMemory,
+    #[error("the search engine has reached its limit {0}; narrow the search, or raise that limit")]
+    Limit(&'static str),
+    #[error(
+        "the search engine or its proxy answered {0}; the engine logs the cause only with -loggerLevel=WARN"
+    )]
     Refused(StatusCode),
     #[error("the server does not answer as VictoriaLogs does; check its URL")]
     Malformed,
@@ -178,15 +194,30 @@ pub(crate) async fn send(request: RequestBuilder, timeout: Duration) -> Result<R
     match response.status() {
         StatusCode::OK => Ok(response),
         status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => Err(EngineError::Credentials(status)),
-        // A proxy answers 429 for its own limits, so only the text tells.
-        status @ StatusCode::TOO_MANY_REQUESTS => {
-            let text = response.chunk().await.ok().flatten().unwrap_or_default();
-            match String::from_utf8_lossy(&text).contains("read-only mode") {
-                true => Err(EngineError::DiskFull),
-                false => Err(EngineError::Refused(status)),
+        status => {
+            let mut body = Vec::new();
+            while body.len() < MAX_REFUSAL_BYTES
+                && let Ok(Some(chunk)) = response.chunk().await
+            {
+                body.extend_from_slice(&chunk);
             }
+            Err(refusal(status, &String::from_utf8_lossy(&body)))
         }
-        status => Err(EngineError::Refused(status)),
+    }
+}
+
+/// Only the text tells the cause. It is not passed on, because it quotes queries and rows, and errors are logged.
+fn refusal(status: StatusCode, text: &str) -> EngineError {
+    // The engine quotes a query in brackets before the cause, or after it as `query=`.
+    let without_query = text.split("; query=").next().unwrap_or_default();
+    let cause = without_query.rsplit(']').next().unwrap_or_default();
+    if status == StatusCode::TOO_MANY_REQUESTS && text.contains("read-only mode") {
+        EngineError::DiskFull
+    } else if cause.contains("MB of memory") {
+        EngineError::OutOfMemory
+    } else {
+        let flag = LIMIT_FLAGS.into_iter().find(|flag| cause.contains(flag));
+        flag.map_or(EngineError::Refused(status), EngineError::Limit)
     }
 }
 

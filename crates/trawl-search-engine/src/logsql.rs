@@ -3,13 +3,14 @@
 use std::fmt::{Display, Write};
 
 use jiff::{SignedDuration, Timestamp};
-use trawl_events::details::ObservationType;
+use trawl_events::details::{EVE_DNS_RESPONSES, ObservationType};
 use trawl_events::observation::{Endpoint, Flow};
+use trawl_events::pod::Pod;
 use trawl_events::text::Text;
 use trawl_events::values::Port;
 use trawl_search::Filter;
 use trawl_search::delivery::{Check, Span};
-use trawl_search::filter::{Name, Network};
+use trawl_search::filter::{MESSAGE_TYPES, Name, Network, Word};
 use trawl_search::join::shift;
 use trawl_search::row::FORMAT;
 
@@ -62,6 +63,39 @@ pub fn of_types(types: &[impl Display]) -> String {
     )
 }
 
+/// Nothing for an empty filter.
+pub fn not(filter: &str) -> String {
+    match filter {
+        "" => String::new(),
+        _ => format!(" !({filter})"),
+    }
+}
+
+/// Suricata's `log` records that can be read as these types. Nothing if no type has such records.
+pub fn eve_logs(types: &[ObservationType]) -> String {
+    let names = types.iter().filter_map(|type_| type_.eve_log());
+    let starts = names.map(|name| quote(format_args!(r#"{{"log":{{"name":"{name}""#)));
+    match any(starts.map(|start| format!("_msg:={start}*"))) {
+        none if none.is_empty() => none,
+        named => one_of("source.kind", &["Suricata"]) + &named,
+    }
+}
+
+/// Suricata logs a DNS response apart from its request.
+pub fn eve_dns_responses() -> String {
+    let phrases = EVE_DNS_RESPONSES.map(|type_| quote(format_args!(r#""type":"{type_}""#)));
+    eve_logs(&[ObservationType::Dns]) + &any(phrases.map(|phrase| format!("_msg:{phrase}")))
+}
+
+/// The rows of these types, and the [`eve_logs`] that can be read as them.
+fn readable_as(types: &[ObservationType]) -> String {
+    let logs = eve_logs(types);
+    if logs.is_empty() || types.contains(&ObservationType::Log) {
+        return of_types(types);
+    }
+    of_types(&[types, &[ObservationType::Log]].concat()) + &any([one_of("observation_type", types), logs])
+}
+
 /// With all digits: the engine takes a time without them for the whole second.
 fn time(time: Timestamp) -> String {
     let bounded = time.clamp(Timestamp::UNIX_EPOCH, LAST_TIME);
@@ -105,8 +139,11 @@ pub fn observations(filter: &Filter) -> String {
     };
     let end = |side: &str, networks: &[Network]| any(networks.iter().map(|network| address(side, *network)));
     let direction = |first, second| end(first, &filter.addresses) + &end(second, &filter.peers);
+    let ports =
+        |ports: &[u16]| any(["flow.source.port", "flow.destination.port"].map(|field| one_of(field, ports)));
+    let excluded = &filter.excluded;
     [
-        of_types(types),
+        readable_as(types),
         period(filter.since, filter.until),
         sensors(filter),
         one_of("flow.community_id", &filter.community_ids),
@@ -116,10 +153,30 @@ pub fn observations(filter: &Filter) -> String {
             direction("source", "destination"),
             direction("destination", "source"),
         ]),
-        any(["flow.source.port", "flow.destination.port"].map(|field| one_of(field, &filter.ports))),
+        ports(&filter.ports),
+        pods(&filter.pods),
         any(filter.names.iter().map(name_or_below)),
+        message_with(&filter.messages),
+        not(&any([
+            one_of("rule_id", &excluded.rules),
+            end("source", &excluded.addresses),
+            end("destination", &excluded.addresses),
+            ports(&excluded.ports),
+            any(excluded.names.iter().map(name_or_below)),
+            message_with(&excluded.messages),
+        ])),
     ]
     .concat()
+}
+
+/// One of the pods is at either end.
+pub fn pods(pods: &[Pod]) -> String {
+    any(pods.iter().flat_map(|pod| {
+        ["source", "destination"].map(|side| {
+            one_of(&format!("flow.pods.{side}.name"), &[pod.name.as_str()])
+                + &one_of(&format!("flow.pods.{side}.namespace"), &[pod.namespace.as_str()])
+        })
+    }))
 }
 
 pub fn address(side: &str, network: Network) -> String {
@@ -132,15 +189,37 @@ pub fn address(side: &str, network: Network) -> String {
     }
 }
 
-fn name_or_below(name: &Name) -> String {
-    let mut pattern = String::from(r"\.");
-    for character in name.as_str().chars() {
+/// A regular expression that matches only this text.
+fn literal(text: &str) -> String {
+    let mut pattern = String::new();
+    for character in text.chars() {
         if r"\.+*?()|[]{}^$".contains(character) {
             pattern.push('\\');
         }
         pattern.push(character);
     }
-    format!("name:={} OR name:~{}", quote(name), quote(pattern + "$"))
+    pattern
+}
+
+fn name_or_below(name: &Name) -> String {
+    let pattern = format!(r"\.{}$", literal(name.as_str()));
+    format!("name:={} OR name:~{}", quote(name), quote(pattern))
+}
+
+/// The message contains one of the parts. Rows have it only within the JSON of their details, so the pattern stays inside
+/// that one string. No other text can imitate its key, because JSON escapes the quotes in a string.
+fn message_with(parts: &[Word]) -> String {
+    if parts.is_empty() {
+        return String::new();
+    }
+    let as_in_json = |part: &Word| literal(&part.as_str().replace('\\', r"\\").replace('"', r#"\""#));
+    let parts = Vec::from_iter(parts.iter().map(as_in_json)).join("|");
+    let pattern = format!(r#""message":"(?:[^"\\]|\\.)*(?i:{parts})"#);
+    format!(
+        "{} _msg:~{}",
+        one_of("observation_type", &MESSAGE_TYPES),
+        quote(pattern)
+    )
 }
 
 /// The records with the endpoints of a flow, its community ID or its uid.

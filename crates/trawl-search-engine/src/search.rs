@@ -6,6 +6,8 @@ mod context;
 mod follow;
 mod host;
 mod packets;
+mod pods;
+mod rules;
 
 use std::collections::HashSet;
 use std::str::FromStr;
@@ -57,9 +59,15 @@ impl<'a> Search<'a> {
     /// A query failed.
     pub async fn records(self, filter: &Filter, limit: usize) -> Result<Records, EngineError> {
         let matching = logsql::observations(filter);
-        let (newest, coverage) = tokio::try_join!(self.newest(&matching, limit), self.coverage(filter))?;
+        let (mut newest, coverage) = tokio::try_join!(self.newest(&matching, limit), self.coverage(filter))?;
+        newest.items.iter_mut().for_each(|record| filter.convert(record));
+        let (packets, unlisted_rules) = tokio::join!(
+            self.packets(&matching, &newest.items),
+            self.unlisted_rules(filter, &newest)
+        );
         Ok(Records {
-            packets: self.packets(&matching, &newest.items).await?,
+            packets: packets?,
+            unlisted_rules,
             observations: newest.items,
             truncated: newest.truncated,
             coverage: self.finish(coverage),
@@ -153,10 +161,11 @@ impl<'a> Search<'a> {
             second(filter.since, 0),
             second(filter.until, Timestamp::MAX.as_second()),
         );
-        let (oldest, gaps, blind) = tokio::try_join!(
+        let (oldest, gaps, blind, without_pod_names) = tokio::try_join!(
             self.rows(&oldest),
             self.top(&gaps, MAX_GAPS, read_gap),
-            self.blind_periods(filter, 0)
+            self.blind_periods(filter, 0),
+            self.unnamed(filter)
         )?;
         Ok(Coverage {
             stored_since: oldest.first().and_then(|row| value(row, "oldest")),
@@ -164,6 +173,8 @@ impl<'a> Search<'a> {
             unreadable: 0,
             blind_periods: blind.items,
             blind_periods_truncated: blind.truncated,
+            without_pod_names,
+            includes_eve_logs: filter.types.iter().any(|type_| type_.eve_log().is_some()),
         })
     }
 

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use trawl_artifact::archive::ArchiveOutcome;
 use trawl_events::Observation;
-use trawl_events::details::ObservationType;
+use trawl_events::details::{Details, ObservationType, Signature};
 use trawl_events::text::Text;
 
 use crate::filter::{Filter, selects};
@@ -27,6 +27,23 @@ pub struct Coverage {
     /// Whether the shortest periods are left out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub blind_periods_truncated: bool,
+    /// Only in a search by pod.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub without_pod_names: Vec<Unnamed>,
+    /// Whether Suricata's `log` records were searched under their own types. Older gateways do not do that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub includes_eve_logs: bool,
+}
+
+/// The records of one tap that match the other filters, and whose pods are not all known.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unnamed {
+    /// Empty for Hubble's drops.
+    pub tap: Text,
+    pub from: Timestamp,
+    pub to: Timestamp,
+    /// A record that was delivered twice counts twice.
+    pub count: u64,
 }
 
 /// A time in which a sensor missed all or a part of the traffic.
@@ -123,6 +140,9 @@ pub struct Records {
     pub observations: Vec<Observation>,
     /// Whether older observations were cut off.
     pub truncated: bool,
+    /// The most severe rules whose matching alerts were all cut off. Absent: not cut, or not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unlisted_rules: Option<Ranking<RuleCount>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub packets: PacketIndex,
     pub coverage: Coverage,
@@ -161,6 +181,16 @@ pub struct RuleCount {
     pub count: u64,
     /// The newest alert of the rule, which has its id, severity and message.
     pub newest: Observation,
+}
+
+impl RuleCount {
+    /// The details of the newest alert.
+    pub fn alert(&self) -> Option<&Signature> {
+        match &self.newest.details {
+            Details::Signature(alert) => Some(alert),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -231,6 +261,10 @@ pub struct HostSummary {
     pub inbound: Ranking<Peer>,
     /// The names that it asked for, the most frequent first.
     pub names: Ranking<NameCount>,
+    #[serde(default)]
+    pub counted_since: CountedSince,
+    /// Its alerts of the whole period by rule, the most severe first. Older gateways do not state them.
+    pub rules: Option<Ranking<RuleCount>>,
     /// Its alerts, the newest first.
     pub alerts: Ranking<Observation>,
     /// Its connections, the newest first.
@@ -238,6 +272,14 @@ pub struct HostSummary {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub packets: PacketIndex,
     pub coverage: Coverage,
+}
+
+/// The times from which the rankings of a busy host count. Absent: a ranking covers the whole period.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CountedSince {
+    pub outbound: Option<Timestamp>,
+    pub inbound: Option<Timestamp>,
+    pub names: Option<Timestamp>,
 }
 
 /// The top of a list.
@@ -265,7 +307,7 @@ pub struct Peer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NameCount {
     pub name: Text,
-    /// dns, tls, http, or log for QUIC and for the records of Suricata.
+    /// dns, tls, http, or log for QUIC.
     pub observation_type: ObservationType,
     pub count: u64,
     pub last: Timestamp,

@@ -1,16 +1,21 @@
 //! What a search selects. Every value is parsed into a type, so none can become syntax of the engine.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
 use ipnet::{IpNet, Ipv4Net};
 use jiff::Timestamp;
+use trawl_events::Observation;
 use trawl_events::details::ObservationType;
+use trawl_events::pod::Pod;
 use trawl_events::text::Text;
 
 /// Most values of one field of a [`Filter`].
 pub const MAX_VALUES: usize = 16;
+/// Most rules of [`Exclusions`].
+pub const MAX_EXCLUDED_RULES: usize = 32;
 
 /// An observation must match one value of each field that has values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,9 +39,42 @@ pub struct Filter {
     /// The DNS query, TLS server name or HTTP host: this name, or one below it.
     pub names: Vec<Name>,
     pub community_ids: Vec<Word>,
+    /// Either end of the flow.
+    pub pods: Vec<Pod>,
+    /// A part of the message of an alert or a notice, in any case.
+    pub messages: Vec<Word>,
+    pub excluded: Exclusions,
 }
 
+/// An observation that matches any of these values is left out. They match as those of a [`Filter`] do.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Exclusions {
+    pub rules: Vec<u32>,
+    pub addresses: Vec<Network>,
+    pub ports: Vec<u16>,
+    pub names: Vec<Name>,
+    pub messages: Vec<Word>,
+}
+
+/// The types that have a message.
+pub const MESSAGE_TYPES: [ObservationType; 2] = [ObservationType::Signature, ObservationType::Notice];
+
 impl Filter {
+    /// Whether this type is searched.
+    pub fn includes(&self, type_: ObservationType) -> bool {
+        self.types.is_empty() || self.types.contains(&type_)
+    }
+
+    /// Converts a `log` record of Suricata that was found under its own type. So an answer has only the searched types.
+    pub fn convert(&self, record: &mut Observation) {
+        if !self.includes(record.observation_type)
+            && let Cow::Owned(details) = record.typed_details()
+        {
+            record.observation_type = details.observation_type();
+            record.details = details;
+        }
+    }
+
     /// Whether this analyzer writes observations that can match. `None` stands for any analyzer of a sensor.
     pub fn depends_on(&self, analyzer: Option<&str>) -> bool {
         use ObservationType::{ClusterFlow, Log, Signature, Weird};
@@ -50,6 +88,7 @@ impl Filter {
             _ if needs_alerts => false,
             ClusterFlow => false,
             Weird | Log => true,
+            _ if type_.eve_log().is_some() => true,
             _ => analyzer != Some("Suricata"),
         })
     }

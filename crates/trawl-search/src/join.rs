@@ -80,15 +80,23 @@ fn is_same_endpoints(a: &Flow, b: &Flow) -> bool {
 
 /// Whether `record` is a DNS answer that gave one end of `flow` the address of the other.
 fn resolves(record: &Observation, flow: &Flow) -> bool {
-    let (Details::Dns(dns), Some(lookup)) = (&record.details, &record.flow) else {
+    let details = record.typed_details();
+    let (Details::Dns(dns), Some(lookup)) = (&*details, &record.flow) else {
         return false;
+    };
+    // In version 3 of its DNS log, Suricata makes the resolver the source of a response.
+    let is_reversed = matches!(&record.details, Details::Log(log) if log.fields.get("dns").is_some_and(|dns| dns["type"] == "response"));
+    let asker = if is_reversed {
+        lookup.destination
+    } else {
+        lookup.source
     };
     let answers = dns.answers.iter().flat_map(TextList::as_slice);
     let mut addresses = answers.filter_map(|answer| Address::parse(answer.as_str()).ok());
     addresses.any(|address| {
         [(flow.source, flow.destination), (flow.destination, flow.source)]
             .iter()
-            .any(|(client, server)| client.ip == lookup.source.ip && server.ip == address)
+            .any(|(client, server)| client.ip == asker.ip && server.ip == address)
     })
 }
 

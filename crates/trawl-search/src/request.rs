@@ -7,12 +7,14 @@ use std::str::FromStr;
 
 use jiff::Timestamp;
 
-use crate::filter::{Filter, Id, MAX_VALUES, ValueError, Word, parse_type};
+use crate::filter::{Exclusions, Filter, Id, MAX_EXCLUDED_RULES, MAX_VALUES, ValueError, Word, parse_type};
 
 /// The segment of the path between the namespace and the [`Kind`].
 pub const PATH_SEGMENT: &str = "search";
 /// How a gateway answers a path that it does not know. Gateways that cannot search send this text, so it must not change.
 pub const NO_SUCH_PATH: &str = "path not found";
+/// How a gateway refuses a parameter that it does not know. Released gateways send this text too.
+pub const NO_SUCH_PARAMETER: &str = "not a parameter of";
 /// Records in an answer when the request names no limit.
 pub const DEFAULT_LIMIT: usize = 100;
 /// Most records in an answer.
@@ -112,7 +114,7 @@ impl Request {
             },
         };
         if let Some((name, _)) = parameters.0.first() {
-            return Err(invalid(name, format_args!("not a parameter of {kind}")));
+            return Err(invalid(name, format_args!("{NO_SUCH_PARAMETER} {kind}")));
         }
         match request.query().len() <= MAX_QUERY_BYTES {
             true => Ok(request),
@@ -168,6 +170,13 @@ impl Query {
             .add("port", &filter.ports)
             .add("name", &filter.names)
             .add("community_id", &filter.community_ids)
+            .add("pod", &filter.pods)
+            .add("message", &filter.messages)
+            .add("exclude_rule", &filter.excluded.rules)
+            .add("exclude_address", &filter.excluded.addresses)
+            .add("exclude_port", &filter.excluded.ports)
+            .add("exclude_name", &filter.excluded.names)
+            .add("exclude_message", &filter.excluded.messages)
     }
 }
 
@@ -181,8 +190,13 @@ impl Parameters {
         parse: impl Fn(&str) -> Result<T, E>,
     ) -> Result<Vec<T>, InvalidRequest> {
         let values: Vec<_> = self.0.extract_if(.., |(key, _)| key == name).collect();
-        if values.len() > MAX_VALUES {
-            return Err(invalid(name, format_args!("more than {MAX_VALUES} values")));
+        let most = if name == "exclude_rule" {
+            MAX_EXCLUDED_RULES
+        } else {
+            MAX_VALUES
+        };
+        if values.len() > most {
+            return Err(invalid(name, format_args!("more than {most} values")));
         }
         let parsed = values.iter().map(|(_, value)| parse(value));
         parsed
@@ -228,17 +242,28 @@ impl Parameters {
                 .map(NonZeroU8::get)
                 .or(Err("not a number from 1 to 255"))
         };
+        let rule = |text: &str| text.parse().or(Err("not the number of a rule"));
+        let port = |text: &str| text.parse().or(Err("not a number up to 65535"));
         Ok(Filter {
             taps: self.all("tap", str::parse)?,
             nodes: self.all("node", str::parse)?,
             types: self.all("type", parse_type)?,
             severities: self.all("severity", severity)?,
-            rules: self.all("rule", |text| text.parse().or(Err("not the number of a rule")))?,
+            rules: self.all("rule", rule)?,
             addresses: self.all("address", str::parse)?,
             peers: self.all("peer", str::parse)?,
-            ports: self.all("port", |text| text.parse().or(Err("not a number up to 65535")))?,
+            ports: self.all("port", port)?,
             names: self.all("name", str::parse)?,
             community_ids: self.all("community_id", community_id)?,
+            pods: self.all("pod", str::parse)?,
+            messages: self.all("message", str::parse)?,
+            excluded: Exclusions {
+                rules: self.all("exclude_rule", rule)?,
+                addresses: self.all("exclude_address", str::parse)?,
+                ports: self.all("exclude_port", port)?,
+                names: self.all("exclude_name", str::parse)?,
+                messages: self.all("exclude_message", str::parse)?,
+            },
             ..self.period()?
         })
     }
@@ -267,7 +292,8 @@ mod tests {
     #[test]
     fn every_parameter_survives_the_url() {
         let filter = "since=2026-08-29T10%3A00%3A00Z&until=2026-08-29T11%3A00%3A00.5Z&tap=a&tap=b&node=n&type=dns\
-            &severity=1&rule=7&address=10.0.0.0%2F8&peer=2001%3Adb8%3A%3A1&port=53&name=example.com&community_id=1%3Aa%2Bb%3D";
+            &severity=1&rule=7&address=10.0.0.0%2F8&peer=2001%3Adb8%3A%3A1&port=53&name=example.com&community_id=1%3Aa%2Bb%3D\
+            &pod=a%2Fb&message=a+b&exclude_rule=8&exclude_address=10.0.0.1&exclude_port=22&exclude_name=a.example&exclude_message=c";
         for (kind, query) in [
             (Kind::Records, format!("{filter}&limit=5")),
             (Kind::Alerts, filter.into()),
@@ -300,6 +326,9 @@ mod tests {
             ("name=", "name"),
             ("since=yesterday", "since"),
             ("since=2026-01-02T00:00:00Z&until=2026-01-01T00:00:00Z", "until"),
+            ("message=", "message"),
+            ("exclude_rule=x", "exclude_rule"),
+            (&"exclude_rule=1&".repeat(33), "exclude_rule"),
             (&many, "port"),
             (&long, "query"),
         ] {

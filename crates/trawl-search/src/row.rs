@@ -291,10 +291,16 @@ pub fn read_observation(fields: &Fields) -> Option<Observation> {
     let optional = |name: &str| Some(text(name)).filter(|text| !text.is_empty());
     let number = |name: &str| optional(name).and_then(|text| text.parse::<u16>().ok());
     let endpoint = |side: &str| json!({"ip": text(&format!("flow.{side}.ip")), "port": number(&format!("flow.{side}.port"))});
+    let pod = |side: &str| {
+        let field = |name: &str| optional(&format!("flow.pods.{side}.{name}"));
+        Some(json!({"namespace": field("namespace")?, "name": field("name")?, "workload": field("workload")}))
+    };
+    let pods = optional("flow.pods.lookup")
+        .map(|lookup| json!({"lookup": lookup, "source": pod("source"), "destination": pod("destination")}));
     let flow = optional("flow.source.ip").map(|_| {
         json!({
             "source": endpoint("source"), "destination": endpoint("destination"),
-            "protocol": optional("flow.protocol"), "vlan": number("flow.vlan"),
+            "protocol": optional("flow.protocol"), "vlan": number("flow.vlan"), "pods": pods,
             "community_id": optional("flow.community_id"), "zeek_uid": optional("flow.zeek_uid"),
         })
     });

@@ -31,7 +31,7 @@ use crate::search::{self, SearchContext};
 use crate::slots::{Slot, Slots};
 use crate::{decision_log, request_id};
 
-/// Searches at a time, from their first query until their answer is sent. The largest takes about 30 MiB.
+/// Searches at a time, from their first query until their answer is sent. The largest takes about 45 MiB.
 const MAX_SEARCHES: usize = 4;
 const MAX_FOLLOWERS: usize = 32;
 /// Followers that ask the engine at a time.

@@ -6,17 +6,17 @@ use std::net::IpAddr;
 use jiff::Timestamp;
 use trawl_events::details::ObservationType;
 use trawl_search::Filter;
-use trawl_search::answer::{AlertSummary, Bucket, HostCount, RuleCount};
-use trawl_search::row::{self, Fields};
+use trawl_search::answer::{AlertSummary, Bucket, HostCount};
+use trawl_search::row::Fields;
 
-use super::{Period, Search, text, value};
+use super::rules::RULES;
+use super::{Period, Search, value};
 use crate::engine::EngineError;
 use crate::logsql;
 
 const MAX_BUCKETS: u64 = 96;
 const STEP_SECONDS: [u32; 10] = [1, 10, 60, 300, 900, 1800, 3600, 3 * 3600, 6 * 3600, DAY_SECONDS];
 const DAY_SECONDS: u32 = 86_400;
-const RULES: usize = 100;
 const HOSTS: usize = 10;
 const NEWEST: usize = 25;
 
@@ -36,13 +36,9 @@ impl Search<'_> {
         let (matching, step_seconds) = (logsql::observations(&filter), step_seconds(period));
         let buckets =
             format!("{matching} | stats by (_time:{step_seconds}s, severity) count_uniq_hash(id) total");
-        let rules = format!(
-            "{matching} | stats by (rule_id, severity) count_uniq_hash(id) total, row_max(_time) newest \
-             | sort by (severity, total desc, rule_id)"
-        );
         let (buckets, rules, hosts, newest, coverage) = tokio::try_join!(
             self.rows(&buckets),
-            self.top(&rules, RULES, read_rule),
+            self.rules(&matching, RULES),
             self.top_hosts(&matching),
             self.newest(&matching, NEWEST),
             self.coverage(&filter),
@@ -81,13 +77,6 @@ impl Search<'_> {
         };
         Ok(self.top(&query, HOSTS, read).await?.items)
     }
-}
-
-fn read_rule(row: &Fields) -> Option<RuleCount> {
-    Some(RuleCount {
-        count: value(row, "total")?,
-        newest: row::read_observation(&serde_json::from_str(text(row, "newest")).ok()?)?,
-    })
 }
 
 struct Count {

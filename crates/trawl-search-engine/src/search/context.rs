@@ -1,7 +1,7 @@
 //! Fetches one observation, and the candidates for [`trawl_search::join`].
 
 use trawl_events::Observation;
-use trawl_events::details::ObservationType::{self, Connection, Dns};
+use trawl_events::details::ObservationType::{self, Connection, Dns, Log};
 use trawl_events::observation::{Endpoint, Flow};
 use trawl_search::Filter;
 use trawl_search::answer::{Context, Decision, Ranking};
@@ -120,11 +120,15 @@ impl Search<'_> {
 fn lookups(flow: &Flow, span: Span) -> String {
     let ends = [[flow.source, flow.destination], [flow.destination, flow.source]];
     let lookup = |[client, server]: [Endpoint; 2]| {
+        let at = |side| logsql::address(side, client.ip.get().into());
+        // The client is the source of a response for Suricata 7, and its destination for Suricata 8.
+        let of_suricata = logsql::any(["source", "destination"].map(at)) + &logsql::eve_dns_responses();
+        let of_zeek = at("source") + &logsql::one_of("observation_type", &[Dns]);
         format!(
             "{} _msg:{}",
-            logsql::address("source", client.ip.get().into()),
+            logsql::any([of_zeek, of_suricata]),
             logsql::quote(server.ip.get())
         )
     };
-    logsql::of_types(&[Dns]) + &logsql::within(span) + &logsql::any(ends.map(lookup))
+    logsql::of_types(&[Dns, Log]) + &logsql::within(span) + &logsql::any(ends.map(lookup))
 }

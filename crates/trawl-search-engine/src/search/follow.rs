@@ -105,12 +105,14 @@ impl Follower {
             let rows = engine.query(&query, TIMEOUT).await?.rows;
             update.skipped = changed.values().sum::<u64>().saturating_sub(rows.len() as u64);
             for row in &rows {
-                let (Some(observation), Some(receipt)) = (row::read_observation(row), value(row, "receipt"))
+                let (Some(mut observation), Some(receipt)) =
+                    (row::read_observation(row), value(row, "receipt"))
                 else {
                     update.skipped += 1;
                     continue;
                 };
                 if self.sent.insert(observation.id.clone(), receipt).is_none() {
+                    self.filter.convert(&mut observation);
                     update.observations.push(observation);
                 }
             }

@@ -1,14 +1,19 @@
 //! Sums up what one host did.
+//!
+//! To count each record once, the engine keeps its id in memory, and a scanner or a resolver also has a group for nearly
+//! every record. So each ranking counts only the newest records of a busy host, and the answer says since when.
 
 use std::net::IpAddr;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use trawl_events::details::ObservationType::{Connection, Dns, Http, Log, Signature, Tls};
 use trawl_search::Filter;
-use trawl_search::answer::{HostSummary, NameCount, Peer, Ranking};
+use trawl_search::answer::{CountedSince, HostSummary, NameCount, Peer, Ranking};
 use trawl_search::filter::parse_type;
+use trawl_search::join::shift;
 use trawl_search::row::Fields;
 
+use super::rules::RULES;
 use super::{Search, text, value};
 use crate::engine::EngineError;
 use crate::logsql;
@@ -16,6 +21,14 @@ use crate::logsql;
 const PEERS: usize = 50;
 const NAMES: usize = 100;
 const RECORDS: usize = 25;
+/// Most rows behind one ranking.
+const MAX_COUNTED_ROWS: u64 = 250_000;
+
+/// A ranking, and the start of its period if that was shortened.
+struct Counted<T> {
+    ranking: Ranking<T>,
+    since: Option<Timestamp>,
+}
 
 impl Search<'_> {
     /// What the host at `address` did in a period.
@@ -40,16 +53,12 @@ impl Search<'_> {
             ["source", "destination"].map(|side| logsql::address(side, address.into()));
         let at_either_end = logsql::any([as_client.clone(), as_server.clone()]);
         let [alerts, connections] = [Signature, Connection].map(|type_| logsql::of_types(&[type_]) + &during);
-        let names = format!(
-            "{}{during}{as_client} name:* | stats by (name, observation_type) count_uniq_hash(id) total, max(_time) latest \
-             | sort by (total desc, name)",
-            logsql::of_types(&[Dns, Tls, Http, Log]),
-        );
         let (own_alerts, own_connections) = (alerts + &at_either_end, connections.clone() + &at_either_end);
-        let (outbound, inbound, names, alerts, connections, coverage) = tokio::try_join!(
+        let (outbound, inbound, names, rules, alerts, connections, coverage) = tokio::try_join!(
             self.peers(connections.clone() + &as_client, "flow.destination.ip"),
             self.peers(connections.clone() + &as_server, "flow.source.ip"),
-            self.top(&names, NAMES, read_name),
+            self.names(logsql::of_types(&[Dns, Tls, Http, Log]) + &during + &as_client),
+            self.rules(&own_alerts, RULES),
             self.newest(&own_alerts, RECORDS),
             self.newest(&own_connections, RECORDS),
             self.coverage(&filter),
@@ -58,9 +67,15 @@ impl Search<'_> {
             address,
             since: period.since,
             until: period.until,
-            outbound,
-            inbound,
-            names,
+            counted_since: CountedSince {
+                outbound: outbound.since,
+                inbound: inbound.since,
+                names: names.since,
+            },
+            outbound: outbound.ranking,
+            inbound: inbound.ranking,
+            names: names.ranking,
+            rules: Some(rules),
             packets: self.packets(&own_alerts, &alerts.items).await?,
             alerts,
             connections,
@@ -69,10 +84,10 @@ impl Search<'_> {
     }
 
     /// Groups connections by the address in `field`, and by the server's port.
-    async fn peers(&self, connections: String, field: &str) -> Result<Ranking<Peer>, EngineError> {
+    async fn peers(&self, connections: String, field: &str) -> Result<Counted<Peer>, EngineError> {
         let group = format!("{field}, flow.protocol, flow.destination.port");
-        let query = format!(
-            "{connections} | uniq by (id, _time, bytes, {group}) \
+        let pipes = format!(
+            "| uniq by (id, _time, bytes, {group}) \
              | stats by ({group}) count() total, sum(bytes) payload, max(_time) latest \
              | sort by (total desc, {field})"
         );
@@ -86,7 +101,58 @@ impl Search<'_> {
                 last: value(row, "latest")?,
             })
         };
-        self.top(&query, PEERS, read).await
+        self.count_newest(&connections, &pipes, PEERS, read).await
+    }
+
+    async fn names(&self, records: String) -> Result<Counted<NameCount>, EngineError> {
+        // Suricata 8 makes the resolver the source of a response, although it did not ask for that name.
+        let requests = format!("{records} name:*{}", logsql::not(&logsql::eve_dns_responses()));
+        let own_types = [Dns, Tls, Http].map(|type_| {
+            let (logs, name) = (logsql::eve_logs(&[type_]), logsql::quote(type_));
+            format!("| format if ({logs}) {name} as observation_type ")
+        });
+        let pipes = own_types.concat()
+            + "| stats by (name, observation_type) count_uniq_hash(id) total, max(_time) latest \
+               | sort by (total desc, name)";
+        self.count_newest(&requests, &pipes, NAMES, read_name).await
+    }
+
+    /// Runs `pipes` over at most [`MAX_COUNTED_ROWS`] of the `matching` rows.
+    async fn count_newest<T>(
+        &self,
+        matching: &str,
+        pipes: &str,
+        limit: usize,
+        read: impl Fn(&Fields) -> Option<T>,
+    ) -> Result<Counted<T>, EngineError> {
+        let since = self.start_of_newest(matching).await?;
+        let query = format!("{matching}{} {pipes}", logsql::period(since, None));
+        let mut ranking = self.top(&query, limit, read).await?;
+        // Older clients know no other sign of an incomplete list.
+        ranking.truncated |= since.is_some();
+        Ok(Counted { ranking, since })
+    }
+
+    /// The earliest second since which at most [`MAX_COUNTED_ROWS`] match. `None` when no more match at all.
+    async fn start_of_newest(&self, matching: &str) -> Result<Option<Timestamp>, EngineError> {
+        let (mut room, mut start, mut end) = (MAX_COUNTED_ROWS, None, None);
+        // Finds the hour that exceeds the limit, and then the second within it.
+        for seconds in [3600, 1] {
+            let query = format!(
+                "{matching}{} | stats by (_time:{seconds}s) count() total | sort by (_time desc)",
+                logsql::period(start, end)
+            );
+            let buckets = self.rows(&query).await?;
+            let exceeding = buckets.iter().find(|bucket| {
+                let left = room.checked_sub(value(bucket, "total").unwrap_or(0));
+                room = left.unwrap_or(room);
+                left.is_none()
+            });
+            let Some(bucket) = exceeding else { break };
+            start = value(bucket, "_time");
+            end = start.map(|start| shift(start, SignedDuration::from_secs(seconds)));
+        }
+        Ok(end)
     }
 }
 
