@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # trawlctl ui in Chromium, against the installation of 'dev/test browser': the office of the demo is mirrored to a tap, and
-# an alert becomes a capture. Then an analyst goes from other alerts to a connection and its packets.
+# an alert becomes a capture. Then an analyst goes from other alerts to a connection and its packets, and mutes a false positive.
 # TRAWL_SCREENSHOTS=DIR keeps the pictures.
 set -euo pipefail
 PROGRAM=browser
@@ -18,7 +18,7 @@ clean_up() {
   kube delete capturepolicy/around-severe-alerts networktap/$TAP portmirror/lab-switch-span --ignore-not-found --timeout=60s
   kube delete capturejobs --field-selector spec.tapRef.name=$TAP --timeout=60s
   kube delete -f "$S/switch/secrets.json" --ignore-not-found
-  kube delete serviceaccounts,rolebindings ui-analyst ui-viewer ui-mirrors --ignore-not-found
+  kube delete serviceaccounts,rolebindings ui-admin ui-analyst ui-viewer ui-mirrors --ignore-not-found
   kube delete configmap office-rules --ignore-not-found
   stop_process office-suspect
   office_down "$CABLE"
@@ -98,11 +98,12 @@ install_modules
 start_office
 start_suspect
 capture_upload
-for role in analyst viewer; do user_kubeconfig "ui-$role" "trawl-$role" >"$S/$role.kubeconfig"; done
+for role in admin analyst viewer; do user_kubeconfig "ui-$role" "trawl-$role" >"$S/$role.kubeconfig"; done
 kube create rolebinding ui-mirrors --role=port-mirror-viewer --serviceaccount=$NAMESPACE:ui-analyst
 status=0
 run_tests pages.test.js || status=$?
 # Only now, because the tests above count the captures of the policy.
 exploit_and_transfer
-run_tests search.test.js
+run_tests search.test.js || status=$?
+run_tests shift.test.js
 [ "$status" = 0 ]

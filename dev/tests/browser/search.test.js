@@ -2,8 +2,7 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, test } = require("node:test");
-const { setTimeout: sleep } = require("node:timers/promises");
-const { as, checkLooks, go, open, run, section, see, serve, startBrowser, stopAll, trawlctl } = require("./support.js");
+const { as, checkLooks, follow, go, open, openAlerts, reloadUntil, run, section, see, serve, startBrowser, stopAll, trawlctl } = require("./support.js");
 
 const { DESK_NETNS, WORK } = process.env;
 const LOG4J = "LOCAL Log4j JNDI lookup in a User-Agent header";
@@ -14,32 +13,6 @@ before(async () => {
   ({ link } = await serve(...as("analyst")));
 });
 after(stopAll);
-
-/** These pages do not update themselves. */
-async function reloadUntil(page, wanted) {
-  for (let tries = 0; !(await wanted.count()); tries++) {
-    assert.ok(tries < 45, `not shown: ${wanted}\n${await page.locator("main").innerText()}`);
-    await sleep(2000);
-    await page.reload();
-  }
-  return wanted.first();
-}
-
-async function openAlerts(t, link, options) {
-  const page = await open(t, link, options);
-  await go(page, "Alerts");
-  await page.getByLabel("Period").selectOption("15m");
-  await page.getByRole("button", { name: "Search" }).click();
-  await page.waitForURL(/period=15m/);
-  return page;
-}
-
-/** Clicks a link, and waits for the page with this heading. */
-async function follow(page, link, heading) {
-  await link.click();
-  await page.getByRole("heading", { level: 1, name: heading }).waitFor();
-  await page.waitForLoadState();
-}
 
 test("an alert leads to its host, to a connection that raised none, and to its packets", async (t) => {
   const page = await openAlerts(t, link);

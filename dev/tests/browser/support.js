@@ -4,6 +4,7 @@ const { spawn, execFile } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const readline = require("node:readline");
+const { setTimeout: sleep } = require("node:timers/promises");
 const { promisify } = require("node:util");
 const { chromium } = require("playwright-core");
 
@@ -70,6 +71,32 @@ const see = (scope, text) => scope.getByText(text).first().waitFor();
 const go = (page, name) => page.getByRole("navigation", { name: "Pages", exact: true }).getByRole("link", { name }).click();
 const section = (page, name) => page.locator("section", { has: page.getByRole("heading", { name, exact: true }) });
 
+/** The pages that search do not update themselves. */
+async function reloadUntil(page, wanted) {
+  for (let tries = 0; !(await wanted.count()); tries++) {
+    assert.ok(tries < 45, `not shown: ${wanted}\n${await page.locator("main").innerText()}`);
+    await sleep(2000);
+    await page.reload();
+  }
+  return wanted.first();
+}
+
+async function openAlerts(t, link, options) {
+  const page = await open(t, link, options);
+  await go(page, "Alerts");
+  await page.getByLabel("Period").selectOption("15m");
+  await page.getByRole("button", { name: "Search" }).click();
+  await page.waitForURL(/period=15m/);
+  return page;
+}
+
+/** Clicks a link, and waits for the page with this heading. */
+async function follow(page, link, heading) {
+  await link.click();
+  await page.getByRole("heading", { level: 1, name: heading }).waitFor();
+  await page.waitForLoadState();
+}
+
 /** Clicks a button, and returns the path of the file that the browser has saved. */
 async function save(page, button) {
   const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("button", { name: button }).click()]);
@@ -103,4 +130,4 @@ async function checkLooks(page, name) {
   assert.equal(backgrounds.size, 2);
 }
 
-module.exports = { LEDGER, as, checkLooks, go, open, run, save, section, see, serve, startBrowser, stopAll, trawlctl, violations };
+module.exports = { LEDGER, as, checkLooks, follow, go, open, openAlerts, reloadUntil, run, save, section, see, serve, startBrowser, stopAll, trawlctl, violations };
