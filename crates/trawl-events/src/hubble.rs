@@ -6,6 +6,7 @@ use sha2::{Digest, Sha256};
 
 use crate::event::{DroppedPacket, Event, EventKind, Peer};
 use crate::observation::{Endpoint, Flow};
+use crate::pod::{FlowPods, Pod, PodLookup};
 use crate::values::{Address, Protocol};
 use crate::{Rejection, drop_reason};
 
@@ -40,7 +41,25 @@ pub fn node_name(name: &str) -> &str {
 }
 
 impl DropRecord<'_> {
-    pub fn into_event(self, observed_at: Timestamp) -> Event {
+    /// The pods are no part of the record, because they would change the ids that earlier releases derived from it.
+    pub fn into_event(self, [source, destination]: [Option<Pod>; 2], observed_at: Timestamp) -> Event {
+        // Hubble can know the namespace of a pod from its identity alone.
+        let ends = [
+            (&self.packet.source, &source),
+            (&self.packet.destination, &destination),
+        ];
+        let lookup = match ends
+            .iter()
+            .any(|(peer, pod)| peer.namespace.is_some() && pod.is_none())
+        {
+            true => PodLookup::Incomplete,
+            false => PodLookup::Complete,
+        };
+        let pods = Some(Box::new(FlowPods {
+            lookup,
+            source,
+            destination,
+        }));
         let hash = match self.uuid {
             // Before Cilium 1.13.
             "" => Sha256::digest(format!("{self:?}")),
@@ -54,7 +73,7 @@ impl DropRecord<'_> {
             time: self.time,
             observed_at,
             node: node_name(self.node_name).into(),
-            flow: self.flow(),
+            flow: self.flow().map(|flow| Flow { pods, ..flow }),
             drill: None,
             kind: EventKind::Drop(self.packet),
         }
@@ -130,7 +149,12 @@ fn parse_response(response: &Value) -> Result<Message, Rejection> {
             is_egress: flow["traffic_direction"] == "EGRESS",
         },
     };
-    Ok(Message::Drop(Box::new(record.into_event(time))))
+    let pods = [&flow["source"], &flow["destination"]].map(|end| {
+        let workload = &end["workloads"][0];
+        let workload = (text(&workload["kind"]), text(&workload["name"]));
+        Pod::new(text(&end["namespace"]), text(&end["pod_name"]), Some(workload))
+    });
+    Ok(Message::Drop(Box::new(record.into_event(pods, time))))
 }
 
 /// Protobuf leaves out empty texts and zeros.

@@ -18,6 +18,7 @@ pub mod hubble;
 pub mod metadata;
 mod normalizer;
 pub mod observation;
+pub mod pod;
 pub mod push;
 mod record;
 pub mod references;

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::details::{Details, ObservationType};
+use crate::pod::FlowPods;
 use crate::record::Rejection;
 use crate::text::Text;
 use crate::values::{Address, Port, Protocol};
@@ -114,6 +115,8 @@ object! {
         zeek_uid: Text<64>,
         /// The outermost VLAN tag.
         vlan: u16,
+        /// Present in Hubble's drops, and in the records of node taps if pod names are enabled.
+        pods: Box<FlowPods>,
     }
 }
 
@@ -132,6 +135,7 @@ impl Flow {
             community_id: None,
             zeek_uid: None,
             vlan: None,
+            pods: None,
         }
     }
 

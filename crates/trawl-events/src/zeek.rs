@@ -161,6 +161,7 @@ fn flow(record: &Fields) -> Result<Option<Flow>, Rejection> {
         community_id: record.if_valid("community_id"),
         zeek_uid: record.if_valid("uid"),
         vlan: record.if_valid("vlan"),
+        pods: None,
     }))
 }
 

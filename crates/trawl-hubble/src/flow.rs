@@ -6,6 +6,7 @@ use trawl_events::drop_reason;
 use trawl_events::event::{DroppedPacket, Event, Peer};
 use trawl_events::hubble::{DropRecord, TYPE_DROP, Transport, VERDICT_DROPPED};
 use trawl_events::observation::Flow;
+use trawl_events::pod::Pod;
 use trawl_events::values::Protocol;
 
 use crate::proto::transport::Header;
@@ -35,6 +36,11 @@ pub(crate) fn to_event(flow: proto::Flow, now: Timestamp) -> Option<Event> {
         return None;
     }
     let addresses = flow.ip.unwrap_or_default();
+    let pods = [&flow.source, &flow.destination].map(|end| {
+        let end = end.as_ref()?;
+        let workload = end.workloads.first().map(|own| (&*own.kind, &*own.name));
+        Pod::new(&end.namespace, &end.pod_name, workload)
+    });
     let peer = |end: Option<proto::Endpoint>| {
         end.map_or_else(Peer::default, |end| Peer::new(end.id, &end.namespace))
     };
@@ -73,7 +79,7 @@ pub(crate) fn to_event(flow: proto::Flow, now: Timestamp) -> Option<Event> {
             is_egress: flow.traffic_direction == proto::EGRESS,
         },
     };
-    Some(record.into_event(now))
+    Some(record.into_event(pods, now))
 }
 
 /// The response that Relay would send if `node` had dropped a packet of `flow`.
@@ -100,8 +106,8 @@ pub fn encode(node: &str, time: Timestamp, flow: &Flow, reason: u32, source_name
         }),
         l4: Some(proto::Transport { header }),
         source: Some(proto::Endpoint {
-            id: 0,
             namespace: source_namespace.into(),
+            ..proto::Endpoint::default()
         }),
         node_name: node.into(),
         event_type: Some(proto::EventType { r#type: TYPE_DROP }),
@@ -113,4 +119,25 @@ pub fn encode(node: &str, time: Timestamp, flow: &Flow, reason: u32, source_name
         ..proto::FlowsResponse::default()
     }
     .encode_to_vec()
+}
+
+#[cfg(test)]
+mod tests {
+    use trawl_events::observation::Endpoint;
+    use trawl_events::values::Address;
+
+    use super::*;
+
+    #[test]
+    fn drop_keeps_its_pod_and_workload() {
+        let (end, now) = (
+            Endpoint::new(Address::parse("10.0.0.1").unwrap(), None),
+            Timestamp::now(),
+        );
+        let mut response = encode("node", now, &Flow::new(end, end, None), 133, "shop");
+        // Protobuf merges this into flow.source, by Cilium's field numbers.
+        response.extend(b"\x0a\x0f\x42\x0d\x2a\x01p\x32\x08\x0a\x01w\x12\x03Job");
+        let flow = decode(&response, now).unwrap().flow.unwrap();
+        assert_eq!(flow.source_pod().unwrap().with_workload(), "shop/p (Job/w)");
+    }
 }
