@@ -76,6 +76,19 @@ render --set hubble.enabled=true,hubble.relay=https://relay.example:8443
 equal "or the port of another address" "$(relay_rule)" '[[4245,8443]]'
 check "an address without a scheme is refused" 'hubble.relay: .* must be https' template --set hubble.enabled=true,hubble.relay=hubble-relay:80
 
-succeeds "the values of an older chart render" template --set seLinux=null,openshift=null,hubble.enabled=true,hubble.relay=null,hubble.serverName=null,hubble.cluster=null
+pod_names() {
+  query '[([.[] | select(.spec.template.spec.containers[0].env[]?.name == "TRAWL_POD_NAMES") | .metadata.name] | sort),
+    ."ClusterRoleBinding/trawl-worker-pods".subjects[0].namespace, ."NetworkPolicy/trawl-pod-names".metadata.namespace]'
+}
+render
+equal "the worker may not watch pods by default" "$(pod_names)" '[[],null,null]'
+enabled='[["trawl-captured","trawl-operator","trawl-worker"],"sensors","sensors"]'
+render --set podNames.enabled=true
+equal "pod names reach three programs" "$(pod_names)" "$enabled"
+sed -i 's|^components:.*|components: [../components/pod-names]|' "$WORK/deploy/site/kustomization.yaml"
+"$KUBECTL" kustomize "$WORK/deploy/site" | to_objects
+equal "their component gives the same" "$(pod_names)" "$enabled"
+
+succeeds "the values of an older chart render" template --set seLinux=null,podNames=null,openshift=null,hubble.enabled=true,hubble.relay=null,hubble.serverName=null,hubble.cluster=null
 echo "$PASSED passed, $FAILED failed"
 [ "$FAILED" = 0 ]

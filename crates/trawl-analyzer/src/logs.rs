@@ -208,7 +208,8 @@ impl<W: Write> Records<W> {
             );
         };
         match self.normalizer.normalize(format, bytes, now) {
-            Ok(Normalized::Observation(observation)) => {
+            Ok(Normalized::Observation(mut observation)) => {
+                self.output.sink.enrich(&mut observation);
                 if !observation.is_drill() {
                     self.state.last_record = Some(now);
                 }

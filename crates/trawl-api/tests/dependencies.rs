@@ -24,6 +24,7 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-history",
     "trawl-hubble",
     "trawl-pcapng",
+    "trawl-pods",
     "trawl-recorder",
     "trawl-runner",
     "trawl-search",
@@ -36,6 +37,7 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-text",
     "trawl-traffic",
     "trawl-view",
+    "trawl-worker-client",
 ];
 
 /// Crates that only tests and measurements use.

@@ -347,6 +347,9 @@ pub(crate) struct ServeArgs {
     /// Stop when the process that started this one ends, also when that is killed.
     #[arg(long)]
     pub stop_with_parent: bool,
+    /// Leave 32 KiB of the size limit of each capture on a node interface free, for the names of pods.
+    #[arg(long, env = "TRAWL_POD_NAMES")]
+    pub pod_names: bool,
     #[command(flatten)]
     pub logs: LogArgs,
     #[command(flatten)]

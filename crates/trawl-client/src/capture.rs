@@ -3,6 +3,7 @@
 mod adopt;
 mod create;
 mod delete;
+mod for_pod;
 pub mod for_record;
 mod legal_hold;
 mod list;

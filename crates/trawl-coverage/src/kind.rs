@@ -84,6 +84,7 @@ kinds! {
     FlowsLost: Archive, Warning, "some earlier alerts have no packets", "if the archive is full, enlarge it or silence noisy rules; if a file is damaged, check the disk";
     SearchDelayed: Search, Warning, "searches miss recent observations", "check the search engine, and the log of trawl-worker";
     ObservationsLost: Search, Warning, "no search finds those observations", "check the search engine, or enlarge the sensor's spool";
+    PodNamesMissing: Search, Warning, "records and captures name no pods, and searches by pod miss them", "check that trawl-worker runs, and may list and watch pods";
     DiskLow: Disk, Warning, "captures will soon be cut short or refused", "free disk space, or shorten the retention";
     DiskFull: Disk, Degraded, "captures are cut short or refused", "free disk space, or shorten the retention";
     PolicyFailing: Policy, Degraded, "matching events may get no capture", "remove the cause that the message names";

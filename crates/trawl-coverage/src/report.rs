@@ -1,7 +1,7 @@
 //! The problems in the report of one node.
 //!
-//! A report lists the problems of its link, whose facts only the node has. Other problems follow from its fields, which
-//! older sensors report too, so the list has only their starts.
+//! A report lists the problems of its link and of pod names, whose facts only the node has. Other problems follow from
+//! its fields, which older sensors report too, so the list has only their starts.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -87,11 +87,12 @@ fn of_older_link(report: &TargetStatus) -> impl Iterator<Item = Problem> {
     .flatten()
 }
 
-/// Fills the field `problems` of a new report. `link` is the result of the [`crate::LinkMonitor`].
-pub fn list_problems(report: &mut TargetStatus, link: Vec<Problem>, tracker: &mut Tracker) {
+/// Fills the field `problems` of a new report. `own` has those that follow from no field, such as the result of the
+/// [`crate::LinkMonitor`].
+pub fn list_problems(report: &mut TargetStatus, own: Vec<Problem>, tracker: &mut Tracker) {
     report.problems = Some(Vec::new());
-    let link = link.into_iter().map(|problem| problem.on_node(&report.node_name));
-    let problems = tracker.update(link.chain(of_report(report)).collect(), report.heartbeat_time.0);
+    let own = own.into_iter().map(|problem| problem.on_node(&report.node_name));
+    let problems = tracker.update(own.chain(of_report(report)).collect(), report.heartbeat_time.0);
     let entry = |problem: &Problem| {
         Some(TargetProblem {
             kind: problem.kind.as_str().into(),
@@ -99,7 +100,8 @@ pub fn list_problems(report: &mut TargetStatus, link: Vec<Problem>, tracker: &mu
                 .iter()
                 .copied()
                 .find(|name| problem.is_of_analyzer(*name)),
-            message: (problem.kind.area() == Area::Link).then(|| trawl_api::clean(&problem.message, 256)),
+            message: (problem.kind.area() == Area::Link || problem.kind == Kind::PodNamesMissing)
+                .then(|| trawl_api::clean(&problem.message, 256)),
             since: Time(Timestamp::from_second(problem.since?.as_second()).ok()?),
         })
     };

@@ -73,6 +73,9 @@ pub struct Cli {
     /// Providers that a new PortMirror may name, separated by commas. The component port-mirror sets them.
     #[arg(long, env = "MIRROR_PROVIDERS", value_delimiter = ',')]
     mirror_providers: Vec<MirrorProvider>,
+    /// Have the captures of node taps name their pods. The component pod-names sets it.
+    #[arg(long, env = "TRAWL_POD_NAMES")]
+    pod_names: bool,
     /// Name of this replica among those that want to lead; without it the host's, which is the pod's.
     #[arg(long)]
     identity: Option<String>,
@@ -88,6 +91,8 @@ enum Command {
     /// Work with audit ledgers.
     #[command(subcommand)]
     Audit(AuditCommand),
+    /// Send a test message to each receiver of notifications; run it in the pod of the operator.
+    TestNotifications,
 }
 
 #[derive(Debug, Subcommand)]
@@ -150,6 +155,9 @@ pub fn main(cli: Cli) -> anyhow::Result<()> {
         None => {}
         Some(Command::Config(command)) => return command.run(),
         Some(Command::Audit(AuditCommand::Verify { file, print })) => return verify(file, *print),
+        Some(Command::TestNotifications) => {
+            return crate::notifications::test(&Installation::load(&cli.config)?.in_namespace(cli.namespace));
+        }
     }
     let config = Installation::load(&cli.config)?.in_namespace(cli.namespace.clone());
     cli.logs.init();
@@ -262,6 +270,7 @@ async fn serve(
             let (client, config, store) = (client.clone(), config.clone(), store.clone());
             Context::new(client, config, store, ledger.ledger.clone(), Timing::default())
                 .with_metrics(measured.clone())
+                .with_pod_names(cli.pod_names)
                 .with_replay(&ledger)
                 .with_fence(fence)
         }

@@ -38,6 +38,8 @@ pub struct Context {
     /// Whether this operator may act.
     pub fence: Fence,
     pub now: Clock,
+    /// Whether the captures of node taps ask the worker for pods.
+    pub pod_names: bool,
     heartbeats: Mutex<Heartbeats>,
 }
 
@@ -62,6 +64,7 @@ impl Context {
             metrics: Metrics::default(),
             fence: Fence::open(),
             now: Arc::new(Timestamp::now),
+            pod_names: false,
             heartbeats: Mutex::default(),
         }
     }
@@ -69,6 +72,10 @@ impl Context {
     /// Uses registered metrics.
     pub fn with_metrics(self, metrics: Metrics) -> Self {
         Self { metrics, ..self }
+    }
+
+    pub fn with_pod_names(self, pod_names: bool) -> Self {
+        Self { pod_names, ..self }
     }
 
     /// Uses another clock.

@@ -8,8 +8,10 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use trawl_api::names::WORKER_AUDIENCE;
 use trawl_config::installation::Images;
 use trawl_config::platform::PodSettings;
+use trawl_config::volumes;
 
 /// User and group of every program except captured.
 pub const UID: i64 = 65532;
@@ -173,6 +175,39 @@ pub fn audience_token_volume(volume: &str, audience: &str) -> Volume {
         ..Default::default()
     };
     projected(volume, vec![source])
+}
+
+/// The worker's address and CA, and a token that is valid only there.
+pub fn worker_access() -> Volume {
+    let token = ServiceAccountTokenProjection {
+        audience: Some(WORKER_AUDIENCE.into()),
+        expiration_seconds: Some(TOKEN_SECONDS),
+        path: volumes::WORKER_TOKEN.into(),
+    };
+    let worker = ConfigMapProjection {
+        name: volumes::WORKER_CONFIG_MAP.into(),
+        optional: Some(true),
+        items: None,
+    };
+    let sources = vec![
+        VolumeProjection {
+            service_account_token: Some(token),
+            ..Default::default()
+        },
+        VolumeProjection {
+            config_map: Some(worker),
+            ..Default::default()
+        },
+    ];
+    let projected = ProjectedVolumeSource {
+        default_mode: Some(0o440),
+        sources: Some(sources),
+    };
+    Volume {
+        name: "worker-access".into(),
+        projected: Some(projected),
+        ..Volume::default()
+    }
 }
 
 fn projected(volume: &str, sources: Vec<VolumeProjection>) -> Volume {

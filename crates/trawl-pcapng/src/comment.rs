@@ -1,4 +1,4 @@
-//! Changes the comments of a finished file of [`crate::write`]. Only [`append`] changes its size.
+//! Changes the comments of a finished file of [`crate::write`]. Only appending changes its size.
 
 use std::fs::File;
 use std::io;
@@ -70,23 +70,38 @@ pub fn replace(file: &File, placeholder: &str, text: &str) -> io::Result<()> {
 /// # Errors
 /// The file cannot be read or written, or is not as described. A file that cannot grow is left unchanged.
 pub fn append(file: &File, comments: &[String]) -> io::Result<()> {
+    append_with_block(file, comments, &[])
+}
+
+/// As [`append`], and inserts `block` behind the interface description, where a reader finds it before any packet.
+///
+/// # Errors
+/// As [`append`].
+pub fn append_with_block(file: &File, comments: &[String], block: &[u8]) -> io::Result<()> {
     let added = Vec::from_iter(comments.iter().flat_map(|comment| encode(comment)));
     let mut section = read_block(file, 0, read_length(file, 4)?)?;
     let (section_end, end_of_options) = (section.len() as u64, section.len() - 8);
     if end_of_options < SECTION_OPTIONS || section[end_of_options..][..4] != [0; 4] {
         return Err(io::ErrorKind::InvalidData.into());
     }
+    // A salvaged file may end before it.
+    let interface = match block {
+        [] => Vec::new(),
+        _ => read_block(file, section_end, read_length(file, section_end + 4)?)?,
+    };
+    let (header_end, shift) = (section_end + interface.len() as u64, added.len() + block.len());
     let mut end = file.metadata()?.len();
-    file.write_all_at(&added, end)
+    file.write_all_at(&vec![0; shift], end)
         .inspect_err(|_| drop(file.set_len(end)))?;
     let mut chunk = vec![0; CHUNK_BYTES];
-    while end > section_end {
-        chunk.truncate((end - section_end) as usize);
+    while end > header_end {
+        chunk.truncate((end - header_end) as usize);
         end -= chunk.len() as u64;
         file.read_exact_at(&mut chunk, end)?;
-        file.write_all_at(&chunk, end + added.len() as u64)?;
+        file.write_all_at(&chunk, end + shift as u64)?;
     }
     section.splice(end_of_options..end_of_options, added);
+    file.write_all_at(&[&interface, block].concat(), section.len() as u64)?;
     write_block(file, 0, section)
 }
 

@@ -3,6 +3,8 @@
 //! A file is [`header`], packets, [`interface_statistics`]. The bytes of a packet go between [`packet_head`] and
 //! [`packet_tail`], so that a writer may leave them where they were received.
 
+use std::net::IpAddr;
+
 use crate::block::{
     BYTE_ORDER_MAGIC, ENHANCED_PACKET, INTERFACE_DESCRIPTION, INTERFACE_STATISTICS, LINKTYPE_ETHERNET,
     NAME_RESOLUTION, SECTION_HEADER, option,
@@ -224,6 +226,31 @@ pub fn filler(length: usize) -> Vec<u8> {
         .put(&END_OF_NAMES)
         .option(option::COMMENT, &comment)
         .finish()
+}
+
+/// A name resolution block with the first names that fit into `max_bytes`, and their number. Empty without a name.
+#[must_use]
+pub fn name_resolution(names: &[(IpAddr, String)], max_bytes: usize) -> (Vec<u8>, usize) {
+    const IPV4_RECORD: u16 = 1;
+    const IPV6_RECORD: u16 = 2;
+    /// The header of a record, the end of the records, and the trailing length.
+    const OVERHEAD: usize = 12;
+    /// Far below what the checker and Wireshark accept.
+    const MAX_BYTES: usize = 1 << 20;
+    let (mut block, mut count) = (Block::new(NAME_RESOLUTION), 0);
+    for (address, name) in names {
+        let (kind, mut record) = match address {
+            IpAddr::V4(address) => (IPV4_RECORD, address.octets().to_vec()),
+            IpAddr::V6(address) => (IPV6_RECORD, address.octets().to_vec()),
+        };
+        record.extend(name.bytes().chain([0]));
+        if block.bytes.len() + record.len().next_multiple_of(4) + OVERHEAD > max_bytes.min(MAX_BYTES) {
+            break;
+        }
+        // Records and their end have the layout of options.
+        (block, count) = (block.option(kind, &record), count + 1);
+    }
+    (if count == 0 { Vec::new() } else { block.finish() }, count)
 }
 
 /// The length of the [`filler`] with which these bytes end; 0 when they end otherwise.

@@ -15,7 +15,7 @@ use trawl_text::clean;
 use crate::capture::{CaptureRun, LastReply};
 use crate::capture_file::MeasuredFile;
 use crate::manifest::CaptureEnd;
-use crate::{Failure, Progress, capture_file, join, manifest, trigger_packet};
+use crate::{Failure, PodSource, Progress, capture_file, join, manifest, pod_names, trigger_packet};
 
 /// A file that is to be stored.
 pub(crate) struct CheckedFile {
@@ -32,6 +32,7 @@ pub(crate) async fn check_file(
     run: &CaptureRun,
     file: &File,
     progress: Progress<'_>,
+    pods: Option<PodSource<'_>>,
 ) -> Result<CheckedFile, Failure> {
     match &run.last_reply {
         LastReply::Ended(ended) if ended.stop_reason != trawl_control::StopReason::Error => {
@@ -43,12 +44,16 @@ pub(crate) async fn check_file(
             };
             let found = blocking(file, capture_file::measure).await?;
             let contents = compare(ended, &found);
-            let measured = match &contents {
+            let mut measured = match &contents {
                 Ok(_) => judge_event(spec, run, &end, file, found.measured).await?,
                 Err(_) => found.measured,
             };
-            progress(ended_record(&end, ended.packets, &measured));
             let cancelled = end.stop_reason == StopReason::Cancelled;
+            // A terminating pod needs its time for the upload.
+            if let Some(pods) = pods.filter(|_| contents.is_ok() && !cancelled) {
+                measured = name_pods(spec, file, pods).await?;
+            }
+            progress(ended_record(&end, ended.packets, &measured));
             let problem = cancelled.then(|| "the capture was cancelled".to_owned());
             Ok(CheckedFile {
                 end,
@@ -144,6 +149,20 @@ async fn judge_event(
         Ok(capture_file::measure(file)?.measured)
     };
     blocking(file, judge).await
+}
+
+/// Names the pods in the file, and measures it again.
+async fn name_pods(spec: &RecordingSpec, file: &File, pods: PodSource<'_>) -> Result<Measured, Failure> {
+    let (table, max_size) = (pods.await, spec.max_size_bytes);
+    let tunnel_port = spec
+        .trigger_packet
+        .as_ref()
+        .and_then(|packet| packet.details.tunnel_port);
+    let name = move |file: &mut File| {
+        pod_names::add(file, &table, tunnel_port, max_size)?;
+        Ok(capture_file::measure(file)?.measured)
+    };
+    blocking(file, name).await
 }
 
 fn ended_record(end: &CaptureEnd, packet_count: u64, measured: &Measured) -> ProgressBody {

@@ -10,11 +10,13 @@ mod check;
 mod failure;
 mod join;
 mod manifest;
+mod pod_names;
 pub mod request;
 mod run_record;
 mod trigger_packet;
 
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -23,6 +25,7 @@ use trawl_artifact::manifest::Manifest;
 use trawl_artifact::progress::ProgressBody;
 use trawl_artifact::verdict::Verdict;
 use trawl_config::pods::RecordingSpec;
+use trawl_pods::PodTable;
 
 use capture::{CaptureRun, LastReply};
 pub use failure::Failure;
@@ -34,6 +37,8 @@ pub use run_record::run_record_path;
 pub type SigtermTime = Option<Instant>;
 /// Called at each step of a recording.
 pub type Progress<'a> = &'a (dyn Fn(ProgressBody) + Sync);
+/// Gets the pods once the capture has ended, or says why it cannot.
+pub type PodSource<'a> = Pin<Box<dyn Future<Output = Result<PodTable, String>> + Send + 'a>>;
 
 /// Records through one capture daemon.
 #[derive(Clone, Debug)]
@@ -68,9 +73,24 @@ impl Recorder {
         progress: Progress<'_>,
         sigterm: watch::Receiver<SigtermTime>,
     ) -> Result<Recording, Failure> {
+        self.record_with_pods(spec, path, progress, sigterm, None).await
+    }
+
+    /// As [`Self::record`], and names the pods in a file that is not partial.
+    ///
+    /// # Errors
+    /// As [`Self::record`].
+    pub async fn record_with_pods(
+        &self,
+        spec: &RecordingSpec,
+        path: &Path,
+        progress: Progress<'_>,
+        sigterm: watch::Receiver<SigtermTime>,
+        pods: Option<PodSource<'_>>,
+    ) -> Result<Recording, Failure> {
         request::check(spec)?;
         let run = capture::capture(spec, self, path, progress, sigterm).await?;
-        Recording::of_run(spec, &run, path, progress).await
+        Recording::of_run(spec, &run, path, progress, pods).await
     }
 }
 
@@ -88,7 +108,7 @@ impl Recording {
             last_reply: LastReply::Missing("salvaged after a crash".into()),
             interface_problem: None,
         };
-        Self::of_run(spec, &run, path, &|_| {}).await
+        Self::of_run(spec, &run, path, &|_| {}, None).await
     }
 
     async fn of_run(
@@ -96,8 +116,9 @@ impl Recording {
         run: &CaptureRun,
         path: &Path,
         progress: Progress<'_>,
+        pods: Option<PodSource<'_>>,
     ) -> Result<Self, Failure> {
-        let checked = check::check_file(spec, run, &capture_file::open(path)?, progress).await?;
+        let checked = check::check_file(spec, run, &capture_file::open(path)?, progress, pods).await?;
         let manifest = manifest::build(
             spec,
             &run.record,

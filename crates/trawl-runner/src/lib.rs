@@ -4,6 +4,7 @@
 //! the exit code agree.
 #![forbid(unsafe_code)]
 
+mod pods;
 mod progress;
 mod retry;
 mod run;
@@ -45,6 +46,9 @@ pub struct Arguments {
     /// Private key that the manifest is signed with (Ed25519, PKCS #8 in PEM).
     #[arg(long, value_name = "FILE")]
     pub signing_key: PathBuf,
+    /// Directory with the worker's address, its CA and a token. With it, the capture names its pods.
+    #[arg(long, env = "TRAWL_WORKER_DIR", value_name = "DIR")]
+    pub worker_dir: Option<PathBuf>,
 }
 
 /// Runs the Job and returns its exit code.

@@ -17,7 +17,7 @@ use trawl_store::Store;
 
 use crate::progress::ProgressRecords;
 use crate::retry::{StoreRetry, upload_failed};
-use crate::{Arguments, Failure, SigtermTime, upload};
+use crate::{Arguments, Failure, SigtermTime, pods, upload};
 
 /// Paths and time limits of the Job.
 #[derive(Clone, Debug)]
@@ -28,6 +28,8 @@ pub struct Settings {
     pub credentials_dir: PathBuf,
     /// Private key that the manifest is signed with.
     pub signing_key: PathBuf,
+    /// Access to the worker, if the capture names its pods.
+    pub worker_dir: Option<PathBuf>,
     /// How long the start of the capture is retried while captured is unavailable.
     pub start_budget: Duration,
 }
@@ -41,6 +43,7 @@ impl Settings {
             progress_dir: arguments.progress_dir,
             credentials_dir: arguments.credentials_dir,
             signing_key: arguments.signing_key,
+            worker_dir: arguments.worker_dir,
             start_budget: Duration::from_secs(60),
         }
     }
@@ -124,12 +127,16 @@ async fn capture_and_store(
         has_first_answer: watch::Sender::default(),
     };
     let progress = |body| records.write(body);
+    let pods = settings
+        .worker_dir
+        .as_deref()
+        .map(|directory| pods::fetch(directory).boxed());
     let Recording {
         mut manifest,
         problem,
         ..
     } = recorder
-        .record(&job.recording, &path, &progress, sigterm.clone())
+        .record_with_pods(&job.recording, &path, &progress, sigterm.clone(), pods)
         .await?;
     *facts = FileFacts {
         stop_reason: Some(manifest.stop_reason),

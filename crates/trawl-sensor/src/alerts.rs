@@ -13,9 +13,9 @@ use trawl_analyzer::incident::Incident;
 pub use trawl_analyzer::managed::AlertState;
 use trawl_events::push::{Acknowledgement, MAX_BATCH_BYTES, PATH, count_lines};
 use trawl_spool::Spool;
+use trawl_worker_client::WorkerClient;
 
 use crate::Timing;
-use crate::worker::WorkerClient;
 
 /// The alerts that wait for the worker.
 pub struct AlertQueue {

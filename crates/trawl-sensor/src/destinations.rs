@@ -12,6 +12,7 @@ use trawl_search_engine::outbox::Outbox;
 
 use crate::alerts::AlertQueue;
 use crate::archive::Archiver;
+use crate::pods::PodNames;
 use crate::reservations::Reservations;
 
 #[derive(Clone)]
@@ -20,6 +21,7 @@ pub struct Destinations {
     outbox: Arc<Outbox>,
     archiver: Archiver,
     reservations: Reservations,
+    pods: PodNames,
     /// The alerts of this read. Their jobs are built once the archive has them all.
     unreserved: Vec<Event>,
     /// The observations as the search engine stores them.
@@ -32,12 +34,14 @@ impl Destinations {
         outbox: Arc<Outbox>,
         archiver: Archiver,
         reservations: Reservations,
+        pods: PodNames,
     ) -> Self {
         Self {
             queue,
             outbox,
             archiver,
             reservations,
+            pods,
             unreserved: Vec::new(),
             rows: Vec::new(),
         }
@@ -45,6 +49,10 @@ impl Destinations {
 }
 
 impl Sink for Destinations {
+    fn enrich(&self, observation: &mut Observation) {
+        self.pods.add_to(observation);
+    }
+
     fn observe(&mut self, observation: &Observation) {
         // The archive comes first, because a busy history covers less than a second.
         if observation.observation_type == ObservationType::Signature

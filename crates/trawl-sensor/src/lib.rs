@@ -14,6 +14,7 @@
 //! | `archive` | passes the events whose flows are archived to the capture daemon |
 //! | `reservations` | places reservations at the capture daemon, for captures whose pods have not started |
 //! | `orders` | asks the worker for reservations, drills and the drops to archive |
+//! | `pods` | copies the worker's table of pods, for the records of a node tap |
 //! | `heartbeat` | writes this node's entry in the status of the tap; on a large tap through the worker |
 #![forbid(unsafe_code)]
 
@@ -31,6 +32,7 @@ mod init;
 mod interface;
 mod metrics;
 mod orders;
+mod pods;
 mod policies;
 mod relay;
 mod report;
@@ -42,6 +44,5 @@ mod site;
 mod states;
 mod timing;
 mod totals;
-mod worker;
 
 pub use timing::Timing;

@@ -372,6 +372,7 @@ mod tests {
             .into();
         let (metrics, attachment) = (Metrics::default(), Some(attachment));
         let states = States {
+            pods: Default::default(),
             outbox: None,
             archiver: archiver(),
             interface: watch::channel(InterfaceState {
@@ -409,6 +410,7 @@ mod tests {
         let mut report = AnalyzerReport::new(Analyzer::Suricata);
         report.status.packets_cut_encrypted = Some(5);
         let states = States {
+            pods: Default::default(),
             outbox: None,
             archiver: archiver(),
             interface: watch::channel(interface).1,
@@ -436,6 +438,7 @@ mod tests {
         let mut report = AnalyzerReport::new(Analyzer::Suricata);
         (report.status.feed_drops, report.records.by_severity[1]) = (Some(3), 5);
         let states = States {
+            pods: Default::default(),
             outbox: None,
             archiver: archiver(),
             interface: interface.subscribe(),

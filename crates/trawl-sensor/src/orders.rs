@@ -4,13 +4,13 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use trawl_policy::orders::{DrillReport, NumberedOrder, Order, PATH, Poll};
 use trawl_policy::sources::SHOWN_FOR;
+use trawl_worker_client::WorkerClient;
 
 use crate::alerts::AlertState;
 use crate::context::Sensor;
 use crate::drill;
 use crate::reservations::Reservations;
 use crate::states::States;
-use crate::worker::WorkerClient;
 
 /// Runs until it is dropped.
 pub async fn run(sensor: &Sensor, reservations: &Reservations, states: &States) {

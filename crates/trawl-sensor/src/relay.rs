@@ -6,9 +6,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 use trawl_lifecycle::tap::relay::{PATH, Report, Stored};
+use trawl_worker_client::{WorkerClient, is_overload};
 
 use crate::Timing;
-use crate::worker::{WorkerClient, is_overload};
 
 /// The worker keeps a routine report waiting for 10 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);

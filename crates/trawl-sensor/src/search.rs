@@ -8,9 +8,9 @@ use reqwest::StatusCode;
 use trawl_api::{SearchDelivery, TargetStatus};
 use trawl_search::delivery::{CHECK_PATH, Check, Checked, INSERT_PATH, Inserted, Receipt, Span};
 use trawl_search_engine::outbox::{Destination, Outbox, OutboxState, Undelivered};
+use trawl_worker_client::{Refused, WorkerClient};
 
 use crate::report::counter;
-use crate::worker::{Refused, WorkerClient};
 
 /// Longer than a batch waits while delivery works.
 const TOLERANCE: SignedDuration = SignedDuration::from_secs(5);

@@ -43,6 +43,7 @@ impl Sensor {
             .collect();
         let (archiver, archive) = Archiver::new(self.captured.clone(), &self.spec.tap, Some(outbox.clone()));
         let states = States {
+            pods: Default::default(),
             archiver,
             interface: interface.subscribe(),
             analyzers: reports.iter().map(watch::Sender::subscribe).collect(),
@@ -70,6 +71,7 @@ impl Sensor {
             outbox.clone(),
             states.archiver.clone(),
             reservations.clone(),
+            states.pods.clone(),
         );
         let analyzers = self.spec.analyzers.iter().zip(reports);
         let analyzers = analyzers.map(|(spec, report)| {
@@ -105,6 +107,11 @@ impl Sensor {
                 stop_archiving.run_until_cancelled(archive).await;
             }),
             async { Ok(analyzers_stopped.run_until_cancelled(for_policies).await) },
+            async {
+                Ok(analyzers_stopped
+                    .run_until_cancelled(states.pods.follow(&self))
+                    .await)
+            },
             on_thread(async move || queue.push_to_worker(&worker, timing, &stop_pushing).await),
             // The last report says what is left in the spool.
             async {

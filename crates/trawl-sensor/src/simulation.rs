@@ -28,6 +28,7 @@ impl Sensor {
         let (interface, analyzer) = observed(1);
         let (interface, analyzer) = (watch::Sender::new(interface), watch::Sender::new(analyzer));
         let states = States {
+            pods: Default::default(),
             outbox: None,
             archiver: Archiver::new(self.captured.clone(), &self.spec.tap, None).0,
             interface: interface.subscribe(),
@@ -48,12 +49,13 @@ impl Sensor {
             watch::Sender::new(None),
             self.volumes.worker(),
         );
+        let mutes = watch::Sender::default();
         tokio::join!(
             traffic,
             place_reservations,
             orders::run(&self, &reservations, &states),
             policies::follow(&self, None, &reservations, &states.archiver),
-            site::follow(&self, Analyzer::Suricata, &layer),
+            site::follow(&self, Analyzer::Suricata, &layer, &mutes),
             alerts.push_to_worker(&worker, self.timing, &never),
             Heartbeat::new(&self, states.clone()).run(oneshot::channel().0, &never),
         );

@@ -9,6 +9,7 @@ use trawl_search_engine::outbox::Outbox;
 
 use crate::archive::Archiver;
 use crate::interface::InterfaceState;
+use crate::pods::PodNames;
 
 /// What the tasks have published last.
 #[derive(Clone, Debug)]
@@ -17,6 +18,7 @@ pub(crate) struct States {
     pub analyzers: Vec<watch::Receiver<AnalyzerReport>>,
     pub alerts: watch::Receiver<AlertState>,
     pub archiver: Archiver,
+    pub pods: PodNames,
     /// Absent in a simulated sensor, which has no observations.
     pub outbox: Option<Arc<Outbox>>,
 }

@@ -74,6 +74,9 @@ fn inject(kind: Kind, f: &mut Facts) {
         }
         Kind::SearchDelayed => f.report["search"]["problem"] = "no space".into(),
         Kind::ObservationsLost => f.report["search"]["lostObservations"] = 3.into(),
+        Kind::PodNamesMissing => {
+            f.report["problems"] = json!([{"kind": kind, "message": "pods is forbidden", "since": f.now}]);
+        }
         Kind::DiskLow => f.of_one_machine = of_space(space(80)),
         Kind::DiskFull => f.of_one_machine = of_space(space(40)),
         Kind::PolicyFailing => f.reaches_worker = false,

@@ -342,6 +342,7 @@ fn reasons(fields: &mut Vec<Field>, view: &View) {
         "requester",
         "verdict",
         "joined",
+        "pods",
     ];
     let mut name = "Why";
     for comment in &view.measured.salvageable.comments {
@@ -376,6 +377,10 @@ fn reasons(fields: &mut Vec<Field>, view: &View) {
         field(fields, "Verdict", verdict.to_string());
     }
     let comments = view.measured.salvageable.comments.iter();
+    let pods = comments
+        .clone()
+        .filter_map(|text| Some(clean(text.strip_prefix("trawl pods ")?, MAX_TEXT)));
+    list(fields, "Pods", pods, "the comments of the file");
     let joined = comments.filter_map(|text| Some(clean(text.strip_prefix(join::COMMENT_PREFIX)?, MAX_TEXT)));
     // Each rule comes once before any repeats, so that a scan does not hide a later alert.
     let mut rules = std::collections::HashSet::new();

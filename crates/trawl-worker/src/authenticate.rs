@@ -1,4 +1,4 @@
-//! Finds the sensor that a token belongs to, by TokenReview.
+//! Finds the sensor or capture that a token belongs to, by TokenReview.
 
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
 use trawl_api::NetworkTap;
 use trawl_api::names::WORKER_AUDIENCE;
-use trawl_config::pods::tap_objects_name;
+use trawl_config::pods::{capture_objects_name, tap_objects_name};
 use trawl_events::observation::Tap;
 
 use crate::Refusal;
@@ -23,12 +23,20 @@ const MAX_REVIEWS: usize = 4;
 const MAX_TOKEN_BYTES: usize = 8192;
 /// The API server sets it for a token that is bound to a pod.
 const NODE_CLAIM: &str = "authentication.kubernetes.io/node-name";
+const NO_TAP: Refusal = Refusal::Forbidden("the token does not belong to the ServiceAccount of a NetworkTap");
 
 /// An authenticated sensor.
 #[derive(Clone, Debug)]
 pub struct SensorIdentity {
     pub tap: Tap,
     pub node: String,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Caller {
+    Sensor(SensorIdentity),
+    /// May only ask for pods.
+    Capture,
 }
 
 pub struct Authenticator {
@@ -39,7 +47,7 @@ pub struct Authenticator {
     /// Each peer waits for one review at a time, so that none can keep the others waiting.
     waiting: Mutex<HashSet<IpAddr>>,
     /// By the hash of the token.
-    cache: Mutex<HashMap<[u8; 32], (Instant, SensorIdentity)>>,
+    cache: Mutex<HashMap<[u8; 32], (Instant, Caller)>>,
     /// The names of the taps by their UIDs, which never change. The tokens of a deleted tap fail their review.
     tap_names: Mutex<HashMap<String, String>>,
 }
@@ -68,17 +76,24 @@ impl Authenticator {
     }
 
     pub(crate) async fn authenticate(&self, peer: IpAddr, token: &str) -> Result<SensorIdentity, Refusal> {
+        match self.caller(peer, token).await? {
+            Caller::Sensor(sensor) => Ok(sensor),
+            Caller::Capture => Err(NO_TAP),
+        }
+    }
+
+    pub(crate) async fn caller(&self, peer: IpAddr, token: &str) -> Result<Caller, Refusal> {
         if !(1..=MAX_TOKEN_BYTES).contains(&token.len()) {
             return Err(Refusal::Unauthenticated);
         }
         let key: [u8; 32] = Sha256::digest(token).into();
-        if let Some((_, sensor)) = self
+        if let Some((_, caller)) = self
             .cache
             .lock()
             .get(&key)
             .filter(|(at, _)| at.elapsed() < self.review_lifetime)
         {
-            return Ok(sensor.clone());
+            return Ok(caller.clone());
         }
         if !self.waiting.lock().insert(peer) {
             return Err(Refusal::ReviewPending);
@@ -88,12 +103,12 @@ impl Authenticator {
             let _permit = self.reviews.acquire().await;
             self.identify(self.review(token).await?).await
         };
-        let sensor = tokio::time::timeout(REVIEW_TIMEOUT, review).await;
-        let sensor = sensor.map_err(|error| Refusal::unavailable("cannot review the token", error))??;
+        let caller = tokio::time::timeout(REVIEW_TIMEOUT, review).await;
+        let caller = caller.map_err(|error| Refusal::unavailable("cannot review the token", error))??;
         let mut cache = self.cache.lock();
         cache.retain(|_, (at, _)| at.elapsed() < self.review_lifetime);
-        cache.insert(key, (Instant::now(), sensor.clone()));
-        Ok(sensor)
+        cache.insert(key, (Instant::now(), caller.clone()));
+        Ok(caller)
     }
 
     async fn review(&self, token: &str) -> Result<UserInfo, Refusal> {
@@ -120,19 +135,17 @@ impl Authenticator {
             .ok_or(Refusal::Unauthenticated)
     }
 
-    async fn identify(&self, user: UserInfo) -> Result<SensorIdentity, Refusal> {
-        const NO_TAP: Refusal =
-            Refusal::Forbidden("the token does not belong to the ServiceAccount of a NetworkTap");
-        let prefix = format!(
-            "system:serviceaccount:{}:{}",
-            self.namespace,
-            tap_objects_name("")
-        );
-        let uid = user
+    async fn identify(&self, user: UserInfo) -> Result<Caller, Refusal> {
+        let prefix = format!("system:serviceaccount:{}:", self.namespace);
+        let account = user
             .username
             .as_ref()
             .and_then(|name| name.strip_prefix(&prefix))
             .ok_or(NO_TAP)?;
+        if account.starts_with(&capture_objects_name("")) {
+            return Ok(Caller::Capture);
+        }
+        let uid = account.strip_prefix(&tap_objects_name("")).ok_or(NO_TAP)?;
         let node = user.extra.and_then(|mut claims| claims.remove(NODE_CLAIM)?.pop());
         let node = node.ok_or(Refusal::Forbidden("the token is not bound to a pod on a node"))?;
         let tap = Tap {
@@ -140,7 +153,7 @@ impl Authenticator {
             name: self.tap_name(uid).await?.ok_or(NO_TAP)?.into(),
             uid: uid.into(),
         };
-        Ok(SensorIdentity { tap, node })
+        Ok(Caller::Sensor(SensorIdentity { tap, node }))
     }
 
     /// Lists the taps only for a UID that is not known.

@@ -1,4 +1,4 @@
-//! The endpoints for sensors: alerts, which are acknowledged once they are decided, orders, reports, and observations.
+//! The endpoints for sensors: alerts, which are acknowledged once they are decided, orders, reports, observations and pods.
 
 mod observations;
 
@@ -16,6 +16,7 @@ use jiff::Timestamp;
 use tokio::sync::{Semaphore, mpsc};
 use trawl_events::push::{self, Acknowledgement, MAX_BATCH_BYTES};
 use trawl_lifecycle::tap::relay::{self, Report, Stored};
+use trawl_pods::sync;
 use trawl_policy::orders::{self, NumberedOrder, Poll};
 use trawl_policy::sources::Source;
 use trawl_search::delivery;
@@ -23,7 +24,7 @@ use trawl_search::delivery;
 use crate::archive_orders::Recipient;
 use crate::authenticate::{Authenticator, SensorIdentity};
 use crate::decisions::{Batch, submit};
-use crate::{Refusal, Worker, batch};
+use crate::{PodWatch, Refusal, Worker, batch};
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Batches in memory at a time.
@@ -34,14 +35,16 @@ const MAX_REPORT_BYTES: usize = 32 << 10;
 struct Ingest {
     authenticator: Authenticator,
     worker: Arc<Worker>,
+    pods: Option<PodWatch>,
     permits: Semaphore,
     engine_permits: Semaphore,
 }
 
-pub fn router(authenticator: Authenticator, worker: Arc<Worker>) -> Router {
+pub fn router(authenticator: Authenticator, worker: Arc<Worker>, pods: Option<PodWatch>) -> Router {
     let ingest = Ingest {
         authenticator,
         worker,
+        pods,
         permits: Semaphore::new(MAX_BATCHES),
         engine_permits: Semaphore::new(observations::MAX_REQUESTS),
     };
@@ -51,6 +54,7 @@ pub fn router(authenticator: Authenticator, worker: Arc<Worker>) -> Router {
         .route(relay::PATH, post(receive_report))
         .route(delivery::INSERT_PATH, post(observations::insert))
         .route(delivery::CHECK_PATH, post(observations::check))
+        .route(sync::PATH, post(send_pods))
         .with_state(Arc::new(ingest))
 }
 
@@ -129,6 +133,21 @@ async fn receive_report(
         }
         () = batches.closed() => Err(Refusal::NotLeading),
     }
+}
+
+async fn send_pods(
+    State(ingest): State<Arc<Ingest>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<sync::Update>, Refusal> {
+    let pods = ingest.pods.as_ref().ok_or(Refusal::NoPodNames)?;
+    ingest
+        .authenticator
+        .caller(peer.ip(), bearer_token(&headers)?)
+        .await?;
+    let cursor = serde_json::from_slice(&read(body, MAX_POLL_BYTES).await?).map_err(|_| Refusal::Cursor)?;
+    Ok(Json(pods.changes(cursor).await))
 }
 
 impl Ingest {

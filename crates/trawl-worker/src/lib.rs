@@ -1,6 +1,6 @@
 //! The event worker: turns alerts and dropped flows into CaptureJobs, and writes the status of CapturePolicies.
 //!
-//! Every replica serves [`ingest`], where sensors push alerts, reports and observations, and ask for orders.
+//! Every replica serves [`ingest`], where sensors push alerts, reports and observations, and ask for orders and pods.
 //! One replica [leads](leader), and runs:
 //!
 //! | module | what its task does |
@@ -27,6 +27,7 @@ pub mod ingest;
 pub mod leader;
 mod metrics;
 mod orders;
+mod pods;
 pub mod record;
 mod refusal;
 mod reports;
@@ -36,6 +37,7 @@ mod status;
 mod timing;
 mod watches;
 
+pub use pods::PodWatch;
 pub use refusal::Refusal;
 pub use search::Search;
 pub use state::Worker;

@@ -16,7 +16,7 @@ use trawl_serve::metrics::Metrics;
 use trawl_serve::tasks::Tasks;
 use trawl_serve::tls;
 use trawl_worker::authenticate::Authenticator;
-use trawl_worker::{Search, Timing, Worker, ingest, leader};
+use trawl_worker::{PodWatch, Search, Timing, Worker, ingest, leader};
 
 /// Turns alerts and dropped flows into CaptureJobs, by the CapturePolicies of its namespace.
 ///
@@ -51,6 +51,9 @@ struct Flags {
     /// Directory for the drops and decisions that wait for the search engine
     #[arg(long, value_name = "DIR", default_value = "/search-spool")]
     search_spool_dir: PathBuf,
+    /// Watch the pods of all namespaces, so that the records and captures of node taps name them
+    #[arg(long, env = "TRAWL_POD_NAMES")]
+    pod_names: bool,
     /// Name of this replica in the leader election
     #[arg(long, env = "POD_NAME")]
     identity: String,
@@ -98,7 +101,11 @@ async fn main() -> anyhow::Result<()> {
     }
     let worker = Worker::new(relay, search, timing, &metrics);
     let authenticator = Authenticator::new(client.clone(), namespace, timing.review_lifetime);
-    let router = ingest::router(authenticator, worker.clone());
+    let pods = flags.pod_names.then(PodWatch::default);
+    if let Some(pods) = pods.clone() {
+        tokio::spawn(pods.run(client.clone()));
+    }
+    let router = ingest::router(authenticator, worker.clone(), pods);
     let election = leader::run(worker, client, flags.identity, tasks.shutdown());
     tasks.spawn("leader election", election.map(anyhow::Ok));
     health::start(flags.health_listen, Readiness::waiting_for(&[]), metrics).await?;

@@ -21,6 +21,10 @@ pub enum Refusal {
     Check,
     #[error("this installation has no search engine")]
     NoEngine,
+    #[error("pod names are not enabled in this installation")]
+    NoPodNames,
+    #[error("the body is not a valid request for pods; caller and worker must have the same version")]
+    Cursor,
     #[error("{0}")]
     Engine(String),
     #[error("this replica is not the leader")]
@@ -45,9 +49,15 @@ impl Refusal {
         match self {
             Self::Unauthenticated => "unauthenticated",
             Self::Forbidden(_) => "forbidden",
-            Self::Body | Self::Poll | Self::Report | Self::Observations | Self::Check => "invalid",
+            Self::Body | Self::Poll | Self::Report | Self::Observations | Self::Check | Self::Cursor => {
+                "invalid"
+            }
             Self::NotLeading => "not_leading",
-            Self::ReviewPending | Self::Unavailable(_) | Self::NoEngine | Self::Engine(_) => "unavailable",
+            Self::ReviewPending
+            | Self::Unavailable(_)
+            | Self::NoEngine
+            | Self::NoPodNames
+            | Self::Engine(_) => "unavailable",
         }
     }
 
@@ -69,8 +79,8 @@ impl IntoResponse for Refusal {
         let status = match self {
             Self::Unauthenticated => StatusCode::UNAUTHORIZED,
             Self::Forbidden(_) => StatusCode::FORBIDDEN,
-            Self::Poll | Self::Report | Self::Check => StatusCode::BAD_REQUEST,
-            Self::NoEngine => StatusCode::NOT_FOUND,
+            Self::Poll | Self::Report | Self::Check | Self::Cursor => StatusCode::BAD_REQUEST,
+            Self::NoEngine | Self::NoPodNames => StatusCode::NOT_FOUND,
             Self::Engine(_) => StatusCode::BAD_GATEWAY,
             Self::NotLeading => StatusCode::MISDIRECTED_REQUEST,
             Self::ReviewPending => StatusCode::TOO_MANY_REQUESTS,

@@ -9,6 +9,9 @@ use trawl_events::push::MAX_BATCH_BYTES;
 
 /// Takes observations and alerts, beside the output.
 pub trait Sink: Send {
+    /// Adds what the analyzer cannot know, before anything else sees the observation.
+    fn enrich(&self, _observation: &mut Observation) {}
+
     /// Gets each observation before it is written, because a write can wait for the disk.
     fn observe(&mut self, _observation: &Observation) {}
 

@@ -101,7 +101,7 @@ pub(crate) async fn serve(
     if !send_reply(connection, &Reply::FilterAccepted).await {
         return Ok(());
     }
-    let spec = compiled.spec(&attachment);
+    let spec = compiled.spec(&attachment, registry.pod_names);
     let (running, ended) = start(&attachment, spec, output, Arc::clone(&permit)).await?;
     drop(kept_open);
     let started = Reply::Started(Started {

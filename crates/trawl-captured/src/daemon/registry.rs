@@ -42,6 +42,8 @@ pub(crate) struct Registry {
     default_limits: HistoryLimits,
     history: DiskHistory,
     pub archive: Arc<Archive>,
+    /// Whether clients add the names of pods to the captures of node interfaces.
+    pub pod_names: bool,
 }
 
 impl Registry {
@@ -50,6 +52,7 @@ impl Registry {
         default_limits: HistoryLimits,
         history: DiskHistory,
         archive: Arc<Archive>,
+        pod_names: bool,
     ) -> Self {
         Self {
             entries: Mutex::default(),
@@ -59,6 +62,7 @@ impl Registry {
             default_limits,
             history,
             archive,
+            pod_names,
         }
     }
 

@@ -29,7 +29,7 @@ pub(super) async fn reserve(
     lifetime_ms: u64,
 ) -> Result<(), ErrorReply> {
     let (attachment, _kept_open) = registry.available(&compiled.request.tap).await?;
-    let spec = compiled.spec(&attachment);
+    let spec = compiled.spec(&attachment, registry.pod_names);
     let limits = ReservationLimits::new(Duration::from_millis(lifetime_ms), attachment.ring.history_bytes);
     let placed = tokio::task::spawn_blocking(move || attachment.engine.reserve(&spec, limits)).await;
     placed

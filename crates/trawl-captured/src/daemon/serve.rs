@@ -59,6 +59,7 @@ pub(crate) async fn run(
         args.ring.history_limits(),
         history.clone(),
         archive::start(&args.archive).context("cannot start the archive")?,
+        args.pod_names,
     ));
     tokio::spawn(history.clone().expire());
     let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));

@@ -71,3 +71,23 @@ async fn random_size_limits_are_exact_on_a_mirror_interface() {
 async fn random_size_limits_are_exact_on_a_node_interface() {
     random_limits_under_load(node(NEAR)).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn full_capture_of_a_node_leaves_room_for_pod_names() {
+    let host = TestHost::new();
+    let _daemon = host.daemon_with(&["--pod-names"]);
+    let client = host.client();
+    let _attachment = attach(&client, node(NEAR)).await;
+    let load = Load::start(&host, 40_000);
+    let request = Capture {
+        max_size_bytes: 1 << 20,
+        ..capture("t", "", 60_000)
+    };
+    let (ended, _) = start(&client, request, host.path("full"))
+        .await
+        .unwrap()
+        .ended()
+        .await;
+    load.stop();
+    assert!((990 << 10..=992 << 10).contains(&ended.bytes), "{ended:?}");
+}

@@ -8,8 +8,8 @@ use trawl_api::{CaptureJob, CaptureJobSpec, LocalRef, NetworkTap, RequestType, T
 use trawl_search::filter::Id;
 
 use super::for_record::{self, Overrides, Plan, Reach};
-use super::observation_file;
 use super::watch::follow;
+use super::{for_pod, observation_file};
 use crate::admission::retrying;
 use crate::cli::{ClusterArgs, CreateArgs, GatewayArgs, ObjectFormat, PacketSource};
 use crate::connect::{Cluster, api_failure};
@@ -19,9 +19,9 @@ use crate::search::command::warn;
 use crate::{Failure, output, resource, search, trust, warnings};
 
 /// Creates a capture, follows it with `--wait`, and also downloads it with `--download`.
-pub async fn create(cluster_args: &ClusterArgs, args: CreateArgs) -> Result<(), Failure> {
+pub async fn create(cluster_args: &ClusterArgs, mut args: CreateArgs) -> Result<(), Failure> {
     if let Some(text) = &args.filter {
-        check_filter(text, args.tunnels)?;
+        check_filter(text, args.tunnels || args.pod.is_some())?;
     }
     if args.gateway.token_stdin
         && args
@@ -41,6 +41,7 @@ pub async fn create(cluster_args: &ClusterArgs, args: CreateArgs) -> Result<(), 
     let tokens = TokenSource::choose(&args.gateway)?;
     let cluster = Cluster::load(cluster_args)?;
     let (client, namespace) = (cluster.client().await?, &cluster.namespace);
+    for_pod::resolve(&mut args, &client, namespace).await?;
     let plan = match args.record {
         Some(id) => Some(plan_for(id, &args, &cluster, &tokens).await?),
         None => None,
@@ -235,7 +236,7 @@ async fn plan_for(
 /// The job of a request without `--for`.
 async fn job_on_tap(args: &CreateArgs, client: &Client, namespace: &str) -> Result<CaptureJob, Failure> {
     let (Some(tap), Some(max_size)) = (&args.tap, &args.max_size) else {
-        unreachable!("without --for, clap requires --tap and sets --max-size");
+        unreachable!("without --for, clap requires --tap or --pod, and sets --max-size");
     };
     let node = match args.node.clone() {
         Some(node) => node,

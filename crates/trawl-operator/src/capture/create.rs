@@ -3,6 +3,7 @@
 use k8s_openapi::api::batch::v1::Job;
 use kube::api::PostParams;
 use kube::{Resource, ResourceExt};
+use trawl_api::TapType;
 use trawl_api::names::OPERATOR_FIELD_MANAGER;
 use trawl_config::pods::ObjectIdentity;
 use trawl_kube::apply::is_conflict;
@@ -65,6 +66,7 @@ fn builder<'a>(ctx: &'a Context, capture: &'a ObservedCapture) -> Option<JobBuil
             .labels()
             .get("kubernetes.io/hostname")
             .map_or(node_name, String::as_str),
+        names_pods: ctx.pod_names && tap.spec.type_ == TapType::NodeInterface,
         now: (ctx.now)(),
     })
 }

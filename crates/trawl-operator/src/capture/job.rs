@@ -29,6 +29,7 @@ const KEEP_FINISHED_SECS: i32 = 3600;
 const WORK_SLACK: u64 = 8 << 20;
 /// Directory of the key that signs manifests, in the runner.
 const SIGNING_DIR: &str = "/signing";
+const WORKER_DIR: &str = "/worker";
 /// Name of the main container.
 pub const RUNNER: &str = "runner";
 
@@ -46,6 +47,8 @@ pub struct JobBuilder<'a> {
     pub tap: ObjectIdentity,
     /// Value of the node's `kubernetes.io/hostname` label.
     pub hostname: &'a str,
+    /// Whether the runner asks the worker for pods.
+    pub names_pods: bool,
     pub now: Timestamp,
 }
 
@@ -128,7 +131,7 @@ impl JobBuilder<'_> {
 
     fn runner(&self) -> Result<Container, serde_json::Error> {
         let spec = self.runner_spec();
-        let flow_details = match &spec.recording.trigger_packet {
+        let mut env = match &spec.recording.trigger_packet {
             Some(packet) => Some(vec![EnvVar {
                 name: FLOW_DETAILS_VARIABLE.into(),
                 value: Some(serde_json::to_string(&packet.details)?),
@@ -146,6 +149,15 @@ impl JobBuilder<'_> {
         let web_identity = self.config.secrets.web_identity_audience.as_ref();
         mounts.extend(web_identity.map(|_| pod::mount("web-identity", WEB_IDENTITY_DIRECTORY, true)));
         mounts.push(pod::mount("signing", SIGNING_DIR, true));
+        if self.names_pods {
+            mounts.push(pod::mount(&pod::worker_access().name, WORKER_DIR, true));
+            // An older runner would refuse an argument.
+            env.get_or_insert_default().push(EnvVar {
+                name: "TRAWL_WORKER_DIR".into(),
+                value: Some(WORKER_DIR.into()),
+                value_from: None,
+            });
+        }
         let signing_key = format!("{SIGNING_DIR}/{PRIVATE_KEY_FILE}");
         let args = [
             "--spec",
@@ -166,7 +178,7 @@ impl JobBuilder<'_> {
             image: Some(self.config.images.runner.clone()),
             image_pull_policy: Some("IfNotPresent".into()),
             args: Some(args.map(pod::argument).into()),
-            env: flow_details,
+            env,
             volume_mounts: Some(mounts),
             security_context: Some(pod::container_security()),
             resources: Some(pod::resources("50m", "32Mi", "256Mi")),
@@ -221,6 +233,7 @@ impl JobBuilder<'_> {
         ];
         let audience = self.config.secrets.web_identity_audience.as_ref();
         volumes.extend(audience.map(|audience| pod::audience_token_volume("web-identity", audience)));
+        volumes.extend(self.names_pods.then(pod::worker_access));
         volumes
     }
 
@@ -274,11 +287,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pod_has_the_selinux_type_and_refuses_sidecars() {
+    fn pod_follows_the_platform_settings_and_pod_names() {
         let mut config = Installation::from_yaml(&stored::text("b9d0b08/trawl-directory.yaml")).unwrap();
         let sample = include_str!("../../../../deploy/samples/capturejob-manual.yaml");
         let job = serde_saphyr::from_str(sample).unwrap();
-        for se_linux_type in [None, Some("spc_t")] {
+        for (se_linux_type, names_pods) in [(None, false), (Some("spc_t"), true)] {
             config.pods.se_linux_type = se_linux_type.map(String::from);
             let builder = JobBuilder {
                 config: &config,
@@ -292,9 +305,14 @@ mod tests {
                     uid: "e".into(),
                 },
                 hostname: "f",
+                names_pods,
                 now: Timestamp::UNIX_EPOCH,
             };
-            pod::assert_platform_settings(&builder.build().unwrap().spec.unwrap().template, se_linux_type);
+            let template = builder.build().unwrap().spec.unwrap().template;
+            pod::assert_platform_settings(&template, se_linux_type);
+            let json = serde_json::to_string(&template).unwrap();
+            let counts = ["worker-access", "TRAWL_WORKER_DIR"].map(|word| json.matches(word).count());
+            assert_eq!(counts, if names_pods { [2, 1] } else { [0, 0] });
         }
     }
 }

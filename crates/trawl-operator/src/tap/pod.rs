@@ -3,15 +3,13 @@
 use std::path::Path;
 
 use k8s_openapi::api::core::v1::{
-    Capabilities, ConfigMapProjection, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, ExecAction,
-    HTTPGetAction, HostPathVolumeSource, PodSpec, Probe, ProjectedVolumeSource, ResourceRequirements,
-    SecretVolumeSource, SecurityContext, ServiceAccountTokenProjection, Volume, VolumeMount,
-    VolumeProjection,
+    Capabilities, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, ExecAction, HTTPGetAction,
+    HostPathVolumeSource, PodSpec, Probe, ResourceRequirements, SecretVolumeSource, SecurityContext, Volume,
+    VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use trawl_api::AnalyzerConfig;
-use trawl_api::names::WORKER_AUDIENCE;
 use trawl_config::analyzers::Upstream;
 use trawl_config::installation::Installation;
 use trawl_config::pods::{AnalyzerSpec, SEARCH_SPOOL_VARIABLE, SensorSpec, tap_objects_name};
@@ -148,7 +146,7 @@ fn add_sensor_volumes(mounted: &mut PodVolumes, config: &Installation, spec: &Se
         false,
     );
     mounted.add(pod::token_volume("api-access"), pod::TOKEN_DIR, true);
-    mounted.add(worker_access(), paths.worker(), true);
+    mounted.add(pod::worker_access(), paths.worker(), true);
     for analyzer in &spec.analyzers {
         if let Some(Upstream::Directory { path }) = &analyzer.settings.upstream {
             mounted.add(
@@ -374,39 +372,6 @@ fn node_directory(name: &str, path: &str) -> Volume {
     Volume {
         name: name.into(),
         host_path: Some(source),
-        ..Volume::default()
-    }
-}
-
-/// The worker's address and CA, and a token that is valid only there.
-fn worker_access() -> Volume {
-    let token = ServiceAccountTokenProjection {
-        audience: Some(WORKER_AUDIENCE.into()),
-        expiration_seconds: Some(pod::TOKEN_SECONDS),
-        path: volumes::WORKER_TOKEN.into(),
-    };
-    let worker = ConfigMapProjection {
-        name: volumes::WORKER_CONFIG_MAP.into(),
-        optional: Some(true),
-        items: None,
-    };
-    let sources = vec![
-        VolumeProjection {
-            service_account_token: Some(token),
-            ..Default::default()
-        },
-        VolumeProjection {
-            config_map: Some(worker),
-            ..Default::default()
-        },
-    ];
-    let projected = ProjectedVolumeSource {
-        default_mode: Some(0o440),
-        sources: Some(sources),
-    };
-    Volume {
-        name: "worker-access".into(),
-        projected: Some(projected),
         ..Volume::default()
     }
 }

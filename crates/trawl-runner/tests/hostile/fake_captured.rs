@@ -10,6 +10,7 @@ use trawl_control::{
     ErrorCode, ErrorReply, Feature, LeftOut, LossBalance, Progress, Reply, Request, RequestBody, Started,
     StopReason,
 };
+use trawl_fixtures::encapsulations::Conversation;
 
 /// What happens to a capture.
 #[derive(Clone, Debug)]
@@ -228,12 +229,18 @@ fn ended(packets: u64, bytes: &[u8], algorithm: ChecksumAlgorithm, drop_duplicat
     }
 }
 
-/// A section, one Ethernet interface with nanosecond stamps, and `packets` packets of 64 bytes.
+/// A section, one Ethernet interface with nanosecond stamps, and `packets` packets of 64 bytes, IPv4 and IPv6 in turn.
 pub fn pcapng(packets: u64) -> Vec<u8> {
     let mut out = Vec::new();
     out.extend(block(
         0x0A0D_0D0A,
-        &[&0x1A2B_3C4Du32.to_le_bytes()[..], &[1, 0, 0, 0], &[0xFF; 8]].concat(),
+        &[
+            &0x1A2B_3C4Du32.to_le_bytes()[..],
+            &[1, 0, 0, 0],
+            &[0xFF; 8],
+            &[0; 4],
+        ]
+        .concat(),
     ));
     out.extend(block(
         1,
@@ -249,7 +256,11 @@ fn packet(n: u64) -> Vec<u8> {
     let stamp = FIRST_NS + n;
     let words = [0, (stamp >> 32) as u32, stamp as u32, 64, 64];
     let mut body: Vec<u8> = words.iter().flat_map(|w| w.to_le_bytes()).collect();
-    body.extend([n as u8; 64]);
+    let mut frame = [Conversation::IP4, Conversation::IP6][n as usize % 2]
+        .frames(&[])
+        .remove(0);
+    frame.resize(64, n as u8);
+    body.extend(frame);
     block(6, &body)
 }
 

@@ -89,6 +89,7 @@ impl TestJob {
             progress_dir: self.path("progress"),
             credentials_dir: self.path("credentials"),
             signing_key: self.path("private-key.pem"),
+            worker_dir: Some(self.path("worker")).filter(|path| path.exists()),
             start_budget: self.start_budget,
         };
         run(self.spec.clone(), settings, self.signal.subscribe()).await
@@ -111,7 +112,7 @@ impl TestJob {
     }
 
     /// Manifest and capture file, with signature and contents verified.
-    fn artifact(&self) -> (Manifest, VerifyReport) {
+    pub fn artifact(&self) -> (Manifest, VerifyReport) {
         let manifest = self
             .stored(&keys::manifest_key("trawl-system", "job-uid"))
             .expect("no manifest");

@@ -4,4 +4,5 @@
 mod fake_captured;
 mod job;
 mod killed;
+mod pods;
 mod stores;

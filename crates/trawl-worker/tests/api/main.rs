@@ -7,6 +7,7 @@ mod alerts;
 mod creation;
 mod leader;
 mod orders;
+mod pods;
 mod refusals;
 mod reports;
 mod search;

@@ -1,12 +1,15 @@
 //! Turns the request for a capture or a reservation into what the engine takes.
 
 use trawl_control::validation::{JOINED_ROOM_BYTES, TOP_PRIORITY};
-use trawl_control::{Capture, ErrorReply};
+use trawl_control::{Capture, ErrorReply, Source};
 use trawl_dataplane::{CaptureSpec, EventSpec, clock};
 use trawl_filter::{Compiled, Options};
 
 use crate::attachment::Attachment;
 use crate::{APPLICATION, filter};
+
+/// Enough for about 500 names.
+const POD_NAMES_ROOM_BYTES: u64 = 32 << 10;
 
 /// A valid request with its filters compiled.
 pub(crate) struct CompiledRequest {
@@ -45,8 +48,13 @@ impl CompiledRequest {
         })
     }
 
-    pub fn spec(&self, attachment: &Attachment) -> CaptureSpec {
-        self.spec_on(attachment.interfaces.to_string(), attachment.interfaces.speed())
+    /// The daemon leaves the room for pod names, because a reservation and its capture must have the same limit.
+    pub fn spec(&self, attachment: &Attachment, pod_names: bool) -> CaptureSpec {
+        let mut spec = self.spec_on(attachment.interfaces.to_string(), attachment.interfaces.speed());
+        if pod_names && matches!(attachment.interfaces.source, Source::NodeInterface(_)) {
+            spec.max_size -= POD_NAMES_ROOM_BYTES;
+        }
+        spec
     }
 
     /// The same for an interface that need not be attached.

@@ -17,7 +17,7 @@ use trawl_kube::lease::LeaseTiming;
 use trawl_policy::orders::{self, NumberedOrder, Poll};
 use trawl_serve::metrics::Metrics;
 use trawl_worker::authenticate::Authenticator;
-use trawl_worker::{Search, Timing, Worker, ingest, leader};
+use trawl_worker::{PodWatch, Search, Timing, Worker, ingest, leader};
 
 use super::faults::{Creates, intercept};
 use super::{Sensor, Site};
@@ -69,17 +69,34 @@ impl Replica {
         timing: Timing,
         search: Option<Search>,
     ) -> Result<Self> {
+        Self::wire(site, identity, timing, search, None).await
+    }
+
+    pub async fn start_with_pods(site: &Site) -> Result<Self> {
+        Self::wire(site, "first", short_timers(), None, Some(PodWatch::default())).await
+    }
+
+    async fn wire(
+        site: &Site,
+        identity: &str,
+        timing: Timing,
+        search: Option<Search>,
+        pods: Option<PodWatch>,
+    ) -> Result<Self> {
         let (creates, metrics) = (Arc::<Mutex<Creates>>::default(), Metrics::default());
         let client = intercept(site.worker_client.clone(), creates.clone());
         let worker = Worker::new(None, search, timing, &metrics);
         let authenticator =
             Authenticator::new(client.clone(), site.namespace.clone(), timing.review_lifetime);
-        let router = ingest::router(authenticator, worker.clone());
+        let router = ingest::router(authenticator, worker.clone(), pods.clone());
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
         let service = router.into_make_service_with_connect_info::<SocketAddr>();
         let mut server = JoinSet::new();
         server.spawn(axum::serve(listener, service).into_future());
+        if let Some(pods) = pods {
+            server.spawn(pods.run(client.clone()).map(Ok));
+        }
         let (stop, stopped) = oneshot::channel();
         let mut election = JoinSet::new();
         let stopped = stopped.then(async |sent| {

@@ -154,6 +154,21 @@ impl Site {
         Ok(())
     }
 
+    /// Adds the rule of the component pod-names to the worker's ClusterRole.
+    pub async fn allow_watching_pods(&self) -> Result<()> {
+        let text = std::fs::read_to_string(format!("{DEPLOY}/components/pod-names/rbac.yaml"))?;
+        let added: ClusterRole = serde_saphyr::from_str(text.split("\n---\n").next().unwrap_or_default())?;
+        let roles = Api::<ClusterRole>::all(self.admin.clone());
+        let mut role = roles.get(&self.namespace).await?;
+        role.rules
+            .get_or_insert_default()
+            .extend(added.rules.unwrap_or_default());
+        roles
+            .replace(&self.namespace, &PostParams::default(), &role)
+            .await?;
+        Ok(())
+    }
+
     /// Creates an Active tap with one healthy sensor.
     pub async fn add_tap(&self, name: &str) -> Result<Sensor> {
         let mut tap = sample("networktap-mirror")?;

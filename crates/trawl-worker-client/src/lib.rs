@@ -1,4 +1,5 @@
-//! The client of the worker.
+//! The client with which sensors and runners call the worker.
+#![forbid(unsafe_code)]
 
 use std::fs;
 use std::net::SocketAddr;
@@ -8,9 +9,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 use reqwest::{Certificate, Client, StatusCode};
 use serde::de::DeserializeOwned;
-use trawl_api::names::WORKER_AUDIENCE;
 use trawl_config::volumes::{WORKER_ADDRESS, WORKER_CA, WORKER_TOKEN};
 
+/// The name in the worker's certificate.
+const SERVER_NAME: &str = "trawl-worker";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// The Service gives each connection to any replica, and only one of them leads.
@@ -86,7 +88,7 @@ impl WorkerClient {
                 Some(old) if old.address == address && old.ca == ca => old.client,
                 _ => build_client(address, &ca)?,
             };
-            let request = client.post(format!("https://{WORKER_AUDIENCE}:{}{path}", address.port()));
+            let request = client.post(format!("https://{SERVER_NAME}:{}{path}", address.port()));
             let response = request
                 .timeout(self.timeout)
                 .bearer_auth(token.trim())
@@ -115,9 +117,10 @@ impl WorkerClient {
 }
 
 fn build_client(address: SocketAddr, ca: &str) -> reqwest::Result<Client> {
+    let _ = rustls::crypto::ring::default_provider().install_default();
     Client::builder()
         .tls_certs_only(Certificate::from_pem_bundle(ca.as_bytes())?)
-        .resolve(WORKER_AUDIENCE, address)
+        .resolve(SERVER_NAME, address)
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())
         .connect_timeout(CONNECT_TIMEOUT)

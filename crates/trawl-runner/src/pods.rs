@@ -1,0 +1,48 @@
+//! Gets the table of pods from the worker, after the capture.
+
+use std::path::Path;
+use std::time::Duration;
+
+use trawl_pods::PodTable;
+use trawl_pods::sync::{Cursor, PATH, Update};
+use trawl_worker_client::WorkerClient;
+
+/// The capture is stored without names after this time.
+const TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// `directory` has the worker's address, its CA and the token. The error is for the comments of the file.
+pub(crate) async fn fetch(directory: &Path) -> Result<PodTable, String> {
+    let (mut worker, mut problem) = (
+        WorkerClient::new(directory),
+        "the worker did not answer in time".to_owned(),
+    );
+    let copy = async {
+        let (mut table, mut cursor) = (PodTable::default(), Cursor::default());
+        loop {
+            match worker
+                .post::<Update>(PATH, serde_json::json!(cursor).to_string().as_bytes())
+                .await
+            {
+                Ok(Update {
+                    problem: Some(problem),
+                    watched,
+                    ..
+                }) if watched.is_empty() => return Err(problem),
+                Ok(update) => {
+                    table.apply(&update);
+                    cursor = update.cursor;
+                    if !update.has_more {
+                        return Ok(table);
+                    }
+                }
+                Err(error) => {
+                    problem = format!("cannot ask the worker: {}", error.root_cause());
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
+    };
+    let copied = tokio::time::timeout(TIMEOUT, copy).await;
+    copied.unwrap_or(Err(problem))
+}
