@@ -36,6 +36,7 @@ const WITHOUT_KUBERNETES: &[&str] = &[
     "trawl-tail",
     "trawl-text",
     "trawl-traffic",
+    "trawl-transcript",
     "trawl-view",
     "trawl-worker-client",
 ];
