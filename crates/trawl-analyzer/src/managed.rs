@@ -9,6 +9,7 @@ mod home_networks;
 pub mod image_check;
 mod input_names;
 mod monitor;
+mod mutes;
 mod note;
 mod program;
 mod report;

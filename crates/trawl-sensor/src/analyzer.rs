@@ -23,6 +23,7 @@ pub async fn run(
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
     let (link, site) = (watch::Sender::default(), watch::Sender::default());
+    let mutes = watch::Sender::default();
     let context = Context {
         spec: sensor.spec.clone(),
         tap: identity(&sensor.spec),
@@ -32,10 +33,11 @@ pub async fn run(
         timing: sensor.timing.analyzer,
         link: link.subscribe(),
         alerts: states.alerts.clone(),
+        mutes: mutes.subscribe(),
     };
     let inputs = futures::future::join(
         follow_link(states.interface.clone(), &link),
-        site::follow(sensor, spec.name, &site),
+        site::follow(sensor, spec.name, &site, &mutes),
     );
     tokio::select! {
         ran = managed::run(&context, spec, site.subscribe(), Box::new(destinations), report, stop) => ran,

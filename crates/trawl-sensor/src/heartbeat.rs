@@ -196,7 +196,9 @@ impl Heartbeat {
             }
             target.analyzers.push(status);
         }
-        list_problems(&mut target, interface.problems.clone(), &mut self.problems);
+        let mut problems = interface.problems.clone();
+        problems.extend(self.states.pods.problem(Timestamp::now()));
+        list_problems(&mut target, problems, &mut self.problems);
         target
     }
 
@@ -217,6 +219,8 @@ impl Heartbeat {
                 a.state,
                 a.feed,
                 a.rules_loaded,
+                a.mutes_digest.clone(),
+                a.unknown_rules.clone(),
                 a.packets > Some(0),
                 a.last_record_time.is_some(),
                 a.custom_content_digest.is_some(),

@@ -1,5 +1,5 @@
 //! Follows the site settings of an analyzer, and the ConfigMap with its local rules or scripts. Together they are the
-//! uppermost layer of its content.
+//! uppermost layer of its content. The mutes of the tap arrive with the settings.
 
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use kube::Api;
 use kube::runtime::watcher::Event;
 use tokio::sync::watch;
 use trawl_analyzer::managed::site::{SETTINGS_FILE, SiteLayer};
+use trawl_api::{MUTES_KEY, Mute};
 use trawl_config::pods::{Analyzer, tap_objects_name};
 use trawl_config::site::{AnalyzerSite, SITE_KEY, SiteSettings, TapSite};
 use trawl_content::SiteFiles;
@@ -22,17 +23,25 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 type Local = Result<ConfigMap, &'static str>;
 
 /// Never returns.
-pub async fn follow(sensor: &Sensor, analyzer: Analyzer, layer: &watch::Sender<SiteLayer>) {
+pub async fn follow(
+    sensor: &Sensor,
+    analyzer: Analyzer,
+    layer: &watch::Sender<SiteLayer>,
+    mutes: &watch::Sender<Option<Vec<Mute>>>,
+) {
     let api = Api::<ConfigMap>::namespaced(sensor.client.clone(), &sensor.spec.tap.namespace);
     let mut own = versions(api.clone(), &tap_objects_name(&sensor.spec.tap.uid));
     let (mut site, mut local, mut locals) = (AnalyzerSite::default(), None, stream::pending().boxed());
     loop {
         tokio::select! {
             Some(found) = own.next() => {
-                let text = found.and_then(|own| own.data?.remove(SITE_KEY));
+                let mut data = found.and_then(|own| own.data).unwrap_or_default();
+                let text = data.remove(SITE_KEY);
                 let Some(new) = text.and_then(|text| serde_json::from_str::<TapSite>(&text).ok()) else {
                     continue;
                 };
+                let listed = data.get(MUTES_KEY).and_then(|text| serde_json::from_str(text).ok());
+                mutes.send_replace(Some(listed.unwrap_or_default()));
                 let old = std::mem::replace(&mut site, new.of(analyzer));
                 if old.config_map != site.config_map {
                     let named = site.config_map.as_ref().map(|name| states(versions(api.clone(), name)));

@@ -9,12 +9,13 @@ use trawl_api::Network;
 use trawl_config::pods::{AnalyzerSpec, SensorSpec};
 use trawl_config::volumes::Volumes;
 use trawl_content::rules::SkippedRule;
-use trawl_content::{Analyzer, Applied, Content, Sources};
+use trawl_content::{Analyzer, Applied, CURRENT, Content, Sources};
 use trawl_supervisor::ClientError;
 
 use super::program::Program;
 use super::site::SiteLayer;
 use super::state::{is_state_temporary, state_directory};
+use super::suricata::rule_ids::RuleIds;
 use super::timing::Timing;
 
 /// How long the first content waits for the site settings. Without the API server it keeps the last good ones.
@@ -42,6 +43,8 @@ pub struct ContentState {
     pub home_networks: Option<Vec<Network>>,
     /// The rules of the current content that are not loaded.
     pub skipped: Arc<[SkippedRule]>,
+    /// `None` for Zeek, and without content.
+    pub rule_ids: Option<Arc<RuleIds>>,
     /// Whether the last good content is lost with the pod, although `sensor.stateDirectory` is set.
     pub is_state_temporary: bool,
     pub problem: Option<String>,
@@ -100,6 +103,7 @@ pub(super) async fn run(
                 .or_else(|| content.current().and_then(|_| program.content_obstacle())),
             home_networks: program.home_networks(),
             skipped: content.skipped().into(),
+            rule_ids: RuleIds::read(&volumes.config(spec.name).join(CURRENT)).map(Arc::new),
             is_state_temporary: is_state_temporary(sensor, volumes),
             problem,
         })

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use tokio::sync::watch;
+use trawl_api::Mute;
 use trawl_config::pods::SensorSpec;
 use trawl_config::volumes::Volumes;
 use trawl_control::{AttachmentStatus, Feature, TapIdentity};
@@ -20,6 +21,8 @@ pub struct Context {
     pub timing: Timing,
     pub link: watch::Receiver<Link>,
     pub alerts: watch::Receiver<AlertState>,
+    /// `None` until the API server has answered.
+    pub mutes: watch::Receiver<Option<Vec<Mute>>>,
 }
 
 /// What the capture daemon has last said about the interface.

@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use trawl_api::{AnalyzerStatus, FeedKind, clean, sanitize};
+use trawl_api::{AnalyzerStatus, FeedKind, Suppressions, clean, sanitize};
 use trawl_config::pods::Analyzer;
 use trawl_content::{Applied, CURRENT};
 use trawl_control::Feature;
@@ -20,6 +20,7 @@ use super::feed::{self, FeedState, Feeder};
 use super::feed_choice::{FeedChoice, ReportedFeed};
 use super::input_names::InputNames;
 use super::monitor::{Action, Facts, KILLED, Monitor, Process, exit};
+use super::mutes::Mutes;
 use super::note::Note;
 use super::program::Program;
 use super::state::state_directory;
@@ -29,6 +30,12 @@ use crate::statistics::counter;
 
 /// Longest `reason` in the status.
 const MAX_REASON_BYTES: usize = 256;
+
+/// What Suricata was told to load.
+struct Reload {
+    content: Applied,
+    suppressions: Suppressions,
+}
 
 pub struct Control<'a> {
     context: &'a Context,
@@ -42,12 +49,16 @@ pub struct Control<'a> {
     is_home_missed: watch::Sender<bool>,
     /// The content that the analyzer is known to run with.
     loaded: Option<Applied>,
+    /// `None` for Zeek.
+    mutes: Option<Mutes>,
+    /// The mutes that Suricata is known to run with.
+    suppressions: Suppressions,
     /// Whether Suricata lacks the memory to reload its changed rules.
     needs_restart: bool,
     /// Whether the running Suricata has reloaded its rules, and so takes more memory.
     has_reloaded: bool,
-    /// A command that Suricata is working on. A reload returns its content.
-    command: Option<AbortOnDropHandle<io::Result<Option<Applied>>>>,
+    /// A command that Suricata is working on.
+    command: Option<AbortOnDropHandle<io::Result<Option<Reload>>>>,
 }
 
 impl<'a> Control<'a> {
@@ -69,6 +80,14 @@ impl<'a> Control<'a> {
             input_names: InputNames::default(),
             unreadable_input: note("unreadable-input"),
             stopped_log: note("stopped-log"),
+            mutes: (program.spec.name == Analyzer::Suricata).then(|| {
+                Mutes::new(
+                    context.mutes.clone(),
+                    note("mutes"),
+                    context.volumes.config(Analyzer::Suricata),
+                )
+            }),
+            suppressions: Suppressions::default(),
             context,
             program,
             content,
@@ -140,6 +159,10 @@ impl<'a> Control<'a> {
         };
         let site = |content: &Applied| content.site.clone();
         content.is_checking_site |= self.loaded.as_ref().map(site) != content.current.as_ref().map(site);
+        if let Some(mutes) = &mut self.mutes {
+            mutes.update(Timestamp::now());
+            content.is_checking_site |= *mutes.wanted() != self.suppressions;
+        }
         // A layer that was missing counts only when the analyzer has loaded it.
         let layers = |content: &Applied| (content.upstream.is_some(), content.overlay.is_some());
         content.is_complete &= self.loaded.as_ref().map(layers) == content.current.as_ref().map(layers);
@@ -203,6 +226,10 @@ impl<'a> Control<'a> {
                 self.terminate().await;
             }
             Action::Start => {
+                let Some(suppressions) = self.write_thresholds(facts.now) else {
+                    return;
+                };
+                self.suppressions = suppressions;
                 self.needs_restart = false;
                 self.program.known_version.clone_from(&facts.content.version);
                 self.has_reloaded = false;
@@ -218,13 +245,26 @@ impl<'a> Control<'a> {
         }
     }
 
-    /// Tells Suricata to reload changed rules and to reopen a renamed log.
+    /// Returns the mutes that Suricata will load. `None` after a failure, which the status then names.
+    fn write_thresholds(&mut self, now: Instant) -> Option<Suppressions> {
+        match self.mutes.as_ref().map(Mutes::write_thresholds).transpose() {
+            Ok(written) => Some(written.unwrap_or_default()),
+            Err(error) => {
+                self.monitor
+                    .record_failure(format!("could not be given its thresholds: {error}"), now);
+                None
+            }
+        }
+    }
+
+    /// Tells Suricata to reload changed rules or mutes, and to reopen a renamed log.
     async fn maintain(&mut self, facts: &Facts) {
         if let Some(command) = self.command.take_if(|command| command.is_finished()) {
             match command.await.unwrap_or_else(|panic| Err(panic.into())) {
-                Ok(reloaded) => {
-                    self.has_reloaded |= reloaded.is_some();
-                    self.loaded = reloaded.or(self.loaded.take());
+                Ok(None) => {}
+                Ok(Some(reload)) => {
+                    self.has_reloaded = true;
+                    (self.loaded, self.suppressions) = (Some(reload.content), reload.suppressions);
                 }
                 Err(error) => {
                     self.monitor.record_failure(
@@ -243,7 +283,10 @@ impl<'a> Control<'a> {
             // The same files can have been fetched again. Zeek runs with no others, also when an earlier sensor started it.
             self.loaded.clone_from(current);
         }
-        if self.program.spec.name == Analyzer::Suricata && self.command.is_none() {
+        if let Some(mutes) = &self.mutes
+            && self.command.is_none()
+        {
+            let is_loaded = is_loaded && *mutes.wanted() == self.suppressions;
             let rules = facts.logs.statistics.latest.rules_loaded.unwrap_or(0);
             if (!is_loaded || self.has_reloaded)
                 && !suricata::memory::can_reload(self.program.spec.memory_bytes, rules)
@@ -255,10 +298,18 @@ impl<'a> Control<'a> {
                 self.needs_restart = true;
                 return;
             }
-            let (name, reloaded) = match (is_loaded, facts.logs.needs_reopen) {
-                (false, _) => ("reload-rules", current.clone()),
-                (true, true) => ("reopen-log-files", None),
-                (true, false) => return,
+            // While the file cannot be written, Suricata keeps its rules, and the status shows that it lacks new settings.
+            let written = (!is_loaded).then(|| mutes.write_thresholds().ok()).flatten();
+            let (name, reloaded) = match (written, facts.logs.needs_reopen) {
+                (Some(suppressions), _) => (
+                    "reload-rules",
+                    current.clone().map(|content| Reload {
+                        content,
+                        suppressions,
+                    }),
+                ),
+                (None, true) => ("reopen-log-files", None),
+                (None, false) => return,
             };
             let logs = self.program.logs.clone();
             let command = async move { suricata::command(&logs, name).await.map(|()| reloaded) };
@@ -311,6 +362,11 @@ impl<'a> Control<'a> {
             feed_drops: losses.feed_drops().map(counter),
             packets_missed: losses.missed().map(counter),
             rules_loaded: statistics.latest.rules_loaded.map(counter),
+            mutes_digest: self.suppressions.digest(),
+            unknown_rules: match (&facts.content.rule_ids, &self.mutes) {
+                (Some(ids), Some(mutes)) => ids.unknown(mutes.rule_ids(Timestamp::now())),
+                _ => Vec::new(),
+            },
             feed,
             feed_reason: feed_reason.map(|reason| clean(reason, MAX_REASON_BYTES)),
             threads: feed.map(|kind| self.program.threads(kind).into()),

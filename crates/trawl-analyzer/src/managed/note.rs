@@ -1,4 +1,4 @@
-//! Keeps a report that Zeek makes only once for the next sensor, which finds the same process running.
+//! Keeps a text for the next sensor, such as a report that the running Zeek makes only once.
 
 use std::fs;
 use std::path::PathBuf;

@@ -125,6 +125,7 @@ impl Program {
         let mut command = self.command(match self.spec.name {
             Analyzer::Suricata => suricata::run_arguments(
                 &config,
+                &self.mounted(suricata::THRESHOLDS),
                 &self.spec.settings.log_directory,
                 veth.as_deref(),
                 self.spec.threads,

@@ -1,6 +1,7 @@
 //! Configuration, command line and command socket of Suricata.
 
 pub mod memory;
+pub mod rule_ids;
 pub mod site;
 pub mod updated;
 
@@ -22,7 +23,7 @@ use crate::settings::{self, YAML_HEADER};
 const RULE_FILES: &str = "rule-files.yaml";
 /// The networks of the tap. Suricata reads it after all other files, and again when it reloads its rules.
 const NETWORKS: &str = "trawl-networks.yaml";
-const THRESHOLDS: &str = "threshold.config";
+pub const THRESHOLDS: &str = "threshold.config";
 /// The rules that are disabled unless the content replaces this file.
 const DISABLED_SIDS: &str = "disabled-sids.txt";
 /// What [`logged_check_arguments`] and [`analysis_arguments`] make Suricata write.
@@ -98,8 +99,14 @@ pub fn is_configuration(file: &Path) -> bool {
 }
 
 /// Without the interface of a veth feed it reads rings.
-pub fn run_arguments(config: &str, logs: &str, veth: Option<&str>, threads: u32) -> Vec<String> {
-    let mut arguments = paths(config, logs);
+pub fn run_arguments(
+    config: &str,
+    thresholds: &str,
+    logs: &str,
+    veth: Option<&str>,
+    threads: u32,
+) -> Vec<String> {
+    let mut arguments = paths(config, thresholds, logs);
     arguments.extend([
         format!("--set=unix-command.filename={logs}/{COMMAND_SOCKET}"),
         "--set=unix-command.enabled=yes".into(),
@@ -142,7 +149,7 @@ pub fn cache_arguments(version: Option<&str>) -> Vec<String> {
 }
 
 pub fn check_arguments(config: &str) -> Vec<String> {
-    [vec!["-T".into()], paths(config, ".")].concat()
+    [vec!["-T".into()], check_paths(config)].concat()
 }
 
 /// Also writes a log for [`CheckLog`], whatever the content says about logging.
@@ -169,11 +176,11 @@ pub fn analysis_arguments(config: &str) -> Vec<String> {
         "-s",
         "end-of-analysis",
     ];
-    [own.map(String::from).into(), paths(config, ".")].concat()
+    [own.map(String::from).into(), check_paths(config)].concat()
 }
 
 pub fn dump_arguments(config: &str) -> Vec<String> {
-    [vec!["--dump-config".into()], paths(config, ".")].concat()
+    [vec!["--dump-config".into()], check_paths(config)].concat()
 }
 
 /// Refuses settings, as `--dump-config` prints them, with which Suricata would run and the sensor read no alerts, or none
@@ -213,8 +220,12 @@ pub fn check_outputs(settings: &str, extra_logs: &[String]) -> Result<(), String
     }
 }
 
+fn check_paths(config: &str) -> Vec<String> {
+    paths(config, &format!("{config}/{THRESHOLDS}"), ".")
+}
+
 /// These are arguments, so that the same files serve as staged and as current content.
-fn paths(config: &str, logs: &str) -> Vec<String> {
+fn paths(config: &str, thresholds: &str, logs: &str) -> Vec<String> {
     vec![
         "-c".into(),
         format!("{config}/suricata.yaml"),
@@ -225,7 +236,7 @@ fn paths(config: &str, logs: &str) -> Vec<String> {
         format!("--set=default-rule-path={config}"),
         format!("--set=classification-file={config}/classification.config"),
         format!("--set=reference-config-file={config}/reference.config"),
-        format!("--set=threshold-file={config}/{THRESHOLDS}"),
+        format!("--set=threshold-file={thresholds}"),
     ]
 }
 
@@ -317,7 +328,7 @@ mod tests {
             settings::DEFAULT_HOME_NETWORKS.join(",")
         )));
         assert!(
-            text.contains("- stats\n        - \"files\"\n        - \"http\"\n        - \"http2\"\n        - \"ssh\"\nlogging"),
+            text.contains("- stats\n        - \"files\"\n        - http: {extended: yes}\n        - \"http2\"\n        - \"ssh\"\nlogging"),
             "{text}"
         );
         assert!(mentions(&text, "af-packet") && !mentions("a: 1 # af-packet", "af-packet"));

@@ -107,6 +107,15 @@ async fn settings_take_effect_without_a_new_pod_or_a_lost_packet() -> Result<()>
     tap.wait_observations("signature", 7771, 1).await?;
     assert_eq!(tap.observations("signature")?.len(), 1);
 
+    // The ConfigMap is still rejected, which must hold up neither a mute nor its end.
+    for (mutes, is_muted) in [(json!([{"ruleID": 7771}]), true), (Value::Null, false)] {
+        tap.update(json!({"suricata": {"mutes": mutes}})).await?;
+        tap.wait("the mutes are loaded", |status| {
+            status.targets[0].analyzers[0].mutes_digest.is_some() == is_muted
+        })
+        .await?;
+    }
+
     drop(traffic);
     ensure!(processes()? == before, "the sensor or Suricata was restarted");
     for analyzer in ["Suricata", "Zeek"] {

@@ -1,6 +1,6 @@
 //! Applies the site settings of a tap to the staged content of Suricata.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::fs;
 use std::io::{self, BufRead, Write};
 use std::path::Path;
@@ -8,7 +8,7 @@ use std::path::Path;
 use trawl_config::site::SiteSettings;
 use trawl_content::{ContentError, rules};
 
-use super::{DISABLED_SIDS, NETWORKS, THRESHOLDS, YAML_HEADER};
+use super::{DISABLED_SIDS, NETWORKS, THRESHOLDS, YAML_HEADER, rule_ids};
 use crate::managed::site::networks;
 
 /// Runs after the generated files were added.
@@ -40,12 +40,13 @@ pub fn apply(directory: &Path, rule_files: &[String], site: &SiteSettings) -> Re
 
     let mut disabled = disabled_by_content(directory)?;
     disabled.extend(&site.disabled_rules);
+    let mut found = BTreeSet::new();
     for file in rule_files {
         rules::rewrite(&directory.join(file), |input, output| {
-            without_rules(input, output, &disabled)
+            without_rules(input, output, &disabled, &mut found)
         })?;
     }
-    Ok(())
+    Ok(rule_ids::write(directory, &found)?)
 }
 
 fn disabled_by_content(directory: &Path) -> Result<HashSet<i64>, ContentError> {
@@ -68,10 +69,17 @@ fn disabled_by_content(directory: &Path) -> Result<HashSet<i64>, ContentError> {
         .collect()
 }
 
-/// Turns rules into comments, so that errors keep their line numbers.
-fn without_rules(input: impl BufRead, output: impl Write, disabled: &HashSet<i64>) -> io::Result<()> {
+/// Turns rules into comments, so that errors keep their line numbers. Adds the ID of every rule to `found`.
+fn without_rules(
+    input: impl BufRead,
+    output: impl Write,
+    disabled: &HashSet<i64>,
+    found: &mut BTreeSet<u32>,
+) -> io::Result<()> {
     rules::filter(input, output, |rule| {
-        rule.sid().is_none_or(|sid| !disabled.contains(&sid.into()))
+        let sid = rule.sid();
+        found.extend(sid);
+        sid.is_none_or(|sid| !disabled.contains(&sid.into()))
     })
 }
 
@@ -108,8 +116,9 @@ mod tests {
         let expected = format!(
             "{kept}#alert ip any any -> any any ( sid : 7 ;)\r\n#alert ip any any -> any any \\\n# (sid:8;)"
         );
-        let mut output = Vec::new();
-        without_rules(rules.as_bytes(), &mut output, &[7, 8].into()).unwrap();
+        let (mut output, mut found) = (Vec::new(), BTreeSet::new());
+        without_rules(rules.as_bytes(), &mut output, &[7, 8].into(), &mut found).unwrap();
+        assert_eq!(found, [1, 7, 8, 77].into());
         assert_eq!(String::from_utf8(output).unwrap(), expected);
     }
 }
