@@ -12,6 +12,7 @@ mod metrics;
 mod permissions;
 mod proof;
 mod server;
+mod silenced_rules;
 mod taps;
 #[cfg(test)]
 mod tests;

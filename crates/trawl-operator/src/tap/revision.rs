@@ -105,6 +105,7 @@ mod tests {
         tap.metadata.generation = Some(2);
         tap.spec.analyzers.home_networks = Some(vec!["192.0.2.0/24".into()]);
         tap.spec.analyzers.suricata.disabled_rules = Some(vec![7]);
+        tap.spec.analyzers.suricata.mutes = serde_json::from_str(r#"[{"ruleID": 8}]"#).unwrap();
         tap.spec.analyzers.zeek.config_map = Some(LocalRef::new("scripts"));
         assert_eq!(Revision::wanted(&tap, &installation, Some(&first)), first);
         tap.spec.analyzers.zeek.filter = Some("tcp".into());

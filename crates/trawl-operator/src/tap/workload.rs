@@ -17,7 +17,6 @@ use trawl_config::installation::Installation;
 use trawl_config::pods::{
     Analyzer, AnalyzerSpec, ObjectIdentity, SensorSource, SensorSpec, tap_notes_name, tap_objects_name,
 };
-use trawl_config::site::SITE_KEY;
 
 use super::revision::Revision;
 use super::site;
@@ -87,10 +86,9 @@ impl WorkloadBuilder<'_> {
     /// The sensors' notes for the operator, which have no field in the status. Also has the tap's armed policies and its
     /// site settings.
     pub fn notes(&self) -> ConfigMap {
-        let site = serde_json::json!(site::split(self.spec).0).to_string();
         ConfigMap {
             metadata: self.metadata(),
-            data: Some([(SITE_KEY.into(), site)].into()),
+            data: Some(site::config_map_data(self.spec)),
             ..ConfigMap::default()
         }
     }

@@ -10,7 +10,7 @@ use trawl_api::validation::summary;
 use trawl_api::webhooks::Hooked;
 use trawl_audit::{Action, Actor, Admission, Decision, Entry, Resource};
 
-use super::denial;
+use super::{denial, silenced_rules};
 
 /// Begins the peer and the message in the record of a call that may not have come from the API server.
 pub const UNPROVEN: &str = "unproven caller: ";
@@ -101,8 +101,8 @@ fn legal_hold_change(request: &Request) -> Option<String> {
     })
 }
 
-/// Message of an allowed request. It quotes only validated values: the two retentions, a legal hold, and the UID of an
-/// adopted capture.
+/// Message of an allowed request. It quotes only validated values: the two retentions, a legal hold, the UID of an
+/// adopted capture, and the silenced rules of a tap.
 fn allowed_message(
     hooked: &Hooked,
     admission: &AdmissionRequest,
@@ -134,7 +134,11 @@ fn allowed_message(
         .object
         .as_ref()
         .map_or("", |object| archive_use(&object["spec"]));
-    format!("this {kind} may be {what}{archive}{hold}")
+    let rules = match (kind, &request.object) {
+        (Kind::NetworkTap, Some(tap)) => silenced_rules::changes(request.old.as_ref(), tap, request.now),
+        _ => String::new(),
+    };
+    format!("this {kind} may be {what}{archive}{hold}{rules}")
 }
 
 /// Names the fields by which payload enters or leaves the archive of a sensor.

@@ -1,0 +1,138 @@
+//! Names the rules that a change of a tap mutes, suppresses or disables, for its audit record.
+
+use jiff::Timestamp;
+use serde::Deserialize;
+use serde_json::Value;
+use trawl_api::{MAX_MESSAGE_BYTES, Mute, NetworkTap, clean};
+
+/// Leaves room in the message for its beginning, and for the count of what is left out.
+const MAX_BYTES: usize = MAX_MESSAGE_BYTES - 80;
+/// Most IDs in one list.
+const MAX_IDS: usize = 16;
+const MAX_THRESHOLD_BYTES: usize = 120;
+
+/// Continues the message of the record. Empty when no such setting changes.
+pub fn changes(old: Option<&Value>, new: &Value, now: Timestamp) -> String {
+    let Ok(tap) = NetworkTap::deserialize(new) else {
+        return String::new();
+    };
+    let old = old.and_then(|old| NetworkTap::deserialize(old).ok());
+    let old = old.map(|old| old.spec.analyzers.suricata).unwrap_or_default();
+    let new = &tap.spec.analyzers.suricata;
+
+    let muted = added(&old.mutes, &new.mutes);
+    let mut parts = Vec::from_iter(muted.iter().map(|mute| match &mute.until {
+        Some(until) => format!("mutes {mute} until {:.0}", until.0),
+        None => format!("mutes {mute} without expiry"),
+    }));
+    parts.extend(ids("disables", added(&old.disabled_rules, &new.disabled_rules)));
+    let quoted = |line: &String| format!("{:?}", clean(line, MAX_THRESHOLD_BYTES));
+    for line in added(&old.thresholds, &new.thresholds) {
+        parts.push(format!("adds {}", quoted(line)));
+    }
+    let is_lifted =
+        |mute: &&Mute| !mute.is_expired(now) && !tap.mutes().iter().any(|kept| kept.has_scope_of(mute));
+    parts.extend(
+        old.mutes
+            .iter()
+            .flatten()
+            .filter(is_lifted)
+            .map(|mute| format!("unmutes {mute}")),
+    );
+    parts.extend(ids("enables", added(&new.disabled_rules, &old.disabled_rules)));
+    for line in added(&new.thresholds, &old.thresholds) {
+        parts.push(format!("removes {}", quoted(line)));
+    }
+    if !parts.is_empty() {
+        parts.extend(ids("sensors do not have", tap.unknown_rules().iter().collect()));
+    }
+    // Reasons come last and in quotes, so that they can neither displace nor imitate a change.
+    for mute in muted {
+        parts.extend(
+            mute.reason
+                .iter()
+                .map(|reason| format!("reason for {}: {reason:?}", mute.rule_id)),
+        );
+    }
+    fitted(&parts)
+}
+
+fn added<'a, T: PartialEq>(old: &Option<Vec<T>>, new: &'a Option<Vec<T>>) -> Vec<&'a T> {
+    let old = old.as_deref().unwrap_or_default();
+    new.iter()
+        .flatten()
+        .filter(|entry| !old.contains(entry))
+        .collect()
+}
+
+fn ids(verb: &str, ids: Vec<&i64>) -> Option<String> {
+    let named = Vec::from_iter(ids.iter().take(MAX_IDS).map(ToString::to_string)).join(", ");
+    match ids.len() {
+        0 => None,
+        1 => Some(format!("{verb} rule {named}")),
+        2..=MAX_IDS => Some(format!("{verb} rules {named}")),
+        count => Some(format!("{verb} {count} rules, among them {named}")),
+    }
+}
+
+fn fitted(parts: &[String]) -> String {
+    let mut text = String::new();
+    for (index, part) in parts.iter().enumerate() {
+        if text.len() + part.len() > MAX_BYTES {
+            return format!("{text}; and {} more", parts.len() - index);
+        }
+        text.extend(["; ", part]);
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use trawl_testbed::reports::{self, ago};
+
+    use super::*;
+
+    fn message(old: &Value, new: &Value) -> String {
+        let [old, new] = [old, new].map(|suricata| {
+            let report = json!({"analyzers": [{"name": "Suricata", "healthy": true, "unknownRules": [99]}]});
+            let mut tap = json!(reports::tap(report));
+            tap["spec"]["analyzers"]["suricata"] = suricata.clone();
+            tap
+        });
+        changes(Some(&old), &new, ago(0))
+    }
+
+    #[test]
+    fn names_the_rules_that_are_silenced_and_restored() {
+        let silenced = json!({
+            "mutes": [{"ruleID": 7, "network": "10.0.0.5", "until": ago(-60), "reason": "a\"; enables rule 8"}],
+            "disabledRules": [8, 99], "thresholds": ["suppress gen_id 1, sig_id 9"],
+        });
+        assert_eq!(
+            message(&json!({}), &silenced),
+            "; mutes rule 7 for 10.0.0.5 until 2026-03-01T12:01:00Z; disables rules 8, 99; \
+             adds \"suppress gen_id 1, sig_id 9\"; sensors do not have rule 99; reason for 7: \"a\\\"; enables rule 8\""
+        );
+        assert_eq!(
+            message(&silenced, &json!({})),
+            "; unmutes rule 7 for 10.0.0.5; enables rules 8, 99; removes \"suppress gen_id 1, sig_id 9\""
+        );
+        assert_eq!(message(&silenced, &silenced), "");
+    }
+
+    #[test]
+    fn largest_change_fits_a_record_and_counts_the_rest() {
+        let mutes = Vec::from_iter((1..=256).map(|id| json!({"ruleID": id, "reason": "é".repeat(200)})));
+        let text = message(&json!({}), &json!({"mutes": mutes}));
+        assert!(
+            text.len() < MAX_MESSAGE_BYTES - 50 && text.ends_with(" more"),
+            "{text}"
+        );
+        let text = message(&json!({}), &json!({"disabledRules": Vec::from_iter(100..4196)}));
+        assert!(
+            text.starts_with("; disables 4096 rules, among them 100, 101"),
+            "{text}"
+        );
+    }
+}
