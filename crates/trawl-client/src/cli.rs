@@ -9,6 +9,7 @@ mod analyze;
 mod capture;
 mod connect;
 mod mirror;
+mod mute;
 mod search;
 mod ui;
 
@@ -16,6 +17,7 @@ pub use analyze::*;
 pub use capture::*;
 pub use connect::*;
 pub use mirror::*;
+pub use mute::*;
 pub use search::*;
 pub use ui::*;
 
@@ -42,6 +44,11 @@ pub enum TapCommand {
     /// Show the spec, status and conditions of a tap
     #[command(visible_alias = "get")]
     Describe(NameArgs),
+    /// Hide the alerts of a Suricata rule for a time, for all hosts or for one host or network
+    Mute(Box<MuteArgs>),
+    /// End a mute, or remove an expired one from the tap
+    #[command(after_help = "Example:\n  trawlctl tap unmute north-south 2019401 --network 10.0.0.5")]
+    Unmute(MuteScopeArgs),
 }
 
 #[derive(Debug, Subcommand)]

@@ -1,6 +1,7 @@
 //! `trawlctl tap`: where captures can be made.
 
 pub mod archive;
+pub mod mute;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -82,6 +83,7 @@ impl Printable for NetworkTap {
             )
             .time("Last packet", &status.last_packet_time)
             .problems(&of_tap(self, now));
+        mute::status::describe(&mut description, self, now);
         for target in &status.targets {
             report(&mut description, target, now);
         }

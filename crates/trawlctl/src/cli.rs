@@ -55,7 +55,7 @@ pub enum Command {
     /// Create, download, verify and manage packet captures (CaptureJobs)
     #[command(subcommand, visible_aliases = ["captures"])]
     Capture(CaptureCommand),
-    /// Show the NetworkTaps, which define the interfaces that Trawl monitors
+    /// Show the NetworkTaps, which define the interfaces that Trawl monitors, and mute their rules
     #[command(subcommand, visible_aliases = ["taps"])]
     Tap(TapCommand),
     /// Show, arm and test the CapturePolicies, which start captures on alerts and dropped flows

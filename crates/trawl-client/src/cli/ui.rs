@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
+use trawl_search::filter::Id;
 
 use super::{GatewayArgs, TunnelPortArgs};
 use crate::audit::args::LedgerArgs;
@@ -10,8 +11,8 @@ use crate::audit::args::LedgerArgs;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Serves on 127.0.0.1 until Ctrl-C, and acts with the RBAC permissions of your kubeconfig. Do not
-share the printed link, because it contains the session secret. The only change that the pages can
-make is to create a capture for an alert or another record.
+share the printed link, because it contains the session secret. The pages can make two changes:
+they create a capture for an alert or another record, and they mute or unmute a rule.
 
 Each visit to the Alerts or Records page, or to the page of a host or a record, runs one search.
 It needs the same permission as trawlctl search, and the audit ledger records it.
@@ -25,6 +26,9 @@ list.
 Examples:
   trawlctl ui
 
+  # The alert whose ID a colleague has sent you
+  trawlctl ui --open 5f0c1e7a9b3d4c68a2e1f07b6d9c8a34
+
   # With the ledger records of each capture
   trawlctl ui --config trawl.yaml --credentials-dir auditor/
 
@@ -37,6 +41,9 @@ pub struct UiArgs {
     /// A pcapng or pcap file to show instead of the cluster; its signature is verified only with --manifest-key
     #[arg(id = "capture_file", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub file: Option<PathBuf>,
+    /// Begin at the page of the alert or other record with this ID
+    #[arg(long, value_name = "ID", conflicts_with = "capture_file")]
+    pub open: Option<Id>,
     /// Print the link without opening it in $BROWSER or with xdg-open
     #[arg(long)]
     pub no_browser: bool,

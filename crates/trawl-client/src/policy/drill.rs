@@ -13,6 +13,7 @@ use super::FIELD_MANAGER;
 use crate::admission::retrying;
 use crate::cli::{ClusterArgs, DrillArgs};
 use crate::connect::{Connected, api_failure, connect};
+use crate::tap::mute;
 use crate::{Failure, output, resource};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -54,6 +55,7 @@ pub async fn run(cluster_args: &ClusterArgs, args: &DrillArgs) -> Result<(), Fai
             {
                 eprintln!("warning: {}", caveat.message);
             }
+            warn_of_silenced_rules(&client, &namespace, &policy).await;
             return Ok(());
         }
         if let Some(stale) = policy
@@ -69,6 +71,17 @@ pub async fn run(cluster_args: &ClusterArgs, args: &DrillArgs) -> Result<(), Fai
             "see trawlctl policy describe {name}, and trawlctl doctor"
         )),
     )
+}
+
+/// The alert of a drill does not come from Suricata, so it also passes for a rule that cannot fire.
+async fn warn_of_silenced_rules(client: &kube::Client, namespace: &str, policy: &CapturePolicy) {
+    if let Some(trigger) = &policy.spec.trigger.suricata_alert
+        && let Ok(tap) = resource::get(client, namespace, &policy.spec.tap_ref.name).await
+    {
+        for warning in mute::status::of_rules(&tap, &trigger.rule_ids, Timestamp::now()) {
+            eprintln!("warning: {warning}");
+        }
+    }
 }
 
 /// Sets the annotations by an update. Joins a drill that is under way.

@@ -3,6 +3,7 @@
 mod doctor;
 #[path = "../support/forward_proxy.rs"]
 mod forward_proxy;
+mod mutes;
 mod objects;
 mod search;
 mod tickets;

@@ -16,7 +16,7 @@ use trawl_testbed::stored_job::create_stored_job;
 use crate::trawlctl;
 
 /// Runs the command as the administrator.
-async fn ask(site: &Site, args: &[&str]) -> Finished {
+pub async fn ask(site: &Site, args: &[&str]) -> Finished {
     let mut command = trawlctl();
     command
         .env("KUBECONFIG", kubeconfig_path())

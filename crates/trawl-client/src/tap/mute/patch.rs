@@ -1,0 +1,72 @@
+//! Stores a change of the mutes, without undoing what another user has changed meanwhile.
+
+use http::header::CONTENT_TYPE;
+use jiff::Timestamp;
+use kube::{Client, Resource, ResourceExt};
+use serde_json::json;
+use trawl_api::{Mute, NetworkTap};
+
+use super::Change;
+use crate::admission::retrying;
+use crate::connect::api_failure;
+use crate::{Failure, resource};
+
+const ATTEMPTS: usize = 10;
+
+/// Returns the tap as it is stored afterwards.
+pub async fn apply(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+    change: &Change,
+) -> Result<NetworkTap, Failure> {
+    let mut tap: NetworkTap = resource::get(client, namespace, name).await?;
+    for _ in 0..ATTEMPTS {
+        let mutes = change.applied_to(&tap, Timestamp::now())?;
+        let error = match replace_mutes(client, &tap, &mutes).await {
+            Ok(stored) if stored.mutes() == mutes => return Ok(stored),
+            Ok(_) => {
+                return Err(Failure::new("the API server did not store the mutes, so its NetworkTap CRD is too old")
+                    .hint("upgrade Trawl and its CRDs; until then, use thresholds or disabledRules, which do not expire"));
+            }
+            Err(error) => error,
+        };
+        let failure = api_failure("cannot change the mutes", namespace, &error);
+        // A failed test of a JSON patch has the same status as an invalid object.
+        if !matches!(&error, kube::Error::Api(status) if [409, 422].contains(&status.code)) {
+            return Err(failure);
+        }
+        let generation = tap.metadata.generation;
+        tap = resource::get(client, namespace, name).await?;
+        if tap.metadata.generation == generation {
+            return Err(failure);
+        }
+    }
+    Err(Failure::new("cannot change the mutes: others keep changing the tap").hint("try again"))
+}
+
+/// The precondition is the generation, because each report of a sensor changes the resource version.
+async fn replace_mutes(client: &Client, tap: &NetworkTap, mutes: &[Mute]) -> kube::Result<NetworkTap> {
+    const PATH: &str = "/spec/analyzers/suricata/mutes";
+    let write = match mutes {
+        [] => json!({"op": "remove", "path": PATH}),
+        _ => json!({"op": "add", "path": PATH, "value": mutes}),
+    };
+    let patch = json!([
+        {"op": "test", "path": "/metadata/uid", "value": tap.metadata.uid},
+        {"op": "test", "path": "/metadata/generation", "value": tap.metadata.generation},
+        write,
+    ]);
+    let taps = NetworkTap::url_path(&(), tap.metadata.namespace.as_deref());
+    let request = http::Request::patch(format!("{taps}/{}?fieldManager=trawlctl", tap.name_any()))
+        .header(CONTENT_TYPE, "application/json-patch+json")
+        .body(patch.to_string().into_bytes())
+        .map_err(kube::Error::HttpError)?;
+    // The future of a closure that borrows is not `Send`, which a route must be.
+    let client = client.clone();
+    let attempt = move || {
+        let (client, request) = (client.clone(), request.clone());
+        async move { client.request::<NetworkTap>(request).await }
+    };
+    retrying(attempt).await
+}
