@@ -3,9 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kube::Client;
+use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
+use kube::api::PostParams;
+use kube::{Api, Client};
 use parking_lot::Mutex;
+use serde_json::json;
 use tokio::sync::Notify;
+use trawl_api::names::GROUP;
 use trawl_kube::client::with_response_timeout;
 
 use trawl_client::Failure;
@@ -60,6 +64,19 @@ impl Connection {
 
     pub fn client(&self) -> Client {
         self.client.lock().clone()
+    }
+
+    /// Whether the user has a right. False only if the API server says so; without an answer, the attempt decides.
+    pub async fn may(&self, verb: &str, resource: &str, name: Option<&str>) -> bool {
+        let right = json!({"group": GROUP, "resource": resource, "name": name, "verb": verb, "namespace": self.namespace});
+        let review =
+            serde_json::from_value(json!({"spec": {"resourceAttributes": right}})).unwrap_or_default();
+        let reviews = Api::<SelfSubjectAccessReview>::all(self.client());
+        let answer = reviews.create(&PostParams::default(), &review).await;
+        answer
+            .ok()
+            .and_then(|answer| answer.status)
+            .is_none_or(|status| status.allowed)
     }
 
     /// The kubeconfig as it is now.

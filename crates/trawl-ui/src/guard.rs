@@ -16,6 +16,8 @@ pub struct Session {
     /// First segment of every page's path. Browsers send a cookie to all ports of a host, but only below its path, which
     /// another local server cannot guess.
     base_path: String,
+    /// Where a link leads, below the base path.
+    first_page: String,
     secret: String,
     /// For the command line of a browser, which other users of this machine can read.
     single_use_secret: String,
@@ -32,7 +34,7 @@ pub enum Access {
 }
 
 impl Session {
-    pub fn new(port: u16) -> Result<Self, Failure> {
+    pub fn new(port: u16, first_page: Option<String>) -> Result<Self, Failure> {
         let random = || {
             let mut bytes = [0; 16];
             getrandom::fill(&mut bytes).map_err(|error| {
@@ -43,6 +45,7 @@ impl Session {
         Ok(Self {
             port,
             base_path: format!("/{}/", &random()?[..16]),
+            first_page: first_page.unwrap_or_default(),
             secret: random()?,
             single_use_secret: random()?,
             is_used: AtomicBool::new(false),
@@ -62,7 +65,12 @@ impl Session {
         format!("http://127.0.0.1:{}/?secret={secret}", self.port)
     }
 
-    /// The path of the first page, with a slash at both ends.
+    /// Where a browser goes once it has the cookie.
+    pub fn first_page(&self) -> String {
+        format!("{}{}", self.base_path, self.first_page)
+    }
+
+    /// The path below which all pages are, with a slash at both ends.
     pub fn base_path(&self) -> &str {
         &self.base_path
     }
@@ -144,7 +152,7 @@ mod tests {
             query in "(secret=)?[a-f0-9=&%]{0,40}",
             cookie in "((trawl-session)?[=; ]{0,2}[!-~\u{80}-\u{ff}]{0,34}){0,3}",
         ) {
-            let session = Session::new(8750).expect("session");
+            let session = Session::new(8750, None).expect("session");
             let headers = HeaderMap::from_iter([
                 (header::HOST, HeaderValue::from_static("127.0.0.1:8750")),
                 (header::COOKIE, HeaderValue::from_bytes(cookie.as_bytes()).expect("header")),

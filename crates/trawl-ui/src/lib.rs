@@ -8,6 +8,7 @@
 //! | `rates`, `decisions`, `capture_row` | what the caches keep of taps, policies and captures |
 //! | `download`, `ledger`, `cached` | what is fetched on demand |
 //! | `search_form`, `cut` | what a user searches for, and the capture for a record |
+//! | `mute_form` | what a user types to mute a rule |
 //! | `pages`, `html`, `chart` | HTML and SVG from all that, without I/O |
 //! | `report` | `trawlctl capture report` |
 #![forbid(unsafe_code)]
@@ -26,6 +27,7 @@ mod file;
 mod guard;
 mod html;
 mod ledger;
+mod mute_form;
 mod pages;
 mod rates;
 pub mod report;
@@ -44,6 +46,7 @@ use trawl_client::cli::{ClusterArgs, UiArgs};
 use trawl_client::{Failure, output};
 
 use guard::Session;
+use search_form::{Input, SearchForm, SearchPage};
 
 /// Serves until the process is interrupted.
 pub async fn run(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure> {
@@ -56,7 +59,13 @@ pub async fn run(cluster_args: &ClusterArgs, args: UiArgs) -> Result<(), Failure
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
         .await
         .map_err(unbound)?;
-    let session = Arc::new(Session::new(listener.local_addr().map_err(unbound)?.port())?);
+    let first_page = args
+        .open
+        .map(|id| SearchForm::new(SearchPage::Record).with(Input::Id, id).link());
+    let session = Arc::new(Session::new(
+        listener.local_addr().map_err(unbound)?.port(),
+        first_page,
+    )?);
     let ledger = ledger::Ledger::open(&args.ledger)?;
     let routes = match args.file {
         Some(path) => server::file_routes(file::CaptureFile::open(

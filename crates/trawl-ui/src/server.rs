@@ -5,6 +5,7 @@
 
 mod cluster_routes;
 mod file_routes;
+mod mute_routes;
 mod search_routes;
 
 pub use cluster_routes::cluster_routes;
@@ -68,7 +69,7 @@ async fn guard(State(session): State<Arc<Session>>, request: Request, next: Next
         Access::Allow => next.run(request).await,
         Access::LogIn => (
             [(header::SET_COOKIE, session.set_cookie())],
-            Redirect::to(session.base_path()),
+            Redirect::to(&session.first_page()),
         )
             .into_response(),
         Access::Refuse(why) => {

@@ -1,0 +1,168 @@
+//! The routes that show and change mutes. A change is a POST, and is made with the user's own rights.
+
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{Query, State};
+use axum::response::{IntoResponse, Redirect, Response};
+use axum::routing::{get, post};
+use http::{HeaderMap, StatusCode};
+use jiff::Timestamp;
+use kube::ResourceExt;
+use maud::{Markup, html};
+use trawl_api::NetworkTap;
+use trawl_client::Failure;
+use trawl_client::tap::mute::preview::{self, Preview};
+use trawl_client::tap::mute::{self, Change};
+
+use super::cluster_routes::{AppState, page};
+use super::{live, respond};
+use crate::cluster::LiveCluster;
+use crate::html::{self, Tab};
+use crate::mute_form::MuteForm;
+use crate::pages::describe::not_found;
+use crate::pages::mutes::{self, MutePage};
+
+/// How long a change may take to reach the cache, from which the next page is made.
+const CACHE_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub fn routes() -> Router<AppState> {
+    Router::new()
+        .route("/mutes", get(list))
+        .route("/mute", get(show_form))
+        .route("/mute", post(add))
+        .route("/unmute", post(remove))
+}
+
+async fn list(State(cluster): State<AppState>, headers: HeaderMap) -> Response {
+    cluster.wait_until_loaded().await;
+    let render = move || {
+        let content = match cluster.tap_objects() {
+            Ok(taps) => mutes::list(&taps, Timestamp::now()),
+            Err(why) => html::placeholder("the taps", &why),
+        };
+        std::future::ready(page(&cluster, Tab::Alerts, "Mutes", content))
+    };
+    live(&headers, render).await
+}
+
+async fn show_form(
+    State(cluster): State<AppState>,
+    Query(form): Query<MuteForm>,
+    headers: HeaderMap,
+) -> Response {
+    // The preview is a search, which the ledger records.
+    if headers.contains_key("sec-purpose") {
+        return (StatusCode::SERVICE_UNAVAILABLE, "Searches are not prefetched.\n").into_response();
+    }
+    // A preview needs no reason.
+    let checked = if form.reason.is_empty() {
+        form.scope()
+    } else {
+        form.mute(Timestamp::now())
+    };
+    form_page(&cluster, &form, checked.err()).await
+}
+
+async fn add(State(cluster): State<AppState>, body: String) -> Response {
+    // A form has the same encoding in a body as in a query.
+    let uri = format!("/?{body}").parse().ok();
+    let Some(Ok(Query(form))) = uri.as_ref().map(Query::<MuteForm>::try_from_uri) else {
+        return (StatusCode::BAD_REQUEST, "The form is malformed or too long.\n").into_response();
+    };
+    match store(&cluster, &form.tap, form.mute(Timestamp::now()).map(Change::Mute)).await {
+        Ok(response) => response,
+        Err(failure) => form_page(&cluster, &form, Some(failure)).await,
+    }
+}
+
+async fn remove(State(cluster): State<AppState>, Query(form): Query<MuteForm>) -> Response {
+    let change = form.scope().map(Change::Unmute);
+    store(&cluster, &form.tap, change.clone())
+        .await
+        .unwrap_or_else(|failure| {
+            let now = Timestamp::now();
+            let content = html! {
+                (html::failure(&failure))
+                @if let (Ok(tap), Ok(change)) = (cached_tap(&cluster, &form.tap), change) {
+                    @if change.applied_to(&tap, now).is_ok() { (mutes::yaml(&tap, &change, now)) }
+                }
+                p { a href="mutes" { "All mutes" } }
+            };
+            answer(&cluster, "Not unmuted", content, StatusCode::UNPROCESSABLE_ENTITY)
+        })
+}
+
+async fn store(
+    cluster: &LiveCluster,
+    name: &str,
+    change: Result<Change, Failure>,
+) -> Result<Response, Failure> {
+    let (connection, change) = (&cluster.connection, change?);
+    // The name becomes part of a path.
+    let stored = mute::apply(
+        &connection.client(),
+        &connection.namespace,
+        &html::encode(name),
+        &change,
+    )
+    .await?;
+    let cached = async {
+        while cached_tap(cluster, name).is_ok_and(|tap| tap.metadata.generation < stored.metadata.generation)
+        {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let _ = tokio::time::timeout(CACHE_TIMEOUT, cached).await;
+    Ok(Redirect::to("mutes").into_response())
+}
+
+/// The error stands in place of the tap.
+fn cached_tap(cluster: &LiveCluster, name: &str) -> Result<NetworkTap, Markup> {
+    let taps = cluster
+        .tap_objects()
+        .map_err(|why| html::placeholder("this tap", &why))?;
+    taps.into_iter()
+        .find(|tap| tap.name_any() == name)
+        .ok_or_else(not_found::<NetworkTap>)
+}
+
+async fn form_page(cluster: &LiveCluster, form: &MuteForm, failure: Option<Failure>) -> Response {
+    const TITLE: &str = "Mute a rule";
+    cluster.wait_until_loaded().await;
+    let tap = match cached_tap(cluster, &form.tap) {
+        Ok(tap) => tap,
+        Err(content) => return answer(cluster, TITLE, content, StatusCode::NOT_FOUND),
+    };
+    let now = Timestamp::now();
+    let count = async {
+        let scope = form.scope().ok()?;
+        let filter = preview::filter(&tap, &scope, now);
+        let found = cluster.search(async |client| client.alerts(&filter).await).await;
+        Some(Preview::new(&tap, &scope, found, now))
+    };
+    let (preview, may_change) = tokio::join!(
+        count,
+        cluster.connection.may("patch", "networktaps", Some(&form.tap))
+    );
+    let status = if failure.is_some() {
+        StatusCode::UNPROCESSABLE_ENTITY
+    } else {
+        StatusCode::OK
+    };
+    let page = MutePage {
+        form,
+        tap: &tap,
+        may_change,
+        preview,
+        failure,
+    };
+    answer(cluster, TITLE, page.content(now), status)
+}
+
+fn answer(cluster: &LiveCluster, title: &str, content: Markup, status: StatusCode) -> Response {
+    respond(
+        &page(cluster, Tab::Alerts, title, content).with_status(status),
+        false,
+    )
+}
