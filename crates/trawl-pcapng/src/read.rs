@@ -139,6 +139,7 @@ impl<R: Read> Source<R> {
 
     /// The next `length` bytes, appended to `bytes`. Memory grows with what the file holds, not with what it claims.
     fn append(&mut self, length: u32, mut bytes: Vec<u8>) -> Result<Vec<u8>, ReadError> {
+        bytes.reserve(length.min(u16::MAX.into()) as usize);
         let got = (&mut self.reader)
             .take(u64::from(length))
             .read_to_end(&mut bytes)?;

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use super::header::Header;
 use crate::view::{IP4, IP6, Layers, SCTP, TCP, Transport, UDP, be16};
+use crate::{Datagram, Fragment};
 
 /// What an Ethernet header or a tunnel carries, behind all tags and labels.
 #[derive(Clone, Copy, Debug)]
@@ -24,6 +25,28 @@ pub(crate) struct FragmentId {
     pub id: u32,
     /// 0 for IPv6, which does not tell datagrams apart by their protocol.
     pub protocol: u8,
+}
+
+/// The rest of an IP packet behind some of its headers.
+#[derive(Clone, Copy, Debug)]
+pub struct Payload<'a> {
+    /// As much as the frame has.
+    pub bytes: &'a [u8],
+    /// As the IP header states it.
+    pub length: usize,
+}
+
+/// The part of its datagram that a fragment carries.
+#[derive(Clone, Copy, Debug)]
+pub struct FragmentPart<'a> {
+    pub datagram: Datagram,
+    /// The protocol or extension header that the datagram begins with.
+    pub next_header: u8,
+    pub offset: usize,
+    pub is_last: bool,
+    pub payload: Payload<'a>,
+    /// Where the payload begins in the frame.
+    pub(crate) at: usize,
 }
 
 impl<'a> Packet<'a> {
@@ -119,6 +142,47 @@ impl<'a> Packet<'a> {
             ..self.layers
         };
         layers.transport(self.frame).map(|transport| transport.protocol)
+    }
+
+    /// What follows its IP header and extension headers. Absent in later fragments.
+    #[must_use]
+    pub fn payload(&self) -> Option<Payload<'a>> {
+        self.payload_from(self.layers.transport(self.frame)?.at)
+    }
+
+    /// `None` unless it is a fragment.
+    #[must_use]
+    pub fn fragment_part(&self) -> Option<FragmentPart<'a>> {
+        let datagram = Fragment::of(self)?.datagram;
+        let (at, next_header, offset, more) = if self.ethertype() == IP4 {
+            let (header, field) = (self.network(), be16(self.network(), 6)?);
+            let at = self.layers.payload + 4 * usize::from(header.first()? & 0xf);
+            (at, *header.get(9)?, field << 3, field & 0x2000)
+        } else {
+            let at = self.layers.extensions?.fragment?;
+            let field = be16(self.frame, at + 2)?;
+            (at + 8, *self.frame.get(at)?, field & 0xfff8, field & 1)
+        };
+        Some(FragmentPart {
+            datagram,
+            next_header,
+            offset: offset.into(),
+            is_last: more == 0,
+            payload: self.payload_from(at)?,
+            at,
+        })
+    }
+
+    fn payload_from(&self, at: usize) -> Option<Payload<'a>> {
+        // Segmentation offload leaves the length field 0.
+        let end = match be16(self.network(), if self.ethertype() == IP4 { 2 } else { 4 })? {
+            0 if self.fragment_id().is_none() => self.frame.len(),
+            _ => self.stated_end()?,
+        };
+        Some(Payload {
+            bytes: self.frame.get(at..end.min(self.frame.len())).unwrap_or_default(),
+            length: end.checked_sub(at)?,
+        })
     }
 
     /// The offset behind its last byte, as its IP header states it.

@@ -4,9 +4,8 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use super::{MirroredFrame, Unwrapped};
+use crate::Datagram;
 use crate::decode::Packet;
-use crate::view::{IP4, be16};
-use crate::{Datagram, Fragment};
 
 const MAX_DATAGRAMS: usize = 64;
 /// Enough for 64 KiB at the smallest MTU of IPv6.
@@ -50,7 +49,8 @@ pub(super) struct Reassembly {
 impl Reassembly {
     /// Adds a fragment. The offsets of `head` are those in its frame. `None` when its datagram is not known to be TZSP.
     pub fn add(&mut self, packet: &Packet<'_>, head: Option<Head>, stamp_ns: u64) -> Option<Unwrapped<'_>> {
-        let (datagram, (start, offset)) = (Fragment::of(packet)?.datagram, position(packet)?);
+        let part = packet.fragment_part()?;
+        let (datagram, start, offset) = (part.datagram, part.at, part.offset);
         let bytes = packet.frame.get(start..packet.stated_end()?)?;
         self.fragments += 1;
         self.expire(stamp_ns);
@@ -147,15 +147,4 @@ impl Partial {
             |end, part| if part.start <= end { end.max(part.end) } else { end },
         )
     }
-}
-
-/// Where the data of a fragment begins in its frame, and where in its datagram.
-fn position(packet: &Packet<'_>) -> Option<(usize, usize)> {
-    if packet.ethertype() == IP4 {
-        let header = packet.network();
-        let start = packet.layers.payload + 4 * usize::from(header.first()? & 0xf);
-        return Some((start, 8 * usize::from(be16(header, 6)? & 0x1fff)));
-    }
-    let at = packet.layers.extensions?.fragment?;
-    Some((at + 8, usize::from(be16(packet.frame, at + 2)? & 0xfff8)))
 }

@@ -1,0 +1,57 @@
+//! The bytes of a stream or datagram by their offset. Where two packets overlap, the first one stays.
+
+use std::collections::BTreeMap;
+
+/// Chunks that are not empty and do not overlap.
+pub struct ByteMap<T>(pub BTreeMap<i64, Chunk<T>>);
+
+pub struct Chunk<T> {
+    pub bytes: Vec<u8>,
+    pub origin: T,
+}
+
+#[derive(Default)]
+pub struct Inserted {
+    /// Whether some of the bytes were stored.
+    pub is_new: bool,
+    /// Whether some contradict stored bytes.
+    pub differs: bool,
+    /// Whether some were neither stored nor compared, because they fall into a hole before the floor.
+    pub is_late: bool,
+}
+
+impl<T> Default for ByteMap<T> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
+    }
+}
+
+impl<T: Copy> ByteMap<T> {
+    /// Fills the holes from `floor` on with `bytes`, which begin at `start`.
+    pub fn insert(&mut self, start: i64, bytes: &[u8], origin: T, floor: i64) -> Inserted {
+        let (end, mut at, mut inserted) = (start + bytes.len() as i64, start, Inserted::default());
+        while at < end {
+            let rest = &bytes[(at - start) as usize..];
+            let stored = self
+                .0
+                .range(..=at)
+                .next_back()
+                .and_then(|(from, chunk)| chunk.bytes.get((at - from) as usize..));
+            if let Some(stored @ [_, ..]) = stored {
+                let shared = stored.len().min(rest.len());
+                inserted.differs |= stored[..shared] != rest[..shared];
+                at += shared as i64;
+                continue;
+            }
+            let hole_end = self.0.range(at..end).next().map_or(end, |(from, _)| *from);
+            if at < floor {
+                (inserted.is_late, at) = (true, hole_end.min(floor));
+            } else {
+                let bytes = rest[..(hole_end - at) as usize].to_vec();
+                self.0.insert(at, Chunk { bytes, origin });
+                (inserted.is_new, at) = (true, hole_end);
+            }
+        }
+        inserted
+    }
+}

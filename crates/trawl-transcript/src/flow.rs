@@ -1,0 +1,107 @@
+//! Names a flow, wholly or in part.
+
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+use std::str::FromStr;
+
+use trawl_filter::protocol_name;
+use trawl_view::flow::{Endpoint, FlowKey, format_endpoint};
+
+use crate::packet::{ICMP6, has_ports};
+
+const EXPECTED: &str =
+    "expected a protocol and up to two endpoints, such as 'tcp 192.0.2.1:40000 198.51.100.1:80'";
+
+/// A protocol and up to two endpoints, in any order. What is left out matches anything, and so does port 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FlowPattern {
+    pub protocol: Option<u8>,
+    pub ends: [Option<Endpoint>; 2],
+}
+
+impl FlowPattern {
+    pub(crate) fn matches(&self, flow: &FlowKey) -> bool {
+        // Zeek reports the type and code of ICMP as ports.
+        let fits = |end: usize, (address, port): Endpoint| {
+            self.ends[end].is_none_or(|wanted| {
+                wanted.0.to_canonical() == address
+                    && (wanted.1 == port || wanted.1 == 0 || !has_ports(flow.protocol))
+            })
+        };
+        self.protocol.is_none_or(|protocol| protocol == flow.protocol)
+            && (fits(0, flow.low) && fits(1, flow.high) || fits(1, flow.low) && fits(0, flow.high))
+    }
+
+    /// The flow, if no other can match.
+    pub(crate) fn exact(&self) -> Option<FlowKey> {
+        let protocol = self.protocol.filter(|protocol| has_ports(*protocol))?;
+        let [a, b] = [self.ends[0]?, self.ends[1]?].map(|(address, port)| (address.to_canonical(), port));
+        (a.1 != 0 && b.1 != 0).then_some(FlowKey {
+            protocol,
+            low: a.min(b),
+            high: a.max(b),
+        })
+    }
+}
+
+impl From<FlowKey> for FlowPattern {
+    fn from(flow: FlowKey) -> Self {
+        Self {
+            protocol: Some(flow.protocol),
+            ends: [Some(flow.low), Some(flow.high)],
+        }
+    }
+}
+
+impl FromStr for FlowPattern {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (mut pattern, text) = (Self::default(), text.to_lowercase());
+        for word in text
+            .split([' ', ','])
+            .filter(|word| !["", "->", "→", "ip"].contains(word))
+        {
+            if let Some(endpoint) = endpoint(word) {
+                *pattern
+                    .ends
+                    .iter_mut()
+                    .find(|end| end.is_none())
+                    .ok_or(EXPECTED)? = Some(endpoint);
+            } else if pattern
+                .protocol
+                .replace(protocol(word).ok_or(EXPECTED)?)
+                .is_some()
+            {
+                return Err(EXPECTED);
+            }
+        }
+        (pattern != Self::default()).then_some(pattern).ok_or(EXPECTED)
+    }
+}
+
+fn endpoint(word: &str) -> Option<Endpoint> {
+    let with_port = word.parse().map(|end: SocketAddr| (end.ip(), end.port()));
+    with_port
+        .or_else(|_| word.parse().map(|address: IpAddr| (address, 0)))
+        .ok()
+}
+
+fn protocol(word: &str) -> Option<u8> {
+    match word {
+        "icmpv6" | "ipv6-icmp" => Some(ICMP6),
+        _ => (0..=u8::MAX)
+            .find(|number| protocol_name(*number) == Some(word))
+            .or(word.parse().ok()),
+    }
+}
+
+impl fmt::Display for FlowPattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let protocol = self
+            .protocol
+            .map(|number| protocol_name(number).map_or(number.to_string(), str::to_owned));
+        let ends = self.ends.into_iter().flatten().map(format_endpoint);
+        f.write_str(&Vec::from_iter(protocol.into_iter().chain(ends)).join(" "))
+    }
+}

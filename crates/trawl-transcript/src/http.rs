@@ -1,0 +1,239 @@
+//! Finds the bodies of HTTP/1 messages (RFC 9112) and removes their chunking. All other bytes pass unchanged.
+
+mod body;
+mod head;
+
+use std::ops::ControlFlow;
+
+use httparse::Status;
+
+use crate::piece::{Content, Note, Origin, Piece, Sink};
+use body::{Body, Budget};
+use head::{Framing, Heads};
+
+/// Longest head, and longest line before a chunk.
+const MAX_HEAD_BYTES: usize = 64 << 10;
+const INCOMPLETE: &str = "ends early, or the file lacks its end";
+
+#[derive(Default)]
+pub struct Http {
+    sides: [Direction; 2],
+    shared: Shared,
+}
+
+#[derive(Default)]
+struct Shared {
+    heads: Heads,
+    bodies: u64,
+    budget: Budget,
+}
+
+#[derive(Default)]
+struct Direction {
+    /// The unfinished head, or line between chunks.
+    text: Vec<u8>,
+    body: Option<(Body, Framing)>,
+    /// Whether bytes of the current piece were passed on.
+    has_shown: bool,
+}
+
+impl Http {
+    pub fn push(&mut self, piece: Piece<'_>, sink: &mut Sink<'_>) -> ControlFlow<()> {
+        let (origin, shared) = (piece.origin, &mut self.shared);
+        let side = &mut self.sides[origin.side as usize];
+        match piece.content {
+            Content::Data(bytes) => return side.data(origin, bytes, shared, sink),
+            Content::Note(Note::Gap(count) | Note::Truncated(count)) => {
+                return side.gap(piece, count, shared, sink);
+            }
+            Content::Note(Note::Closed) => {
+                let is_whole = matches!(side.body, Some((_, Framing::UntilClose)));
+                side.end_body((!is_whole).then_some(INCOMPLETE), shared, sink)?;
+            }
+            _ => {}
+        }
+        sink(piece)
+    }
+
+    pub fn finish(mut self, sink: &mut Sink<'_>) -> ControlFlow<()> {
+        self.sides
+            .iter_mut()
+            .try_for_each(|side| side.end_body(Some(INCOMPLETE), &mut self.shared, sink))
+    }
+}
+
+impl Direction {
+    fn data(
+        &mut self,
+        origin: Origin,
+        mut bytes: &[u8],
+        shared: &mut Shared,
+        sink: &mut Sink<'_>,
+    ) -> ControlFlow<()> {
+        self.has_shown = false;
+        // What a capture has of an earlier body may look like the beginning of a method.
+        if self.body.is_none() && bytes.starts_with(b"HTTP/1.") && !self.text.contains(&b' ') {
+            self.text.clear();
+        }
+        while !bytes.is_empty() {
+            let used = match &mut self.body {
+                None => self.head(origin, bytes, shared, sink)?,
+                Some((_, Framing::ChunkSize | Framing::ChunkEnd)) => {
+                    self.chunk_line(origin, first_line(bytes), shared, sink)?
+                }
+                Some((body, framing)) => {
+                    let count = framing.left().min(bytes.len() as u64);
+                    body.push(origin, &bytes[..count as usize], &mut shared.budget, sink)?;
+                    self.has_shown = true;
+                    self.advance(count, shared, sink)?;
+                    count as usize
+                }
+            };
+            bytes = &bytes[used..];
+        }
+        if origin.is_trigger && !self.has_shown {
+            sink(origin.with(Content::Note(Note::Trigger(
+                "has only the framing of HTTP chunks",
+            ))))?;
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Passes on one line, and returns its length. Any line may begin a head, so decoding resumes after a gap.
+    fn head(
+        &mut self,
+        origin: Origin,
+        bytes: &[u8],
+        shared: &mut Shared,
+        sink: &mut Sink<'_>,
+    ) -> ControlFlow<(), usize> {
+        let (line, is_first) = (first_line(bytes), self.text.is_empty());
+        if !is_first || !line.trim_ascii().is_empty() {
+            self.text.extend(line);
+        }
+        let parsed = match is_first || line.ends_with(b"\n") {
+            _ if self.text.len() > MAX_HEAD_BYTES => None,
+            true => shared.heads.parse(&self.text),
+            false => Some(Status::Partial),
+        };
+        if !matches!(parsed, Some(Status::Partial)) {
+            self.text.clear();
+        }
+        self.has_shown = true;
+        sink(origin.with(Content::Data(line)))?;
+        if let Some(Status::Complete(head)) = parsed
+            && head.framing != Framing::Length(0)
+        {
+            shared.bodies += 1;
+            self.body = Some((Body::begin(origin, shared.bodies, &head, sink)?, head.framing));
+        }
+        ControlFlow::Continue(line.len())
+    }
+
+    fn chunk_line(
+        &mut self,
+        origin: Origin,
+        line: &[u8],
+        shared: &mut Shared,
+        sink: &mut Sink<'_>,
+    ) -> ControlFlow<(), usize> {
+        self.text.extend(line);
+        if let Some((body, _)) = &mut self.body {
+            body.latest = origin;
+        }
+        if let Some((_, framing)) = &mut self.body
+            && (line.ends_with(b"\n") || self.text.len() > MAX_HEAD_BYTES)
+        {
+            match (*framing, httparse::parse_chunk_size(&self.text)) {
+                (Framing::ChunkEnd, _) if self.text == b"\r\n" => *framing = Framing::ChunkSize,
+                (Framing::ChunkSize, Ok(Status::Complete((_, size)))) if self.text[0].is_ascii_hexdigit() => {
+                    *framing = if size == 0 {
+                        Framing::Length(0)
+                    } else {
+                        Framing::Chunk(size)
+                    };
+                }
+                _ => {
+                    self.has_shown = true;
+                    self.end_body(
+                        Some("has an invalid chunk; the rest is shown as sent"),
+                        shared,
+                        sink,
+                    )?;
+                }
+            }
+            if self.body.is_some() && self.text.contains(&b';') {
+                sink(origin.note(Note::ChunkExtension))?;
+                sink(origin.with(Content::Aside(&self.text)))?;
+            }
+            self.text.clear();
+            self.advance(0, shared, sink)?;
+        }
+        ControlFlow::Continue(line.len())
+    }
+
+    fn gap(
+        &mut self,
+        gap: Piece<'_>,
+        count: u64,
+        shared: &mut Shared,
+        sink: &mut Sink<'_>,
+    ) -> ControlFlow<()> {
+        match &mut self.body {
+            Some((body, framing)) if count <= framing.left() => {
+                body.flush(
+                    Some("cannot be decompressed past a gap; the rest is shown compressed"),
+                    &mut shared.budget,
+                    sink,
+                )?;
+                sink(gap)?;
+                self.advance(count, shared, sink)
+            }
+            _ => {
+                self.end_body(
+                    Some("cannot be decoded past a gap; the rest is shown as sent"),
+                    shared,
+                    sink,
+                )?;
+                sink(gap)
+            }
+        }
+    }
+
+    fn advance(&mut self, count: u64, shared: &mut Shared, sink: &mut Sink<'_>) -> ControlFlow<()> {
+        if let Some((_, framing)) = &mut self.body {
+            match framing {
+                Framing::Length(left) if *left == count => return self.end_body(None, shared, sink),
+                Framing::Chunk(left) if *left == count => *framing = Framing::ChunkEnd,
+                Framing::Length(left) | Framing::Chunk(left) => *left -= count,
+                _ => {}
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn end_body(
+        &mut self,
+        problem: Option<&'static str>,
+        shared: &mut Shared,
+        sink: &mut Sink<'_>,
+    ) -> ControlFlow<()> {
+        let unread = std::mem::take(&mut self.text);
+        let Some((mut body, _)) = self.body.take() else {
+            return ControlFlow::Continue(());
+        };
+        body.flush(None, &mut shared.budget, sink)?;
+        if let Some(problem) = problem {
+            sink(body.latest.note(Note::BadBody(problem)))?;
+        }
+        sink(body.latest.with(Content::BodyEnd))?;
+        sink(body.latest.with(Content::Data(&unread)))
+    }
+}
+
+fn first_line(bytes: &[u8]) -> &[u8] {
+    bytes
+        .split_inclusive(|byte| *byte == b'\n')
+        .next()
+        .unwrap_or_default()
+}

@@ -1,0 +1,100 @@
+//! What the head of a message says about its body (RFC 9112, section 6.3).
+
+use std::collections::VecDeque;
+
+use httparse::{EMPTY_HEADER, Header, Request, Response, Status};
+
+const MAX_HEADERS: usize = 128;
+const MAX_PIPELINED: usize = 1024;
+
+/// What comes next in a body, with the bytes that are left of it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Framing {
+    Length(u64),
+    UntilClose,
+    ChunkSize,
+    Chunk(u64),
+    ChunkEnd,
+}
+
+impl Framing {
+    pub fn left(self) -> u64 {
+        match self {
+            Self::Length(left) | Self::Chunk(left) => left,
+            Self::UntilClose => u64::MAX,
+            Self::ChunkSize | Self::ChunkEnd => 0,
+        }
+    }
+}
+
+pub struct Head {
+    pub framing: Framing,
+    /// In lower case, without `chunked` and `identity`.
+    pub codings: Vec<String>,
+}
+
+enum Method {
+    Head,
+    Connect,
+    Other,
+}
+
+/// Remembers the requests that wait for a response.
+#[derive(Default)]
+pub struct Heads(VecDeque<Method>);
+
+impl Heads {
+    /// `None` if `text` begins neither a request nor a response.
+    pub fn parse(&mut self, text: &[u8]) -> Option<Status<Head>> {
+        let mut headers = [EMPTY_HEADER; MAX_HEADERS];
+        if text.starts_with(b"HTTP/") {
+            let mut response = Response::new(&mut headers);
+            if response.parse(text).ok()?.is_partial() {
+                return Some(Status::Partial);
+            }
+            let code = response.code?;
+            let method = if code >= 200 { self.0.pop_front() } else { None };
+            return Some(Status::Complete(match (method, code) {
+                (Some(Method::Head), _) | (Some(Method::Connect), ..300) | (_, ..200 | 204 | 304) => {
+                    Head::new(&[], Framing::Length(0))?
+                }
+                _ => Head::new(response.headers, Framing::UntilClose)?,
+            }));
+        }
+        let mut request = Request::new(&mut headers);
+        if request.parse(text).ok()?.is_partial() {
+            return Some(Status::Partial);
+        }
+        self.0.push_back(match request.method? {
+            "HEAD" => Method::Head,
+            "CONNECT" => Method::Connect,
+            _ => Method::Other,
+        });
+        self.0.truncate(MAX_PIPELINED);
+        Head::new(request.headers, Framing::Length(0)).map(Status::Complete)
+    }
+}
+
+impl Head {
+    /// `None` if the length is invalid or ambiguous. Request smuggling must be seen as it was sent.
+    fn new(headers: &[Header<'_>], default: Framing) -> Option<Self> {
+        let values = |name: &str| {
+            let named = headers
+                .iter()
+                .filter(|header| header.name.eq_ignore_ascii_case(name));
+            let items = named.flat_map(|header| header.value.split(|byte| *byte == b','));
+            Vec::from_iter(items.map(|item| String::from_utf8_lossy(item).trim().to_ascii_lowercase()))
+        };
+        let (mut transfer, mut lengths) = (values("transfer-encoding"), values("content-length"));
+        lengths.dedup();
+        let framing = match (transfer.pop_if(|last| last == "chunked"), &lengths[..]) {
+            (Some(_), []) => Framing::ChunkSize,
+            (None, [length]) => Framing::Length(length.parse().ok()?),
+            (None, []) => default,
+            _ => return None,
+        };
+        let mut codings = [values("content-encoding"), transfer].concat();
+        codings.retain(|coding| !["", "identity"].contains(&coding.as_str()));
+        Some(Self { framing, codings })
+    }
+}

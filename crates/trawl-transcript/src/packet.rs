@@ -1,0 +1,121 @@
+//! An IP packet of the file, and what its transport header says.
+
+use trawl_artifact::trigger_packet::digest;
+use trawl_filter::decode::{self, Packets, Payload, unknown_tunnel_port};
+use trawl_filter::{Tcp, mirrored_frame};
+use trawl_view::flow::{Endpoint, FlowKey};
+
+pub const ICMP: u8 = 1;
+pub const TCP: u8 = 6;
+pub const UDP: u8 = 17;
+pub const ICMP6: u8 = 58;
+pub const SCTP: u8 = 132;
+
+pub const FIN: u8 = 0x01;
+pub const SYN: u8 = 0x02;
+pub const RST: u8 = 0x04;
+pub const ACK: u8 = 0x10;
+
+/// An Ethernet frame. A reassembled datagram has that of its latest fragment.
+#[derive(Clone, Copy)]
+pub struct Frame<'a> {
+    pub bytes: &'a [u8],
+    /// From 1, as in Wireshark.
+    pub number: u64,
+    pub time_ns: Option<u64>,
+    /// The rest of the comment that marks the file's trigger packet.
+    pub mark: Option<&'a str>,
+    /// Whether fragments of its datagram are missing or contradict each other.
+    pub has_bad_fragments: bool,
+}
+
+#[derive(Clone, Copy)]
+pub struct Packet<'a> {
+    pub frame: Frame<'a>,
+    pub flow: FlowKey,
+    pub sender: Endpoint,
+    pub ip: decode::Packet<'a>,
+}
+
+impl<'a> Packet<'a> {
+    pub fn new(frame: Frame<'a>, ip: decode::Packet<'a>) -> Option<Self> {
+        let (addresses, ports) = (ip.addresses()?, ip.ports().unwrap_or_default());
+        let [sender, receiver] = [0, 1].map(|end| (addresses[end].to_canonical(), ports[end]));
+        let flow = FlowKey {
+            protocol: ip.protocol()?,
+            low: sender.min(receiver),
+            high: sender.max(receiver),
+        };
+        Some(Self {
+            frame,
+            flow,
+            sender,
+            ip,
+        })
+    }
+
+    /// It or the packet inside it, whichever has a wanted flow.
+    pub fn find(&self, is_wanted: impl Fn(&FlowKey) -> bool) -> Option<Self> {
+        match is_wanted(&self.flow) {
+            true => Some(*self),
+            false => self
+                .inside_unknown_tunnel()
+                .filter(|inner| is_wanted(&inner.flow)),
+        }
+    }
+
+    /// The packet inside it, if it looks like a tunnel on a port that is not configured.
+    fn inside_unknown_tunnel(&self) -> Option<Self> {
+        let port = (self.flow.protocol == UDP).then(|| unknown_tunnel_port(self.frame.bytes))??;
+        Self::new(
+            self.frame,
+            Packets::of(self.frame.bytes)
+                .with_tunnel_port(Some(port))
+                .innermost_ip()?,
+        )
+    }
+
+    /// Whether an alert with this digest has logged it. Suricata logs a tunnelled packet without its tunnel.
+    pub fn has_digest(&self, wanted: &str) -> bool {
+        let frame = mirrored_frame(self.frame.bytes).unwrap_or(self.frame.bytes);
+        [frame, self.ip.network()]
+            .into_iter()
+            .chain(self.ip.ethernet())
+            .any(|bytes| digest(bytes) == wanted)
+    }
+
+    pub fn tcp(&self) -> Option<Tcp> {
+        let header: &[u8; 14] = self
+            .ip
+            .payload()
+            .filter(|_| self.flow.protocol == TCP)?
+            .bytes
+            .first_chunk()?;
+        let word = |at: usize| u32::from_be_bytes([0, 1, 2, 3].map(|byte| header[at + byte]));
+        Some(Tcp {
+            sequence: word(4),
+            acknowledgment: word(8),
+            flags: header[13],
+        })
+    }
+
+    /// What follows the header of TCP, UDP or ICMP; of other protocols, what follows IP. `None` if the header is unreadable.
+    pub fn payload(&self) -> Option<Payload<'a>> {
+        let Payload { bytes, length } = self.ip.payload()?;
+        let header = match self.flow.protocol {
+            TCP => {
+                Some(4 * usize::from(bytes.first_chunk::<14>()?[12] >> 4)).filter(|header| *header >= 20)?
+            }
+            UDP | ICMP | ICMP6 => 8,
+            _ => 0,
+        };
+        Some(Payload {
+            bytes: bytes.get(header..).unwrap_or_default(),
+            length: length.checked_sub(header)?,
+        })
+    }
+}
+
+pub fn has_ports(protocol: u8) -> bool {
+    matches!(protocol, TCP | UDP | SCTP)
+}

@@ -1,0 +1,50 @@
+//! Cuts the rows of a transcript into pages. Only one page is in memory.
+
+use std::ops::ControlFlow;
+
+use crate::{Capture, Error, Format, Row, Transcript};
+
+const PAGE_ROWS: usize = 1000;
+const PAGE_BYTES: usize = 128 << 10;
+
+#[derive(Debug)]
+pub struct Page {
+    /// From 1.
+    pub number: u64,
+    /// The first is a [`Row::Turn`].
+    pub rows: Vec<Row>,
+    pub has_more: bool,
+}
+
+impl Transcript {
+    /// The page with this number, or the last one. Without a number, the page of the trigger packet, or else the first.
+    pub fn page(&self, capture: &dyn Capture, format: Format, number: Option<u64>) -> Result<Page, Error> {
+        let wanted = number.or(self.trigger.is_none().then_some(1));
+        let mut page = Page {
+            number: 1,
+            rows: Vec::new(),
+            has_more: false,
+        };
+        let mut bytes = 0;
+        self.rows(capture, format, &mut |row| {
+            if page.rows.len() >= PAGE_ROWS || bytes >= PAGE_BYTES {
+                page.has_more = wanted.map_or_else(
+                    || page.rows.iter().any(Row::is_trigger),
+                    |wanted| page.number >= wanted,
+                );
+                if page.has_more {
+                    return ControlFlow::Break(());
+                }
+                let turn = page.rows.drain(..).rfind(|row| matches!(row, Row::Turn(_)));
+                page.rows.extend(turn.filter(|_| !matches!(row, Row::Turn(_))));
+                (page.number, bytes) = (page.number + 1, 0);
+            }
+            if let Row::Line(line) = &row {
+                bytes += line.text.len();
+            }
+            page.rows.push(row);
+            ControlFlow::Continue(())
+        })?;
+        Ok(page)
+    }
+}

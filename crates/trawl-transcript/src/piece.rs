@@ -1,0 +1,156 @@
+//! What a conversation consists of: bytes, and notes about them.
+
+use std::fmt;
+use std::ops::ControlFlow;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
+    Client,
+    Server,
+}
+
+impl Side {
+    pub fn peer(self) -> Self {
+        match self {
+            Self::Client => Self::Server,
+            Self::Server => Self::Client,
+        }
+    }
+}
+
+impl fmt::Display for Side {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Client => "client",
+            Self::Server => "server",
+        })
+    }
+}
+
+/// The packet that a piece comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Origin {
+    pub side: Side,
+    /// From 1, as in Wireshark.
+    pub packet: u64,
+    pub time_ns: Option<u64>,
+    pub is_trigger: bool,
+}
+
+impl Origin {
+    pub(crate) fn with(self, content: Content<'_>) -> Piece<'_> {
+        Piece {
+            origin: self,
+            content,
+        }
+    }
+
+    /// A note that is not highlighted.
+    pub(crate) fn note(self, note: Note) -> Piece<'static> {
+        Self {
+            is_trigger: false,
+            ..self
+        }
+        .with(Content::Note(note))
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Piece<'a> {
+    pub origin: Origin,
+    pub content: Content<'a>,
+}
+
+pub type Sink<'a> = dyn FnMut(Piece<'_>) -> ControlFlow<()> + 'a;
+
+#[derive(Clone, Copy, Debug)]
+pub enum Content<'a> {
+    /// The next bytes of its side.
+    Data(&'a [u8]),
+    /// Bytes that are no part of the stream. The note before them says why.
+    Aside(&'a [u8]),
+    Note(Note),
+    /// Precedes each packet of a protocol other than TCP.
+    Datagram,
+    /// Ends what [`Note::Body`] has begun on this side.
+    BodyEnd,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Note {
+    /// This many bytes were sent, but no packet in the file has them.
+    Gap(u64),
+    /// This many bytes were cut from the end of a packet.
+    Truncated(u64),
+    Conflict,
+    OutOfPlace,
+    BadFragments,
+    BadHeader,
+    Closed,
+    Reset,
+    Icmp {
+        type_: u8,
+        code: u8,
+    },
+    /// Stands for a trigger packet that has no bytes to highlight, and says why.
+    Trigger(&'static str),
+    /// Begins an HTTP body. They are numbered from 1.
+    Body {
+        number: u64,
+        is_chunked: bool,
+        compression: Option<&'static str>,
+    },
+    ChunkExtension,
+    BadBody(&'static str),
+}
+
+impl Note {
+    /// Whether the bytes around it may differ from what the receiver has read.
+    pub fn is_problem(self) -> bool {
+        !matches!(
+            self,
+            Self::Closed
+                | Self::Reset
+                | Self::Icmp { .. }
+                | Self::Trigger(_)
+                | Self::Body { .. }
+                | Self::ChunkExtension
+        )
+    }
+
+    pub fn describe(self, Origin { side, packet, .. }: Origin) -> String {
+        let bytes = |count| format!("{count} byte{}", if count == 1 { "" } else { "s" });
+        match self {
+            Self::Gap(count) => format!("gap: the file lacks {} of the {side}", bytes(count)),
+            Self::Truncated(count) => {
+                format!("gap: packet {packet} is truncated, and lacks {}", bytes(count))
+            }
+            Self::Conflict => format!(
+                "conflicting overlap: packet {packet} has other bytes than an earlier packet, and the receiver may have used either"
+            ),
+            Self::OutOfPlace => format!("packet {packet} is too far out of order to be placed in the stream"),
+            Self::BadFragments => {
+                format!("IP fragments of packet {packet} are missing, or contradict each other")
+            }
+            Self::BadHeader => format!("packet {packet} is left out: its header is truncated or invalid"),
+            Self::Closed => format!("the {side} closed the connection"),
+            Self::Reset => format!("the {side} reset the connection"),
+            Self::Icmp { type_, code } => format!("ICMP type {type_}, code {code}"),
+            Self::Trigger(why) => format!("trigger: packet {packet} of the {side} {why}"),
+            Self::Body {
+                number,
+                is_chunked,
+                compression,
+            } => {
+                let unchunked = if is_chunked { ", unchunked" } else { "" };
+                let decompressed = compression.map(|name| format!(", decompressed from {name}"));
+                format!(
+                    "HTTP body {number}{unchunked}{}",
+                    decompressed.unwrap_or_default()
+                )
+            }
+            Self::ChunkExtension => "an HTTP chunk has an extension".into(),
+            Self::BadBody(why) => format!("the body {why}"),
+        }
+    }
+}

@@ -1,0 +1,289 @@
+//! Chooses the flow, the connection and the trigger packet.
+
+use std::ops::ControlFlow;
+
+use jiff::Timestamp;
+use trawl_pcapng::ReadError;
+use trawl_view::flow::{Endpoint, FlowKey, Vlans};
+
+use crate::capture::{self, Capture, each_packet};
+use crate::connections::Connections;
+use crate::packet::{ACK, Packet, SYN, TCP, has_ports};
+use crate::{FlowPattern, Transcript, Trigger};
+
+/// How far from its event a packet with the event's digest may be. Repeated datagrams have the same digest.
+const NEAR_NS: u64 = 2_000_000_000;
+const MAX_LISTED_FLOWS: usize = 10;
+
+/// What to follow. The default is the flow of the file's trigger, or else its only flow.
+#[derive(Clone, Debug, Default)]
+pub struct Selection {
+    pub flow: Option<FlowPattern>,
+    /// Leaves out frames with other tags.
+    pub vlans: Vec<u16>,
+    /// Which of the connections with these ports, from 1. The default is the trigger's, or the nearest to the event.
+    pub connection: Option<u64>,
+    /// In place of the event that the file was made for.
+    pub event: Option<Event>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Event {
+    pub time: Timestamp,
+    /// The packet that the file marks counts only if the file was made for the event with this fingerprint.
+    pub fingerprint: String,
+    /// Of the packet that the alert has logged.
+    pub digest: Option<String>,
+}
+
+/// Why there is no transcript. Each message continues the name of the file.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error("has no IP packets")]
+    NoPackets,
+    #[error("has no packet of the flow {0}")]
+    NoFlow(FlowPattern),
+    #[error("has the flow {0} only in other VLANs")]
+    OtherVlan(FlowPattern),
+    /// With the first few.
+    #[error("has several flows to choose from")]
+    SeveralFlows(Vec<FlowPattern>),
+    #[error("has no such connection: it has {0} with these addresses and ports")]
+    NoConnection(u64),
+    #[error("has no such HTTP body: the connection has {0}")]
+    NoBody(u64),
+}
+
+/// What is known of the event, from the selection or the file.
+struct Wanted<'a> {
+    time_ns: Option<u64>,
+    digest: Option<&'a str>,
+    trusts_mark: bool,
+    stated_flow: Option<FlowPattern>,
+}
+
+impl<'a> Wanted<'a> {
+    fn new(event: Option<&'a Event>, comments: &[String]) -> Self {
+        let stated = |words: &str| {
+            comments
+                .iter()
+                .find_map(|text| text.strip_prefix("trawl trigger ")?.strip_prefix(words))
+        };
+        let own = stated("SuricataAlert at ").or(stated("HubbleDrop at "));
+        let time = event
+            .map(|event| event.time)
+            .or_else(|| own?.split(',').next()?.parse().ok());
+        let stated_flow = stated("flow ").and_then(|text| {
+            let text = text.split(',').next()?;
+            // Analyzers have names for more protocols than a pattern knows.
+            text.parse().ok().or_else(|| text.split_once(' ')?.1.parse().ok())
+        });
+        let fingerprint = own.and_then(|text| Some(text.split_once("fingerprint ")?.1));
+        Self {
+            time_ns: time.and_then(|time| time.as_nanosecond().try_into().ok()),
+            digest: event.and_then(|event| event.digest.as_deref()),
+            trusts_mark: event.is_none_or(|event| fingerprint == Some(&event.fingerprint)),
+            stated_flow,
+        }
+    }
+
+    fn distance(&self, packet: &Packet<'_>) -> Option<u64> {
+        Some(self.time_ns?.abs_diff(packet.frame.time_ns?))
+    }
+
+    fn rank(&self, packet: &Packet<'_>) -> Rank {
+        match self.distance(packet) {
+            _ if self.trusts_mark && packet.frame.mark.is_some() => Rank::Marked,
+            Some(ns @ ..=NEAR_NS) if self.digest.is_some_and(|digest| packet.has_digest(digest)) => {
+                Rank::Digest(ns)
+            }
+            Some(ns) => Rank::Time(ns),
+            None => Rank::Unknown,
+        }
+    }
+}
+
+/// How well a packet fits the event, the best first; with its distance in nanoseconds.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Marked,
+    Digest(u64),
+    Time(u64),
+    Unknown,
+}
+
+struct Candidate {
+    number: u64,
+    client: Endpoint,
+    has_syn: bool,
+    packets: u64,
+    start_ns: Option<u64>,
+    rank: Rank,
+    trigger: Option<Trigger>,
+}
+
+impl Candidate {
+    fn new(number: u64, first: &Packet<'_>) -> Self {
+        let (sender, receiver) = (first.sender, first.flow.peer(first.sender));
+        let is_reply = sender.1 < receiver.1 && (first.flow.protocol == TCP || sender.1 < 1024);
+        Self {
+            number,
+            client: if is_reply { receiver } else { sender },
+            has_syn: false,
+            packets: 0,
+            start_ns: first.frame.time_ns,
+            rank: Rank::Unknown,
+            trigger: None,
+        }
+    }
+
+    fn add(&mut self, packet: &Packet<'_>, rank: Rank) {
+        self.packets += 1;
+        if let Some(tcp) = packet.tcp().filter(|tcp| tcp.flags & SYN != 0 && !self.has_syn) {
+            self.has_syn = true;
+            self.client = if tcp.flags & ACK == 0 {
+                packet.sender
+            } else {
+                packet.flow.peer(packet.sender)
+            };
+        }
+        if rank < self.rank {
+            self.rank = rank;
+            self.trigger = (rank < Rank::Time(0)).then(|| Trigger {
+                packet: packet.frame.number,
+                is_by_time: rank == Rank::Marked
+                    && packet
+                        .frame
+                        .mark
+                        .is_some_and(|how| how.contains("the last of its flow")),
+            });
+        }
+    }
+
+    fn warnings(&self, flow: FlowKey, has_event: bool) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if flow.protocol == TCP && !self.has_syn {
+            warnings.push("the file lacks the handshake, so the start may be missing, and the lower port is taken for the server".into());
+        }
+        if let (true, Rank::Time(ns @ NEAR_NS..)) = (has_event, self.rank) {
+            warnings.push(format!("the nearest packet is {} s away from the event, so this may be another connection or another part of it", ns / 1_000_000_000));
+        }
+        warnings
+    }
+}
+
+impl Transcript {
+    /// Reads the file to its end, or to its first damage.
+    pub fn find(capture: &dyn Capture, selection: &Selection) -> Result<Self, Error> {
+        let wanted = Wanted::new(selection.event.as_ref(), &capture::comments(capture));
+        let filter = choose_flow(capture, selection, &wanted)?;
+        let (flow, mut seen, mut without_ports) = (filter.flow, filter.clone(), 0);
+        let hosts = FlowKey {
+            low: (flow.low.0, 0),
+            high: (flow.high.0, 0),
+            ..flow
+        };
+        let better = |candidates: [Option<Candidate>; 2]| {
+            let is_allowed =
+                |found: &Candidate| selection.connection.is_none_or(|number| number == found.number);
+            candidates
+                .into_iter()
+                .flatten()
+                .filter(is_allowed)
+                .min_by_key(|found| found.rank)
+        };
+        let (mut best, mut current) = (None, None::<Candidate>);
+        let damage = each_packet(capture, &mut |packet| {
+            if let Some(packet) = seen.accept(packet) {
+                if let Some(ended) = current.take_if(|current| current.number != seen.number) {
+                    best = better([best.take(), Some(ended)]);
+                }
+                current
+                    .get_or_insert_with(|| Candidate::new(seen.number, &packet))
+                    .add(&packet, wanted.rank(&packet));
+            } else if packet.flow == hosts && has_ports(flow.protocol) {
+                without_ports += 1;
+            }
+            ControlFlow::Continue(())
+        });
+        if current.is_none() {
+            damage?;
+            let error = if seen.in_other_vlans > 0 {
+                Error::OtherVlan
+            } else {
+                Error::NoFlow
+            };
+            return Err(error(flow.into()));
+        }
+        let found = better([best, current]).ok_or(Error::NoConnection(seen.number))?;
+        let mut warnings = found.warnings(flow, selection.event.is_some() || selection.flow.is_none());
+        for (count, which) in [
+            (
+                seen.in_other_vlans,
+                "with these addresses and ports in other VLANs",
+            ),
+            (
+                without_ports,
+                "of these hosts whose ports are cut off or in a missing fragment",
+            ),
+        ] {
+            warnings.extend((count > 0).then(|| format!("packets {which} are left out: {count}")));
+        }
+        Ok(Self {
+            flow,
+            client: found.client,
+            connection: found.number,
+            connections: seen.number,
+            packets: found.packets,
+            trigger: found.trigger,
+            warnings,
+            damage: damage.err().map(|error| error.to_string()),
+            start_ns: found.start_ns,
+            filter,
+        })
+    }
+}
+
+fn choose_flow(
+    capture: &dyn Capture,
+    selection: &Selection,
+    wanted: &Wanted<'_>,
+) -> Result<Connections, Error> {
+    let of_flow = |flow| Connections::new(flow, selection.vlans.clone());
+    if let Some(flow) = selection.flow.and_then(|pattern| pattern.exact()) {
+        return Ok(of_flow(flow));
+    }
+    let pattern = selection.flow.or(wanted.stated_flow);
+    let (mut flows, mut of_trigger) = (Vec::new(), None);
+    let damage = each_packet(capture, &mut |packet| {
+        let matching = packet.find(|flow| pattern.is_none_or(|pattern| pattern.matches(flow)));
+        // An alert may state other addresses than its packet has, as for an ICMP error.
+        let allowed = matching.or(selection.flow.is_none().then_some(*packet));
+        if let Some(trigger) = allowed.filter(|packet| wanted.rank(packet) < Rank::Time(0)) {
+            of_trigger = Some(match selection.vlans.is_empty() {
+                true => Connections::new(trigger.flow, Vlans::of(trigger.frame.bytes).ids().to_vec()),
+                false => of_flow(trigger.flow),
+            });
+            return ControlFlow::Break(());
+        }
+        if let Some(Packet { flow, .. }) = matching
+            && flows.len() < MAX_LISTED_FLOWS
+            && !flows.contains(&flow)
+        {
+            flows.push(flow);
+        }
+        ControlFlow::Continue(())
+    });
+    match (of_trigger, &flows[..]) {
+        (Some(chosen), _) => Ok(chosen),
+        (_, [only]) => Ok(of_flow(*only)),
+        (_, []) => Err(damage
+            .err()
+            .map(Error::Read)
+            .or(pattern.map(Error::NoFlow))
+            .unwrap_or(Error::NoPackets)),
+        _ => Err(Error::SeveralFlows(flows.into_iter().map(Into::into).collect())),
+    }
+}

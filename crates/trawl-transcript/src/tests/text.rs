@@ -1,0 +1,60 @@
+use proptest::collection::vec;
+use proptest::prelude::*;
+
+use super::*;
+
+#[test]
+fn escapes_and_bidi_controls_stay_text() {
+    let text = "\x1b[2J\r\x08\u{9b}\u{202e}\u{2066}\u{61c}\u{200b}\u{e0041} \\\"é日\r\n";
+    assert_eq!(
+        shown(&exchange(&[(CLIENT, text.as_bytes())])),
+        r#">·[2J··\u{9b}\u{202e}\u{2066}\u{61c}\u{200b}\u{e0041} \"é日"#
+    );
+}
+
+#[test]
+fn hex_offsets_count_the_bytes_of_a_gap() {
+    let mut frames = exchange(&[(CLIENT, &[0; 32]), (CLIENT, b"a"), (CLIENT, b"\x1bc")]);
+    frames.remove(3);
+    let hex = render(
+        &pcapng(&frames, 5, &[]),
+        &Selection::default(),
+        Format { is_hex: true, ..TEXT },
+    );
+    assert_eq!(hex, format!("Gap(32)|>00000020  61 [1b 63]{:41}a.c", ""));
+}
+
+#[test]
+fn pages_have_each_line_once_and_open_at_the_trigger() {
+    let lines = Vec::from_iter((0..2500).map(|number| format!("{number}\n")));
+    let file = pcapng(
+        &exchange(&Vec::from_iter(
+            lines.iter().map(|line| (SERVER, line.as_bytes())),
+        )),
+        1500,
+        &[],
+    );
+    let transcript = Transcript::find(&file, &Selection::default()).unwrap();
+    let pages = [Some(1), None, Some(99)].map(|number| transcript.page(&file, TEXT, number).unwrap());
+    assert_eq!(
+        pages.each_ref().map(|page| (page.number, page.has_more)),
+        [(1, true), (2, true), (3, false)]
+    );
+    let found = pages
+        .iter()
+        .flat_map(|page| &page.rows[1..])
+        .map(|row| match row {
+            Row::Line(line) => format!("{}\n", line.text),
+            _ => panic!("{row:?}"),
+        });
+    assert_eq!(Vec::from_iter(found), lines);
+}
+
+proptest! {
+    #[test]
+    fn any_bytes_are_printable_however_packets_split_them(parts in vec(vec(any::<u8>(), 1..20), 3)) {
+        let frames = exchange(&Vec::from_iter(parts.iter().map(|part| (CLIENT, &part[..]))));
+        prop_assert_eq!(shown(&frames), shown(&exchange(&[(CLIENT, &parts.concat())])));
+        prop_assert!(!marked(&frames, 5).contains(|c: char| c.is_control() && c != '\t'));
+    }
+}
