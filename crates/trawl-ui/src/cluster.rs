@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
@@ -27,7 +28,7 @@ use trawl_client::doctor::{self, Check};
 use trawl_client::progress::Progress;
 use trawl_client::search::Client;
 
-/// Captures whose summary is kept, each in up to 12 MiB; and as many others, for their ledger records.
+/// Captures whose file and summary (up to 12 MiB) are kept; and as many others, for their ledger records.
 const MAX_OPEN_CAPTURES: usize = 8;
 /// After this time a job is read again although the watch shows no change: the watch or the read may be denied.
 const JOB_MAX_AGE: Duration = Duration::from_secs(15);
@@ -68,6 +69,7 @@ struct FetchedJob {
 struct OpenCapture {
     uid: Option<String>,
     file_state: Mutex<FileState>,
+    is_read_requested: AtomicBool,
     records: Cached<Records>,
 }
 
@@ -187,18 +189,26 @@ impl LiveCluster {
         self.open(job).file_state.lock().clone()
     }
 
+    /// Notes that the user has asked for one download of a capture, which may not be stored yet.
+    pub fn request_read(&self, job: &CaptureJob) {
+        self.open(job).is_read_requested.store(true, Ordering::Relaxed);
+    }
+
+    pub fn take_read_request(&self, job: &CaptureJob) -> bool {
+        self.open(job).is_read_requested.swap(false, Ordering::Relaxed)
+    }
+
     /// Begins to read the file of a capture, unless that is in progress, and waits a little for it.
     pub async fn read_packets(&self, job: CaptureJob) -> Result<(), Failure> {
         let (downloader, cluster) = (self.downloader.clone(), self.connection.reload()?);
         let (open, progress) = (self.open(&job), Arc::new(Progress::hidden()));
         match &mut *open.file_state.lock() {
-            FileState::Reading(_) | FileState::Read(_) => return Ok(()),
+            FileState::Reading(_) | FileState::Read(..) => return Ok(()),
             file_state => *file_state = FileState::Reading(progress.clone()),
         }
         let task = tokio::spawn(async move {
             let view = downloader.view(&cluster, &job, &progress).await;
-            *open.file_state.lock() =
-                view.map_or_else(FileState::Failed, |view| FileState::Read(Arc::new(view)));
+            *open.file_state.lock() = view.into();
         });
         let _ = timeout(PAGE_TIMEOUT, task).await;
         Ok(())
@@ -214,6 +224,7 @@ impl LiveCluster {
             Arc::new(OpenCapture {
                 uid,
                 file_state: Mutex::default(),
+                is_read_requested: AtomicBool::new(false),
                 records: Cached::new(ledger::MAX_AGE),
             })
         });
@@ -222,7 +233,7 @@ impl LiveCluster {
         for index in (0..all.len()).rev() {
             let count = match *all[index].file_state.lock() {
                 FileState::Reading(_) => continue,
-                FileState::Read(_) => &mut read,
+                FileState::Read(..) => &mut read,
                 _ => &mut others,
             };
             *count += 1;

@@ -1,15 +1,12 @@
-//! Cuts the flow of a record from the archive or the history of its tap: the only change that the pages make in a cluster.
+//! Cuts the flow of a record from the archive or the history of its tap.
 
 use std::collections::VecDeque;
 
 use jiff::Timestamp;
-use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
 use kube::Api;
 use kube::api::PostParams;
 use parking_lot::Mutex;
-use serde_json::json;
 use trawl_api::CaptureJob;
-use trawl_api::names::GROUP;
 use trawl_search::answer::Context;
 use trawl_search::filter::Id;
 
@@ -69,16 +66,8 @@ pub fn plan(
     for_record::plan_with(context, for_record::tap_of(context, &taps, None)?, overrides, now)
 }
 
-/// False only if the API server says so. Without an answer, the attempt to create the job decides.
 pub async fn may_create(connection: &Connection) -> bool {
-    let right = json!({"group": GROUP, "resource": "capturejobs", "verb": "create", "namespace": connection.namespace});
-    let review = serde_json::from_value(json!({"spec": {"resourceAttributes": right}})).unwrap_or_default();
-    let reviews = Api::<SelfSubjectAccessReview>::all(connection.client());
-    let answer = reviews.create(&PostParams::default(), &review).await;
-    answer
-        .ok()
-        .and_then(|answer| answer.status)
-        .is_none_or(|status| status.allowed)
+    connection.may("create", "capturejobs", None).await
 }
 
 /// Creates the job, and returns its name. That follows from `id` and `nonce`, so the API server refuses the second of a

@@ -25,8 +25,15 @@ pub enum FileState {
     #[default]
     NotRead,
     Reading(Arc<Progress>),
-    Read(Arc<View>),
+    /// The summary, and the file for transcripts.
+    Read(Arc<View>, Arc<File>),
     Failed(Failure),
+}
+
+impl From<Result<(View, File), Failure>> for FileState {
+    fn from(read: Result<(View, File), Failure>) -> Self {
+        read.map_or_else(Self::Failed, |(view, file)| Self::Read(view.into(), file.into()))
+    }
 }
 
 pub struct Downloader {
@@ -75,13 +82,13 @@ impl Downloader {
         fetch(&self.begin(cluster, job, &Progress::hidden()).await?).await
     }
 
-    /// Downloads and reads the capture, and keeps no packet of it.
+    /// Downloads the capture to a temporary file without a name, and reads it.
     pub async fn view(
         &self,
         cluster: &Cluster,
         job: &CaptureJob,
         progress: &Progress,
-    ) -> Result<View, Failure> {
+    ) -> Result<(View, File), Failure> {
         let download = self.begin(cluster, job, progress).await?;
         let (file, name) = (fetch(&download).await?, file_name(job));
         let manifest = LoadedManifest {
@@ -89,12 +96,12 @@ impl Downloader {
             path: manifest_path(name.as_ref()),
             signature: download.signature,
         };
-        let mut view = tokio::task::block_in_place(|| View::read(name, file, Some(manifest), |_| {}))?;
+        let mut view = tokio::task::block_in_place(|| View::read(name, &file, Some(manifest), |_| {}))?;
         // Without the annex, the page takes what the switch lost from the job's condition.
         if let Some(Ok(annex)) = download.annex().await {
             let _ = view.add_annex(&annex);
         }
-        Ok(view)
+        Ok((view, file))
     }
 
     async fn begin<'a>(

@@ -1,11 +1,13 @@
 //! One capture file on this machine, read again whenever it changes.
 
+use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use trawl_artifact::signature::TrustedKeys;
+use trawl_view::View;
 
 use super::cached::Cached;
 use super::download::FileState;
@@ -99,7 +101,7 @@ impl CaptureFile {
                 .map_or_else(
                     || Content {
                         version,
-                        file_state: tokio::task::block_in_place(|| source.read()),
+                        file_state: tokio::task::block_in_place(|| source.read().into()),
                         records: Arc::new(Cached::new(ledger::MAX_AGE)),
                     },
                     Arc::unwrap_or_clone,
@@ -110,7 +112,7 @@ impl CaptureFile {
             return reading;
         };
         let manifest = match &content.file_state {
-            FileState::Read(view) => view.manifest(),
+            FileState::Read(view, _) => view.manifest(),
             _ => None,
         };
         // "Matches its manifest" must not stand for a file that has changed since. One that still grows has no manifest.
@@ -144,9 +146,11 @@ impl Source {
         })
     }
 
-    fn read(&self) -> FileState {
+    fn read(&self) -> Result<(View, File), Failure> {
+        let file = File::open(&self.path)
+            .map_err(|error| Failure::usage(format!("cannot read {}: {error}", self.path.display())))?;
         let manifest = view::find_manifest(&self.path, self.manifest.as_deref());
         let view = view::read(&self.path, manifest, self.keys.as_ref(), &self.progress);
-        view.map_or_else(FileState::Failed, |view| FileState::Read(Arc::new(view)))
+        Ok((view?, file))
     }
 }

@@ -64,6 +64,7 @@ pub(super) async fn render(
         view: Some(view),
         records: &records,
         now: Timestamp::now(),
+        has_links: false,
     };
     Ok(report::document(&evidence, view).0)
 }
@@ -89,7 +90,7 @@ async fn download(cluster_args: &ClusterArgs, args: &ReportArgs) -> Result<(Capt
     let cluster = Cluster::load(cluster_args)?;
     let downloader = Downloader::new(args.gateway.clone())?;
     let job = resource::get(&cluster.client().await?, &cluster.namespace, name).await?;
-    let view = downloader
+    let (view, _) = downloader
         .view(&cluster, &job, &Progress::bytes("downloading"))
         .await?;
     Ok((job, view))

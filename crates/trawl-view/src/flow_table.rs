@@ -10,6 +10,8 @@ pub struct FlowTable {
     pub columns: &'static [&'static str],
     /// One cell for each column.
     pub rows: Vec<Vec<String>>,
+    /// The flow of each row.
+    pub keys: Vec<(flow::FlowKey, flow::Vlans)>,
     pub notes: Vec<String>,
 }
 
@@ -72,6 +74,11 @@ impl View {
                 bytes(flows.uncertain())
             ));
         }
-        FlowTable { columns, rows, notes }
+        FlowTable {
+            columns,
+            rows,
+            keys: top.iter().map(|found| (found.key, found.vlans)).collect(),
+            notes,
+        }
     }
 }

@@ -4,18 +4,17 @@ mod alerts;
 mod findings;
 mod messages;
 mod networks;
+mod origin;
 mod packets;
 mod rules;
 mod settings;
-mod source;
 mod suricata;
-
-use std::fmt::Display;
 
 use self::findings::Analysis;
 use self::networks::Networks;
 use self::settings::Settings;
 use self::suricata::{Interrupts, Suricata};
+use crate::source::{Source, no_temporary_file, unreadable};
 use trawl_client::cli::{AnalyzeArgs, ClusterArgs};
 use trawl_client::search::describe::visible;
 use trawl_client::{Failure, output};
@@ -31,8 +30,14 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
     };
     let site = args.config.as_deref().map(settings::read_site).transpose()?;
 
-    let mut source = source::open(cluster_args, args).await?;
-    let networks = Networks::choose(args, source.tap_networks.take(), site.as_deref());
+    let source = Source::open(cluster_args, &args.capture, &args.gateway, args.partial).await?;
+    let (mut origin, mut warnings) = (origin::of(&source), source.warnings());
+    let tap_networks = origin::networks(&source).await.unwrap_or_else(|failure| {
+        let warning = format!("the home networks of the tap are unknown: {failure}; give --home-net");
+        warnings.extend(args.home_net.is_empty().then_some(warning));
+        None
+    });
+    let networks = Networks::choose(args, tap_networks, site.as_deref());
     let (pcap, summary) = packets::convert(&source.name, source.content, &networks)?;
 
     // Until here no temporary file has a name, so a signal may simply end the process.
@@ -44,7 +49,7 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
     };
     let run = suricata.run(&settings, pcap, &mut interrupts).await?;
 
-    let (mut origin, is_json) = (source.origin, args.output.is_some());
+    let is_json = args.output.is_some();
     origin.source.version = Some(suricata.version.as_str().into());
     let listing = tokio::task::spawn_blocking(move || alerts::list(run.eve, origin, is_json));
     let totals = interrupts
@@ -66,7 +71,7 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
         true => eprintln!("{}", visible(&analysis.summary())),
         false => output::line(&visible(&analysis.summary()))?,
     }
-    for warning in source.warnings.iter().chain(&findings.warnings) {
+    for warning in warnings.iter().chain(&findings.warnings) {
         eprintln!("warning: {}", visible(warning));
     }
     let problems = source.problems.iter().chain(&findings.problems);
@@ -79,16 +84,7 @@ pub async fn analyze(cluster_args: &ClusterArgs, args: &AnalyzeArgs) -> Result<(
     }
 }
 
-fn unreadable(name: impl Display, cause: impl Display) -> Failure {
-    Failure::usage(visible(&format!("cannot read {name}: {cause}")))
-}
-
-fn no_temporary_file(error: impl Display) -> Failure {
-    Failure::new(format!("cannot write a temporary file: {error}"))
-        .hint("set TMPDIR to a writable directory with space for twice the uncompressed capture")
-}
-
 /// `1 rule`, `2 rules`.
-fn counted(count: u64, noun: &str) -> String {
+pub fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

@@ -9,8 +9,10 @@ use clap::Parser;
 mod analyze;
 pub mod cli;
 mod filter;
+mod follow;
 mod generate;
 mod keys;
+mod source;
 mod store;
 
 use cli::{Cli, Command};
@@ -19,6 +21,7 @@ use trawl_client::audit::args::AuditCommand;
 use trawl_client::cli::{
     CaptureCommand, FilterCommand, KeysCommand, MirrorCommand, PolicyCommand, TapCommand,
 };
+use trawl_client::tap::mute;
 use trawl_client::{
     Failure, audit, capture, doctor, download, lint, login, mirror, policy, resource, search, verify, view,
 };
@@ -58,6 +61,7 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             CaptureCommand::Download(args) => download::run(cluster_args, *args).await,
             CaptureCommand::Verify(args) => verify::run(cluster_args, args).await,
             CaptureCommand::View(args) => view::run(&args),
+            CaptureCommand::Follow(args) => follow::run(cluster_args, &args).await,
             CaptureCommand::Analyze(args) => analyze::analyze(cluster_args, &args).await,
             CaptureCommand::Report(args) => trawl_ui::report::run(cluster_args, *args).await,
             CaptureCommand::Delete(args) => capture::delete(cluster_args, &args).await,
@@ -67,6 +71,8 @@ async fn run(cli: Cli) -> Result<(), Failure> {
         Command::Tap(command) => match command {
             TapCommand::List(args) => resource::list::<NetworkTap>(cluster_args, &args).await,
             TapCommand::Describe(args) => resource::describe::<NetworkTap>(cluster_args, &args).await,
+            TapCommand::Mute(args) => mute::command::mute(cluster_args, &args).await,
+            TapCommand::Unmute(args) => mute::command::unmute(cluster_args, &args).await,
         },
         Command::Policy(command) => match command {
             PolicyCommand::List(args) => resource::list::<CapturePolicy>(cluster_args, &args).await,

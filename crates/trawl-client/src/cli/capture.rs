@@ -1,17 +1,22 @@
 //! Arguments of `trawlctl capture`.
 
+mod follow;
+
 use std::path::PathBuf;
 
 use clap::builder::{ArgPredicate, PossibleValuesParser};
 use clap::{ArgGroup, Args, Subcommand, ValueEnum, ValueHint};
 use jiff::Timestamp;
 use trawl_api::{ByteSize, GoDuration, JobPhase};
+use trawl_events::pod::Pod;
 use trawl_search::filter::Id;
 
 use super::{
     AnalyzeArgs, ListArgs, NameArgs, ObjectFormat, ReportArgs, ReportFormat, TunnelPortArgs, duration, size,
     time_ago,
 };
+
+pub use follow::{FlowSide, FollowArgs};
 
 #[derive(Debug, Subcommand)]
 pub enum CaptureCommand {
@@ -32,6 +37,9 @@ pub enum CaptureCommand {
 
   # The packets of an alert or a connection, by the id that trawlctl alerts or search prints
   trawlctl capture create --for 5f0c9a7e1b2d4c6e8a0b1c2d3e4f5a6b --download flow.pcapng
+
+  # The DNS traffic of a pod, on the tap of its node
+  trawlctl capture create --pod shop/orders-0 --filter 'port 53'
 
   # Print only the name, for a script
   job=$(trawlctl capture create --tap north-south -o name)")]
@@ -105,6 +113,8 @@ Examples:
   trawlctl capture view x.pcapng --flows 30
   trawlctl capture view -o json x.pcapng | jq '.flows[0]'")]
     View(ViewArgs),
+    /// Print one flow of a capture as a transcript, in text or hex, or extract a file from it
+    Follow(Box<FollowArgs>),
     /// Run a local Suricata over a capture and list the alerts, for example to test new rules
     Analyze(Box<AnalyzeArgs>),
     /// Write a self-contained HTML report on a capture, with its chain of custody
@@ -233,8 +243,12 @@ pub struct CreateArgs {
     /// With --for: capture from the packet history even if the flow is no longer in it
     #[arg(long, requires = "record")]
     pub force: bool,
-    /// Tap to capture on (see trawlctl tap list); required without --for
-    #[arg(long, value_name = "NAME", required_unless_present = "record")]
+    /// Capture the traffic of this running pod. Sets the tap, node and --tunnels, and narrows the filter to its
+    /// addresses; you need the right to get the pod
+    #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with = "record")]
+    pub pod: Option<Pod>,
+    /// Tap to capture on (see trawlctl tap list); required without --for or --pod
+    #[arg(long, value_name = "NAME", required_unless_present_any = ["record", "pod"])]
     pub tap: Option<String>,
     /// Node to capture on; required if the tap has more than one node
     #[arg(long, value_name = "NAME")]

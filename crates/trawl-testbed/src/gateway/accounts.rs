@@ -23,6 +23,11 @@ impl Site {
     /// A ServiceAccount that may download every capture of the namespace.
     pub async fn analyst(&self, name: &str) {
         self.stranger(name).await;
+        self.may_download(name).await;
+    }
+
+    /// Lets `name` download captures.
+    pub async fn may_download(&self, name: &str) {
         let rules =
             json!([{"apiGroups": ["trawl.cloud"], "resources": ["capturejobs/download"], "verbs": ["get"]}]);
         bind(&self.admin, &self.namespace, name, rules).await;

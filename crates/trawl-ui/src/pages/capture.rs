@@ -7,9 +7,8 @@ use trawl_api::CaptureJob;
 use trawl_api::names::OBSERVATION_ANNOTATION;
 use trawl_view::table::bytes;
 
-use super::captures;
-
 use super::evidence::Evidence;
+use super::{captures, transcript};
 use crate::capture_row::{is_in_progress, why};
 use crate::download::{FileState, has_artifact, is_past_retention};
 use crate::html::{self, Level, notice};
@@ -28,7 +27,7 @@ pub fn of_job(
     now: Timestamp,
 ) -> Markup {
     let view = match file_state {
-        FileState::Read(view) if has_artifact(job, now) => Some(&**view),
+        FileState::Read(view, _) if has_artifact(job, now) => Some(&**view),
         _ => None,
     };
     let status = job.status.as_ref();
@@ -43,25 +42,33 @@ pub fn of_job(
             @for warning in cut_warnings {
                 (notice(Level::Warn, "When it was created:", html! { (html::capitalized(warning)) "." }))
             }
-            @if let Some(failure) = status.and_then(|status| status.failure.as_ref()) {
-                (notice(Level::Bad, &format!("{} while {}:", failure.reason, failure.failed_phase), html! { (failure.message) }))
-            }
-            @if let Some(condition) = status.and_then(trawl_client::capture::waiting_for) {
-                (notice(Level::Warn, &format!("Waiting, {}:", condition.reason), html! { (condition.message) }))
-            }
+            (job_problems(job))
         }
         div { (missing_content(job, file_state, now)) }
         form.actions method="post" { @if has_artifact(job, now) { (buttons(job, file_state)) } }
-        (Evidence { job: Some(job), view, records, now }.content())
+        (Evidence { job: Some(job), view, records, now, has_links: true }.content())
+    }
+}
+
+/// Why the job has failed, or is waiting.
+pub fn job_problems(job: &CaptureJob) -> Markup {
+    let status = job.status.as_ref();
+    html! {
+        @if let Some(failure) = status.and_then(|status| status.failure.as_ref()) {
+            (notice(Level::Bad, &format!("{} while {}:", failure.reason, failure.failed_phase), html! { (failure.message) }))
+        }
+        @if let Some(condition) = status.and_then(trawl_client::capture::waiting_for) {
+            (notice(Level::Warn, &format!("Waiting, {}:", condition.reason), html! { (condition.message) }))
+        }
     }
 }
 
 pub fn of_file(file_state: &FileState, records: &Records, now: Timestamp) -> Markup {
     html! {
         @match file_state {
-            FileState::Read(view) => {
-                form.actions action="report" { button { "Save report" } }
-                (Evidence { job: None, view: Some(view), records, now }.content())
+            FileState::Read(view, _) => {
+                form.actions action="report" { button formaction="transcript" { (transcript::BUTTON) } button { "Save report" } }
+                (Evidence { job: None, view: Some(view), records, now, has_links: true }.content())
             }
             FileState::Failed(failure) => (html::failure(failure)),
             FileState::Reading(progress) => (reading(progress)),
@@ -89,11 +96,11 @@ fn missing_content(job: &CaptureJob, file_state: &FileState, now: Timestamp) -> 
         ),
         FileState::Reading(progress) => reading(progress),
         FileState::Failed(failure) => html::failure(failure),
-        FileState::Read(_) => html! {},
+        FileState::Read(..) => html! {},
     }
 }
 
-fn reading(progress: &Progress) -> Markup {
+pub fn reading(progress: &Progress) -> Markup {
     notice(
         Level::Info,
         "Reading the file…",
@@ -105,9 +112,10 @@ fn buttons(job: &CaptureJob, file_state: &FileState) -> Markup {
     let button = |action, label: &str, is_primary| {
         html! { button.primary[is_primary] formaction=(html::link(action, &job.name_any())) { (label) } }
     };
-    let is_read = matches!(file_state, FileState::Read(_));
+    let is_read = matches!(file_state, FileState::Read(..));
     html! {
         @if matches!(file_state, FileState::NotRead | FileState::Failed(_)) { (button("read", "Read the packets", true)) }
+        (button("follow", transcript::BUTTON, false))
         (button("download", "Download pcapng", is_read))
         (button("manifest", "Download manifest", false))
         @if is_read { (button("report", "Save report", false)) }

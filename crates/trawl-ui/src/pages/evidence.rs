@@ -1,6 +1,7 @@
 //! What is known of one capture, for its page and its report.
 
 use jiff::Timestamp;
+use kube::ResourceExt;
 use maud::{Markup, html};
 use trawl_api::{CaptureJob, Outcome};
 use trawl_artifact::manifest::Manifest;
@@ -8,6 +9,7 @@ use trawl_artifact::verdict::Verdict;
 use trawl_view::table::bytes;
 use trawl_view::{FlowTable, SignatureCheck, View};
 
+use super::transcript::{TranscriptQuery, flow_form};
 use super::warning::Warning;
 use super::{chain, losses, timeline};
 use crate::chart;
@@ -25,6 +27,8 @@ pub struct Evidence<'a> {
     pub view: Option<&'a View>,
     pub records: &'a Records,
     pub now: Timestamp,
+    /// False in a report, which has no server behind it.
+    pub has_links: bool,
 }
 
 /// Whether a file can be relied on, and why.
@@ -93,6 +97,9 @@ impl Evidence<'_> {
             view.file_warnings(),
         ]
         .concat();
+        let name = self
+            .has_links
+            .then(|| self.job.map(ResourceExt::name_any).unwrap_or_default());
         html! {
             div role="status" {
                 @if let Some(Verification { level, title, explanation }) = self.verification() { (notice(level, title, html! { (explanation) })) }
@@ -113,7 +120,7 @@ impl Evidence<'_> {
                 (section("Loss by stage", losses::content(view, manifest, self.job)))
                 (section("Protocols", protocols(view)))
             }
-            (section("Largest flows", flows(view)))
+            (section("Largest flows", flows(view, name.as_deref())))
             (section("Request and file", html::fields(&[view.request_fields(), view.file_fields()].concat())))
         }
     }
@@ -180,15 +187,30 @@ fn protocols(view: &View) -> Markup {
     }
 }
 
-fn flows(view: &View) -> Markup {
-    let FlowTable { columns, rows, notes } = view.flows(MAX_FLOWS);
+/// With the `name` of the capture, which is empty for a local file, each flow links to its transcript.
+fn flows(view: &View, name: Option<&str>) -> Markup {
+    let FlowTable {
+        columns,
+        rows,
+        keys,
+        notes,
+    } = view.flows(MAX_FLOWS);
     if rows.is_empty() {
         return html! { p { "The file has no IP packets." } };
     }
-    let rows = html! { @for row in rows { tr { @for cell in row { td { (cell) } } } } };
+    let columns = Vec::from_iter(columns.iter().copied().chain(name.map(|_| "Payload")));
+    let rows = html! {
+        @for (row, (flow, vlans)) in rows.iter().zip(keys) {
+            tr {
+                @for cell in row { td { (cell) } }
+                @if let Some(name) = name { td { a href=(TranscriptQuery::of_flow(name, flow.into(), vlans.ids()).link()) { "Transcript" } } }
+            }
+        }
+    };
     html! {
-        (html::table("flows", "Largest flows", columns, rows))
+        (html::table("flows", "Largest flows", &columns, rows))
         small { "First and Last count from the first packet of the file." }
         @for note in notes { p.muted { (html::capitalized(&note)) } }
+        @if let Some(name) = name { (flow_form(&TranscriptQuery { name: name.into(), ..TranscriptQuery::default() })) }
     }
 }

@@ -1,4 +1,6 @@
-//! The routes of `trawlctl ui` on a cluster. Those that download accept only POST.
+//! The routes of `trawlctl ui` on a cluster. Only a POST causes a download.
+
+mod transcript;
 
 use std::io::{BufReader, Seek};
 use std::sync::Arc;
@@ -53,6 +55,8 @@ pub fn cluster_routes(cluster: LiveCluster) -> Router {
         .route("/capture", live_route(capture_page))
         .route("/policies", live_route(policies_page))
         .route("/health", live_route(health_page))
+        .route("/transcript", get(transcript::show))
+        .route("/follow", post(transcript::follow))
         .route("/read", action(read_packets))
         .route("/download", action(save_capture))
         .route("/manifest", action(save_manifest))
@@ -62,6 +66,7 @@ pub fn cluster_routes(cluster: LiveCluster) -> Router {
             post(dry_run).layer(DefaultBodyLimit::max(MAX_EVENTS_BYTES)),
         )
         .merge(search_routes::routes())
+        .merge(super::mute_routes::routes())
         .with_state(Arc::new(cluster))
 }
 
@@ -244,7 +249,7 @@ async fn save_manifest(cluster: AppState, job: CaptureJob) -> Result<Response, F
 }
 
 async fn save_report(cluster: AppState, job: CaptureJob) -> Result<Response, Failure> {
-    let (FileState::Read(view), true) = (cluster.file_state(&job), has_artifact(&job, Timestamp::now()))
+    let (FileState::Read(view, _), true) = (cluster.file_state(&job), has_artifact(&job, Timestamp::now()))
     else {
         return Ok(to_capture(&job.name_any()));
     };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use http::{HeaderMap, StatusCode};
@@ -14,11 +14,13 @@ use crate::download::FileState;
 use crate::file::CaptureFile;
 use crate::html::{self, Page};
 use crate::pages::capture;
+use crate::pages::transcript::{self, TranscriptQuery};
 use crate::report;
 
 pub fn file_routes(file: CaptureFile) -> Router {
     Router::new()
         .route("/", get(page))
+        .route("/transcript", get(transcript_page))
         .route("/report", get(save_report))
         .with_state(Arc::new(file))
 }
@@ -35,8 +37,28 @@ async fn render(file: Arc<CaptureFile>) -> Page {
     )
 }
 
+async fn transcript_page(
+    State(file): State<Arc<CaptureFile>>,
+    Query(query): Query<TranscriptQuery>,
+) -> Response {
+    let page = |content| Page::new(query.title(), content);
+    match file.content().await.0 {
+        FileState::Read(view, file) => {
+            let (status, content) =
+                tokio::task::block_in_place(|| transcript::content(&query, None, &view, &*file));
+            respond(&page(content).with_status(status), false)
+        }
+        FileState::Reading(progress) => (
+            [("refresh", "1")],
+            respond(&page(capture::reading(&progress)), false),
+        )
+            .into_response(),
+        FileState::NotRead | FileState::Failed(_) => Redirect::to(".").into_response(),
+    }
+}
+
 async fn save_report(State(file): State<Arc<CaptureFile>>) -> Response {
-    let (FileState::Read(view), _) = file.content().await else {
+    let (FileState::Read(view, _), _) = file.content().await else {
         return Redirect::to(".").into_response();
     };
     match report::render(None, &view, &file.ledger).await {

@@ -2,6 +2,7 @@
 
 mod analyze;
 mod files;
+mod follow;
 mod policy;
 mod policy_logs;
 mod ui;

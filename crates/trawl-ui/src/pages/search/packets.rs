@@ -1,13 +1,15 @@
 //! The packets of a record: the captures that exist, and the buttons that get its flow from the archive or the history.
 
 use maud::{Markup, html};
+use trawl_api::JobPhase;
 use trawl_policy::fingerprint;
 use trawl_search::answer::{Context, Join};
 use trawl_search::join::{TOLERANCE, joint_lifetime, shift};
 
-use crate::capture_row::CaptureRow;
+use crate::capture_row::{CaptureRow, is_in_progress};
 use crate::html::{self, Level, badge, capitalized, notice};
 use crate::pages::captures;
+use crate::pages::transcript::{self, TranscriptQuery};
 use crate::watch::{Listing, Snapshot};
 use trawl_client::Failure;
 use trawl_client::capture::for_record::{Plan, Reach};
@@ -26,6 +28,18 @@ pub struct Packets<'a> {
     pub nonce: u32,
 }
 
+/// The captures that a transcript can come from, the best first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Choice {
+    Own,
+    Requested,
+    NewWhole,
+    Related,
+    NewPart,
+    /// The capture of a policy may go on for minutes.
+    Running,
+}
+
 impl Packets<'_> {
     pub fn content(&self, context: &Context) -> Markup {
         let is_new = |found: &&Judgement| {
@@ -35,6 +49,7 @@ impl Packets<'_> {
                 .is_ok_and(|plan| plan.verdict.ends_with(&found.reason))
         };
         html! {
+            @if let Some(button) = self.transcript_button(context) { (button) }
             @if let Some(found) = self.stored.as_ref().filter(is_new) { p { (presence(found.presence)) " " (capitalized(&found.reason)) "." } }
             @match self.captures {
                 Ok(listing) => (existing(listing, context)),
@@ -51,6 +66,50 @@ impl Packets<'_> {
                 })),
             }
         }
+    }
+
+    /// Leads to the capture that is most likely to have the whole flow soon, which may be a new one.
+    fn transcript_button(&self, context: &Context) -> Option<Markup> {
+        let (record, own) = (&context.observation, fingerprint(&context.observation.id));
+        let rows = self
+            .captures
+            .as_ref()
+            .map(|listing| captures_of(listing, context))
+            .unwrap_or_default();
+        let existing = rows.into_iter().filter_map(|row| {
+            let is_requested = row.origin.observation.as_ref() == Some(&record.id);
+            let is_whole = row.origin.fingerprint.as_ref() == Some(&own) && row.warning.is_none();
+            let choice = match row.phase {
+                _ if row.is_empty => return None,
+                Some(JobPhase::Completed) if is_requested || is_whole => Choice::Own,
+                Some(JobPhase::Completed) => Choice::Related,
+                phase if !is_in_progress(phase) => return None,
+                _ if is_requested => Choice::Requested,
+                _ => Choice::Running,
+            };
+            Some((choice, row.name.as_str()))
+        });
+        let new = self
+            .plan
+            .as_ref()
+            .ok()
+            .filter(|_| self.may_create)
+            .and_then(|plan| match plan.reach {
+                Reach::Whole => Some((Choice::NewWhole, "")),
+                Reach::Part | Reach::Unknown => Some((Choice::NewPart, "")),
+                Reach::Gone => None,
+            });
+        let (_, name) = existing.chain(new).min_by_key(|(choice, _)| *choice)?;
+        let action = TranscriptQuery::of_record(name, record)?.action();
+        Some(html! {
+            form.actions method="post" action={ (action) @if name.is_empty() { "&nonce=" (self.nonce) } } {
+                button.primary { (transcript::BUTTON) }
+                span.muted {
+                    @if name.is_empty() { "Creates a capture of the flow and downloads it" } @else { "Downloads " code { (name) } }
+                    ", which the audit ledger records"
+                }
+            }
+        })
     }
 
     fn offer(&self, plan: &Plan, id: &str) -> Markup {
@@ -77,7 +136,7 @@ impl Packets<'_> {
             } @else if self.may_create {
                 @for caveat in &plan.caveats { (notice(Level::Warn, "Not exactly this flow.", html! { (capitalized(caveat)) "." })) }
                 form.actions method="post" action=(action(self.nonce)) {
-                    button.primary aria-describedby="verdict" { @if is_export { "Get the packets from the archive" } @else { (FROM_HISTORY) } }
+                    button aria-describedby="verdict" { @if is_export { "Get the packets from the archive" } @else { (FROM_HISTORY) } }
                     @if is_export && plan.history_reach != Reach::Gone {
                         // Another nonce gives this job another name.
                         button formaction={ (action(!self.nonce)) "&source=history" } { (FROM_HISTORY) }
@@ -102,7 +161,14 @@ pub fn presence(presence: Presence) -> Markup {
     badge(level, presence.as_str())
 }
 
-fn existing(listing: &Listing<CaptureRow>, context: &Context) -> Markup {
+/// The captures that the decision of the policies names.
+fn decided(context: &Context) -> Vec<&str> {
+    let outcomes = context.decision.iter().flat_map(|decision| &decision.outcomes);
+    Vec::from_iter(outcomes.filter_map(|outcome| Some(outcome.capture.as_ref()?.as_str())))
+}
+
+/// The captures that were made for the record or its flow, the newest first.
+fn captures_of<'a>(listing: &'a Listing<CaptureRow>, context: &Context) -> Vec<&'a CaptureRow> {
     let exact = context
         .related
         .iter()
@@ -119,9 +185,8 @@ fn existing(listing: &Listing<CaptureRow>, context: &Context) -> Markup {
     let community_id = records
         .iter()
         .find_map(|record| record.flow.as_ref()?.community_id.as_ref());
-    let outcomes = context.decision.iter().flat_map(|decision| &decision.outcomes);
-    let decided = Vec::from_iter(outcomes.filter_map(|outcome| Some(outcome.capture.as_ref()?.as_str())));
-    let rows = captures::newest_first(listing, |row| {
+    let decided = decided(context);
+    captures::newest_first(listing, |row| {
         let origin = &row.origin;
         decided.contains(&row.name.as_str())
             || records
@@ -134,7 +199,11 @@ fn existing(listing: &Listing<CaptureRow>, context: &Context) -> Markup {
             || community_id.is_some_and(|id| {
                 origin.community_id.as_deref() == Some(id.as_str()) && during.contains(&row.trigger_time)
             })
-    });
+    })
+}
+
+fn existing(listing: &Listing<CaptureRow>, context: &Context) -> Markup {
+    let (rows, decided) = (captures_of(listing, context), decided(context));
     html! {
         @if !rows.is_empty() { (captures::table(&rows)) }
         @if listing.total_while_loading.is_some() {
@@ -151,4 +220,53 @@ fn existing(listing: &Listing<CaptureRow>, context: &Context) -> Markup {
 /// The answer to the button when it created no job.
 pub fn not_created(record_link: &str, failure: &Failure) -> Markup {
     html! { (html::failure(failure)) p { a href=(record_link) { "Back to the record" } } }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use trawl_api::names::OBSERVATION_ANNOTATION;
+    use trawl_client::capture::for_record::plan;
+    use trawl_fixtures::observations::alert;
+    use trawl_testbed::reports::{ago, context, tap};
+
+    use super::*;
+    use crate::watch::CacheEntry;
+
+    #[test]
+    fn transcript_comes_from_the_capture_that_has_the_flow_soonest() {
+        let context = context(alert(1, ago(9)), &[]);
+        let plan = plan(&context, &tap(json!({})), ago(0));
+        for (phase, is_of_policy, may_create, expected) in [
+            ("Completed", true, true, "name=old"),
+            ("Capturing", true, true, "nonce=7"),
+            ("Capturing", true, false, "name=old"),
+            ("Capturing", false, true, "name=old"),
+            ("Failed", false, true, "nonce=7"),
+            ("Expired", false, false, "no button"),
+        ] {
+            let mut job = json!(plan.as_ref().unwrap().job);
+            (job["metadata"]["name"], job["status"]) = ("old".into(), json!({"phase": phase}));
+            if is_of_policy {
+                job["metadata"]["annotations"][OBSERVATION_ANNOTATION] = "".into();
+                job["spec"]["trigger"] = job["spec"]["forEvent"].take();
+            }
+            let row = CaptureRow::new(serde_json::from_value(job).unwrap(), None, ago(0));
+            let captures = &Ok(Listing {
+                items: [row.into()].into(),
+                total_while_loading: None,
+            });
+            let packets = Packets {
+                stored: None,
+                captures,
+                plan: &plan,
+                may_create,
+                nonce: 7,
+            };
+            let button = packets
+                .transcript_button(&context)
+                .map_or("no button".into(), |button| button.0);
+            assert!(button.contains(expected), "{phase}: {button}");
+        }
+    }
 }

@@ -1,5 +1,7 @@
 //! The pages that search, against a real API server, gateway and search engine.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::rbac::v1::Role;
@@ -9,7 +11,10 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use trawl_api::names::OBSERVATION_ANNOTATION;
 use trawl_api::{CaptureJob, NetworkTap};
+use trawl_fixtures::capture::{FIRST_PACKET_NS, PUBLIC_KEY};
+use trawl_fixtures::encapsulations::{Conversation, MARK};
 use trawl_fixtures::observations::{CLIENT, COMMUNITY_ID, SERVER, alert, observation};
+use trawl_pcapng::write;
 use trawl_search::delivery::Span;
 use trawl_search::filter::Id;
 use trawl_search::row;
@@ -46,7 +51,16 @@ impl Scene {
         site.may_ask_for_captures("ana").await;
         let (exec, _) = token_file(&site, "ana").await;
         let (gateway, ca) = (site.gateway.url(), site.certificates.ca.display().to_string());
-        let flags = ["--gateway", &gateway, "--gateway-ca", &ca, "--token-exec", &exec];
+        let flags = [
+            "--gateway",
+            &gateway,
+            "--gateway-ca",
+            &ca,
+            "--token-exec",
+            &exec,
+            "--manifest-key",
+            PUBLIC_KEY,
+        ];
         let ui = start(&site, &site.kubeconfig_of("ana").await, &flags).await?;
         ui.live("").await?.until(&["north-south"], &["Loading"]).await?;
         let taps = Api::<NetworkTap>::namespaced(site.admin.clone(), &site.namespace);
@@ -417,5 +431,58 @@ async fn archived_alert_has_a_button_for_each_source() -> Result<()> {
             is_export
         );
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_click_captures_downloads_and_shows_the_transcript() -> Result<()> {
+    let engine = TestEngine::start();
+    let scene = Scene::new(Some(&engine)).await?;
+    scene.add(&engine, [alert(1, ago(60))]).await;
+    let click = async || {
+        let button = address(&scene.ui.page(&record(1)).await?, "follow?")?;
+        let response = scene.ui.request(Method::POST, &button).send().await?;
+        anyhow::Ok(response.headers()["location"].to_str()?.to_owned())
+    };
+    let settled = async |page: &str| {
+        loop {
+            let response = scene.ui.request(Method::GET, page).send().await?;
+            if !response.headers().contains_key("refresh") {
+                return anyhow::Ok(response.text().await?);
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    let page = click().await?;
+    scene.shows(&page, 200, &["Waiting for the capture"]).await?;
+
+    let own = Conversation {
+        client: format!("{CLIENT}:44321").parse()?,
+        server: format!("{SERVER}:443").parse()?,
+    };
+    let mut file = write::header(&Default::default());
+    for frame in [Conversation::IP4.frames(&[]), own.frames(&[])].concat() {
+        write::packet_head(&mut file, FIRST_PACKET_NS, frame.len(), frame.len() as u32, None);
+        file.extend(&frame);
+        write::packet_tail(&mut file, frame.len(), None);
+    }
+    let job = scene.jobs().await?.remove(0);
+    scene
+        .site
+        .complete(&job.name_any(), &job.uid().context("no UID")?, &file)
+        .await;
+    let denied = settled(&page).await?;
+    assert!(denied.contains("Error:") && !denied.contains(MARK), "{denied}");
+
+    scene.site.may_download("ana").await;
+    assert!(!settled(&page).await?.contains(MARK), "a GET downloads nothing");
+    assert_eq!(click().await?, page, "the same capture");
+    let shown = settled(&page).await?;
+    assert!(shown.contains(MARK) && shown.contains(":44321<"), "{shown}");
+    let records = scene.ledger_records();
+    scene
+        .shows(&format!("{page}&hex=true"), 200, &["46 49 45 4c 44"])
+        .await?;
+    assert_eq!(scene.ledger_records(), records);
     Ok(())
 }

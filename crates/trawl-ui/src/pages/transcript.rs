@@ -1,0 +1,251 @@
+//! The transcript of one flow of a capture.
+
+mod query;
+
+use http::StatusCode;
+use jiff::Timestamp;
+use maud::{Markup, html};
+use trawl_api::{CaptureJob, Outcome};
+use trawl_artifact::manifest::DiskPart;
+use trawl_client::Failure;
+use trawl_transcript::{Capture, Error, Line, Page, Row, Side, Transcript};
+use trawl_view::View;
+
+use super::capture;
+use super::evidence::{self, Evidence};
+use super::warning::Warning;
+use crate::download::{FileState, has_artifact, is_past_retention};
+use crate::html::{self, Level, badge, capitalized, notice, number};
+use crate::ledger::Records;
+use crate::search_form::{Input, SearchForm, SearchPage};
+pub use query::TranscriptQuery;
+
+pub const BUTTON: &str = "Show the transcript";
+
+/// Stands in place of the transcript until the file of the job is read.
+pub fn unread(query: &TranscriptQuery, job: &CaptureJob, file_state: &FileState, now: Timestamp) -> Markup {
+    let is_running = crate::capture_row::is_in_progress(job.status.as_ref().and_then(|status| status.phase));
+    html! {
+        p { (origin(query)) }
+        (capture::job_problems(job))
+        @if is_running {
+            (notice(Level::Info, "Waiting for the capture…", html! { "This page reloads until the file is stored." }))
+        } @else if is_past_retention(job, now) {
+            (notice(Level::Unknown, "The retention of the capture is over.", html! {}))
+        } @else if !has_artifact(job, now) {
+            (notice(Level::Bad, "The capture has stored no file.", html! {}))
+        } @else if let FileState::Reading(progress) = file_state {
+            (capture::reading(progress))
+        } @else {
+            @if let FileState::Failed(failure) = file_state { (html::failure(failure)) }
+            form.actions method="post" action=(query.action()) {
+                button.primary { (BUTTON) }
+                span.muted { "Downloads the capture, which the audit ledger records" }
+            }
+        }
+    }
+}
+
+/// Reads `file`, of which `view` is the summary.
+pub fn content(
+    query: &TranscriptQuery,
+    job: Option<&CaptureJob>,
+    view: &View,
+    file: &dyn Capture,
+) -> (StatusCode, Markup) {
+    let verified = view.manifest().map_or(Ok(()), |_| evidence::check(job, view));
+    let found = verified.and_then(|()| query.selection()).map(|selection| {
+        let transcript = Transcript::find(file, &selection)?;
+        let page = transcript.page(file, query.format(), query.page)?;
+        Ok(conversation(query, &transcript, &page))
+    });
+    let (status, content) = match found {
+        Ok(Ok(content)) => (StatusCode::OK, content),
+        Ok(Err(error @ Error::SeveralFlows(_))) => (StatusCode::OK, choice(query, &error)),
+        Ok(Err(Error::Read(error))) => (
+            StatusCode::UNPROCESSABLE_ENTITY,
+            html::failure(&Failure::new(format!("{}: {error}", view.name()))),
+        ),
+        Ok(Err(error)) => (StatusCode::NOT_FOUND, choice(query, &error)),
+        Err(failure) => (
+            StatusCode::UNPROCESSABLE_ENTITY,
+            html! { (html::failure(&failure)) (flow_form(query)) },
+        ),
+    };
+    let evidence = Evidence {
+        job,
+        view: Some(view),
+        records: &Records::Loading,
+        now: Timestamp::UNIX_EPOCH,
+        has_links: true,
+    };
+    let page = html! {
+        p { (origin(query)) @if let Some(found) = evidence.verification() { " · " (badge(found.level, found.title.trim_end_matches('.'))) } }
+        @if let Some(warning) = Warning::of(job, Some(view)) { (warning.notice()) }
+        (warnings(&shortfalls(view)))
+        (content)
+    };
+    (status, page)
+}
+
+/// What the manifest says is missing. A transcript cannot show a lost datagram, or the lost end of a stream.
+fn shortfalls(view: &View) -> Vec<String> {
+    let mut all = trawl_view::content_warnings(None, view.manifest());
+    if let Some(manifest) = view.manifest() {
+        all.extend(
+            (manifest.outcome == Outcome::Failed)
+                .then(|| format!("the capture failed at {:.0}", manifest.ended_at)),
+        );
+        all.extend(
+            manifest
+                .lost()
+                .filter(|lost| *lost > 0)
+                .map(|lost| format!("packets got lost while capturing: {}", number(lost))),
+        );
+        all.extend(manifest.disk.iter().flat_map(DiskPart::shortfalls));
+    }
+    all
+}
+
+pub fn warnings(all: &[String]) -> Markup {
+    html! { @for warning in all { (notice(Level::Warn, "Warning.", html! { (capitalized(warning)) "." })) } }
+}
+
+/// Links to the record and the capture.
+pub fn origin(query: &TranscriptQuery) -> Markup {
+    html! {
+        @if !query.id.is_empty() { a href=(SearchForm::new(SearchPage::Record).with(Input::Id, &query.id).link()) { "Back to the record" } }
+        @if !query.id.is_empty() && !query.name.is_empty() { " · " }
+        @if !query.name.is_empty() {
+            "Capture " a href=(html::link("capture", &query.name)) { (query.name) }
+        } @else if query.id.is_empty() {
+            a href="." { "Back to the file" }
+        }
+    }
+}
+
+fn choice(query: &TranscriptQuery, error: &Error) -> Markup {
+    html! {
+        (notice(Level::Unknown, &format!("The file {error}."), html! {}))
+        @if let Error::SeveralFlows(flows) = error {
+            (html::section("First flows", html! {
+                ul { @for flow in flows { li { a href=(query.link_with(|query| query.flow = flow.to_string())) { (flow) } } } }
+            }))
+        }
+        (flow_form(query))
+    }
+}
+
+pub fn flow_form(query: &TranscriptQuery) -> Markup {
+    html! {
+        form.actions action="transcript" {
+            input type="hidden" name="name" value=(query.name);
+            label for="flow" { "Another flow" }
+            input #flow type="search" name="flow" value=(query.flow) placeholder="tcp 192.0.2.7:51234 198.51.100.1:80" required;
+            button { "Follow" }
+        }
+    }
+}
+
+fn conversation(query: &TranscriptQuery, transcript: &Transcript, page: &Page) -> Markup {
+    let option = |label, is_current: bool, change: fn(&mut TranscriptQuery)| {
+        html! { a href=(query.link_with(change)) aria-current=[is_current.then_some("true")] { (label) } }
+    };
+    let first_trigger = page
+        .rows
+        .iter()
+        .find(|row| row.is_trigger())
+        .filter(|_| query.page.is_none());
+    html! {
+        (warnings(&transcript.warnings))
+        @if let Some(damage) = &transcript.damage { (notice(Level::Bad, "The file was read only in part:", html! { (damage) "." })) }
+        section.card.transcript.hex[query.hex] {
+            div.toolbar {
+                div {
+                    h2 {
+                        (transcript.flow.protocol_name()) " " span.client { (transcript.endpoint(Side::Client)) }
+                        " → " span.server { (transcript.endpoint(Side::Server)) }
+                    }
+                    small {
+                        @if let Some(start) = transcript.start() { (html::time(start)) " · " }
+                        "Packets: " (number(transcript.packets)) " · Trigger: "
+                        @if transcript.trigger.is_some() { a href=(query.link_with(|_| {})) { (transcript.describe_trigger()) } } @else { (transcript.describe_trigger()) }
+                    }
+                }
+                div.switch role="group" aria-label="Format" {
+                    (option("Text", !query.hex, |query| query.hex = false))
+                    (option("Hex", query.hex, |query| query.hex = true))
+                }
+                div.switch role="group" aria-label="HTTP bodies" {
+                    (option("Decoded", !query.as_sent, |query| query.as_sent = false))
+                    (option("As sent", query.as_sent, |query| query.as_sent = true))
+                }
+            }
+            (pager("connection", transcript.connection, transcript.connection < transcript.connections, |to| query.link_with(|query| query.connection = Some(to))))
+            @let pages = pager("page", page.number, page.has_more, |to| query.link_with(|query| query.page = Some(to)));
+            (pages)
+            @for rows in page.rows.chunk_by(|_, next| !matches!(next, Row::Turn(_))) { (turn(transcript, rows, first_trigger)) }
+            @if page.rows.is_empty() { p.muted { "The file has no payload of this connection." } }
+            (pages)
+        }
+    }
+}
+
+fn pager(noun: &str, current: u64, has_more: bool, link: impl Fn(u64) -> String) -> Markup {
+    html! {
+        @if current > 1 || has_more {
+            p.pager {
+                strong { (capitalized(noun)) " " (number(current)) }
+                @if current > 2 { a href=(link(1)) { "First " (noun) } }
+                @if current > 1 { a href=(link(current - 1)) { "Previous " (noun) } }
+                @if has_more { a href=(link(current + 1)) { "Next " (noun) } }
+            }
+        }
+    }
+}
+
+/// The browser scrolls to the row `focus`.
+fn turn(transcript: &Transcript, rows: &[Row], focus: Option<&Row>) -> Markup {
+    let [Row::Turn(origin), rows @ ..] = rows else {
+        return html! {};
+    };
+    let has_focus = |row| focus.is_some_and(|focus| std::ptr::eq(focus, row));
+    let is_one_block =
+        |a: &Row, b: &Row| matches!((a, b), (Row::Line(a), Row::Line(b)) if a.is_aside == b.is_aside);
+    html! {
+        div.turn.(origin.side) {
+            h3 { (capitalized(&origin.side.to_string())) " " small { (transcript.place(*origin)) } }
+            div {
+                @for block in rows.chunk_by(is_one_block) {
+                    @match &block[0] {
+                        row @ Row::Note(origin, note) => {
+                            @let text = capitalized(&note.describe(*origin)) + ".";
+                            p.note.problem[note.is_problem()] { @if origin.is_trigger { (mark(&text, has_focus(row))) } @else { (text) } }
+                        }
+                        Row::Line(first) => {
+                            pre.aside[first.is_aside] {
+                                // HTML drops a line break right after the tag.
+                                "\n"
+                                @for row in block { @if let Row::Line(shown) = row { (line(shown, has_focus(row))) "\n" } }
+                            }
+                        }
+                        Row::Turn(_) => {}
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn line(Line { text, trigger, .. }: &Line, has_focus: bool) -> Markup {
+    match trigger {
+        Some(range) => {
+            html! { (&text[..range.start]) (mark(&text[range.clone()], has_focus)) (&text[range.end..]) }
+        }
+        None => html! { (text) },
+    }
+}
+
+fn mark(text: &str, has_focus: bool) -> Markup {
+    html! { mark title="Trigger packet" autofocus[has_focus] tabindex=[has_focus.then_some(-1)] { (text) } }
+}

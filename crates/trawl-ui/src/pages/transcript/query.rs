@@ -1,0 +1,135 @@
+//! The address of a transcript: which capture, which flow, and how it is shown.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use trawl_client::Failure;
+use trawl_client::search::describe::visible;
+use trawl_events::Observation;
+use trawl_events::details::Details;
+use trawl_events::values::{Port, Protocol};
+use trawl_policy::fingerprint;
+use trawl_transcript::{Event, FlowPattern, Format, Selection};
+
+use crate::html::encode;
+
+/// It has all that is needed of a record, so that turning a page is no search.
+#[derive(Clone, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct TranscriptQuery {
+    /// Of the CaptureJob.
+    pub name: String,
+    pub flow: String,
+    /// Ids with commas between them.
+    pub vlan: String,
+    pub connection: Option<u64>,
+    /// The ID, message, time and packet digest of a record.
+    pub id: String,
+    pub message: String,
+    pub time: Option<Timestamp>,
+    pub digest: Option<String>,
+    pub hex: bool,
+    pub as_sent: bool,
+    pub page: Option<u64>,
+}
+
+impl TranscriptQuery {
+    pub fn of_flow(name: &str, flow: FlowPattern, vlans: &[u16]) -> Self {
+        Self {
+            name: name.into(),
+            flow: flow.to_string(),
+            vlan: Vec::from_iter(vlans.iter().map(u16::to_string)).join(","),
+            ..Self::default()
+        }
+    }
+
+    /// `None` for a record without a flow.
+    pub fn of_record(name: &str, record: &Observation) -> Option<Self> {
+        let flow = record.flow.as_ref()?;
+        let alert = match &record.details {
+            Details::Signature(alert) => Some(alert),
+            _ => None,
+        };
+        let pattern = FlowPattern {
+            protocol: flow.known_protocol().map(Protocol::number),
+            // An address from an X-Forwarded-For header is in no packet.
+            ends: [flow.source, flow.destination].map(|end| {
+                let is_real = alert.is_none_or(|alert| alert.unverified_ip != Some(end.ip));
+                is_real.then(|| (end.ip.get(), end.port.map_or(0, Port::get)))
+            }),
+        };
+        let vlans = alert.map_or(flow.vlan.as_slice(), |alert| &alert.vlan);
+        let late = alert.filter(|alert| alert.late == Some(true));
+        Some(Self {
+            id: record.id.clone(),
+            message: alert.map_or("", |alert| alert.message.as_str()).into(),
+            time: late
+                .and_then(|alert| alert.flow_start)
+                .or(Some(record.event_time)),
+            digest: alert.and_then(|alert| Some(alert.packet_digest.as_ref()?.as_str().into())),
+            ..Self::of_flow(name, pattern, vlans)
+        })
+    }
+
+    pub fn title(&self) -> String {
+        match self.message.as_str() {
+            "" => "Transcript".into(),
+            message => format!("Transcript: {}", visible(message)),
+        }
+    }
+
+    pub fn selection(&self) -> Result<Selection, Failure> {
+        let flow = (!self.flow.is_empty()).then(|| self.flow.parse()).transpose();
+        let vlans: Result<_, _> = self.vlan.split_terminator(',').map(str::parse::<u16>).collect();
+        Ok(Selection {
+            flow: flow.map_err(|error| Failure::usage(format!("flow: {error}")))?,
+            vlans: vlans.map_err(|_| Failure::usage("vlan: expected ids, such as 10,20"))?,
+            connection: self.connection,
+            event: self.time.map(|time| Event {
+                time,
+                fingerprint: fingerprint(&self.id),
+                digest: self.digest.clone(),
+            }),
+        })
+    }
+
+    pub fn format(&self) -> Format {
+        Format {
+            is_hex: self.hex,
+            decodes_http: !self.as_sent,
+        }
+    }
+
+    pub fn link(&self) -> String {
+        self.address("transcript")
+    }
+
+    /// The link after a change, which also returns to the page of the trigger.
+    pub fn link_with(&self, change: impl FnOnce(&mut Self)) -> String {
+        let mut changed = Self {
+            page: None,
+            ..self.clone()
+        };
+        change(&mut changed);
+        changed.link()
+    }
+
+    /// Where a form posts to download the capture and then show the transcript.
+    pub fn action(&self) -> String {
+        self.address("follow")
+    }
+
+    fn address(&self, path: &str) -> String {
+        let fields = json!(self);
+        let pairs = fields
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter_map(|(name, value)| match value {
+                Value::Null | Value::Bool(false) => None,
+                Value::String(text) => (!text.is_empty()).then(|| format!("{name}={}", encode(text))),
+                other => Some(format!("{name}={other}")),
+            });
+        format!("{path}?{}", Vec::from_iter(pairs).join("&"))
+    }
+}

@@ -1,0 +1,155 @@
+//! Opens the capture that an argument `NAME|FILE` names: a file, or a verified download.
+
+use std::fmt::Display;
+use std::fs::File;
+use std::io;
+use std::os::fd::AsFd;
+use std::path::Path;
+
+use trawl_api::Outcome;
+use trawl_api::validation::is_subdomain;
+use trawl_artifact::manifest::{DiskPart, Manifest};
+use trawl_client::cli::{ClusterArgs, GatewayArgs};
+use trawl_client::download::{CaptureRef, Download, Installation, PartFile, TokenSource};
+use trawl_client::progress::Progress;
+use trawl_client::search::describe::visible;
+use trawl_client::{Failure, trust, view};
+
+pub struct Source {
+    /// For messages.
+    pub name: String,
+    /// May be a pipe.
+    pub content: File,
+    pub manifest: Option<Manifest>,
+    /// Where it was downloaded from.
+    pub installation: Option<Installation>,
+    /// In which a file differs from its manifest.
+    pub problems: Vec<String>,
+}
+
+impl Source {
+    /// `partial` accepts a Failed capture.
+    pub async fn open(
+        cluster_args: &ClusterArgs,
+        path: &Path,
+        gateway: &GatewayArgs,
+        partial: bool,
+    ) -> Result<Self, Failure> {
+        let is_file = path.is_file() || view::is_capture_name(path);
+        match path.to_str().filter(|name| is_subdomain(name) && !is_file) {
+            Some(name) => download(cluster_args, name, gateway, partial).await,
+            None => open_file(path, gateway),
+        }
+    }
+
+    fn new(name: String, content: File) -> Self {
+        Self {
+            name,
+            content,
+            manifest: None,
+            installation: None,
+            problems: Vec::new(),
+        }
+    }
+
+    /// What was lost while capturing, by the manifest.
+    pub fn warnings(&self) -> Vec<String> {
+        let Some(manifest) = &self.manifest else {
+            return Vec::new();
+        };
+        let mut warnings = Vec::new();
+        if manifest.outcome == Outcome::Failed {
+            warnings.push(format!(
+                "the capture is partial: it failed at {:.0}",
+                manifest.ended_at
+            ));
+        }
+        if let Some(lost @ 1..) = manifest.lost() {
+            warnings.push(format!(
+                "{} got lost while capturing",
+                crate::analyze::counted(lost, "packet")
+            ));
+        }
+        warnings.extend(manifest.disk.iter().flat_map(DiskPart::shortfalls));
+        warnings
+    }
+}
+
+fn open_file(path: &Path, gateway: &GatewayArgs) -> Result<Source, Failure> {
+    let keys = trust::parse_keys(&gateway.trust.manifest_key)?;
+    let manifest = view::find_manifest(path, None);
+    if keys.is_some() && manifest.is_none() {
+        return Err(
+            Failure::usage("--manifest-key: there is no manifest beside the file")
+                .hint("put it there as FILE.manifest.json"),
+        );
+    }
+    if path == Path::new("-") {
+        let name = "standard input";
+        let input = io::stdin()
+            .as_fd()
+            .try_clone_to_owned()
+            .map_err(|error| unreadable(name, error))?;
+        return Ok(Source::new(name.into(), input.into()));
+    }
+    if path.is_dir() {
+        return Err(unreadable(path.display(), "it is a directory"));
+    }
+    let file = File::open(path).map_err(|error| unreadable(path.display(), error))?;
+    let mut source = Source::new(path.display().to_string(), file);
+    if manifest.is_some() {
+        let view = view::read(path, manifest, keys.as_ref(), &Progress::bytes("verifying"))?;
+        let differs = |problem| format!("the file differs from its manifest: {problem}");
+        source.problems = view.problems().iter().map(differs).collect();
+        source.manifest = view.manifest().cloned();
+    }
+    Ok(source)
+}
+
+async fn download(
+    cluster_args: &ClusterArgs,
+    name: &str,
+    gateway: &GatewayArgs,
+    partial: bool,
+) -> Result<Source, Failure> {
+    let installation = Installation::find(cluster_args, gateway).map_err(|failure| {
+        failure.hint(format!(
+            "there is no file {}, so it was taken for the name of a capture",
+            visible(name)
+        ))
+    })?;
+    let (tokens, progress) = (TokenSource::choose(gateway)?, Progress::bytes("downloading"));
+    let capture = CaptureRef {
+        namespace: &installation.namespace,
+        name,
+        partial,
+    };
+    let (file, manifest) = {
+        let download = Download::begin(
+            gateway,
+            installation.cluster.as_ref(),
+            &capture,
+            &tokens,
+            &progress,
+        )
+        .await?;
+        (
+            download.capture(PartFile::unnamed).await?.into_file(),
+            download.manifest.clone(),
+        )
+    };
+    Ok(Source {
+        manifest: Some(manifest),
+        installation: Some(installation),
+        ..Source::new(format!("capture {name}"), file.map_err(no_temporary_file)?)
+    })
+}
+
+pub fn unreadable(name: impl Display, cause: impl Display) -> Failure {
+    Failure::usage(visible(&format!("cannot read {name}: {cause}")))
+}
+
+pub fn no_temporary_file(error: impl Display) -> Failure {
+    Failure::new(format!("cannot write a temporary file: {error}"))
+        .hint("set TMPDIR to a writable directory with space for twice the uncompressed capture")
+}
