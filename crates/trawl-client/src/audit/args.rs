@@ -73,8 +73,8 @@ pub struct LedgerArgs {
 pub struct ListArgs {
     #[command(flatten)]
     pub ledger: LedgerArgs,
-    /// Only records at or after this time, such as 2026-03-01T12:00:00Z
-    #[arg(long, value_name = "TIME")]
+    /// Only records at or after this time, such as 2026-03-01T12:00:00Z, or 7d for a week ago
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| crate::search::parse_time(text, Timestamp::now()))]
     pub since: Option<Timestamp>,
     /// Only records of this action, such as artifact.download
     #[arg(long, value_name = "ACTION", value_parser = action)]
